@@ -339,20 +339,10 @@ void node_sample_memory(struct node *node)
     }
 }
 
-/* Keys that go while the disk is full are worth their space at once. */
-static void note_deletions(struct node *node, bool is_full)
-{
-    uint64_t keys = keyspace_stats(&node->shard.keyspace).keys;
-    if (UNLIKELY(is_full) && keys < node->keys_seen) {
-        snapshots_free_space(&node->snapshots);
-    }
-    node->keys_seen = keys;
-}
-
 static void note_disk_full(struct node *node)
 {
     bool is_full = aof_is_full(node->shard.aof);
-    note_deletions(node, is_full);
+    snapshots_look_at_disk(&node->snapshots);
     if (is_full != node->was_full) {
         node->was_full = is_full;
         log_event(node->log, is_full ? LOG_ERROR : LOG_INFO,

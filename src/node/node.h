@@ -70,7 +70,6 @@ struct node {
     uint64_t corrupted_seen;
     uint64_t clock_steps; /* of the wall clock, as last logged */
     int64_t clock_steps_ms;
-    uint64_t keys_seen;       /* at the last look */
     bool is_joining;          /* no member yet: nothing but `join` runs */
     bool stop_waits_snapshot; /* SHUTDOWN SAVE */
     uint64_t stop_deadline_ns;

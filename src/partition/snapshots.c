@@ -90,9 +90,27 @@ bool snapshots_last_ok(const struct snapshots *snapshots)
     return snapshots->last_ok;
 }
 
-void snapshots_free_space(struct snapshots *snapshots)
+void snapshots_look_at_disk(struct snapshots *snapshots)
 {
-    snapshots->rounds_to_free = 2; /* the log serves the older of two generations, too */
+    enum { RECORD_BYTES = 64 }; /* around key and value in the log, about */
+    const struct shard *shard = snapshots->shard;
+    struct kv_stats held = keyspace_stats(&shard->keyspace);
+    uint64_t data_bytes = held.key_bytes + held.value_bytes + held.keys * RECORD_BYTES;
+    bool has_shrunk = data_bytes < snapshots->data_bytes_seen;
+    snapshots->data_bytes_seen = data_bytes;
+    if (LIKELY(!aof_is_full(shard->aof))) {
+        return;
+    }
+    /* What was deleted or overwritten before the disk filled.  Only whole segments are given back,
+     * so one attempt for each is enough. */
+    struct aof_stats log = aof_stats(shard->aof);
+    bool is_mostly_void =
+        log.log_bytes > 2 * data_bytes && log.segment_number != snapshots->segment_at_free;
+    if (has_shrunk || is_mostly_void) {
+        snapshots->segment_at_free = log.segment_number;
+        /* The log serves the older of two generations, too.  A round under way began too early. */
+        snapshots->rounds_to_free = snapshots->is_running ? 3 : 2;
+    }
 }
 
 uint64_t snapshots_reserve_bytes(const struct shard *shard)

@@ -3,8 +3,8 @@
  *
  * A round writes one snapshot file per partition that changed since its last one, one after
  * another, while writes go on (storage/snapshot.h).  A round starts by command, or by itself when
- * the log has grown by `snapshot-log-size` since the last one, or when keys go while the disk is
- * full.  After each round the log is released up to where the older of the two generations of every
+ * the log has grown by `snapshot-log-size` since the last one, or to get space back on a full
+ * disk.  After each round the log is released up to where the older of the two generations of every
  * partition still needs it.
  *
  * A member's log holds more than entries, so it is released in steps:
@@ -52,6 +52,8 @@ struct snapshots {
     uint64_t log_bytes_at_round; /* of the log, when the last round began */
     uint64_t retry_at_ms;        /* after a failure: not before this */
     uint32_t rounds_to_free;     /* still to be made for the disk to get its space back */
+    uint64_t segment_at_free;    /* the log's newest when they were asked for last */
+    uint64_t data_bytes_seen;    /* of all keys, at the last look at the disk */
     /* results */
     bool has_failed; /* in this round */
     bool last_ok;
@@ -69,8 +71,8 @@ int snapshots_start(struct snapshots *snapshots);
 /* Free space that deletions need on a disk that is full to all others: for what is still missing of
  * two generations of an empty keyspace, and for the log of their making. */
 uint64_t snapshots_reserve_bytes(const struct shard *shard);
-/* The disk is full, and keys were deleted: rounds follow until the log lets go of them. */
-void snapshots_free_space(struct snapshots *snapshots);
+/* Each tick.  On a full disk rounds follow until the log lets go of what is not held any more. */
+void snapshots_look_at_disk(struct snapshots *snapshots);
 /* Does a bounded piece of work. */
 void snapshots_step(struct snapshots *snapshots);
 /* True when the next step has something to do at once, without waiting for disk or log. */

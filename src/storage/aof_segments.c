@@ -335,14 +335,15 @@ static uint64_t next_goal(const struct aof_segments *segments)
     return needed > whole ? needed : whole;
 }
 
-/* What the next segment always has, long before it is used. */
+/* What the next segment always has, long before it is used.  Never all of it: this is taken without
+ * a look at the disk, and a log of small segments would eat up the reserve. */
 static uint64_t next_first(const struct aof_segments *segments)
 {
-    uint64_t goal = next_goal(segments);
+    uint64_t half = blocks_end(segments->segment_bytes / 2);
     if (segments->reserve_bytes == 0 || segments->next.recycled) {
         return 0;
     }
-    return goal < NEXT_FIRST_BYTES ? goal : (uint64_t)NEXT_FIRST_BYTES;
+    return half < NEXT_FIRST_BYTES ? half : (uint64_t)NEXT_FIRST_BYTES;
 }
 
 static enum aof_step choose_preparation(const struct aof_segments *segments)
@@ -352,11 +353,15 @@ static enum aof_step choose_preparation(const struct aof_segments *segments)
     /* Of a disk that has little left the next segment gets its share before this one gets more. */
     bool is_others_turn = segments->is_low && !has_first && current->prepared >= LOW_CHUNK_BYTES &&
                           !segments->may_dip;
-    if (ahead_is_due(segments) && !is_others_turn) {
-        return segments->ahead_file < 0 ? AOF_STEP_OPEN_AHEAD : AOF_STEP_ZERO_AHEAD;
-    }
     bool is_early =
         current->used < current->capacity / 2 && aof_segments_fit(segments, segments->wanted);
+    /* Beyond that share this one is made whole first: if the disk filled in between, what the next
+     * one had got would be out of reach. */
+    bool is_in_the_way =
+        !is_early && has_first && !segments->rolling && ahead_offset(current) < current->capacity;
+    if ((ahead_is_due(segments) && !is_others_turn) || is_in_the_way) {
+        return segments->ahead_file < 0 ? AOF_STEP_OPEN_AHEAD : AOF_STEP_ZERO_AHEAD;
+    }
     if (is_early && has_first) {
         return AOF_STEP_NONE;
     }

@@ -546,6 +546,12 @@ class FullDisk(DurabilityCase):
             self.assertEqual(reply, b"OK")
         raise AssertionError("the disk never filled")
 
+    def write_patiently(self, client, keys):
+        """Space comes back a segment at a time, and in between writes are refused."""
+        for key in keys:
+            harness.await_true(f"room for {key}",
+                               lambda key=key: client.call("SET", key, self.value) == b"OK")
+
     def check(self, client, count):
         for i in range(count):
             self.assertEqual(client.call("GET", f"key:{i}"), f"{i}:{self.value}".encode(), i)
@@ -597,13 +603,26 @@ class FullDisk(DurabilityCase):
             self.assertEqual(client.call("DBSIZE"), 0)
             harness.await_true("a write after everything was deleted",
                                lambda: client.call("SET", "k", "v") == b"OK")
-            harness.await_true("room for much more",
-                               lambda: self.write_until_refused(client, 0) > 50)
+            self.write_patiently(client, [f"key:{i}" for i in range(30)])
         server.kill()
         server.start()
         with wire.Client(server.port, 20) as client:
             self.assertEqual(client.call("GET", "k"), b"v")
             self.assertIsNone(client.call("GET", "brief"))
+
+    def test_what_was_overwritten_does_not_fill_it(self):
+        server = self.server("--aof-segment-size", "256kb").start()
+        with wire.Client(server.port, 20) as client:
+            self.write_patiently(client, ["one key"] * 600)     # more than the disk has
+
+    def test_trimming_leads_out_of_a_full_disk(self):
+        """No key goes."""
+        server = self.server("--aof-segment-size", "256kb").start()
+        with wire.Client(server.port, 20) as client:
+            harness.await_true("a full disk", lambda: isinstance(
+                client.call("RPUSH", "queue", self.value), wire.Error), pause_s=0)
+            self.assertEqual(client.call("LTRIM", "queue", 0, 0), b"OK")
+            self.write_patiently(client, [f"key:{i}" for i in range(30)])
 
     def test_starts_again_and_again_while_full(self):
         server = self.server("--aof-segment-size", "256kb").start()
