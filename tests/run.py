@@ -3,7 +3,7 @@
 
 STAGES below is the whole plan: what runs, in which order, for how long at most.  After FIRST, two
 tracks run side by side: tests of real nodes, which mostly wait for time to pass; and all that only
-computes, in the time that they leave (SCHED_IDLE).
+computes, with a low priority.
 
 A stage first runs its build command, then one of three kinds of tests:
 
@@ -35,10 +35,11 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 PYTHON = "/usr/bin/python3"
 FUZZ_RUNS = 5000
-BUILD_TIMEOUT_S = 1200
+BUILD_TIMEOUT_S = 1800
 CPUS = os.cpu_count() or 2
 JOBS = f"-j{CPUS}"
 LANES_MAX = 4               # harness.py has ports for so many
+NICE = 10                   # a tenth of a contested processor: it gives way, and never starves
 SLOWEST_SHOWN = 10
 
 
@@ -157,12 +158,15 @@ def end_all(number, _):
 
 def run(command, timeout_s, env, label):
     """Runs a command in a process group of its own; returns (status, output).  Status None: it took
-    too long and was killed with all its children."""
+    too long and was killed with all its children.
+
+    Not in a session of its own: Linux gives each session an equal share of the processors
+    (autogroups), whatever the priority of what runs in it."""
     log = os.path.join(ROOT, "build", "log", re.sub(r"[^A-Za-z0-9._-]+", "-", label) + ".log")
     os.makedirs(os.path.dirname(log), exist_ok=True)
     with open(log, "wb") as output:
         process = subprocess.Popen(command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=output,
-                                   stderr=subprocess.STDOUT, start_new_session=True,
+                                   stderr=subprocess.STDOUT, process_group=0,
                                    env={**os.environ, **env})
         RUNNING.add(process)
         try:
@@ -289,8 +293,9 @@ def run_stage(stage):
 
 
 def run_idly(stages):
-    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))  # of what this thread starts, too
-    return [run_stage(stage) for stage in stages]
+    os.nice(NICE)   # of this thread, and of what it starts
+    return [run_stage(dataclasses.replace(stage, timeout_s=2 * stage.timeout_s))
+            for stage in stages]
 
 
 def run_stages(stages):

@@ -97,7 +97,7 @@ format:                            ## format every file in place
 # For a time they look for something new; with FUZZ_RUNS=n they try the same n inputs each time.
 FUZZ_SECONDS ?= 60
 FUZZ_RUNS    ?=
-fuzz_until   := $(if $(FUZZ_RUNS),-seed=1 -runs=$(FUZZ_RUNS),-max_total_time=$(FUZZ_SECONDS))
+fuzz_until   := $(if $(FUZZ_RUNS),-seed=1 -runs=$(FUZZ_RUNS) -timeout=120,-max_total_time=$(FUZZ_SECONDS) -timeout=10)
 FUZZERS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 $(FUZZERS): $(B)/fuzz/%: tests/fuzz/%.c $(libs) $(B)/flags
 	@mkdir -p $(@D)
@@ -111,7 +111,7 @@ fuzz-run: $(FUZZERS)
 	  name=$${f##*/fuzz_}; new=$(B)/fuzz/$(if $(FUZZ_RUNS),same,corpus)/$$name; \
 	  seeds=tests/fuzz/corpus/$$name; [ -d $$seeds ] || seeds=; mkdir -p $$new; \
 	  echo "fuzzing $$name"; \
-	  $$f $(fuzz_until) -timeout=10 -rss_limit_mb=2048 -max_len=65536 -verbosity=0 \
+	  $$f $(fuzz_until) -rss_limit_mb=2048 -max_len=65536 -verbosity=0 \
 	      -artifact_prefix=$(B)/fuzz/$$name- $$new $$seeds || exit 1; \
 	done
 fuzz:                              ## a minute of fuzzing for each tests/fuzz/fuzz_*.c (FUZZ_SECONDS=n)
