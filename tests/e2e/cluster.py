@@ -28,6 +28,7 @@ import harness
 from history import INFINITY, Operation, judge
 
 START_S = 60
+STEADY_LOOKS = 6    # alike in a row: they span two of the steps in which a node hands over
 # How an answer of a node that starts or dies may fail.
 FAILURES = (OSError, EOFError, ValueError, KeyError, TypeError)
 LOST = "UNKNOWN connection lost"     # instead of a reply
@@ -161,9 +162,11 @@ class Connection:
 
 
 class Cluster:
-    """spare: nodes more than that, which clients know and which somebody else starts, or never."""
+    """spare: nodes more than that, which clients know and which somebody else starts, or never.
+    is_steady: it is handed out when leaders have stopped moving, some seconds later."""
 
-    def __init__(self, count, *options, has_slot_ports=False, spare=0):
+    def __init__(self, count, *options, has_slot_ports=False, spare=0, is_steady=False):
+        self.is_steady = is_steady
         self.directory = tempfile.mkdtemp(prefix="minidb-cluster-")
         self.options = list(options)
         self.has_slot_ports = has_slot_ports
@@ -201,6 +204,8 @@ class Cluster:
         for node in self.nodes[:len(self.nodes) - self.spare]:
             node.start()
         self.wait_settled()
+        if self.is_steady:
+            self.wait_steady()
 
     def wait_settled(self, timeout_s=60):
         """Until every partition has a leader, all its voters and no learner, and all nodes lead
@@ -226,8 +231,13 @@ class Cluster:
 
     def wait_steady(self, timeout_s=60):
         """Until nothing is to be moved any more: leaders stay where they are unless one is lost."""
+        seen = []
+
         def is_even():
             spread = self.wait_settled(timeout_s)
+            seen.append(spread)
+            if seen[-STEADY_LOOKS:] != [spread] * STEADY_LOOKS:
+                return f"leaders move: {spread}"
             even = sum(spread.values()) / len(spread)
             return max(spread.values()) <= even * 1.06 + 1 or f"leaders: {spread}"
         await_true("leadership is spread", is_even, timeout_s)

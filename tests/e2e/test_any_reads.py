@@ -12,7 +12,7 @@ ROUNDS = 300
 class AnyReads(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3)
+        cls.nodes = cluster.Cluster(3, is_steady=True)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 

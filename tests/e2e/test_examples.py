@@ -107,7 +107,7 @@ class TestFailover(harness.TestCase):
     def test_no_update_is_lost_when_the_leader_is_killed(self):
         """The condition is checked where and when the write is applied.  An update whose answer was
         lost may have happened: the next attempt finds it."""
-        with cluster.Cluster(3) as nodes:
+        with cluster.Cluster(3, is_steady=True) as nodes:
             leader = nodes.leader_of(self.KEY)
             others = [node for node in nodes.nodes if node is not leader]
             is_under_way = threading.Event()

@@ -25,12 +25,17 @@ def info(node, section):
 class Faults(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3, *OPTIONS)
+        cls.nodes = cluster.Cluster(3, *OPTIONS, is_steady=True)
         cls.nodes.__enter__()
 
     @classmethod
     def tearDownClass(cls):
         cls.nodes.__exit__()
+
+    def setUp(self):
+        for node in self.nodes:
+            await_true("the links are back", lambda node=node: node.command(
+                "FAULT", "LIST", "ON", "ALL")[1::2] == [[], [], []])
 
     def tearDown(self):
         for node in self.nodes:
@@ -70,18 +75,24 @@ class Faults(harness.TestCase):
         await_true("it is logged", lambda: "event=no_faults" in second.log())
 
     def test_clients_are_told_the_truth(self):
-        first, _, third = self.nodes
+        first, second, third = self.nodes
         load = cluster.Load(self.nodes, seconds=7, clients=6, keys=8)
         load.start()
         self.fault(first, "DELAY", 5, 10, "ON", "n1")
         self.fault(first, "DROP", 2, "ON", "n2")
         await_true("n2 goes on", lambda: first.command("SET", "x", 1) == "OK")
-        self.fault(first, "PARTITION", "n3", "FOR", "1m")
-        self.fault(first, "PARTITION", "n3", "FOR", "1m", "ON", "n2")
+        for node in first, second:
+            self.fault(node, "PARTITION", "n3", "FOR", "5m")
         await_true("n3 is gone", lambda: members(first)["n3"]["state"] == "DEAD")
         await_true("others lead", lambda: first.command("SET", "x", 2) == "OK")
-        self.assertIn("NOQUORUM", third.command("SET", "x", 3))
-        self.assertEqual(first.command("FAULT", "HEAL", "n3", "ON", "ALL")[1::2], [1, 1, 0])
+
+        def is_refused():
+            """What it passes on before it knows that nobody hears it is in doubt."""
+            answer = third.command("SET", "x", 3)
+            self.assertRegex(answer, "^(NOQUORUM|UNKNOWN) ")
+            return answer.startswith("NOQUORUM")
+        await_true("n3 knows that it is alone", is_refused)
+        self.assertEqual([node.command("FAULT", "HEAL", "n3") for node in self.nodes], [1, 1, 0])
         await_true("n3 is back", lambda: third.command("SET", "x", 4) == "OK")
         load.join()
         load.check(self)
@@ -95,7 +106,7 @@ class Faults(harness.TestCase):
         await_true("it says why", lambda: members(first)["n2"]["disk"] == "STALLED")
         self.assertEqual(info(second, "persistence")["disk_stalled"], "1")
         self.assertIn("event=disk_stalled", second.log())
-        self.assertEqual(second.command("SET", "x", 2), "OK")
+        await_true("it passes writes on", lambda: second.command("SET", "x", 2) == "OK")
         self.assertEqual(second.command("FAULT", "CLEAR"), 1)
 
     def test_a_full_disk_gives_up_leadership(self):
@@ -156,7 +167,7 @@ class Faults(harness.TestCase):
         await_true("others go on", lambda: first.command("SET", "x", "after") == "OK")
         third.start()
         await_true("it is well again", lambda: third.command("GET", "x") == "after")
-        self.assertEqual(third.command("FAULT", "LIST", "ON", "n1"), [])
+        await_true("it reaches n1", lambda: third.command("FAULT", "LIST", "ON", "n1") == [])
 
 
 if __name__ == "__main__":

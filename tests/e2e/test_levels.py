@@ -23,7 +23,7 @@ def total(nodes, field):
 class Levels(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3)
+        cls.nodes = cluster.Cluster(3, is_steady=True)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 
@@ -104,9 +104,12 @@ class WithoutLeader(unittest.TestCase):
     """Nobody is elected for a long time after a leader was killed."""
 
     def test_quorum_goes_on_and_all_names_who_is_missing(self):
-        with cluster.Cluster(3, "--election-timeout-ms", "10000") as nodes:
+        with cluster.Cluster(3, "--election-timeout-ms", "10000", is_steady=True) as nodes:
             for key in range(KEYS):
                 self.assertEqual(nodes[0].command("SET", f"k{key}", key), "OK")
+            cluster.await_true("no write is under way", lambda: all(
+                node.command("GET", f"k{key}", "ANY") == str(key)
+                for node in nodes.nodes for key in range(KEYS)))
             dead = nodes.leader_of("k0")
             dead.kill()
             alive = [node for node in nodes.nodes if node is not dead]
@@ -187,7 +190,7 @@ class Contradictions(unittest.TestCase):
     """The memory of one replica goes bad."""
 
     def test_what_a_majority_has_is_served(self):
-        with cluster.Cluster(3) as nodes:
+        with cluster.Cluster(3, is_steady=True) as nodes:
             for victim in nodes.nodes:
                 key, value = f"bad{victim.number}", f"the value of node {victim.number} is right"
                 self.assertEqual(nodes[0].command("SET", key, value), "OK")

@@ -6,6 +6,7 @@ import cluster
 import harness
 
 LONG = "x" * 9000
+ATTEMPTS = 3    # nodes compare all the time, and now and then mend a key before the test has looked
 
 
 def fields(flat):
@@ -15,7 +16,7 @@ def fields(flat):
 class Replicas(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3)
+        cls.nodes = cluster.Cluster(3, is_steady=True)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
         cls.asker = cluster.Connection(cls.nodes[0], timeout_s=60)
@@ -24,7 +25,13 @@ class Replicas(unittest.TestCase):
             cls.asker.command("SET", f"key:{i}", f"value {i}")
 
     def route(self, key):
-        return fields(self.asker.command("ROUTE", key))
+        route = {}
+
+        def has_leader():
+            route.update(fields(self.asker.command("ROUTE", key)))
+            return bool(route["leader"])
+        harness.await_true("it has a leader", has_leader)
+        return route
 
     def node_of(self, name):
         return self.nodes[int(name[1:]) - 1]
@@ -72,10 +79,14 @@ class Replicas(unittest.TestCase):
                 with cluster.Connection(follower) as own:
                     own.command("CONSISTENCY", "ANY")
                     harness.await_true("the write is there", lambda: own.command(*read) == right)
-                    self.assertEqual(own.command("DEBUG", "CORRUPT", key), "OK")
-                    self.assertNotEqual(own.command(*read), right)
                     partition = self.route(key)["partition"]
-                    found = fields(self.asker.command("MERKLE", "DIFF", partition))
+                    for _ in range(ATTEMPTS):
+                        self.assertEqual(own.command("DEBUG", "CORRUPT", key), "OK")
+                        damaged = own.command(*read)
+                        found = fields(self.asker.command("MERKLE", "DIFF", partition))
+                        if found["leaves"]:
+                            break
+                    self.assertNotEqual(damaged, right)
                     self.assertEqual(len(found["leaves"]), 1)
                     finding = fields(found["findings"][0])
                     self.assertEqual((finding["key"], finding["node"], finding["outcome"]),
@@ -88,14 +99,18 @@ class Replicas(unittest.TestCase):
         harness.await_true("the key is mended",
                            lambda: follower.command("GET", "key:2", "ANY") == "value 2",
                            pause_s=0.1)
-        self.assertIn("event=replica_mended", follower.log())
+        harness.await_true("it is logged", lambda: "event=replica_mended" in follower.log())
         info = follower.command("INFO", "partitions")
         self.assertIn("partitions_disputed:0", info)
 
     def test_a_wrong_leader_hands_over(self):
-        leader = self.node_of(self.route("key:3")["leader"])
-        self.assertEqual(leader.command("DEBUG", "CORRUPT", "key:3"), "OK")
-        report = self.verify(self.route("key:3")["partition"])
+        for _ in range(ATTEMPTS):
+            route = self.route("key:3")
+            leader = self.node_of(route["leader"])
+            self.assertEqual(leader.command("DEBUG", "CORRUPT", "key:3"), "OK")
+            report = self.verify(route["partition"])
+            if report["wrong"]:
+                break
         self.assertEqual((report["wrong"], report["mended"]), (1, 1))
         self.assertEqual(self.asker.command("GET", "key:3"), "value 3")
         harness.await_true("it is mended",
