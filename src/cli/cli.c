@@ -290,7 +290,7 @@ static int options_parse(struct options *options, int argc, char **argv)
 
 bool cli_reply_is_error(const struct cli *cli)
 {
-    const struct cli_reply *reply = &cli->conn.parser.reply;
+    const struct cli_reply *reply = &cli->conn.link.parser.reply;
     return reply->count > 0 && reply->nodes[0].kind == CLI_ERROR;
 }
 
@@ -313,7 +313,7 @@ void cli_write(struct cli *cli, struct slice text)
 static void reply_print(struct cli *cli, const struct slice *args, uint32_t count)
 {
     struct buffer out = { 0 };
-    cli_print(&out, cli->style, &cli->conn.parser.reply, args, count);
+    cli_print(&out, cli->style, &cli->conn.link.parser.reply, args, count);
     if (cli->style == CLI_STYLE_RAW && cli_reply_is_error(cli)) {
         (void)fwrite(out.data, 1, out.size, stderr);
     } else {
@@ -396,12 +396,6 @@ static int command_from_args(struct cli *cli, const struct options *options, int
 
 /* ── all of it ───────────────────────────────────────────────────────────────────────────────── */
 
-static char *text_copy(const char *text)
-{
-    size_t size = strlen(text) + 1;
-    return memcpy(mem_alloc(size), text, size);
-}
-
 static void cli_setup(struct cli *cli, const struct options *options)
 {
     cli_conn_init(&cli->conn);
@@ -412,8 +406,8 @@ static void cli_setup(struct cli *cli, const struct options *options)
     const char *password = options->password;
     password = password != NULL ? password : getenv("MINIDB_PASSWORD");
     password = password != NULL ? password : getenv("REDISCLI_AUTH");
-    cli->conn.password = password != NULL && password[0] != '\0' ? text_copy(password) : NULL;
-    cli->conn.user = options->user != NULL ? text_copy(options->user) : NULL;
+    cli_conn_login(&cli->conn, options->user,
+                   password != NULL && password[0] != '\0' ? password : NULL);
     if (options->password != NULL) { /* not for the eyes of `ps` */
         memset(options->password, '*', strlen(options->password));
     }
@@ -461,7 +455,7 @@ static char *source_password_copy(struct options *options)
 {
     const char *word = options->source_password != NULL ? options->source_password
                                                         : getenv("MINIDB_SOURCE_PASSWORD");
-    char *copy = word != NULL && word[0] != '\0' ? text_copy(word) : NULL;
+    char *copy = word != NULL && word[0] != '\0' ? client_text_copy(word) : NULL;
     options->move.source_password = copy;
     return copy;
 }
@@ -472,7 +466,7 @@ int main(int argc, char **argv)
         (void)setlocale(LC_CTYPE, "C.UTF-8");
     }
     struct options options = {
-        .port = CLI_PORT_DEFAULT,
+        .port = CLIENT_PORT_DEFAULT,
         .repeat = 1,
         .move = { .databases = UINT32_MAX },
     };

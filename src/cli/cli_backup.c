@@ -108,7 +108,7 @@ static bool manifest_add(struct backup *backup, const char *text)
 /* What the manifest names is on the disk: all files at once, because each sync takes a while. */
 static bool lines_write(struct backup *backup)
 {
-    backup->synced_ms = cli_now_ms();
+    backup->synced_ms = client_now_ms();
     if (backup->lines.size == 0) {
         return true;
     }
@@ -157,7 +157,7 @@ static bool partitions_learn(struct backup *backup)
     if (cli_conn_command(conn, &ask, 1) < 0) {
         return cli_fail(&backup->error, "%s", conn->error);
     }
-    const struct cli_reply *reply = &conn->parser.reply;
+    const struct cli_reply *reply = &conn->link.parser.reply;
     if (reply->nodes[0].kind == CLI_ARRAY) {
         partitions = reply->nodes[0].count;
     }
@@ -273,17 +273,17 @@ static int64_t number_of(const struct cli_reply *reply, const char *name)
 /* After an error, which may pass: the partition from its beginning. */
 static bool partition_again(struct backup *backup, struct lane *lane, struct slice error)
 {
-    if (!cli_error_passes(error) || cli_now_ms() - backup->moved_ms > CLI_PATIENCE_MS) {
+    if (!cli_error_passes(error) || client_now_ms() - backup->moved_ms > CLI_PATIENCE_MS) {
         return cli_fail_text(&backup->error, error);
     }
     backup->all_keys -= lane->keys;
-    lane->retry_ms = cli_now_ms() + PAUSE_MS;
+    lane->retry_ms = client_now_ms() + PAUSE_MS;
     return partition_begin(backup, lane);
 }
 
 static bool piece_take(struct backup *backup, struct lane *lane)
 {
-    const struct cli_reply *reply = &lane->conn.parser.reply;
+    const struct cli_reply *reply = &lane->conn.link.parser.reply;
     if (reply->nodes[0].kind == CLI_ERROR) {
         return partition_again(backup, lane, cli_text(reply, 0));
     }
@@ -293,7 +293,7 @@ static bool piece_take(struct backup *backup, struct lane *lane)
     if (data == 0 || ticket < 0 || keys < 0 || number_of(reply, "partition") != lane->partition) {
         return cli_fail(&backup->error, "the server does not answer with a piece of the partition");
     }
-    backup->moved_ms = cli_now_ms();
+    backup->moved_ms = client_now_ms();
     lane->ticket = (uint64_t)ticket;
     lane->piece += 1;
     lane->keys += (uint64_t)keys;
@@ -349,7 +349,7 @@ static bool lane_reopen(struct backup *backup, struct lane *lane)
 static bool lane_step(struct backup *backup, struct lane *lane)
 {
     struct cli_conn *conn = &lane->conn;
-    if (lane->retry_ms != 0 && cli_now_ms() >= lane->retry_ms) {
+    if (lane->retry_ms != 0 && client_now_ms() >= lane->retry_ms) {
         piece_ask(backup, lane);
     }
     if (cli_conn_flush(conn) < 0 || cli_conn_receive(conn) < 0) {
@@ -370,10 +370,10 @@ static bool step(struct backup *backup)
     for (uint32_t i = 0; i < LANES && is_good; i++) {
         struct lane *lane = &backup->lanes[i];
         bool is_needed = lane->is_busy || backup->next < backup->manifest.partitions;
-        is_good = !is_needed ||
-                  ((lane->conn.fd >= 0 || lane_reopen(backup, lane)) && lane_fill(backup, lane));
+        is_good = !is_needed || ((lane->conn.link.fd >= 0 || lane_reopen(backup, lane)) &&
+                                 lane_fill(backup, lane));
         short out = lane->conn.output.size > 0 ? POLLOUT : 0;
-        fds[i] = (struct pollfd){ .fd = lane->conn.fd, .events = (short)(POLLIN | out) };
+        fds[i] = (struct pollfd){ .fd = lane->conn.link.fd, .events = (short)(POLLIN | out) };
     }
     if (!is_good || (poll(fds, LANES, PAUSE_MS) < 0 && errno != EINTR)) {
         return false;
@@ -397,12 +397,12 @@ static bool partitions_read(struct backup *backup)
         (void)fflush(stdout);
     }
     cli_progress_begin(&backup->progress, "backup", (double)backup->done / partitions);
-    backup->moved_ms = cli_now_ms();
+    backup->moved_ms = client_now_ms();
     backup->synced_ms = backup->moved_ms;
     bool is_good = true;
     while (is_good && backup->done < partitions) {
         is_good =
-            step(backup) && (cli_now_ms() - backup->synced_ms < SYNC_MS || lines_write(backup));
+            step(backup) && (client_now_ms() - backup->synced_ms < SYNC_MS || lines_write(backup));
         cli_progress_show(&backup->progress, (double)backup->done / partitions, backup->all_keys);
     }
     cli_progress_clear(&backup->progress);
@@ -440,7 +440,7 @@ int cli_backup_run(struct cli *cli, const char *dir)
     cli_nodes_init(&backup->nodes, &cli->conn);
     for (uint32_t i = 0; i < LANES; i++) {
         backup->lanes[i].file = -1;
-        cli_nodes_prepare(&backup->nodes, &backup->lanes[i].conn);
+        cli_conn_init_like(&backup->lanes[i].conn, &cli->conn);
     }
     bool is_good = manifest_open(backup) && partitions_learn(backup);
     if (is_good) {

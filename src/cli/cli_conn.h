@@ -1,19 +1,20 @@
 /*
- * cli_conn.h — one connection to a server: open, send, receive, for a program that can wait.
+ * cli_conn.h — the client library's link and greeting, for a program that waits for one server.
  *
- * Opening also says HELLO and authenticates.  A connection that broke is closed and can be opened
+ * struct minidb changes nodes and repeats requests.  A person's commands go to the node that they
+ * named, once and as they are, MULTI and SELECT too.  A connection that broke can be opened
  * again.  While waiting, a readable `cancel_fd` (Ctrl-C) ends the wait with -EINTR; the connection
  * is closed then, because the reply to come would answer the wrong command.
  */
 #pragma once
 
 #include "base/compiler.h"
-#include "network/client/cli_resp.h"
+#include "network/client/client.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { CLI_CONNECT_MS = 5000, CLI_PORT_DEFAULT = 7001 };
+enum { CLI_CONNECT_MS = 5000 };
 
 struct cli_conn {
     char *host; /* owned */
@@ -23,25 +24,24 @@ struct cli_conn {
     uint32_t queued; /* what a SELECT behind MULTI will make of it, plus one; 0: there is none */
     bool wants_resp3;
     bool is_resp3;
-    int fd;        /* -1: closed */
     int cancel_fd; /* borrowed; -1: none */
-    struct cli_parser parser;
-    bool has_reply;      /* the parser holds a reply that was handed out */
-    struct buffer input; /* received; parsed up to input_at */
-    size_t input_at;
+    struct client_link link;
     struct buffer output;
-    uint64_t sent_bytes, received_bytes;
-    char error[256]; /* why the last call failed, for people */
+    char error[328]; /* why the last call failed, for people */
 };
 
 void cli_conn_init(struct cli_conn *conn);
 void cli_conn_deinit(struct cli_conn *conn);
 /* Where to connect to from now on. */
 void cli_conn_target(struct cli_conn *conn, struct slice host, uint16_t port);
+/* Who to be there; both are copied, and may be NULL. */
+void cli_conn_login(struct cli_conn *conn, const char *user, const char *password);
+/* Instead of cli_conn_init: the server, login and protocol of another one. */
+void cli_conn_init_like(struct cli_conn *conn, const struct cli_conn *other);
 /* Connects (closing what was open), authenticates, negotiates.  < 0: conn->error says why. */
 MUST_USE int cli_conn_open(struct cli_conn *conn);
 void cli_conn_close(struct cli_conn *conn);
-/* Sends one command and waits for its reply, which is conn->parser.reply until the next call. < 0:
+/* Sends one command and waits for its reply, which is conn->link.parser.reply until the next call. < 0:
  * the connection is closed; -EINTR: by Ctrl-C. */
 MUST_USE int cli_conn_command(struct cli_conn *conn, const struct slice *args, uint32_t count);
 /* The same for a request that stands in conn->output. */

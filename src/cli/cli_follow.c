@@ -60,7 +60,7 @@ static bool notifications_begin(struct redis *redis)
     struct follow *follow = redis->follow;
     struct slice args[3] = { slice_from("CONFIG"), slice_from("GET"),
                              slice_from("notify-keyspace-events") };
-    const struct cli_reply *reply = &redis->conn.parser.reply;
+    const struct cli_reply *reply = &redis->conn.link.parser.reply;
     if (!redis_ask(redis, args, 3)) {
         return false;
     }
@@ -89,11 +89,6 @@ static int interrupts_open(void)
     return signalfd(-1, &signals, SFD_NONBLOCK | SFD_CLOEXEC);
 }
 
-static char *text_copy(const char *text)
-{
-    return text == NULL ? NULL : memcpy(mem_alloc(strlen(text) + 1), text, strlen(text) + 1);
-}
-
 bool follow_begin(struct redis *redis)
 {
     struct follow *follow = mem_zalloc(sizeof(*follow));
@@ -101,16 +96,12 @@ bool follow_begin(struct redis *redis)
     struct slice args[2] = { slice_from("PSUBSCRIBE"), slice_from("__keyevent@*__:*") };
     redis->follow = follow;
     follow->interrupts = interrupts_open();
-    cli_conn_init(events);
-    cli_conn_target(events, slice_from(redis->conn.host), redis->conn.port);
-    events->user = text_copy(redis->conn.user);
-    events->password = text_copy(redis->conn.password);
-    events->wants_resp3 = false;
+    cli_conn_init_like(events, &redis->conn);
     if (cli_conn_open(events) < 0 || cli_conn_command(events, args, 2) < 0) {
         return cli_fail(&redis->import.error, "%s", events->error);
     }
-    struct slice answer = cli_text(&events->parser.reply, 0);
-    if (events->parser.reply.nodes[0].kind == CLI_ERROR) {
+    struct slice answer = cli_text(&events->link.parser.reply, 0);
+    if (events->link.parser.reply.nodes[0].kind == CLI_ERROR) {
         return cli_fail_text(&redis->import.error, answer);
     }
     return notifications_begin(redis);
@@ -122,7 +113,7 @@ void follow_end(struct redis *redis)
     if (follow == NULL) {
         return;
     }
-    if (follow->flags[0] != '\0' && redis->conn.fd >= 0) {
+    if (follow->flags[0] != '\0' && redis->conn.link.fd >= 0) {
         (void)flags_set(redis, follow->flags[0] == ' ' ? "" : follow->flags);
     }
     (void)close(follow->interrupts);
@@ -158,7 +149,7 @@ static void note(struct follow *follow, uint32_t database, struct slice key)
 /* "pmessage", the pattern, "__keyevent@3__:set", the key. */
 static void event_take(struct redis *redis)
 {
-    const struct cli_reply *reply = &redis->follow->events.parser.reply;
+    const struct cli_reply *reply = &redis->follow->events.link.parser.reply;
     if (reply->count == 3 && slice_equal(cli_text(reply, 1), slice_from("pong"))) {
         redis->follow->has_pong = true;
     }
@@ -199,8 +190,8 @@ bool follow_note(struct redis *redis)
         while (size > 0 && cli_conn_next(&follow->events) == CLI_PARSE_DONE) {
             event_take(redis);
         }
-    } while (size > 0 && follow->events.fd >= 0);
-    if (follow->events.fd < 0) {
+    } while (size > 0 && follow->events.link.fd >= 0);
+    if (follow->events.link.fd < 0) {
         return cli_fail(&redis->import.error, "%s: changes are lost; --replace begins anew",
                         follow->events.error);
     }
@@ -269,7 +260,7 @@ static bool told_all(struct redis *redis)
     follow->has_pong = false;
     cli_request(&follow->events.output, &ping, 1);
     while (!follow->has_pong) {
-        struct pollfd fd = { .fd = follow->events.fd, .events = POLLIN };
+        struct pollfd fd = { .fd = follow->events.link.fd, .events = POLLIN };
         (void)cli_conn_flush(&follow->events);
         (void)poll(&fd, 1, WAIT_MS);
         if (!follow_note(redis)) {
@@ -291,7 +282,7 @@ bool follow_run(struct redis *redis)
     printf("follows: all is here; stop the clients of the old server, then press Ctrl-C\n");
     (void)fflush(stdout);
     while (!follow->is_over) {
-        struct pollfd fds[2] = { { .fd = follow->events.fd, .events = POLLIN },
+        struct pollfd fds[2] = { { .fd = follow->events.link.fd, .events = POLLIN },
                                  { .fd = follow->interrupts, .events = POLLIN } };
         (void)poll(fds, 2, WAIT_MS);
         if (!follow_note(redis) || !waiting_run(redis)) {

@@ -124,8 +124,8 @@ void cli_help_load(struct cli_help *help, struct cli_conn *conn)
 {
     cli_help_free(help);
     struct slice docs[2] = { slice_from("COMMAND"), slice_from("DOCS") };
-    if (conn->fd >= 0 && cli_conn_command(conn, docs, 2) == 0) {
-        cli_help_parse(help, &conn->parser.reply);
+    if (conn->link.fd >= 0 && cli_conn_command(conn, docs, 2) == 0) {
+        cli_help_parse(help, &conn->link.parser.reply);
     }
     if (help->count == 0) {
         builtins_load(help);

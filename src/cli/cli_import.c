@@ -45,13 +45,13 @@ static int64_t ask_number(struct import *import, uint32_t database, const struct
     select[1] = slice_make(number, text_from_u64(database, number));
     const struct cli_node *node = NULL;
     if (cli_conn_command(conn, select, 2) == 0 && cli_conn_command(conn, args, count) == 0) {
-        node = &conn->parser.reply.nodes[0];
+        node = &conn->link.parser.reply.nodes[0];
     }
     if (node != NULL && node->kind == CLI_INTEGER) {
         return node->integer;
     }
-    (void)cli_fail_text(&import->error,
-                        node != NULL ? cli_text(&conn->parser.reply, 0) : slice_from(conn->error));
+    (void)cli_fail_text(&import->error, node != NULL ? cli_text(&conn->link.parser.reply, 0)
+                                                     : slice_from(conn->error));
     return -1;
 }
 
@@ -123,13 +123,13 @@ void import_save(struct import *import, uint64_t part, uint64_t position)
     resume->written = import->load.written;
     resume->kept = import->load.kept;
     resume->expired = import->load.expired;
-    resume->saved_ms = cli_now_ms();
+    resume->saved_ms = client_now_ms();
     cli_resume_save(resume);
 }
 
 bool import_is_due(const struct import *import)
 {
-    return cli_now_ms() - import->resume.saved_ms > SAVE_MS;
+    return client_now_ms() - import->resume.saved_ms > SAVE_MS;
 }
 
 static void progress_count(struct import *import)
@@ -471,9 +471,8 @@ int cli_restore_run(struct cli *cli, const struct cli_move_options *options, con
 
 int cli_import_run(struct cli *cli, const struct cli_move_options *options, const char *from)
 {
-    struct slice host;
-    uint16_t port = 0;
-    if (access(from, F_OK) < 0 && cli_address_parse(slice_from(from), &host, &port)) {
+    struct client_node source;
+    if (access(from, F_OK) < 0 && client_node_parse(slice_from(from), 0, &source)) {
         return import_redis_run(cli, options, from);
     }
     struct import import;

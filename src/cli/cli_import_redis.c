@@ -23,7 +23,7 @@ enum { PAYLOAD_END_BYTES = 10, REDIS_DATABASES_MAX = 1 << 16 };
 bool redis_ask(struct redis *redis, const struct slice *args, uint32_t count)
 {
     int result = cli_conn_command(&redis->conn, args, count);
-    const struct cli_reply *reply = &redis->conn.parser.reply;
+    const struct cli_reply *reply = &redis->conn.link.parser.reply;
     if (result < 0) {
         return cli_fail(&redis->import.error, "%s", redis->conn.error);
     }
@@ -52,7 +52,7 @@ void redis_key_add(struct redis *redis, struct slice key)
 /* Takes cursor and keys out of the reply to SCAN. */
 static bool keys_take(struct redis *redis)
 {
-    const struct cli_reply *reply = &redis->conn.parser.reply;
+    const struct cli_reply *reply = &redis->conn.link.parser.reply;
     redis->keys.size = 0;
     redis->cursor.size = 0;
     if (reply->count < 3 || !cli_is_aggregate(&reply->nodes[2])) {
@@ -103,7 +103,7 @@ static bool forget(struct redis *redis, const struct rdb_record *record)
 
 bool redis_values_take(struct redis *redis, uint32_t database, redis_record_fn *fn, bool is_mirror)
 {
-    const struct cli_reply *reply = &redis->conn.parser.reply;
+    const struct cli_reply *reply = &redis->conn.link.parser.reply;
     for (size_t at = 0; at < redis->keys.size;) {
         size_t behind = at;
         struct slice args[2] = { slice_from(redis->says_when ? "PEXPIRETIME" : "PTTL"),
@@ -220,20 +220,16 @@ static bool write_one(struct import *import, const struct rdb_record *record)
     return import_write(import, record, /* position= */ 0);
 }
 
-static char *text_copy(const char *text)
-{
-    return text == NULL ? NULL : memcpy(mem_alloc(strlen(text) + 1), text, strlen(text) + 1);
-}
-
 static bool source_open(struct redis *redis)
 {
-    struct slice host;
-    uint16_t port = 0;
-    (void)cli_address_parse(slice_from(redis->import.from), &host, &port);
+    const struct cli_move_options *options = redis->import.options;
+    struct client_node source;
     cli_conn_init(&redis->conn);
-    cli_conn_target(&redis->conn, host, port);
-    redis->conn.user = text_copy(redis->import.options->source_user);
-    redis->conn.password = text_copy(redis->import.options->source_password);
+    if (!client_node_parse(slice_from(redis->import.from), 0, &source)) {
+        return cli_fail(&redis->import.error, "%s: not an address", redis->import.from);
+    }
+    cli_conn_target(&redis->conn, slice_from(source.host), source.port);
+    cli_conn_login(&redis->conn, options->source_user, options->source_password);
     redis->conn.wants_resp3 = false;
     return cli_conn_open(&redis->conn) == 0 ||
            cli_fail(&redis->import.error, "%s", redis->conn.error);
@@ -243,7 +239,7 @@ static bool source_open(struct redis *redis)
 static void abilities_ask(struct redis *redis)
 {
     struct slice args[2] = { slice_from("PEXPIRETIME"), slice_from("") };
-    const struct cli_reply *reply = &redis->conn.parser.reply;
+    const struct cli_reply *reply = &redis->conn.link.parser.reply;
     redis->says_when =
         cli_conn_command(&redis->conn, args, 2) == 0 && reply->nodes[0].kind == CLI_INTEGER;
     args[0] = slice_from("FUNCTION");
@@ -262,7 +258,7 @@ static bool databases_ask(struct redis *redis, struct buffer *info)
         return false;
     }
     info->size = 0;
-    buffer_append_slice(info, cli_text(&redis->conn.parser.reply, 0));
+    buffer_append_slice(info, cli_text(&redis->conn.link.parser.reply, 0));
     buffer_append(info, "\n", 2);
     import->total = 0;
     for (uint32_t i = 0; i < REDIS_DATABASES_MAX; i++) {
@@ -278,7 +274,7 @@ static bool stamp_ask(struct redis *redis, uint64_t *out)
     if (!redis_ask(redis, args, 2)) {
         return false;
     }
-    struct slice text = cli_text(&redis->conn.parser.reply, 0);
+    struct slice text = cli_text(&redis->conn.link.parser.reply, 0);
     const char *run_id = memmem(text.data, text.size, "run_id:", 7);
     bool has_id = run_id != NULL && (size_t)(text.data + text.size - run_id) >= 47;
     *out = has_id ? hash_key(slice_make(run_id + 7, 40), 0) : 0;

@@ -16,7 +16,6 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
-#include <sys/socket.h>
 #include <time.h>
 
 enum {
@@ -73,9 +72,9 @@ void cli_load_init(struct cli_load *load, struct cli_nodes *nodes, enum cli_exis
     *load = (struct cli_load){ .nodes = nodes, .existing = existing };
     load->lanes = mem_zalloc(LOAD_LANES * sizeof(*load->lanes));
     for (uint32_t i = 0; i < LOAD_LANES; i++) {
-        cli_nodes_prepare(nodes, &load->lanes[i].conn);
+        cli_conn_init_like(&load->lanes[i].conn, nodes->like);
     }
-    cli_nodes_prepare(nodes, &load->large);
+    cli_conn_init_like(&load->large, nodes->like);
 }
 
 void cli_load_free(struct cli_load *load)
@@ -254,7 +253,7 @@ static void lane_repeat(struct load_lane *lane, const struct sent *sent, struct 
     *again = *sent;
     buffer_append_slice(&lane->bytes, buffer_slice(&copy));
     buffer_free(&copy);
-    uint64_t now = cli_now_ms();
+    uint64_t now = client_now_ms();
     lane->pause_until_ms = now + PAUSE_MS;
     lane->trouble_ms = lane->trouble_ms == 0 ? now : lane->trouble_ms;
 }
@@ -263,7 +262,7 @@ static void error_take(struct cli_load *load, struct load_lane *lane, const stru
                        struct slice request, struct slice error)
 {
     bool passes = cli_error_passes(error);
-    bool is_patient = lane->trouble_ms == 0 || cli_now_ms() - lane->trouble_ms < CLI_PATIENCE_MS;
+    bool is_patient = lane->trouble_ms == 0 || client_now_ms() - lane->trouble_ms < CLI_PATIENCE_MS;
     if (passes && is_patient && sent->kind != SENT_SELECT) {
         lane_repeat(lane, sent, request);
     } else if (passes || load_error_ends_all(error) || sent->kind == SENT_SELECT) {
@@ -279,7 +278,7 @@ static void error_take(struct cli_load *load, struct load_lane *lane, const stru
 
 static void answer_take(struct cli_load *load, struct load_lane *lane)
 {
-    const struct cli_reply *reply = &lane->conn.parser.reply;
+    const struct cli_reply *reply = &lane->conn.link.parser.reply;
     struct sent sent = lane->ring[lane->ended % LANE_REQUESTS];
     struct slice request = slice_make(lane->bytes.data + lane->ended_at, sent.size);
     lane->ended += 1;
@@ -302,20 +301,21 @@ static void answer_take(struct cli_load *load, struct load_lane *lane)
 static void take_oks(struct cli_load *load, struct load_lane *lane)
 {
     struct cli_conn *conn = &lane->conn;
-    while (lane->ended < lane->begun && conn->input.size - conn->input_at >= 5 &&
-           memcmp(conn->input.data + conn->input_at, "+OK\r\n", 5) == 0) {
+    while (lane->ended < lane->begun && conn->link.input.size - conn->link.input_at >= 5 &&
+           memcmp(conn->link.input.data + conn->link.input_at, "+OK\r\n", 5) == 0) {
         const struct sent *sent = &lane->ring[lane->ended++ % LANE_REQUESTS];
         load->written += sent->kind == SENT_WRITE;
         lane->ended_at += sent->size;
         lane->trouble_ms = 0;
-        conn->input_at += 5;
+        conn->link.input_at += 5;
     }
 }
 
 static void answers_take(struct cli_load *load, struct load_lane *lane)
 {
-    const struct cli_parser *parser = &lane->conn.parser;
-    bool is_between = lane->conn.has_reply || (parser->reply.count == 0 && parser->line.size == 0);
+    const struct cli_parser *parser = &lane->conn.link.parser;
+    bool is_between =
+        lane->conn.link.has_reply || (parser->reply.count == 0 && parser->line.size == 0);
     while (lane->ended < lane->begun && load->error.size == 0) {
         if (is_between) {
             take_oks(load, lane);
@@ -351,18 +351,19 @@ static bool lane_reopen(struct cli_load *load, struct load_lane *lane)
 static bool lane_send(struct load_lane *lane)
 {
     size_t size = lane->bytes.size - lane->sent_at;
-    if (size == 0 || (lane->pause_until_ms != 0 && cli_now_ms() < lane->pause_until_ms)) {
+    if (size == 0 || (lane->pause_until_ms != 0 && client_now_ms() < lane->pause_until_ms)) {
         return true;
     }
     lane->pause_until_ms = 0;
-    ssize_t sent = send(lane->conn.fd, lane->bytes.data + lane->sent_at, size, MSG_NOSIGNAL);
+    int64_t sent =
+        client_link_send(&lane->conn.link, slice_make(lane->bytes.data + lane->sent_at, size));
     lane->sent_at += sent > 0 ? (size_t)sent : 0;
-    return sent >= 0 || errno == EAGAIN || errno == EINTR;
+    return sent >= 0;
 }
 
 static bool lane_step(struct cli_load *load, struct load_lane *lane)
 {
-    if (lane->conn.fd < 0 && !lane_reopen(load, lane)) {
+    if (lane->conn.link.fd < 0 && !lane_reopen(load, lane)) {
         return false;
     }
     if (!lane_send(lane) || cli_conn_receive(&lane->conn) < 0) {
@@ -387,7 +388,7 @@ static bool step(struct cli_load *load)
     for (uint32_t i = 0; i < LOAD_LANES; i++) {
         struct load_lane *lane = &load->lanes[i];
         bool wants_out = lane->bytes.size > lane->sent_at && lane->pause_until_ms == 0;
-        fds[i] = (struct pollfd){ .fd = lane->ended < lane->begun ? lane->conn.fd : -1,
+        fds[i] = (struct pollfd){ .fd = lane->ended < lane->begun ? lane->conn.link.fd : -1,
                                   .events = (short)(POLLIN | (wants_out ? POLLOUT : 0)) };
     }
     if (poll(fds, LOAD_LANES, PAUSE_MS) < 0 && errno != EINTR) {
@@ -395,7 +396,7 @@ static bool step(struct cli_load *load)
     }
     for (uint32_t i = 0; i < LOAD_LANES; i++) {
         struct load_lane *lane = &load->lanes[i];
-        bool is_due = fds[i].revents != 0 || lane->pause_until_ms != 0 || lane->conn.fd < 0;
+        bool is_due = fds[i].revents != 0 || lane->pause_until_ms != 0 || lane->conn.link.fd < 0;
         if (lane->ended < lane->begun && is_due && !lane_step(load, lane)) {
             return false;
         }
@@ -437,7 +438,7 @@ bool cli_load_finish(struct cli_load *load)
     for (uint32_t i = 0; i < LOAD_LANES; i++) {
         struct load_lane *lane = &load->lanes[i];
         while (load->error.size == 0 && lane->ended < lane->begun) {
-            if (lane->conn.fd < 0 || lane->sent_at < lane->bytes.size) {
+            if (lane->conn.link.fd < 0 || lane->sent_at < lane->bytes.size) {
                 (void)lane_step(load, lane);
             }
             if (load->error.size == 0 && lane->ended < lane->begun) {

@@ -134,7 +134,7 @@ static bool ask(struct large *large, const char *command, struct slice second, s
 {
     struct slice args[3] = { slice_from(command), second, third };
     bool is_good = cli_conn_command(large->conn, args, third.data != NULL ? 3 : 2) == 0 &&
-                   large->conn->parser.reply.nodes[0].kind != CLI_ERROR;
+                   large->conn->link.parser.reply.nodes[0].kind != CLI_ERROR;
     large->is_failed = !is_good;
     return is_good;
 }
@@ -172,8 +172,8 @@ static void items_send(struct large *large)
         cli_request_arg(out, args[1]);
     }
     buffer_append_slice(out, buffer_slice(&large->body));
-    large->is_failed =
-        cli_conn_answer(large->conn) < 0 || large->conn->parser.reply.nodes[0].kind == CLI_ERROR;
+    large->is_failed = cli_conn_answer(large->conn) < 0 ||
+                       large->conn->link.parser.reply.nodes[0].kind == CLI_ERROR;
     large->body.size = 0;
     large->args = 0;
 }
@@ -215,7 +215,7 @@ static void name_make(struct large *large)
 
 static bool conn_ready(struct cli_load *load, uint32_t database)
 {
-    if (load->large.fd >= 0 && load->large.database == database) {
+    if (load->large.link.fd >= 0 && load->large.database == database) {
         return true;
     }
     load->large.database = database;
@@ -234,7 +234,7 @@ static bool put_in_place(struct large *large, const struct rdb_record *record)
         !ask(large, keeps ? "RENAMENX" : "RENAME", name, large->key)) {
         return false;
     }
-    bool is_kept = keeps && large->conn->parser.reply.nodes[0].integer == 0;
+    bool is_kept = keeps && large->conn->link.parser.reply.nodes[0].integer == 0;
     large->load->kept += is_kept;
     large->load->written += !is_kept;
     return !is_kept || ask(large, "DEL", name, none);
@@ -271,11 +271,11 @@ enum after_error { AGAIN, LEAVE_IT, STOP };
 static enum after_error after_error(struct large *large, uint64_t started_ms)
 {
     struct cli_load *load = large->load;
-    bool is_open = large->conn->fd >= 0;
+    bool is_open = large->conn->link.fd >= 0;
     struct slice error =
-        is_open ? cli_text(&large->conn->parser.reply, 0) : slice_from(large->conn->error);
+        is_open ? cli_text(&large->conn->link.parser.reply, 0) : slice_from(large->conn->error);
     if (!is_open || cli_error_passes(error)) {
-        if (cli_now_ms() - started_ms < 2 * CLI_PATIENCE_MS) {
+        if (client_now_ms() - started_ms < 2 * CLI_PATIENCE_MS) {
             cli_sleep_ms(200);
             return AGAIN;
         }
@@ -298,7 +298,7 @@ bool load_large(struct cli_load *load, const struct rdb_record *record)
     enum rdb_result read = form_of(record, &form);
     large.type = form.type;
     name_make(&large);
-    uint64_t started_ms = cli_now_ms();
+    uint64_t started_ms = client_now_ms();
     bool is_done = false;
     enum after_error next = AGAIN;
     while (!is_done && next == AGAIN) {

@@ -69,7 +69,7 @@ static void answers_take(struct sending *sending)
 {
     for (; sending->waiting > 0 && !sending->is_failed; sending->waiting--) {
         sending->is_failed = cli_conn_answer(sending->conn) < 0 ||
-                             sending->conn->parser.reply.nodes[0].kind == CLI_ERROR;
+                             sending->conn->link.parser.reply.nodes[0].kind == CLI_ERROR;
     }
 }
 

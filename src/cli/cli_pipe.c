@@ -11,7 +11,6 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 enum {
@@ -37,13 +36,6 @@ struct pipe_run {
     bool shows_progress;
 };
 
-static uint64_t now_ms(void)
-{
-    struct timespec now;
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 static void progress_clear(struct pipe_run *run)
 {
     if (run->shown_ms > 0) {
@@ -53,7 +45,7 @@ static void progress_clear(struct pipe_run *run)
 
 static void progress_show(struct pipe_run *run)
 {
-    uint64_t now = now_ms();
+    uint64_t now = client_now_ms();
     uint64_t took = now - run->started_ms;
     if (!run->shows_progress || took < PROGRESS_AFTER_MS ||
         now - run->shown_ms < PROGRESS_EVERY_MS) {
@@ -153,7 +145,7 @@ static void out_write(struct pipe_run *run)
 static void reply_take(struct pipe_run *run)
 {
     uint64_t line = run->lines[run->ended++ % PIPE_WINDOW];
-    const struct cli_reply *reply = &run->cli->conn.parser.reply;
+    const struct cli_reply *reply = &run->cli->conn.link.parser.reply;
     if (reply->nodes[0].kind == CLI_ERROR) {
         error_print(run, line, cli_text(reply, 0));
         return;
@@ -182,7 +174,7 @@ static bool step(struct pipe_run *run)
 {
     struct cli_conn *conn = &run->cli->conn;
     short out = conn->output.size > 0 ? POLLOUT : 0;
-    struct pollfd fds[2] = { { .fd = conn->fd, .events = (short)(POLLIN | out) },
+    struct pollfd fds[2] = { { .fd = conn->link.fd, .events = (short)(POLLIN | out) },
                              { .fd = wants_input(run) ? STDIN_FILENO : -1, .events = POLLIN } };
     if (poll(fds, 2, run->shows_progress ? PROGRESS_EVERY_MS : -1) < 0) {
         return errno == EINTR;
@@ -207,7 +199,7 @@ static bool step(struct pipe_run *run)
 
 int cli_pipe_run(struct cli *cli)
 {
-    struct pipe_run run = { .cli = cli, .started_ms = now_ms() };
+    struct pipe_run run = { .cli = cli, .started_ms = client_now_ms() };
     run.shows_progress = isatty(STDERR_FILENO) == 1;
     bool is_open = true;
     while (is_open) {

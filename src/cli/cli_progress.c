@@ -18,20 +18,20 @@ void cli_progress_begin(struct cli_progress *progress, const char *what, double 
     *progress = (struct cli_progress){
         .what = what,
         .is_shown = isatty(STDERR_FILENO) == 1,
-        .started_ms = cli_now_ms(),
+        .started_ms = client_now_ms(),
         .begun_at = done,
     };
 }
 
 double cli_progress_seconds(const struct cli_progress *progress)
 {
-    uint64_t took_ms = cli_now_ms() - progress->started_ms;
+    uint64_t took_ms = client_now_ms() - progress->started_ms;
     return (double)(took_ms > 0 ? took_ms : 1) / 1000;
 }
 
 void cli_progress_show(struct cli_progress *progress, double done, uint64_t keys)
 {
-    uint64_t now = cli_now_ms();
+    uint64_t now = client_now_ms();
     if (!progress->is_shown || now - progress->shown_ms < EVERY_MS) {
         return;
     }

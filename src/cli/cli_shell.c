@@ -23,7 +23,6 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/signalfd.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <wchar.h>
@@ -173,12 +172,12 @@ static void prompt_make(struct shell *shell)
         (void)snprintf(database, sizeof(database), "[%u]", shell->cli->conn.database);
     }
     char faults[32] = "";
-    uint32_t count = shell->cli->conn.fd < 0 ? 0 : cli_faults_count(&shell->faults);
+    uint32_t count = shell->cli->conn.link.fd < 0 ? 0 : cli_faults_count(&shell->faults);
     if (count > 0) {
         (void)snprintf(faults, sizeof(faults), " (%u fault%s)", count, count > 1 ? "s" : "");
     }
     (void)snprintf(shell->prompt, sizeof(shell->prompt), "%s%s%s%s> ", name, database, faults,
-                   shell->cli->conn.fd < 0 ? " (not connected)" : "");
+                   shell->cli->conn.link.fd < 0 ? " (not connected)" : "");
 }
 
 int cli_shell_run(struct cli *cli)
@@ -215,20 +214,12 @@ static bool is_command(const struct shell *shell, const char *name)
     return shell->args.count > 0 && slice_equal_nocase(shell->args.items[0], name);
 }
 
-/* True when the server has closed the connection while nobody looked. */
-static bool is_gone(const struct cli_conn *conn)
-{
-    char byte = 0;
-    ssize_t size = conn->fd < 0 ? 0 : recv(conn->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
-    return size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR);
-}
-
 static bool connection_ready(struct shell *shell)
 {
-    if (!is_gone(&shell->cli->conn)) {
+    if (!client_link_is_gone(&shell->cli->conn.link)) {
         return true;
     }
-    if (shell->cli->conn.fd >= 0) {
+    if (shell->cli->conn.link.fd >= 0) {
         printf("the connection was lost\n");
     }
     return shell_connect(shell, /* is_again= */ true);
@@ -238,7 +229,7 @@ static void reply_show(struct shell *shell)
 {
     struct cli *cli = shell->cli;
     struct buffer out = { 0 };
-    cli_print(&out, cli->style, &cli->conn.parser.reply, shell->args.items, shell->args.count);
+    cli_print(&out, cli->style, &cli->conn.link.parser.reply, shell->args.items, shell->args.count);
     cli_write(cli, buffer_slice(&out));
     buffer_free(&out);
     bool logged_in = is_command(shell, "auth") && !cli_reply_is_error(cli);
@@ -280,7 +271,7 @@ static void command_send(struct shell *shell)
 static void connect_run(struct shell *shell)
 {
     const struct cli_args *args = &shell->args;
-    uint64_t port = CLI_PORT_DEFAULT;
+    uint64_t port = CLIENT_PORT_DEFAULT;
     bool ok = args->count == 2 || (args->count == 3 && text_to_u64(args->items[2], &port));
     if (!ok || port == 0 || port > UINT16_MAX) {
         printf("usage: connect host [port]\n");

@@ -42,7 +42,7 @@ static bool ask(struct cli *cli, const char *command, const char *argument)
 /* The number behind "\nname:" of INFO's text; 0 when it is not there. */
 static double info_number(const struct cli *cli, const char *name)
 {
-    struct slice text = cli_text(&cli->conn.parser.reply, 0);
+    struct slice text = cli_text(&cli->conn.link.parser.reply, 0);
     size_t size = strlen(name);
     for (size_t at = 0; at + size + 1 < text.size; at++) {
         bool begins = at == 0 || text.data[at - 1] == '\n';
@@ -106,7 +106,7 @@ int cli_stat_run(struct cli *cli)
         if (cli_conn_command(&cli->conn, &dbsize, 1) < 0) {
             return failed(cli);
         }
-        int64_t keys = cli->conn.parser.reply.nodes[0].integer;
+        int64_t keys = cli->conn.link.parser.reply.nodes[0].integer;
         if (!ask(cli, "INFO", "")) {
             return failed(cli);
         }
@@ -152,7 +152,7 @@ static void watch_save(struct cli *cli)
     printf("\r\033[K");
     if (is_cancelled) {
         printf("still saving in the background\n");
-    } else if (cli->conn.fd >= 0) {
+    } else if (cli->conn.link.fd >= 0) {
         printf("saved in %.1f s\n", (double)(now_us() - started_us) / 1000000);
     }
 }
@@ -183,7 +183,7 @@ static int64_t map_number(const struct cli_reply *reply, const char *name)
 
 static void watch_moves(struct cli *cli)
 {
-    const struct cli_reply *reply = &cli->conn.parser.reply;
+    const struct cli_reply *reply = &cli->conn.link.parser.reply;
     bool is_cancelled = false;
     while (!is_cancelled && ask(cli, "MIGRATE", "STATUS")) {
         int64_t moves = map_number(reply, "running") + map_number(reply, "waiting");
@@ -203,7 +203,7 @@ static void watch_moves(struct cli *cli)
     printf("\r\033[K");
     if (is_cancelled) {
         printf("partitions still move in the background\n");
-    } else if (cli->conn.fd >= 0) {
+    } else if (cli->conn.link.fd >= 0) {
         printf("all partitions are where they should be\n");
     }
 }

@@ -8,7 +8,7 @@
 #include <poll.h>
 #include <sys/random.h>
 
-static char *text_copy(const char *text)
+char *client_text_copy(const char *text)
 {
     size_t size = text == NULL ? 0 : strlen(text) + 1;
     return size == 0 ? NULL : memcpy(mem_alloc(size), text, size);
@@ -39,8 +39,8 @@ struct minidb *minidb_open(const struct minidb_options *options)
     struct minidb *db = mem_zalloc(sizeof(*db));
     uint32_t timeout_ms = options->timeout_ms != 0 ? options->timeout_ms : CLIENT_TIMEOUT_MS;
     db->nodes = nodes;
-    db->user = text_copy(options->user);
-    db->password = text_copy(options->password);
+    db->user = client_text_copy(options->user);
+    db->password = client_text_copy(options->password);
     db->database = options->database;
     db->timeout_ms = timeout_ms < CLIENT_TIMEOUT_MS_MAX ? timeout_ms : CLIENT_TIMEOUT_MS_MAX;
     db->patience_ms = CLIENT_PATIENCE_MS;

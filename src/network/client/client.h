@@ -62,6 +62,8 @@ struct minidb {
 };
 
 uint64_t client_now_ms(void);
+/* Owned by the caller; NULL of NULL. */
+char *client_text_copy(const char *text);
 /* Everything that can be done without waiting. */
 void client_step(struct minidb *db, uint64_t now_ms);
 /* Tells what became of requests, and frees the list. */

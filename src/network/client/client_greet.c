@@ -18,7 +18,8 @@ void client_greet_begin(struct client_greeting *greeting, const struct client_gr
 {
     greeting->wire.size = 0;
     greeting->count = greeting->answered = 0;
-    greeting->has_numbers = greeting->is_hopeless = false;
+    greeting->is_resp3 = greeting->has_numbers = greeting->is_hopeless = false;
+    greeting->takes_any = words->takes_any;
     greeting->refusal[0] = '\0';
     if (words->password != NULL) {
         struct slice auth[3] = { slice_from("AUTH") };
@@ -29,11 +30,16 @@ void client_greet_begin(struct client_greeting *greeting, const struct client_gr
         auth[count++] = slice_from(words->password);
         say(greeting, GREET_AUTH, auth, count);
     }
-    say(greeting, GREET_HELLO, (struct slice[]){ slice_from("HELLO"), slice_from("3") }, 2);
+    if (!words->stays_resp2) {
+        say(greeting, GREET_HELLO, (struct slice[]){ slice_from("HELLO"), slice_from("3") }, 2);
+    }
     if (words->database != 0) {
         char number[TEXT_I64_BYTES_MAX];
         struct slice text = slice_make(number, text_from_u64(words->database, number));
         say(greeting, GREET_SELECT, (struct slice[]){ slice_from("SELECT"), text }, 2);
+    }
+    if (words->takes_any) {
+        return;
     }
     say(greeting, GREET_PING, (struct slice[]){ slice_from("PING") }, 1);
     struct slice info[] = { slice_from("COMMAND"), slice_from("INFO"), slice_from("ONCE") };
@@ -65,24 +71,10 @@ static bool begins(struct slice text, const char *word)
 /* Redis says here whether it is a replica, which would refuse writes and answer old values. */
 static void take_hello(struct client_greeting *greeting, const struct cli_reply *reply)
 {
-    uint32_t role = is_error(reply) ? 0 : cli_map_find(reply, 0, "role");
+    greeting->is_resp3 = !is_error(reply); /* else it knows no HELLO, or wants AUTH first */
+    uint32_t role = is_error(reply) || greeting->takes_any ? 0 : cli_map_find(reply, 0, "role");
     if (role != 0 && !slice_equal_nocase(cli_text(reply, role), "master")) {
         refuse(greeting, slice_from("this is a replica"));
-    }
-}
-
-static void take_nodes(const struct cli_reply *reply, struct client_nodes *nodes)
-{
-    if (reply->nodes[0].kind != CLI_ARRAY || reply->nodes[0].count < 2) {
-        return; /* Redis has no such command, and a lone node knows nobody else */
-    }
-    client_nodes_learn_begin(nodes);
-    for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
-        uint32_t address = cli_map_find(reply, at, "address");
-        uint32_t state = cli_map_find(reply, at, "state");
-        if (address != 0 && state != 0 && slice_equal_nocase(cli_text(reply, state), "alive")) {
-            client_nodes_learn(nodes, cli_text(reply, address));
-        }
     }
 }
 
@@ -110,7 +102,9 @@ bool client_greet_take(struct client_greeting *greeting, const struct cli_reply 
                                 reply->nodes[1].kind == CLI_ARRAY;
         break;
     case GREET_NODES:
-        take_nodes(reply, nodes);
+        if (nodes != NULL) {
+            client_nodes_learn_all(nodes, reply);
+        }
         break;
     case GREET_LEVEL:
     case GREET_STEPS:

@@ -24,6 +24,8 @@ struct client_greeting {
     struct buffer wire;
     uint8_t steps[GREET_STEPS];
     uint32_t count, answered;
+    bool takes_any;
+    bool is_resp3;
     bool has_numbers;
     bool is_hopeless;  /* the user has to change something: password, database */
     char refusal[160]; /* why this node does not do; empty: it does */
@@ -33,10 +35,13 @@ struct client_greeting_words {
     const char *user, *password; /* NULL: none */
     unsigned database;
     const char *level; /* of the requests that follow first; NULL: the node's */
+    bool stays_resp2;
+    bool takes_any; /* also a replica, or a node that loads: nothing is asked about it */
 };
 
 void client_greet_begin(struct client_greeting *greeting,
                         const struct client_greeting_words *words);
-/* Takes the next answer; false when it was the last one, or a refusal. */
+/* Takes the next answer; false when it was the last one, or a refusal.  `nodes` learns who else
+ * there is; NULL: nobody wants to know. */
 bool client_greet_take(struct client_greeting *greeting, const struct cli_reply *reply,
                        struct client_nodes *nodes);

@@ -111,10 +111,22 @@ enum client_link_state client_link_connected(struct client_link *link)
         addresses_free(link);
         return CLIENT_LINK_UP;
     }
+    return client_link_try_next(link, error) ? CLIENT_LINK_NOT_YET : CLIENT_LINK_FAILED;
+}
+
+bool client_link_try_next(struct client_link *link, int error)
+{
     failed(link, strerror(error));
     socket_close(link);
     link->tried = link->tried->ai_next;
-    return address_try(link) ? CLIENT_LINK_NOT_YET : CLIENT_LINK_FAILED;
+    return address_try(link);
+}
+
+bool client_link_is_gone(const struct client_link *link)
+{
+    char byte = 0;
+    ssize_t size = link->fd < 0 ? 0 : recv(link->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+    return size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR);
 }
 
 /* ── bytes ───────────────────────────────────────────────────────────────────────────────────── */

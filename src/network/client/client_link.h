@@ -24,6 +24,10 @@ void client_link_free(struct client_link *link);
 MUST_USE bool client_link_open(struct client_link *link, const char *host, uint16_t port);
 enum client_link_state { CLIENT_LINK_UP, CLIENT_LINK_NOT_YET, CLIENT_LINK_FAILED };
 enum client_link_state client_link_connected(struct client_link *link);
+/* The address that is being tried has failed with this errno; false: it was the last. */
+MUST_USE bool client_link_try_next(struct client_link *link, int error);
+/* Closed, by us or by the other side while nobody looked. */
+bool client_link_is_gone(const struct client_link *link);
 void client_link_close(struct client_link *link);
 /* Bytes that the socket took; < 0: it is broken. */
 int64_t client_link_send(struct client_link *link, struct slice bytes);

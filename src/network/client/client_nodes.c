@@ -6,18 +6,26 @@
 #include "base/mem.h"
 #include "base/text.h"
 
-static bool address_parse(struct slice text, struct client_node *out)
+#include <stdio.h>
+
+void client_node_name(const char *host, uint16_t port, char *out, size_t size)
+{
+    bool is_v6 = strchr(host, ':') != NULL;
+    (void)snprintf(out, size, is_v6 ? "[%s]:%u" : "%s:%u", host, (unsigned)port);
+}
+
+bool client_node_parse(struct slice text, uint16_t port, struct client_node *out)
 {
     const char *colon = text.size > 0 ? memrchr(text.data, ':', text.size) : NULL;
     struct slice host = text;
-    uint64_t port = CLIENT_PORT_DEFAULT;
+    uint64_t number = port;
     bool is_bracketed = text.size > 0 && text.data[0] == '[';
     bool has_port = colon != NULL && (!is_bracketed || colon[-1] == ']') &&
                     (is_bracketed || memchr(text.data, ':', text.size) == colon);
     if (has_port) { /* a bare IPv6 address has more colons, and no port */
         host.size = (size_t)(colon - text.data);
         struct slice digits = slice_make(colon + 1, text.size - host.size - 1);
-        if (!text_to_u64(digits, &port) || port == 0 || port > UINT16_MAX) {
+        if (!text_to_u64(digits, &number) || number > UINT16_MAX) {
             return false;
         }
     }
@@ -27,10 +35,10 @@ static bool address_parse(struct slice text, struct client_node *out)
         }
         host = slice_make(host.data + 1, host.size - 2);
     }
-    if (host.size == 0 || host.size >= CLIENT_HOST_BYTES_MAX) {
+    if (number == 0 || host.size == 0 || host.size >= CLIENT_HOST_BYTES_MAX) {
         return false;
     }
-    *out = (struct client_node){ .port = (uint16_t)port };
+    *out = (struct client_node){ .port = (uint16_t)number };
     memcpy(out->host, host.data, host.size);
     return true;
 }
@@ -62,7 +70,8 @@ bool client_nodes_give(struct client_nodes *nodes, struct slice text)
         }
         struct client_node node;
         if (end > at) {
-            if (!address_parse(slice_make(text.data + at, end - at), &node)) {
+            if (!client_node_parse(slice_make(text.data + at, end - at), CLIENT_PORT_DEFAULT,
+                                   &node)) {
                 return false;
             }
             node.is_given = true;
@@ -81,7 +90,7 @@ void client_nodes_free(struct client_nodes *nodes)
 
 /* Those that the last list named and this one does not are forgotten; the one in use stays, as it
  * is the one that answers. */
-void client_nodes_learn_begin(struct client_nodes *nodes)
+static void learned_forget(struct client_nodes *nodes)
 {
     uint32_t kept = 0;
     uint32_t at = 0;
@@ -106,12 +115,44 @@ static bool means_here(const struct client_node *node)
     return is_here;
 }
 
+static bool named_parse(const struct client_nodes *nodes, struct slice address,
+                        struct client_node *out)
+{
+    return client_node_parse(address, CLIENT_PORT_DEFAULT, out) &&
+           (!means_here(out) || means_here(&nodes->list[nodes->at]));
+}
+
+bool client_nodes_believes(const struct client_nodes *nodes, struct slice address)
+{
+    struct client_node node;
+    return named_parse(nodes, address, &node);
+}
+
 void client_nodes_learn(struct client_nodes *nodes, struct slice address)
 {
     struct client_node node;
-    if (address_parse(address, &node) &&
-        (!means_here(&node) || means_here(&nodes->list[nodes->at]))) {
+    if (named_parse(nodes, address, &node)) {
         node_add(nodes, &node);
+    }
+}
+
+/* Also those that are not alive now: the list is next needed when things have changed.  They stand
+ * behind the others. */
+void client_nodes_learn_all(struct client_nodes *nodes, const struct cli_reply *reply)
+{
+    if (reply->nodes[0].kind != CLI_ARRAY || reply->nodes[0].count < 2) {
+        return; /* Redis has no such command, and a lone node knows nobody else */
+    }
+    learned_forget(nodes);
+    for (int round = 0; round < 2; round++) {
+        for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
+            uint32_t address = cli_map_find(reply, at, "address");
+            uint32_t state = cli_map_find(reply, at, "state");
+            bool is_alive = state != 0 && slice_equal_nocase(cli_text(reply, state), "alive");
+            if (address != 0 && (is_alive || round == 1)) {
+                client_nodes_learn(nodes, cli_text(reply, address));
+            }
+        }
     }
 }
 

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "base/compiler.h"
-#include "base/slice.h"
+#include "network/client/cli_resp.h"
 
 #include <stdint.h>
 
@@ -34,14 +34,21 @@ struct client_nodes {
     uint32_t at; /* the one in use, or tried last */
 };
 
+/* One address.  `port` is that of one without; 0: it has to have one. */
+MUST_USE bool client_node_parse(struct slice text, uint16_t port, struct client_node *out);
+/* "127.0.0.1:7001" or "[::1]:7001". */
+void client_node_name(const char *host, uint16_t port, char *out, size_t size);
+
 /* "host:port", "host", "[::1]:7001"; several with spaces or commas.  False: it is none. */
 MUST_USE bool client_nodes_give(struct client_nodes *nodes, struct slice text);
 void client_nodes_free(struct client_nodes *nodes);
 
-/* The cluster's own list begins.  An address that means "this machine" is learned only from a node
- * that was reached here: elsewhere it would lead to another database. */
-void client_nodes_learn_begin(struct client_nodes *nodes);
+/* Whether an address that the node in use has named may be believed.  One that means "this machine"
+ * may only if that node was reached here: elsewhere it would lead to another database. */
+bool client_nodes_believes(const struct client_nodes *nodes, struct slice address);
 void client_nodes_learn(struct client_nodes *nodes, struct slice address);
+/* The cluster's own list: the reply to NODES. */
+void client_nodes_learn_all(struct client_nodes *nodes, const struct cli_reply *reply);
 
 /* Goes to the next node that may be tried; NULL: none before *out_ready_ms. */
 struct client_node *client_nodes_next(struct client_nodes *nodes, uint64_t now_ms,

@@ -283,9 +283,7 @@ static void dial(struct minidb *db, uint64_t now_ms)
         if (node == NULL) {
             return;
         }
-        bool is_v6 = strchr(node->host, ':') != NULL;
-        (void)snprintf(db->node, sizeof(db->node), is_v6 ? "[%s]:%u" : "%s:%u", node->host,
-                       (unsigned)node->port);
+        client_node_name(node->host, node->port, db->node, sizeof(db->node));
         if (client_link_open(&db->link, node->host, node->port)) {
             db->state = CLIENT_CONNECTING;
             db->heard_ms = now_ms;
@@ -298,7 +296,9 @@ static void dial(struct minidb *db, uint64_t now_ms)
 static void greet(struct minidb *db, uint64_t now_ms)
 {
     const char *level = client_queue_level(&db->queue);
-    struct client_greeting_words words = { db->user, db->password, db->database, level };
+    struct client_greeting_words words = {
+        .user = db->user, .password = db->password, .database = db->database, .level = level
+    };
     client_greet_begin(&db->greeting, &words);
     db->greeting_sent = 0;
     db->heard_ms = now_ms;
