@@ -23,7 +23,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PATH_BYTES = 4096, SAVE_MS = 1000, SHOW_KEYS = 1024 };
+enum { PATH_BYTES = 4096, SAVE_MS = 1000, PAUSE_MS = 200, SHOW_KEYS = 1024 };
 
 /* ── the course of it ────────────────────────────────────────────────────────────────────────── */
 
@@ -35,6 +35,21 @@ void import_init(struct import *import, struct cli *cli, const struct cli_move_o
     cli_load_init(&import->load, &import->nodes, options->existing);
 }
 
+/* True: the reply is there, and no error.  Errors that pass are waited for. */
+static bool ask_patiently(struct cli_conn *conn, const struct slice *args, uint32_t count)
+{
+    const struct cli_reply *reply = &conn->link.parser.reply;
+    uint64_t end_ms = client_now_ms() + CLI_PATIENCE_MS;
+    while (cli_conn_command(conn, args, count) == 0) {
+        bool is_error = reply->nodes[0].kind == CLI_ERROR;
+        if (!is_error || !cli_error_passes(cli_text(reply, 0)) || client_now_ms() > end_ms) {
+            return !is_error;
+        }
+        cli_sleep_ms(PAUSE_MS);
+    }
+    return false;
+}
+
 /* Asks the cluster in one of its databases; -1: import->error. */
 static int64_t ask_number(struct import *import, uint32_t database, const struct slice *args,
                           uint32_t count)
@@ -43,15 +58,13 @@ static int64_t ask_number(struct import *import, uint32_t database, const struct
     char number[TEXT_I64_BYTES_MAX];
     struct slice select[2] = { slice_from("SELECT") };
     select[1] = slice_make(number, text_from_u64(database, number));
-    const struct cli_node *node = NULL;
-    if (cli_conn_command(conn, select, 2) == 0 && cli_conn_command(conn, args, count) == 0) {
-        node = &conn->link.parser.reply.nodes[0];
+    const struct cli_reply *reply = &conn->link.parser.reply;
+    if (ask_patiently(conn, select, 2) && ask_patiently(conn, args, count) &&
+        reply->nodes[0].kind == CLI_INTEGER) {
+        return reply->nodes[0].integer;
     }
-    if (node != NULL && node->kind == CLI_INTEGER) {
-        return node->integer;
-    }
-    (void)cli_fail_text(&import->error, node != NULL ? cli_text(&conn->link.parser.reply, 0)
-                                                     : slice_from(conn->error));
+    (void)cli_fail_text(&import->error,
+                        conn->link.fd >= 0 ? cli_text(reply, 0) : slice_from(conn->error));
     return -1;
 }
 

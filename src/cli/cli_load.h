@@ -85,7 +85,8 @@ bool load_stream_digest(struct slice value, struct rdb_form form, uint64_t *out_
                         uint64_t *out_length);
 /* Makes the stream under this name; false: conn->error, or its last reply, says why not. */
 MUST_USE bool load_stream_send(struct cli_conn *conn, struct slice name, struct slice value,
-                               struct rdb_form form, enum rdb_result *out_read);
+                               struct rdb_form form, enum rdb_result *out_read,
+                               uint32_t *out_unanswered);
 
 /* Readable, and cut if it is long. */
 void load_show_key(struct slice key, char out[LOAD_SAMPLE_BYTES * 4]);

@@ -82,8 +82,9 @@ struct large {
     char name[NAME_BYTES]; /* meanwhile */
     struct buffer body;    /* items, as arguments of the next request */
     uint32_t args;
-    uint64_t expire_ms; /* of all fields in it; 0: they never do */
-    bool is_failed;     /* conn->error or the last reply says why */
+    uint64_t expire_ms;  /* of all fields in it; 0: they never do */
+    uint32_t unanswered; /* requests behind one that failed */
+    bool is_failed;      /* conn->error or the last reply says why */
 };
 
 /* The form byte alone, as the value's reader wants it. */
@@ -253,8 +254,8 @@ static bool try_once(struct large *large, const struct rdb_record *record, struc
         return false;
     }
     if (form.type == KV_STREAM) {
-        large->is_failed =
-            !load_stream_send(large->conn, slice_from(large->name), record->value, form, out_read);
+        large->is_failed = !load_stream_send(large->conn, slice_from(large->name), record->value,
+                                             form, out_read, &large->unanswered);
     } else {
         *out_read = rdb_visit_items(&reader, form, item_add, large);
         items_send(large);
@@ -263,6 +264,16 @@ static bool try_once(struct large *large, const struct rdb_record *record, struc
         return ask(large, "DEL", slice_from(large->name), none);
     }
     return !large->is_failed && put_in_place(large, record);
+}
+
+/* Requests behind the one that failed may still be on their way.  Their answers must not be taken
+ * for those of the next try. */
+static void answers_drop(struct large *large)
+{
+    while (large->unanswered > 0 && cli_conn_answer(large->conn) == 0) {
+        large->unanswered--;
+    }
+    large->unanswered = 0;
 }
 
 enum after_error { AGAIN, LEAVE_IT, STOP };
@@ -276,12 +287,13 @@ static enum after_error after_error(struct large *large, uint64_t started_ms)
         is_open ? cli_text(&large->conn->link.parser.reply, 0) : slice_from(large->conn->error);
     if (!is_open || cli_error_passes(error)) {
         if (client_now_ms() - started_ms < 2 * CLI_PATIENCE_MS) {
+            answers_drop(large);
             cli_sleep_ms(200);
             return AGAIN;
         }
     } else if (!load_error_ends_all(error)) {
         cli_load_refuse(load, error, large->key);
-        cli_conn_close(large->conn); /* answers may still be on their way */
+        answers_drop(large);
         return conn_ready(load, load->large.database) &&
                        ask(large, "DEL", slice_from(large->name), slice_make(NULL, 0))
                    ? LEAVE_IT

@@ -198,7 +198,7 @@ static void groups_send(struct sending *sending)
 }
 
 bool load_stream_send(struct cli_conn *conn, struct slice name, struct slice value,
-                      struct rdb_form form, enum rdb_result *out_read)
+                      struct rdb_form form, enum rdb_result *out_read, uint32_t *out_unanswered)
 {
     struct reading reading;
     struct sending sending = { .conn = conn, .name = name };
@@ -211,5 +211,6 @@ bool load_stream_send(struct cli_conn *conn, struct slice name, struct slice val
         answers_take(&sending);
     }
     drop(&reading);
+    *out_unanswered = sending.waiting;
     return !sending.is_failed;
 }

@@ -56,8 +56,9 @@ int cli_nodes_open(struct cli_nodes *nodes, struct cli_conn *conn)
 
 bool cli_error_passes(struct slice error)
 {
-    static const char *const words[] = { "NOQUORUM ",    "UNKNOWN ",  "LOADING ",   "BUSY ",
-                                         "CLUSTERDOWN ", "TRYAGAIN ", "NOREADOUT ", "MASTERDOWN " };
+    static const char *const words[] = { "NOQUORUM ",  "UNKNOWN ",     "LOADING ",
+                                         "BUSY ",      "CLUSTERDOWN ", "TRYAGAIN ",
+                                         "NOREADOUT ", "MASTERDOWN ",  "RATELIMIT " };
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
         size_t size = strlen(words[i]);
         if (error.size >= size && memcmp(error.data, words[i], size) == 0) {
