@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 enum { EXIT_USAGE = 2, TIMEOUT_MS = 10000, NODES_BYTES = 4096, SHOW_US = 250000 };
+enum { DBS_MAX = 1 + VERIFY_CLIENTS_MAX + VERIFY_MEMBERS_MAX };
 
 static const char usage[] =
     "usage: minidb-cli [-h host] [-p port] [-a password] verify [options]\n\n"
@@ -29,8 +30,8 @@ static const char usage[] =
     "  --rate number         operations a second, of all clients together [1000]\n"
     "  --levels list         of reads: any,quorum,strong; all, which fails while a node is down\n"
     "                        [any,quorum,strong]\n"
-    "  --faults list         partition,delay,drop,disk,clock (nodes with --chaos yes), failover;\n"
-    "                        none; auto: what the nodes allow but for failover [auto]\n"
+    "  --faults list         partition,deaf,mute,delay,drop,disk,clock (nodes with --chaos yes),\n"
+    "                        failover; none; auto: what the nodes allow but for failover [auto]\n"
     "  --seed number         repeats a schedule [drawn]\n"
     "  --nodes list          more nodes, host:port; of a cluster one is enough\n"
     "  --svg file            a picture of the timeline\n"
@@ -134,22 +135,44 @@ uint64_t verify_now_us(const struct verify *verify)
     return clock_us() - verify->start_us;
 }
 
-static struct minidb *client_of(struct verify *verify, uint32_t i)
+/* All that are open; returns how many. */
+static uint32_t dbs_list(const struct verify *verify, struct minidb *out[DBS_MAX])
 {
-    return i < verify->options.clients ? verify->clients[i].db : verify->master;
+    uint32_t count = 0;
+    out[count++] = verify->master;
+    for (uint32_t i = 0; i < verify->options.clients; i++) {
+        out[count++] = verify->clients[i].db;
+    }
+    for (uint32_t i = 0; i < verify->members_count; i++) {
+        if (verify->members[i].db != NULL) {
+            out[count++] = verify->members[i].db;
+        }
+    }
+    return count;
+}
+
+static bool is_idle(const struct verify *verify)
+{
+    struct minidb *dbs[DBS_MAX];
+    size_t pending = 0;
+    for (uint32_t i = dbs_list(verify, dbs); i > 0; i--) {
+        pending += minidb_pending(dbs[i - 1]);
+    }
+    return pending == 0 && verify_load_is_idle(verify);
 }
 
 /* Waits for whatever comes first, and lets every client do its part. */
 static void wait_once(struct verify *verify, int signals, uint64_t due_us)
 {
-    struct pollfd fds[VERIFY_CLIENTS_MAX + 2];
-    uint32_t count = (uint32_t)verify->options.clients + 1;
+    struct pollfd fds[DBS_MAX + 1];
+    struct minidb *dbs[DBS_MAX];
+    uint32_t count = dbs_list(verify, dbs);
     uint64_t now_us = verify_now_us(verify);
     uint64_t left_ms = due_us > now_us ? (due_us - now_us) / 1000 + 1 : 0;
     int timeout_ms = left_ms < 1000 ? (int)left_ms : 1000;
     for (uint32_t i = 0; i < count; i++) {
         struct minidb_wants wants;
-        minidb_wants(client_of(verify, i), &wants);
+        minidb_wants(dbs[i], &wants);
         fds[i] = (struct pollfd){ .fd = wants.fd, .events = wants.events };
         bool is_sooner = wants.timeout_ms >= 0 && wants.timeout_ms < timeout_ms;
         timeout_ms = is_sooner ? wants.timeout_ms : timeout_ms;
@@ -157,7 +180,7 @@ static void wait_once(struct verify *verify, int signals, uint64_t due_us)
     fds[count] = (struct pollfd){ .fd = signals, .events = POLLIN };
     (void)poll(fds, count + 1, timeout_ms);
     for (uint32_t i = 0; i < count; i++) {
-        minidb_step(client_of(verify, i));
+        minidb_step(dbs[i]);
     }
     struct signalfd_siginfo info;
     if ((fds[count].revents & POLLIN) != 0 && read(signals, &info, sizeof(info)) > 0) {
@@ -176,14 +199,12 @@ static void phase_step(struct verify *verify)
         }
         if (verify->end_us == 0) {
             verify->end_us = verify_now_us(verify);
+            verify_faults_end(verify);
         }
     } else if (verify->swept < verify->history.keys_count) {
         return;
     }
-    if (verify_load_is_idle(verify)) {
-        if (verify->phase == VERIFY_LOADING) {
-            verify_faults_end(verify);
-        }
+    if (is_idle(verify)) {
         verify->phase++;
         verify->swept = 0;
     }
@@ -232,22 +253,28 @@ static void run(struct verify *verify)
 
 /* ── all of it ───────────────────────────────────────────────────────────────────────────────── */
 
-static bool clients_open(struct verify *verify)
+struct minidb *verify_open(const struct verify *verify, const char *nodes)
 {
     const struct cli_conn *conn = &verify->cli->conn;
-    struct minidb_options options = { .nodes = verify->options.nodes.data,
+    struct minidb_options options = { .nodes = nodes,
                                       .user = conn->user,
                                       .password = conn->password,
                                       .database = conn->database,
                                       .timeout_ms = TIMEOUT_MS };
-    verify->master = minidb_open(&options);
+    return minidb_open(&options);
+}
+
+static bool clients_open(struct verify *verify)
+{
+    const char *nodes = verify->options.nodes.data;
+    verify->master = verify_open(verify, nodes);
     if (verify->master == NULL) {
         return false;
     }
     verify->clients = mem_zalloc(verify->options.clients * sizeof(*verify->clients));
     for (uint32_t i = 0; i < verify->options.clients; i++) {
         verify->clients[i] = (struct verify_client){ .verify = verify,
-                                                     .db = minidb_open(&options),
+                                                     .db = verify_open(verify, nodes),
                                                      .op = VERIFY_NONE };
     }
     return true;
@@ -258,6 +285,9 @@ static void free_all(struct verify *verify)
     for (uint32_t i = 0; verify->clients != NULL && i < verify->options.clients; i++) {
         minidb_close(verify->clients[i].db);
         mem_free(verify->clients[i].seen);
+    }
+    for (uint32_t i = 0; i < verify->members_count; i++) {
+        minidb_close(verify->members[i].db);
     }
     minidb_close(verify->master);
     mem_free(verify->clients);

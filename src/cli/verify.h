@@ -14,6 +14,10 @@
  *   counter    INCR: every number is given out once
  *   log        APPEND: every entry that was acknowledged stands in it once
  *
+ * Clients wander from node to node.  Most number their writes; some send them once, as clients of
+ * Redis do, and believe an error that says that nothing was done.  Some entries of logs are written
+ * in pieces by a transaction, of which nobody may see a part.
+ *
  * The judge of all three is judge/linearizability.h.  Counters and logs also say how many writes
  * were lost or carried out twice.  A key is replaced by a new one after some hundred operations, as
  * the judge's work grows; all are read once more in the end.
@@ -75,7 +79,18 @@ struct verify_verdict {
     uint32_t culprit;               /* the first operation that nothing explains; or VERIFY_NONE */
 };
 
+struct verify_member {
+    char id[64];
+    struct minidb
+        *db;     /* to this node alone, which no other may reach while it is cut off; or NULL */
+    bool is_far; /* `db` did not reach it: other nodes carry its orders */
+    uint64_t harmed_until_us; /* at the latest */
+};
+
 struct verify_fault {
+    struct verify *verify;
+    struct verify_member *member; /* NULL: it is not one of FAULT */
+    uint64_t lasts_us;
     uint64_t begin_us, end_us;
     const char *name; /* "partition" */
     char node[64];
@@ -104,6 +119,9 @@ struct verify_client {
     uint32_t op; /* under way; VERIFY_NONE: none */
     uint32_t slot;
     uint64_t next_us;
+    uint64_t move_us;  /* when it goes to another node */
+    uint32_t failures; /* in the end: so often in a row with the key `swept` */
+    uint32_t swept;
     struct verify_seen *seen; /* owned; one a slot */
 };
 
@@ -128,8 +146,9 @@ struct verify {
     struct minidb *master;
     struct verify_fault faults[VERIFY_FAULTS_MAX];
     uint32_t faults_count;
-    uint32_t kinds; /* a set, of verify_faults.c */
-    char members[VERIFY_MEMBERS_MAX][64];
+    uint32_t kinds;       /* a set, of verify_faults.c */
+    struct prng schedule; /* of its own: how often the load draws depends on the time */
+    struct verify_member members[VERIFY_MEMBERS_MAX];
     uint32_t members_count;
     uint64_t next_fault_us;
     bool has_faults; /* the nodes let themselves be harmed */
@@ -137,6 +156,8 @@ struct verify {
 };
 
 uint64_t verify_now_us(const struct verify *verify);
+/* Another client of these nodes; NULL: they are no list of addresses. */
+struct minidb *verify_open(const struct verify *verify, const char *nodes);
 /* minidb-cli verify ...: `argv` begins with that word.  Returns the exit status. */
 int verify_run(const struct cli *cli, int argc, char **argv);
 
@@ -165,7 +186,7 @@ bool verify_faults_parse(struct verify *verify);
 void verify_faults_begin(struct verify *verify);
 /* Returns when the next one is due. */
 uint64_t verify_faults_step(struct verify *verify);
-/* Ends what is still under way. */
+/* Orders the end of what may still be under way. */
 void verify_faults_end(struct verify *verify);
 
 /* ── verify_report.c ─────────────────────────────────────────────────────────────────────────── */

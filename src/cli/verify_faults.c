@@ -24,6 +24,8 @@ static const struct {
     bool is_chaos; /* FAULT ... FOR duration ON node, with --chaos yes */
 } kinds[] = {
     { "partition", "FAULT PARTITION ALL", true },
+    { "deaf", "FAULT PARTITION ALL IN", true },
+    { "mute", "FAULT PARTITION ALL OUT", true },
     { "delay", "FAULT DELAY 30 40", true },
     { "drop", "FAULT DROP 20", true },
     { "disk", "FAULT DISK DELAY 200", true },
@@ -53,16 +55,41 @@ bool verify_faults_parse(struct verify *verify)
     return verify->kinds != 0;
 }
 
-static void take_members(struct verify *verify, const struct minidb_reply *nodes)
+static const char *field_of(const struct minidb_reply *map, const char *name)
 {
-    for (size_t i = 0; i < nodes->size && verify->members_count < ARRAY_COUNT(verify->members);
-         i++) {
-        const struct minidb_reply *node = &nodes->items[i];
-        if (node->type == MINIDB_MAP && node->size >= 2) { /* the first field is its id */
-            (void)snprintf(verify->members[verify->members_count++], sizeof(verify->members[0]),
-                           "%s", node->items[1].text);
+    for (size_t i = 0; i + 1 < map->size; i += 2) {
+        if (strcmp(map->items[i].text, name) == 0) {
+            return map->items[i + 1].text;
         }
     }
+    return "";
+}
+
+static void take_members(struct verify *verify, const struct minidb_reply *nodes)
+{
+    size_t count = nodes->type == MINIDB_ARRAY ? nodes->size : 0;
+    for (size_t i = 0; i < count && verify->members_count < VERIFY_MEMBERS_MAX; i++) {
+        const struct minidb_reply *node = &nodes->items[i];
+        if (node->type != MINIDB_MAP || node->size < 2) {
+            continue;
+        }
+        struct verify_member *member = &verify->members[verify->members_count++];
+        const char *address = field_of(node, "address");
+        /* The first field is its id. */
+        (void)snprintf(member->id, sizeof(member->id), "%s", node->items[1].text);
+        if (count > 1 && client_nodes_believes(&verify->master->nodes, slice_from(address))) {
+            member->db = verify_open(verify, address);
+        }
+        if (member->db != NULL) {
+            member->db->is_pinned = true;
+        }
+    }
+}
+
+/* Who takes the orders for a member. */
+static struct minidb *way_to(const struct verify *verify, const struct verify_member *member)
+{
+    return member == NULL || member->db == NULL || member->is_far ? verify->master : member->db;
 }
 
 void verify_faults_begin(struct verify *verify)
@@ -74,6 +101,7 @@ void verify_faults_begin(struct verify *verify)
         (void)snprintf(verify->no_faults, sizeof(verify->no_faults), "this is no minidb");
         memset(verify->options.levels, 0, sizeof(verify->options.levels));
         verify->options.levels[MINIDB_STRONG] = true; /* Redis has no levels: a read is a read */
+        verify->kinds = 0;
         return;
     }
     take_members(verify, reply);
@@ -86,6 +114,7 @@ void verify_faults_begin(struct verify *verify)
         verify->kinds &= kinds[i].is_chaos && !has_chaos ? ~(1U << i) : ~0U;
     }
     verify->has_faults = verify->kinds != 0 && verify->members_count > 0;
+    prng_init(&verify->schedule, ~verify->options.seed);
     verify->next_fault_us = FIRST_MS * 1000;
 }
 
@@ -93,6 +122,13 @@ static void fault_answered(void *context, enum minidb_outcome outcome,
                            const struct minidb_reply *reply)
 {
     struct verify_fault *fault = context;
+    struct verify_member *member = fault->member;
+    if (member != NULL) { /* its time runs from when the node heard of it */
+        uint64_t until_us = verify_now_us(fault->verify) + fault->lasts_us;
+        member->harmed_until_us =
+            until_us > member->harmed_until_us ? until_us : member->harmed_until_us;
+        member->is_far = member->db != NULL && minidb_connections(member->db) == 0;
+    }
     if (outcome == MINIDB_NOT_DONE) {
         fault->end_us = fault->begin_us;
         (void)snprintf(fault->node, sizeof(fault->node), "refused: %.50s", reply->text);
@@ -100,7 +136,7 @@ static void fault_answered(void *context, enum minidb_outcome outcome,
 }
 
 /* Sends a command whose words have no spaces. */
-static void order(struct verify *verify, struct slice command, struct verify_fault *fault)
+static void order(struct minidb *db, struct slice command, struct verify_fault *fault)
 {
     struct minidb_text words[WORDS_MAX];
     size_t count = 0;
@@ -110,17 +146,20 @@ static void order(struct verify *verify, struct slice command, struct verify_fau
         words[count] = (struct minidb_text){ command.data + at, end - at };
         at = end + 1;
     }
-    minidb_send_request(verify->master, &(struct minidb_request){ .words = words,
-                                                                  .count = count,
-                                                                  .way = MINIDB_ASK,
-                                                                  .done = fault_answered,
-                                                                  .context = fault });
+    struct minidb_request request = {
+        .words = words,
+        .count = count,
+        .way = MINIDB_ASK,
+        .done = fault != NULL ? fault_answered : NULL,
+        .context = fault,
+    };
+    minidb_send_request(db, &request);
 }
 
 static uint32_t choose_kind(struct verify *verify)
 {
     for (;;) {
-        uint32_t kind = (uint32_t)prng_below(&verify->prng, ARRAY_COUNT(kinds));
+        uint32_t kind = (uint32_t)prng_below(&verify->schedule, ARRAY_COUNT(kinds));
         if ((verify->kinds >> kind & 1) != 0) {
             return kind;
         }
@@ -138,15 +177,18 @@ uint64_t verify_faults_step(struct verify *verify)
         return verify->next_fault_us;
     }
     uint32_t kind = choose_kind(verify);
-    uint64_t lasts_ms = LASTS_MS + prng_below(&verify->prng, LASTS_MORE_MS);
-    uint64_t member = prng_below(&verify->prng, verify->members_count);
+    uint64_t lasts_ms = LASTS_MS + prng_below(&verify->schedule, LASTS_MORE_MS);
+    uint64_t member = prng_below(&verify->schedule, verify->members_count);
     bool is_chaos = kinds[kind].is_chaos;
     struct verify_fault *fault = &verify->faults[verify->faults_count++];
-    *fault = (struct verify_fault){ .name = kinds[kind].name,
+    *fault = (struct verify_fault){ .verify = verify,
+                                    .lasts_us = lasts_ms * 1000,
+                                    .name = kinds[kind].name,
                                     .begin_us = now_us,
                                     .end_us = now_us + (is_chaos ? lasts_ms * 1000 : 0) };
     if (is_chaos) {
-        memcpy(fault->node, verify->members[member], sizeof(fault->node));
+        fault->member = &verify->members[member];
+        memcpy(fault->node, fault->member->id, sizeof(fault->node));
     } else {
         (void)snprintf(fault->node, sizeof(fault->node), "%.60s", minidb_node(verify->master));
     }
@@ -155,9 +197,9 @@ uint64_t verify_faults_step(struct verify *verify)
     if (is_chaos) {
         buffer_printf(&command, " FOR %llums ON %s", (unsigned long long)lasts_ms, fault->node);
     }
-    order(verify, buffer_slice(&command), fault);
+    order(way_to(verify, fault->member), buffer_slice(&command), fault);
     buffer_free(&command);
-    uint64_t pause_ms = PAUSE_MS + prng_below(&verify->prng, PAUSE_MORE_MS);
+    uint64_t pause_ms = PAUSE_MS + prng_below(&verify->schedule, PAUSE_MORE_MS);
     verify->next_fault_us = fault->end_us + pause_ms * 1000;
     return verify->next_fault_us;
 }
@@ -167,9 +209,17 @@ void verify_faults_end(struct verify *verify)
     uint64_t now_us = verify_now_us(verify);
     for (uint32_t i = 0; i < verify->faults_count; i++) {
         struct verify_fault *fault = &verify->faults[i];
-        if (fault->end_us > now_us) {
-            fault->end_us = now_us;
-            (void)minidb_ask(verify->master, NULL, "FAULT CLEAR ON ALL");
+        fault->end_us = fault->end_us < now_us ? fault->end_us : now_us;
+    }
+    bool is_master_busy = minidb_pending(verify->master) > 0;
+    for (uint32_t i = 0; i < verify->members_count; i++) {
+        const struct verify_member *member = &verify->members[i];
+        struct minidb *db = way_to(verify, member);
+        bool is_ordered = db == verify->master ? is_master_busy : minidb_pending(db) > 0;
+        if (is_ordered || member->harmed_until_us > now_us) {
+            char command[sizeof(member->id) + 16];
+            (void)snprintf(command, sizeof(command), "FAULT CLEAR ON %s", member->id);
+            order(db, slice_from(command), NULL);
         }
     }
 }

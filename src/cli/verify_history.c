@@ -201,10 +201,19 @@ static bool was_written(const struct verify_history *history, const struct verif
     return op->key == read->key && op->kind != LIN_KINDS && op->invoked_us <= read->returned_us;
 }
 
-static bool begins(struct slice whole, struct slice part)
+/* The beginning of what the log is in the end, in whole entries. */
+static bool was_logged(struct slice final, struct slice read)
 {
-    return part.size <= whole.size &&
-           (part.size == 0 || memcmp(whole.data, part.data, part.size) == 0);
+    return read.size == 0 || (read.size <= final.size && read.data[read.size - 1] == ';' &&
+                              memcmp(final.data, read.data, read.size) == 0);
+}
+
+static bool was_counted(struct slice final, struct slice read)
+{
+    uint64_t last = 0;
+    uint64_t number = 0;
+    return read.size == 0 ||
+           (text_to_u64(final, &last) && text_to_u64(read, &number) && number <= last);
 }
 
 static void judge_any(struct verify *verify, const struct verify_key *key, struct slice final)
@@ -216,8 +225,8 @@ static void judge_any(struct verify *verify, const struct verify_key *key, struc
             continue;
         }
         bool is_true = key->class == VERIFY_REGISTER ? was_written(history, op)
-                       : key->class == VERIFY_LOG    ? begins(final, shown(history, op))
-                                                     : true;
+                       : key->class == VERIFY_LOG    ? was_logged(final, shown(history, op))
+                                                     : was_counted(final, shown(history, op));
         verify->verdict.made_up += !is_true;
     }
 }

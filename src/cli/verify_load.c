@@ -12,6 +12,11 @@ enum {
     OPS_PER_KEY = 400,
     ENTRIES_PER_LOG = 160, /* a read shows them all */
     KEY_BYTES = 64,
+    PLAIN_CLIENTS = 4, /* one of so many does not number its writes */
+    TRANSACTIONS = 4,  /* one of so many entries of a log is one */
+    STAY_US = 1000000, /* with one node: at least, and up to three times that */
+    SWEEP_TRIES = 3,
+    SWEEP_PATIENCE_US = 60000000, /* behind the load; then nothing is tried again */
 };
 
 static void key_name(const struct verify *verify, uint32_t key, char *out)
@@ -75,6 +80,9 @@ static void answer_note(struct verify_history *history, uint32_t at,
                         const struct minidb_reply *reply)
 {
     struct verify_op *op = &history->ops[at];
+    if (reply->type == MINIDB_ARRAY && reply->size > 0) { /* of a transaction */
+        reply = &reply->items[reply->size - 1];
+    }
     op->number = reply->integer;
     op->answer = reply->type == MINIDB_INTEGER ? LIN_NUMBER
                  : reply->type == MINIDB_TEXT  ? LIN_TEXT
@@ -83,6 +91,17 @@ static void answer_note(struct verify_history *history, uint32_t at,
     if (reply->type == MINIDB_TEXT) {
         verify_op_show(history, at, reply->text, reply->size);
     }
+}
+
+/* In the end what has failed is tried again: one outage must not spoil the proof. */
+static void op_end(struct verify_client *client, enum minidb_outcome outcome)
+{
+    const struct verify *verify = client->verify;
+    bool is_repeated = outcome != MINIDB_DONE && verify->phase != VERIFY_LOADING &&
+                       client->failures + 1 < SWEEP_TRIES &&
+                       verify_now_us(verify) < verify->end_us + SWEEP_PATIENCE_US;
+    client->failures = is_repeated ? client->failures + 1 : 0;
+    client->op = VERIFY_NONE;
 }
 
 static void answered(void *context, enum minidb_outcome outcome, const struct minidb_reply *reply)
@@ -100,7 +119,7 @@ static void answered(void *context, enum minidb_outcome outcome, const struct mi
         op->kind = outcome == MINIDB_UNKNOWN && !is_read ? op->kind : LIN_KINDS;
         op->returned_us = op->kind == LIN_KINDS ? op->returned_us : LIN_NEVER;
     }
-    client->op = VERIFY_NONE;
+    op_end(client, outcome);
 }
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
@@ -124,13 +143,41 @@ static enum lin_kind choose_write(struct verify *verify, enum verify_class class
                                    : kinds[prng_below(&verify->prng, ARRAY_COUNT(kinds))];
 }
 
+static void write_send(struct verify_client *client, enum lin_kind kind, const char *name,
+                       const char *value)
+{
+    static const struct {
+        const char *name;
+        size_t words; /* of: name key value NX */
+    } commands[] = {
+        [LIN_SET] = { "SET", 3 },       [LIN_SETNX] = { "SET", 4 },     [LIN_DEL] = { "DEL", 2 },
+        [LIN_GETSET] = { "GETSET", 3 }, [LIN_APPEND] = { "APPEND", 3 }, [LIN_INCR] = { "INCR", 2 },
+    };
+    struct verify *verify = client->verify;
+    size_t size = strlen(value);
+    if (kind == LIN_APPEND && !verify->is_redis && prng_chance(&verify->prng, 1, TRANSACTIONS)) {
+        minidb_send(client->db, answered, client, "EXEC 3 APPEND %s v 3 APPEND %s %b 3 APPEND %s ;",
+                    name, name, value + 1, size - 2, name);
+        return;
+    }
+    const char *command = commands[kind].name;
+    struct minidb_text words[] = {
+        { command, strlen(command) }, { name, strlen(name) }, { value, size }, { "NX", 2 }
+    };
+    bool is_plain = (client - verify->clients) % PLAIN_CLIENTS == PLAIN_CLIENTS - 1;
+    struct minidb_request request = {
+        .words = words,
+        .count = commands[kind].words,
+        .way = is_plain ? MINIDB_ASK : MINIDB_RUN,
+        .done = answered,
+        .context = client,
+    };
+    minidb_send_request(client->db, &request);
+}
+
 static void ask(struct verify_client *client, uint32_t key, enum lin_kind kind,
                 enum minidb_level level)
 {
-    static const char *const commands[] = {
-        [LIN_SET] = "SET %s %s",       [LIN_SETNX] = "SET %s %s NX",  [LIN_DEL] = "DEL %s",
-        [LIN_GETSET] = "GETSET %s %s", [LIN_APPEND] = "APPEND %s %s", [LIN_INCR] = "INCR %s",
-    };
     struct verify *verify = client->verify;
     struct verify_op op = { .invoked_us = verify_now_us(verify),
                             .returned_us = LIN_NEVER,
@@ -146,8 +193,22 @@ static void ask(struct verify_client *client, uint32_t key, enum lin_kind kind,
         minidb_send_read(client->db, verify->is_redis ? MINIDB_DEFAULT : level, answered, client,
                          "GET %s", name);
     } else {
-        minidb_send(client->db, answered, client, commands[kind], name, value);
+        write_send(client, kind, name, value);
     }
+}
+
+/* Left to themselves all clients would stay with the node that was named, or flee to the same one,
+ * and nobody would hear what the others say.  At first they spread evenly. */
+static void wander(struct verify_client *client)
+{
+    struct verify *verify = client->verify;
+    uint64_t now_us = verify_now_us(verify);
+    if (verify->is_redis || now_us < client->move_us || minidb_connections(client->db) == 0) {
+        return;
+    }
+    uint32_t drawn = (uint32_t)prng_below(&verify->prng, UINT32_MAX);
+    client_move(client->db, client->move_us == 0 ? (uint32_t)(client - verify->clients) : drawn);
+    client->move_us = now_us + STAY_US + prng_below(&verify->prng, (uint64_t)STAY_US * 2);
 }
 
 /* One operation of the load.  A key that has had enough is replaced. */
@@ -174,17 +235,16 @@ static void load_one(struct verify_client *client)
 
 static void deleted(void *context, enum minidb_outcome outcome, const struct minidb_reply *reply)
 {
-    struct verify_client *client = context;
-    (void)outcome;
     (void)reply;
-    client->op = VERIFY_NONE;
+    op_end(context, outcome);
 }
 
 /* Each key is read once more, behind everything, and then deleted. */
 static void sweep_one(struct verify_client *client)
 {
     struct verify *verify = client->verify;
-    uint32_t key = verify->swept++;
+    uint32_t key = client->failures > 0 ? client->swept : verify->swept++;
+    client->swept = key;
     if (verify->phase == VERIFY_READING) {
         ask(client, key, LIN_GET, MINIDB_STRONG);
         verify->history.keys[key].final = client->op;
@@ -206,10 +266,11 @@ uint64_t verify_load_step(struct verify *verify)
             continue;
         }
         if (verify->phase != VERIFY_LOADING) {
-            if (verify->swept < verify->history.keys_count) {
+            if (client->failures > 0 || verify->swept < verify->history.keys_count) {
                 sweep_one(client);
             }
         } else if (now_us >= client->next_us) {
+            wander(client);
             load_one(client);
         } else {
             due_us = client->next_us < due_us ? client->next_us : due_us;
@@ -221,7 +282,7 @@ uint64_t verify_load_step(struct verify *verify)
 bool verify_load_is_idle(const struct verify *verify)
 {
     for (uint32_t i = 0; i < verify->options.clients; i++) {
-        if (verify->clients[i].op != VERIFY_NONE) {
+        if (verify->clients[i].op != VERIFY_NONE || verify->clients[i].failures > 0) {
             return false;
         }
     }

@@ -49,6 +49,7 @@ struct minidb {
     struct client_words words;
     enum client_state state;
     size_t greeting_sent;
+    bool is_pinned;    /* to the nodes that were given: it learns no others */
     bool is_leaving;   /* for another node, as soon as nothing is under way here */
     bool has_input;    /* something may lie unparsed */
     uint64_t dial_ms;  /* no node may be tried before */
@@ -66,6 +67,8 @@ uint64_t client_now_ms(void);
 char *client_text_copy(const char *text);
 /* Everything that can be done without waiting. */
 void client_step(struct minidb *db, uint64_t now_ms);
+/* The next request goes to the n-th of the known nodes, counted round and round. */
+void client_move(struct minidb *db, uint32_t n);
 /* Tells what became of requests, and frees the list. */
 void client_tell(struct minidb *db, struct client_endings *endings);
 /* When client_step is due even if nothing comes; UINT64_MAX: never. */

@@ -118,6 +118,16 @@ static void leave(struct minidb *db, uint64_t now_ms, const char *why)
     client_tell(db, &endings);
 }
 
+void client_move(struct minidb *db, uint32_t n)
+{
+    struct client_nodes *nodes = &db->nodes;
+    uint32_t to = n % nodes->count;
+    if (db->state == CLIENT_SERVED && to != nodes->at && client_queue_is_empty(&db->queue)) {
+        leave(db, client_now_ms(), NULL);
+        nodes->at = (to + nodes->count - 1) % nodes->count; /* the one behind it is dialled */
+    }
+}
+
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
 
 static void trouble_note(struct minidb *db, const struct cli_reply *reply)
@@ -264,7 +274,8 @@ static bool replies_take(struct minidb *db, uint64_t now_ms)
             if (!served(db, now_ms)) {
                 return false;
             }
-        } else if (!client_greet_take(&db->greeting, &db->link.parser.reply, &db->nodes)) {
+        } else if (!client_greet_take(&db->greeting, &db->link.parser.reply,
+                                      db->is_pinned ? NULL : &db->nodes)) {
             greeted(db, now_ms);
             if (db->state == CLIENT_AWAY) {
                 return false;
