@@ -147,25 +147,43 @@ TEST(a_dead_node_is_passed_over)
     world_close(&world);
 }
 
+TEST(a_client_goes_where_it_is_moved)
+{
+    struct world world;
+    world_open(&world, 3);
+    for (uint32_t i = 0; i < 3; i++) {
+        scripted_will(&world.nodes[i], "+OK\r\n");
+    }
+    send_one(&world, "SET k v");
+    world_run(&world, 1);
+    uint32_t to = (world.db->nodes.at + 2) % 3; /* not the one that a failure would lead to */
+    client_move(world.db, to + 3);
+    send_one(&world, "SET k w");
+    world_run(&world, 2);
+    CHECK_TEXT(behind_name(world.nodes[to].asked[0]), "2 SET k w");
+    world_close(&world);
+}
+
 TEST(nodes_are_found)
 {
     struct world world;
-    world_open(&world, 2);
+    world_open(&world, 3);
     struct client_nodes *nodes = &world.db->nodes;
     char members[256];
     char address[32];
     (void)snprintf(address, sizeof(address), "127.0.0.1:%u", (unsigned)world.nodes[1].port);
     (void)snprintf(members, sizeof(members),
-                   "*2\r\n%%2\r\n+address\r\n+%s\r\n+state\r\n+ALIVE\r\n"
-                   "%%2\r\n+address\r\n+127.0.0.1:1\r\n+state\r\n+DEAD\r\n",
-                   address);
+                   "*2\r\n%%2\r\n+address\r\n+127.0.0.1:%u\r\n+state\r\n+DEAD\r\n"
+                   "%%2\r\n+address\r\n+%s\r\n+state\r\n+ALIVE\r\n",
+                   (unsigned)world.nodes[2].port, address);
     world.nodes[0].members = members;
     nodes->count = 1; /* it was given the first one only */
     nodes->at = 0;
     scripted_will(&world.nodes[0], "+OK\r\n");
     send_one(&world, "SET k v");
     world_run(&world, 1);
-    CHECK_EQ(nodes->count, 2);
+    CHECK_EQ(nodes->count, 3);
+    CHECK_EQ(nodes->list[2].port, world.nodes[2].port); /* the dead one is tried last */
     scripted_end(&world.nodes[0]);
     scripted_will(&world.nodes[1], "+OK\r\n");
     send_one(&world, "SET k w");
