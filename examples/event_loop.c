@@ -19,6 +19,7 @@ static void answered(void *context, enum minidb_outcome outcome, const struct mi
     static const char *const outcomes[] = { "done", "not done", "unknown" };
     (void)context;
     printf("%s: %s\n", outcomes[outcome], reply->type == MINIDB_NULL ? "nothing" : reply->text);
+    fflush(stdout);
 }
 
 /* The words of a line are the words of a command. */

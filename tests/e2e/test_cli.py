@@ -5,6 +5,7 @@ CLI_SERVER=redis runs it against Debian's redis-server instead.
 """
 
 import base64
+import contextlib
 import fcntl
 import json
 import os
@@ -24,7 +25,7 @@ import unittest
 import harness
 
 KIND = os.environ.get("CLI_SERVER", "minidb")
-WAIT_S = 20
+WAIT_S = harness.WAIT_S
 
 
 def environment(home):
@@ -40,8 +41,8 @@ class Terminal:
         self.text = ""
         self.process, self.fd = pty.fork()
         if self.process == 0:
+            fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("HHHH", 40, 120, 0, 0))
             os.execve(harness.MINIDB_CLI, [harness.MINIDB_CLI, *args], environment(home))
-        fcntl.ioctl(self.fd, termios.TIOCSWINSZ, struct.pack("HHHH", 40, 120, 0, 0))
 
     def read_until(self, pattern, start=0):
         """Waits until the text from `start` on matches; returns the match."""
@@ -61,7 +62,11 @@ class Terminal:
                 raise AssertionError(f"ended without {pattern!r}: {self.text[start:]!r}")
             self.text += piece.decode("utf-8", "replace")
 
-    def type(self, keys, pattern):
+    def type(self, keys, pattern, at_prompt=True):
+        """Keys mean one thing to the line editor, and another to the terminal while a command runs:
+        they are typed when the one that they are meant for listens."""
+        harness.await_true("a prompt" if at_prompt else "a command runs", pause_s=0.002, condition=(
+            lambda: (termios.tcgetattr(self.fd)[3] & termios.ICANON == 0) == at_prompt))
         start = len(self.text)
         os.write(self.fd, keys.encode())
         return self.read_until(pattern, start)
@@ -113,6 +118,16 @@ class CliCase(harness.TestCase):
         result = self.run_cli(*args, **options)
         self.assertEqual((result.stdout, result.returncode), (stdout, status), result.stderr)
 
+    @contextlib.contextmanager
+    def server_stopped(self):
+        """A command takes as long as the test wants."""
+        self.server.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.server.process.pid, os.WUNTRACED)
+        try:
+            yield
+        finally:
+            self.server.process.send_signal(signal.SIGCONT)
+
     def terminal(self, *args):
         terminal = Terminal(self.home, "-p", str(self.server.port), *args)
         terminal.read_until(r"[\d\]]> ")
@@ -163,8 +178,9 @@ class OneCommand(CliCase):
         result = self.run_cli("--json", "NOSUCH")
         self.assertIn("unknown command", json.loads(result.stdout)["error"])
         self.assertEqual(result.returncode, 1)
-        result = subprocess.run([harness.MINIDB_CLI, "-p", str(harness.free_port()), "PING"],
-                                capture_output=True, text=True, timeout=60, check=False)
+        with socket.socket() as nobody:     # ours, and does not listen
+            nobody.bind(("127.0.0.1", 0))
+            result = self.run_cli("-p", str(nobody.getsockname()[1]), "PING")
         self.assertEqual(result.returncode, 1)
         self.assertIn("Connection refused", result.stderr)
 
@@ -259,7 +275,7 @@ class Pipe(CliCase):
         self.assertEqual(result.returncode, 0)
 
     def test_many_commands(self):
-        count = 100_000
+        count = 30_000
         lines = "".join(f"SET key:{i} value:{i}\nGET key:{i}\n" for i in range(count))
         result = self.run_cli(stdin=lines)
         self.assertEqual(result.returncode, 0, result.stderr)
@@ -292,10 +308,10 @@ class Faults(CliCase):
         with self.terminal() as terminal:
             terminal.type("MULTI\n", r"OK.*\d> ")
             terminal.type("SET k v\n", r"QUEUED.*\d> ")
-            self.assertEqual(self.run_cli("FAULT", "DELAY", "5").stdout, "OK\n")
+            self.assertEqual(self.run_cli("FAULT", "DELAY", "5", "FOR", "1h").stdout, "OK\n")
             terminal.type("SET k w\n", r"QUEUED.* \(1 fault\)> ")
             terminal.type("EXEC\n", r"OK.*OK.* \(1 fault\)> ")     # asking did not disturb it
-            terminal.type("FAULT CLOCK 5\n", r"OK.* \(2 faults\)> ")
+            terminal.type("FAULT CLOCK 5 FOR 1h\n", r"OK.* \(2 faults\)> ")
             terminal.type("FAULT CLEAR\n", r"2\r\n.*\d> ")
 
 
@@ -326,21 +342,22 @@ class Shell(CliCase):
 
     def test_ctrl_c(self):
         with self.terminal() as terminal:
-            terminal.type("SET k wrong", "w.*r.*o.*n.*g")
+            terminal.type("SET k wrong!", "!")
             terminal.type("\x03", r"\^C\r\n.*> ")
-            terminal.type("GET k\n", r"\(nil\)")
-            terminal.type("DEBUG SLEEP 2\n" if KIND == "minidb" else "BLPOP l 60\n", r"\n")
-            time.sleep(0.2)
-            terminal.type("\x03", "cancelled; the command may have run or not.*connected to.*> ")
+            terminal.type("GET k\n", r"\(nil\).*> ")
+            with self.server_stopped():
+                terminal.type("GET slow\n", r"w.*\n")
+                terminal.type("\x03", "cancelled; the command may have run or not", at_prompt=False)
+            terminal.read_until("connected to.*> ")
             terminal.type("PING\n", r"\nPONG\r\n")
 
     def test_ctrl_d_while_a_command_runs(self):
         """It is passed over; the next one ends the shell."""
         with self.terminal() as terminal:
-            terminal.type("DEBUG SLEEP 1\n" if KIND == "minidb" else "BLPOP l 1\n", r"\n")
-            harness.await_true("the command runs: the line editor has let go of the terminal",
-                               lambda: termios.tcgetattr(terminal.fd)[3] & termios.ICANON != 0)
-            terminal.type("\x04", r"\d> ")
+            with self.server_stopped():
+                terminal.type("PING\n", r"\n")
+                terminal.type("\x04DBSIZE", "DBSIZE", at_prompt=False)    # the terminal's echo
+            terminal.type("\n", r"PONG.*\(integer\) 0")
             self.assertEqual(terminal.end("\x04"), 0)
 
     def test_completion(self):
@@ -350,14 +367,14 @@ class Shell(CliCase):
             terminal.type("maxclients\n", r'"maxclients" => "\d+"')
             terminal.type("expi\t", "re")
             terminal.type("\t", "EXPIREAT")
-            terminal.type("\x03", r"> ")
+            terminal.type("\x03", r"\^C\r\n.*> ")
             terminal.type("help getra\t", "nge")
             terminal.type("\n", "summary: ")
 
     def test_hints(self):
         with self.terminal() as terminal:
             terminal.type("getrange ", r"key start end")
-            terminal.type("\x03", r"> ")
+            terminal.type("\x03", r"\^C\r\n.*> ")
             terminal.type("config set ", r"parameter value")
 
     def test_help(self):

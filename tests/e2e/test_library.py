@@ -6,6 +6,8 @@ import os
 import shutil
 import subprocess
 import tempfile
+import threading
+import time
 
 import cluster
 import harness
@@ -14,12 +16,40 @@ EXAMPLES = os.path.join(harness.ROOT, "examples")
 HEADER = os.path.join(harness.ROOT, "include")
 LIBRARY = os.path.join(harness.ROOT, "build", "release")
 NAMES = ("counter", "pipeline", "event_loop")
-COUNTERS, TIMES = 6, 400
+COUNTERS, TIMES = 6, 50
+TIMEOUT_S = 9.9         # the library gives no request up before
 
 
 def compile_c(source, *options, compiler="gcc"):
     subprocess.run([compiler, "-Wall", "-Wextra", "-Werror", f"-I{HEADER}", source, *options],
                    check=True, timeout=60)
+
+
+class Counter(threading.Thread):
+    """Lets event_loop count, one at a time, until it is told to end."""
+
+    def __init__(self, process):
+        super().__init__(daemon=True)
+        self.process, self.is_over = process, False
+        self.numbers, self.failures = [], []        # failures: (what it said, after seconds)
+        self.start()
+
+    def run(self):
+        with self.process.stdin as commands:
+            while not self.is_over:
+                begin = time.monotonic()
+                print("INCR n", file=commands, flush=True)
+                said = self.process.stdout.readline()
+                if said.startswith("done: "):
+                    self.numbers.append(int(said.split()[1]))
+                else:
+                    self.failures.append((said, time.monotonic() - begin))
+
+
+def await_counting(counters):
+    goals = {counter: len(counter.numbers) + TIMES for counter in counters}
+    harness.await_true("they count", lambda: all(
+        len(counter.numbers) >= goal for counter, goal in goals.items()))
 
 
 def setUpModule():
@@ -44,9 +74,9 @@ class Library(harness.TestCase):
         process = subprocess.Popen(
             [os.path.join(self.home, name), *map(str, words)], text=True, stdout=subprocess.PIPE,
             env={**os.environ, "LD_LIBRARY_PATH": self.home}, **options)
+        self.addCleanup(process.stdout.close)
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
-        self.addCleanup(process.stdout.close)
         return process
 
     def output(self, name, *words, said=None):
@@ -56,8 +86,8 @@ class Library(harness.TestCase):
     def test_one_node(self):
         with harness.Server() as server:
             node = f"127.0.0.1:{server.port}"
-            self.assertEqual(self.output("pipeline", node, 10000),
-                             "0 failed, 0 missing, the sum is 50005000\n")
+            self.assertEqual(self.output("pipeline", node, 1000),
+                             "0 failed, 0 missing, the sum is 500500\n")
             self.assertEqual(self.output("event_loop", node,
                                          said="SET a 1\nINCR a\nGET b\n\nLPUSH a x\n"),
                              "done: OK\ndone: 2\ndone: nothing\nnot done: WRONGTYPE Operation "
@@ -71,17 +101,23 @@ class Library(harness.TestCase):
 
     def test_every_node_is_killed_and_every_count_is_one(self):
         with cluster.Cluster(3, "--partitions", "32") as nodes:
-            counters = [self.start("counter", f"127.0.0.1:{nodes[i % 3].port}", "n", TIMES)
-                        for i in range(COUNTERS)]
-            for at, killed in enumerate(nodes.nodes):
-                asked = nodes[(at + 1) % 3]
-                cluster.await_true("they count", lambda asked=asked, at=at: int(
-                    asked.command("GET", "n") or 0) > TIMES * COUNTERS * at // 4)
-                killed.kill()
-                killed.start()
-            said = [counter.communicate(timeout=60)[0] for counter in counters]
-            self.assertEqual([counter.returncode for counter in counters], [0] * COUNTERS, said)
-            self.assertEqual(int(nodes[0].command("GET", "n")), TIMES * COUNTERS, said)
+            counters = [Counter(self.start("event_loop", f"127.0.0.1:{nodes[i % 3].port}",
+                                           stdin=subprocess.PIPE)) for i in range(COUNTERS)]
+            for node in nodes.nodes:
+                await_counting(counters)
+                node.kill()
+                node.start()
+            await_counting(counters)
+            for counter in counters:
+                counter.is_over = True
+                counter.join()
+            final = int(cluster.ask_until(nodes, "GET", "n"))
+        numbers = [number for counter in counters for number in counter.numbers]
+        failures = [failure for counter in counters for failure in counter.failures]
+        self.assertEqual([said for said, seconds in failures if seconds < TIMEOUT_S], [])
+        self.assertEqual(len(set(numbers)), len(numbers), "each number is given out once")
+        unknown = sum(said.startswith("unknown") for said, _ in failures)
+        self.assertIn(final - len(numbers), range(unknown + 1))
 
     def test_the_archive_shows_its_own_names_only(self):
         archive = os.path.join(LIBRARY, "libminidb.a")

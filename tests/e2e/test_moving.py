@@ -10,6 +10,7 @@ import re
 import resource
 import shutil
 import signal
+import socket
 import struct
 import subprocess
 import tempfile
@@ -19,19 +20,40 @@ import unittest
 import cluster
 import harness
 import wire
+from relay import NO_LIMIT, Relay
 from test_dump import TEXTS, contents, values
 
 FAR_MS = 4102444800000
 CORPUS = os.path.join(harness.ROOT, "tests", "fuzz", "corpus", "rdb")
 
-
-NODES = cluster.Cluster(3, "--partitions", "32")
+# However slow the machine is, no write is given up and then takes effect in a later test.
+NODES = cluster.Cluster(3, "--partitions", "32", "--request-timeout", "60000")
 STATE = tempfile.TemporaryDirectory(prefix="minidb-state-")  # what an interrupted run leaves
 os.environ["XDG_STATE_HOME"] = STATE.name
 
 
 def setUpModule():
     unittest.enterModuleContext(NODES)
+
+
+class Client(wire.Client):
+    """What was not done because another node leads now is asked again."""
+
+    def call(self, *words):
+        replies = []
+
+        def is_answered():
+            replies.append(wire.Client.call(self, *words))
+            error = str(replies[-1]) if isinstance(replies[-1], wire.Error) else ""
+            may_be_in_part = words[0] == "FLUSHALL" and error.startswith("-UNKNOWN")
+            return error if may_be_in_part or error.startswith("-NOQUORUM") else True
+        harness.await_true(f"{words[0]} is answered", is_answered)
+        return replies[-1]
+
+
+def ask(*words):
+    with Client(NODES[0].port) as client:
+        return client.call(*words)
 
 
 def begin(port, *words, **options):
@@ -49,7 +71,7 @@ def run(port, *words, **options):
 def all_of(port, databases=range(16)):
     """(database, key) -> type, contents, time of expiry"""
     found = {}
-    with wire.Client(port) as client:
+    with Client(port) as client:
         for database in databases:
             client.call("SELECT", database)
             for key in client.call("KEYS", "*"):
@@ -76,7 +98,7 @@ def add_stream(client, key, count, size):
 
 def fill(port):
     """Every type and encoding, expiries, three databases."""
-    with wire.Client(port) as client:
+    with Client(port) as client:
         for number, text in enumerate(TEXTS):
             client.call("SET", f"text{number}", text)
             client.call("SET", b"odd{}\r\n\xff%d" % number, number)
@@ -114,7 +136,7 @@ class Import(harness.TestCase):
         cls.expected = all_of(cls.redis.port)
 
     def setUp(self):
-        NODES[0].command("FLUSHALL")
+        ask("FLUSHALL")
 
     def test_file(self):
         status, out, err = run(NODES[0].port, "import", self.file)
@@ -125,7 +147,7 @@ class Import(harness.TestCase):
     def test_large_values(self):
         """No single request can carry them."""
         with harness.Server(kind="redis") as redis:
-            with wire.Client(redis.port) as client:
+            with Client(redis.port) as client:
                 add_stream(client, "stream", 10, 1 << 20)
                 for command in "RPUSH", "SADD":
                     client.call(command, command, *(f"{i}:".ljust(30) for i in range(45000)))
@@ -135,7 +157,7 @@ class Import(harness.TestCase):
             status, out, err = run(NODES[2].port, "import", f"127.0.0.1:{redis.port}")
             self.assertEqual((status, err), (0, ""), out)
             self.assertEqual(all_of(NODES[1].port), all_of(redis.port))
-            self.assertEqual(NODES[0].command("DBSIZE"), 5)
+            self.assertEqual(ask("DBSIZE"), 5)
 
     def test_running_redis(self):
         with harness.Server() as server:
@@ -156,7 +178,7 @@ class Import(harness.TestCase):
             fill(redis.port)
 
             def write():
-                with wire.Client(redis.port) as client:
+                with Client(redis.port) as client:
                     while not is_over.is_set():
                         client.call(*chance.choice(steps)(f"k{chance.randrange(80)}"))
             writer = threading.Thread(target=write)
@@ -170,8 +192,19 @@ class Import(harness.TestCase):
             out, err = process.communicate(timeout=harness.WAIT_S)
             self.assertEqual((process.returncode, err), (0, ""), out)
             self.assertRegex(out, r"followed: \d+ changes")
-            self.assertEqual(redis.command("CONFIG", "GET", "notify-keyspace-events"), b"*2")
+            with Client(redis.port) as client:
+                self.assertEqual(client.call("CONFIG", "GET", "notify-keyspace-events")[1], b"")
             self.assertEqual(all_of(NODES[1].port), all_of(redis.port))
+
+    def test_rate_limit(self):
+        """What is refused for now comes later."""
+        with harness.Server("--rate-limit-node", "1000") as server:
+            path = os.path.join(server.directory, "many.rdb")
+            rdb_file(path, [(b"%d" % i, b"\x00" + rdb_string(b"v")) for i in range(1200)], 9)
+            status, out, err = run(server.port, "import", "--no-compare", path)
+            self.assertEqual((status, err), (0, ""), out)
+            server.command("RATELIMIT", "NODE", 0)
+            self.assertEqual(server.command("DBSIZE"), 1200)
 
     def test_databases(self):
         status, out, err = run(NODES[0].port, "import", "--databases", "3,15", self.file)
@@ -194,7 +227,7 @@ class Import(harness.TestCase):
                 expected = all_of(redis.port)
             for version in 6, 12:
                 rdb_file(path, records, version)
-                NODES[0].command("FLUSHALL")
+                ask("FLUSHALL")
                 status, out, err = run(NODES[0].port, "import", path)
                 self.assertEqual(err, "", out)
                 found = all_of(NODES[0].port)
@@ -211,29 +244,29 @@ class Import(harness.TestCase):
             redis.command("SAVE")
             file = os.path.join(redis.directory, "dump.rdb")
             for source in file, f"127.0.0.1:{redis.port}":
-                NODES[0].command("FLUSHALL")
+                ask("FLUSHALL")
                 status, out, err = run(NODES[0].port, "import", source)
                 self.assertEqual((status, err), (1, ""))
                 self.assertRegex(out, 'not taken: 1 keys, the first is "long"')
                 self.assertIn("not taken: 1 libraries of functions", out)
-                self.assertEqual(NODES[0].command("MGET", "before", "behind"), ["1", "2"])
+                self.assertEqual(ask("MGET", "before", "behind"), [b"1", b"2"])
 
     def test_keys_that_exist(self):
         node = NODES[0]
-        node.command("SET", "text0", "mine")
-        node.command("SET", "other", "mine")
+        ask("SET", "text0", "mine")
+        ask("SET", "other", "mine")
         status, out, err = run(node.port, "import", self.file)
         self.assertEqual((status, out), (1, ""))
         self.assertRegex(err, r"^minidb-cli: database 0 has 2 keys already; .*--keep.*\n$")
-        self.assertEqual(node.command("DBSIZE"), 2)
+        self.assertEqual(ask("DBSIZE"), 2)
         status, out, err = run(node.port, "import", self.file, "--keep")
         self.assertEqual((status, err), (0, ""), out)
         self.assertIn("kept: 1 keys that existed", out)
-        self.assertEqual(node.command("GET", "text0"), "mine")
+        self.assertEqual(ask("GET", "text0"), b"mine")
         status, out, err = run(node.port, "import", "--replace", self.file)
         self.assertEqual((status, err), (0, ""), out)
-        self.assertEqual(node.command("GET", "text0"), "")
-        self.assertEqual(node.command("GET", "other"), "mine")
+        self.assertEqual(ask("GET", "text0"), b"")
+        self.assertEqual(ask("GET", "other"), b"mine")
 
     def test_damaged_files(self):
         with open(self.file, "rb") as file:
@@ -251,11 +284,13 @@ class Import(harness.TestCase):
                 status, out, err = run(NODES[0].port, "import", path)
                 self.assertEqual((status, out), (1, ""), name)
                 self.assertRegex(err, rf"^minidb-cli: {re.escape(path)}: [^\n]+\n$")
-                self.assertEqual(NODES[0].command("DBSIZE"), 0, name)
+                self.assertEqual(ask("DBSIZE"), 0, name)
 
     def test_nobody_or_somebody_else_there(self):
-        for address in (f"127.0.0.1:{harness.free_port()}", "/nowhere/dump.rdb",
-                        f"127.0.0.1:{NODES[0].port + 1000}"):
+        nobody = self.enterContext(socket.socket())     # ours, and does not listen
+        nobody.bind(("127.0.0.1", 0))
+        for address in (f"127.0.0.1:{nobody.getsockname()[1]}", "/nowhere/dump.rdb",
+                        f"127.0.0.1:{self.enterContext(Relay(nobody.getsockname()[1])).port}"):
             status, out, err = run(NODES[0].port, "import", address)
             self.assertEqual((status, out), (1, ""), address)
             self.assertRegex(err, r"^minidb-cli: [^\n]+\n$")
@@ -263,7 +298,8 @@ class Import(harness.TestCase):
 
 class Interrupted(harness.TestCase):
     """A node that dies, and a client that is killed, while many keys are on their way."""
-    KEYS = 150000
+    KEYS = 20000
+    SOME_BYTES = 60000      # of each of four connections: together less than a third of the keys
 
     @classmethod
     def setUpClass(cls):
@@ -273,19 +309,21 @@ class Interrupted(harness.TestCase):
                             for i in range(cls.KEYS)], 9)
 
     def check(self, port):
-        with wire.Client(port) as client:
+        with Client(port) as client:
             self.assertEqual(client.call("DBSIZE"), self.KEYS)
             for i in range(0, self.KEYS, 997):
                 self.assertEqual(client.call("GET", f"key{i}"), b"value%d" % i)
 
     def test_client_is_killed(self):
-        with harness.Server() as server:
-            process = begin(server.port, "import", self.file)
-            harness.await_true("keys arrive", lambda: server.command("DBSIZE") > self.KEYS // 10)
+        with harness.Server() as server, Relay(server.port, self.SOME_BYTES) as relay:
+            process = begin(relay.port, "import", self.file)
+            relay.await_stuck()
+            harness.await_true("keys arrive", lambda: server.command("EXISTS", "key0") == 1)
             process.kill()
             process.communicate()
             self.assertLess(server.command("DBSIZE"), self.KEYS)
-            status, out, err = run(server.port, "import", self.file)
+            relay.allowance = NO_LIMIT
+            status, out, err = run(relay.port, "import", self.file)
             self.assertEqual((status, err), (0, ""), out)
             self.assertIn("goes on behind the first", out)
             self.check(server.port)
@@ -293,19 +331,21 @@ class Interrupted(harness.TestCase):
     def test_node_dies(self):
         """The one that was named goes while keys come in, another while they go out again."""
         backup = os.path.join(self.directory, "backup")
-        NODES[0].command("FLUSHALL")
-        process = begin(NODES[0].port, "import", self.file)
-        harness.await_true("keys arrive", lambda: NODES[1].command("DBSIZE") > self.KEYS // 10)
-        NODES[0].kill()
+        ask("FLUSHALL")
+        with Relay(NODES[0].port, self.SOME_BYTES) as relay:
+            process = begin(relay.port, "import", self.file)
+            relay.await_stuck()
+            NODES[0].kill()
         out, err = process.communicate(timeout=harness.WAIT_S * 2)
         self.assertEqual((process.returncode, err), (0, ""), out)
         self.assertIn(f"compared: {self.KEYS} keys are equal", out)
         self.check(NODES[1].port)
         NODES[0].start()
         NODES.wait_settled()
-        process = begin(NODES[1].port, "backup", backup)
-        harness.await_true("files appear", lambda: glob.glob(os.path.join(backup, "*.rdb")) != [])
-        NODES[1].kill()
+        with Relay(NODES[1].port, allowance=120) as relay:      # a few partitions a connection
+            process = begin(relay.port, "backup", backup)
+            relay.await_stuck()
+            NODES[1].kill()
         out, err = process.communicate(timeout=harness.WAIT_S * 2)
         self.assertEqual((process.returncode, err), (0, ""), out)
         NODES[1].start()
@@ -318,7 +358,7 @@ class Interrupted(harness.TestCase):
 
 class Backup(harness.TestCase):
     def setUp(self):
-        NODES[0].command("FLUSHALL")
+        ask("FLUSHALL")
         self.directory = self.enterContext(tempfile.TemporaryDirectory())
         self.backup = os.path.join(self.directory, "backup")
 
@@ -338,7 +378,7 @@ class Backup(harness.TestCase):
             status, out, err = run(server.port, "restore", self.backup, env={
                 **os.environ, "MINIDB_PASSWORD": "s"})
             self.assertEqual((status, err), (0, ""), out)
-            with wire.Client(server.port) as client:
+            with Client(server.port) as client:
                 client.call("AUTH", "s")
                 client.call("CONFIG", "SET", "requirepass", "")
             self.assertEqual(all_of(server.port), expected, "restored")
@@ -352,14 +392,14 @@ class Backup(harness.TestCase):
         """What one transaction writes into a partition is in the backup together, or not at all;
         large lists are read in many pieces."""
         tags, items = ["a", "b", "c", "d"], 30000
-        with wire.Client(NODES[0].port) as client:
+        with Client(NODES[0].port) as client:
             for tag in tags:
                 client.call("RPUSH", f"{{{tag}}}list", *(f"{i}:".ljust(40) for i in range(items)))
                 client.call("SET", f"{{{tag}}}count", items)
         is_over = threading.Event()
 
         def write(tag):
-            with wire.Client(NODES[1].port) as client:
+            with Client(NODES[1].port) as client:
                 while not is_over.is_set():
                     client.send(wire.encode("MULTI") + wire.encode("LPUSH", f"{{{tag}}}list", "x") +
                                 wire.encode("INCR", f"{{{tag}}}count") + wire.encode("EXEC"))
@@ -369,6 +409,8 @@ class Backup(harness.TestCase):
         for writer in writers:
             writer.start()
         try:
+            harness.await_true("all write", lambda: all(
+                int(ask("GET", f"{{{tag}}}count")) > items for tag in tags))
             status, out, err = run(NODES[0].port, "backup", self.backup)
         finally:
             is_over.set()
@@ -384,7 +426,7 @@ class Backup(harness.TestCase):
 
     def test_full_disk(self):
         """The same command goes on where it stopped."""
-        with wire.Client(NODES[0].port) as client:
+        with Client(NODES[0].port) as client:
             for i in range(400):
                 client.call("SET", f"k{i}", "x" * 100)
             client.call("SET", "large", os.urandom(1 << 20))
@@ -408,7 +450,7 @@ class Backup(harness.TestCase):
 
     def test_damage_is_named(self):
         """By file and place; nothing is written."""
-        with wire.Client(NODES[0].port) as client:
+        with Client(NODES[0].port) as client:
             client.call("SET", "large", os.urandom(3 << 20))
         status, out, err = run(NODES[0].port, "backup", self.backup)
         self.assertEqual((status, err), (0, ""), out)

@@ -5,24 +5,27 @@ is wrong with Redis and its replicas, and with a minidb that has a known bug."""
 import os
 import re
 import signal
-import socket
 import subprocess
-import threading
 import unittest.mock
 import xml.dom.minidom
 
 import cluster
 import harness
+import wire
+from relay import Relay
 
 MUTANT = "build/release/mutant/MUT_READ_LOCAL"      # followers answer reads that ask the leader
+KEYS = 3                                            # in use at a time
+ROUNDS = 10                                         # one is enough, but nothing promises it
+BRISK = ("--keys", str(KEYS), "--rate", "5000")
 
 
 class Verify:
-    """The command, running."""
+    """The command, running until the test has seen enough."""
 
     def __init__(self, test, port, *options):
         self.process = subprocess.Popen(
-            [harness.MINIDB_CLI, "-p", str(port), "verify", *options],
+            [harness.MINIDB_CLI, "-p", str(port), "verify", "--duration", "600", *options],
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         test.addCleanup(self.process.stdout.close)
         test.addCleanup(self.process.wait)
@@ -30,51 +33,30 @@ class Verify:
 
     def end(self):
         """(exit status, what it said)"""
-        said = self.process.communicate(timeout=60)[0]
+        said = self.process.communicate(timeout=harness.WAIT_S * 2)[0]
         return self.process.returncode, said
 
-
-class Link:
-    """What a replica hears from its primary, until it is cut."""
-
-    def __init__(self, test, primary):
-        self.primary, self.is_cut, self.sockets = primary, False, []
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.port = self.listener.getsockname()[1]
-        test.addCleanup(self.end)
-        threading.Thread(target=self.serve, daemon=True).start()
-
-    def serve(self):
-        try:
-            while True:
-                replica = self.listener.accept()[0]
-                primary = socket.create_connection(("127.0.0.1", self.primary))
-                self.sockets += [replica, primary]
-                for pair in ((replica, primary), (primary, replica)):
-                    threading.Thread(target=self.pass_on, args=pair, daemon=True).start()
-        except OSError:
-            pass
-
-    def pass_on(self, source, to):
-        try:
-            while data := source.recv(65536):
-                if not self.is_cut:
-                    to.sendall(data)
-        except OSError:
-            pass
-
-    def end(self):
-        for one in [self.listener, *self.sockets]:
-            try:
-                one.shutdown(socket.SHUT_RDWR)
-            except OSError:
-                pass
-            one.close()
+    def interrupt(self):
+        self.process.send_signal(signal.SIGINT)
+        return self.end()
 
 
-def commands(server):
-    """So many has it run."""
-    return int(re.search(rb"total_commands_processed:(\d+)", server.command("INFO")).group(1))
+def await_load(server):
+    """Until keys have been used up and replaced, which takes hundreds of operations."""
+    def newest():
+        with wire.Client(server.port) as client:
+            keys = client.call("KEYS", "minidb-verify:*")
+        return keys if isinstance(keys, wire.Error) else max(
+            (int(key.split(b":")[-1]) for key in keys), default=0)
+    seen = []
+
+    def has_gone_on():
+        number = newest()
+        if isinstance(number, wire.Error):
+            return number
+        seen.append(number)
+        return number > seen[0] + KEYS
+    cluster.await_true("the load goes on", has_gone_on)
 
 
 class Sound(harness.TestCase):
@@ -86,39 +68,34 @@ class Sound(harness.TestCase):
     def test_nodes_that_are_killed(self):
         nodes = self.nodes
         picture = os.path.join(nodes.directory, "picture.svg")
-        verify = Verify(self, nodes[1].port, "--duration", "4", "--faults", "none",
-                        "--svg", picture)
+        verify = Verify(self, nodes[1].port, *BRISK, "--faults", "none", "--svg", picture)
         for at in (0, 1):
-            cluster.await_true("the load is under way",
-                               lambda: int(nodes[2].command("DBSIZE")) >= 8)
+            await_load(nodes[2])
             nodes[at].kill()
             nodes[at].start()
-        status, said = verify.end()
+        await_load(nodes[2])
+        status, said = verify.interrupt()
         self.assertEqual(status, 0, said)
         self.assertRegex(said, r"SOUND: every promise was kept \(seed \d+\)")
         self.assertRegex(said, r" [1-9]\d* answered")
         xml.dom.minidom.parse(picture)
-        self.assertEqual(int(nodes[0].command("DBSIZE")), 0, "its keys are deleted")
+        self.assertEqual(cluster.ask_until(nodes, "DBSIZE"), 0, "its keys are deleted")
 
     def test_nodes_that_harm_themselves(self):
-        """Whoever stops it stops the faults, too."""
+        """Whoever stops it stops the faults, too: also on a node that no other can reach."""
         nodes = self.nodes
-        verify = Verify(self, nodes[0].port, "--duration", "600", "--faults", "partition,delay")
+        verify = Verify(self, nodes[0].port, "--faults", "partition", "--seed", "1")
         cluster.await_true("a fault is there", lambda: any(
-            node.command("FAULT", "LIST") for node in nodes.nodes))
-        verify.process.send_signal(signal.SIGINT)
-        status, said = verify.end()
+            node.command("FAULT", "LIST") for node in nodes.nodes[1:]))
+        status, said = verify.interrupt()
         self.assertEqual(status, 0, said)
-        self.assertRegex(said, r" ms  (partition|delay) n\d")
-        self.assertEqual([node.command("FAULT", "LIST") for node in nodes.nodes], [[]] * 3)
+        self.assertRegex(said, r"partition n[23]")
+        for node in nodes.nodes:
+            self.assertEqual(cluster.ask_until_node(node, "FAULT", "LIST"), [])
 
-    def test_who_has_seen_enough(self):
-        """Ctrl-C: the keys are deleted, and what was seen is judged."""
+    def test_it_ends_by_itself(self):
         with harness.Server() as server:
-            verify = Verify(self, server.port, "--duration", "600")
-            harness.await_true("the load is under way", lambda: server.command("DBSIZE") >= 8)
-            verify.process.send_signal(signal.SIGINT)
-            status, said = verify.end()
+            status, said = Verify(self, server.port, "--duration", "1").end()
             self.assertEqual(status, 0, said)
             self.assertIn("SOUND", said)
             self.assertEqual(server.command("DBSIZE"), 0)
@@ -141,21 +118,18 @@ class Teeth(harness.TestCase):
     def test_a_redis_primary_with_an_asynchronous_replica(self):
         """The replica hears nothing any more; the primary acknowledges, and is killed; the replica
         takes its place, as Sentinel would have it."""
-        with harness.Server(kind="redis") as primary:
-            link = Link(self, primary.port)
+        with harness.Server("--repl-diskless-sync", "no", kind="redis") as primary, \
+             Relay(primary.port) as link:
             with harness.Server("--replicaof", f"127.0.0.1 {link.port}", kind="redis") as replica:
                 harness.await_true("the replica follows",
                                    lambda: b"master_link_status:up" in replica.command("INFO"))
-                verify = Verify(self, primary.port, "--duration", "4",
-                                "--nodes", f"127.0.0.1:{replica.port}")
-                harness.await_true("the load is under way", lambda: commands(primary) > 500)
+                verify = Verify(self, primary.port, *BRISK, "--nodes", f"127.0.0.1:{replica.port}")
+                await_load(replica)
                 link.is_cut = True
-                before = commands(primary)
-                harness.await_true("more was acknowledged",
-                                   lambda: commands(primary) > before + 500)
+                await_load(primary)
                 primary.kill()
                 self.assertEqual(replica.command("REPLICAOF", "NO", "ONE"), b"OK")
-                status, said = verify.end()
+                status, said = verify.interrupt()
                 self.assertEqual(status, 1, said)
                 self.assertRegex(said, r"acknowledged writes that were lost   [1-9]")
                 self.assertIn("No order of the operations explains", said)
@@ -166,9 +140,16 @@ class Teeth(harness.TestCase):
         subprocess.run(["make", "--no-print-directory", MUTANT], cwd=harness.ROOT, check=True,
                        capture_output=True, timeout=300)
         with unittest.mock.patch.object(harness, "MINIDB", os.path.join(harness.ROOT, MUTANT)), \
-             cluster.Cluster(3, "--partitions", "32") as nodes:
-            status, said = Verify(self, nodes[0].port, "--duration", "3", "--rate", "4000",
-                                  "--keys", "3", "--levels", "strong").end()
+             cluster.Cluster(3, "--partitions", "32", "--chaos", "yes") as nodes:
+            for node in nodes.nodes:        # followers are always behind
+                self.assertEqual(node.command("FAULT", "DELAY", 2, "FOR", "1h"), "OK")
+            for _ in range(ROUNDS):
+                verify = Verify(self, nodes[0].port, *BRISK, "--levels", "strong",
+                                "--faults", "none")
+                await_load(nodes[0])
+                status, said = verify.interrupt()
+                if status != 0:
+                    break
             self.assertEqual(status, 1, said)
             self.assertRegex(said, r"STRONG +[1-9]")
 
