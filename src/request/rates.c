@@ -79,6 +79,10 @@ bool rates_allow(struct rates *rates, struct conn *conn, const struct command *c
     if (command != NULL && (command->flags & (COMMAND_ADMIN | COMMAND_NOAUTH)) != 0) {
         return true;
     }
+    if (command != NULL && (command->flags & COMMAND_CONNECTION) != 0 &&
+        strcmp(command->full_name, "select") == 0) {
+        return true; /* or what a pipeline has behind it would go to the wrong database */
+    }
     struct conn_info *info = conn_info(conn);
     const struct {
         struct rate_limiter *limiter; /* NULL: none */

@@ -27,7 +27,8 @@ FAR_MS = 4102444800000
 CORPUS = os.path.join(harness.ROOT, "tests", "fuzz", "corpus", "rdb")
 
 # However slow the machine is, no write is given up and then takes effect in a later test.
-NODES = cluster.Cluster(3, "--partitions", "32", "--request-timeout", "60000")
+NODES = cluster.Cluster(3, "--partitions", "32", "--request-timeout", "60000",
+                        "--appendfsync", "everysec")
 STATE = tempfile.TemporaryDirectory(prefix="minidb-state-")  # what an interrupted run leaves
 os.environ["XDG_STATE_HOME"] = STATE.name
 
@@ -203,6 +204,9 @@ class Import(harness.TestCase):
             rdb_file(path, [(b"%d" % i, b"\x00" + rdb_string(b"v")) for i in range(1200)], 9)
             status, out, err = run(server.port, "import", "--no-compare", path)
             self.assertEqual((status, err), (0, ""), out)
+            server.command("RATELIMIT", "NODE", 1)
+            with Client(server.port) as client:     # keys behind it rely on it
+                self.assertEqual(client.pipeline([("SELECT", 3)] * 100), [b"OK"] * 100)
             server.command("RATELIMIT", "NODE", 0)
             self.assertEqual(server.command("DBSIZE"), 1200)
 
