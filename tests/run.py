@@ -85,7 +85,9 @@ LONGEST = ("cluster_sim", "transfer_test", "placement_test", "test_copies.py",
            "test_keyspace.py", "test_flow.py")
 FUZZ = make("VARIANT=fuzz", "CC=clang", "fuzz-build", "build/fuzz-clang/minidb")
 
-FIRST = Stage("build gcc", "check", make("CC=gcc", "all"), BUILD_TIMEOUT_S)
+# Suites that run side by side ask make for these; two of them must not build the same file at once.
+SHARED = [f"build/release/{name}" for name in ("libminidb.so", "libminidb.a")]
+FIRST = Stage("build gcc", "check", make("CC=gcc", "all", *SHARED), BUILD_TIMEOUT_S)
 STAGES = [
     Stage("lint", "check", make("lint"), 900),
     Stage("purity", "check", make("purity"), 300),
