@@ -41,8 +41,8 @@ void cli_conn_init_like(struct cli_conn *conn, const struct cli_conn *other);
 /* Connects (closing what was open), authenticates, negotiates.  < 0: conn->error says why. */
 MUST_USE int cli_conn_open(struct cli_conn *conn);
 void cli_conn_close(struct cli_conn *conn);
-/* Sends one command and waits for its reply, which is conn->link.parser.reply until the next call. < 0:
- * the connection is closed; -EINTR: by Ctrl-C. */
+/* Sends one command and waits for its reply, which is conn->link.parser.reply until the next call.
+ * < 0: the connection is closed; -EINTR: by Ctrl-C. */
 MUST_USE int cli_conn_command(struct cli_conn *conn, const struct slice *args, uint32_t count);
 /* The same for a request that stands in conn->output. */
 MUST_USE int cli_conn_answer(struct cli_conn *conn);

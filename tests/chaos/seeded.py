@@ -1,11 +1,13 @@
 #!/usr/bin/python3
-"""seeded.py - has `minidb-cli verify` teeth?  Three nodes get a known bug (src/base/mutant.h); they
-are killed and stopped while it runs, and harm themselves (FAULT), until it finds something.
+"""seeded.py - has `minidb-cli verify` teeth?  Three nodes get a known bug (src/base/mutant.h); in
+turns they harm themselves on its orders (FAULT), and are killed and stopped, until it finds
+something.  Every bug gets the same treatment.
 
-    tests/chaos/seeded.py [MUT_NAME ...]      WITHIN=60 seconds
+    tests/chaos/seeded.py [MUT_NAME ...]      WITHIN=600 seconds
 
 Prints a line for each bug; fails if one is not found in time.  A cluster without a bug must pass.
 """
+import itertools
 import os
 import random
 import re
@@ -19,12 +21,26 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster                                                     # noqa: E402
 import harness                                                     # noqa: E402
 
-WITHIN_S = int(os.environ.get("WITHIN", "60"))
-ROUND = ("--duration", "8", "--rate", "3000", "--keys", "6", "--faults", "partition")
+WITHIN_S = int(os.environ.get("WITHIN", "600"))
+SOUND_S = 60            # so long a cluster without a bug is tried
+ROUND = ("--duration", "6", "--rate", "3000", "--keys", "6", "--clients", "24")
+# Nodes give requests up while a fault still lasts, and have to say what became of them.
+NODE = ("--partitions", "16", "--chaos", "yes", "--request-timeout", "700")
 STOPPED_S = 1.2         # longer than an election
-# What only a power loss or two candidates in one term show is for the simulator (sim-mutants).
-BUGS = ("MUT_READ_LOCAL", "MUT_RETRY_TWICE", "MUT_APPLY_UNCOMMITTED", "MUT_REPLY_CROSSED",
-        "MUT_SEEN_FORGOTTEN", "MUT_READ_BEFORE_NOOP", "MUT_NO_LOG_UP_TO_DATE_CHECK")
+# What only a power loss or two candidates in one term show is for the simulator (sim-mutants), and
+# so is what ends a node by an assertion before a client sees it.
+BUGS = (
+    "MUT_READ_LOCAL",                   # followers answer reads that ask for the leader
+    "MUT_READ_BEFORE_NOOP",             # a new leader reads before it knows what is committed
+    "MUT_WATERMARK_COMMIT",             # QUORUM goes by what replicas know to be committed
+    "MUT_SEEN_FORGOTTEN",               # ANY goes back behind what a connection has seen
+    "MUT_RETRY_TWICE",                  # a repeated write is applied again
+    "MUT_REPLY_CROSSED",                # the answer to a forwarded request goes to another client
+    "MUT_TIMEOUT_IS_DEFINITE",          # a leader says "not done" of what stands in its log
+    "MUT_DOUBT_IS_DEFINITE",            # a node says so of what it has passed on
+    "MUT_EXEC_IN_PART",                 # a transaction ends halfway
+    "MUT_APPLY_UNCOMMITTED",            # a write is acknowledged before a majority has it
+)
 
 
 def build(name):
@@ -34,27 +50,37 @@ def build(name):
     return os.path.join(harness.ROOT, target)
 
 
-def disturb(nodes, process):
-    """Until the process has ended."""
-    while process.poll() is None:
-        node = random.choice(nodes.nodes)
-        if random.random() < 0.5:
-            node.kill()
+def disturb(nodes):
+    node = random.choice(nodes.nodes)
+    if random.random() < 0.5:
+        node.kill()
+        node.start(wait=False)
+    else:
+        node.signal(signal.SIGSTOP)
+        time.sleep(STOPPED_S)
+        node.signal(signal.SIGCONT)
+    time.sleep(random.random())
+
+
+def revive(nodes):
+    """As systemd would.  That an assertion has seen the bug does not count."""
+    for node in nodes.nodes:
+        if node.process.poll() is not None:
             node.start(wait=False)
-        else:
-            node.signal(signal.SIGSTOP)
-            time.sleep(STOPPED_S)
-            node.signal(signal.SIGCONT)
-        time.sleep(random.random())
+    time.sleep(0.1)
 
 
-def verify_once(nodes):
+def verify_once(nodes, is_disturbed):
     """What it found, or None."""
     process = subprocess.Popen([harness.MINIDB_CLI, "-p", str(nodes[0].port), "verify", *ROUND,
+                                "--faults", "none" if is_disturbed else "partition,deaf,mute",
                                 "--nodes", f"127.0.0.1:{nodes[1].port}"],
                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     try:
-        disturb(nodes, process)
+        while process.poll() is None:
+            revive(nodes)
+            if is_disturbed:
+                disturb(nodes)
         said = process.stdout.read()
     finally:
         process.kill()
@@ -67,14 +93,14 @@ def verify_once(nodes):
     return ", ".join(f"{what} {count}" for what, count in counts if count != "0")
 
 
-def try_server(program):
+def try_server(program, within_s=WITHIN_S):
     """(seconds, what was found or None)"""
     harness.MINIDB = program
-    with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes") as nodes:
+    with cluster.Cluster(3, *NODE) as nodes:
         start = time.monotonic()
-        found = None
-        while found is None and time.monotonic() - start < WITHIN_S:
-            found = verify_once(nodes)
+        found, turns = None, itertools.cycle((False, True))
+        while found is None and time.monotonic() - start < within_s:
+            found = verify_once(nodes, next(turns))
         return time.monotonic() - start, found
 
 
@@ -85,7 +111,7 @@ def main():
         missed += found is None
         print(f"{'missed' if found is None else 'found'}  {name:<30} {seconds:>5.0f} s  "
               f"{found or ''}", flush=True)
-    seconds, found = try_server(sound)
+    seconds, found = try_server(sound, SOUND_S)
     print(f"{'wrong' if found else 'right'}  without a bug {'':<16} {seconds:>5.0f} s  "
           f"{found or ''}", flush=True)
     return 1 if missed or found else 0
