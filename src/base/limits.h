@@ -155,9 +155,12 @@ enum {
     RATE_SOURCES_MAX = 4096, /* addresses with a bucket of their own; then the fullest makes way */
 
     /* Snapshots between nodes. */
+    LAG_ENTRIES_MAX = 16 << 10,           /* kept for peers that are behind; beyond: a snapshot */
     TRANSFERS_MAX = 4,                    /* at a time, in each direction */
     TRANSFER_BLOCK_BYTES_MAX = 768 << 20, /* one value and its neighbours: Redis's largest fits */
     TRANSFER_STALL_MS = 10000,            /* without any progress: given up, raft asks again */
+    DELTA_KEYS_MAX = 32 << 20,            /* of a partition: a larger one is fetched whole */
+    DELTA_OUTLINE_BYTES_MAX = 32 << 20,   /* that its sender holds; a key takes 0.54 */
 
     /* Backups: partitions that are read out piece by piece (storage/readouts.h). */
     READOUTS_MAX = 8,                   /* at a time on a node */

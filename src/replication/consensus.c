@@ -20,17 +20,16 @@
 
 enum {
     NS_PER_MS = 1000000,
-    TICK_GRID_MS = 10,    /* timers fire on a grid, so that heartbeats share frames */
-    BUSY_ENTRIES = 16,    /* proposed in one iteration: then COMMIT messages are left out ... */
-    BUSY_FOR_MS = 20,     /* ... for so long */
-    MARKS_FIRST = 256,    /* ring slots at the start; doubled on demand */
-    HINT_ENTRIES = 256,   /* a commit hint is written at least so often ... */
-    HINT_BYTES = 1 << 20, /* ... or after so many bytes of a group's entries */
-    OWN_ENTRIES = 4,      /* a step may append so many by itself */
-    KEEP_ENTRIES = 4,     /* kept in memory when everybody has them: few, so that the */
-    KEEP_BYTES = 8 << 10, /* windows of all groups stay in the processor's cache */
-    LAG_ENTRIES_MAX = 16 << 10,  /* kept for peers that are behind; beyond: a snapshot */
-    LAG_BYTES_MAX = 32 << 20,    /* well over what may be in flight ... */
+    TICK_GRID_MS = 10,        /* timers fire on a grid, so that heartbeats share frames */
+    BUSY_ENTRIES = 16,        /* proposed in one iteration: then COMMIT messages are left out ... */
+    BUSY_FOR_MS = 20,         /* ... for so long */
+    MARKS_FIRST = 256,        /* ring slots at the start; doubled on demand */
+    HINT_ENTRIES = 256,       /* a commit hint is written at least so often ... */
+    HINT_BYTES = 1 << 20,     /* ... or after so many bytes of a group's entries */
+    OWN_ENTRIES = 4,          /* a step may append so many by itself */
+    KEEP_ENTRIES = 4,         /* kept in memory when everybody has them: few, so that the */
+    KEEP_BYTES = 8 << 10,     /* windows of all groups stay in the processor's cache */
+    LAG_BYTES_MAX = 32 << 20, /* kept for peers: well over what may be in flight ... */
     LAG_BYTES_SHORT = 512 << 10, /* ... but so much when all windows together are large */
     WINDOWS_BYTES_MAX = 64 << 20,
     LOG_CAPACITY_MAX = 64 << 10,      /* slots of raft's log */
@@ -81,6 +80,7 @@ struct consensus *consensus_new(const struct consensus_ground *ground,
     consensus->outboxes.peers = ground->peers;
     consensus->log = ground->log;
     consensus->options = *options;
+    consensus->lag_entries = LAG_ENTRIES_MAX;
     consensus->count = count;
     consensus->replicas = mem_zalloc(count * sizeof(struct replica *));
     consensus->dirty = mem_alloc(count * sizeof(*consensus->dirty));
@@ -859,7 +859,7 @@ struct keep {
 static struct keep keep_for_laggards(const struct consensus *consensus)
 {
     bool is_short = consensus->window_bytes > WINDOWS_BYTES_MAX;
-    return (struct keep){ LAG_ENTRIES_MAX, is_short ? LAG_BYTES_SHORT : LAG_BYTES_MAX };
+    return (struct keep){ consensus->lag_entries, is_short ? LAG_BYTES_SHORT : LAG_BYTES_MAX };
 }
 
 static void count_window(struct consensus *consensus, struct replica *replica)

@@ -123,6 +123,7 @@ struct consensus {
     uint64_t next_sweep_ms; /* all replicas: what waited too long, what may be forgotten */
     uint32_t leaders_count; /* replicas this node leads */
     uint64_t window_bytes;  /* of all windows, as of each replica's last apply */
+    uint64_t lag_entries;   /* of a group, kept for peers that are behind; tests lower it */
 
     struct raft_output *output;         /* scratch */
     struct raft_wire_message *message;  /* scratch */

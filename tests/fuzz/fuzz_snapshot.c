@@ -3,7 +3,7 @@
  *
  * The first byte says how much help the rest gets: nothing, a valid header, or valid frames and
  * checksums as well, so that the decoding of entries is reached; with or without aux.  Without any
- * help the rest is also taken for a block that came from another node.
+ * help the rest is also taken for a block that came from another node, and for parts of a delta.
  */
 #include "storage/snapshot.h"
 
@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "storage/kv_store.h"
 #include "storage/snapshot_block.h"
+#include "storage/snapshot_delta.h"
 #include "storage/snapshot_format.h"
 
 enum { HELP_HEADER = 1, HELP_FRAMES = 2, HELP_AUX = 4, AUX_BYTES = 5 };
@@ -62,6 +63,33 @@ static void block_fuzz(struct slice body)
     }
 }
 
+/* Between two that hold the same: as the outline, and as what is gone, of which nothing is. */
+static void delta_fuzz(struct slice bytes)
+{
+    struct kv *kv = kv_new(1);
+    struct kv *copy = kv_new(1);
+    struct buffer unused = { 0 };
+    uint32_t entries = 0;
+    for (uint8_t i = 0; i < 40; i++) {
+        struct slice key = slice_make(&i, 1);
+        kv_put(kv, key, kv_hash(kv, key), key, KV_NO_EXPIRY, /* version= */ 1);
+    }
+    struct delta_taker *taker = delta_taker_new(kv, /* since= */ 1, copy);
+    struct delta_giver *giver = delta_giver_new(1);
+    struct kv_view *view = kv_view_begin(kv);
+    ASSERT(!delta_taker_copy(taker, &unused) && delta_giver_outline(giver, /* since= */ 1, bytes));
+    while (delta_giver_step(giver, view, &unused, &entries, &unused)) {
+    }
+    bool is_right = !delta_taker_gone(taker, bytes) || bytes.size == 0;
+    ASSERT((delta_taker_check(taker, delta_giver_digest(giver)) == DELTA_SAME) == is_right);
+    kv_view_end(view);
+    delta_giver_free(giver);
+    delta_taker_free(taker);
+    buffer_free(&unused);
+    kv_free(copy);
+    kv_free(kv);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -75,6 +103,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     if (data[0] == 0) {
         block_fuzz(slice_make(data + 1, size - 1));
+        delta_fuzz(slice_make(data + 1, size - 1));
     }
     struct buffer bytes = { 0 };
     file_build(&bytes, slice_make(data + 1, size - 1), data[0]);
