@@ -99,7 +99,7 @@ static inline uint64_t value_digest(const struct kv_entry *entry)
     return size <= SHORT_BYTES ? short_digest(at, size) : size;
 }
 
-uint64_t kv_entry_digest(const struct kv_entry *entry, uint64_t hash)
+uint64_t(kv_entry_digest)(const struct kv_entry *entry, uint64_t hash)
 {
     uint64_t type = (uint64_t)(15 << KV_ENTRY_TYPE_SHIFT) << 48;
     uint64_t version = entry->word & (KV_U48_MAX | type);

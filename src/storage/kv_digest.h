@@ -25,6 +25,9 @@ void kv_digest_settle(struct kv *kv, uint32_t range, uint64_t sum);
 
 /* `hash`: of the entry's key. */
 uint64_t kv_entry_digest(const struct kv_entry *entry, uint64_t hash);
+#ifdef MINIDB_NO_DIGESTS /* only to measure what they cost (bench/replica_bench.py) */
+#define kv_entry_digest(entry, hash) ((void)(entry), (void)(hash), UINT64_C(0))
+#endif
 /* Of what the digest above leaves out: the contents of a longer value; 0: it leaves out nothing.
  * Of a very large one a part, chosen by `salt`: the same on every replica.  Adds to *cost how many
  * usual entries took as long. */
