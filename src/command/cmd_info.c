@@ -495,6 +495,11 @@ static void info_raft(struct info *info)
     line_number(info, "snapshots_sent", facts->snapshot_transfers_sent);
     line_number(info, "snapshots_failed", facts->snapshot_transfers_failed);
     line_number(info, "snapshots_under_way", facts->snapshot_transfers_running);
+    line_number(info, "deltas_fetched", facts->deltas_fetched);
+    line_number(info, "deltas_sent", facts->deltas_sent);
+    line_number(info, "deltas_rejected", facts->deltas_rejected);
+    line_number(info, "delta_bytes", facts->delta_bytes);
+    line_number(info, "delta_whole_bytes", facts->delta_whole_bytes);
     line_number(info, "cluster_links_up", facts->cluster_links);
     line_number(info, "cluster_net_input_bytes", facts->cluster_bytes_in);
     line_number(info, "cluster_net_output_bytes", facts->cluster_bytes_out);

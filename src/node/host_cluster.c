@@ -347,6 +347,11 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
     out->snapshot_transfers_sent = transfers.sent;
     out->snapshot_transfers_failed = transfers.failed;
     out->snapshot_transfers_running = transfers.fetching + transfers.sending;
+    out->deltas_fetched = transfers.deltas.fetched;
+    out->deltas_sent = transfers.deltas.sent;
+    out->deltas_rejected = transfers.deltas.rejected;
+    out->delta_bytes = transfers.deltas.bytes;
+    out->delta_whole_bytes = transfers.deltas.whole_bytes;
 }
 
 /* ── by hand ─────────────────────────────────────────────────────────────────────────────────── */

@@ -2,11 +2,12 @@
  * snapshot_transfer.c — see snapshot_transfer.h.
  *
  * A fetch's life:  WAITING -> DIALING -> RECEIVING -> WRITING -> (raft decides) -> gone.
+ * Of a delta:      ... RECEIVING (the beginning) -> COPYING -> RECEIVING -> CHECKING -> WRITING ...
  *
  * A snapshot that raft does not adopt leaves a file behind that shows a committed state of the
  * group at a lower index than the log has reached: recovery may begin there as well as anywhere.
  *
- * Order of this file: life, fetching, writing and handing over, the loop.
+ * Order of this file: life, fetching, deltas, writing and handing over, the loop.
  */
 #include "partition/snapshot_transfer.h"
 
@@ -74,15 +75,16 @@ void snapshot_transfers_free(struct snapshot_transfers *transfers)
         if (fetch->view != NULL) {
             kv_view_end(fetch->view);
         }
+        delta_taker_free(fetch->taker);
         if (fetch->kv != NULL) {
             kv_free(fetch->kv);
         }
         sessions_deinit(&fetch->sessions);
         buffer_free(&fetch->aux);
         buffer_free(&fetch->pieces);
-        buffer_free(&transfers->sendings[i].block);
-        if (transfers->sendings[i].view != NULL) {
-            kv_view_end(transfers->sendings[i].view);
+        buffer_free(&fetch->outline);
+        if (transfers->sendings[i].link != 0) {
+            sending_end(transfers, &transfers->sendings[i]);
         }
     }
     mem_free(transfers);
@@ -150,6 +152,16 @@ static struct fetch *fetch_of(struct snapshot_transfers *transfers, uint64_t lin
     return NULL;
 }
 
+/* What the partition holds here is an earlier state of what is wanted, for all we know. */
+static bool may_take_delta(const struct snapshot_transfers *transfers, const struct fetch *fetch)
+{
+    uint32_t group = fetch->replica->group;
+    uint64_t keys = kv_stats(transfers->shard->keyspace.partitions[group])->keys;
+    return keys > 0 && keys <= DELTA_KEYS_MAX && fetch->replica->applied < fetch->wanted_index &&
+           !transfers->shard->groups[group].is_damaged && !transfers->wants_whole[group] &&
+           transfers_have_view_left(transfers, group);
+}
+
 static void fetch_ask(struct snapshot_transfers *transfers, struct fetch *fetch)
 {
     char *to = peers_frame_begin(transfers->peers, fetch->link, PEER_FRAME_SNAPSHOT_ASK, 10);
@@ -159,6 +171,14 @@ static void fetch_ask(struct snapshot_transfers *transfers, struct fetch *fetch)
     }
     store_u16(to, (uint16_t)fetch->replica->group);
     store_u64(to + 2, fetch->wanted_index);
+    const struct keyspace *keyspace = &transfers->shard->keyspace;
+    if (fetch->replica->group != GROUP_META && may_take_delta(transfers, fetch)) {
+        fetch->since = fetch->replica->applied;
+        fetch->kv = kv_new(keyspace->hash_seed);
+        fetch->taker =
+            delta_taker_new(keyspace->partitions[fetch->replica->group], fetch->since, fetch->kv);
+        peers_frame_flags(transfers->peers, fetch->link, FLAG_DELTA);
+    }
     peers_frame_end(transfers->peers, fetch->link, 10);
     fetch->state = FETCH_RECEIVING;
     fetch_progress(transfers, fetch);
@@ -166,7 +186,7 @@ static void fetch_ask(struct snapshot_transfers *transfers, struct fetch *fetch)
 }
 
 static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *fetch,
-                           struct slice body)
+                           struct slice body, uint8_t flags)
 {
     uint32_t group = fetch->replica->group;
     if (fetch->has_begun || body.size < BEGIN_HEADER_BYTES || load_u16(body.data) != group) {
@@ -185,13 +205,24 @@ static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *f
         fetch->meta.term >= RAFT_WIRE_POSITION_LIMIT) {
         return false;
     }
+    if ((flags & FLAG_DELTA) != 0 && fetch->taker == NULL) {
+        return false;
+    }
     if (group == GROUP_META) {
         bool is_good = members_decode(&fetch->members, aux);
         fetch->config = fetch->members.config;
         return is_good && fetch->members.index == fetch->meta.index;
     }
     buffer_append_slice(&fetch->aux, aux);
-    fetch->kv = kv_new(transfers->shard->keyspace.hash_seed);
+    fetch->is_delta = (flags & FLAG_DELTA) != 0;
+    if (fetch->is_delta) {
+        fetch->state = FETCH_COPYING;
+    } else if (fetch->taker != NULL) {
+        delta_taker_free(fetch->taker);
+        fetch->taker = NULL;
+    } else {
+        fetch->kv = kv_new(transfers->shard->keyspace.hash_seed);
+    }
     return aux.size <= SNAPSHOT_AUX_BYTES_MAX &&
            group_aux_decode(aux, &fetch->config, &fetch->sessions) &&
            fetch->config.members_count > 0;
@@ -199,7 +230,8 @@ static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *f
 
 static bool fetch_on_piece(struct fetch *fetch, struct slice piece)
 {
-    if (fetch->kv == NULL || fetch->pieces.size + piece.size > TRANSFER_BLOCK_BYTES_MAX) {
+    if (!fetch->has_begun || fetch->kv == NULL ||
+        fetch->pieces.size + piece.size > TRANSFER_BLOCK_BYTES_MAX) {
         return false;
     }
     buffer_append_slice(&fetch->pieces, piece);
@@ -208,7 +240,7 @@ static bool fetch_on_piece(struct fetch *fetch, struct slice piece)
 
 static bool fetch_on_block(struct fetch *fetch, struct slice body)
 {
-    if (fetch->kv == NULL || body.size < BLOCK_HEADER_BYTES) {
+    if (!fetch->has_begun || fetch->kv == NULL || body.size < BLOCK_HEADER_BYTES) {
         return false;
     }
     uint32_t entries = load_u32(body.data);
@@ -226,18 +258,12 @@ static bool fetch_on_block(struct fetch *fetch, struct slice body)
     return is_good;
 }
 
-static bool fetch_on_end(struct snapshot_transfers *transfers, struct fetch *fetch,
-                         struct slice body)
+/* All is there, and right. */
+static void fetch_keep(struct snapshot_transfers *transfers, struct fetch *fetch)
 {
-    if (!fetch->has_begun || body.size != 16 || load_u64(body.data) != fetch->entries ||
-        load_u64(body.data + 8) != fetch->digest) {
-        return false;
-    }
-    peers_close(transfers->peers, fetch->link);
-    fetch->link = 0;
     if (fetch->kv == NULL || transfers->dir == NULL) {
         fetch->state = FETCH_ENDING; /* the members stand in the meta file; or nothing is kept */
-        return true;
+        return;
     }
     if (fetch->writer == NULL) {
         fetch->writer = snapshot_writer_new(transfers->shard->io, transfers->dir);
@@ -249,6 +275,23 @@ static bool fetch_on_end(struct snapshot_transfers *transfers, struct fetch *fet
     fetch->state = FETCH_WRITING;
     log_event(transfers->log, LOG_DEBUG, "snapshot_writing",
               LOG_U64("group", fetch->replica->group));
+}
+
+static bool fetch_on_end(struct snapshot_transfers *transfers, struct fetch *fetch,
+                         struct slice body)
+{
+    if (!fetch->has_begun || body.size != (fetch->is_delta ? END_DELTA_BYTES : END_BYTES) ||
+        load_u64(body.data) != fetch->entries || load_u64(body.data + 8) != fetch->digest) {
+        return false;
+    }
+    peers_close(transfers->peers, fetch->link);
+    fetch->link = 0;
+    if (fetch->is_delta) {
+        fetch->contents = load_u64(body.data + END_BYTES);
+        fetch->state = FETCH_CHECKING;
+    } else {
+        fetch_keep(transfers, fetch);
+    }
     return true;
 }
 
@@ -260,16 +303,20 @@ static void fetch_on_frame(struct snapshot_transfers *transfers, struct fetch *f
         return;
     }
     transfers->stats.bytes_in += event->body.size;
+    fetch->bytes += event->body.size;
     fetch_progress(transfers, fetch);
     switch (event->frame_kind) {
     case PEER_FRAME_SNAPSHOT_BEGIN:
-        is_good = fetch_on_begin(transfers, fetch, event->body);
+        is_good = fetch_on_begin(transfers, fetch, event->body, event->flags);
         break;
     case PEER_FRAME_SNAPSHOT_BLOCK:
         is_good = fetch_on_block(fetch, event->body);
         break;
     case PEER_FRAME_SNAPSHOT_PIECE:
         is_good = fetch_on_piece(fetch, event->body);
+        break;
+    case PEER_FRAME_SNAPSHOT_GONE:
+        is_good = fetch->is_delta && delta_taker_gone(fetch->taker, event->body);
         break;
     case PEER_FRAME_SNAPSHOT_END:
         is_good = fetch_on_end(transfers, fetch, event->body);
@@ -285,6 +332,82 @@ static void fetch_on_frame(struct snapshot_transfers *transfers, struct fetch *f
     if (!is_good) {
         fetch_fail(transfers, fetch, "malformed");
     }
+}
+
+/* ── deltas ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool fetch_may_copy(const struct snapshot_transfers *transfers, const struct fetch *fetch)
+{
+    return fetch->state == FETCH_COPYING &&
+           peers_queued_bytes(transfers->peers, fetch->link) <= LINK_QUEUE_BYTES;
+}
+
+static void fetch_copy(struct snapshot_transfers *transfers, struct fetch *fetch)
+{
+    bool has_more = delta_taker_copy(fetch->taker, &fetch->outline);
+    if (has_more && !notes_are_due(transfers, &fetch->outline, fetch->deadline_ns)) {
+        return;
+    }
+    size_t size = OUTLINE_HEADER_BYTES + fetch->outline.size;
+    char *to = peers_frame_begin(transfers->peers, fetch->link, PEER_FRAME_SNAPSHOT_OUTLINE, size);
+    if (to == NULL) {
+        fetch_fail(transfers, fetch, "link lost");
+        return;
+    }
+    store_u64(to, fetch->since);
+    if (fetch->outline.size > 0) {
+        memcpy(to + OUTLINE_HEADER_BYTES, fetch->outline.data, fetch->outline.size);
+    }
+    peers_frame_flags(transfers->peers, fetch->link, has_more ? 0 : FLAG_LAST);
+    peers_frame_end(transfers->peers, fetch->link, size);
+    fetch->outline.size = 0;
+    fetch->bytes += size;
+    fetch_progress(transfers, fetch);
+    if (!has_more) {
+        fetch->state = FETCH_RECEIVING;
+        log_event(transfers->log, LOG_DEBUG, "delta_outlined",
+                  LOG_U64("group", fetch->replica->group), LOG_U64("since", fetch->since));
+    }
+}
+
+static void fetch_check(struct snapshot_transfers *transfers, struct fetch *fetch)
+{
+    switch (delta_taker_check(fetch->taker, fetch->contents)) {
+    case DELTA_GOES_ON:
+        break;
+    case DELTA_SAME:
+        fetch->whole_bytes = delta_taker_whole_bytes(fetch->taker);
+        delta_taker_free(fetch->taker);
+        fetch->taker = NULL;
+        log_event(transfers->log, LOG_DEBUG, "delta_checked",
+                  LOG_U64("group", fetch->replica->group));
+        fetch_keep(transfers, fetch);
+        break;
+    case DELTA_DIFFERS:
+        transfers->stats.deltas.rejected++;
+        log_event(transfers->log, LOG_WARN, "delta_rejected",
+                  LOG_U64("group", fetch->replica->group), LOG_U64("since", fetch->since),
+                  LOG_STR("meaning", "keys that nobody has written since differ from the leader's: "
+                                     "the whole partition is fetched"));
+        fetch_end(transfers, fetch, false);
+        break;
+    }
+}
+
+/* One line for all that came in a row. */
+static void deltas_log(struct snapshot_transfers *transfers)
+{
+    const struct delta_stats *now = &transfers->stats.deltas;
+    struct delta_stats *logged = &transfers->logged;
+    if (now->fetched == logged->fetched || transfers->stats.fetching > 0 ||
+        transfers->consensus->wanted_count > 0) {
+        return;
+    }
+    log_event(transfers->log, LOG_INFO, "deltas_received",
+              LOG_U64("partitions", now->fetched - logged->fetched),
+              LOG_U64("bytes", now->bytes - logged->bytes),
+              LOG_U64("whole_bytes", now->whole_bytes - logged->whole_bytes));
+    *logged = *now;
 }
 
 /* ── writing and handing over ────────────────────────────────────────────────────────────────── */
@@ -358,6 +481,11 @@ static void fetch_hand_over(struct snapshot_transfers *transfers, struct fetch *
               LOG_U64("group", fetch->replica->group), LOG_U64("index", snapshot.index),
               LOG_U64("entries", fetch->entries), LOG_BOOL("adopted", is_adopted));
     transfers->stats.fetched++;
+    if (fetch->is_delta) {
+        transfers->stats.deltas.fetched++;
+        transfers->stats.deltas.bytes += fetch->bytes;
+        transfers->stats.deltas.whole_bytes += fetch->whole_bytes;
+    }
     fetch_end(transfers, fetch, true);
 }
 
@@ -367,19 +495,25 @@ static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch,
     if (fetch->link != 0) {
         peers_close(transfers->peers, fetch->link);
     }
+    delta_taker_free(fetch->taker);
     if (fetch->kv != NULL) {
         shard_discard(transfers->shard, fetch->kv);
     }
     sessions_deinit(&fetch->sessions);
     buffer_free(&fetch->aux);
     buffer_free(&fetch->pieces);
+    buffer_free(&fetch->outline);
     struct replica *replica = fetch->replica;
+    if (replica->group != GROUP_META && (is_good || fetch->is_delta)) {
+        transfers->wants_whole[replica->group] = !is_good;
+    }
     *fetch = (struct fetch){ .state = FETCH_FREE, .writer = fetch->writer };
     transfers->stats.fetching--;
     if (!is_good) {
         transfers->stats.failed++;
         (void)consensus_snapshot_done(transfers->consensus, replica, NULL);
     }
+    deltas_log(transfers);
 }
 
 static void fetch_fail(struct snapshot_transfers *transfers, struct fetch *fetch,
@@ -399,6 +533,13 @@ static void fetch_fail(struct snapshot_transfers *transfers, struct fetch *fetch
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
+/* It depends on the other side. */
+static bool fetch_is_linked(const struct fetch *fetch)
+{
+    return fetch->state == FETCH_DIALING || fetch->state == FETCH_RECEIVING ||
+           fetch->state == FETCH_COPYING;
+}
+
 void snapshot_transfers_on_peer_event(struct snapshot_transfers *transfers,
                                       const struct peer_event *event)
 {
@@ -411,7 +552,7 @@ void snapshot_transfers_on_peer_event(struct snapshot_transfers *transfers,
         }
         break;
     case PEER_EVENT_DOWN:
-        if (fetch != NULL && fetch->state != FETCH_WRITING && fetch->state != FETCH_ENDING) {
+        if (fetch != NULL && fetch_is_linked(fetch)) {
             fetch->link = 0;
             fetch_fail(transfers, fetch, event->reason != NULL ? event->reason : "link lost");
         }
@@ -424,6 +565,8 @@ void snapshot_transfers_on_peer_event(struct snapshot_transfers *transfers,
             fetch_on_frame(transfers, fetch, event);
         } else if (event->frame_kind == PEER_FRAME_SNAPSHOT_ASK) {
             sending_on_ask(transfers, event);
+        } else if (sending != NULL && event->frame_kind == PEER_FRAME_SNAPSHOT_OUTLINE) {
+            sending_on_outline(transfers, sending, event);
         }
         break;
     }
@@ -451,13 +594,16 @@ void snapshot_transfers_step(struct snapshot_transfers *transfers)
     uint64_t now_ns = io_clock_ns(transfers->shard->io);
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         struct fetch *fetch = &transfers->fetches[i];
-        if (fetch->state == FETCH_WRITING) {
+        if (fetch_may_copy(transfers, fetch)) {
+            fetch_copy(transfers, fetch);
+        } else if (fetch->state == FETCH_CHECKING) {
+            fetch_check(transfers, fetch);
+        } else if (fetch->state == FETCH_WRITING) {
             fetch_write(transfers, fetch);
         }
         if (fetch->state == FETCH_ENDING) {
             fetch_hand_over(transfers, fetch);
-        } else if (fetch->state != FETCH_FREE && now_ns >= fetch->deadline_ns &&
-                   fetch->state != FETCH_WRITING) {
+        } else if (fetch_is_linked(fetch) && now_ns >= fetch->deadline_ns) {
             fetch_fail(transfers, fetch, "no progress");
         }
         struct sending *sending = &transfers->sendings[i];
@@ -484,11 +630,11 @@ bool snapshot_transfers_has_work(const struct snapshot_transfers *transfers)
         const struct sending *sending = &transfers->sendings[i];
         bool may_write = fetch->state == FETCH_WRITING &&
                          snapshot_writer_state(fetch->writer) != SNAPSHOT_WAITING;
-        bool may_send = sending->link != 0 && !sending->is_ended && !is_limited &&
-                        peers_queued_bytes(transfers->peers, sending->link) <= LINK_QUEUE_BYTES;
+        bool may_read = fetch_may_copy(transfers, fetch) || fetch->state == FETCH_CHECKING;
+        bool may_send = !is_limited && sending_is_ready(transfers, sending);
         bool may_begin = fetch->state == FETCH_FREE &&
                          wanted_next(transfers) < transfers->consensus->wanted_count;
-        if (may_write || may_send || may_begin || fetch->state == FETCH_ENDING) {
+        if (may_write || may_read || may_send || may_begin || fetch->state == FETCH_ENDING) {
             return true;
         }
     }
@@ -502,8 +648,7 @@ uint64_t snapshot_transfers_deadline_ns(const struct snapshot_transfers *transfe
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         const struct fetch *fetch = &transfers->fetches[i];
         const struct sending *sending = &transfers->sendings[i];
-        if ((fetch->state == FETCH_DIALING || fetch->state == FETCH_RECEIVING) &&
-            fetch->deadline_ns < deadline_ns) {
+        if (fetch_is_linked(fetch) && fetch->deadline_ns < deadline_ns) {
             deadline_ns = fetch->deadline_ns;
         }
         if (sending->link != 0 && sending->deadline_ns < deadline_ns) {

@@ -8,6 +8,10 @@
  * of it (synced), and only then tells raft (consensus_snapshot_done).  If raft adopts it, keyspace,
  * sessions and positions change hands at once; else it is thrown away.
  *
+ * A follower that still has an earlier state of the partition gets only what differs, a delta
+ * (storage/snapshot_delta.h).  That is another way to fill the keyspace beside the served one; from
+ * the file on all is the same.  After a delta that failed, for whatever reason, it asks for all.
+ *
  * Bounded: TRANSFERS_MAX at a time in each direction, and so many bytes a second (migrate-rate); a
  * sender stops filling when its link's queue is long; a transfer that makes no progress for
  * TRANSFER_STALL_MS is given up (raft asks again).
@@ -33,11 +37,21 @@ enum { /* kinds 20-29: BULK channel */
        PEER_FRAME_SNAPSHOT_END,
        PEER_FRAME_SNAPSHOT_REFUSED,
        PEER_FRAME_SNAPSHOT_PIECE,
+       PEER_FRAME_SNAPSHOT_OUTLINE,
+       PEER_FRAME_SNAPSHOT_GONE,
+};
+
+struct delta_stats {
+    uint64_t fetched, sent;
+    uint64_t rejected;    /* all of it came, and the result was not what the sender has */
+    uint64_t bytes;       /* of the fetched ones: the bodies of their frames, both ways */
+    uint64_t whole_bytes; /* the entries of these partitions */
 };
 
 struct transfer_stats {
     uint64_t fetched, sent, failed, bytes_in, bytes_out;
     uint32_t fetching, sending;
+    struct delta_stats deltas; /* they count above as well */
 };
 
 /* dir: where snapshot files go; NULL without persistence (then nothing is written).  identity: of

@@ -10,6 +10,7 @@
 #include "consensus_world.h"
 
 #include "base/endian.h"
+#include "storage/kv_digest.h"
 #include "storage/snapshot.h"
 
 enum { STATES_MAX = 200, LAGGARD = 2 };
@@ -36,6 +37,9 @@ struct lab {
     uint32_t lose_from;    /* from this frame on the laggard hears nothing, and its link lives */
     struct buffer tampered;
     uint32_t writes_per_ms;
+    bool is_old;        /* senders know of no deltas: they do not see flags */
+    bool cuts_outlines; /* to less than their header */
+    uint32_t gones;     /* frames of that kind */
 };
 
 static struct lab *lab_of(const struct machine *host)
@@ -198,11 +202,17 @@ static bool lab_bulk(struct machine *host, struct peer_event *event)
     struct lab *lab = lab_of(host);
     if (event->kind == PEER_EVENT_FRAME && event->frame_kind == PEER_FRAME_SNAPSHOT_ASK) {
         note_sent(host, load_u16(event->body.data));
+        event->flags = lab->is_old ? 0 : event->flags;
+    }
+    if (event->kind == PEER_EVENT_FRAME && event->frame_kind == PEER_FRAME_SNAPSHOT_OUTLINE) {
+        CHECK(!lab->is_old);
+        event->body.size = lab->cuts_outlines ? 7 : event->body.size;
     }
     if (host->at != LAGGARD || event->kind != PEER_EVENT_FRAME) {
         return true;
     }
     lab->frames++;
+    lab->gones += event->frame_kind == PEER_FRAME_SNAPSHOT_GONE;
     if (lab->lose_from != 0 && lab->frames >= lab->lose_from) {
         return false;
     }
@@ -322,7 +332,8 @@ TEST(a_value_larger_than_a_frame)
     for (uint32_t i = 0; i < 2; i++) { /* the laggard gets it by the transfer alone */
         struct kv *kv = world->hosts[i].node.shard.keyspace.partitions[0];
         struct slice key = slice_from("large");
-        kv_put(kv, key, kv_hash(kv, key), slice_make(value, size), KV_NO_EXPIRY, 1);
+        kv_put(kv, key, kv_hash(kv, key), slice_make(value, size), KV_NO_EXPIRY,
+               replica_at(&world->hosts[1], 0)->applied);
     }
     come_back(world);
     CHECK(lab->adopted >= 2);
@@ -363,6 +374,96 @@ TEST(the_file_is_the_state)
     lab_free(world);
 }
 
+/* ── deltas ──────────────────────────────────────────────────────────────────────────────────── */
+
+static struct transfer_stats stats_of(const struct world *world, uint32_t at)
+{
+    return snapshot_transfers_stats(world->hosts[at].node.cluster.transfers);
+}
+
+/* All have so many keys more in group 0, which nobody writes; then the laggard misses a little. */
+static struct world *delta_world(uint64_t seed, uint32_t keys)
+{
+    struct world *world = lab_world(seed, /* is_on_disk= */ true);
+    struct lab *lab = world->context;
+    for (uint32_t i = 0; i < 3 * keys; i++) {
+        char name[32];
+        struct kv *kv = world->hosts[i % 3].node.shard.keyspace.partitions[0];
+        struct slice key = slice_make(name, (size_t)snprintf(name, sizeof(name), "old%u", i / 3));
+        kv_put(kv, key, kv_hash(kv, key), key, KV_NO_EXPIRY, 1);
+    }
+    world_isolate(world, LAGGARD, true);
+    lab->writes_per_ms = 0;
+    world_run(world, 4000);
+    world->hosts[1].node.cluster.consensus->lag_entries = 8;
+    lab->writes_per_ms = 2;
+    world_run(world, 40);
+    lab->writes_per_ms = 0;
+    world->hosts[1].node.cluster.consensus->lag_entries = LAG_ENTRIES_MAX;
+    return world;
+}
+
+/* The laggard comes back, and gets both groups, so many of them as a delta. */
+static void check_deltas(struct world *world, uint64_t deltas, uint64_t failed, uint64_t rejected)
+{
+    come_back(world);
+    struct transfer_stats stats = stats_of(world, LAGGARD);
+    CHECK_EQ(stats.fetched, 2);
+    CHECK_EQ(stats.deltas.fetched, deltas);
+    CHECK_EQ(stats.failed, failed);
+    CHECK_EQ(stats.deltas.rejected, rejected);
+    CHECK_EQ(stats_of(world, 1).deltas.sent, deltas + rejected);
+    check_history(world);
+    check_quiet(world);
+}
+
+/* Outline and what is gone take several frames each. */
+TEST(a_delta_is_a_small_part)
+{
+    struct world *world = delta_world(20, 70000);
+    for (uint32_t i = 0; i < 2 * 20000; i++) {
+        char name[32];
+        struct kv *kv = world->hosts[i % 2].node.shard.keyspace.partitions[0];
+        struct slice key = slice_make(name, (size_t)snprintf(name, sizeof(name), "old%u", i / 2));
+        CHECK(kv_delete(kv, key, kv_hash(kv, key)));
+    }
+    check_deltas(world, /* deltas= */ 2, /* failed= */ 0, /* rejected= */ 0);
+    struct transfer_stats stats = stats_of(world, LAGGARD);
+    CHECK(stats.bytes_in < stats.deltas.bytes &&
+          stats.deltas.bytes * 10 < stats.deltas.whole_bytes);
+    CHECK(((struct lab *)world->context)->gones > 2);
+    lab_free(world);
+}
+
+TEST(a_sender_that_knows_no_delta_sends_all)
+{
+    struct world *world = delta_world(21, 10);
+    ((struct lab *)world->context)->is_old = true;
+    check_deltas(world, /* deltas= */ 0, /* failed= */ 0, /* rejected= */ 0);
+    lab_free(world);
+}
+
+TEST(all_comes_after_a_delta_that_does_not_fit)
+{
+    struct world *world = delta_world(22, 10);
+    struct kv *kv = world->hosts[LAGGARD].node.shard.keyspace.partitions[0];
+    CHECK(kv_corrupt(kv, slice_from("old3"), kv_hash(kv, slice_from("old3")), 0));
+    check_deltas(world, /* deltas= */ 1, /* failed= */ 1, /* rejected= */ 1);
+    fall_behind(world); /* it is not held against the next one */
+    ((struct lab *)world->context)->writes_per_ms = 0;
+    come_back(world);
+    CHECK_EQ(stats_of(world, LAGGARD).deltas.fetched, 3);
+    lab_free(world);
+}
+
+TEST(all_comes_after_a_delta_that_the_sender_breaks_off)
+{
+    struct world *world = delta_world(23, 10);
+    ((struct lab *)world->context)->cuts_outlines = true;
+    check_deltas(world, /* deltas= */ 0, /* failed= */ 2, /* rejected= */ 0);
+    lab_free(world);
+}
+
 /* ── ends before the end ─────────────────────────────────────────────────────────────────────── */
 
 TEST(a_link_breaks_at_each_frame)
@@ -394,6 +495,7 @@ TEST(frames_that_lie)
         struct lab *lab = world->context;
         fall_behind(world);
         lab->tamper_at = at;
+        lab->is_old = at % 3 == 2;
         lab->tamper_byte = (uint32_t)prng_next(&world->prng);
         lab->is_cutting = at % 4 == 1;
         come_back(world);
