@@ -52,6 +52,7 @@
  *   I34  a drained node ends by itself, and not before every group does without it
  *   I35  a transaction does and sees all of its keys, or nothing
  *   I36  reads at QUORUM and ALL find no replicas that contradict each other
+ *   I38  a delta from a sound replica to a sound one is never rejected
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
@@ -79,6 +80,7 @@ enum {
     QUIET_S = 3,
     QUIET_TURNS_MAX = 3000, /* a second, of an idle node */
     FAILURES_MAX = 5,
+    DELTA_LIVES = 90,     /* so many have a delta for every third of them at least */
     KILLS_MAX = 6,        /* of a life with --points */
     POINT_LIVES = 8,      /* seeds that follow each other ... */
     POINT_LIVES_MAX = 40, /* ... and others far away, for points that few lives come by */
@@ -313,7 +315,7 @@ static void rest(struct sim *sim)
 
 struct outcome {
     bool passed;
-    uint32_t keys, not_judged, kills;
+    uint32_t keys, not_judged, kills, deltas;
     uint64_t hash, virtual_ns, turns, operations;
     char invariant[64];
 };
@@ -449,6 +451,19 @@ static bool is_kept(uint64_t seed)
     return found;
 }
 
+/* What the kept seeds and the lives of points do without. */
+static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_kill *to_kill)
+{
+    bool may = to_kill == NULL && !is_kept(seed);
+    plan->has_pairs = may && seed % 2 == 0;
+    plan->has_chaos = may && seed % 4 == 1;
+    plan->weights[FAULT_CHAOS] = plan->has_chaos ? 8 : 0;
+    plan->has_items = may && seed % 4 < 2;
+    if ((may && seed % 3 == 0) || (to_kill != NULL && sim_point_is_of_delta(to_kill->point))) {
+        plan->lag_entries = 4u << seed / 12 % 2;
+    }
+}
+
 static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_kill *to_kill,
                                const struct arguments *arguments)
 {
@@ -462,10 +477,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     sim_plan_draw(&sim->plan, seed, is_fixed || arguments->nodes != 0);
     sim->plan.nodes = arguments->nodes != 0 ? arguments->nodes : sim->plan.nodes;
     sim->plan.replication = arguments->nodes != 0 ? arguments->nodes : sim->plan.replication;
-    sim->plan.has_pairs = seed % 2 == 0 && to_kill == NULL && !is_kept(seed);
-    sim->plan.has_chaos = seed % 4 == 1 && to_kill == NULL && !is_kept(seed);
-    sim->plan.weights[FAULT_CHAOS] = sim->plan.has_chaos ? 8 : 0;
-    sim->plan.has_items = seed % 4 < 2 && to_kill == NULL && !is_kept(seed);
+    plan_extras(&sim->plan, seed, to_kill);
     prng_init(&sim->items.prng, seed);
     sim->to_kill = to_kill;
     if (to_kill != NULL) {
@@ -496,6 +508,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
         .keys = sim->history.keys_count,
         .not_judged = sim->history.not_judged,
         .kills = sim->kills,
+        .deltas = sim->deltas,
     };
     (void)snprintf(outcome.invariant, sizeof(outcome.invariant), "%s",
                    sim->invariant != NULL ? sim->invariant : "");
@@ -503,11 +516,12 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     if (!arguments->is_quiet) {
         printf("seed %" PRIu64 ": %s, %.0f s, %u nodes, %u operations (%" PRIu64
                " answered, %" PRIu64 " refused, %" PRIu64 " unknown), %" PRIu64 " entries, %" PRIu64
-               " elections, %u members changed, %" PRIu64 " digests equal, hash %016" PRIx64 "\n",
+               " elections, %u members changed, %u deltas, %" PRIu64
+               " digests equal, hash %016" PRIx64 "\n",
                seed, outcome.passed ? "ok" : "FAILED", (double)outcome.virtual_ns / 1e9,
                sim->plan.nodes, sim->history.count, sim->history.answered, sim->history.refused,
-               sim->history.unknown, seen.entries, seen.elections, sim->changes_done, seen.digests,
-               outcome.hash);
+               sim->history.unknown, seen.entries, seen.elections, sim->changes_done, sim->deltas,
+               seen.digests, outcome.hash);
     }
     sim_items_end(sim);
     sim_clients_free(sim);
@@ -645,6 +659,7 @@ int main(int argc, char **argv)
         sum.virtual_ns += outcome.virtual_ns;
         sum.turns += outcome.turns;
         sum.keys += outcome.keys;
+        sum.deltas += outcome.deltas;
         sum.not_judged += outcome.not_judged;
         (void)fflush(stdout);
     }
@@ -653,6 +668,10 @@ int main(int argc, char **argv)
         (double)(end.tv_sec - begin.tv_sec) + (double)(end.tv_nsec - begin.tv_nsec) / 1e9;
     printf("%.0f virtual seconds in %.1f of processor time: %.0f a second\n",
            (double)sum.virtual_ns / 1e9, real_s, (double)sum.virtual_ns / 1e9 / real_s);
+    if (passed >= DELTA_LIVES && arguments.nodes == 0 && !has_kill && sum.deltas < passed / 3) {
+        printf("FAIL only %u deltas in all these lives\n", sum.deltas);
+        failed++;
+    }
     if (sum.not_judged * 100 > sum.keys) {
         printf("FAIL the histories of %u of %u keys were too hard to judge\n", sum.not_judged,
                sum.keys);

@@ -45,6 +45,8 @@ declare -A unit=(
     # deposed leader has to meet a suspect before the new one does.
     [MUT_DAMAGE_SKIPPED]=cluster/raft_suspect_test
     [MUT_SUSPECT_UPHOLDS]=cluster/raft_suspect_test
+    # Memory goes bad only while nobody is behind.
+    [MUT_DELTA_UNCHECKED]=storage/snapshot_delta_test
 )
 
 if [ $# -gt 0 ]; then

@@ -111,6 +111,7 @@ struct sim_plan {
     bool has_own_paces;         /* each start of a node brings other timeouts */
     bool has_pairs;             /* some keys change only together with a second one */
     bool has_items;             /* collections change beside them */
+    uint32_t lag_entries; /* kept for a replica that is behind, among the faults; 0: as usual */
 };
 
 /* is_fixed: the members stay what they are, and disks keep what is synced. */
@@ -366,6 +367,7 @@ struct sim_kill {
 
 uint32_t sim_points_count(void);
 const char *sim_point_name(uint32_t point);
+bool sim_point_is_of_delta(uint32_t point);
 void sim_point_arm(struct sim *sim, const struct sim_kill *kill);
 /* Arms some point. */
 void sim_point_draw(struct sim *sim);
@@ -395,7 +397,8 @@ struct sim {
     bool is_kill_armed;
     const struct sim_kill *to_kill; /* armed again and again; NULL: none */
     uint32_t kills;
-    uint32_t core; /* the machines that clients use: all, and in the end the healed majority */
+    uint32_t deltas; /* that were accepted */
+    uint32_t core;   /* the machines that clients use: all, and in the end the healed majority */
     struct sim_connected clients[SIM_CLIENTS_MAX];
     bool clients_may_ask;
     struct sim_items items;

@@ -10,6 +10,7 @@
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/log.h"
+#include "replication/consensus.h"
 #include "sim.h"
 
 #include <stdio.h>
@@ -158,6 +159,18 @@ uint32_t sim_machines_up(const struct sim *sim)
         up |= sim->machines[i].is_serving ? 1u << i : 0;
     }
     return up;
+}
+
+/* Whoever misses a few writes needs a transfer then.  Not for ever: under load a slow one would
+ * never catch up. */
+static void shorten_log(struct sim_machine *machine)
+{
+    const struct sim *sim = machine->sim;
+    struct consensus *consensus = machine->node->cluster.consensus;
+    if (consensus != NULL && sim->plan.lag_entries != 0) {
+        consensus->lag_entries =
+            sim->phase == PHASE_SAFETY ? sim->plan.lag_entries : LAG_ENTRIES_MAX;
+    }
 }
 
 /* Its disk may have forgotten what was durable. */
@@ -342,5 +355,6 @@ void sim_machine_turn(struct sim_machine *machine)
     }
     machine->went_back = machine->went_back && (machine->node->cluster.meta.is_outside ||
                                                 !machine->node->cluster.has_asked_around);
+    shorten_log(machine);
     checks_after_turn(machine);
 }

@@ -12,6 +12,7 @@
  */
 #include "base/assert.h"
 #include "base/compiler.h"
+#include "invariants/checks.h"
 #include "io/log.h"
 #include "replication/replica.h"
 #include "sim.h"
@@ -80,6 +81,7 @@ static const struct {
     { "member_state", ANYBODY, STEP_ANY, "drain: leader says it has left" },
     { "left", ANYBODY, STEP_ANY, "drain: it learns that it has left" },
     { "stopping", ANYBODY, STEP_ANY, "drain: it stops" },
+    { "delta_checked", ANYBODY, STEP_ANY, "delta: found right" },
 };
 
 _Static_assert(ARRAY_COUNT(points) <= SIM_POINTS_MAX, "there is a place for each");
@@ -92,6 +94,11 @@ uint32_t sim_points_count(void)
 const char *sim_point_name(uint32_t point)
 {
     return points[point].name;
+}
+
+bool sim_point_is_of_delta(uint32_t point)
+{
+    return strncmp(points[point].event, "delta_", 6) == 0;
 }
 
 void sim_point_arm(struct sim *sim, const struct sim_kill *kill)
@@ -178,6 +185,7 @@ void sim_point_tap(void *owner, const char *event, const struct log_field *field
     struct sim *sim = machine->sim;
     enum config_step kind = kind_of(machine, event, fields);
     const uint32_t at = sim->kill.point;
+    check_deltas_event(machine, event);
     if (!sim->is_kill_armed || sim->phase != PHASE_SAFETY || !sim_node_is_up(machine->machine) ||
         strcmp(points[at].event, event) != 0 ||
         (points[at].kind != STEP_ANY && points[at].kind != kind) ||

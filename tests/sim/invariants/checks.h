@@ -14,6 +14,7 @@
  *   hosting     I33      who drops a group was no voter of it, and is a suspect until it is whole
  *   levels      I36      replicas that are sound never contradict each other
  *   verify      I20      replicas that are equal are not taken for different
+ *   deltas      I38      what differs is enough to catch up
  *   resources   I25, I26 no busy loop, bounded disk
  *   progress    I27-I30, I32  after healing: a leader everywhere, equal replicas, where the
  *                        configuration says and nowhere else, then quiet
@@ -126,6 +127,9 @@ bool check_gossip_views(const struct sim *sim, char *out_why, size_t why_size);
 
 /* verify.c */
 void check_verify_turn(const struct sim_machine *machine);
+
+/* deltas.c: the node logs this event. */
+void check_deltas_event(const struct sim_machine *machine, const char *event);
 
 /* resources.c */
 void check_resources_turn(struct sim_machine *machine);
