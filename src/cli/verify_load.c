@@ -2,6 +2,7 @@
  * verify_load.c — what the clients of `minidb-cli verify` ask (verify.h).  Each waits for its
  * answer before it asks again.
  */
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "cli/verify.h"
@@ -161,6 +162,7 @@ static void write_send(struct verify_client *client, enum lin_kind kind, const c
         return;
     }
     const char *command = commands[kind].name;
+    ASSERT(command != NULL);
     struct minidb_text words[] = {
         { command, strlen(command) }, { name, strlen(name) }, { value, size }, { "NX", 2 }
     };
