@@ -1,7 +1,12 @@
 # Benchmarks of single parts, not run by the tests: make -f Makefile -f bench/bench.mk kv-bench
-.PHONY: kv-bench
+.PHONY: kv-bench client-bench
 kv-bench: $(B)/bench/kv_bench     ## bytes a key and nanoseconds an operation of the keyspace
 	$<
+client-bench: $(B)/bench/client_bench ## libminidb beside hiredis; it writes keys to the node at PORT
+	$< $(or $(PORT),$(error PORT is missing))
+$(B)/bench/client_bench: bench/client_bench.c $(B)/libminidb.a
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(FLAGS) -Iinclude $^ $(LDFLAGS) -lhiredis -o $@
 $(B)/bench/cluster_load: LDLIBS += -lhiredis
 $(B)/bench/%: bench/%.c $(call link,storage) $(B)/flags
 	@mkdir -p $(@D)
