@@ -22,6 +22,10 @@ void answers_init(struct answers *answers, struct meter *meter)
 void answers_deinit(struct answers *answers)
 {
     ASSERT(answers->reply == NULL);
+    struct passed_answer passed;
+    for (size_t at = 0; answers_take_passed(answers, &at, &passed);) {
+        gaps_release(passed.gaps);
+    }
     buffer_free(&answers->captured);
     buffer_free(&answers->passed);
 }
@@ -41,6 +45,9 @@ struct reply *answer_begin(struct answers *answers, const struct asker *asker)
         answers->passed_open = answers->passed.size;
         buffer_append(&answers->passed, &unknown, sizeof(unknown));
         reply_begin_kept(&answers->capture, &answers->passed);
+        if (answers->may_lend && (asker->remote.request & REQUEST_TAKES_GAPS) != 0) {
+            answers->capture.gaps_left = REPLY_GAPS_MAX;
+        }
     } else {
         answers->captured.size = 0;
         reply_begin_kept(&answers->capture, &answers->captured);
@@ -58,6 +65,7 @@ static void passed_close(struct answers *answers, const struct asker *asker,
         .group = asker->part,
         .version = answers->capture.version,
         .resp.size = answers->passed.size - start,
+        .gaps = answers->capture.gaps,
         .is_bulky = command != NULL && (command->flags & COMMAND_KEYSPACE) != 0,
     };
     memcpy(answers->passed.data + answers->passed_open, &head, sizeof(head));
@@ -146,12 +154,21 @@ void answer_error(struct answers *answers, const struct asker *asker, const stru
 void answer_replay(struct answers *answers, const struct asker *asker,
                    const struct command *command, struct slice resp, uint64_t version)
 {
+    answer_replay_gaps(answers, asker, command, resp, version, NULL);
+}
+
+void answer_replay_gaps(struct answers *answers, const struct asker *asker,
+                        const struct command *command, struct slice resp, uint64_t version,
+                        struct gap *gaps)
+{
     ASSERT(resp.data != answers->captured.data || resp.size == 0);
     struct reply *reply = answer_begin(answers, asker);
     if (version > 0) {
         reply_version(reply, version);
     }
+    reply->given = gaps;
     reply_replay(reply, resp);
+    ASSERT(reply->given == NULL);
     answer_end(answers, asker, command);
 }
 

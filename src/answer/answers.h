@@ -29,6 +29,9 @@ enum asker_kind {
     ASKER_SELECTING
 };
 
+/* A bit of the number that another node gives its request: the answer may have gaps. */
+static const uint64_t REQUEST_TAKES_GAPS = UINT64_C(1) << 63;
+
 /* Plain data, copied freely; each is answered exactly once. */
 struct asker {
     enum asker_kind kind;
@@ -60,6 +63,7 @@ struct passed_answer {
     uint32_t group;
     uint64_t version;  /* 0: none */
     struct slice resp; /* valid until the next answer begins */
+    struct gap *gaps;  /* for its marks; the taker's */
     bool is_bulky;     /* asked of whole partitions: as large as the data */
 };
 
@@ -68,6 +72,7 @@ struct answers {
     struct buffer passed;   /* answers of ASKER_REMOTE, until somebody takes them */
     size_t passed_open;     /* where the one that is open begins */
     struct buffer captured; /* an answer in RESP3 that is not for a client of ours */
+    bool may_lend;          /* answers of ASKER_REMOTE may have gaps */
     struct reply capture;
     struct reply *reply; /* the one that is open; NULL: none */
 };
@@ -90,6 +95,10 @@ void answer_error(struct answers *answers, const struct asker *asker, const stru
 /* The whole answer is what a reply in RESP3 says.  version: for JSON; 0: none. */
 void answer_replay(struct answers *answers, const struct asker *asker,
                    const struct command *command, struct slice resp, uint64_t version);
+/* The same for a client, with the gaps for its marks, which are taken over. */
+void answer_replay_gaps(struct answers *answers, const struct asker *asker,
+                        const struct command *command, struct slice resp, uint64_t version,
+                        struct gap *gaps);
 /* The answers that other nodes wait for, one after the other: *at is 0 to begin.  The last call,
  * which returns false, forgets them all. */
 bool answers_take_passed(struct answers *answers, size_t *at, struct passed_answer *out);

@@ -37,6 +37,18 @@ enum {
     CLIENT_NAME_BYTES_MAX =
         1024, /* a client's name and its library's: CLIENT LIST prints them all */
 
+    /* Long replies (network/gap.h, request/loans.h). */
+    GAP_ITEMS_MIN = 4096,       /* fewer are written at once: mostly within a millisecond */
+    GAP_BYTES_MIN = 1 << 20,    /* likewise */
+    GAP_SLICE_BYTES = 64 << 10, /* a slice ends with the item that reaches this */
+    GAP_SLICE_ITEMS = 512,      /* or this: scores take long to write */
+    GAP_SLICES_PER_TURN = 2,    /* for all clients together, and as many for other nodes */
+    GAP_STALLED_MS = 10000,     /* who reads nothing for so long holds his gaps as unsent output */
+    REPLY_GAPS_MAX = 64,        /* of one reply (EXEC); further values are written at once */
+    LOANS_MAX = 4096,           /* gaps that a node keeps for others; likewise */
+    LOAN_SLICES_MAX = 8,        /* of one gap, on their way from another node */
+    LOAN_SILENT_MS = 30000,
+
     /* Keyspace. */
     SLOTS_COUNT = 16384,
     PARTITIONS_DEFAULT = 256,

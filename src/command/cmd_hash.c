@@ -9,6 +9,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/decimal.h"
+#include "command/items_range.h"
 #include "command/items_reply.h"
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
@@ -225,47 +226,26 @@ void hlen_command(struct command_ctx *ctx)
 
 /* ── reading all ─────────────────────────────────────────────────────────────────────────────── */
 
-enum { FIELDS = 1, VALUES = 2 };
-
-static void reply_all(struct command_ctx *ctx, int parts)
+static void reply_all(struct command_ctx *ctx, enum range_form form)
 {
     struct items hash;
-    if (!db_items(ctx, ctx->argv[1], KV_HASH, &hash)) {
-        return;
-    }
-    uint64_t count = items_count(&hash);
-    if (!items_reply_fits_range(ctx, &hash, 0, count)) {
-        return;
-    }
-    if (parts == (FIELDS | VALUES)) {
-        reply_map(ctx->reply, (uint32_t)count);
-    } else {
-        reply_array(ctx->reply, (uint32_t)count);
-    }
-    struct items_walk walk;
-    struct item item;
-    items_walk_begin(&walk, &hash, 0);
-    while (items_next(&walk, &item)) {
-        if ((parts & FIELDS) != 0) {
-            reply_bulk(ctx->reply, item.member);
-        }
-        if ((parts & VALUES) != 0) {
-            reply_bulk(ctx->reply, item.value);
-        }
+    if (db_items(ctx, ctx->argv[1], KV_HASH, &hash)) {
+        (void)items_range_reply(ctx, &hash,
+                                (struct items_range){ .form = form, .count = items_count(&hash) });
     }
 }
 
 void hgetall_command(struct command_ctx *ctx)
 {
-    reply_all(ctx, FIELDS | VALUES);
+    reply_all(ctx, RANGE_MAP);
 }
 
 void hkeys_command(struct command_ctx *ctx)
 {
-    reply_all(ctx, FIELDS);
+    reply_all(ctx, RANGE_MEMBERS);
 }
 
 void hvals_command(struct command_ctx *ctx)
 {
-    reply_all(ctx, VALUES);
+    reply_all(ctx, RANGE_VALUES);
 }

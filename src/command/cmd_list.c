@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/items_range.h"
 #include "command/items_reply.h"
 #include "command/ranks.h"
 
@@ -91,15 +92,8 @@ static void pop_many(struct command_ctx *ctx, struct items *list, enum end end, 
         reply_array(ctx->reply, 2);
         reply_bulk(ctx->reply, database_bare(key));
     }
-    reply_array(ctx->reply, (uint32_t)count);
-    struct items_walk walk;
-    struct item item;
-    items_walk_begin(&walk, list, end == LEFT ? 0 : total);
-    for (uint64_t i = 0; i < count; i++) {
-        bool is_there = end == LEFT ? items_next(&walk, &item) : items_previous(&walk, &item);
-        ASSERT(is_there);
-        reply_bulk(ctx->reply, item.member);
-    }
+    items_range_write(ctx->reply, list,
+                      (struct items_range){ RANGE_MEMBERS, end == RIGHT, first, count });
     items_remove_range(list, first, count);
 }
 
@@ -324,8 +318,6 @@ static struct range range_of(int64_t start, int64_t end, uint64_t total)
     return (struct range){ (uint64_t)start, (uint64_t)(end - start) + 1 };
 }
 
-enum { ELEMENTS_AT_ONCE = 64 };
-
 void lrange_command(struct command_ctx *ctx)
 {
     int64_t start = 0;
@@ -336,22 +328,8 @@ void lrange_command(struct command_ctx *ctx)
         return;
     }
     struct range range = range_of(start, end, items_count(&list));
-    if (!items_reply_fits_range(ctx, &list, range.first, range.count)) {
-        return;
-    }
-    reply_array(ctx->reply, (uint32_t)range.count);
-    struct items_walk walk;
-    struct slice elements[ELEMENTS_AT_ONCE];
-    items_walk_begin(&walk, &list, range.first);
-    for (uint64_t left = range.count; left > 0;) {
-        uint32_t most = left < ELEMENTS_AT_ONCE ? (uint32_t)left : ELEMENTS_AT_ONCE;
-        uint32_t count = items_next_elements(&walk, most, elements);
-        ASSERT(count > 0);
-        for (uint32_t i = 0; i < count; i++) {
-            reply_bulk(ctx->reply, elements[i]);
-        }
-        left -= count;
-    }
+    (void)items_range_reply(ctx, &list,
+                            (struct items_range){ .rank = range.first, .count = range.count });
 }
 
 /* The rank of an index, which counts from the end when it is negative; false: there is none. */

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/items_range.h"
 #include "command/items_reply.h"
 #include "command/ranks.h"
 #include "command/slices.h"
@@ -289,7 +290,11 @@ static void store_combined(struct command_ctx *ctx, enum operation operation)
 
 void smembers_command(struct command_ctx *ctx)
 {
-    reply_combined(ctx, UNION);
+    struct items set;
+    if (db_items(ctx, ctx->argv[1], KV_SET, &set)) {
+        (void)items_range_reply(
+            ctx, &set, (struct items_range){ .form = RANGE_SET, .count = items_count(&set) });
+    }
 }
 
 void sinter_command(struct command_ctx *ctx)

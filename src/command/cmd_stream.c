@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/items_range.h"
 #include "command/items_reply.h"
 #include "command/stream_request.h"
 
@@ -393,8 +394,9 @@ static void range(struct command_ctx *ctx, bool is_reverse)
     count = limit > 0 && count > (uint64_t)limit ? (uint64_t)limit : count;
     begin = is_reverse ? end - count : begin;
     uint64_t bytes = 0;
-    stream_measure(stream, begin, count, &bytes);
-    if (items_reply_fits(ctx, count, bytes)) {
+    bool is_gap = items_range_is_gap(ctx->reply, stream, count);
+    stream_measure(stream, begin, is_gap ? 0 : count, &bytes);
+    if (is_gap || items_reply_fits(ctx, count, bytes)) {
         reply_stream_entries(ctx->reply, stream, begin, count, is_reverse);
     }
 }

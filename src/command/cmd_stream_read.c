@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/items_range.h"
 #include "command/items_reply.h"
 #include "command/stream_lag.h"
 #include "command/stream_request.h"
@@ -178,8 +179,10 @@ void xread_command(struct command_ctx *ctx)
             return;
         }
         found += part.count > 0;
-        count += part.count;
-        if (part.count > 0) {
+        bool is_gap = found <= ctx->reply->gaps_left &&
+                      items_range_is_gap(ctx->reply, part.stream, part.count);
+        if (part.count > 0 && !is_gap) {
+            count += part.count;
             stream_measure(part.stream, part.rank, part.count, &bytes);
         }
     }

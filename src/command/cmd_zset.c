@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/items_range.h"
 #include "command/items_reply.h"
 #include "command/zset_range.h"
 
@@ -365,22 +366,6 @@ int zmpop_prepare(struct command_ctx *ctx)
     return wrong != NULL ? 1 : 0;
 }
 
-/* Pairs are arrays of their own here, in every protocol. */
-static void reply_popped(struct command_ctx *ctx, const struct items *items, struct zset_span span,
-                         bool is_max)
-{
-    struct item item;
-    struct items_walk walk;
-    reply_array(ctx->reply, (uint32_t)zset_span_count(span));
-    items_walk_begin(&walk, items, is_max ? span.end : span.begin);
-    for (uint64_t left = zset_span_count(span);
-         left > 0 && (is_max ? items_previous(&walk, &item) : items_next(&walk, &item)); left--) {
-        reply_array(ctx->reply, 2);
-        reply_bulk(ctx->reply, item.member);
-        reply_double(ctx->reply, item.score);
-    }
-}
-
 void zmpop_command(struct command_ctx *ctx)
 {
     struct mpop_request request;
@@ -399,7 +384,9 @@ void zmpop_command(struct command_ctx *ctx)
             if (items_reply_fits_range(ctx, &items, span.begin, zset_span_count(span))) {
                 reply_array(ctx->reply, 2);
                 reply_bulk(ctx->reply, database_bare(ctx->argv[i]));
-                reply_popped(ctx, &items, span, request.is_max);
+                struct items_range popped = { RANGE_NESTED, request.is_max, span.begin,
+                                              zset_span_count(span) };
+                items_range_write(ctx->reply, &items, popped);
                 items_remove_range(&items, span.begin, zset_span_count(span));
             }
             db_items_end(ctx, ctx->argv[i], &items);

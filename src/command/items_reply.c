@@ -5,12 +5,10 @@
 
 #include "base/assert.h"
 
-enum { ELEMENT_FRAME_BYTES = 8 }; /* around an element, about */
-
 static bool is_small(uint64_t count, uint64_t bytes)
 {
     return bytes <= REPLY_VALUES_BYTES_MAX &&
-           count <= (REPLY_VALUES_BYTES_MAX - bytes) / ELEMENT_FRAME_BYTES;
+           count <= (REPLY_VALUES_BYTES_MAX - bytes) / ITEM_FRAME_BYTES;
 }
 
 bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes)

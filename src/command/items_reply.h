@@ -10,6 +10,8 @@
 #include "command/command.h"
 #include "command/ranks.h"
 
+enum { ITEM_FRAME_BYTES = 8 }; /* around an element, about */
+
 /* False, with the error written, when an answer of `count` elements with so many bytes together
  * would be too large. */
 MUST_USE bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes);

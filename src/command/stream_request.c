@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "base/text.h"
 #include "command/command_table.h"
+#include "command/items_range.h"
 
 enum { ID_TEXT_MAX = 2 * TEXT_I64_BYTES_MAX + 1, FIELD_FRAME_BYTES = 8, ENTRY_FRAME_BYTES = 48 };
 
@@ -211,7 +212,7 @@ void reply_stream_id(struct reply *reply, struct stream_id id)
     reply_bulk(reply, slice_make(text, size));
 }
 
-static void reply_entry(struct reply *reply, struct stream_entry *entry)
+void reply_stream_fields(struct reply *reply, struct stream_entry *entry)
 {
     reply_array(reply, 2);
     reply_stream_id(reply, entry->id);
@@ -228,15 +229,11 @@ static void reply_entry(struct reply *reply, struct stream_entry *entry)
 void reply_stream_entries(struct reply *reply, const struct items_large *stream, uint64_t rank,
                           uint64_t count, bool is_reverse)
 {
-    struct stream_walk walk;
-    struct stream_entry entry;
-    reply_array(reply, (uint32_t)count);
-    stream_walk_begin(&walk, stream, is_reverse ? rank + count - 1 : rank);
-    for (uint64_t i = 0; i < count; i++) {
-        bool is_there = is_reverse ? stream_previous(&walk, &entry) : stream_next(&walk, &entry);
-        ASSERT(is_there);
-        reply_entry(reply, &entry);
-    }
+    struct items items;
+    items_init(&items, KV_STREAM, NULL);
+    items.large = (struct items_large *)(uintptr_t)stream; /* without a heap it is only read */
+    items_range_write(reply, &items,
+                      (struct items_range){ RANGE_ENTRIES, is_reverse, rank, count });
 }
 
 bool reply_stream_entry(struct reply *reply, const struct items_large *stream, struct stream_id id)
@@ -247,7 +244,7 @@ bool reply_stream_entry(struct reply *reply, const struct items_large *stream, s
     if (!stream_next(&walk, &entry) || stream_id_compare(entry.id, id) != 0) {
         return false;
     }
-    reply_entry(reply, &entry);
+    reply_stream_fields(reply, &entry);
     return true;
 }
 

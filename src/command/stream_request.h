@@ -51,6 +51,8 @@ struct stream_consumer stream_consumer_open(const struct command_ctx *ctx,
 /* ── answering ───────────────────────────────────────────────────────────────────────────────── */
 
 void reply_stream_id(struct reply *reply, struct stream_id id);
+/* An entry: its id and its fields. */
+void reply_stream_fields(struct reply *reply, struct stream_entry *entry);
 /* The entries of these ranks, the last one first when is_reverse. */
 void reply_stream_entries(struct reply *reply, const struct items_large *stream, uint64_t rank,
                           uint64_t count, bool is_reverse);

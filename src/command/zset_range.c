@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "command/args.h"
-#include "command/items_reply.h"
+#include "command/items_range.h"
 
 #include <math.h>
 
@@ -131,27 +131,7 @@ struct zset_span zset_span_limit(struct zset_span span, bool is_reverse, int64_t
 bool zset_span_reply(struct command_ctx *ctx, const struct items *items, struct zset_span span,
                      bool is_reverse, bool with_scores)
 {
-    uint64_t left = zset_span_count(span);
-    if (!items_reply_fits_range(ctx, items, span.begin, left)) {
-        return false;
-    }
-    if (with_scores) {
-        reply_pairs(ctx->reply, (uint32_t)left);
-    } else {
-        reply_array(ctx->reply, (uint32_t)left);
-    }
-    struct item item;
-    struct items_walk walk;
-    items_walk_begin(&walk, items, is_reverse ? span.end : span.begin);
-    for (; left > 0 && (is_reverse ? items_previous(&walk, &item) : items_next(&walk, &item));
-         left--) {
-        if (with_scores) {
-            reply_pair(ctx->reply);
-        }
-        reply_bulk(ctx->reply, item.member);
-        if (with_scores) {
-            reply_double(ctx->reply, item.score);
-        }
-    }
-    return true;
+    enum range_form form = with_scores ? RANGE_SCORED : RANGE_MEMBERS;
+    return items_range_reply(
+        ctx, items, (struct items_range){ form, is_reverse, span.begin, zset_span_count(span) });
 }

@@ -110,6 +110,10 @@ static void leave_lists(struct conn *conn)
         conn_list_remove(&server->clogged, CONN_LIST_CLOGGED, conn);
         conn->is_clogged = false;
     }
+    if (conn->is_filling) {
+        conn_list_remove(&server->filling, CONN_LIST_FILLING, conn);
+        conn->is_filling = false;
+    }
     server->stats.paused -= conn->is_blocked ? 1 : 0;
     conn->is_blocked = false;
     server->stats.clients -= 1;
@@ -212,7 +216,7 @@ static bool is_over(const struct conn *conn, uint32_t part)
     return conn->slots_tail - conn->slots_head + conn->in_hand >= CONN_SLOTS_MAX / part ||
            conn->owed_bytes >= CONN_OWED_BYTES_MAX / part ||
            conn_awaits(conn, conn->answers_first) ||
-           conn_queued_bytes(conn) >= conn->output_room / part;
+           conn_queued_weight(conn) >= conn->output_room / part;
 }
 
 void conn_unblock(struct conn *conn)
@@ -249,7 +253,7 @@ void conn_overrun(struct conn *conn, const char *limit)
     const char *command = conn->info.last_command;
     log_event(conn->server->options.log, LOG_WARN, "client_overrun", LOG_STR("limit", limit),
               LOG_U64("id", conn->info.id), LOG_STR("address", conn->info.address),
-              LOG_U64("unread_reply_bytes", conn_queued_bytes(conn)),
+              LOG_U64("unread_reply_bytes", conn_queued_bytes(conn) + conn->gaps_bytes),
               LOG_U64("request_bytes", conn->input.size - conn->input_at),
               LOG_STR("command", command == NULL ? "" : command));
     conn_kill(conn);
@@ -259,7 +263,11 @@ bool conn_check_output(struct conn *conn)
 {
     uint64_t limit = conn->server->options.output_limit_bytes;
     size_t requests = conn->sends_first && !conn->is_in_pass ? input_waiting(conn) : 0;
-    if (LIKELY(limit == 0 || conn->socket == NULL || requests + conn_queued_bytes(conn) <= limit)) {
+    uint64_t held = requests + conn_queued_bytes(conn);
+    if (UNLIKELY(conn->gaps_count > 0)) {
+        held += conn_gaps_stalled_bytes(conn);
+    }
+    if (LIKELY(limit == 0 || conn->socket == NULL || held <= limit)) {
         return true;
     }
     conn->server->stats.output_closed += 1;
@@ -490,7 +498,7 @@ bool conn_may_wait(const struct conn *conn)
 
 bool conn_is_full(const struct conn *conn)
 {
-    return conn_queued_bytes(conn) >= conn->output_room || conn->owed_bytes >= CONN_OWED_BYTES_MAX;
+    return conn_queued_weight(conn) >= conn->output_room || conn->owed_bytes >= CONN_OWED_BYTES_MAX;
 }
 
 void conn_await_answers(struct conn *conn)
@@ -634,6 +642,9 @@ void conn_count(struct conn *conn)
         input += transaction->queue.capacity + transaction->watches.capacity;
     }
     size_t output = conn->output.capacity + conn->later.capacity + conn->early_bytes;
+    if (UNLIKELY(conn->gaps_count > 0)) {
+        output += conn->slice.capacity + conn_gaps_stalled_bytes(conn);
+    }
     stats->input_buffer_bytes += input - conn->counted_input;
     stats->output_buffer_bytes += output - conn->counted_output;
     conn->counted_input = input;

@@ -26,6 +26,9 @@
  *   slots         missing         answered early, 30 B        missing
  *   later                 [0 B]                [12 B]  ...            [5 B]     each slot's `after`
  *
+ * Gaps (gap.h) wait with the slot whose bytes surround them, then in `gaps`.  The output is sent up
+ * to the first of those, then its slices, one at a time.  One is enough to block a connection.
+ *
  * Backpressure.  Whoever is owed CONN_SLOTS_MAX answers, or has CONN_OUTPUT_PAUSE_BYTES of them
  * unsent, is blocked: its requests wait, in the end in the kernel and at the client.  But a client
  * that sends everything before it reads would wait for ever.  It is known by taking nothing at all
@@ -55,6 +58,7 @@ enum {
 /* The place of one deferred answer. */
 struct slot {
     struct buffer bytes; /* the answer, when it came before its turn */
+    struct gap *gaps;    /* owned: of the answer, then of those after it */
     char *id;            /* owned: JSON id to echo */
     size_t id_size;
     size_t after;           /* bytes of `later` that follow this answer */
@@ -77,6 +81,7 @@ enum conn_list_kind {
     CONN_LIST_DIRTY,     /* server->dirty */
     CONN_LIST_RESUMABLE, /* server->resumable */
     CONN_LIST_CLOGGED,   /* server->clogged */
+    CONN_LIST_FILLING,   /* server->filling */
     CONN_LISTS,
 };
 
@@ -136,6 +141,15 @@ struct conn {
     size_t early_bytes;              /* in the slots' own buffers */
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 
+    /* gaps */
+    uint32_t gaps_count; /* with those of the slots */
+    bool is_filling;     /* in server->filling */
+    bool is_slice_last;
+    uint64_t gaps_bytes;
+    struct gap *gaps, *gaps_last; /* owned: those in `output` */
+    struct buffer slice;          /* of the first */
+    size_t slice_sent;
+
     size_t counted_input, counted_output; /* of this connection in server->stats */
     struct conn_info info;
 };
@@ -162,6 +176,8 @@ struct server {
     struct conn_list dirty;     /* have something to send, or may have to be closed */
     struct conn_list resumable; /* have input that was held back and may be parsed now */
     struct conn_list clogged;   /* so much output waits that they may be blocked for it */
+    struct conn_list filling;   /* want the next slice of a gap */
+    uint64_t gaps_count;        /* of all connections */
     struct conn *ticked;        /* where server_tick goes on; NULL: at the first */
     struct conn **buckets;      /* hash table of the open connections by address */
     uint32_t buckets_count;     /* a power of two */
@@ -225,6 +241,13 @@ void conn_mark_dirty(struct conn *conn);
 void conn_listen(struct conn *conn);
 /* Output not yet sent, whether it may be sent or not. */
 size_t conn_queued_bytes(const struct conn *conn);
+/* The same for backpressure: with a weight for each gap. */
+static inline size_t conn_queued_weight(const struct conn *conn)
+{
+    return conn_queued_bytes(conn) + (size_t)conn->gaps_count * CONN_OUTPUT_PAUSE_BYTES;
+}
+/* Sends what it can of data[*sent, end); false when the connection broke. */
+bool conn_send(struct conn *conn, const char *data, size_t end, size_t *sent);
 /* Sends what can be sent; closes the connection when that is due. */
 void conn_flush(struct conn *conn);
 /* Frees what is only needed while answers are owed. */
@@ -232,3 +255,17 @@ void conn_reply_trim(struct conn *conn);
 void conn_reply_free(struct conn *conn);
 /* Frees the answers of a connection that has just been closed; those owed keep their places. */
 void conn_reply_forget(struct conn *conn);
+
+/* ── conn_gap.c ──────────────────────────────────────────────────────────────────────────────── */
+
+/* The gaps of a reply, before which so many bytes stand, are the connection's now; returns them. */
+struct gap *conn_gaps_adopt(struct conn *conn, struct gap *gaps, size_t before, bool is_after);
+/* What surrounds them is in the output now, behind so many bytes; before_after for is_after. */
+void conn_gaps_queue(struct conn *conn, struct gap *gaps, size_t before, size_t before_after);
+void conn_gaps_release(struct conn *conn, struct gap **list);
+/* What the gaps hold, if the client has stopped reading; else 0. */
+uint64_t conn_gaps_stalled_bytes(const struct conn *conn);
+/* Sends what it can up to the end of the last gap; false when the connection broke. */
+bool conn_gaps_send(struct conn *conn);
+/* Its turn in server->filling has come.  It may be gone behind this. */
+void conn_gap_fill(struct conn *conn);

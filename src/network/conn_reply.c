@@ -88,6 +88,7 @@ static struct reply *answer_begin(struct conn *conn, struct buffer *out, enum pr
     }
     server->reply_conn = conn;
     reply_begin(&server->reply, protocol, out, id);
+    server->reply.gaps_left = REPLY_GAPS_MAX;
     return &server->reply;
 }
 
@@ -101,8 +102,30 @@ static size_t answer_end(struct conn *conn, bool is_silent)
     server->reply_conn = NULL;
     if (UNLIKELY(is_silent || conn->socket == NULL || reply->out == &server->scratch)) {
         reply->out->size = reply->start;
+        gaps_release(reply->gaps);
+        reply->gaps = NULL;
     }
     return reply->out->size - reply->start;
+}
+
+/* The gaps of the answer that has just ended go where its bytes are: to the output or a slot. */
+static void answer_place_gaps(struct conn *conn, uint64_t ticket)
+{
+    const struct reply *reply = &conn->server->reply;
+    if (reply->out == &conn->output) {
+        conn_gaps_queue(conn, conn_gaps_adopt(conn, reply->gaps, 0, /* is_after= */ false),
+                        reply->start, 0);
+        return;
+    }
+    struct slot *slot = slot_at(conn, ticket);
+    if (reply->out == &conn->later) {
+        *gaps_end(&slot->gaps) =
+            conn_gaps_adopt(conn, reply->gaps, slot->after, /* is_after= */ true);
+    } else {
+        struct gap *own = conn_gaps_adopt(conn, reply->gaps, 0, /* is_after= */ false);
+        *gaps_end(&own) = slot->gaps;
+        slot->gaps = own;
+    }
 }
 
 /* The last step of an answer: the connection may be gone behind it. */
@@ -145,6 +168,9 @@ void conn_reply_end(struct conn *conn)
     }
     const struct buffer *out = conn->server->reply.out;
     size_t size = answer_end(conn, is_silent);
+    if (UNLIKELY(conn->server->reply.gaps != NULL)) {
+        answer_place_gaps(conn, conn->slots_tail - 1);
+    }
     if (out == &conn->later) {
         slot_at(conn, conn->slots_tail - 1)->after += size;
     } else {
@@ -222,6 +248,10 @@ static void slots_advance(struct conn *conn)
         if (!slot->is_answered) {
             break;
         }
+        if (UNLIKELY(slot->gaps != NULL)) {
+            conn_gaps_queue(conn, slot->gaps, conn->output.size,
+                            conn->output.size + slot->bytes.size);
+        }
         if (slot->bytes.capacity > 0) {
             conn->early_bytes -= slot->bytes.size;
             buffer_equip(conn->server, &conn->output);
@@ -250,6 +280,9 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket)
     ASSERT(!slot->is_answered);
     const struct buffer *out = conn->server->reply.out;
     size_t size = answer_end(conn, /* is_silent= */ false);
+    if (UNLIKELY(conn->server->reply.gaps != NULL)) {
+        answer_place_gaps(conn, ticket);
+    }
     conn->early_bytes += out == &slot->bytes ? size : 0;
     slot->is_answered = true;
     conn->owed -= 1;
@@ -310,29 +343,37 @@ void conn_mark_dirty(struct conn *conn)
     }
 }
 
-/* Sends; false when the connection broke. */
-static bool output_send(struct conn *conn)
+bool conn_send(struct conn *conn, const char *data, size_t end, size_t *sent)
 {
-    size_t unsent = conn->output.size - conn->output_sent;
+    size_t unsent = end - *sent;
     if (unsent == 0 || conn->is_send_blocked) {
         return true;
     }
     struct server *server = conn->server;
-    int64_t sent = io_send(server->io, conn->socket,
-                           slice_make(conn->output.data + conn->output_sent, unsent));
-    if (sent < 0) {
+    int64_t taken = io_send(server->io, conn->socket, slice_make(data + *sent, unsent));
+    if (taken < 0) {
         return false;
     }
-    ASSERT((size_t)sent <= unsent);
-    conn->output_sent += (size_t)sent;
-    conn->info.bytes_out += (uint64_t)sent;
-    server->stats.bytes_out += (uint64_t)sent;
-    conn->is_send_blocked = (size_t)sent < unsent;
-    if (sent > 0) {
+    ASSERT((size_t)taken <= unsent);
+    *sent += (size_t)taken;
+    conn->info.bytes_out += (uint64_t)taken;
+    server->stats.bytes_out += (uint64_t)taken;
+    conn->is_send_blocked = (size_t)taken < unsent;
+    if (taken > 0) {
         conn->sends_first = false;
         conn->silent_ticks = 0;
     }
     return true;
+}
+
+/* Sends; false when the connection broke. */
+static bool output_send(struct conn *conn)
+{
+    if (UNLIKELY(conn->gaps != NULL) && !conn_gaps_send(conn)) {
+        return false;
+    }
+    return conn->gaps != NULL ||
+           conn_send(conn, conn->output.data, conn->output.size, &conn->output_sent);
 }
 
 /* Notes whether more output waits than is good. */
@@ -359,6 +400,9 @@ void conn_listen(struct conn *conn)
     conn->silent_ticks += conn->silent_ticks < SILENT_TICKS ? 1 : 0;
     conn->sends_first = conn->silent_ticks == SILENT_TICKS;
     conn_steer(conn);
+    if (conn_gaps_stalled_bytes(conn) > 0) {
+        conn_mark_dirty(conn); /* the limits are looked at */
+    }
 }
 
 void conn_flush(struct conn *conn)
@@ -368,7 +412,7 @@ void conn_flush(struct conn *conn)
         conn_kill(conn);
         return;
     }
-    size_t queued = conn_queued_bytes(conn);
+    size_t queued = conn_queued_weight(conn);
     if (UNLIKELY(!conn_check_output(conn))) {
         return;
     }
@@ -378,7 +422,12 @@ void conn_flush(struct conn *conn)
         return;
     }
     if (conn->output.capacity > 0) {
+        size_t sent = conn->output_sent;
         buffer_drop(server, &conn->output, &conn->output_sent);
+        for (struct gap *gap = conn->gaps; gap != NULL && sent != conn->output_sent;
+             gap = gap->next) {
+            gap->at -= sent;
+        }
     }
     note_clogged(conn, queued >= CONN_OUTPUT_PAUSE_BYTES / 2); /* a blocked one stays so long */
     if (UNLIKELY(queued >= conn->output_room)) {
@@ -405,7 +454,10 @@ void conn_reply_forget(struct conn *conn)
         struct slot *slot = slot_at(conn, ticket);
         buffer_free(&slot->bytes);
         slot->after = 0;
+        conn_gaps_release(conn, &slot->gaps);
     }
+    conn_gaps_release(conn, &conn->gaps);
+    buffer_free(&conn->slice);
     buffer_abandon(conn->server, &conn->output);
     buffer_abandon(conn->server, &conn->later);
     conn->output_sent = 0;

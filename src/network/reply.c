@@ -33,6 +33,17 @@ void reply_begin(struct reply *reply, enum protocol protocol, struct buffer *out
     reply->id = id;
     reply->version = 0;
     reply->depth = 0;
+    reply->gaps_left = 0;
+    reply->gaps = NULL;
+    reply->given = NULL;
+    reply->is_bare = false;
+    reply->wants_comma = false;
+}
+
+void reply_begin_bare(struct reply *reply, enum protocol protocol, struct buffer *out)
+{
+    reply_begin(reply, protocol, out, (struct slice){ 0 });
+    reply->is_bare = true;
 }
 
 void reply_begin_sink(struct reply *reply)
@@ -49,7 +60,7 @@ void reply_begin_kept(struct reply *reply, struct buffer *out)
 void reply_end(struct reply *reply)
 {
     ASSERT(reply->owed == 0);
-    if (reply->protocol == PROTOCOL_JSON && !reply->is_sink) {
+    if (reply->protocol == PROTOCOL_JSON && !reply->is_sink && !reply->is_bare) {
         reply_json_end(reply);
     }
 }
@@ -382,4 +393,18 @@ void reply_name(struct reply *reply, struct slice name)
         reply_array(reply, 2);
     }
     reply_bulk(reply, name);
+}
+
+void reply_gap(struct reply *reply, struct gap *gap)
+{
+    bool is_encoded = value_begin(reply);
+    ASSERT(is_encoded && reply->gaps_left > 0);
+    reply->gaps_left -= 1;
+    gap->protocol = reply->protocol;
+    gap->at = is_json(reply) ? reply_json_gap(reply) : reply_size(reply);
+    gap->next = NULL;
+    *gaps_end(&reply->gaps) = gap;
+    if (reply->is_kept) {
+        put_number(reply, '&', (int64_t)gap->bytes);
+    }
 }

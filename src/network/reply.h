@@ -20,6 +20,7 @@
 
 #include "base/buffer.h"
 #include "base/limits.h"
+#include "network/gap.h"
 #include "network/protocol.h"
 
 struct reply {
@@ -33,7 +34,12 @@ struct reply {
     uint64_t owed;          /* values still to be written; 0 when the reply is complete */
     size_t error_at;        /* where in `out` the text of the last error lies */
     size_t error_size;
+    uint32_t gaps_left; /* that it may still have; 0 unless who began it sees to them */
+    struct gap *gaps;   /* that it has, in order; his to take when it has ended */
+    struct gap *given;  /* for the marks in what reply_replay says again */
     /* JSON only */
+    bool is_bare;                   /* a value without the line around it */
+    bool wants_comma;               /* before the next value */
     struct slice id;                /* raw JSON text to echo; must live until reply_end */
     uint64_t version;               /* >0: shown as "version" */
     uint32_t depth;                 /* aggregates that are open */
@@ -49,6 +55,8 @@ void reply_end(struct reply *reply);
 void reply_begin_sink(struct reply *reply);
 /* A reply in RESP3 that reply_replay will say again, in whatever protocol. */
 void reply_begin_kept(struct reply *reply, struct buffer *out);
+/* The value that fills a gap. */
+void reply_begin_bare(struct reply *reply, enum protocol protocol, struct buffer *out);
 /* Bytes written so far. */
 static inline size_t reply_size(const struct reply *reply)
 {
@@ -81,6 +89,9 @@ void reply_pair(struct reply *reply);
  * reply_name; the name, a scalar, and the value follow. */
 void reply_named(struct reply *reply, uint32_t count);
 void reply_name(struct reply *reply, struct slice name);
+/* A value that is written later (gap.h), while gaps_left allows.  Takes it over.  In a kept reply
+ * it leaves the mark "&<bytes>". */
+void reply_gap(struct reply *reply, struct gap *gap);
 /* JSON: the version to show beside the data.  RESP: nothing. */
 void reply_version(struct reply *reply, uint64_t version);
 

@@ -12,6 +12,7 @@
 struct value_walk {
     const char *at, *end;
     uint32_t depth;
+    uint32_t gaps;
     uint64_t left[REPLY_DEPTH_MAX]; /* values missing in each open aggregate */
     char kind[REPLY_DEPTH_MAX];     /* of those: * ~ % > | */
 };
@@ -70,6 +71,9 @@ static bool value_take(struct value_walk *walk)
         return true;
     case ':':
         return text_to_i64(line, &number);
+    case '&':
+        return !is_key && around != '>' && text_to_i64(line, &number) && number >= 0 &&
+               ++walk->gaps <= REPLY_GAPS_MAX;
     case '_':
         return line.size == 0;
     case '#':
@@ -118,6 +122,13 @@ static void value_done(struct value_walk *walk)
 
 size_t reply_value_size(struct slice resp)
 {
+    uint32_t gaps = 0;
+    size_t size = reply_value_size_gaps(resp, &gaps);
+    return gaps == 0 ? size : 0;
+}
+
+size_t reply_value_size_gaps(struct slice resp, uint32_t *out_gaps)
+{
     struct value_walk walk = { .at = resp.data, .end = resp.data + resp.size };
     do {
         if (!value_take(&walk)) {
@@ -125,5 +136,6 @@ size_t reply_value_size(struct slice resp)
         }
         value_done(&walk);
     } while (walk.depth > 0);
+    *out_gaps = walk.gaps;
     return (size_t)(walk.at - resp.data);
 }

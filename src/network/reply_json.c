@@ -88,6 +88,15 @@ void reply_json_aggregate(struct reply *reply, bool is_map, uint64_t values)
     reply->depth += 1;
 }
 
+size_t reply_json_gap(struct reply *reply)
+{
+    ASSERT(!json_at_key(reply));
+    json_value_begin(reply);
+    size_t at = reply_size(reply);
+    json_value_end(reply);
+    return at;
+}
+
 void reply_json_end(struct reply *reply)
 {
     ASSERT(reply->depth == 0);
@@ -119,13 +128,13 @@ static bool json_at_key(const struct reply *reply)
 
 static void json_value_begin(struct reply *reply)
 {
-    if (reply->depth == 0) {
+    if (reply->depth == 0 && !reply->is_bare) {
         json_line_begin(reply, /* success= */ true);
         buffer_append_text(reply->out, "\"data\":");
         return;
     }
-    char last = reply->out->data[reply->out->size - 1];
-    if (last != '[' && last != '{' && last != ':') {
+    if (reply->wants_comma) {
+        reply->wants_comma = false;
         buffer_append_byte(reply->out, ',');
     }
 }
@@ -136,7 +145,8 @@ static void json_value_end(struct reply *reply)
         uint64_t left = --reply->left[reply->depth - 1];
         bool is_map = reply->is_map[reply->depth - 1];
         if (left > 0) {
-            if (is_map && left % 2 == 1) {
+            reply->wants_comma = !is_map || left % 2 == 0;
+            if (!reply->wants_comma) {
                 buffer_append_byte(reply->out, ':');
             }
             return;

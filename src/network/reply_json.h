@@ -14,3 +14,5 @@ void reply_json_string(struct reply *reply, struct slice value);
 /* A JSON token that needs no quotes: null, true, 42, 1.5. */
 void reply_json_token(struct reply *reply, struct slice token);
 void reply_json_aggregate(struct reply *reply, bool is_map, uint64_t values);
+/* What stands around a value that is left out; returns where that belongs in the reply. */
+size_t reply_json_gap(struct reply *reply);

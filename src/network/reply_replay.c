@@ -91,6 +91,15 @@ static void replay_aggregate(struct reply *reply, const struct encoded *value)
     }
 }
 
+static void replay_gap(struct reply *reply, const struct encoded *value)
+{
+    struct gap *gap = reply->given;
+    ASSERT(gap != NULL);
+    reply->given = gap->next;
+    gap->bytes = (uint64_t)encoded_number(value);
+    reply_gap(reply, gap);
+}
+
 static void replay_one(struct reply *reply, struct encoded *value);
 
 static void replay_pairs(struct reply *reply, struct encoded *value)
@@ -112,7 +121,8 @@ static struct slice replay_name(struct reply *reply, struct slice resp)
 {
     struct encoded name = encoded_read(resp);
     reply_name(reply, encoded_bulk(&name));
-    size_t size = reply_value_size(name.rest);
+    uint32_t gaps = 0;
+    size_t size = reply_value_size_gaps(name.rest, &gaps);
     ASSERT(size > 0);
     reply_replay(reply, slice_make(name.rest.data, size));
     return slice_make(name.rest.data + size, name.rest.size - size);
@@ -160,6 +170,9 @@ static void replay_one(struct reply *reply, struct encoded *value)
         break;
     case '|':
         replay_named(reply, value);
+        break;
+    case '&':
+        replay_gap(reply, value);
         break;
     default:
         UNREACHABLE();

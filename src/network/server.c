@@ -209,6 +209,9 @@ static void evict(struct server *server)
 void server_flush(struct server *server)
 {
     ASSERT(server->passes == 0);
+    for (uint32_t i = 0; i < GAP_SLICES_PER_TURN && server->filling.first != NULL; i++) {
+        conn_gap_fill(server->filling.first);
+    }
     struct conn *conn = NULL;
     while ((conn = server->dirty.first) != NULL) {
         conn_list_remove(&server->dirty, CONN_LIST_DIRTY, conn);
@@ -221,7 +224,23 @@ void server_flush(struct server *server)
 bool server_has_work(const struct server *server)
 {
     bool may_resume = !server->is_held && !server->is_stopping;
-    return server->dirty.first != NULL || (may_resume && server->resumable.first != NULL);
+    return server->dirty.first != NULL || server->filling.first != NULL ||
+           (may_resume && server->resumable.first != NULL);
+}
+
+bool server_has_gaps(const struct server *server)
+{
+    return server->gaps_count > 0;
+}
+
+void server_end_gaps(struct server *server)
+{
+    for (struct conn *conn = server->open.first, *next = NULL; conn != NULL; conn = next) {
+        next = life_next(conn);
+        if (conn->gaps_count > 0) {
+            conn_kill(conn);
+        }
+    }
 }
 
 /* ── housekeeping ────────────────────────────────────────────────────────────────────────────── */

@@ -90,6 +90,10 @@ void server_tick(struct server *server, uint64_t now_ms);
 void server_clock_stepped(struct server *server, int64_t step_ms);
 /* Something to send or resume right now (do not sleep). */
 bool server_has_work(const struct server *server);
+/* Whether long replies (gap.h) are on their way. */
+bool server_has_gaps(const struct server *server);
+/* Closes their connections: what fills them is about to go. */
+void server_end_gaps(struct server *server);
 /* Stops accepting and reading; used by a clean stop. */
 void server_stop_accepting(struct server *server);
 

@@ -467,8 +467,11 @@ static bool stop_is_complete(struct node *node)
     if (node->stop_waits_snapshot && node->snapshots.is_running) {
         return false;
     }
-    bool is_idle = !shard_is_busy(&node->shard) && !server_has_work(node->server) &&
-                   (node->cluster.consensus == NULL || coordinator_may_stop(&node->cluster));
+    bool is_idle =
+        !shard_is_busy(&node->shard) && !server_has_work(node->server) &&
+        (node->cluster.consensus == NULL ||
+         (coordinator_may_stop(&node->cluster) && !forward_has_lent(node->cluster.forward))) &&
+        !server_has_gaps(node->server);
     return is_idle || io_clock_ns(node->io) >= node->stop_deadline_ns;
 }
 
@@ -510,6 +513,9 @@ void node_deinit(struct node *node)
         node->cluster.transfers); /* before the log: it waits for files of its own */
     if (was_member && node->shard.aof != NULL && aof_failure(node->shard.aof) == 0) {
         consensus_hint_all(node->cluster.consensus);
+    }
+    if (node->server != NULL) {
+        server_end_gaps(node->server);
     }
     if (node->has_shard) {
         if (node->shard.aof != NULL) {

@@ -692,11 +692,11 @@ void shard_take_discarded(struct shard *shard, struct shard *lane)
     lane->discarded_count = 0;
 }
 
-/* The first that no view shows any more; discarded_count: none. */
+/* The first that nothing shows any more; discarded_count: none. */
 static uint32_t discarded_first(const struct shard *shard)
 {
     uint32_t at = 0;
-    while (at < shard->discarded_count && kv_views_count(shard->discarded[at]) > 0) {
+    while (at < shard->discarded_count && kv_is_shown(shard->discarded[at])) {
         at++;
     }
     return at;

@@ -98,6 +98,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     forward->consensus = consensus;
     forward->answers = answers;
     forward->log = log;
+    forward->loans = (struct loans){ .peers = peers, .log = log };
     forward->node = node;
     forward->boot = boot;
     forward->timeout_ms = timeout_ms;
@@ -142,6 +143,7 @@ void forward_free(struct forward *forward)
         forward_link_clear(forward->links[i]);
         mem_free(forward->links[i]);
     }
+    loans_deinit(&forward->loans);
     mem_free(forward->routes);
     mem_free(forward->links);
     mem_free(forward->slots);
@@ -462,6 +464,7 @@ static void kept_begin(struct forward *forward, struct kept *kept)
     ASSERT(group->cursor == &kept->in_group);
     ASSERT(kept->doubts < UINT32_MAX);
     kept->id = ++forward->sendings << SLOT_BITS | kept->slot;
+    kept->id |= kept->asker.kind == ASKER_CLIENT ? REQUEST_TAKES_GAPS : 0;
     forward->stats.sent++;
     if (kept->first_id == 0) {
         kept->first_id = kept->id;
@@ -614,6 +617,7 @@ static void refused_retry(struct forward *forward)
 static void own_answers_take(struct forward *forward)
 {
     struct asking_link *own = forward->links[0];
+    forward->answering_link = 0;
     forward_answers_take(forward);
     while (own->first != NULL) {
         struct asking_link taken = *own;
@@ -648,6 +652,7 @@ void forward_flush(struct forward *forward, uint64_t now_ms)
         }
     }
     forward_answers_send(forward);
+    loans_step(&forward->loans, now_ms);
 }
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
@@ -712,7 +717,9 @@ static bool kept_take_part(struct forward *forward, struct kept *kept, struct sl
 static bool kept_answered(struct forward *forward, struct kept *kept, struct slice resp,
                           const struct forward_wire_answer *answer)
 {
-    if (reply_value_size(resp) != resp.size || resp.size == 0) {
+    uint32_t gaps = 0;
+    if (reply_value_size_gaps(resp, &gaps) != resp.size || resp.size == 0 ||
+        (gaps > 0 && kept->asker.kind != ASKER_CLIENT)) {
         return false;
     }
     uint64_t version = answer->version;
@@ -726,7 +733,10 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
     kept->partial = (struct buffer){ 0 };
     kept_settle(forward, kept);
     forward->stats.answered++;
-    answer_replay(forward->answers, &asker, command, resp, version);
+    answer_replay_gaps(forward->answers, &asker, command, resp, version,
+                       LIKELY(gaps == 0) ? NULL
+                                         : loans_borrow(&forward->loans, forward->answering_link,
+                                                        answer->id, gaps));
     buffer_free(&partial);
     return true;
 }
@@ -824,7 +834,10 @@ void forward_on_frame(struct forward *forward, struct pipeline *pipeline,
         is_good = forward_requests_take(forward, event->link, event->flags, event->body);
     } else if (event->frame_kind == PEER_FRAME_ANSWERS && event->is_outgoing) {
         route_to(forward, event->number)->asked_ms = 0;
+        forward->answering_link = event->link;
         is_good = answers_take(forward, event->body);
+    } else {
+        is_good = loans_on_frame(&forward->loans, event);
     }
     if (!is_good) {
         log_event(forward->log, LOG_ERROR, "forward_frame_malformed",
@@ -912,7 +925,8 @@ uint64_t forward_deadline_ms(const struct forward *forward)
         uint64_t retry_ms = OWNER_OF(forward->refused.next, struct kept_group, in_list)->retry_ms;
         deadline_ms = retry_ms < deadline_ms ? retry_ms : deadline_ms;
     }
-    return deadline_ms;
+    uint64_t loans_ms = loans_deadline_ms(&forward->loans);
+    return loans_ms < deadline_ms ? loans_ms : deadline_ms;
 }
 
 struct forward_stats forward_stats(const struct forward *forward)

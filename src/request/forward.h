@@ -103,6 +103,8 @@ struct forward_stats forward_stats(const struct forward *forward);
  * applied of the group that was asked; 0: not to be said. */
 void forward_answer(struct forward *forward, uint64_t link, uint64_t request, struct slice resp,
                     uint64_t version, uint64_t applied);
+/* True while clients of other nodes read long replies from this one (loans.h). */
+bool forward_has_lent(const struct forward *forward);
 /* Surely not done: we do not lead the group in that term. */
 void forward_refuse(struct forward *forward, uint64_t link, uint64_t request);
 

@@ -8,6 +8,7 @@
 #include "command/command.h"
 #include "request/forward.h"
 #include "request/forward_wire.h"
+#include "request/loans.h"
 
 #include <stddef.h>
 
@@ -105,6 +106,9 @@ struct forward {
     uint32_t routes_count;
     struct asking_link **links; /* owned, and each of them; the first is our own */
     uint32_t links_count;
+
+    struct loans loans;
+    uint64_t answering_link; /* whose answers are being taken; 0: our own */
 
     struct command_args args;          /* scratch of decoding */
     uint64_t running_link, running_id; /* what the pipeline is doing */

@@ -176,10 +176,19 @@ void forward_answers_take(struct forward *forward)
             answer.resp = slice_from("-ERR the keys exceed what one node may tell another at once; "
                                      "ask with SCAN\r\n");
         }
+        if (UNLIKELY(answer.gaps != NULL)) {
+            loans_lend(&forward->loans, answer.link, answer.request, answer.gaps);
+        }
         const struct replica *replica = consensus_replica(forward->consensus, answer.group);
         forward_answer(forward, answer.link, answer.request, answer.resp, answer.version,
                        replica->applied);
     }
+    forward->answers->may_lend = forward->loans.lent.count < LOANS_MAX;
+}
+
+bool forward_has_lent(const struct forward *forward)
+{
+    return forward->loans.lent.count > 0;
 }
 
 void forward_refuse(struct forward *forward, uint64_t link, uint64_t request)

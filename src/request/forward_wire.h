@@ -15,6 +15,8 @@
  * link.  An id is the sender's word for one sending of one request.  What was applied is said to
  * those whose frames of requests have the flag FORWARD_TAKES_APPLIED: older nodes do not know it.
  *
+ * The reply may have marks of gaps (loans.h) when the id has the bit REQUEST_TAKES_GAPS.
+ *
  * Readers take untrusted bytes.  Read next: forward.h.
  */
 #pragma once

@@ -35,6 +35,7 @@ struct candidate {
     struct quorum_said said;
     struct slice reply;
     uint64_t shown;
+    struct gap *gaps; /* of our own reply; owned until it is given */
 };
 
 /* ── who is right ────────────────────────────────────────────────────────────────────────────── */
@@ -122,16 +123,18 @@ static uint64_t who_is_trusted(const struct inquiry *inquiry, const struct level
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
 
 static enum outcome answer(struct quorum *quorum, const struct inquiry *inquiry,
-                           const struct level_read *read, const struct candidate *candidate)
+                           const struct level_read *read, struct candidate *candidate)
 {
-    if (UNLIKELY(candidate->reply.size == 0)) {
+    if (UNLIKELY(candidate->reply.size == 0 ||
+                 (candidate->gaps != NULL && read->asker.kind != ASKER_CLIENT))) {
         return OUTCOME_LEADER;
     }
     if (inquiry->provider != 0) {
         seen_note(quorum->ground.consensus, &read->asker, inquiry->group, candidate->said.applied);
     }
-    answer_replay(&quorum->ground.shard->answers, &read->asker, read->command, candidate->reply,
-                  candidate->shown);
+    answer_replay_gaps(&quorum->ground.shard->answers, &read->asker, read->command,
+                       candidate->reply, candidate->shown, candidate->gaps);
+    candidate->gaps = NULL;
     return OUTCOME_DONE;
 }
 
@@ -175,7 +178,7 @@ static enum outcome look_for_truth(struct quorum *quorum, struct inquiry *inquir
 }
 
 static enum outcome settle_quorum(struct quorum *quorum, struct inquiry *inquiry,
-                                  const struct level_read *read, const struct candidate *candidate)
+                                  const struct level_read *read, struct candidate *candidate)
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
     if (agreement(inquiry, read, candidate, votes) != RAFT_TALLY_WON) {
@@ -191,7 +194,7 @@ static enum outcome settle_quorum(struct quorum *quorum, struct inquiry *inquiry
 /* ── ALL ─────────────────────────────────────────────────────────────────────────────────────── */
 
 static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
-                               const struct level_read *read, const struct candidate *candidate,
+                               const struct level_read *read, struct candidate *candidate,
                                const struct raft_log_end *mark)
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
@@ -255,6 +258,7 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, const struc
         .said = { value.version, value.digest, replica->applied },
         .reply = value.reply,
         .shown = value.shown,
+        .gaps = value.gaps,
     };
     if (out->member >= 0) {
         inquiry->voters[out->member] = (struct level_voter){ true, true, replica->applied };
@@ -301,8 +305,10 @@ static enum outcome read_settle(struct quorum *quorum, struct inquiry *inquiry,
     } else if (!run_here(quorum, inquiry, read, mark, &candidate)) {
         return OUTCOME_WAITS;
     }
-    return inquiry->is_all ? settle_all(quorum, inquiry, read, &candidate, mark)
-                           : settle_quorum(quorum, inquiry, read, &candidate);
+    enum outcome outcome = inquiry->is_all ? settle_all(quorum, inquiry, read, &candidate, mark)
+                                           : settle_quorum(quorum, inquiry, read, &candidate);
+    gaps_release(candidate.gaps);
+    return outcome;
 }
 
 /* ── a group ─────────────────────────────────────────────────────────────────────────────────── */

@@ -53,12 +53,14 @@ struct quorum_value quorum_value_of(struct shard *shard, const struct replica *r
     struct key_place place = { .is_known = is_part, .partition = replica->group };
     captured->size = 0;
     reply_begin_kept(&reply, captured);
+    reply.gaps_left = REPLY_GAPS_MAX;
     shard_run_read_as_of(shard, command, argc, argv, place, moment, stats, &reply);
     reply_end(&reply);
     struct quorum_value value = {
         .version = versions_of(shard, replica, command, argc, argv),
         .shown = reply.version,
         .reply = buffer_slice(captured),
+        .gaps = reply.gaps,
     };
     if (!may_differ(command)) {
         value.digest = XXH3_64bits(captured->data, captured->size) | 1;

@@ -8,7 +8,8 @@
  *   with different versions          the later version is where more was applied
  *
  * The reply itself is compared, run at the asker's clock and with the asker's dice: so it costs
- * each replica what the read costs, whatever its type.
+ * each replica what the read costs, whatever its type.  Of a long value, which leaves a gap
+ * (network/gap.h), only the size is compared.
  *
  * Read next: quorum.h.
  */
@@ -18,7 +19,7 @@
 #include "request/quorum_wire.h"
 
 /* Runs the read against what the replica has applied.  The reply in RESP3 replaces what is in
- * `captured`, and value.reply borrows it. */
+ * `captured`, and value.reply borrows it.  value.gaps are the caller's. */
 struct quorum_value quorum_value_of(struct shard *shard, const struct replica *replica,
                                     const struct command *command, uint32_t argc,
                                     const struct slice *argv, struct read_moment moment,

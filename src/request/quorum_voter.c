@@ -39,11 +39,12 @@ static void value_put(struct quorum *quorum, const struct quorum_question *quest
     }
     size_t reply = 0;
     if (question->wants_replies && value.reply.size > 0) {
-        bool is_large = value.reply.size > QUORUM_REPLY_BYTES_MAX ||
+        bool is_large = value.gaps != NULL || value.reply.size > QUORUM_REPLY_BYTES_MAX ||
                         out->size + value.reply.size > PEER_FRAME_BYTES_MAX / 2;
         value.flags |= is_large ? QUORUM_VALUE_LARGE : QUORUM_VALUE_REPLY;
         reply = is_large ? 0 : value.reply.size;
     }
+    gaps_release(value.gaps);
     out->size += quorum_value_write(&value, buffer_reserve(out, QUORUM_VALUE_BYTES_MAX + reply));
 }
 

@@ -36,6 +36,8 @@ enum quorum_value_flag {
     QUORUM_VALUE_FLAGS = 7,
 };
 
+struct gap;
+
 /* What a replica answers to a read. */
 struct quorum_value {
     uint64_t version; /* of the key; of several keys a digest of all versions; 0: there is none */
@@ -43,6 +45,7 @@ struct quorum_value {
     uint8_t flags;
     uint64_t shown; /* beside the reply, in JSON; 0: none */
     struct slice reply;
+    struct gap *gaps; /* for the marks in the reply; they do not travel */
 };
 
 struct quorum_question {

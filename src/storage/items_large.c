@@ -72,6 +72,24 @@ void items_large_unref(struct items_large *large)
     }
 }
 
+struct items_large *items_large_freeze(const struct items_large *large, uint64_t rank,
+                                       uint64_t count)
+{
+    struct items_large *frozen = items_large_new(large->type, large->heap);
+    frozen->ranked = tree_share_range(large->heap, &large->ranked, rank, count);
+    if (large->type != KV_ZSET) {
+        frozen->members = tree_share(&large->members);
+    }
+    frozen->heap->frozen += 1;
+    return frozen;
+}
+
+void items_large_thaw(struct items_large *frozen)
+{
+    frozen->heap->frozen -= 1;
+    items_large_unref(frozen);
+}
+
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
 uint64_t items_large_count(const struct items_large *large)

@@ -31,6 +31,11 @@ struct items_large {
 struct items_large *items_large_new(enum kv_type type, struct tree_heap *heap);
 struct items_large *items_large_copy(const struct items_large *large, struct tree_heap *heap);
 void items_large_unref(struct items_large *large);
+/* A copy that has only `count` items from this rank on, and is good for nothing but walking over
+ * them.  In logarithmic time.  items_large_thaw lets go of it. */
+struct items_large *items_large_freeze(const struct items_large *large, uint64_t rank,
+                                       uint64_t count);
+void items_large_thaw(struct items_large *frozen);
 
 uint64_t items_large_count(const struct items_large *large);
 uint64_t items_large_bytes(const struct items_large *large);  /* of members and values */

@@ -39,7 +39,7 @@ void kv_free(struct kv *kv)
     if (kv == NULL) {
         return;
     }
-    ASSERT(kv->views_count == 0);
+    ASSERT(!kv_is_shown(kv));
     kv_clear(kv);
     while (kv_reclaim(kv, UINT32_MAX)) {
     }
@@ -48,6 +48,11 @@ void kv_free(struct kv *kv)
     kv_table_deinit(&kv->table);
     ASSERT(kv->stats.memory_bytes == sizeof(*kv));
     mem_free_sized(kv, sizeof(*kv));
+}
+
+bool kv_is_shown(const struct kv *kv)
+{
+    return kv->views_count > 0 || kv->heap.frozen > 0;
 }
 
 uint64_t kv_hash(const struct kv *kv, struct slice key)

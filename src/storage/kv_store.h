@@ -56,6 +56,8 @@ struct kv_database {
 
 struct kv *kv_new(uint64_t hash_seed);
 void kv_free(struct kv *kv); /* NULL is allowed */
+/* A view or a long reply still reads from it: it cannot be freed yet. */
+bool kv_is_shown(const struct kv *kv);
 uint64_t kv_hash(const struct kv *kv, struct slice key);
 const struct kv_stats *kv_stats(const struct kv *kv);
 struct kv_database kv_database(const struct kv *kv, uint32_t database);

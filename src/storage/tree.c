@@ -500,6 +500,15 @@ struct tree tree_share(const struct tree *tree)
     return *tree;
 }
 
+struct tree tree_share_range(struct tree_heap *heap, const struct tree *tree, uint64_t rank,
+                             uint64_t count)
+{
+    struct tree range = tree_share(tree);
+    tree_remove(heap, &range, rank + count, tree_count(tree) - rank - count);
+    tree_remove(heap, &range, 0, rank);
+    return range;
+}
+
 void tree_free(struct tree_heap *heap, struct tree *tree)
 {
     if (tree->root != NULL) {

@@ -30,6 +30,7 @@ struct tree_node; /* tree.c */
 struct tree_heap {
     uint64_t *memory_bytes;  /* what all nodes take is kept here; not owned */
     struct tree_node *trash; /* nodes that nobody points to any more */
+    uint64_t frozen; /* collections that replies still read (items_large_freeze): it has to stay */
 };
 
 enum tree_kind { TREE_LIST, TREE_SORTED };
@@ -111,6 +112,9 @@ void tree_remove(struct tree_heap *heap, struct tree *tree, uint64_t rank, uint6
 
 /* The same contents once more. */
 struct tree tree_share(const struct tree *tree);
+/* The same for `count` items from this rank on; there are so many.  Logarithmic. */
+struct tree tree_share_range(struct tree_heap *heap, const struct tree *tree, uint64_t rank,
+                             uint64_t count);
 /* Empties it: its share of the nodes becomes trash.  In constant time. */
 void tree_free(struct tree_heap *heap, struct tree *tree);
 /* Gives up to `budget` nodes back; true while there are more. */

@@ -5,6 +5,7 @@
  * again when it likes.  Requests say how they want to be answered:
  *
  *   NOW text      at once          LATER text    deferred, answered when the test says so
+ *   (a text "gN" is answered with an array: a gap of N bytes, the text, the same gap again)
  *   BIG n         n bytes at once  anything else as serve_other says
  */
 #pragma once
@@ -15,6 +16,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/text.h"
+#include "counting_gap.h"
 #include "test.h"
 
 #include <errno.h>
@@ -120,6 +122,7 @@ struct world {
     struct later laters[LATERS_MAX];
     unsigned laters_count;
     unsigned requests;
+    unsigned gaps_alive;
     struct prng *untakes; /* gives requests back at random; NULL: only when it must */
     unsigned untaken;
     unsigned batch;       /* requests taken before the first is answered */
@@ -151,6 +154,7 @@ static void world_free(struct world *world)
 {
     server_free(world->server);
     CHECK_EQ(world->io.open_sockets, 0);
+    CHECK_EQ(world->gaps_alive, 0);
     for (unsigned i = 0; i < world->sockets_count; i++) {
         buffer_free(&world->sockets[i]->sent);
         free(world->sockets[i]);
@@ -180,13 +184,27 @@ static void defer(struct world *world, struct conn *conn, struct slice text, str
     (void)snprintf(later->text, sizeof(later->text), "%.*s", (int)text.size, text.data);
 }
 
+static void say(struct world *world, struct reply *reply, struct slice text)
+{
+    uint64_t size = 0;
+    if (text.size < 2 || text.data[0] != 'g' ||
+        !text_to_u64(slice_make(text.data + 1, text.size - 1), &size)) {
+        reply_bulk(reply, text);
+        return;
+    }
+    reply_array(reply, 3);
+    reply_gap(reply, counting_gap(size, size, 100, &world->gaps_alive));
+    reply_bulk(reply, text);
+    reply_gap(reply, counting_gap(size, size, 100, &world->gaps_alive));
+}
+
 static void answer_later(struct world *world, unsigned at)
 {
     struct later later = world->laters[at];
     memmove(&world->laters[at], &world->laters[at + 1],
             (world->laters_count - at - 1) * sizeof(later));
     world->laters_count--;
-    reply_text(conn_deferred_begin(later.conn, later.ticket), later.text);
+    say(world, conn_deferred_begin(later.conn, later.ticket), slice_from(later.text));
     conn_deferred_end(later.conn, later.ticket);
 }
 
@@ -239,7 +257,7 @@ static void serve_one(struct world *world, struct conn *conn, const struct reque
 {
     world->requests++;
     if (slice_equal(request->argv[0], slice_from("NOW"))) {
-        reply_bulk(conn_reply_begin(conn, request->id), request->argv[1]);
+        say(world, conn_reply_begin(conn, request->id), request->argv[1]);
         conn_reply_end(conn);
     } else if (slice_equal(request->argv[0], slice_from("LATER"))) {
         defer(world, conn, request->argv[1], request->id);

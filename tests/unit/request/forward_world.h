@@ -519,6 +519,14 @@ void answer_replay(struct answers *answers, const struct asker *asker,
     }
 }
 
+void answer_replay_gaps(struct answers *answers, const struct asker *asker,
+                        const struct command *command, struct slice resp, uint64_t version,
+                        struct gap *gaps)
+{
+    CHECK(gaps == NULL);
+    answer_replay(answers, asker, command, resp, version);
+}
+
 void answer_error(struct answers *answers, const struct asker *asker, const struct command *command,
                   const char *message)
 {
