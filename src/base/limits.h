@@ -184,6 +184,7 @@ enum {
 
     /* Loop. */
     PIPELINE_BATCH = 32,           /* requests staged together for prefetching */
+    RANGE_AT_ONCE_MAX = 256,       /* members of a sorted set; a longer range is swept later */
     RECLAIM_BATCH = 128,           /* entries of a flushed partition freed in one iteration */
     PIPELINE_HELD_MAX = 4096,      /* requests kept while paused; then nobody is read any more */
     TEXT_GLOB_SURE_BYTES = 256,    /* a longer pattern may cost no more than one of this size */

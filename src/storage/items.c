@@ -12,6 +12,7 @@
 #include "storage/fields.h"
 #include "storage/items_large.h"
 #include "storage/packed.h"
+#include "storage/stale.h"
 
 #include <stddef.h>
 
@@ -335,9 +336,12 @@ uint64_t items_scan(const struct items *items, uint64_t cursor, uint64_t count, 
     struct tree_item found;
     uint64_t last = 0;
     tree_walk_begin(&walk, tree, tree_rank(tree, cursor << CURSOR_SHIFT, (struct slice){ "", 0 }));
-    for (uint64_t i = 0; tree_next(&walk, &found); i++) {
+    for (uint64_t i = 0; tree_next(&walk, &found);) {
+        if (stale_is(items->large, &found)) {
+            continue; /* uncounted: cursors are the same on every replica */
+        }
         uint64_t at = found.order >> CURSOR_SHIFT;
-        if (i >= count && at != last) {
+        if (i++ >= count && at != last) {
             return last + 1;
         }
         last = at;

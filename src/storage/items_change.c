@@ -56,6 +56,7 @@ struct writing {
     enum kv_type type;
     struct buffer *out;
     size_t size_max;
+    const struct items_large *to;
 };
 
 static void put_row(const struct writing *writing, unsigned flags, const struct tree_item *item)
@@ -69,6 +70,20 @@ static void put_row(const struct writing *writing, unsigned flags, const struct 
     put_slice(writing->out, item->key);
     if ((flags & ROW_GOES) == 0) {
         put_slice(writing->out, item->value);
+    }
+}
+
+/* Sorted sets are compared by score, where nothing is stale (stale.h), and written by name. */
+static void put_difference(const struct writing *writing, unsigned flags,
+                           const struct tree_item *item)
+{
+    struct item now;
+    if (writing->type != KV_ZSET) {
+        put_row(writing, flags, item);
+    } else if ((flags & ROW_GOES) == 0 || !items_large_find(writing->to, item->key, &now)) {
+        double score = items_large_item(writing->to, item).score;
+        struct tree_item row = { .key = item->key, .value = slice_make(&score, sizeof(score)) };
+        put_row(writing, flags | ROW_IS_MEMBER, &row);
     }
 }
 
@@ -89,9 +104,9 @@ static void write_sorted(const struct writing *writing, unsigned flags, const st
         }
         int order = side_compare(&old, &new);
         if (order < 0) {
-            put_row(writing, flags | ROW_GOES, &old.item);
+            put_difference(writing, flags | ROW_GOES, &old.item);
         } else if (order > 0 || !slice_equal(old.item.value, new.item.value)) {
-            put_row(writing, flags, &new.item);
+            put_difference(writing, flags, &new.item);
         }
         old.has_item = old.has_item && order > 0;
         new.has_item = new.has_item &&order < 0;
@@ -178,16 +193,13 @@ static bool write_list(const struct writing *writing, const struct tree *from,
 bool items_change_write(const struct items_large *from, const struct items_large *to,
                         size_t size_max, struct buffer *out)
 {
-    const struct writing writing = { from->type, out, size_max };
+    const struct writing writing = { from->type, out, size_max, to };
     ASSERT(from->type == to->type);
     if (from->type == KV_LIST) {
         return write_list(&writing, &from->ranked, &to->ranked) && out->size <= size_max;
     }
-    if (from->type != KV_ZSET) { /* whose members say all */
-        write_sorted(&writing, 0, &from->ranked, &to->ranked);
-    }
-    if (from->type == KV_ZSET || from->type == KV_STREAM || fields_expire(from) ||
-        fields_expire(to)) {
+    write_sorted(&writing, 0, &from->ranked, &to->ranked);
+    if (from->type == KV_STREAM || fields_expire(from) || fields_expire(to)) {
         write_sorted(&writing, ROW_IS_MEMBER, &from->members, &to->members);
     }
     return out->size <= size_max;

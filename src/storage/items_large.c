@@ -6,9 +6,11 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/hash.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "storage/fields.h"
 #include "storage/packed.h"
+#include "storage/stale.h"
 #include "storage/stream_text.h"
 
 #include <math.h>
@@ -19,7 +21,7 @@ static uint64_t order_of_member(struct slice member)
 }
 
 /* Unsigned integers in the order of the numbers; there is one zero. */
-static uint64_t order_of_score(double score)
+uint64_t items_large_order(double score)
 {
     ASSERT(!isnan(score));
     uint64_t bits = load_u64(&score);
@@ -58,6 +60,7 @@ struct items_large *items_large_copy(const struct items_large *large, struct tre
     struct items_large *copy = items_large_new(large->type, heap);
     copy->ranked = tree_share(&large->ranked);
     copy->members = tree_share(&large->members);
+    stale_copy(copy, large);
     return copy;
 }
 
@@ -66,6 +69,7 @@ void items_large_unref(struct items_large *large)
     ASSERT(large->shared.refs > 0);
     large->shared.refs -= 1;
     if (large->shared.refs == 0) {
+        stale_forget(large);
         tree_free(large->heap, &large->ranked);
         tree_free(large->heap, &large->members);
         mem_free_sized(large, sizeof(*large));
@@ -134,7 +138,7 @@ bool items_large_find(const struct items_large *large, struct slice member, stru
 {
     struct tree_item found;
     struct tree_wanted wanted = items_large_wanted(large, member);
-    if (!tree_find(wanted.tree, wanted.order, member, &found)) {
+    if (!tree_find(wanted.tree, wanted.order, member, &found) || stale_is(large, &found)) {
         return false;
     }
     *out_item = (struct item){ .member = found.key, .value = found.value };
@@ -151,31 +155,39 @@ bool items_large_find(const struct items_large *large, struct slice member, stru
 uint64_t items_large_rank(const struct items_large *large, double score, struct slice member)
 {
     ASSERT(large->type == KV_ZSET);
-    return tree_rank(&large->ranked, order_of_score(score), member);
+    return tree_rank(&large->ranked, items_large_order(score), member);
 }
 
 /* ── changing ────────────────────────────────────────────────────────────────────────────────── */
+
+static void name_put(struct items_large *large, const struct tree_item *ranked)
+{
+    double score = score_of_order(ranked->order);
+    struct tree_item member = {
+        .order = order_of_member(ranked->key),
+        .key = ranked->key,
+        .value = slice_make(&score, sizeof(score)),
+    };
+    (void)tree_put(large->heap, &large->members, &member);
+}
 
 static bool put_scored(struct items_large *large, const struct item *item)
 {
     struct item old;
     bool is_new = !items_large_find(large, item->member, &old);
-    struct tree_item ranked = { .order = order_of_score(item->score), .key = item->member };
+    struct tree_item ranked = { .order = items_large_order(item->score), .key = item->member };
     if (!is_new) {
-        uint64_t order = order_of_score(old.score);
+        uint64_t order = items_large_order(old.score);
         if (order == ranked.order) {
             return false;
         }
         (void)tree_delete(large->heap, &large->ranked, order, item->member);
     }
-    double score = score_of_order(ranked.order);
-    struct tree_item member = {
-        .order = order_of_member(item->member),
-        .key = item->member,
-        .value = slice_make(&score, sizeof(score)),
-    };
-    (void)tree_put(large->heap, &large->members, &member);
+    name_put(large, &ranked);
     (void)tree_put(large->heap, &large->ranked, &ranked);
+    if (UNLIKELY(large->stale != NULL) && is_new) {
+        stale_sweep(large, 2);
+    }
     return is_new;
 }
 
@@ -210,17 +222,38 @@ bool items_large_remove(struct items_large *large, struct slice member)
     uint64_t order = order_of_member(member);
     if (large->type == KV_ZSET) {
         (void)tree_delete(large->heap, &large->members, order, member);
-        order = order_of_score(old.score);
+        order = items_large_order(old.score);
     } else if (fields_expire(large)) {
         fields_set_deadline(large, member, KV_NO_EXPIRY);
     }
     return tree_delete(large->heap, &large->ranked, order, member);
 }
 
+/* Makes a sorted set's tree by name anew. */
+static void names_rebuild(struct items_large *large)
+{
+    struct tree_walk walk;
+    struct tree_item item;
+    stale_forget(large);
+    tree_free(large->heap, &large->members);
+    tree_walk_begin(&walk, &large->ranked, 0);
+    while (tree_next(&walk, &item)) {
+        name_put(large, &item);
+    }
+}
+
 void items_large_remove_range(struct items_large *large, uint64_t rank, uint64_t count)
 {
     ASSERT(large->shared.refs == 1);
-    if (count == tree_count(&large->ranked)) {
+    uint64_t left = tree_count(&large->ranked) - count;
+    if (large->type == KV_ZSET && left < count && left <= RANGE_AT_ONCE_MAX) {
+        tree_remove(large->heap, &large->ranked, rank, count);
+        names_rebuild(large);
+        return;
+    }
+    if (large->type == KV_ZSET && count > RANGE_AT_ONCE_MAX) {
+        stale_add(large, rank, count);
+    } else if (left == 0) {
         tree_free(large->heap, &large->members);
     } else if (large->members.root != NULL) {
         struct tree_walk walk;

@@ -25,6 +25,7 @@ struct items_large {
     enum kv_type type;
     struct tree_heap *heap; /* of the keyspace that it belongs to */
     struct tree ranked, members;
+    struct stale *stale; /* sorted sets: owned; NULL when `members` has only members (stale.h) */
 };
 
 /* With one reference, the caller's. */
@@ -45,6 +46,8 @@ bool items_large_find(const struct items_large *large, struct slice member, stru
 /* What items_large_find looks for, to fetch it ahead (tree_prefetch). */
 struct tree_wanted items_large_wanted(const struct items_large *large, struct slice member);
 struct item items_large_item(const struct items_large *large, const struct tree_item *from);
+/* Of a score in `ranked`. */
+uint64_t items_large_order(double score);
 uint64_t items_large_rank(const struct items_large *large, double score, struct slice member);
 
 /* As items_set, items_set_score and items_insert at the end: true when there is one more. */

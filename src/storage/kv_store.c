@@ -15,6 +15,7 @@
 #include "base/database.h"
 #include "base/mem.h"
 #include "storage/kv_internal.h"
+#include "storage/stale.h"
 
 enum { DRAIN_BATCH = 64 }; /* entries taken from a detached table at a time */
 
@@ -271,8 +272,9 @@ bool kv_reclaim(struct kv *kv, uint32_t budget)
         }
     }
     bool has_items = kv_expiry_reclaim(kv, budget);
+    bool has_stale = stale_sweep_any(&kv->heap, budget);
     bool has_trash = tree_reclaim(&kv->heap, budget);
-    return has_items || has_trash || kv->detached != NULL;
+    return has_items || has_stale || has_trash || kv->detached != NULL;
 }
 
 /* Removes what has this hash and had expired at this time. */
