@@ -73,7 +73,7 @@ void debug_corrupt_command(struct command_ctx *ctx)
 /* Redis's line; where it shows an address we show the version, which says more. */
 void debug_object_command(struct command_ctx *ctx)
 {
-    const struct kv_entry *entry = db_peek(ctx, ctx->argv[2]);
+    const struct kv_entry *entry = db_look(ctx, ctx->argv[2]);
     if (entry == NULL) {
         reply_error(ctx->reply, "ERR no such key");
         return;
@@ -103,7 +103,7 @@ void debug_digest_value_command(struct command_ctx *ctx)
 {
     reply_array(ctx->reply, ctx->argc - 2);
     for (uint32_t i = 2; i < ctx->argc; i++) {
-        const struct kv_entry *entry = db_peek(ctx, ctx->argv[i]);
+        const struct kv_entry *entry = db_look(ctx, ctx->argv[i]);
         digest_reply(ctx->reply,
                      entry == NULL ? (struct digest){ 0, 0 } : entry_digest(entry, ctx->now_ms));
     }

@@ -1,8 +1,9 @@
 /*
  * cmd_dump.c — DUMP and RESTORE.
  *
- * RESTORE is logged as RESTORE key ms payload [REPLACE] ABSTTL, with ms absolute and 0 for none,
- * and the payload under the version that we write: programs of before refuse later ones.
+ * RESTORE is logged as RESTORE key ms payload [REPLACE] ABSTTL [IDLETIME n | FREQ n], with ms
+ * absolute and 0 for none, and the payload under the version that we write: programs of before
+ * refuse later ones.
  * Everything about the payload is checked before that, so of the errors only BUSYKEY depends on
  * what the keyspace holds; it comes after the others here, and before them in Redis.
  *
@@ -64,9 +65,9 @@ struct restore_options {
     bool is_absolute;
     bool has_idle;
     bool has_freq;
+    struct slice hint; /* the number of either */
 };
 
-/* IDLETIME and FREQ are checked and otherwise ignored: accesses are not tracked. */
 static bool restore_number(struct command_ctx *ctx, uint32_t at, int64_t max, const char *error)
 {
     int64_t value = 0;
@@ -92,9 +93,11 @@ static bool restore_options(struct command_ctx *ctx, struct restore_options *out
             out->is_absolute = true;
         } else if (args_is(ctx, i, "idletime") && has_more && !out->has_freq) {
             out->has_idle = true;
+            out->hint = ctx->argv[i + 1];
             is_ok = restore_number(ctx, ++i, INT64_MAX, "ERR Invalid IDLETIME value, must be >= 0");
         } else if (args_is(ctx, i, "freq") && has_more && !out->has_idle) {
             out->has_freq = true;
+            out->hint = ctx->argv[i + 1];
             is_ok = restore_number(ctx, ++i, UINT8_MAX,
                                    "ERR Invalid FREQ value, must be >= 0 and <= 255");
         } else {
@@ -183,6 +186,10 @@ int restore_prepare(struct command_ctx *ctx)
         args_add_word(ctx, "REPLACE");
     }
     args_add_word(ctx, "ABSTTL");
+    if (options.has_idle || options.has_freq) {
+        args_add_word(ctx, options.has_idle ? "IDLETIME" : "FREQ");
+        args_add(ctx, options.hint);
+    }
     return 0;
 }
 
@@ -211,6 +218,20 @@ static void restore_put(struct command_ctx *ctx, struct slice value, uint64_t ex
     db_items_end(ctx, key, &items);
 }
 
+static void restore_hint(const struct command_ctx *ctx, const struct restore_options *options)
+{
+    const struct kv_entry *entry = db_look(ctx, ctx->argv[1]);
+    uint64_t hint = 0;
+    if (entry == NULL || options->hint.size == 0 || !text_to_u64(options->hint, &hint)) {
+        return;
+    }
+    if (options->has_idle) {
+        kv_set_idle(entry, ctx->now_ms, hint);
+    } else {
+        kv_set_uses(entry, hint);
+    }
+}
+
 void restore_command(struct command_ctx *ctx)
 {
     struct restore_options options;
@@ -226,6 +247,7 @@ void restore_command(struct command_ctx *ctx)
         (void)db_delete(ctx, ctx->argv[1]);
     } else {
         restore_put(ctx, rdb_payload_value(ctx->argv[3]), expire_ms);
+        restore_hint(ctx, &options);
     }
     reply_ok(ctx->reply);
 }

@@ -158,7 +158,7 @@ void persist_command(struct command_ctx *ctx)
 /* -2: no such key, -1: no expiry; else the expiry less `base_ms`, in seconds rounded when asked. */
 static void reply_expiry(struct command_ctx *ctx, uint64_t base_ms, enum args_time_unit unit)
 {
-    const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
+    const struct kv_entry *entry = db_ask(ctx, ctx->argv[1]);
     if (entry == NULL || kv_entry_expire_ms(entry) == KV_NO_EXPIRY) {
         reply_integer(ctx->reply, entry == NULL ? -2 : -1);
         return;

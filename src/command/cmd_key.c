@@ -26,14 +26,15 @@ void exists_command(struct command_ctx *ctx)
 {
     int64_t found = 0;
     for (uint32_t i = 1; i < ctx->argc; i++) {
-        found += db_read(ctx, ctx->argv[i]) != NULL;
+        found +=
+            (ctx->command->id == COMMAND_ID_touch ? db_read : db_ask)(ctx, ctx->argv[i]) != NULL;
     }
     reply_integer(ctx->reply, found);
 }
 
 void type_command(struct command_ctx *ctx)
 {
-    const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
+    const struct kv_entry *entry = db_look(ctx, ctx->argv[1]);
     reply_status(ctx->reply, entry == NULL ? "none" : type_name(kv_entry_type(entry)));
 }
 
@@ -170,6 +171,12 @@ void object_encoding_command(struct command_ctx *ctx)
     "Please note that when switching between policies at runtime LRU and LFU data will take some " \
     "time to adjust."
 
+/* Replicas differ in hints, and have to remember the same answer to a transaction that writes. */
+static void reply_hint(struct command_ctx *ctx, uint64_t hint)
+{
+    reply_integer(ctx->reply, ctx->version != 0 ? 0 : (int64_t)hint);
+}
+
 /* How often it was used, up to three, since the cache looked at it. */
 void object_freq_command(struct command_ctx *ctx)
 {
@@ -178,17 +185,17 @@ void object_freq_command(struct command_ctx *ctx)
         return;
     }
     if (ctx->keyspace->is_lfu) {
-        reply_integer(ctx->reply, kv_entry_uses(entry));
+        reply_hint(ctx, kv_entry_uses(entry));
     } else {
         reply_error(ctx->reply, "ERR An LFU maxmemory policy is not selected, access frequency not "
                                 "tracked. " POLICIES_DIFFER);
     }
 }
 
-/* Times of accesses are not kept: every key counts as used just now. */
 void object_idletime_command(struct command_ctx *ctx)
 {
-    if (object_entry(ctx) == NULL) {
+    const struct kv_entry *entry = object_entry(ctx);
+    if (entry == NULL) {
         return;
     }
     if (ctx->keyspace->is_lfu) {
@@ -196,7 +203,7 @@ void object_idletime_command(struct command_ctx *ctx)
             ctx->reply,
             "ERR An LFU maxmemory policy is selected, idle time not tracked. " POLICIES_DIFFER);
     } else {
-        reply_integer(ctx->reply, 0);
+        reply_hint(ctx, db_idle_s(ctx, ctx->argv[2], entry));
     }
 }
 

@@ -26,7 +26,7 @@ void memory_usage_command(struct command_ctx *ctx)
             return;
         }
     }
-    const struct kv_entry *entry = db_peek(ctx, ctx->argv[2]);
+    const struct kv_entry *entry = db_look(ctx, ctx->argv[2]);
     if (entry == NULL) {
         reply_null(ctx->reply);
     } else {

@@ -278,11 +278,14 @@ struct command_stats_delta {
 
 /* An entry to read.  NULL when missing or expired.  Counts a hit or a miss in reads. */
 const struct kv_entry *db_read(struct command_ctx *ctx, struct slice key);
-/* The same without counting (writes looking at what was there; OBJECT; TTL is counted by db_read).
- */
+/* The same without counting (writes looking at what was there). */
 const struct kv_entry *db_peek(struct command_ctx *ctx, struct slice key);
 /* The same, and a cache does not count it as a use (OBJECT). */
 const struct kv_entry *db_look(const struct command_ctx *ctx, struct slice key);
+/* As db_look, but it counts a hit or a miss (EXISTS, TTL). */
+const struct kv_entry *db_ask(struct command_ctx *ctx, struct slice key);
+/* Seconds since the key's entry was used on this node. */
+uint64_t db_idle_s(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry);
 void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint64_t expire_ms);
 void db_put_raw(struct command_ctx *ctx, struct slice key, struct slice value, uint64_t expire_ms);
 /* Writes over part of a string, with zeros up to there; a missing one is empty.  The expiry stays.

@@ -11,6 +11,7 @@
 #include "command/command.h"
 #include "command/db_internal.h"
 #include "command/effect.h"
+#include "storage/kv_entry.h"
 
 static inline const struct kv_entry *look(const struct command_ctx *ctx, struct slice key,
                                           struct db_place place)
@@ -29,7 +30,11 @@ const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,
                                struct db_place place)
 {
     const struct kv_entry *entry = look(ctx, key, place);
-    if (UNLIKELY(ctx->keyspace->counts_uses) && entry != NULL && ctx->effects == NULL) {
+    if (entry == NULL) {
+        return NULL;
+    }
+    kv_entry_stamp(entry, ctx->now_ms / 1000);
+    if (UNLIKELY(ctx->keyspace->counts_uses) && ctx->effects == NULL) {
         kv_note_use(entry);
     }
     return entry;
@@ -41,14 +46,30 @@ const struct kv_entry *db_peek(struct command_ctx *ctx, struct slice key)
     return db_find(ctx, key, place);
 }
 
-const struct kv_entry *db_read(struct command_ctx *ctx, struct slice key)
+static inline const struct kv_entry *counted(struct command_ctx *ctx, const struct kv_entry *entry)
 {
-    const struct kv_entry *entry = db_peek(ctx, key);
     if (ctx->stats != NULL) {
         ctx->stats->hits += entry != NULL;
         ctx->stats->misses += entry == NULL;
     }
     return entry;
+}
+
+const struct kv_entry *db_read(struct command_ctx *ctx, struct slice key)
+{
+    return counted(ctx, db_peek(ctx, key));
+}
+
+const struct kv_entry *db_ask(struct command_ctx *ctx, struct slice key)
+{
+    return counted(ctx, db_look(ctx, key));
+}
+
+uint64_t db_idle_s(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry)
+{
+    struct db_place place = db_place_of(ctx, key);
+    bool is_stored = entry == kv_find(place.kv, key, place.hash, ctx->now_ms); /* or an effect */
+    return is_stored ? kv_idle_s(place.kv, entry, ctx->now_ms) : 0;
 }
 
 /* What changes keys is a write, and runs from the log or for it: else this replica alone would

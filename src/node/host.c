@@ -217,6 +217,8 @@ void node_tell_keyspace(const struct config *config, struct keyspace *keyspace)
 {
     keyspace->is_lfu = config->maxmemory_policy == MAXMEMORY_ALLKEYS_LFU ||
                        config->maxmemory_policy == MAXMEMORY_VOLATILE_LFU;
+    keyspace->counts_uses = keyspace->is_lfu || config->maxmemory_policy == MAXMEMORY_ALLKEYS_LRU ||
+                            config->maxmemory_policy == MAXMEMORY_VOLATILE_LRU;
     keyspace->encodings = (struct keyspace_encodings){
         .hash_entries = config->hash_max_listpack_entries,
         .hash_bytes = config->hash_max_listpack_value,

@@ -291,7 +291,6 @@ static void evict(struct node *node)
     node->evict.is_on = is_cache;
     node->evict.limit = config->maxmemory;
     node->evict.how = eviction_of(config->maxmemory_policy);
-    node->shard.keyspace.counts_uses = is_cache && node->evict.how.order == KV_EVICT_UNUSED;
     if (is_cache) {
         evict_step(&node->evict);
     }

@@ -56,6 +56,9 @@ void shard_init(struct shard *shard, struct io *io, uint32_t partitions, uint64_
     clocks_read(io, &shard->now_sampled_ns, &shard->now_ms);
     shard->timer_ms = shard->now_ms;
     shard->timer_start_ms = shard->now_ms - shard->now_sampled_ns / NS_PER_MS;
+    for (uint32_t i = 0; i < partitions; i++) {
+        kv_set_time(shard->keyspace.partitions[i], shard->now_ms);
+    }
 }
 
 static void parts_free(struct key_parts *parts)

@@ -209,11 +209,12 @@ static void run_command(struct shard *shard, const struct shard_stage *stage, st
 /* Runs a COMMAND or an EFFECT; false when its body is malformed. */
 static bool run_write(struct shard *shard, const struct shard_stage *stage, struct reply *reply)
 {
+    struct kv *kv = shard->keyspace.partitions[stage->entry.group];
+    kv_set_time(kv, stage->entry.time_ms);
     if (LIKELY(stage->entry.kind == ENTRY_COMMAND)) {
         run_command(shard, stage, reply);
         return true;
     }
-    struct kv *kv = shard->keyspace.partitions[stage->entry.group];
     struct slice answer = effects_read_answer(stage->entry.body);
     if (answer.size > 0) {
         reply_replay(reply, answer);
@@ -305,6 +306,7 @@ static bool apply_expire(struct shard *shard, const struct entry *entry)
         return false;
     }
     uint32_t left = EXPIRED_FIELDS_MAX;
+    kv_set_time(kv, entry->time_ms);
     for (; at < end; at += 8) {
         uint64_t hash = 0;
         memcpy(&hash, at, sizeof(hash));
@@ -637,6 +639,7 @@ void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct 
     shard_discard(shard, shard->keyspace.partitions[partition]);
     shard->keyspace.partitions[partition] = kv;
     sessions_deinit(&shard->sessions[partition]);
+    kv_set_time(shard->keyspace.partitions[partition], shard->now_ms);
     shard->sessions[partition] = *sessions;
     sessions_init(sessions);
     replica->applied = meta->index;

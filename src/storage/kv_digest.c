@@ -101,8 +101,8 @@ static inline uint64_t value_digest(const struct kv_entry *entry)
 
 uint64_t(kv_entry_digest)(const struct kv_entry *entry, uint64_t hash)
 {
-    uint64_t type = (uint64_t)(15 << KV_ENTRY_TYPE_SHIFT) << 48;
-    uint64_t version = entry->word & (KV_U48_MAX | type);
+    uint64_t type = (uint64_t)KV_ENTRY_TYPE << 48;
+    uint64_t version = entry->word & (kv_word_version_mask(entry->word) | type);
     uint64_t expiry = kv_entry_expiry(entry) * UINT64_C(0xe7037ed1a0b428db);
     return fold(value_digest(entry) + version * UINT64_C(0x9e3779b97f4a7c15),
                 hash ^ expiry ^ UINT64_C(0x8ebc6af09c88c6e3));

@@ -72,7 +72,7 @@ void kv_entry_plan_from(struct kv_entry_plan *plan, const struct kv_entry *entry
                         uint64_t expire_ms, uint64_t version)
 {
     ASSERT(version <= KV_U48_MAX);
-    unsigned keep = ~(unsigned)(KV_ENTRY_KEY_WIDTH | KV_ENTRY_EXPIRES);
+    unsigned keep = ~(unsigned)(KV_ENTRY_KEY_WIDTH | KV_ENTRY_EXPIRES | KV_ENTRY_STAMPED);
     *plan = (struct kv_entry_plan){
         .key = kv_entry_key_slice(entry),
         .from = entry,
@@ -238,7 +238,7 @@ static void entry_set_expiry(struct kv_entry *entry, uint64_t expire_ms, uint64_
     size_t had = (kv_entry_flags(entry) & KV_ENTRY_EXPIRES) != 0 ? 6 : 0;
     size_t has = expire_ms != KV_NO_EXPIRY ? 6 : 0;
     size_t tail = entry_size(entry) - sizeof(struct kv_entry) - had;
-    unsigned flags = kv_entry_flags(entry) & ~(unsigned)KV_ENTRY_EXPIRES;
+    unsigned flags = kv_entry_flags(entry) & ~(unsigned)(KV_ENTRY_EXPIRES | KV_ENTRY_STAMPED);
     if (had != has) {
         memmove(entry->bytes + has, entry->bytes + had, tail);
     }
@@ -446,7 +446,7 @@ struct slice kv_entry_value(const struct kv_entry *entry, struct kv_scratch *scr
 
 uint64_t kv_entry_version(const struct kv_entry *entry)
 {
-    return entry->word & KV_U48_MAX;
+    return kv_word_version(entry->word);
 }
 
 uint64_t kv_entry_expire_ms(const struct kv_entry *entry)
@@ -456,7 +456,7 @@ uint64_t kv_entry_expire_ms(const struct kv_entry *entry)
 
 enum kv_type kv_entry_type(const struct kv_entry *entry)
 {
-    return (enum kv_type)(kv_entry_flags(entry) >> KV_ENTRY_TYPE_SHIFT & 15);
+    return (enum kv_type)((kv_entry_flags(entry) & KV_ENTRY_TYPE) >> KV_ENTRY_TYPE_SHIFT);
 }
 
 enum kv_encoding kv_entry_encoding(const struct kv_entry *entry)

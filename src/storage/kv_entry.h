@@ -8,6 +8,15 @@
  *       key
  *       value: inline text, or a 64-bit integer, or a pointer to a kv_shared
  *
+ * The second of its last use stands in the bits that the version does not need (KV_ENTRY_STAMPED):
+ *
+ *   47 46   45 ........ 22   21 ........ 0
+ *   scale   second           version         each step of the scale gives the five lowest bits of
+ *                                            the second to the version
+ *
+ * So it takes no memory, and is exact for the first four million writes to a partition.  It is a
+ * hint, no contents: replicas differ in it.
+ *
  * An integer is kept in binary when that is shorter than its text.  Text over KV_INLINE_VALUE_MAX
  * bytes lives in a reference-counted block of its own, so that copies kept for views share it.  A
  * small collection is text (packed.h), a large one is shared like long text (items_large.h).
@@ -33,20 +42,32 @@ enum {
 #define KV_U48_MAX ((UINT64_C(1) << 48) - 1)
 
 enum {
-    KV_ENTRY_KEY_WIDTH = 3 << 0,   /* log2 of the bytes of the key size */
-    KV_ENTRY_VALUE_FORM = 3 << 2,  /* 0, 1: inline text, log2 of the bytes of its size; 3: a word */
-    KV_ENTRY_WORD = 3 << 2,        /* the value is 8 bytes: an integer, or a pointer to a block */
-    KV_ENTRY_EXPIRES = 1 << 4,     /* has an expiry */
-    KV_ENTRY_RAW = 1 << 5,         /* modified in place: OBJECT ENCODING says raw */
-    KV_ENTRY_SHARED = 1 << 6,      /* the word is a pointer to what entries share */
-    KV_ENTRY_TOMBSTONE = 1 << 7,   /* in a view only: the key did not exist */
-    KV_ENTRY_TYPE_SHIFT = 8,       /* 4 bits of enum kv_type */
+    KV_ENTRY_KEY_WIDTH = 3 << 0,  /* log2 of the bytes of the key size */
+    KV_ENTRY_VALUE_FORM = 3 << 2, /* 0, 1: inline text, log2 of the bytes of its size; 3: a word */
+    KV_ENTRY_WORD = 3 << 2,       /* the value is 8 bytes: an integer, or a pointer to a block */
+    KV_ENTRY_EXPIRES = 1 << 4,    /* has an expiry */
+    KV_ENTRY_RAW = 1 << 5,        /* modified in place: OBJECT ENCODING says raw */
+    KV_ENTRY_SHARED = 1 << 6,     /* the word is a pointer to what entries share */
+    KV_ENTRY_TOMBSTONE = 1 << 7,  /* in a view only: the key did not exist */
+    KV_ENTRY_TYPE_SHIFT = 8,      /* 3 bits of enum kv_type */
+    KV_ENTRY_TYPE = 7 << KV_ENTRY_TYPE_SHIFT,
+    KV_ENTRY_STAMPED = 1 << 11,    /* the version shares its bits with a time */
     KV_ENTRY_GENERATION = 1 << 12, /* kv_expiry.c: which wheel holds its item */
     KV_ENTRY_COLLECTED = 1 << 13,  /* kv_expiry.c: handed out, a retry item is in the wheel */
     KV_ENTRY_USES_SHIFT = 14,      /* 2 bits: how often it was used since kv_evict came by */
     KV_ENTRY_USES = 3 << KV_ENTRY_USES_SHIFT,
     KV_ENTRY_MARKS = KV_ENTRY_GENERATION | KV_ENTRY_COLLECTED,
     KV_ENTRY_LAYOUT = KV_ENTRY_KEY_WIDTH | KV_ENTRY_VALUE_FORM | KV_ENTRY_EXPIRES | KV_ENTRY_SHARED,
+};
+
+_Static_assert(KV_TYPE_LAST <= 7, "a type has three bits");
+
+enum {
+    KV_STAMP_SHIFT = 22,
+    KV_STAMP_BITS = 24,
+    KV_STAMP_SCALE_SHIFT = KV_STAMP_SHIFT + KV_STAMP_BITS,
+    KV_STAMP_SCALES = 4,
+    KV_STAMP_STEP_BITS = 5,
 };
 
 struct kv_entry {
@@ -84,7 +105,7 @@ static inline unsigned kv_entry_flags(const struct kv_entry *entry)
 /* Only such a hash can have fields that expire (fields.h). */
 static inline bool kv_entry_is_large_hash(const struct kv_entry *entry)
 {
-    unsigned mask = KV_ENTRY_SHARED | 15 << KV_ENTRY_TYPE_SHIFT;
+    unsigned mask = KV_ENTRY_SHARED | KV_ENTRY_TYPE;
     return (kv_entry_flags(entry) & mask) == (KV_ENTRY_SHARED | KV_HASH << KV_ENTRY_TYPE_SHIFT);
 }
 
@@ -102,6 +123,49 @@ static inline void kv_entry_set_uses(struct kv_entry *entry, unsigned uses)
 {
     entry->word = (entry->word & ~((uint64_t)KV_ENTRY_USES << 48)) |
                   (uint64_t)uses << (48 + KV_ENTRY_USES_SHIFT);
+}
+
+static inline uint64_t kv_word_version_mask(uint64_t word)
+{
+    unsigned scale = (word >> KV_STAMP_SCALE_SHIFT) % KV_STAMP_SCALES;
+    uint64_t mask = (UINT64_C(1) << (KV_STAMP_SHIFT + scale * KV_STAMP_STEP_BITS)) - 1;
+    return (word >> 48 & KV_ENTRY_STAMPED) != 0 ? mask : KV_U48_MAX;
+}
+
+static inline uint64_t kv_word_version(uint64_t word)
+{
+    return word & kv_word_version_mask(word);
+}
+
+/* KV_STAMP_SCALES and more: the version leaves no room. */
+static inline uint64_t kv_stamp_scale(uint64_t version)
+{
+    uint64_t scale = 0;
+    for (version >>= KV_STAMP_SHIFT; version != 0; version >>= KV_STAMP_STEP_BITS) {
+        scale += 1;
+    }
+    return scale;
+}
+
+/* It was used in this second; 0: nobody knows when. */
+static inline void kv_entry_stamp(const struct kv_entry *entry, uint64_t now_s)
+{
+    uint64_t word = entry->word;
+    if ((word >> 48 & KV_ENTRY_STAMPED) == 0) {
+        uint64_t scale = kv_stamp_scale(word & KV_U48_MAX);
+        if (UNLIKELY(scale >= KV_STAMP_SCALES || now_s == 0)) {
+            return;
+        }
+        word |= (uint64_t)KV_ENTRY_STAMPED << 48 | scale << KV_STAMP_SCALE_SHIFT;
+    }
+    uint64_t mask = ((UINT64_C(1) << KV_STAMP_SCALE_SHIFT) - 1) & ~kv_word_version_mask(word);
+    ((struct kv_entry *)(uintptr_t)entry)->word = (word & ~mask) | (now_s << KV_STAMP_SHIFT & mask);
+}
+
+/* It has no stamp then. */
+static inline void kv_entry_set_version(struct kv_entry *entry, uint64_t version)
+{
+    entry->word = (entry->word & ~(KV_U48_MAX | (uint64_t)KV_ENTRY_STAMPED << 48)) | version;
 }
 
 static inline uint64_t kv_load_u48(const char *at)

@@ -19,6 +19,12 @@ void kv_note_use(const struct kv_entry *entry)
     }
 }
 
+void kv_set_uses(const struct kv_entry *entry, uint64_t uses)
+{
+    kv_entry_set_uses((struct kv_entry *)(uintptr_t)entry,
+                      uses < USES_MAX ? (unsigned)uses : USES_MAX);
+}
+
 /* Keeps the entries that expire first: an eighth of them, at least one. */
 static uint32_t keep_soonest(const struct kv_entry **entries, uint32_t count)
 {

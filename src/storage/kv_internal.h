@@ -5,6 +5,7 @@
  *   kv_items.c    collections
  *   kv_defrag.c   moving entries to other memory
  *   kv_evict.c    which entries of a cache go
+ *   kv_idle.c     for how long they were not used
  *   kv_database.c what belongs to which database
  *   kv_digest.c   digests of ranges, for comparing replicas
  *   kv_view.c     views: what they keep, how they walk
@@ -24,7 +25,8 @@
 
 struct kv {
     struct kv_table table;
-    uint64_t changes; /* counts whatever may make a walk's group stale */
+    uint64_t changes;        /* counts whatever may make a walk's group stale */
+    uint64_t now_s, first_s; /* of kv_set_time: the latest and the first; 0: none */
     uint32_t views_count;
     struct kv_view *views[KV_VIEWS_MAX]; /* [0, views_count) */
     struct kv_table *detached;           /* tables that nobody reads any more, for kv_reclaim */

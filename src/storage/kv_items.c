@@ -77,8 +77,9 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
     ASSERT(place.bucket != NULL);
     struct kv_entry *entry = kv_place_entry(place);
     if (version != 0) {
-        entry->word = (entry->word & ~KV_U48_MAX) | version;
+        kv_entry_set_version(entry, version);
     }
+    kv_entry_stamp(entry, kv->now_s);
     kv->stats.value_bytes += items_large_bytes(kv_entry_large(entry));
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash));
     kv->expiring_hashes += kv_entry_has_expiring_fields(entry);
@@ -106,7 +107,8 @@ bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
     struct kv_entry *entry = entry_to_change(kv, key, hash);
     uint64_t old_digest = kv_entry_digest(entry, hash);
     kv->stats.value_bytes += kv_entry_write(entry, offset, part);
-    entry->word = (entry->word & ~KV_U48_MAX) | version;
+    kv_entry_set_version(entry, version);
+    kv_entry_stamp(entry, kv->now_s);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
     return true;
 }

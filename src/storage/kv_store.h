@@ -134,6 +134,13 @@ struct kv_evict {
 };
 /* The entry was used; a hint, no contents: replicas differ in it. */
 void kv_note_use(const struct kv_entry *entry);
+/* What is written from now on was used at this time.  What was written before the first call, at
+ * that one's. */
+void kv_set_time(struct kv *kv, uint64_t now_ms);
+/* Seconds since the entry was written, or stamped (kv_entry.h); never more than it was. */
+uint64_t kv_idle_s(const struct kv *kv, const struct kv_entry *entry, uint64_t now_ms);
+void kv_set_idle(const struct kv_entry *entry, uint64_t now_ms, uint64_t idle_s);
+void kv_set_uses(const struct kv_entry *entry, uint64_t uses);
 /* Looks at the next entries with hash >= *position, some dozens, and moves *position on (0: all
  * were seen).  Returns how many of them are to go, in out[]; out_max >= KV_SCAN_SLACK +
  * KV_EVICT_LOOKS. Each use of an entry since the last time saves it once. */

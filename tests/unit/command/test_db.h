@@ -69,6 +69,7 @@ static inline void test_db_apply(struct test_db *db, const struct command *comma
     ctx.version = db->index;
     const struct slice *key = command_first_key(ctx.command, ctx.argc, ctx.argv);
     ctx.partition = key == NULL ? 0 : keyspace_partition(&db->keyspace, *key);
+    kv_set_time(db->keyspace.partitions[ctx.partition], db->now_ms);
     /* Batches hash the first key ahead. */
     if (ctx.command->first_key > 0) {
         ASSERT(ctx.argv != NULL);
