@@ -23,7 +23,7 @@ enum {
     CONN_RECV_BYTES = 64 << 10,        /* one receive; the buffer is shared by all connections */
     REPLY_VALUES_BYTES_MAX =
         256 << 20, /* values in one reply (MGET k k k ...): the output limit's size */
-    RESTORE_BYTES_MAX = 64 << 20, /* a collection that a payload becomes, 64 more for each item:
+    RESTORE_BYTES_MAX = 80 << 20, /* a collection that a payload becomes, 64 more for each item:
                                      compressed, 8 MiB could be 700, or 300 million items */
     LCS_CELLS_MAX = 16 << 20,     /* LCS's table: 64 MiB and tens of milliseconds */
     BITOP_BYTES_MAX = 1 << 30,    /* of all sources: some hundred milliseconds */

@@ -9,6 +9,7 @@
 #include "command/command.h"
 #include "command/rdb_packed.h"
 #include "command/rdb_stream.h"
+#include "storage/items_bulk.h"
 
 #include <math.h>
 
@@ -109,9 +110,10 @@ enum rdb_result rdb_take_text(struct rdb_reader *reader, struct buffer *room, st
 struct reading {
     struct rdb_reader *reader;
     const struct form *form;
-    struct items *items; /* or NULL */
-    rdb_visit_fn *visit; /* or NULL */
-    void *context;       /* of it */
+    struct items *items;    /* or NULL */
+    rdb_visit_fn *visit;    /* or NULL */
+    void *context;          /* of it */
+    struct items_bulk bulk; /* for `items`, once they are many */
     uint64_t count;
     uint64_t first_ms;           /* when the first field of a hash expires */
     struct buffer first, second; /* room for strings */
@@ -134,7 +136,9 @@ static bool add_item(struct reading *reading, const struct item *item)
     if (items == NULL) {
         return true;
     }
-    if (reading->form->type == KV_LIST) {
+    if (items->large != NULL && reading->form->layout < LAYOUT_FIELDS) {
+        items_bulk_add(&reading->bulk, items->large, item);
+    } else if (reading->form->type == KV_LIST) {
         items_insert(items, items_count(items), item->member);
     } else if (reading->form->type == KV_ZSET) {
         (void)items_set_score(items, item->member, item->score);
@@ -358,6 +362,7 @@ static bool check_stream(struct rdb_reader *reader, unsigned char number)
 static enum rdb_result read_items(struct reading *reading)
 {
     bool is_read = take_collection(reading) && reading->count > 0;
+    items_bulk_end(&reading->bulk);
     buffer_free(&reading->first);
     buffer_free(&reading->second);
     return result_of(reading->reader, is_read);

@@ -442,6 +442,36 @@ void tree_replace(struct tree_heap *heap, struct tree *tree, uint64_t rank, stru
     tree_change(tree, &change);
 }
 
+static void node_append(struct tree_heap *heap, struct tree_node *node, struct tree_node *leaf,
+                        struct tree_row *out)
+{
+    if (node->level == 0) {
+        bool are_few = tree_node_is_sparse(node) && tree_node_is_sparse(leaf);
+        *out = are_few ? (struct tree_row){ { tree_leaf_join(heap, node, leaf) }, 1 }
+                       : (struct tree_row){ { node, leaf }, 2 };
+        return;
+    }
+    struct tree_inner *inner = tree_inner_own(heap, node);
+    uint32_t last = inner->node.count - 1;
+    struct tree_sums gone = tree_node_sums(inner->branches[last].node);
+    struct tree_row row;
+    node_append(heap, inner->branches[last].node, leaf, &row);
+    tree_inner_splice(heap, inner, last, 1, &gone, &row, out);
+}
+
+uint32_t tree_append(struct tree_heap *heap, struct tree *tree, const struct tree_item *items,
+                     uint32_t count)
+{
+    struct tree_node *leaf = tree_leaf_fill(heap, tree->kind, items, count);
+    uint32_t taken = leaf->count;
+    struct tree_row row = { { leaf }, 1 };
+    if (tree->root != NULL) {
+        node_append(heap, tree->root, leaf, &row);
+    }
+    tree_set_root(heap, tree, &row);
+    return taken;
+}
+
 /* ── removing a range ────────────────────────────────────────────────────────────────────────── */
 
 /* Removes the items [begin, end) below the node: at most two branches a level are cut, and those

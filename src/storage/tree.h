@@ -105,6 +105,10 @@ bool tree_put(struct tree_heap *heap, struct tree *tree, const struct tree_item 
 bool tree_delete(struct tree_heap *heap, struct tree *tree, uint64_t order, struct slice key);
 /* TREE_LIST: the item becomes the one of this rank; rank <= count. */
 void tree_insert(struct tree_heap *heap, struct tree *tree, uint64_t rank, struct slice element);
+/* Puts the first of these items behind all others, where they belong: a whole leaf at once.
+ * Returns how many, at least one. */
+uint32_t tree_append(struct tree_heap *heap, struct tree *tree, const struct tree_item *items,
+                     uint32_t count);
 /* TREE_LIST: rank < count. */
 void tree_replace(struct tree_heap *heap, struct tree *tree, uint64_t rank, struct slice element);
 /* Removes `count` items from this rank on; there are so many.  Logarithmic, however many. */

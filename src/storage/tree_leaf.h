@@ -57,6 +57,9 @@ MUST_USE bool tree_leaf_change(struct tree_leaf *leaf, uint32_t at, uint32_t rem
 /* tree_leaf_build.c */
 struct tree_node *tree_leaf_new(struct tree_heap *heap, enum tree_kind kind,
                                 const struct tree_item *item);
+/* A leaf of as many of these items as fit, at least one. */
+struct tree_node *tree_leaf_fill(struct tree_heap *heap, enum tree_kind kind,
+                                 const struct tree_item *items, uint32_t count);
 /* Puts `item` (NULL: nothing) in the place of `removed` items.  Takes over a share of the leaf. */
 void tree_leaf_splice(struct tree_heap *heap, struct tree_node *node, uint32_t at, uint32_t removed,
                       const struct tree_item *item, struct tree_row *out);

@@ -103,19 +103,29 @@ static void shape_add(struct shape *shape, const struct run *run)
     shape->items += run->end - run->begin;
 }
 
-/* Returns the bytes that the leaf takes. */
-static size_t part_shape(const struct part *part, struct shape *out)
+static struct shape shape_empty(uint8_t order_width)
 {
-    *out = (struct shape){ .least = { 0, UINT32_MAX, UINT32_MAX } };
-    for (uint32_t i = 0; i < part->count; i++) {
-        shape_add(out, &part->runs[i]);
-    }
-    out->widths[LEAF_ORDERS] = part->order_width;
+    return (struct shape){ .least = { 0, UINT32_MAX, UINT32_MAX },
+                           .widths[LEAF_ORDERS] = order_width };
+}
+
+/* Sets the widths; returns the bytes that the leaf takes. */
+static size_t shape_finish(struct shape *out)
+{
     for (unsigned column = LEAF_VALUE_SIZES; column < LEAF_COLUMNS; column++) {
         bool is_equal = out->least[column] == out->most[column];
         out->widths[column] = is_equal ? 0 : out->most[column] <= UINT8_MAX ? 1 : 2;
     }
     return sizeof(struct tree_leaf) + (size_t)out->items * leaf_widths(out->widths) + out->bytes;
+}
+
+static size_t part_shape(const struct part *part, struct shape *out)
+{
+    *out = shape_empty(part->order_width);
+    for (uint32_t i = 0; i < part->count; i++) {
+        shape_add(out, &part->runs[i]);
+    }
+    return shape_finish(out);
 }
 
 static bool part_fits(const struct part *part)
@@ -147,20 +157,28 @@ static void run_copy(struct tree_leaf *to, uint32_t at, uint32_t offset, const s
     }
 }
 
+/* A leaf whose items are yet to be written. */
+static struct tree_node *shape_build(struct tree_heap *heap, const struct shape *shape, size_t size)
+{
+    struct tree_node *node = tree_node_new(heap, kv_size_class(size), /* level= */ 0);
+    struct tree_leaf *leaf = as_leaf(node);
+    node->count = shape->items;
+    memcpy(node->widths, shape->widths, sizeof(node->widths));
+    leaf->bytes = (uint32_t)shape->bytes;
+    leaf->slack = 0;
+    leaf->value_size = shape->least[LEAF_VALUE_SIZES];
+    leaf->key_size = shape->least[LEAF_KEY_SIZES];
+    return node;
+}
+
 /* `room`: bytes to leave free, if the leaf may be so large. */
 static struct tree_node *part_build(struct tree_heap *heap, const struct part *part, size_t room)
 {
     struct shape shape;
     size_t used = part_shape(part, &shape);
     size_t size = used + room <= TREE_LEAF_BYTES ? used + room : used;
-    struct tree_node *node = tree_node_new(heap, kv_size_class(size), /* level= */ 0);
+    struct tree_node *node = shape_build(heap, &shape, size);
     struct tree_leaf *leaf = as_leaf(node);
-    node->count = shape.items;
-    memcpy(node->widths, shape.widths, sizeof(node->widths));
-    leaf->bytes = (uint32_t)shape.bytes;
-    leaf->slack = 0;
-    leaf->value_size = shape.least[LEAF_VALUE_SIZES];
-    leaf->key_size = shape.least[LEAF_KEY_SIZES];
     uint32_t at = 0;
     uint32_t offset = 0;
     for (uint32_t i = 0; i < part->count; i++) {
@@ -183,6 +201,28 @@ struct tree_node *tree_leaf_new(struct tree_heap *heap, enum tree_kind kind,
     struct part part = { .order_width = kind == TREE_SORTED ? 8 : 0 };
     part_add_item(&part, item);
     return part_build(heap, &part, /* room= */ 0);
+}
+
+struct tree_node *tree_leaf_fill(struct tree_heap *heap, enum tree_kind kind,
+                                 const struct tree_item *items, uint32_t count)
+{
+    ASSERT(count > 0 && items[0].key.size + items[0].value.size <= ITEM_BYTES_MAX);
+    struct shape shape = shape_empty(kind == TREE_SORTED ? 8 : 0);
+    for (uint32_t i = 0; i < count && i < TREE_LEAF_ITEMS; i++) {
+        struct shape more = shape;
+        shape_add(&more, &(struct run){ .item = &items[i], .end = 1 });
+        if (i > 0 && shape_finish(&more) > TREE_LEAF_BYTES) {
+            break;
+        }
+        shape = more;
+    }
+    struct tree_node *node = shape_build(heap, &shape, shape_finish(&shape));
+    uint32_t offset = 0;
+    for (uint32_t i = 0; i < shape.items; i++) {
+        leaf_write(as_leaf(node), i, offset, &items[i]);
+        offset += (uint32_t)(items[i].key.size + items[i].value.size);
+    }
+    return node;
 }
 
 /* Frees the leaf at once when nobody else points to it: its items are in other leaves now. */
