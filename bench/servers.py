@@ -126,8 +126,8 @@ def minidb(directory, *extra):
 
 def redis(*extra, directory="/tmp"):
     port = free_port()
-    return Server("redis", ["redis-server", "--port", str(port), "--dir", directory, *(
-        extra or ("--save", "", "--appendonly", "no"))], port)
+    return Server("redis", ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--dir",
+                            directory, *(extra or ("--save", "", "--appendonly", "no"))], port)
 
 
 def load(server, test, requests, pipeline, keys=KEYS, clients=50, measured=None, aware_of=None):
