@@ -14,6 +14,7 @@ levels    GETs a second at QUORUM beside STRONG, in alternating slices, clients 
 digests   Processor time of a SET that replaces a value, beside the other build.
 """
 import argparse
+import functools
 import glob
 import os
 import random
@@ -21,6 +22,7 @@ import statistics
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import servers
 from cluster_bench import minidb_cluster, wait_still
@@ -113,7 +115,7 @@ def bench_levels(_, directory):
     for how in "readindex", "lease":
         nodes = minidb_cluster(os.path.join(directory, how), "--strong-reads", how)
         fill(nodes[0], KEYS // 10)
-        for pipeline, requests in (1, 30_000), (16, 200_000):
+        for pipeline, requests in (1, 15_000), (16, 100_000):
             print_ratios(f"QUORUM / STRONG by {how}, pipeline {pipeline}",
                          [gets_a_second(node, "QUORUM", requests, pipeline) /
                           gets_a_second(node, "STRONG", requests, pipeline)
@@ -123,15 +125,20 @@ def bench_levels(_, directory):
 
 
 def bench_digests(options, directory):
-    """On a lone node, where nothing hides them.  Two of each build, in the order A B B A."""
+    """On a lone node, where nothing hides them.  Two of each build, all under load at once: the
+    machine's speed drifts by more than what is looked for."""
+    filling = [["MSET"] + [word for number in range(first, first + BATCH)
+                           for word in (b"key:%012d" % number, b"x" * VALUE_BYTES)]
+               for first in range(0, KEYS, BATCH)]
     nodes = []
     for at, program in enumerate((servers.MINIDB, options.other, options.other, servers.MINIDB)):
         servers.MINIDB = program
         nodes.append(servers.minidb(os.path.join(directory, str(at))))
-        fill(nodes[-1], KEYS)
-    for pipeline, requests in (1, 30_000), (16, 200_000):
-        rounds = [[load(node, "set", requests, pipeline)[1] for node in nodes]
-                  for _ in range(SLICES)]
+        run_all(nodes[-1], filling)
+    for pipeline, requests in (1, 15_000), (16, 100_000):
+        sets = functools.partial(load, test="set", requests=requests, pipeline=pipeline)
+        with ThreadPoolExecutor(len(nodes)) as pool:
+            rounds = [[cpu for _, cpu in pool.map(sets, nodes)] for _ in range(SLICES)]
         print_ratios(f"with digests / without, pipeline {pipeline}",
                      [(a + d) / (b + c) for a, b, c, d in rounds])
     for node in nodes:
