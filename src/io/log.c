@@ -72,6 +72,9 @@ static int thread_start(struct log *log)
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
     int error = pthread_create(&log->thread, NULL, writer_run, log);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (error == 0) {
+        (void)pthread_setname_np(log->thread, "minidb-log");
+    }
     return -error;
 }
 

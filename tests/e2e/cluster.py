@@ -82,8 +82,7 @@ class Node:
         raise RuntimeError(f"n{self.number} does not serve: {self.log()[-2000:]}")
 
     def log(self):
-        with open(self.log_path, "rb") as log:
-            return log.read().decode("utf-8", "replace")
+        return harness.read_log(self.process, self.log_path)
 
     def signal(self, what):
         self.process.send_signal(what)
@@ -252,6 +251,15 @@ class Cluster:
             except (OSError, ValueError, KeyError):
                 pass
         return None
+
+
+class Calm(Cluster):
+    """For tests in which nobody fails: leaders stay where they are, and requests wait, also when
+    the machine or its disk stalls for seconds."""
+
+    def __init__(self, count, *options, **more):
+        super().__init__(count, "--election-timeout-ms", "10000", "--request-timeout", "30000",
+                         *options, is_steady=True, **more)
 
 
 # ── load ──────────────────────────────────────────────────────────────────────────────────────────

@@ -12,8 +12,10 @@ The server under test is $MINIDB (default build/minidb), the client $MINIDB_CLI.
 their process id.
 """
 
+import glob
 import os
 import random
+import re
 import shutil
 import signal
 import socket
@@ -70,6 +72,20 @@ def await_true(what, condition, within_s=WAIT_S, despite=(), pause_s=0.01):
     raise RuntimeError(f"not within {within_s} s: {what}: {seen}")
 
 
+def read_log(process, path):
+    """With what was logged before the last reply: a thread writes it, which may not have run."""
+    def is_written():
+        for thread in glob.glob(f"/proc/{process.pid}/task/*/stat"):
+            with open(thread, "rb") as stat:
+                if re.search(rb"\(minidb-log\) [RD]", stat.read()):
+                    return False
+        return True
+    if process is not None and process.poll() is None:
+        await_true("the log is written", is_written, despite=(OSError,))
+    with open(path, "rb") as log:
+        return log.read().decode("utf-8", "replace")
+
+
 class Server:
     """One server process.  kind "minidb" or "redis" (Debian's redis-server, to compare with)."""
 
@@ -114,8 +130,7 @@ class Server:
         raise RuntimeError(f"server did not start: {self.log()}")
 
     def log(self):
-        with open(self.log_path, "rb") as log:
-            return log.read().decode("utf-8", "replace")
+        return read_log(self.process, self.log_path)
 
     def stop(self, how=signal.SIGTERM, timeout_s=30):
         """Ends the process; returns its exit status (negative: the signal that ended it)."""

@@ -75,8 +75,8 @@ class Cache(harness.TestCase):
                 self.assertTrue(str(answers[-1]).startswith("-OOM"), answers[-1])
 
     def test_replicas_let_the_same_keys_go(self):
-        with cluster.Cluster(3, "--maxmemory", "12mb", "--maxmemory-policy",
-                             "allkeys-lru") as nodes, wire.Client(nodes[0].port) as client:
+        with cluster.Calm(3, "--maxmemory", "12mb", "--maxmemory-policy",
+                          "allkeys-lru") as nodes, wire.Client(nodes[0].port) as client:
             for start in range(0, 100_000, 1000):
                 answers = client.pipeline([("SET", f"k{i}", VALUE)
                                            for i in range(start, start + 1000)])

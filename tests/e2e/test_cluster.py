@@ -68,7 +68,7 @@ class OneDatabase(harness.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cluster.Cluster(3, is_steady=True)
+        cls.cluster = cluster.Calm(3)
         cls.cluster.__enter__()
 
     @classmethod
@@ -217,7 +217,7 @@ class Readindex(harness.TestCase):
     def test_a_read_does_not_find_what_its_connection_writes_after_it(self):
         """Every read waits for a round trip, and a write of the same pipeline stands behind it.
         Leaders are steady: a read that is sent again to a new one may find more."""
-        with cluster.Cluster(3, "--strong-reads", "readindex", is_steady=True) as nodes:
+        with cluster.Calm(3, "--strong-reads", "readindex") as nodes:
             failed = 0
             for node in nodes.nodes:
                 with cluster.Connection(node, timeout_s=30) as connection:

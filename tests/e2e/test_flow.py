@@ -175,8 +175,7 @@ class LargeRequestsAlone(LargeRequests, FlowCase):
 class ClusterCase(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        # How long a million keys take is the machine's affair.
-        cls.cluster = cluster.Cluster(3, "--request-timeout", "30000", is_steady=True)
+        cls.cluster = cluster.Calm(3)
         cls.cluster.__enter__()
         cls.port = cls.cluster[1].port
 
@@ -189,7 +188,7 @@ class LargeRequestsInCluster(LargeRequests, ClusterCase):
     one_partition = wire.Error("-ERR what this command needs in one place is more than 8 MiB: send "
                                "it in smaller pieces (nothing was written)")
 
-    @unittest.skipIf("asan" in harness.MINIDB, "so slow that the others elect new leaders")
+    @unittest.skipIf("asan" in harness.MINIDB, "too slow")
     def test_a_million_keys(self):
         super().test_a_million_keys()
 
@@ -254,7 +253,11 @@ class WritersInCluster(ClusterCase):
         self.together(9, write)
 
 
-class ClientsThatHaveGone(ClusterCase):
+class ClientsThatHaveGone(harness.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(
+            cluster.Cluster(3, "--request-timeout", "30000", is_steady=True))
+
     def test_retries_while_two_nodes_stand_still(self):
         """A client gives up after a tenth of a second and tries again: what it gave up is not
         carried out when the nodes go on, but for what was on its way before anybody knew."""

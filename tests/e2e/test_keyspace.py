@@ -37,7 +37,7 @@ def scan_all(nodes, *options, rng=random):
 class WholeCluster(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cluster.Cluster(3, has_slot_ports=True)
+        cls.cluster = cluster.Calm(3, has_slot_ports=True)
         cls.cluster.__enter__()
         cls.nodes = cls.cluster.nodes
 

@@ -23,7 +23,7 @@ def total(nodes, field):
 class Levels(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3, is_steady=True)
+        cls.nodes = cluster.Calm(3)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 
@@ -190,7 +190,7 @@ class Contradictions(unittest.TestCase):
     """The memory of one replica goes bad."""
 
     def test_what_a_majority_has_is_served(self):
-        with cluster.Cluster(3, is_steady=True) as nodes:
+        with cluster.Calm(3) as nodes:
             for victim in nodes.nodes:
                 key, value = f"bad{victim.number}", f"the value of node {victim.number} is right"
                 self.assertEqual(nodes[0].command("SET", key, value), "OK")

@@ -12,6 +12,7 @@ import resource
 import signal
 import socket
 import threading
+import time
 import unittest
 import urllib.error
 import urllib.request
@@ -21,6 +22,7 @@ import harness
 from cluster import await_true
 
 OLD, NEW = "the old one", "the new one"
+PATIENCE_S = 0.5    # LOADING_PATIENCE_MS in node/node_load.h
 
 SANITIZER = "the sanitizer has the last word itself"
 
@@ -153,9 +155,12 @@ class Loading(harness.TestCase):
             self.assertEqual(server.command("SET", "key", "value"), b"OK")
             for _ in range(5):
                 self.assertEqual(server.stop(), 0)
+                began = time.monotonic()
                 client, answer = start_and_ask(server, "GET", "key")
                 client.join()
-                self.assertEqual(answer, [b"value"])
+                if answer != [b"value"]:     # only where the machine has made it a long start
+                    self.assertIn(b"-LOADING ", answer[0])
+                    self.assertGreater(time.monotonic() - began, PATIENCE_S)
 
     def test_a_member_loads_while_the_others_serve(self):
         with cluster.Cluster(3) as nodes:

@@ -178,7 +178,7 @@ class Lone(harness.TestCase, Clients):
 
 class Three(harness.TestCase, Clients):
     def test_libraries(self) -> None:
-        with cluster.Cluster(3) as nodes:
+        with cluster.Calm(3) as nodes:
             for node in nodes.nodes:
                 self.use_pipeline(node.port, "{p%d}" % node.number)
                 run_session(node.port)

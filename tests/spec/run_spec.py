@@ -153,7 +153,7 @@ class ClusterNode(wire.Tcp):
 
 def run_cluster(paths, protocols, tally):
     """Each protocol over another node: every node takes every command."""
-    with cluster.Cluster(3) as three:
+    with cluster.Calm(3) as three:
         for protocol in protocols:
             node = three.nodes[PROTOCOLS.index(protocol)]
             run_tables(paths, ClusterNode(node), [protocol], tally, f"n{node.number} of three")
