@@ -126,14 +126,14 @@ def median(pairs, at):
 
 # ── minidb ────────────────────────────────────────────────────────────────────────────────────────
 
-def minidb_cluster(directory, *extra):
+def minidb_cluster(directory, *extra, program=MINIDB):
     seed_port, nodes = free_port(), []
     for number in range(1, NODES + 1):
         port, slot_port = free_port(), free_port()
         cluster_port = seed_port if number == 1 else free_port()
         seed = [] if number == 1 else ["--seed", f"127.0.0.1:{seed_port}"]
         nodes.append(Server(f"n{number}", [
-            MINIDB, "--node-id", f"n{number}", "--port", str(port), "--cluster-port",
+            program, "--node-id", f"n{number}", "--port", str(port), "--cluster-port",
             str(cluster_port), "--slot-port", str(slot_port),
             "--data-dir", os.path.join(directory, f"n{number}"),
             "--log-level", "warn", "--strong-reads", "lease", *seed, *extra], port))

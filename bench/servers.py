@@ -118,9 +118,9 @@ def encode(args):
     return out
 
 
-def minidb(directory, *extra):
+def minidb(directory, *extra, program=MINIDB):
     port = free_port()
-    return Server("minidb", [MINIDB, "--port", str(port), "--data-dir", directory,
+    return Server("minidb", [program, "--port", str(port), "--data-dir", directory,
                              "--log-level", "warn", *extra], port)
 
 

@@ -1,0 +1,61 @@
+#!/usr/bin/python3
+"""Processor time of GET and SET beside another build, on a lone node and on three.
+
+usage: bench/against.py OTHER [--only lone|three] [--slices N]    OTHER: the build to compare with
+
+Servers of both builds run all the time and get the same load in alternating slices, A B B A.  Each
+row is the median of the ratios of neighbouring slices, with their quartiles.
+"""
+import argparse
+import os
+import statistics
+import tempfile
+
+import cluster_bench
+import servers
+
+KEYS = 300_000
+REQUESTS = {1: 15_000, 16: 120_000}     # of a slice, by the depth of the pipeline
+
+
+def start(shape: str, program: str, directory: str) -> list[servers.Server]:
+    nodes: list[servers.Server] = (
+        [servers.minidb(directory, program=program)] if shape == "lone" else
+        cluster_bench.minidb_cluster(directory, program=program))
+    servers.fill(nodes[0], KEYS)
+    return nodes
+
+
+def compare(sides: list[list[servers.Server]], test: str, pipeline: int, slices: int) -> str:
+    ratios = []
+    for number in range(slices):
+        cost = [0.0, 0.0]
+        for side in (number % 2, 1 - number % 2):
+            nodes = sides[side]
+            cost[side] = servers.load(nodes[number % len(nodes)], test, REQUESTS[pipeline],
+                                      pipeline, keys=KEYS, measured=nodes)[1]
+        ratios.append(cost[0] / cost[1])
+    low, median, high = statistics.quantiles(ratios)
+    return f"{median:.2f} ({low:.2f} to {high:.2f})"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("other")
+    parser.add_argument("--only", choices=("lone", "three"))
+    parser.add_argument("--slices", type=int, default=18)
+    options = parser.parse_args()
+    for shape in [options.only] if options.only else ["lone", "three"]:
+        with tempfile.TemporaryDirectory(prefix="minidb-against-") as directory:
+            sides = [start(shape, program, os.path.join(directory, str(number)))
+                     for number, program in enumerate((servers.MINIDB, options.other))]
+            for test in ("get", "set"):
+                for pipeline in REQUESTS:
+                    print(f"{shape}, {test.upper()} at pipeline {pipeline}: "
+                          f"{compare(sides, test, pipeline, options.slices)}", flush=True)
+            for node in sides[0] + sides[1]:
+                node.stop()
+
+
+if __name__ == "__main__":
+    main()
