@@ -59,6 +59,8 @@ WARN   := -Wall -Wextra -Werror -Wshadow -Wconversion -Wstrict-prototypes -Wmiss
           -Wswitch-enum -Wcast-qual -Wnull-dereference
 ifeq ($(findstring clang,$(CC)),)
 WARN   += -Wlogical-op -Wduplicated-cond -Wduplicated-branches -Warith-conversion
+# gcc clears a struct with `rep stos`, which takes longer to start than plain stores take in all.
+TUNE   := $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine 2>/dev/null)),-mstringop-strategy=libcall)
 endif
 ifeq ($(VARIANT),pgo)
 WARN   := -w# inlining across files makes the compiler suspect what `release` has been checked for
@@ -69,7 +71,7 @@ COMMIT    := $(shell grep -sv Format dist/commit || git log -1 --format='%H %ct'
 REVISION  := $(shell echo $(COMMIT) | cut -c1-12 | cut -d' ' -f1)
 COMMITTED := $(lastword $(COMMIT))
 FLAGS  := -std=gnu17 $(opt_$(VARIANT)) $(WARN) -fno-common -fno-strict-aliasing -fno-omit-frame-pointer \
-          -ffp-contract=off -D_GNU_SOURCE $(CFLAGS)
+          -ffp-contract=off $(TUNE) -D_GNU_SOURCE $(CFLAGS)
 LDFLAGS += -Wl,-z,relro,-z,now,--as-needed
 LDLIBS  += -ljansson -lcrypto -llzf -lpthread -lm
 ifeq ($(findstring MINIDB_LIBC_MALLOC,$(FLAGS)),)

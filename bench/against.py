@@ -14,7 +14,6 @@ import tempfile
 import cluster_bench
 import servers
 
-KEYS = 300_000
 REQUESTS = {1: 15_000, 16: 120_000}     # of a slice, by the depth of the pipeline
 
 
@@ -22,7 +21,7 @@ def start(shape: str, program: str, directory: str) -> list[servers.Server]:
     nodes: list[servers.Server] = (
         [servers.minidb(directory, program=program)] if shape == "lone" else
         cluster_bench.minidb_cluster(directory, program=program))
-    servers.fill(nodes[0], KEYS)
+    servers.fill(nodes[0], servers.KEYS)
     return nodes
 
 
@@ -33,7 +32,7 @@ def compare(sides: list[list[servers.Server]], test: str, pipeline: int, slices:
         for side in (number % 2, 1 - number % 2):
             nodes = sides[side]
             cost[side] = servers.load(nodes[number % len(nodes)], test, REQUESTS[pipeline],
-                                      pipeline, keys=KEYS, measured=nodes)[1]
+                                      pipeline, measured=nodes)[1]
         ratios.append(cost[0] / cost[1])
     low, median, high = statistics.quantiles(ratios)
     return f"{median:.2f} ({low:.2f} to {high:.2f})"

@@ -11,11 +11,18 @@
 
 enum { CACHE_LINE_BYTES = 64 };
 
+/* To gcc a function that only fetches has no effect, and it drops the calls; so this claims one. */
+static inline void prefetch_line(const void *at)
+{
+    __builtin_prefetch(at);
+    __asm__ volatile("");
+}
+
 /* Every line of [from, from + size).  Any address will do: nothing is read. */
 static inline void prefetch(const void *from, size_t size)
 {
     for (size_t at = 0; at < size; at += CACHE_LINE_BYTES) {
-        __builtin_prefetch((const char *)from + at);
+        prefetch_line((const char *)from + at);
     }
-    __builtin_prefetch((const char *)from + size - 1);
+    prefetch_line((const char *)from + size - 1);
 }

@@ -4,6 +4,7 @@
 #include "command/fetch.h"
 
 #include "base/assert.h"
+#include "base/prefetch.h"
 
 /* Strings have no members, and the elements of lists are not looked for. */
 static bool may_have_member(const struct command *command, uint32_t argc)
@@ -16,6 +17,10 @@ void fetch_add(struct fetch *fetch, const struct kv *kv, uint64_t hash,
 {
     ASSERT(fetch->keys_count < KV_PREFETCH_MAX);
     fetch->keys[fetch->keys_count++] = (struct kv_wanted){ kv, hash };
+    prefetch_line(kv);
+    if ((command->flags & COMMAND_WRITE) != 0) {
+        kv_prefetch_sums(kv, hash);
+    }
     if (may_have_member(command, argc)) {
         fetch->members[fetch->members_count++] = (struct items_wanted){
             .kv = kv,

@@ -178,10 +178,9 @@ static void stage_decode(struct shard *shard, struct shard_stage *stage)
     stage->asked = stage->decoded.command;
     ASSERT(stage->entry.group < shard->keyspace.count);
     if (stage->decoded.command->first_key == 1 && stage->decoded.argc > 1) {
-        struct kv *kv = shard->keyspace.partitions[stage->entry.group];
         ASSERT(stage->replica == NULL ||
                keyspace_partition(&shard->keyspace, stage->decoded.argv[1]) == stage->entry.group);
-        stage->hash = kv_hash(kv, stage->decoded.argv[1]);
+        stage->hash = keyspace_hash(&shard->keyspace, stage->decoded.argv[1]);
         stage->has_key = true;
     }
 }

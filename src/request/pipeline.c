@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/prefetch.h"
 #include "command/command_table.h"
 #include "command/fetch.h"
 #include "command/once.h"
@@ -60,8 +61,7 @@ static void stage(struct pipeline *pipeline, struct staged *staged)
     if ((staged->command->flags & COMMAND_WRITE) != 0) {
         return; /* hashed and fetched at apply */
     }
-    struct kv *kv = keyspace->partitions[staged->place.partition];
-    staged->place.hash = kv_hash(kv, staged->argv[1]);
+    staged->place.hash = keyspace_hash(keyspace, staged->argv[1]);
     staged->place.is_known = true;
 }
 
@@ -98,13 +98,37 @@ static uint32_t take_batch(struct pipeline *pipeline, struct conn *conn, struct 
     return count;
 }
 
-/* The keys of a batch's reads wait for memory together. */
-static void fetch_keys(const struct keyspace *keyspace, const struct staged *batch, uint32_t count)
+/* A member looks at its replica, and at what the connection has seen, before it looks at a key. */
+static void fetch_routes(const struct consensus *consensus, const struct staged *batch,
+                         uint32_t count)
 {
+    for (uint32_t i = 0; i < count; i++) {
+        if (batch[i].place.is_known) {
+            prefetch_line(&consensus_replica(consensus, batch[i].place.partition)->role);
+            prefetch_line(conn_seen_of(batch[i].conn, batch[i].place.partition));
+        }
+    }
+}
+
+static bool is_read_elsewhere(const struct pipeline *pipeline, const struct staged *staged)
+{
+    const struct consensus *consensus = pipeline->shard->consensus;
+    return consensus != NULL &&
+           !replica_is_leader(consensus_replica(consensus, staged->place.partition)) &&
+           pipeline_level(pipeline, staged) == CONSISTENCY_STRONG;
+}
+
+/* The keys of a batch's reads wait for memory together. */
+static void fetch_keys(const struct pipeline *pipeline, const struct staged *batch, uint32_t count)
+{
+    const struct keyspace *keyspace = &pipeline->shard->keyspace;
+    if (pipeline->shard->consensus != NULL) {
+        fetch_routes(pipeline->shard->consensus, batch, count);
+    }
     struct fetch fetch;
     fetch_begin(&fetch);
     for (uint32_t i = 0; i < count; i++) {
-        if (batch[i].place.is_known) {
+        if (batch[i].place.is_known && !is_read_elsewhere(pipeline, &batch[i])) {
             fetch_add(&fetch, keyspace->partitions[batch[i].place.partition], batch[i].place.hash,
                       batch[i].command, batch[i].argc, batch[i].argv);
         }
@@ -147,7 +171,7 @@ void pipeline_read(struct pipeline *pipeline, struct conn *conn)
             /* A lease is looked up at a time after the request arrived. */
             consensus_set_clock(pipeline->shard->consensus, start_ns);
         }
-        fetch_keys(&pipeline->shard->keyspace, batch, count);
+        fetch_keys(pipeline, batch, count);
         for (uint32_t i = 0; i < count; i++) {
             /* Large answers, or reads that must not find it: the rest when they are through. */
             if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]))) {

@@ -24,6 +24,7 @@
 #include "storage/tree.h"
 
 struct kv {
+    uint64_t expiring_hashes; /* entries that kv_entry_has_expiring_fields; each lookup reads it */
     struct kv_table table;
     uint64_t changes;        /* counts whatever may make a walk's group stale */
     uint64_t now_s, first_s; /* of kv_set_time: the latest and the first; 0: none */
@@ -39,8 +40,7 @@ struct kv {
     bool is_wheel_ahead;        /* the clock was set back: `wheel` finds what is due too late */
     unsigned generation;        /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
 
-    uint64_t expiring_hashes; /* entries that kv_entry_has_expiring_fields */
-    uint64_t edited_due_ms;   /* kv_entry_due_ms before kv_edit_begin */
+    uint64_t edited_due_ms; /* kv_entry_due_ms before kv_edit_begin */
 
     struct kv_stats stats;
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */

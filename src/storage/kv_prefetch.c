@@ -13,6 +13,7 @@
  */
 #include "base/assert.h"
 #include "base/compiler.h"
+#include "base/prefetch.h"
 #include "storage/kv_internal.h"
 
 /* Fetches the bucket's entry with this hash; false when there is none. */
@@ -24,8 +25,8 @@ static inline bool fetch_entry(const struct kv_bucket *bucket, uint64_t hash, un
         uint64_t word = bucket->slots[(unsigned)__builtin_ctzll(matches) >> 3];
         if (word >> 48 == tag && word != 0) {
             const char *entry = (const char *)kv_slot_entry(word);
-            __builtin_prefetch(entry);
-            __builtin_prefetch(entry + 64);
+            prefetch_line(entry);
+            prefetch_line(entry + 64);
             return true;
         }
     }
@@ -36,11 +37,10 @@ static inline bool fetch_entry(const struct kv_bucket *bucket, uint64_t hash, un
 static void fetch_displaced_buckets(const struct kv_segment *segment, uint64_t hash, unsigned meta)
 {
     if ((meta & KV_META_NEXT) != 0) {
-        __builtin_prefetch(
-            kv_segment_bucket(segment, kv_next_home(kv_home(hash, segment), segment)));
+        prefetch_line(kv_segment_bucket(segment, kv_next_home(kv_home(hash, segment), segment)));
     }
     for (unsigned stash = meta & KV_META_STASH_ALL; stash != 0; stash &= stash - 1) {
-        __builtin_prefetch(kv_stash_bucket(segment, stash));
+        prefetch_line(kv_stash_bucket(segment, stash));
     }
 }
 
@@ -56,6 +56,13 @@ static void fetch_displaced_entry(const struct kv_segment *segment, uint64_t has
     }
 }
 
+void kv_prefetch_sums(const struct kv *kv, uint64_t hash)
+{
+    prefetch_line(&kv->changes);
+    prefetch_line(&kv->stats.value_bytes);
+    prefetch_line(&kv->digests[hash >> (64 - KV_DIGEST_BITS)]);
+}
+
 void kv_prefetch(const struct kv_wanted *keys, uint32_t count)
 {
     const struct kv_segment *segments[KV_PREFETCH_MAX];
@@ -65,11 +72,11 @@ void kv_prefetch(const struct kv_wanted *keys, uint32_t count)
     ASSERT(count <= KV_PREFETCH_MAX);
     for (uint32_t i = 0; i < count; i++) {
         segments[i] = kv_table_segment(&keys[i].kv->table, keys[i].hash);
-        __builtin_prefetch(segments[i]);
+        prefetch_line(segments[i]);
     }
     for (uint32_t i = 0; i < count; i++) {
         homes[i] = kv_segment_bucket(segments[i], kv_home(keys[i].hash, segments[i]));
-        __builtin_prefetch(homes[i]);
+        prefetch_line(homes[i]);
     }
     for (uint32_t i = 0; i < count; i++) {
         unsigned meta = kv_head_meta(homes[i]->head);

@@ -70,6 +70,8 @@ struct kv_wanted {
     uint64_t hash;
 };
 void kv_prefetch(const struct kv_wanted *keys, uint32_t count);
+/* Fetches the counts and the digest that a change of this key goes into. */
+void kv_prefetch_sums(const struct kv *kv, uint64_t hash);
 
 /* About so many keys are going to be put into an empty kv. */
 void kv_reserve(struct kv *kv, uint64_t keys);

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/prefetch.h"
 
 static const uint8_t segment_sizes[] = { 0, 1, 2, 3, 4, 6, 8, 12, 16, 20, 24, 32, 40, 48, 56, 64 };
 
@@ -484,7 +485,7 @@ static uint64_t slot_moved(const struct kv_table *table, const struct kv_segment
 static void bucket_prefetch_entries(const struct kv_bucket *bucket)
 {
     for (unsigned i = 0; i < KV_BUCKET_SLOTS; i++) {
-        __builtin_prefetch(kv_slot_entry(bucket->slots[i]));
+        prefetch_line(kv_slot_entry(bucket->slots[i]));
     }
 }
 

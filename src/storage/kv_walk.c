@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/prefetch.h"
 
 #include <stdlib.h>
 
@@ -84,13 +85,30 @@ static bool walk_load(struct kv_walk *walk)
     return true;
 }
 
+static void bucket_prefetch(const struct kv_bucket *bucket)
+{
+    for (unsigned slot = 0; slot < KV_BUCKET_SLOTS; slot++) {
+        if (bucket->slots[slot] != 0) {
+            const char *entry = (const char *)kv_slot_entry(bucket->slots[slot]);
+            prefetch_line(entry);
+            prefetch_line(entry + CACHE_LINE_BYTES);
+        }
+    }
+}
+
 /* Fetches the entries of the home that comes next, while the caller is busy with this one. */
 static void home_prefetch(const struct kv_table *table, uint64_t hash)
 {
     const struct kv_segment *segment = kv_table_segment(table, hash);
-    const struct kv_bucket *bucket = kv_segment_bucket(segment, kv_home(hash, segment));
-    for (unsigned slot = 0; slot < KV_BUCKET_SLOTS; slot++) {
-        __builtin_prefetch(kv_slot_entry(bucket->slots[slot]));
+    unsigned home = kv_home(hash, segment);
+    const struct kv_bucket *bucket = kv_segment_bucket(segment, home);
+    bucket_prefetch(bucket);
+    if (home + 1 < segment->homes) {
+        bucket_prefetch(kv_segment_bucket(segment, home + 1));
+    }
+    unsigned stash = kv_head_meta(bucket->head) & KV_META_STASH_ALL;
+    for (; stash != 0; stash &= stash - 1) {
+        bucket_prefetch(kv_stash_bucket(segment, stash));
     }
 }
 
