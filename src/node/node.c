@@ -283,42 +283,42 @@ static struct kv_evict eviction_of(enum config_maxmemory_policy policy)
 static void evict(struct node *node)
 {
     const struct config *config = node->config;
-    if (LIKELY(config->maxmemory == 0)) {
-        node->pipeline.is_over_memory = false;
-        return;
-    }
     bool is_cache = config->maxmemory_policy != MAXMEMORY_NOEVICTION;
-    node->evict.is_on = is_cache;
+    node->evict.is_on = is_cache; /* without a limit, too: other members may have one */
     node->evict.limit = config->maxmemory;
     node->evict.how = eviction_of(config->maxmemory_policy);
     if (is_cache) {
         evict_step(&node->evict);
     }
     node->pipeline.is_over_memory =
-        is_cache ? evict_is_full(&node->evict) : node->memory_used > config->maxmemory;
+        config->maxmemory != 0 &&
+        (is_cache ? evict_is_full(&node->evict) : node->memory_used > config->maxmemory);
 }
 
 /* A cache is full only when nothing gives way: a little above its limit it goes on. */
 static uint8_t memory_percent(const struct node *node)
 {
-    uint8_t percent = leader_hints_percent(node->memory_used, node->config->maxmemory);
+    uint64_t used = node->evict.is_on ? node->evict.allocated : node->memory_used;
+    uint8_t percent = leader_hints_percent(used, node->config->maxmemory);
     bool is_full = !node->evict.is_on || evict_is_full(&node->evict);
     return percent > 100 && !is_full ? 100 : percent;
 }
 
-/* Keys go from partitions that another, smaller node holds as well, when that one is full. */
-static void relieve_others(struct node *node)
+/* Keys go from all partitions of a node that is at its limit, whoever leads them. */
+static void press_partitions(struct node *node)
 {
     const struct consensus *consensus = node->cluster.consensus;
-    for (uint32_t p = 0; node->evict.is_on && p < node->shard.keyspace.count; p++) {
+    if (consensus == NULL || !node->evict.is_on) {
+        return;
+    }
+    for (uint32_t p = 0; p < node->shard.keyspace.count; p++) {
         uint64_t index = 0;
         const struct replica *replica = consensus_replica(consensus, p);
-        if (shard_may_remove(&node->shard, p) &&
-            leader_hints_full_member(node->cluster.hints, raft_config(replica->raft, &index)) !=
-                0) {
-            evict_some(&node->evict, p);
-        }
+        node->evict.is_pressed[p] =
+            replica_is_leader(replica) &&
+            leader_hints_any_at_limit(node->cluster.hints, raft_config(replica->raft, &index));
     }
+    evict_press(&node->evict);
 }
 
 void node_sample_memory(struct node *node)
@@ -334,7 +334,6 @@ void node_sample_memory(struct node *node)
     node->memory_percent = memory_percent(node);
     if (node->cluster.hints != NULL) {
         leader_hints_set_memory(node->cluster.hints, node->memory_percent);
-        relieve_others(node);
     }
 }
 
@@ -425,6 +424,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     }
     sample_rates(node, now_ns);
     node_sample_memory(node);
+    press_partitions(node);
     note_disk_full(node);
     note_faults(node);
     note_segment(node);

@@ -6,17 +6,21 @@
 #include "base/buffer.h"
 #include "command/effect.h"
 #include "partition/shard.h"
+#include "replication/consensus.h"
 
 enum {
-    LOOKS_MAX = 64,      /* calls of kv_evict_next an iteration */
-    SOME_SHARE = 64,     /* of a partition's memory */
-    ALLOWANCE_SHARE = 8, /* of the limit: so much more while deletions are under way */
+    LOOKS_MAX = 64,       /* calls of kv_evict_next an iteration */
+    PRESSED_SHARE = 1024, /* of the pressed partitions' memory between two samples, at least ... */
+    PRESSURE_MAX = 7,     /* ... and an eighth at most */
+    ALLOWANCE_SHARE = 8,  /* of the limit: so much more while deletions are under way */
     ALLOWANCE_MIN = 24 << 20,
 };
 
 void evict_sample(struct evict *evict, uint64_t allocated)
 {
-    evict->allocated = allocated;
+    const struct consensus *consensus = evict->shard->consensus;
+    uint64_t for_others = consensus != NULL ? consensus->window_bytes : 0;
+    evict->allocated = allocated > for_others ? allocated - for_others : 0;
     evict->keys_bytes = keyspace_stats(&evict->shard->keyspace).memory_bytes;
     evict->logged_bytes = 0;
 }
@@ -48,51 +52,68 @@ static uint64_t let_go(struct evict *evict, uint32_t partition, const struct kv_
     return bytes;
 }
 
+static uint64_t allowance(const struct evict *evict)
+{
+    uint64_t share = evict->limit / ALLOWANCE_SHARE;
+    return share > ALLOWANCE_MIN ? share : ALLOWANCE_MIN;
+}
+
+/* What has to go for this node's own sake. */
+static uint64_t excess(const struct evict *evict)
+{
+    if (evict->limit == 0 || evict->allocated < evict->limit / 8 * 7) {
+        return 0;
+    }
+    uint64_t most = evict->limit + (evict->shard->consensus != NULL ? allowance(evict) / 2 : 0);
+    uint64_t used = in_use(evict);
+    return used > most ? used - most : 0;
+}
+
 void evict_step(struct evict *evict)
 {
     const struct keyspace *keyspace = &evict->shard->keyspace;
-    if (!evict->is_on || evict->limit == 0 || evict->allocated < evict->limit / 8 * 7) {
-        return;
-    }
     const struct kv_entry *entries[KV_EVICT_LOOKS + KV_SCAN_SLACK];
-    for (uint32_t i = 0; i < LOOKS_MAX && in_use(evict) > evict->limit; i++) {
+    uint64_t own_bytes = excess(evict);
+    for (uint32_t i = 0; i < LOOKS_MAX && own_bytes + evict->owed_bytes > 0; i++) {
         uint32_t count = 0;
-        if (shard_may_remove(evict->shard, evict->partition)) {
+        if ((own_bytes > 0 || evict->is_pressed[evict->partition]) &&
+            shard_may_remove(evict->shard, evict->partition)) {
             count = kv_evict_next(keyspace->partitions[evict->partition], &evict->how,
                                   &evict->position, entries, ARRAY_COUNT(entries));
         } else {
             evict->position = 0;
         }
-        if (count > 0) {
-            (void)let_go(evict, evict->partition, entries, count);
-            evict->idle = 0;
-        }
+        uint64_t bytes = count > 0 ? let_go(evict, evict->partition, entries, count) : 0;
+        own_bytes -= bytes < own_bytes ? bytes : own_bytes;
+        evict->owed_bytes -= bytes < evict->owed_bytes ? bytes : evict->owed_bytes;
         if (evict->position == 0) {
             evict->partition = (evict->partition + 1) % keyspace->count;
-            evict->idle += evict->idle < UINT32_MAX;
         }
     }
 }
 
-void evict_some(struct evict *evict, uint32_t partition)
+void evict_press(struct evict *evict)
 {
-    struct kv *kv = evict->shard->keyspace.partitions[partition];
-    const struct kv_entry *entries[KV_EVICT_LOOKS + KV_SCAN_SLACK];
-    uint64_t left = kv_stats(kv)->memory_bytes / SOME_SHARE;
-    for (uint32_t i = 0; i < LOOKS_MAX && left > 0; i++) {
-        uint32_t count =
-            kv_evict_next(kv, &evict->how, &evict->some_position, entries, ARRAY_COUNT(entries));
-        uint64_t bytes = count == 0 ? 0 : let_go(evict, partition, entries, count);
-        left -= bytes < left ? bytes : left;
+    const struct keyspace *keyspace = &evict->shard->keyspace;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        bytes += evict->is_pressed[i] ? kv_stats(keyspace->partitions[i])->memory_bytes : 0;
+    }
+    evict->owed_bytes = (bytes << evict->pressure) / PRESSED_SHARE;
+    if (bytes > 0 && evict->pressure < PRESSURE_MAX) {
+        evict->pressure++;
+    } else if (bytes == 0 && evict->pressure > 0) {
+        evict->pressure--;
     }
 }
 
-/* Entries that were used often take three rounds until they may go. */
 bool evict_is_full(const struct evict *evict)
 {
-    uint64_t used = in_use(evict);
-    uint64_t allowance = evict->limit / ALLOWANCE_SHARE;
-    allowance = allowance > ALLOWANCE_MIN ? allowance : ALLOWANCE_MIN;
-    bool has_nothing = evict->idle > 4 * evict->shard->keyspace.count;
-    return used > evict->limit && (has_nothing || used > evict->limit + allowance);
+    uint64_t used = evict->limit != 0 ? in_use(evict) : 0;
+    if (used <= evict->limit) {
+        return false;
+    }
+    struct kv_stats held = keyspace_stats(&evict->shard->keyspace);
+    bool has_nothing = (evict->how.only_volatile ? held.volatile_keys : held.keys) == 0;
+    return has_nothing || used > evict->limit + allowance(evict);
 }

@@ -5,10 +5,16 @@
  * replicas stay equal, and a restart brings nothing back.  What has been logged and is not applied
  * yet counts as gone.
  *
+ * A member can only let go of what it leads.  If it did so whenever it is at its limit, the fullest
+ * node would empty its own partitions and all others would keep theirs.  So the partitions of such a
+ * node are "pressed": each of their leaders lets the same share go, a larger one as long as that is
+ * not enough.  Only far beyond its limit does a member help itself.
+ *
  * Read next: evict.c.
  */
 #pragma once
 
+#include "base/limits.h"
 #include "storage/kv_store.h"
 
 struct shard;
@@ -22,17 +28,19 @@ struct evict {
     uint64_t logged_bytes;     /* of deletions since then */
     uint32_t partition;        /* where the hand is */
     uint64_t position;
-    uint64_t some_position; /* of evict_some, in whichever partition */
-    uint32_t idle;          /* partitions that it went through since anything was found */
+    bool is_pressed[PARTITIONS_MAX]; /* led here, and held by a node that is at its limit */
+    uint32_t pressure;               /* each step doubles the share */
+    uint64_t owed_bytes;             /* of pressed partitions, until the next sample */
     uint64_t evicted;
 };
 
-/* A few times a second: the allocator's count. */
+/* A few times a second: the allocator's count.  Entries that are kept for other nodes are left out
+ * of it: deletions would only make them more. */
 void evict_sample(struct evict *evict, uint64_t allocated);
 /* Each iteration: lets as much go as is too much now, or a part of it. */
 void evict_step(struct evict *evict);
-/* Another node that holds this partition is full: a small part of it goes. */
-void evict_some(struct evict *evict, uint32_t partition);
+/* A member, after each sample, when is_pressed has been set. */
+void evict_press(struct evict *evict);
 /* Whether writes that need memory must be refused: there is nothing left that may go, or it goes
  * too slowly. */
 bool evict_is_full(const struct evict *evict);

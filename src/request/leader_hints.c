@@ -132,6 +132,22 @@ void leader_hints_set_moving(struct leader_hints *hints, const struct replica *r
     hints->moving[replica->slot] = (struct moving){ replica->term, flags, bytes_left };
 }
 
+/* A member whose memory is filled to so many percent, or more; 0: none. */
+static uint64_t member_filled(const struct leader_hints *hints, const struct raft_config *members,
+                              uint8_t least)
+{
+    uint64_t self = hints->consensus->options.node;
+    for (uint32_t i = 0; i < members->members_count; i++) {
+        uint64_t node = members->members[i].node;
+        uint8_t percent =
+            node == self ? hints->memory_percent : leader_hints_held(hints, node).memory_percent;
+        if (percent >= least) {
+            return node;
+        }
+    }
+    return 0;
+}
+
 uint64_t leader_hints_full_member(const struct leader_hints *hints,
                                   const struct raft_config *members)
 {
@@ -139,16 +155,12 @@ uint64_t leader_hints_full_member(const struct leader_hints *hints,
                (hints->full_count == 0 && !leader_hints_is_full(hints->memory_percent)))) {
         return 0;
     }
-    uint64_t self = hints->consensus->options.node;
-    for (uint32_t i = 0; i < members->members_count; i++) {
-        uint64_t node = members->members[i].node;
-        uint8_t percent =
-            node == self ? hints->memory_percent : leader_hints_held(hints, node).memory_percent;
-        if (leader_hints_is_full(percent)) {
-            return node;
-        }
-    }
-    return 0;
+    return member_filled(hints, members, MEMORY_AT_LIMIT + 1);
+}
+
+bool leader_hints_any_at_limit(const struct leader_hints *hints, const struct raft_config *members)
+{
+    return hints != NULL && member_filled(hints, members, MEMORY_AT_LIMIT) != 0;
 }
 
 /* ── what we tell ────────────────────────────────────────────────────────────────────────────── */
@@ -164,6 +176,9 @@ uint8_t leader_hints_percent(uint64_t used, uint64_t limit)
 
 void leader_hints_set_memory(struct leader_hints *hints, uint8_t percent)
 {
+    if ((percent >= MEMORY_AT_LIMIT) != (hints->memory_percent >= MEMORY_AT_LIMIT)) {
+        hints->look_ms = 0;
+    }
     hints->memory_percent = percent;
 }
 
@@ -219,6 +234,7 @@ static bool frame_write(struct leader_hints *hints, bool is_all)
     const struct leader_hints_held *told = &hints->told_held;
     bool has_news =
         held.epoch != told->epoch || held.partitions != told->partitions ||
+        (held.memory_percent == MEMORY_AT_LIMIT) != (told->memory_percent == MEMORY_AT_LIMIT) ||
         leader_hints_is_full(held.memory_percent) != leader_hints_is_full(told->memory_percent);
     hints->frame.size = 0;
     (void)buffer_reserve(&hints->frame, HINTS_WIRE_HEAD_BYTES);

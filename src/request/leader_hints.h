@@ -32,11 +32,13 @@ struct replica;
 
 enum { PEER_FRAME_HINTS = 7 }; /* RAFT channel */
 
+enum { MEMORY_AT_LIMIT = 100 }; /* percent; a cache says no more while it has keys to let go */
+
 /* `used` in percent of `limit` for a frame's flags; 0: there is no limit. */
 uint8_t leader_hints_percent(uint64_t used, uint64_t limit);
 static inline bool leader_hints_is_full(uint8_t memory_percent)
 {
-    return memory_percent > 100;
+    return memory_percent > MEMORY_AT_LIMIT;
 }
 
 struct leader_hint {
@@ -54,7 +56,7 @@ void leader_hints_free(struct leader_hints *hints); /* NULL is allowed */
 /* Once per iteration of a member's loop.  written_epoch: of the list of members, once the disk has
  * just this list; else 0. */
 void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch);
-/* How full this node's memory is; told within a moment when it becomes full, or is so no more. */
+/* How full this node's memory is; told within a moment when it reaches, passes or leaves its limit. */
 void leader_hints_set_memory(struct leader_hints *hints, uint8_t percent);
 /* Events of the RAFT links.  True: the frame was for us. */
 bool leader_hints_on_peer_event(struct leader_hints *hints, const struct peer_event *event);
@@ -71,6 +73,8 @@ struct leader_hints_held leader_hints_held(const struct leader_hints *hints, uin
 /* A member of the group that has no room for more; 0: none, as far as this node knows. */
 uint64_t leader_hints_full_member(const struct leader_hints *hints,
                                   const struct raft_config *members);
+/* Whether a member of the group is at its limit, or beyond. */
+bool leader_hints_any_at_limit(const struct leader_hints *hints, const struct raft_config *members);
 /* It has said of just this list of members that no partition counts on it.  What others know of
  * configurations may be old, and a leader that is behind the times may still put it into one: only
  * its own word counts, and only of the list by which it is to leave. */

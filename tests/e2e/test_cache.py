@@ -5,8 +5,10 @@ What stays is judged by the hits of a skewed load, beside redis-server with the 
 same policy.
 """
 import bisect
+import collections
 import itertools
 import random
+import re
 import unittest
 
 import cluster
@@ -50,6 +52,7 @@ class Cache(harness.TestCase):
             info = client.call("INFO").decode()
             self.assertIn(f"maxmemory_policy:{policy}\r\n", info)
             self.assertNotIn("evicted_keys:0\r\n", info)
+            print(f"{kind}, {policy}: {rate:.3f}", flush=True)
             return rate
 
     def test_as_many_hits_as_redis(self):
@@ -69,19 +72,38 @@ class Cache(harness.TestCase):
                     answers = client.pipeline([("SET", f"goes{i}", VALUE, "EX", 10_000)
                                                for i in range(start, start + 1000)])
                     self.assertEqual(set(answers), {b"OK"})
-                self.assertLess(client.call("DBSIZE"), 40_000)
+                harness.await_true("keys go", lambda c=client: c.call("DBSIZE") < 40_000)
                 self.assertEqual(client.call("EXISTS", *[f"stays{i}" for i in range(1000)]), 1000)
-                answers = [client.call("SET", f"more{i}", b"v" * 100_000) for i in range(250)]
-                self.assertTrue(str(answers[-1]).startswith("-OOM"), answers[-1])
+                for i in range(100):
+                    client.call("SET", f"more{i}", b"v" * 100_000)
+                more = (f"last{i}" for i in itertools.count())
+                harness.await_true("nothing is left that may go", lambda c=client, keys=more: str(
+                    c.call("SET", next(keys), VALUE * 50)).startswith("-OOM"))
 
-    def test_replicas_let_the_same_keys_go(self):
-        with cluster.Calm(3, "--maxmemory", "12mb", "--maxmemory-policy",
-                          "allkeys-lru") as nodes, wire.Client(nodes[0].port) as client:
-            for start in range(0, 100_000, 1000):
-                answers = client.pipeline([("SET", f"k{i}", VALUE)
-                                           for i in range(start, start + 1000)])
-                self.assertEqual(set(answers), {b"OK"})
-            self.assertLess(client.call("DBSIZE"), 60_000)
+    def overfill(self, nodes, name):
+        """Twice what the limit takes, in steps that a cache may be above it."""
+        with wire.Client(nodes[0].port) as client:
+            for step in range(8):
+                for start in range(0, 2000, 200):
+                    answers = client.pipeline([("SET", f"{name}{step}:{i}", VALUE * 10)
+                                               for i in range(start, start + 200)])
+                    self.assertEqual([answer for answer in answers if answer != b"OK"][:1], [])
+                harness.await_true("keys go", lambda: client.call("DBSIZE") < 8500)
+            return client.call("KEYS", "*")
+
+    def test_all_leaders_make_room_for_the_smallest_member(self):
+        with cluster.Calm(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32") as nodes:
+            small = nodes[2]
+            empty = int(re.search(r"used_memory:(\d+)", small.command("INFO", "memory"))[1])
+            self.assertEqual(small.command("CONFIG", "SET", "maxmemory", empty + (16 << 20)), "OK")
+            kept = self.overfill(nodes, "first")
+            with cluster.Connection(nodes[0]) as client:
+                routes = [client.command("ROUTE", key.decode()) for key in kept[::10]]
+            leaders = collections.Counter(route[route.index("leader") + 1] for route in routes)
+            for name in ("n1", "n2", "n3"):
+                self.assertGreater(leaders[name], len(routes) / 10, leaders)
+            self.assertEqual(small.command("FAILOVER"), "OK")     # it can let nothing go itself
+            self.assertTrue(self.overfill(nodes, "second"))
             harness.await_true("all nodes hold the same", lambda: len(
                 {node.command("DEBUG", "DIGEST") for node in nodes.nodes}) == 1)
 
