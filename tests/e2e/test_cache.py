@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A node that is a cache: maxmemory with a policy that lets keys go.
 
-What stays is judged by the hits of a skewed load, beside redis-server with the same limit and the
+What stays is judged by the hits of a skewed load, beside redis-server with the same room and the
 same policy.
 """
 import bisect
@@ -16,7 +16,7 @@ import harness
 import wire
 
 KEYS, READS, BATCH = 120_000, 300_000, 500
-LIMIT = "6mb"
+ROOM = 4 << 20      # beyond what a server takes without keys
 VALUE = b"v" * 200
 HAS_ALLOCATOR = "asan" not in harness.MINIDB and "tsan" not in harness.MINIDB
 
@@ -28,6 +28,11 @@ def skewed_reads(seed):
     names = list(range(KEYS))
     draw.shuffle(names)
     return [names[bisect.bisect_left(sums, draw.random() * sums[-1])] for _ in range(READS)]
+
+
+def limit_to(client, room):
+    empty = int(re.search(rb"used_memory:(\d+)", client.call("INFO", "memory"))[1])
+    assert client.call("CONFIG", "SET", "maxmemory", empty + room) == b"OK"
 
 
 def hit_rate(client, reads, *options):
@@ -46,8 +51,9 @@ def hit_rate(client, reads, *options):
 @unittest.skipUnless(HAS_ALLOCATOR, "the sanitizers' allocators do not count")
 class Cache(harness.TestCase):
     def rate(self, kind, policy, reads, *options):
-        with harness.Server("--maxmemory", LIMIT, "--maxmemory-policy", policy, kind=kind,
-                            ) as server, wire.Client(server.port) as client:
+        with harness.Server("--maxmemory-policy", policy, kind=kind) as server, \
+                wire.Client(server.port) as client:
+            limit_to(client, ROOM)
             rate = hit_rate(client, reads, *options)
             info = client.call("INFO").decode()
             self.assertIn(f"maxmemory_policy:{policy}\r\n", info)
@@ -94,8 +100,8 @@ class Cache(harness.TestCase):
     def test_all_leaders_make_room_for_the_smallest_member(self):
         with cluster.Calm(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32") as nodes:
             small = nodes[2]
-            empty = int(re.search(r"used_memory:(\d+)", small.command("INFO", "memory"))[1])
-            self.assertEqual(small.command("CONFIG", "SET", "maxmemory", empty + (16 << 20)), "OK")
+            with wire.Client(small.port) as client:
+                limit_to(client, 16 << 20)
             kept = self.overfill(nodes, "first")
             with cluster.Connection(nodes[0]) as client:
                 routes = [client.command("ROUTE", key.decode()) for key in kept[::10]]
