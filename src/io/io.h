@@ -162,7 +162,10 @@ enum io_file_flags {
     IO_FILE_TRUNC = 1 << 3,
     IO_FILE_THEN_SYNC = 1 << 4, /* WRITE: fdatasync after the write, one trip */
     IO_FILE_BULK = 1 << 5, /* large and patient (snapshots): a worker of its own, low priority */
+    IO_FILE_UNCACHED = 1 << 6, /* OPEN, and each READ of that file: from the disk, not from the
+                                  kernel's cache.  What has been written is read, synced or not */
 };
+enum { IO_UNCACHED_ALIGN_BYTES = 4096 }; /* of data, size and offset of such a READ */
 
 struct buffer;
 

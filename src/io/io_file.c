@@ -107,6 +107,14 @@ static int64_t file_dispatch(struct io_file_op *op)
     UNREACHABLE();
 }
 
+/* A file system that cannot read past its cache is asked to forget what it has there. */
+static void cache_avoid(int file)
+{
+    if (fcntl(file, F_SETFL, O_DIRECT) != 0) {
+        (void)posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED);
+    }
+}
+
 static int64_t file_open(const struct io_file_op *op)
 {
     int flags = O_CLOEXEC | ((op->flags & IO_FILE_RDWR) != 0 ? O_RDWR : O_RDONLY);
@@ -117,6 +125,9 @@ static int64_t file_open(const struct io_file_op *op)
     do {
         file = open(op->path, flags, FILE_MODE);
     } while (file < 0 && errno == EINTR);
+    if (file >= 0 && (op->flags & IO_FILE_UNCACHED) != 0) {
+        cache_avoid(file);
+    }
     return file >= 0 ? file : -errno;
 }
 
@@ -133,6 +144,9 @@ static int64_t file_read(const struct io_file_op *op)
             done += (uint64_t)got;
         } else if (errno != EINTR) {
             return -errno;
+        }
+        if ((op->flags & IO_FILE_UNCACHED) != 0 && done % IO_UNCACHED_ALIGN_BYTES != 0) {
+            break; /* the end of the file, and no place where such a read may begin */
         }
     }
     return (int64_t)done;

@@ -197,6 +197,11 @@ void sim_disk_write(struct sim_node *node, const char *path, struct slice data);
 /* Replaces the bytes of a file in place, in cache and platter; its size stays.  False when there is
  * no such file. */
 bool sim_disk_overwrite(struct sim_node *node, const char *path, struct slice data);
+/* Replaces bytes on the platter alone: the cache hides it until the power fails.  False when the
+ * platter has no such bytes. */
+bool sim_disk_decay(struct sim_node *node, const char *path, uint64_t offset, struct slice data);
+/* Cuts the file short, durably.  False when there is no such file. */
+bool sim_disk_cut(struct sim_node *node, const char *path, uint64_t size);
 /* Removes the file, durably.  False when there is no such file. */
 bool sim_disk_remove(struct sim_node *node, const char *path);
 /* Flips one bit in cache and platter.  False when the file has no such bit. */

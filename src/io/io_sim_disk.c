@@ -394,6 +394,10 @@ static int64_t file_read(struct sim_io *io, const struct io_file_op *op)
         return 0;
     }
     memcpy(op->data, inode->cache.data + op->offset, size);
+    if ((op->flags & IO_FILE_UNCACHED) != 0) {
+        ASSERT(((uintptr_t)op->data | op->size | op->offset) % IO_UNCACHED_ALIGN_BYTES == 0);
+        sim_inode_read_clean(inode, op->data, size, op->offset);
+    }
     if (goes_bad(&io->node->disk, options->rot_ppm)) {
         rot(io, inode, op, size);
     }
@@ -684,6 +688,26 @@ bool sim_disk_overwrite(struct sim_node *node, const char *path, struct slice da
         memcpy(inode->platter.data, data.data, in_platter);
     }
     return true;
+}
+
+bool sim_disk_decay(struct sim_node *node, const char *path, uint64_t offset, struct slice data)
+{
+    struct sim_inode *inode = inode_at(node, path, SIM_DISK_CACHE);
+    if (inode == NULL || offset + data.size > inode->platter.size) {
+        return false;
+    }
+    memcpy(inode->platter.data + offset, data.data, data.size);
+    return true;
+}
+
+bool sim_disk_cut(struct sim_node *node, const char *path, uint64_t size)
+{
+    struct sim_inode *inode = inode_at(node, path, SIM_DISK_CACHE);
+    if (inode != NULL) {
+        sim_inode_truncate(inode, size);
+        sim_inode_sync(inode, UINT64_MAX);
+    }
+    return inode != NULL;
 }
 
 bool sim_disk_remove(struct sim_node *node, const char *path)

@@ -231,3 +231,15 @@ void sim_inode_platter(const struct sim_inode *inode, struct buffer *out)
                   inode->platter.size < size ? inode->platter.size : size);
     bytes_resize(out, size);
 }
+
+void sim_inode_read_clean(const struct sim_inode *inode, char *to, uint64_t size, uint64_t offset)
+{
+    uint64_t end = offset + size < inode->platter.size ? offset + size : inode->platter.size;
+    for (uint64_t at = offset; at < end; at += SIM_SECTOR_BYTES) {
+        size_t sector = at / SIM_SECTOR_BYTES;
+        if (sector >= inode->dirty_count || inode->dirty[sector] == 0) {
+            memcpy(to + (at - offset), inode->platter.data + at,
+                   end - at < SIM_SECTOR_BYTES ? end - at : SIM_SECTOR_BYTES);
+        }
+    }
+}

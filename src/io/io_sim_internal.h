@@ -331,6 +331,8 @@ void sim_inode_sync_failed(struct sim_inode *inode, bool reverts);
 void sim_inode_power_loss(struct sim_inode *inode, uint32_t keep_ppm, uint32_t garbage_ppm);
 /* Replaces `out` by what would be read after a power loss that keeps nothing. */
 void sim_inode_platter(const struct sim_inode *inode, struct buffer *out);
+/* Over what was read from the cache: the platter's bytes of all sectors that are not dirty. */
+void sim_inode_read_clean(const struct sim_inode *inode, char *to, uint64_t size, uint64_t offset);
 
 /* io_sim_dir.c */
 struct sim_inode *sim_names_find(const struct sim_names *names, const char *path);
