@@ -70,6 +70,7 @@ enum {
     SNAPSHOT_BLOCK_BYTES = 128 << 10,
     SNAPSHOT_GENERATIONS = 2,
     SNAPSHOT_AUX_BYTES_MAX = 4 << 20, /* beside the keys: a configuration and SESSIONS_BYTES_MAX */
+    SCRUB_PIECE_BYTES = 128 << 10,    /* of a file, read and checked at a time */
 
     /* Sessions: exactly-once results of one partition (storage/sessions.h). */
     SESSIONS_MAX = 1024,            /* nodes */

@@ -75,6 +75,7 @@ struct aof {
     struct aof_watermark noted; /* the newest one written, or on its way */
     uint64_t unnoted_since_ns;  /* UINT64_MAX: there is nothing to say */
     bool has_refused;           /* so is all else, smaller ones too, until the disk gives space */
+    bool is_being_read;
 
     uint64_t next_sequence;
     uint64_t recorded_sequence; /* the newest record that is no mark of our own */
@@ -333,6 +334,17 @@ static void batch_seal(struct batch *batch, uint32_t nonce, uint64_t offset)
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* Rolls between two batches, whether or not anything waits to be written. */
+static void leave_distrusted(struct aof *aof)
+{
+    struct aof_segments *segments = &aof->segments;
+    if (UNLIKELY(segments->current.number == segments->distrusted) && !segments->rolling &&
+        aof->flight == FLIGHT_NONE && !aof_is_full(aof)) {
+        aof_segments_roll(segments, segments->current.number + 1, aof->written_sequence,
+                          aof->synced_sequence, batch_filling(aof)->bytes.size);
+    }
+}
+
 void aof_flush(struct aof *aof, uint64_t now_ns)
 {
     if (aof_failure(aof) != 0) {
@@ -346,6 +358,7 @@ void aof_flush(struct aof *aof, uint64_t now_ns)
         memory_flight(aof);
         return;
     }
+    leave_distrusted(aof);
     mark_step(aof, now_ns);
     sync_step(aof, now_ns);
     if (aof->flight == FLIGHT_STALLED && now_ns >= aof->stalled_until_ns) {
@@ -453,7 +466,8 @@ static void write_submit(struct aof *aof, uint64_t now_ns)
 static bool write_is_a_copy(const struct aof *aof)
 {
     return aof->write_op.flags == 0 && aof->write_op.size <= COPY_BYTES_MAX && !aof->sync_busy &&
-           aof->sync == AOF_SYNC_EVERYSEC && aof->segments.step == AOF_STEP_NONE;
+           aof->sync == AOF_SYNC_EVERYSEC && aof->segments.step == AOF_STEP_NONE &&
+           !aof->is_being_read;
 }
 
 static void count_sync(struct aof *aof, uint64_t began_ns, uint64_t now_ns)
@@ -870,7 +884,41 @@ void aof_adopt_segment(struct aof *aof, uint64_t number, uint64_t first_sequence
     uint64_t ours =
         segments->current.file >= 0 ? segments->current.number : segments->roll_header.number;
     if (number < ours) { /* an empty last segment has been replaced by ours */
+        /* One whose header is lost says nothing about where those before it end. */
+        first_sequence = first_sequence != 0 ? first_sequence : UINT64_MAX;
         aof_segments_add_closed(
             &aof->segments, (struct aof_closed){ number, first_sequence, bytes, .adopted = true });
+    }
+}
+
+/* ── while it is read again ──────────────────────────────────────────────────────────────────── */
+
+bool aof_extent_from(const struct aof *aof, uint64_t number, struct aof_extent *out)
+{
+    const struct aof_segments *segments = &aof->segments;
+    const struct aof_segment *current = &segments->current;
+    *out = (struct aof_extent){
+        .number = current->number,
+        .first = current->number != 0 ? current->first_sequence : aof->written_sequence,
+        .end = aof->written_sequence,
+    };
+    for (uint32_t i = segments->closed_count; i-- > 0 && segments->closed[i].number >= number;) {
+        out->end = earlier(out->end, out->first);
+        out->first = segments->closed[i].first_sequence;
+        out->number = segments->closed[i].number;
+        out->is_released = out->end <= segments->release_sequence;
+    }
+    return out->number != 0 && out->number >= number;
+}
+
+void aof_set_being_read(struct aof *aof, bool is_being_read)
+{
+    aof->is_being_read = is_being_read;
+}
+
+void aof_distrust(struct aof *aof, uint64_t number)
+{
+    if (aof->segments.distrusted < number) {
+        aof->segments.distrusted = number;
     }
 }

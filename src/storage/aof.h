@@ -165,3 +165,16 @@ void aof_sync_soon(struct aof *aof);
 void aof_release(struct aof *aof, uint64_t sequence);
 /* Tells the aof about segments that recovery found, so that aof_release can free them. */
 void aof_adopt_segment(struct aof *aof, uint64_t number, uint64_t first_sequence, uint64_t bytes);
+
+/* What a segment has to hold, for who reads it while the log is in use. */
+struct aof_extent {
+    uint64_t number;
+    uint64_t first, end; /* the records [first, end) have been written to it */
+    bool is_released;    /* its file may be gone, or be used again */
+};
+/* Of the first segment that has this number or a higher one; false: there is none. */
+bool aof_extent_from(const struct aof *aof, uint64_t number, struct aof_extent *out);
+/* The newest segment is being read from the disk, which may hold up a write to it. */
+void aof_set_being_read(struct aof *aof, bool is_being_read);
+/* The file of this segment is damaged: it takes no more records, and is not used again. */
+void aof_distrust(struct aof *aof, uint64_t number);

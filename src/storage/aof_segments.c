@@ -201,6 +201,14 @@ void aof_segments_on_done(struct aof_segments *segments, uint64_t now_ns)
         segments->retry_at_ns = now_ns + RETRY_MS * NS_PER_MS;
         return;
     }
+    if (result == -ENOENT && (step == AOF_STEP_TAKE_SPARE || step == AOF_STEP_NAME_NEXT)) {
+        /* Somebody has deleted a file that held nothing yet: another one is made. */
+        close_now(segments, &segments->next.file);
+        segments->next = (struct aof_segment){ .file = -1 };
+        segments->header_is_written = segments->has_spare = false;
+        segments->spare_bytes = 0;
+        return;
+    }
     if (step_needs_space(step) && result >= 0) {
         segments->no_space = false;
     }
@@ -499,7 +507,8 @@ static void op_free(struct aof_segments *segments, struct io_file_op *op)
     const struct aof_closed *oldest = &segments->closed[0];
     const char *path = path_of_number(segments, segments->path, oldest->number, ".log");
     bool is_wanted = !segments->has_spare && !aof_segments_are_full(segments);
-    if (is_wanted && oldest->bytes <= segments->segment_bytes) {
+    if (is_wanted && oldest->number > segments->distrusted &&
+        oldest->bytes <= segments->segment_bytes) {
         op_rename(op, path, path_of(segments, segments->path_to, AOF_NAME_SPARE));
     } else {
         op->kind = IO_FILE_UNLINK;

@@ -45,7 +45,7 @@ enum {
     COPY_LAX = 1 << 2,
     COPY_OUTSIDE = 1 << 3,
     COPY_REFOUNDED = 1 << 4,
-    COPIES = 2,
+    COPIES = DATA_DIR_COPIES,
     PATH_BYTES_MAX = 4096,
     NAME_BYTES_MAX = 32,
 };
@@ -392,6 +392,32 @@ bool data_dir_kept_power(struct io *io, const struct data_dir_meta *meta)
     return boot[0] != '\0' && strcmp(boot, meta->machine_boot) == 0;
 }
 
+const char *data_dir_copy_name(unsigned i)
+{
+    ASSERT(i < COPIES);
+    return COPY_NAMES[i];
+}
+
+bool data_dir_copy_check(struct slice bytes, uint64_t *out_identity, uint64_t *out_generation)
+{
+    struct copy copy = copy_decode(bytes.data, (int64_t)bytes.size);
+    *out_identity = copy.meta.identity;
+    *out_generation = copy.generation;
+    return copy.check == COPY_GOOD;
+}
+
+uint64_t data_dir_copy_generation(const struct data_dir *dir, unsigned i)
+{
+    ASSERT(i < COPIES);
+    return dir->copies[i].check == COPY_GOOD ? dir->copies[i].generation : 0;
+}
+
+void data_dir_copy_distrust(struct data_dir *dir, unsigned i)
+{
+    ASSERT(i < COPIES);
+    dir->copies[i].check = COPY_BAD;
+}
+
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* Returns the size. */
@@ -498,7 +524,7 @@ int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
     bool is_good[COPIES] = { copies[0].check == COPY_GOOD, copies[1].check == COPY_GOOD };
     uint64_t newest = 0;
     for (unsigned i = 0; i < COPIES; i++) {
-        newest = is_good[i] && copies[i].generation > newest ? copies[i].generation : newest;
+        newest = copies[i].generation > newest ? copies[i].generation : newest;
     }
     struct copy copy = { .check = COPY_GOOD, .generation = newest + 1, .meta = *meta };
     unsigned older =

@@ -17,6 +17,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/slice.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -26,6 +27,7 @@ struct io;
 
 enum {
     DATA_DIR_ID_MAX = 64,
+    DATA_DIR_COPIES = 2,
     DATA_DIR_FORMAT = 4, /* 1 knew no cluster; read as not clustered.  2: an older list of members,
                             which members.h reads.  3: the incarnation was the identity */
     DATA_DIR_BOOT_MAX = 40,
@@ -83,6 +85,15 @@ MUST_USE int data_dir_write(struct data_dir *dir, const struct data_dir_meta *me
  * system does not say when files were made. */
 bool data_dir_is_copied(const struct data_dir *dir);
 void data_dir_close(struct data_dir *dir);
+
+/* For who reads the copies again while the directory is in use; i < DATA_DIR_COPIES. */
+const char *data_dir_copy_name(unsigned i);
+/* False: these are not the bytes of a copy. */
+bool data_dir_copy_check(struct slice bytes, uint64_t *out_identity, uint64_t *out_generation);
+/* As it was read or written last; 0: it is known to be bad. */
+uint64_t data_dir_copy_generation(const struct data_dir *dir, unsigned i);
+/* It is bad: the next write replaces it first, and then the other. */
+void data_dir_copy_distrust(struct data_dir *dir, unsigned i);
 
 /* The machine has run without a break since the log was last written to, as the meta file knows: a
  * power loss took nothing. */

@@ -320,6 +320,21 @@ enum snapshot_item snapshot_decode(struct snapshot_decoder *decoder, struct slic
     return item;
 }
 
+bool snapshot_decode_pass(struct snapshot_decoder *decoder, struct slice bytes, uint32_t *out_size,
+                          uint32_t *out_crc)
+{
+    if (!decoder->has_header || bytes.size < SNAPSHOT_FRAME_BYTES ||
+        frame_item(decoder, bytes.data) == SNAPSHOT_ITEM_FOOTER) {
+        return false;
+    }
+    *out_crc = load_u32(bytes.data + 4);
+    *out_size = load_u32(bytes.data + 8);
+    totals_add(&decoder->totals, bytes.data);
+    advance(decoder, SNAPSHOT_FRAME_BYTES + (uint64_t)*out_size);
+    decoder->has_aux = true;
+    return true;
+}
+
 static uint64_t read_u48(const char *from)
 {
     return load_u32(from) | (uint64_t)load_u16(from + 4) << 32;
