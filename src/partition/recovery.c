@@ -515,6 +515,25 @@ static int judge_cut(struct recovery *recovery)
     return -EINVAL;
 }
 
+/* A member without any log gets everything from a majority of others; the next start sees that its
+ * log begins late.  Not one that has begun a new cluster: its snapshots may say that it votes alone.
+ * The new log begins behind every record that its other files speak of. */
+static bool begin_without_log(struct recovery *recovery)
+{
+    const struct recovery_member *member = &recovery->member;
+    if (!recovery->is_clustered || member->members.count < 3 || recovery->options->refounds ||
+        recovery->options->meta->refounded_sequence != 0) {
+        return false;
+    }
+    uint64_t newest = member->clustered_sequence;
+    for (uint32_t i = 0; i < member->count; i++) {
+        uint64_t sequence = member->groups[i].base_sequence;
+        newest = sequence > newest ? sequence : newest;
+    }
+    recovery->next_sequence = newest + 1;
+    return true;
+}
+
 /* Files missing at the log's end leave no gap, but the meta file names the newest. */
 static int find_end(struct recovery *recovery)
 {
@@ -529,7 +548,7 @@ static int find_end(struct recovery *recovery)
     log_event(recovery->log, LOG_ERROR, "log_damaged", LOG_U64("newest_segment", newest),
               LOG_U64("last_segment", end->segment), LOG_U64("first_sequence", end->next_sequence),
               LOG_STR("detail", "the log's newest file is missing"));
-    if (end->segment == 0 && !recovery->options->salvage) {
+    if (end->segment == 0 && !recovery->options->salvage && !begin_without_log(recovery)) {
         /* A new log would have nothing before the gap that shows it. */
         (void)snprintf(recovery->error, recovery->error_size,
                        "%s: all of the log is missing (its newest file was number %llu); see "

@@ -439,6 +439,30 @@ TEST(the_newest_file_is_missing)
     world_free(world);
 }
 
+TEST(all_of_the_log_is_missing)
+{
+    struct world *world = world_plain();
+    struct members members;
+    write_committed(world, &world->groups[0], 30);
+    write_snapshot(world, &world->groups[0], 20);
+    life_end(world);
+    world->meta.aof_segment = 1;
+    disk_need(world->disk, "d/aof-000000000001.log")->exists = false;
+    CHECK(members_decode(&members, slice_make(world->meta.members, world->meta.members_size)));
+    while (members.count < 3) {
+        CHECK(recover_as(world, /* salvage= */ false, AOF_SYNC_ALWAYS) < 0);
+        members.items[members.count] = member_make(members.count + 5, 7000);
+        members.count++;
+        meta_set_members(&world->meta, &members);
+    }
+    for (unsigned starts = 0; starts < 3; starts++) {
+        recover(world);
+        CHECK_EQ(world->result.suspects, PARTITIONS + 1);
+        CHECK_EQ(log_of(world, &world->groups[0])->boot.base.index, 20);
+    }
+    world_free(world);
+}
+
 /* Nothing in the files that are left shows that a group has lost anything, nor that it has not. */
 TEST(the_oldest_file_is_missing)
 {
