@@ -46,6 +46,14 @@ groups:
           summary: "{{ $labels.instance }}: {{ $value }} partitions are damaged and not served"
           description: Copy the data directory before anything else.
 
+      - alert: MinidbFilesDamaged
+        expr: minidb_files_damaged > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $value }} files are damaged and not mended"
+          description: Do not restart it; the event mending_waits says what stands in the way.
+
       - alert: MinidbReplicasDisputed
         expr: minidb_partitions_disputed > 0
         labels: { severity: page }

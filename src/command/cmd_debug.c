@@ -3,6 +3,7 @@
  */
 #include "base/endian.h"
 #include "base/hash.h"
+#include "base/mem.h"
 #include "base/text.h"
 #include "command/admin.h"
 #include "command/encoding.h"
@@ -58,12 +59,46 @@ void debug_sleep_command(struct command_ctx *ctx)
     reply_ok(ctx->reply);
 }
 
-/* DEBUG CORRUPT key */
+/* The second half of a string becomes zeros, or is cut off; or the key is gone.  As with bad
+ * memory, neither its version nor the partition's sums know of it. */
+static void corrupt_much(struct command_ctx *ctx, struct kv *kv, struct slice key)
+{
+    bool zeroes = admin_word(ctx, 3, "zero"), drops = admin_word(ctx, 3, "drop");
+    uint64_t hash = kv_hash(kv, key);
+    const struct kv_entry *entry = kv_find(kv, key, hash, ctx->now_ms);
+    if (ctx->argc > 4 || !(zeroes || drops || admin_word(ctx, 3, "cut"))) {
+        reply_syntax_error(ctx->reply);
+        return;
+    }
+    if (entry == NULL || (!drops && kv_entry_type(entry) != KV_STRING)) {
+        reply_error(ctx->reply, entry == NULL ? "ERR no such key" : "ERR the key holds no string");
+        return;
+    }
+    uint32_t range = (uint32_t)(hash >> (64 - KV_DIGEST_BITS));
+    uint64_t sum = kv_digests(kv)[range];
+    if (drops) {
+        (void)kv_delete(kv, key, hash);
+    } else {
+        struct kv_scratch scratch;
+        struct slice value = kv_entry_value(entry, &scratch);
+        char *bytes = mem_zalloc(value.size + 1);
+        memcpy(bytes, value.data, value.size / 2);
+        kv_put(kv, key, hash, slice_make(bytes, zeroes ? value.size : value.size / 2),
+               kv_entry_expire_ms(entry), kv_entry_version(entry));
+        mem_free(bytes);
+    }
+    kv_digest_settle(kv, range, sum);
+    reply_ok(ctx->reply);
+}
+
+/* DEBUG CORRUPT key [ZERO | CUT | DROP]; without one of these a bit flips. */
 void debug_corrupt_command(struct command_ctx *ctx)
 {
     struct slice key = ctx->argv[2];
     struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
-    if (kv_corrupt(kv, key, kv_hash(kv, key), ctx->now_ms)) {
+    if (ctx->argc > 3) {
+        corrupt_much(ctx, kv, key);
+    } else if (kv_corrupt(kv, key, kv_hash(kv, key), ctx->now_ms)) {
         reply_ok(ctx->reply);
     } else {
         reply_error(ctx->reply, "ERR no such key");

@@ -323,6 +323,13 @@ static void info_persistence(struct info *info)
     line_number(info, "aof_sync_max_usec", facts->aof_sync_max_us);
     line_number(info, "disk_full", facts->disk_full);
     line_number(info, "disk_stalled", facts->disk_stalled);
+    line_number(info, "scrub_in_progress", facts->scrub_running);
+    line_number(info, "scrub_last_time", facts->scrub_last_ms / 1000);
+    line_number(info, "scrub_passes", facts->scrub_passes);
+    line_number(info, "scrub_bytes_read", facts->scrub_bytes_read);
+    line_number(info, "scrub_files_found", facts->scrub_files_found);
+    line_number(info, "scrub_files_mended", facts->scrub_files_mended);
+    line_number(info, "files_damaged", facts->damaged_files);
     if (facts->loading) {
         info_loading(info);
     }

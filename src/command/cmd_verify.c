@@ -1,5 +1,5 @@
 /*
- * cmd_verify.c — whether replicas hold the same: VERIFY, REPAIR and MERKLE.
+ * cmd_verify.c — whether replicas hold the same: VERIFY, REPAIR and MERKLE; and files: SCRUB.
  *
  * The node compares them (partition/verify.h) and calls verify_reply when it has.
  */
@@ -71,6 +71,11 @@ void repair_command(struct command_ctx *ctx)
                (ctx->argc < 4 || read_node(ctx, 3, &request.trusted))) {
         ask(ctx, &request);
     }
+}
+
+void scrub_command(struct command_ctx *ctx)
+{
+    ctx->wait = COMMAND_WAIT_SCRUB;
 }
 
 static void merkle(struct command_ctx *ctx, enum verify_shape shape)

@@ -254,6 +254,7 @@ struct command_ctx {
         COMMAND_WAIT_MEMORY,   /* MEMORY PURGE: answered when the machine has the memory back */
         COMMAND_WAIT_VERIFY,   /* VERIFY, MERKLE ...: answered when replicas have been compared as
                                   `verify` wants it, or at wait_until_ms */
+        COMMAND_WAIT_SCRUB,    /* SCRUB: answered when the files have been read again */
         COMMAND_WAIT_NODES,    /* `asked` is run by another node, or by all: the answer is theirs */
     } wait;
     struct {

@@ -96,6 +96,10 @@ struct host_facts {
     uint64_t aof_sequence;        /* of the newest record appended; 0: none */
     uint64_t aof_synced_sequence; /* every record below it is on the platter */
     uint64_t aof_writes, aof_syncs, aof_sync_last_us, aof_sync_max_us;
+    bool scrub_running;
+    uint64_t scrub_last_ms; /* when the last pass ended; wall clock; 0: none has */
+    uint64_t scrub_passes, scrub_bytes_read, scrub_files_found, scrub_files_mended;
+    uint64_t damaged_files; /* found, and not mended yet */
     uint64_t damaged_partitions;
     uint64_t disputed_partitions; /* replicas differ, and no majority agrees */
     uint64_t verify_rounds, verify_keys_read, verify_keys_wrong, verify_keys_mended,

@@ -129,6 +129,17 @@ static void facts_of_verify(const struct node *node, struct host_facts *out)
     out->verify_handed_over = stats.handed_over;
 }
 
+static void facts_of_scrub(const struct scrub *scrub, struct host_facts *out)
+{
+    out->scrub_running = scrub->stage != SCRUB_IDLE;
+    out->scrub_passes = scrub->done;
+    out->scrub_last_ms = scrub->last_done_ms;
+    out->scrub_bytes_read = scrub->read_bytes;
+    out->scrub_files_found = scrub->found;
+    out->scrub_files_mended = scrub->mend.mended;
+    out->damaged_files = scrub->mend.count;
+}
+
 static void facts_of_loading(const struct node *node, struct host_facts *out)
 {
     if (node->loading != NULL) {
@@ -167,6 +178,7 @@ static void host_facts(struct host *host, struct host_facts *out)
     facts_of_snapshots(node, out);
     facts_of_sessions(&node->shard, out);
     facts_of_verify(node, out);
+    facts_of_scrub(&node->scrub, out);
     facts_of_loading(node, out);
     host_cluster_facts(node, out);
 }
@@ -231,6 +243,12 @@ void node_tell_keyspace(const struct config *config, struct keyspace *keyspace)
     };
 }
 
+void node_tell_scrub(const struct config *config, struct scrub *scrub)
+{
+    scrub->interval_ms = (uint64_t)config->scrub_interval * 1000;
+    scrub->rate_bytes_per_s = config->scrub_rate;
+}
+
 /* Puts the options that are held elsewhere where they are read. */
 static void apply_options(struct node *node)
 {
@@ -245,6 +263,7 @@ static void apply_options(struct node *node)
     slowlog_resize(&node->meter.slowlog, config->slowlog_max_len);
     node->meter.latency.threshold_ms = config->latency_monitor_threshold;
     node->snapshots.log_bytes_max = config->snapshot_log_size;
+    node_tell_scrub(config, &node->scrub);
     rates_set(&node->pipeline.rates, config);
     node->host.password = config->requirepass;
     node->host.password_also = config->requirepass_also;

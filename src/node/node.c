@@ -111,6 +111,7 @@ int node_run_once(struct node *node)
     relief_step(&node->relief);
     defrag_step(&node->defrag);
     evict(node);
+    scrub_step(&node->scrub, now_ns);
     snapshots_step(&node->snapshots);
     verify_step(node->cluster.verify);
     if (shard->consensus != NULL) {
@@ -167,6 +168,9 @@ static uint32_t handle_events(struct node *node)
     uint32_t count = 0;
     while (count < EVENTS_MAX && io_next(node->io, &event)) {
         count++;
+        if (UNLIKELY(event.kind == IO_EVENT_FILE) && scrub_take_event(&node->scrub, &event)) {
+            continue;
+        }
         if (event.owner == node->shard.aof) {
             aof_on_event(node->shard.aof, &event);
             shard_apply_durable(&node->shard);
@@ -215,6 +219,7 @@ static uint64_t next_deadline_ns(const struct node *node)
     uint64_t deadline_ns = earlier(node->next_tick_ns, aof_deadline_ns(node->shard.aof));
     deadline_ns = earlier(deadline_ns, member_deadline_ns(&node->cluster));
     deadline_ns = earlier(deadline_ns, defrag_deadline_ns(&node->defrag));
+    deadline_ns = earlier(deadline_ns, scrub_deadline_ns(&node->scrub));
     uint64_t resume_ms = pipeline_deadline_ms(&node->pipeline);
     if (resume_ms != UINT64_MAX) {
         uint64_t now_ms = node->shard.timer_ms;
@@ -405,6 +410,17 @@ static void note_segment(struct node *node)
     }
 }
 
+static void tend_files(struct node *node)
+{
+    if (UNLIKELY(node->scrub.mend.wants_meta)) {
+        node->scrub.mend.wants_meta = false;
+        int written = cluster_meta_write(&node->cluster);
+        (void)written; /* it is logged, and the scrub asks again */
+    }
+    note_segment(node);
+    scrub_tick(&node->scrub);
+}
+
 static void housekeeping(struct node *node, uint64_t now_ns)
 {
     struct shard *shard = &node->shard;
@@ -427,7 +443,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     press_partitions(node);
     note_disk_full(node);
     note_faults(node);
-    note_segment(node);
+    tend_files(node);
 }
 
 /* ── the service manager ─────────────────────────────────────────────────────────────────────── */
@@ -474,16 +490,22 @@ static bool stop_is_complete(struct node *node)
     return is_idle || io_clock_ns(node->io) >= node->stop_deadline_ns;
 }
 
-/* Waits until no operation of the snapshot writer or of relief is under way: their memory must
+/* Waits until no operation of the snapshot writer, of relief or of the scrub is under way: their memory must
  * outlive them. */
 static void drain_files(struct node *node)
 {
     struct snapshot_writer *writer = node->snapshots.writer;
-    while ((writer != NULL && snapshot_writer_is_busy(writer)) || relief_is_busy(&node->relief)) {
+    while ((writer != NULL && snapshot_writer_is_busy(writer)) || relief_is_busy(&node->relief) ||
+           scrub_is_busy(&node->scrub)) {
         io_wait(node->io, io_clock_ns(node->io) + NS_PER_S);
         struct io_event event;
         while (io_next(node->io, &event)) {
-            if (event.kind == IO_EVENT_FILE && event.owner == &node->relief) {
+            if (scrub_take_event(&node->scrub, &event)) {
+                continue;
+            }
+            if (removal_owns(node->cluster.removal, &event)) {
+                removal_on_event(&node->cluster, &event);
+            } else if (event.kind == IO_EVENT_FILE && event.owner == &node->relief) {
                 relief_on_event(&node->relief);
             } else if (event.kind == IO_EVENT_FILE && event.owner == writer) {
                 snapshot_writer_on_event(writer, &event);
@@ -500,10 +522,13 @@ static void drain_files(struct node *node)
 void node_deinit(struct node *node)
 {
     bool is_clean = false;
+    if (node->is_serving) {
+        drain_files(node); /* first: who waits after it drops their events */
+    }
     removal_free(&node->cluster);
     verify_free(node->cluster.verify);
     if (node->is_serving) {
-        drain_files(node);
+        scrub_deinit(&node->scrub);
         snapshots_deinit(&node->snapshots);
     }
     pipeline_deinit(&node->pipeline);

@@ -23,6 +23,7 @@
 #include "partition/defrag.h"
 #include "partition/evict.h"
 #include "partition/relief.h"
+#include "partition/scrub.h"
 #include "partition/shard.h"
 #include "partition/snapshots.h"
 #include "request/pipeline.h"
@@ -54,6 +55,7 @@ struct node {
     struct shard shard;
     struct pipeline pipeline;
     struct snapshots snapshots;
+    struct scrub scrub;
     struct host host;
     uint64_t time_told_us; /* by TIME: it never tells the same twice */
     struct cluster cluster;
@@ -105,6 +107,8 @@ void node_tell(struct node *node, const char *state);
 void node_sample_memory(struct node *node);
 /* host.c: what all clients' requests and replies may take together. */
 uint64_t node_buffers_limit(const struct config *config);
+/* How often and how fast files are read again. */
+void node_tell_scrub(const struct config *config, struct scrub *scrub);
 /* What OBJECT answers depends on. */
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);
 /* node_start.c: recovers, starts what a member needs, and listens for clients. */

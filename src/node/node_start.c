@@ -299,6 +299,7 @@ void node_open_pipeline(struct node *node)
             .server = node->server,
             .snapshots = &node->snapshots,
             .relief = &node->relief,
+            .scrub = &node->scrub,
             .config = node->config,
             .members = &node->cluster.members,
             .host = &node->host,
@@ -345,6 +346,8 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
                    node->cluster.data_dir != NULL ? config->data_dir : NULL,
                    node->cluster.meta.identity, config->snapshot_log_size);
     node->cluster.snapshots = &node->snapshots;
+    scrub_init(&node->scrub, &node->snapshots, node->cluster.data_dir, config->data_dir);
+    node_tell_scrub(config, &node->scrub);
     snapshots_members_written(&node->snapshots, node->cluster.members.index);
     node_open_pipeline(node);
     node_sample_memory(node);

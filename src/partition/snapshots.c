@@ -216,7 +216,8 @@ bool snapshots_has_work(const struct snapshots *snapshots)
 /* ── one group ───────────────────────────────────────────────────────────────────────────────── */
 
 /* True when the group's newest snapshot does not hold its newest entry, or when an older
- * generation pins the log: then an empty entry makes a new index, and so a new file. */
+ * generation pins the log: then an empty entry makes a new index, and so a new file.  A member
+ * cannot make one: a file that it wants anew takes the place of that with the same index. */
 static bool group_needs_file(struct snapshots *snapshots, uint32_t number)
 {
     struct shard *shard = snapshots->shard;
@@ -224,11 +225,12 @@ static bool group_needs_file(struct snapshots *snapshots, uint32_t number)
     if (group->is_damaged || group->last_index == 0) {
         return false;
     }
+    bool is_stale =
+        group->applied != group->snapshot_index || (group->wants_snapshot && group->applied > 0);
     if (shard->consensus != NULL) {
-        return group->applied != group->snapshot_index &&
-               !consensus_replica(shard->consensus, number)->is_purging;
+        return is_stale && !consensus_replica(shard->consensus, number)->is_purging;
     }
-    return group->applied != group->snapshot_index || group->needed_sequence != UINT64_MAX;
+    return is_stale || group->needed_sequence != UINT64_MAX;
 }
 
 /* Opens the view of the next group, or ends the round. */
@@ -244,7 +246,7 @@ static void group_begin_next(struct snapshots *snapshots)
         return;
     }
     struct group *group = &shard->groups[snapshots->next_group];
-    if (group->applied == group->snapshot_index) {
+    if (group->applied == group->snapshot_index && shard->consensus == NULL) {
         if (group->last_index == group->applied) {
             shard_propose_entry(shard, snapshots->next_group, ENTRY_NOOP, (struct slice){ 0 });
         }
@@ -331,6 +333,10 @@ static void group_end(struct snapshots *snapshots)
               LOG_U64("index", meta.index));
     if (meta.index < group->snapshot_index) {
         return; /* another node's snapshot has taken the group further meanwhile */
+    }
+    group->wants_snapshot = false;
+    if (meta.index == group->snapshot_index) {
+        return;
     }
     /* The generation before is now the older of the two: the log is needed from behind it. */
     if (group->snapshot_index != 0) {

@@ -22,6 +22,7 @@ struct group {
     uint64_t snapshot_index_before;
     uint64_t snapshot_sequence; /* the snapshot holds every record of the group up to here */
     uint64_t needed_sequence;   /* UINT64_MAX: the log is not needed for this group */
+    bool wants_snapshot;        /* though nothing may have changed: a file has gone bad */
     bool is_damaged;            /* refused to clients: its files did not verify */
     uint64_t disputed; /* ranges of hashes (bits) about which its replicas do not agree, and no
                           majority does: nothing above ANY is read (partition/verify.h) */

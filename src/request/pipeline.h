@@ -25,6 +25,7 @@ struct host;
 struct leader_hints;
 struct members;
 struct relief;
+struct scrub;
 struct quorum;
 struct remote_request;
 struct snapshots;
@@ -53,6 +54,7 @@ struct pipeline {
     struct server *server;
     struct snapshots *snapshots;
     struct relief *relief;
+    struct scrub *scrub;
     const struct config *config;
     const struct members *members;
     struct host *host;       /* what admin commands see */

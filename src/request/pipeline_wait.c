@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "config/config.h"
 #include "partition/relief.h"
+#include "partition/scrub.h"
 #include "partition/snapshots.h"
 #include "partition/verify.h"
 #include "request/wait_replicas.h"
@@ -16,7 +17,7 @@ struct waiting_answer {
     struct asker asker;
     enum command_wait wait;
     uint64_t sequence; /* WAIT_SYNC: the log position that must be on the platter */
-    uint64_t round;    /* WAIT_SNAPSHOT, WAIT_MEMORY: number of the round waited for */
+    uint64_t round;    /* WAIT_SNAPSHOT, WAIT_MEMORY, WAIT_SCRUB: number of the round waited for */
     uint64_t acks;     /* WAIT_REPLICAS: as wait_replicas_begin named it */
     uint32_t replicas; /* WAIT_REPLICAS: so many */
     uint64_t compares; /* WAIT_VERIFY: as verify_ask named it */
@@ -41,6 +42,9 @@ void waiting_begin(struct pipeline *pipeline, struct staged *staged, const struc
             ctx->wait == COMMAND_WAIT_VERIFY ? verify_ask(pipeline->verify, &ctx->verify) : 0,
         .until_ms = shard_timer_of(pipeline->shard, ctx->wait_until_ms),
     };
+    if (ctx->wait == COMMAND_WAIT_SCRUB) {
+        waiting->round = scrub_ask(pipeline->scrub);
+    }
     if (ctx->wait == COMMAND_WAIT_CLUSTER) {
         const struct replica *meta = consensus_replica(pipeline->shard->consensus, GROUP_META);
         waiting->index = meta->window_last;
@@ -79,6 +83,8 @@ static void answer_waiting(struct pipeline *pipeline, const struct waiting_answe
         wait_replicas_end(pipeline->acks, waiting->acks);
     } else if (waiting->wait == COMMAND_WAIT_CLUSTER) {
         answer_proposed(pipeline, waiting, in_time, reply);
+    } else if (waiting->wait == COMMAND_WAIT_SCRUB) {
+        scrub_answer(pipeline->scrub, reply);
     } else if (waiting->wait == COMMAND_WAIT_VERIFY) {
         verify_ask_answer(pipeline->verify, waiting->compares, pipeline->host, reply);
     } else if (waiting->wait == COMMAND_WAIT_MEMORY || snapshots_last_ok(pipeline->snapshots)) {
@@ -117,6 +123,9 @@ static bool waiting_is_done(const struct pipeline *pipeline, const struct waitin
     if (waiting->wait == COMMAND_WAIT_VERIFY) {
         return verify_ask_is_done(pipeline->verify, waiting->compares) ||
                conn_is_gone(waiting->asker.client.conn);
+    }
+    if (waiting->wait == COMMAND_WAIT_SCRUB) {
+        return scrub_is_done(pipeline->scrub, waiting->round);
     }
     return snapshots_round_done(pipeline->snapshots, waiting->round);
 }

@@ -52,6 +52,7 @@
  *   I34  a drained node ends by itself, and not before every group does without it
  *   I35  a transaction does and sees all of its keys, or nothing
  *   I36  reads at QUORUM and ALL find no replicas that contradict each other
+ *   I37  files that go bad under running nodes are mended: then all may lose their power at once
  *   I38  a delta from a sound replica to a sound one is never rejected
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
@@ -394,6 +395,60 @@ static void memory(struct sim *sim)
     }
 }
 
+static bool is_in_core(const struct sim *sim, uint32_t i)
+{
+    return (sim->core >> i & 1) != 0 && sim->machines[i].is_serving;
+}
+
+/* Until a pass that began after now has ended on every node, and nothing is left to mend. */
+static void await_scrubs(struct sim *sim)
+{
+    uint64_t begun[SIM_MACHINES_MAX] = { 0 };
+    uint64_t end_ns = sim_now(sim) + MENDED_WITHIN_S * SIM_S;
+    for (uint32_t i = 0; i < sim->count; i++) {
+        begun[i] = sim->machines[i].node->scrub.begun;
+    }
+    for (uint32_t i = 0; i < sim->count && sim->invariant == NULL;) {
+        const struct scrub *scrub = &sim->machines[i].node->scrub;
+        if (!is_in_core(sim, i) || (scrub->done > begun[i] && scrub->mend.count == 0)) {
+            i++;
+        } else if (sim_now(sim) < end_ns) {
+            (void)run_until(sim, sim_now(sim) + 50 * SIM_MS, NULL);
+        } else {
+            sim_fail(sim, "I37 bad files are mended", "node%u: %u are left", i + 1,
+                     scrub->mend.count);
+        }
+    }
+}
+
+/* I37: files go bad on all machines; in every other life clients write while that is mended. */
+static void files(struct sim *sim)
+{
+    sim->are_files_bad = true;
+    for (uint32_t i = 0; i < sim->count; i++) {
+        if (is_in_core(sim, i)) {
+            sim_rot_running(&sim->machines[i]);
+        }
+    }
+    sim_clients_renew(sim);
+    sim->clients_may_ask = prng_chance(&sim->prng, 1, 2);
+    await_scrubs(sim);
+    sim->clients_may_ask = false;
+    sim->is_settled = false;
+    for (uint32_t i = 0; i < sim->count && sim->invariant == NULL; i++) {
+        if (is_in_core(sim, i)) {
+            sim_rot_check(&sim->machines[i]);
+        }
+    }
+    sim->are_files_bad = false;
+    sim_crashes_end(sim);
+    if (!converge_within(sim, CONVERGE_WITHIN_S)) {
+        say_why_not(sim, "I37 bad files are mended");
+    } else {
+        read_in_peace(sim);
+    }
+}
+
 static void trace_line(void *context, const char *text)
 {
     (void)context;
@@ -408,6 +463,9 @@ static void live(struct sim *sim)
     }
     if (sim->invariant == NULL) {
         liveness(sim);
+    }
+    if (sim->invariant == NULL && sim->plan.has_scrub) {
+        files(sim);
     }
     if (sim->invariant == NULL) {
         rest(sim);
@@ -459,6 +517,7 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     plan->has_chaos = may && seed % 4 == 1;
     plan->weights[FAULT_CHAOS] = plan->has_chaos ? 8 : 0;
     plan->has_items = may && seed % 4 < 2;
+    plan->has_scrub = may && seed % 9 == 3;
     if ((may && seed % 3 == 0) || (to_kill != NULL && sim_point_is_of_delta(to_kill->point))) {
         plan->lag_entries = 4u << seed / 12 % 2;
     }

@@ -36,6 +36,10 @@ elsewhere+=" MUT_WRITE_BEFORE_READ"
 declare -A unit=(
     # Only when the log's first file vanishes is a hole the sole evidence: sim_rot.c spares it.
     [MUT_HOLE_FORGOTTEN]=partition/recovery_test
+    # Only a lone node has nobody to tell it that its log began earlier.
+    [MUT_SCRUB_HIDES_LOSS]=../sim/scrub_test
+    # A segment has to be used again while it is read.
+    [MUT_SCRUB_RELEASED_COUNTS]=../sim/scrub_test
     # Promises and the order of messages depose a leader first, as far as whole nodes can show.
     [MUT_WORD_KEPT]=node/consensus_test
     # A leader that is behind the times has to name the node between its word and its end.

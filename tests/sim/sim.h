@@ -111,6 +111,7 @@ struct sim_plan {
     bool has_own_paces;         /* each start of a node brings other timeouts */
     bool has_pairs;             /* some keys change only together with a second one */
     bool has_items;             /* collections change beside them */
+    bool has_scrub;             /* nodes read their files again every second */
     uint32_t lag_entries; /* kept for a replica that is behind, among the faults; 0: as usual */
 };
 
@@ -344,6 +345,10 @@ uint32_t sim_members_spare(const struct sim *sim);
 
 /* sim_rot.c */
 void sim_rot(struct sim *sim);
+/* Any files of a machine whose node runs on, in any way. */
+void sim_rot_running(struct sim_machine *machine);
+/* The machine loses its power, and `minidb --check` finds nothing. */
+void sim_rot_check(struct sim_machine *machine);
 
 /* sim_memory.c: at most one replica of each partition; returns how many. */
 uint32_t sim_memory_rot(struct sim *sim, bool spares_leaders);
@@ -386,6 +391,7 @@ struct sim {
     enum sim_phase phase;
     bool is_settled; /* PHASE_END: leaders and rumours have come to rest */
     bool is_memory_bad, had_bad_memory;
+    bool are_files_bad; /* of any machine, under its running node */
     struct sim_world *world;
     struct sim_machine *clone; /* of a member, with its disk and its name; NULL: none yet */
     struct sim_world *shelves; /* disks of another time: no machines of this world */

@@ -55,6 +55,7 @@ void sim_machine_configure(const struct sim *sim, struct sim_machine *machine, c
     option_set(config, "appendfsync", syncs[sim->plan.sync]);
     option_set_number(config, "aof-segment-size", sim->plan.segment_bytes);
     option_set_number(config, "snapshot-log-size", sim->plan.snapshot_log_bytes);
+    option_set_number(config, "scrub-interval", sim->plan.has_scrub ? 1 : 0);
     if (sim->plan.nodes > 1) {
         option_set_number(config, "cluster-port", SIM_CLUSTER_PORT);
         option_set_number(config, "replication-factor", sim->plan.replication);

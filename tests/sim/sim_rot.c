@@ -7,12 +7,16 @@
  * of intact copies can make good, and what can be told from a crash or a compaction
  * (docs/OPERATIONS.md, Damage): not the end of the log, not the whole of its oldest file, and one
  * of the two meta files at most.
+ *
+ * Under a node that runs on anything may go bad, and on all machines at once: the scrub mends it.
  */
 #include "sim.h"
 
+#include "node/check.h"
+
 #include <stdio.h>
 
-enum { FILES_MAX = 256, TAIL_BYTES = 16384 };
+enum { FILES_MAX = 256, TAIL_BYTES = 16384, RUNNING_HARMS_MAX = 6 };
 
 enum rot { ROT_FLIP, ROT_ZERO, ROT_MISDIRECTED, ROT_VANISHED, ROT_KINDS };
 
@@ -125,4 +129,75 @@ void sim_rot(struct sim *sim)
     }
     buffer_free(&names);
     buffer_free(&file);
+}
+
+/* ── under a node that runs on ───────────────────────────────────────────────────────────────── */
+
+/* One of the files that begin so; NULL: there is none. */
+static const char *file_of_kind(struct sim *sim, const struct buffer *names, const char *kind)
+{
+    const char *drawn = NULL;
+    uint32_t count = 0;
+    for (size_t at = 0; at < names->size; at += strlen(names->data + at) + 1) {
+        if (begins(names->data + at, kind) && prng_below(&sim->prng, ++count) == 0) {
+            drawn = names->data + at;
+        }
+    }
+    return drawn;
+}
+
+/* Bytes change on the platter alone, so the node's cache knows nothing of it. */
+static void harm(struct sim_machine *machine, const char *name)
+{
+    struct sim *sim = machine->sim;
+    struct buffer file = { 0 };
+    char path[512];
+    (void)snprintf(path, sizeof(path), "/data/%s", name);
+    (void)sim_disk_read(machine->machine, path, SIM_DISK_PLATTER, &file);
+    size_t cold = cold_bytes(name, /* is_newest_log= */ false, buffer_slice(&file));
+    enum rot how = (enum rot)prng_below(&sim->prng, ROT_KINDS);
+    sim_say(sim, "%s: %s goes bad (%d)", sim_node_name(machine->machine), name, (int)how);
+    if (cold > 0 && how != ROT_VANISHED) {
+        change(sim, file.data, file.size, cold, how);
+        (void)sim_disk_decay(machine->machine, path, 0, slice_make(file.data, cold));
+    } else if (cold > 0 && prng_chance(&sim->prng, 1, 2)) {
+        (void)sim_disk_cut(machine->machine, path, prng_below(&sim->prng, cold));
+    } else if (cold > 0) {
+        (void)sim_disk_remove(machine->machine, path);
+    }
+    buffer_free(&file);
+}
+
+void sim_rot_running(struct sim_machine *machine)
+{
+    static const char *const kinds[] = { "aof-0", "snap-", "snap-", "meta-" };
+    struct sim *sim = machine->sim;
+    struct buffer names = { 0 };
+    (void)sim_disk_list(machine->machine, "/data", SIM_DISK_CACHE, &names);
+    for (uint64_t left = 1 + prng_below(&sim->prng, RUNNING_HARMS_MAX); left > 0; left--) {
+        const char *name =
+            file_of_kind(sim, &names, kinds[prng_below(&sim->prng, ARRAY_COUNT(kinds))]);
+        if (name != NULL) {
+            harm(machine, name);
+        }
+    }
+    buffer_free(&names);
+}
+
+void sim_rot_check(struct sim_machine *machine)
+{
+    struct buffer report = { 0 };
+    /* An old generation that was deleted before anybody read it is not to come back. */
+    struct io_file_op sync = { .kind = IO_FILE_SYNC_DIR, .path = "/data" };
+    (void)io_file_run(machine->io, &sync);
+    sim_machine_crash(machine, /* power_loss= */ machine->sim->plan.sync == AOF_SYNC_ALWAYS);
+    struct io *io = sim_node_boot(machine->machine);
+    if (check_run(io, "/data", /* records= */ false, /* json= */ false, &report) != CHECK_CLEAN) {
+        sim_say(machine->sim, "%.*s", (int)report.size, report.data);
+        sim_fail(machine->sim, "I37 bad files are mended", "the files of %s do not verify",
+                 sim_node_name(machine->machine));
+    }
+    sim_node_crash(machine->machine, /* power_loss= */ false);
+    io_free(io);
+    buffer_free(&report);
 }

@@ -94,7 +94,8 @@ static uint32_t holders_count(struct sim *sim, const struct raft_config *config,
 void check_durable_commit(struct sim *sim, const struct probe *probe, uint32_t group,
                           uint64_t index, struct slice bytes)
 {
-    if (sim->plan.sync != AOF_SYNC_ALWAYS || !prng_chance(&sim->prng, 1, SAMPLED_IN)) {
+    if (sim->plan.sync != AOF_SYNC_ALWAYS || sim->are_files_bad ||
+        !prng_chance(&sim->prng, 1, SAMPLED_IN)) {
         return;
     }
     uint64_t config_index = 0;

@@ -1,6 +1,6 @@
 /*
  * verify.c — I20: as long as memory keeps what was written, nobody finds a difference, and no
- * partition is disputed.
+ * partition is disputed.  As long as a disk does, the scrub finds nothing.
  *
  * What is found when it does not, cluster_sim.c judges: then all replicas have to be equal again.
  */
@@ -17,5 +17,10 @@ void check_verify_turn(const struct sim_machine *machine)
         sim_fail(sim, "I20 nothing is found where nothing is",
                  "%s: %" PRIu64 " keys of replicas differ, %u partitions are disputed",
                  sim_node_name(machine->machine), stats.keys_wrong, stats.disputed);
+    }
+    if (machine->node->scrub.found > 0 && !sim->are_files_bad &&
+        machine->number != sim->plan.bad_disk) {
+        sim_fail(sim, "I20 nothing is found where nothing is", "%s: the scrub finds %s damaged",
+                 sim_node_name(machine->machine), machine->node->scrub.reread.path);
     }
 }

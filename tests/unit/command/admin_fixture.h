@@ -80,7 +80,7 @@ static inline const char *run(struct fixture *fixture, const char *line)
         admin_reply_snapshot(&reply, true);
     } else if (ctx.wait == COMMAND_WAIT_SYNC) {
         admin_reply_sync(&reply, false);
-    } else if (ctx.wait == COMMAND_WAIT_MEMORY) {
+    } else if (ctx.wait == COMMAND_WAIT_MEMORY || ctx.wait == COMMAND_WAIT_SCRUB) {
         reply_ok(&reply);
     } else if (ctx.wait == COMMAND_WAIT_REPLICAS) {
         reply_integer(&reply, 1);

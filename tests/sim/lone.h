@@ -1,0 +1,139 @@
+/*
+ * lone.h — for tests: one whole node on a simulated machine, and a client that asks it.
+ */
+#pragma once
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "config/config.h"
+#include "io/io_sim.h"
+#include "node/node.h"
+
+#include "../unit/test.h"
+
+enum { PORT = 7001 };
+
+static const uint64_t SECOND = UINT64_C(1000000000);
+
+struct machine {
+    struct sim_world *world;
+    struct sim_node *node;
+    struct io *io;
+    struct node *minidb;
+    struct config config;
+    struct sim_client *client;
+    struct buffer answer;
+};
+
+static inline void pass(struct machine *machine, uint64_t ns, bool until_answer);
+
+static inline void start(struct machine *machine)
+{
+    char error[512] = "";
+    machine->io = sim_node_boot(machine->node);
+    CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, NULL, error, sizeof(error)),
+             0);
+    machine->client = sim_client_connect(machine->world, machine->node, PORT, NULL);
+    pass(machine, SECOND / 10, /* until_answer= */ false); /* it takes a moment */
+}
+
+static inline void stop(struct machine *machine)
+{
+    sim_client_close(machine->client);
+    if (sim_node_is_up(machine->node)) {
+        sim_node_crash(machine->node, /* power_loss= */ false);
+    }
+    node_deinit(machine->minidb);
+    io_free(machine->io);
+}
+
+static inline void option(struct machine *machine, const char *name, const char *value)
+{
+    struct buffer error = { 0 };
+    int id = config_option_find(slice_from(name));
+    CHECK(config_value_set(&machine->config, (enum config_id)id, slice_from(value), &error));
+}
+
+/* Its node has not been started yet. */
+static inline struct machine *machine_make(uint64_t seed)
+{
+    struct machine *machine = mem_zalloc(sizeof(*machine));
+    struct sim_options calm = sim_options_calm();
+    machine->world = sim_world_new(seed, &calm);
+    machine->node = sim_node_new(machine->world, "node1");
+    machine->minidb = mem_zalloc(sizeof(*machine->minidb));
+    config_defaults(&machine->config);
+    option(machine, "data-dir", "/data");
+    return machine;
+}
+
+static inline void machine_free(struct machine *machine)
+{
+    stop(machine);
+    buffer_free(&machine->answer);
+    sim_world_free(machine->world);
+    config_deinit(&machine->config);
+    mem_free(machine->minidb);
+    mem_free(machine);
+}
+
+static inline bool is_whole(struct buffer *answer)
+{
+    buffer_append(answer, "", 1); /* ends the text, and does not count */
+    answer->size -= 1;
+    const char *line = strchr(answer->data, '\n');
+    if (line == NULL || answer->data[0] != '$') {
+        return line != NULL;
+    }
+    size_t head = (size_t)(line - answer->data) + 1;
+    return answer->data[1] == '-' || answer->size == head + strtoul(answer->data + 1, NULL, 10) + 2;
+}
+
+/* Runs the node for so long, or until the client has an answer. */
+static inline void pass(struct machine *machine, uint64_t ns, bool until_answer)
+{
+    uint64_t until_ns = sim_world_now_ns(machine->world) + ns;
+    struct sim_turn turn;
+    while (sim_world_step(machine->world, until_ns, &turn)) {
+        if (turn.node != NULL) {
+            CHECK(node_run_once(machine->minidb) > 0);
+        } else {
+            (void)sim_client_recv(machine->client, &machine->answer);
+            if (until_answer && is_whole(&machine->answer)) {
+                return;
+            }
+        }
+    }
+}
+
+/* Sends a command of words; the answer is in machine->answer, NUL-terminated. */
+static inline const char *ask_with(struct machine *machine, const char *const *words,
+                                   uint32_t count, struct slice last)
+{
+    struct buffer out = { 0 };
+    buffer_printf(&out, "*%u\r\n", count + (last.size > 0));
+    for (uint32_t i = 0; i < count; i++) {
+        buffer_printf(&out, "$%zu\r\n%s\r\n", strlen(words[i]), words[i]);
+    }
+    if (last.size > 0) {
+        buffer_printf(&out, "$%zu\r\n", last.size);
+        buffer_append_slice(&out, last);
+        buffer_append_text(&out, "\r\n");
+    }
+    machine->answer.size = 0;
+    CHECK_EQ(sim_client_send(machine->client, buffer_slice(&out)), out.size);
+    buffer_free(&out);
+    pass(machine, 10 * SECOND, /* until_answer= */ true);
+    buffer_append(&machine->answer, "", 1);
+    return machine->answer.data;
+}
+
+#define ASK(machine, ...)                                                                          \
+    ask_with(machine, (const char *const[]){ __VA_ARGS__ },                                        \
+             sizeof((const char *const[]){ __VA_ARGS__ }) / sizeof(char *), (struct slice){ 0 })
+
+static inline int64_t number_of(const char *answer)
+{
+    CHECK_EQ(answer[0], ':');
+    return strtoll(answer + 1, NULL, 10);
+}
