@@ -153,10 +153,12 @@ sim: $(SIMS)                       ## simulate crashes and clusters (SEED=first 
 # ── chaos ───────────────────────────────────────────────────────────────────────────────────────
 KILLS ?= 3
 MINUTES ?= 1
-.PHONY: chaos chaos-kills chaos-hosts chaos-overload chaos-seeded
+.PHONY: chaos chaos-damage chaos-kills chaos-hosts chaos-overload chaos-seeded
 chaos: all                         ## what can go wrong, done to a real cluster under load: a table (ARGS="--only B7")
 	@tools/deps.sh test
 	@$(PYTHON) tests/chaos/matrix.py $(ARGS)
+chaos-damage: all                  ## damage files and memory of real nodes in every way: a table (ARGS="--only log")
+	@$(PYTHON) tests/chaos/damage.py $(ARGS)
 chaos-kills: all                   ## kill and stop nodes of real clusters under load (KILLS=n ARGS="--only leader")
 	@tools/deps.sh test
 	@$(PYTHON) tests/chaos/chaos.py --kills $(KILLS) $(ARGS)
