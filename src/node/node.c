@@ -490,8 +490,8 @@ static bool stop_is_complete(struct node *node)
     return is_idle || io_clock_ns(node->io) >= node->stop_deadline_ns;
 }
 
-/* Waits until no operation of the snapshot writer, of relief or of the scrub is under way: their memory must
- * outlive them. */
+/* Waits until no operation of the snapshot writer, of relief or of the scrub is under way: their
+ * memory must outlive them. */
 static void drain_files(struct node *node)
 {
     struct snapshot_writer *writer = node->snapshots.writer;

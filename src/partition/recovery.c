@@ -516,8 +516,8 @@ static int judge_cut(struct recovery *recovery)
 }
 
 /* A member without any log gets everything from a majority of others; the next start sees that its
- * log begins late.  Not one that has begun a new cluster: its snapshots may say that it votes alone.
- * The new log begins behind every record that its other files speak of. */
+ * log begins late.  Not one that has begun a new cluster: its snapshots may say that it votes
+ * alone.  The new log begins behind every record that its other files speak of. */
 static bool begin_without_log(struct recovery *recovery)
 {
     const struct recovery_member *member = &recovery->member;

@@ -91,8 +91,8 @@ void snapshot_decoder_init(struct snapshot_decoder *decoder, const struct snapsh
 /* Checks the item at the front of `bytes`, which begin at decoder->offset. */
 enum snapshot_item snapshot_decode(struct snapshot_decoder *decoder, struct slice bytes,
                                    struct slice *out_body, uint32_t *out_entries);
-/* After MORE, with the same bytes: if they begin with the frame of aux or of a block, goes on behind
- * that, and leaves it to the caller to check a body of this size and CRC-32C. */
+/* After MORE, with the same bytes: if they begin with the frame of aux or of a block, goes on
+ * behind that, and leaves it to the caller to check a body of this size and CRC-32C. */
 bool snapshot_decode_pass(struct snapshot_decoder *decoder, struct slice bytes, uint32_t *out_size,
                           uint32_t *out_crc);
 

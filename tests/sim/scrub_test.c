@@ -210,7 +210,8 @@ TEST(files_that_come_and_go_are_no_damage_and_the_rate_holds)
     }
 }
 
-/* Without any log a node does not start.  Once there is a new one, the next start has everything, or says that it has not. */
+/* Without any log a node does not start.  Once there is a new one, the next start has
+ * everything, or says that it has not. */
 TEST(a_crash_while_it_mends_hides_no_loss)
 {
     int refusing = 0, whole = 0;
