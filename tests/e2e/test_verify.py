@@ -3,7 +3,6 @@
 is wrong with Redis and its replicas, and with a minidb that has a known bug."""
 
 import os
-import re
 import signal
 import subprocess
 import unittest.mock
