@@ -6,9 +6,9 @@
  * yet counts as gone.
  *
  * A member can only let go of what it leads.  If it did so whenever it is at its limit, the fullest
- * node would empty its own partitions and all others would keep theirs.  So the partitions of such a
- * node are "pressed": each of their leaders lets the same share go, a larger one as long as that is
- * not enough.  Only far beyond its limit does a member help itself.
+ * node would empty its own partitions and all others would keep theirs.  So the partitions of such
+ * a node are "pressed": each of their leaders lets the same share go, a larger one as long as that
+ * is not enough.  Only far beyond its limit does a member help itself.
  *
  * Read next: evict.c.
  */

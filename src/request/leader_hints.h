@@ -56,7 +56,7 @@ void leader_hints_free(struct leader_hints *hints); /* NULL is allowed */
 /* Once per iteration of a member's loop.  written_epoch: of the list of members, once the disk has
  * just this list; else 0. */
 void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch);
-/* How full this node's memory is; told within a moment when it reaches, passes or leaves its limit. */
+/* How full this node's memory is; told at once when it reaches, passes or leaves its limit. */
 void leader_hints_set_memory(struct leader_hints *hints, uint8_t percent);
 /* Events of the RAFT links.  True: the frame was for us. */
 bool leader_hints_on_peer_event(struct leader_hints *hints, const struct peer_event *event);
