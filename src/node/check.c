@@ -60,8 +60,9 @@ struct check {
     struct buffer *out;
     struct data_dir_meta meta;
     bool has_meta;
-    struct members members; /* of a member of a cluster; else count is 0 */
-    struct buffer aux;      /* scratch */
+    struct members members;    /* of a member of a cluster; else count is 0 */
+    struct buffer aux;         /* scratch */
+    uint64_t covered_sequence; /* the newest that a good snapshot speaks of */
     bool is_damaged;
     bool has_failed;
 
@@ -299,6 +300,9 @@ static void look_at_snapshot(struct check *check, const struct snapshot_file *fi
     (void)json_array_append_new(check->snapshots, row);
     struct check_group *group = &check->groups[file->group];
     if (state == SNAPSHOT_GOOD) {
+        if (snapshot_covers(&meta) > check->covered_sequence) {
+            check->covered_sequence = snapshot_covers(&meta);
+        }
         if (group->snapshot_index < file->index) {
             group->snapshot_index = file->index;
             group->snapshot_sequence = meta.sequence;
@@ -692,6 +696,10 @@ static void look_at_log(struct check *check)
         failed(check, strerrordesc_np(-aof_reader_error(reader)));
     } else {
         look_at_end(check, aof_reader_end(reader));
+    }
+    if (check->has_meta && !check->meta.is_clustered && !check->is_damaged &&
+        aof_front_is_missing(reader, check->covered_sequence)) {
+        damaged(check, json_object(), "log", "it begins behind what the snapshots hold");
     }
     for (uint32_t i = 0; i < check->log_count; i++) {
         segment_report(check, &check->log[i]);

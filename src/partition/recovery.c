@@ -26,6 +26,7 @@ enum { LOOK_RECORDS = 16384 }; /* between two looks at how far it is */
 static int load_snapshots(struct recovery *recovery);
 static int replay_log(struct recovery *recovery);
 static int find_end(struct recovery *recovery);
+static int judge_front(struct recovery *recovery);
 static int open_log(struct recovery *recovery);
 static void suspect_unexplained(struct recovery *recovery);
 static void set_aside_rejected(struct recovery *recovery);
@@ -82,6 +83,7 @@ int recovery_load(struct recovery *recovery)
     if (status == 0 && recovery->is_clustered) {
         status = finish_member(recovery);
     } else if (status == 0) {
+        status = judge_front(recovery);
         suspect_unexplained(recovery);
     }
     return status;
@@ -178,6 +180,9 @@ static bool take_candidate(struct recovery *recovery, const struct snapshot_file
     group_take_snapshot(&shard->groups[file->group], meta);
     if (recovery->is_clustered) {
         recovery_member_base(&recovery->member, meta, &config);
+    }
+    if (snapshot_covers(meta) > recovery->covered_sequence) {
+        recovery->covered_sequence = snapshot_covers(meta);
     }
     recovery->result->snapshots++;
     recovery_progress_add(recovery->options->progress, recovery->file_bytes);
@@ -559,6 +564,32 @@ static int find_end(struct recovery *recovery)
     leave_gap(recovery);
     recovery->next_segment = newest + 1;
     return 0;
+}
+
+/* Files missing at the front leave no gap in a partition that was not written since.  The node does
+ * not start: snapshots of other partitions would hide the loss from the next start.  Where other
+ * damage was found, that may be the reason, and has its own rules. */
+static int judge_front(struct recovery *recovery)
+{
+    struct recovery_result *result = recovery->result;
+    if (result->damages > 0 || result->snapshots_rejected > 0 ||
+        !aof_front_is_missing(recovery->reader, recovery->covered_sequence)) {
+        return 0;
+    }
+    result->damages++;
+    recovery->unexplained += 1;
+    recovery->last_damage = recovery->covered_sequence + 1;
+    log_event(recovery->log, LOG_ERROR, "log_damaged",
+              LOG_U64("first_sequence", recovery->last_damage),
+              LOG_STR("detail", "the log begins behind what the snapshots hold"));
+    if (recovery->options->salvage) {
+        return 0;
+    }
+    (void)snprintf(recovery->error, recovery->error_size,
+                   "%s: the oldest files of the log are missing, or the snapshots: put them back, "
+                   "or go on with what is there: --recover salvage",
+                   recovery->options->dir);
+    return -EINVAL;
 }
 
 /* Lost records that no gap explains: any group without a later record may have lost its newest.

@@ -35,6 +35,7 @@ struct recovery {
     uint32_t rejected_count;
     uint64_t newest_sequence;             /* of the last entry, whose time is result->newest_ms */
     uint64_t unexplained;                 /* lost records that no gap has explained yet */
+    uint64_t covered_sequence;            /* the newest that a loaded snapshot speaks of */
     uint64_t last_damage;                 /* highest lost sequence */
     uint64_t cut_records;                 /* acknowledged ones that are missing at the log's end */
     uint64_t next_sequence, next_segment; /* where the log goes on */

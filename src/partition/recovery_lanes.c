@@ -212,6 +212,9 @@ static void gather_lane(struct recovery *whole, struct lane *lane)
         whole->member.newest_ms = from->member.newest_ms;
         result->newest_ms = lane->result.newest_ms;
     }
+    if (from->covered_sequence > whole->covered_sequence) {
+        whole->covered_sequence = from->covered_sequence;
+    }
     gather_rejected(whole, from);
     whole->has_foreign |= from->has_foreign;
     shard_take_discarded(whole->shard, &lane->shard);

@@ -92,3 +92,14 @@ void aof_reader_segment(const struct aof_reader *reader, uint32_t i, uint64_t *o
 /* Copies the torn bytes to <segment>.torn and syncs it (a human may want to look).  < 0: -errno. */
 int aof_reader_keep_torn(struct aof_reader *reader);
 void aof_reader_close(struct aof_reader *reader);
+
+/* A lone node gives up only log that snapshots hold.  `covered` is the newest record that any of
+ * them speaks of: true when the log begins later, so that files are missing in front of it. */
+static inline bool aof_front_is_missing(const struct aof_reader *reader, uint64_t covered)
+{
+    uint64_t number = 0, first = 0, bytes = 0;
+    if (aof_reader_segments(reader) > 0) {
+        aof_reader_segment(reader, 0, &number, &first, &bytes);
+    }
+    return number > 1 && first > 1 && first - 1 > covered;
+}

@@ -39,6 +39,12 @@ struct snapshot_meta {
     uint64_t digest;    /* likewise: over the contents */
 };
 
+/* The newest record of the log that it may hold. */
+static inline uint64_t snapshot_covers(const struct snapshot_meta *meta)
+{
+    return meta->sequence != 0 ? meta->sequence : UINT64_MAX;
+}
+
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 enum snapshot_state {

@@ -286,6 +286,23 @@ class Damage(DamageCase):
         self.assertEqual(self.read(server), (good, missing, refused))
         self.assertEqual(server.command("SET", "key:0", "value:0"), b"OK")
 
+    def test_missing_oldest_segment(self):
+        """No later record of its partition shows the gap."""
+        for key in ("first", "second"):          # each start begins a segment
+            server = self.server().start()
+            self.assertEqual(server.command("SET", key, "v"), b"OK")
+            self.assertEqual(server.stop(), 0)
+        oldest, _ = self.data("aof-*.log")
+        os.unlink(oldest)
+        check = [harness.MINIDB, "--check", os.path.join(self.directory, "data")]
+        self.assertEqual(subprocess.run(check, capture_output=True, check=False).returncode, 3)
+        self.assertIn("the oldest files of the log are missing", self.refused())
+        server = self.server("--recover", "salvage").start()
+        self.assertEqual(server.command("SAVE"), b"OK")
+        self.assertEqual(server.stop(), 0)
+        server = self.server().start()
+        self.assertEqual([server.command("GET", key) for key in ("first", "second")], [None, b"v"])
+
     def test_missing_log(self):
         server = self.server(*self.options).start()
         self.fill(server, 0, 1000)
