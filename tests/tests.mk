@@ -83,9 +83,11 @@ lint-new: $(LINT_C)
 	  --strict --follow-imports silent $(filter tools/%,$(LINT_PY)))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
 LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE -Iinclude -Isrc -Itests/unit -Itests/sim
+# The analyzer follows paths in full depth for what is about to be committed, and less far for all.
+LINT_DEPTH := $(if $(CHANGED),,-Xclang -analyzer-config -Xclang max-nodes=20000)
 $(LINT_C): build/lint/%.clean: % .clang-tidy
 	@mkdir -p $(@D)
-	@clang-tidy --quiet $< -- $(LINT_FLAGS) 2>$@.err || { cat $@.err; exit 1; }
+	@clang-tidy --quiet $< -- $(LINT_FLAGS) $(LINT_DEPTH) 2>$@.err || { cat $@.err; exit 1; }
 	@clang $(LINT_FLAGS) -MM -MP -MT $@ -MF $@.d $<
 	@touch $@
 -include $(LINT_C:=.d)
