@@ -184,7 +184,7 @@ static void defer(struct world *world, struct conn *conn, struct slice text, str
     (void)snprintf(later->text, sizeof(later->text), "%.*s", (int)text.size, text.data);
 }
 
-static void say(struct world *world, struct reply *reply, struct slice text)
+static void world_say(struct world *world, struct reply *reply, struct slice text)
 {
     uint64_t size = 0;
     if (text.size < 2 || text.data[0] != 'g' ||
@@ -204,7 +204,7 @@ static void answer_later(struct world *world, unsigned at)
     memmove(&world->laters[at], &world->laters[at + 1],
             (world->laters_count - at - 1) * sizeof(later));
     world->laters_count--;
-    say(world, conn_deferred_begin(later.conn, later.ticket), slice_from(later.text));
+    world_say(world, conn_deferred_begin(later.conn, later.ticket), slice_from(later.text));
     conn_deferred_end(later.conn, later.ticket);
 }
 
@@ -257,7 +257,7 @@ static void serve_one(struct world *world, struct conn *conn, const struct reque
 {
     world->requests++;
     if (slice_equal(request->argv[0], slice_from("NOW"))) {
-        say(world, conn_reply_begin(conn, request->id), request->argv[1]);
+        world_say(world, conn_reply_begin(conn, request->id), request->argv[1]);
         conn_reply_end(conn);
     } else if (slice_equal(request->argv[0], slice_from("LATER"))) {
         defer(world, conn, request->argv[1], request->id);

@@ -54,8 +54,8 @@ TEST(a_word_is_read_again)
 TEST(a_value_is_read_again)
 {
     char bytes[QUORUM_VALUE_BYTES_MAX + 16];
-    struct quorum_value value = { 9, 0x123456789abcdef0, QUORUM_VALUE_REPLY, 5,
-                                  slice_from("$1\r\nv\r\n") };
+    struct quorum_value value = { 9, 0x123456789abcdef0,        QUORUM_VALUE_REPLY,
+                                  5, slice_from("$1\r\nv\r\n"), NULL };
     struct quorum_value again;
     struct slice left = slice_make(bytes, quorum_value_write(&value, bytes));
     CHECK(quorum_value_read(&left, &again));
