@@ -28,7 +28,7 @@ def leader_and_others(nodes):
         named.clear()
         for node in running:
             named.add(node.json({"type": "CLUSTER", "command": "LEADER"})["data"]["leader"])
-        return len(named) == 1 and None not in named
+        return len(named) == 1 and named <= {f"n{node.number}" for node in running}
 
     await_true("all name one leader", agree)
     leader = nodes[int(named.pop()[1:]) - 1]
@@ -92,7 +92,7 @@ class Watcher(threading.Thread):
 
 class AnyNode(harness.TestCase):
     def test_each_command_at_another_node_than_the_leader(self):
-        with cluster.Cluster(4) as nodes:
+        with cluster.Cluster(4, is_steady=True) as nodes:
             leader, others = leader_and_others(nodes)
             asked, leaving, dying = others
             name = f"n{leaving.number}"
@@ -139,7 +139,7 @@ class AnyNode(harness.TestCase):
 
     def test_changes_at_once_through_all_nodes(self):
         """Each is decided after the one before, and of four nodes one can go."""
-        with cluster.Cluster(4) as nodes:
+        with cluster.Cluster(4, is_steady=True) as nodes:
             leader, others = leader_and_others(nodes)
             connections = [cluster.Connection(node, 30) for node in nodes.nodes]
             for connection, node in zip(connections, nodes.nodes[1:] + nodes.nodes[:1]):
@@ -147,8 +147,15 @@ class AnyNode(harness.TestCase):
             answers = [connection.reply() for connection in connections]
             for connection in connections:
                 connection.close()
-            self.assertEqual(answers.count("OK"), 1, answers)
-            self.assertEqual(len([a for a in answers if "with two nodes left" in a]), 3, answers)
+            # A leader that is drained hands over, and what was on its way to it is in doubt.
+            self.assertLessEqual(answers.count("OK"), 1, answers)
+            for answer in answers:
+                self.assertRegex(answer, "^(OK$|ERR with two nodes left|UNKNOWN )")
+            await_true("one has gone", lambda: any(n.process.poll() == 0 for n in nodes.nodes))
+            leader, others = leader_and_others(nodes)
+            listed = members(leader)
+            self.assertEqual([listed[f"n{n.number}"]["membership"] for n in (leader, *others)],
+                             ["ACTIVE"] * 3)
 
     def test_while_leaders_are_killed(self):
         with cluster.Cluster(3) as nodes:

@@ -23,6 +23,13 @@ def at_any(nodes, *arguments):
     return random.choice(running).command(*arguments)
 
 
+def kill_for_all_to_see(nodes, victim):
+    victim.kill()
+    await_true("it is dead", lambda: all(
+        members(node)[f"n{victim.number}"]["state"] == "DEAD"
+        for node in nodes.nodes if node.process.poll() is None))
+
+
 def replicas(node):
     """For each partition, who holds it."""
     shards = node.json({"type": "CLUSTER", "command": "SHARDS"})["data"]
@@ -112,21 +119,18 @@ class Membership(harness.TestCase):
 
     def test_forgetting_the_dead(self):
         with cluster.Cluster(4) as nodes:
-            nodes[3].kill()
-            await_true("n4 is dead", lambda: members(nodes[0])["n4"]["state"] != "ALIVE")
+            kill_for_all_to_see(nodes, nodes[3])
             self.assertEqual(at_any(nodes, "CLUSTER", "FORGET", "n4"), "OK")
             for node in nodes.nodes[:3]:
                 await_true("n4 is gone", lambda n=node: "n4" not in members(n))
             await_true("three vote", lambda: all(
                 voting == {"n1", "n2", "n3"} for voting in voters(nodes[0])))
-            nodes[2].kill()
-            await_true("n3 is dead", lambda: members(nodes[0])["n3"]["state"] != "ALIVE")
+            kill_for_all_to_see(nodes, nodes[2])
             self.assertIn("with two nodes left", at_any(nodes, "CLUSTER", "FORGET", "n3"))
 
     def test_a_forgotten_node_is_told_and_ends(self):
         with cluster.Cluster(4) as nodes:
-            nodes[3].kill()
-            await_true("n4 is dead", lambda: members(nodes[0])["n4"]["state"] != "ALIVE")
+            kill_for_all_to_see(nodes, nodes[3])
             self.assertEqual(at_any(nodes, "CLUSTER", "FORGET", "n4"), "OK")
             for node in nodes.nodes[:3]:
                 await_true("n4 is gone", lambda n=node: "n4" not in members(n))
