@@ -97,9 +97,10 @@ format:                            ## format every file in place
 # ── fuzzing ─────────────────────────────────────────────────────────────────────────────────────
 # tests/fuzz/fuzz_x.c is one program; seeds lie in tests/fuzz/corpus/x, finds go to build/.
 # For a time they look for something new; with FUZZ_RUNS=n they try the same n inputs each time.
+# (Not with what they see compared: addresses are among that, which differ from run to run.)
 FUZZ_SECONDS ?= 60
 FUZZ_RUNS    ?=
-fuzz_until   := $(if $(FUZZ_RUNS),-seed=1 -runs=$(FUZZ_RUNS) -timeout=120,-max_total_time=$(FUZZ_SECONDS) -timeout=10)
+fuzz_until   := $(if $(FUZZ_RUNS),-seed=1 -use_cmp=0 -reload=0 -runs=$(FUZZ_RUNS) -timeout=120,-max_total_time=$(FUZZ_SECONDS) -timeout=10)
 FUZZERS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 $(FUZZERS): $(B)/fuzz/%: tests/fuzz/%.c $(libs) $(B)/flags
 	@mkdir -p $(@D)

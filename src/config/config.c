@@ -384,6 +384,9 @@ static bool text_set(const struct config_option *option, char **field, struct sl
 /* The next word of a text separated by spaces or commas; false at the end. */
 static bool word_next(struct slice *rest, struct slice *out_word)
 {
+    if (rest->size == 0) {
+        return false; /* it may have no address */
+    }
     size_t at = 0;
     while (at < rest->size && strchr(" ,\t", rest->data[at]) != NULL && rest->data[at] != '\0') {
         at++;
