@@ -402,6 +402,7 @@ class Damage(DamageCase):
         self.assertEqual(seen, seen[:1] * 3)
         server = self.server(*self.options, "--recover", "salvage").start()
         self.assertEqual(self.read(server), (good, refused, set()))
+        self.assertEqual(server.command("SAVE"), b"OK")     # as the manual says: files were deleted
         server.kill()
         server = self.server(*self.options).start()
         self.assertEqual(self.read(server), (good, refused, set()))
