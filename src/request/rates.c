@@ -6,9 +6,10 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "command/command.h"
+#include "command/command_table.h"
 #include "config/config.h"
 #include "network/server.h"
+#include "network/transaction.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -73,17 +74,30 @@ static struct rate_limiter *connection_of(const struct rates *rates, struct conn
     return info->rate;
 }
 
+/* What a pipeline has behind these relies on them: without one it would run in another database, at
+ * another level, or as half a transaction.  The commands of an EXEC have been counted. */
+static bool is_relied_on(const struct command *command, const struct conn_info *info)
+{
+    static const uint32_t ids[] = {
+        COMMAND_ID_select, COMMAND_ID_consistency, COMMAND_ID_readonly, COMMAND_ID_readwrite,
+        COMMAND_ID_multi,  COMMAND_ID_discard,     COMMAND_ID_watch,    COMMAND_ID_unwatch,
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(ids); i++) {
+        if (command->id == ids[i]) {
+            return true;
+        }
+    }
+    return command->id == COMMAND_ID_exec && transaction_is_open(info);
+}
+
 bool rates_allow(struct rates *rates, struct conn *conn, const struct command *command,
                  uint64_t now_ns, char error[RATES_ERROR_BYTES])
 {
-    if (command != NULL && (command->flags & (COMMAND_ADMIN | COMMAND_NOAUTH)) != 0) {
+    struct conn_info *info = conn_info(conn);
+    if (command != NULL &&
+        ((command->flags & (COMMAND_ADMIN | COMMAND_NOAUTH)) != 0 || is_relied_on(command, info))) {
         return true;
     }
-    if (command != NULL && (command->flags & COMMAND_CONNECTION) != 0 &&
-        strcmp(command->full_name, "select") == 0) {
-        return true; /* or what a pipeline has behind it would go to the wrong database */
-    }
-    struct conn_info *info = conn_info(conn);
     const struct {
         struct rate_limiter *limiter; /* NULL: none */
         uint64_t per_second;

@@ -204,9 +204,6 @@ class Import(harness.TestCase):
             rdb_file(path, [(b"%d" % i, b"\x00" + rdb_string(b"v")) for i in range(1200)], 9)
             status, out, err = run(server.port, "import", "--no-compare", path)
             self.assertEqual((status, err), (0, ""), out)
-            server.command("RATELIMIT", "NODE", 1)
-            with Client(server.port) as client:     # keys behind it rely on it
-                self.assertEqual(client.pipeline([("SELECT", 3)] * 100), [b"OK"] * 100)
             server.command("RATELIMIT", "NODE", 0)
             self.assertEqual(server.command("DBSIZE"), 1200)
 

@@ -127,6 +127,25 @@ class Lone(harness.TestCase, Clients):
             self.assertRegex(str(client.call("EXEC")), "-EXECABORT")
             self.assertIsNone(client.call("GET", "a"))
 
+    def test_a_rate_limit_cuts_none_in_half(self) -> None:
+        words = [("SET", "before", 1), ("SELECT", 3), ("CONSISTENCY", "STRONG"), ("WATCH", "w"),
+                 ("MULTI",), ("INCR", "a"), ("INCR", "b"), ("EXEC",)]
+        with harness.Server("--rate-limit-node", "100") as server, \
+                wire.Client(server.port) as client:
+            done = aborted = 0
+            for _ in range(2000):
+                replies = client.pipeline(words)
+                self.assertEqual(replies[1:5], [b"OK"] * 4)
+                if isinstance(replies[-1], list):
+                    done += 1
+                    self.assertEqual(replies[-1], [done, done])
+                else:
+                    aborted += 1
+                    self.assertRegex(str(replies[-1]), "^-EXECABORT")
+            self.assertTrue(done and aborted)
+            self.assertEqual(client.call("RATELIMIT", "NODE", 0), b"OK")
+            self.assertEqual(client.call("MGET", "a", "b"), [b"%d" % done] * 2)
+
     def test_in_one_write(self) -> None:
         """Nothing is waited for: EXEC comes before WATCH was answered, behind writes under way."""
         with harness.Server("--appendfsync", "always") as server, \
