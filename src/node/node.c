@@ -306,7 +306,7 @@ static uint8_t memory_percent(const struct node *node)
     uint64_t used = node->evict.is_on ? node->evict.allocated : node->memory_used;
     uint8_t percent = leader_hints_percent(used, node->config->maxmemory);
     bool is_full = !node->evict.is_on || evict_is_full(&node->evict);
-    return percent > 100 && !is_full ? 100 : percent;
+    return percent > MEMORY_AT_LIMIT && !is_full ? MEMORY_AT_LIMIT : percent;
 }
 
 /* Keys go from all partitions of a node that is at its limit, whoever leads them. */
@@ -319,9 +319,9 @@ static void press_partitions(struct node *node)
     for (uint32_t p = 0; p < node->shard.keyspace.count; p++) {
         uint64_t index = 0;
         const struct replica *replica = consensus_replica(consensus, p);
-        node->evict.is_pressed[p] =
-            replica_is_leader(replica) &&
-            leader_hints_any_at_limit(node->cluster.hints, raft_config(replica->raft, &index));
+        const struct raft_config *members = raft_config(replica->raft, &index);
+        node->evict.pressed_by[p] =
+            replica_is_leader(replica) ? leader_hints_at_limit(node->cluster.hints, members) : 0;
     }
     evict_press(&node->evict);
 }

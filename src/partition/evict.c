@@ -47,6 +47,11 @@ static uint64_t let_go(struct evict *evict, uint32_t partition, const struct kv_
     if (shard_propose_entry(evict->shard, partition, ENTRY_EFFECT, buffer_slice(&body))) {
         evict->evicted += count;
         evict->logged_bytes += bytes;
+        if (evict->shard->consensus != NULL) {
+            evict->newest.partition = partition;
+            evict->newest.index =
+                consensus_replica(evict->shard->consensus, partition)->window_last;
+        }
     }
     buffer_free(&body);
     return bytes;
@@ -76,7 +81,7 @@ void evict_step(struct evict *evict)
     uint64_t own_bytes = excess(evict);
     for (uint32_t i = 0; i < LOOKS_MAX && own_bytes + evict->owed_bytes > 0; i++) {
         uint32_t count = 0;
-        if ((own_bytes > 0 || evict->is_pressed[evict->partition]) &&
+        if ((own_bytes > 0 || evict->pressed_by[evict->partition] != 0) &&
             shard_may_remove(evict->shard, evict->partition)) {
             count = kv_evict_next(keyspace->partitions[evict->partition], &evict->how,
                                   &evict->position, entries, ARRAY_COUNT(entries));
@@ -92,12 +97,28 @@ void evict_step(struct evict *evict)
     }
 }
 
+/* A node that stands still stays at its limit, however much goes for it. */
+static bool is_in_vain(const struct evict *evict)
+{
+    const struct consensus *consensus = evict->shard->consensus;
+    const struct replica *replica = consensus_replica(consensus, evict->awaited.partition);
+    uint64_t node = evict->pressed_by[evict->awaited.partition];
+    struct raft_peer_view view;
+    return node != 0 && evict->awaited.index <= replica->window_last &&
+           raft_peer(replica->raft, node, &view) && view.match < evict->awaited.index;
+}
+
 void evict_press(struct evict *evict)
 {
+    if (is_in_vain(evict)) {
+        evict->owed_bytes = 0;
+        return;
+    }
+    evict->awaited = evict->newest;
     const struct keyspace *keyspace = &evict->shard->keyspace;
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < keyspace->count; i++) {
-        bytes += evict->is_pressed[i] ? kv_stats(keyspace->partitions[i])->memory_bytes : 0;
+        bytes += evict->pressed_by[i] != 0 ? kv_stats(keyspace->partitions[i])->memory_bytes : 0;
     }
     evict->owed_bytes = (bytes << evict->pressure) / PRESSED_SHARE;
     if (bytes > 0 && evict->pressure < PRESSURE_MAX) {

@@ -28,9 +28,13 @@ struct evict {
     uint64_t logged_bytes;     /* of deletions since then */
     uint32_t partition;        /* where the hand is */
     uint64_t position;
-    bool is_pressed[PARTITIONS_MAX]; /* led here, and held by a node that is at its limit */
-    uint32_t pressure;               /* each step doubles the share */
-    uint64_t owed_bytes;             /* of pressed partitions, until the next sample */
+    uint64_t pressed_by[PARTITIONS_MAX]; /* of one led here: a holder at its limit; 0: none */
+    struct {
+        uint32_t partition;
+        uint64_t index;
+    } newest, awaited;   /* a member's last deletion: so far, and before the last share */
+    uint32_t pressure;   /* each step doubles the share */
+    uint64_t owed_bytes; /* of pressed partitions, until the next sample */
     uint64_t evicted;
 };
 
@@ -39,7 +43,7 @@ struct evict {
 void evict_sample(struct evict *evict, uint64_t allocated);
 /* Each iteration: lets as much go as is too much now, or a part of it. */
 void evict_step(struct evict *evict);
-/* A member, after each sample, when is_pressed has been set. */
+/* A member, after each sample, when pressed_by has been set. */
 void evict_press(struct evict *evict);
 /* Whether writes that need memory must be refused: there is nothing left that may go, or it goes
  * too slowly. */

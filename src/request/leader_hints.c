@@ -158,9 +158,9 @@ uint64_t leader_hints_full_member(const struct leader_hints *hints,
     return member_filled(hints, members, MEMORY_AT_LIMIT + 1);
 }
 
-bool leader_hints_any_at_limit(const struct leader_hints *hints, const struct raft_config *members)
+uint64_t leader_hints_at_limit(const struct leader_hints *hints, const struct raft_config *members)
 {
-    return hints != NULL && member_filled(hints, members, MEMORY_AT_LIMIT) != 0;
+    return hints != NULL ? member_filled(hints, members, MEMORY_AT_LIMIT) : 0;
 }
 
 /* ── what we tell ────────────────────────────────────────────────────────────────────────────── */

@@ -9,6 +9,7 @@ import collections
 import itertools
 import random
 import re
+import signal
 import unittest
 
 import cluster
@@ -112,6 +113,20 @@ class Cache(harness.TestCase):
             self.assertTrue(self.overfill(nodes, "second"))
             harness.await_true("all nodes hold the same", lambda: len(
                 {node.command("DEBUG", "DIGEST") for node in nodes.nodes}) == 1)
+
+    def test_it_is_not_emptied_for_a_member_that_stands_still(self):
+        with cluster.Calm(3, "--partitions", "32") as nodes, wire.Client(nodes[0].port) as client:
+            for start in range(0, 20_000, 1000):
+                client.pipeline([("SET", f"k{i}", VALUE) for i in range(start, start + 1000)])
+            self.assertEqual(nodes[2].command("CONFIG", "SET", "maxmemory", 1), "OK")
+            harness.await_true("n3 is full",
+                               lambda: b"full_nodes:n3" in client.call("INFO", "memory"))
+            nodes[2].signal(signal.SIGSTOP)
+            self.assertEqual(client.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), b"OK")
+            harness.await_true("n3 is given up",
+                               lambda: b"full_nodes:n3" not in client.call("INFO", "memory"))
+            evicted = int(re.search(rb"evicted_keys:(\d+)", client.call("INFO", "stats"))[1])
+            self.assertLess(evicted, 1000)
 
 
 if __name__ == "__main__":
