@@ -628,6 +628,13 @@ class FullDisk(DurabilityCase):
             self.assertEqual(client.call("GET", "k"), b"v")
             self.assertIsNone(client.call("GET", "brief"))
 
+    def test_no_space_is_out_of_reach(self):
+        """Beside the reserve the disk has room for one segment, and a little of the next."""
+        os.unlink(self.ballast)
+        server = self.server("--aof-segment-size", "4mb").start()
+        with wire.Client(server.port, 20) as client:
+            self.write_patiently(client, [f"key:{i}" for i in range(350)])
+
     def test_what_was_overwritten_does_not_fill_it(self):
         server = self.server("--aof-segment-size", "256kb").start()
         with wire.Client(server.port, 20) as client:
