@@ -10,6 +10,10 @@
 
 #include "base/database.h"
 
+/* Here alone: each file that includes it takes half a second longer to compile. */
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 enum { CRC_SLICES = 8 };
 
 #define BIT(b, i, crc) (((b) >> (i)) & 1 ? (crc) : 0)
@@ -73,4 +77,15 @@ uint16_t hash_slot(struct slice key)
         }
     }
     return hash_crc16(key.data, key.size) & (HASH_SLOTS - 1);
+}
+
+uint64_t hash_key(struct slice key, uint64_t seed)
+{
+    return XXH3_64bits_withSeed(key.data, key.size, seed);
+}
+
+struct hash_128 hash_128(struct slice bytes, uint64_t seed)
+{
+    XXH128_hash_t hash = XXH3_128bits_withSeed(bytes.data, bytes.size, seed);
+    return (struct hash_128){ hash.low64, hash.high64 };
 }

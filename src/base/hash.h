@@ -10,12 +10,6 @@
 
 #include <stdint.h>
 
-#define XXH_INLINE_ALL
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wcast-qual"
-#include <xxhash.h>
-#pragma GCC diagnostic pop
-
 enum { HASH_SLOTS = 16384 };
 
 /* CRC16/XMODEM. */
@@ -24,7 +18,15 @@ uint16_t hash_crc16(const char *data, size_t size);
  * database. */
 uint16_t hash_slot(struct slice key);
 
-static inline uint64_t hash_key(struct slice key, uint64_t seed)
+uint64_t hash_key(struct slice key, uint64_t seed);
+
+/* XXH3 of other bytes than keys. */
+static inline uint64_t hash_bytes(const void *data, size_t size, uint64_t seed)
 {
-    return XXH3_64bits_withSeed(key.data, key.size, seed);
+    return hash_key(slice_make(data, size), seed);
 }
+
+struct hash_128 {
+    uint64_t low, high;
+};
+struct hash_128 hash_128(struct slice bytes, uint64_t seed);

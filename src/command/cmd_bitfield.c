@@ -183,18 +183,19 @@ static bool field_fit(const struct operation *operation, wide *value)
     return operation->overflow != OVERFLOW_FAIL;
 }
 
-/* The value under the key, which is a string or missing. */
-static struct slice text_now(struct command_ctx *ctx, struct kv_scratch *scratch)
+/* The value under the key, which is a string or missing, for a field that begins at this bit. */
+static struct slice text_now(struct command_ctx *ctx, uint64_t bit, struct kv_scratch *scratch)
 {
     const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
-    return entry == NULL ? (struct slice){ "", 0 } : kv_entry_value(entry, scratch);
+    kv_entry_check_part(entry, bit / 8, FIELD_BYTES_MAX);
+    return entry == NULL ? (struct slice){ "", 0 } : kv_entry_value_unchecked(entry, scratch);
 }
 
 /* GET and SET answer what was there, INCRBY what is there now. */
 static void run_operation(struct command_ctx *ctx, const struct operation *operation)
 {
     struct kv_scratch scratch;
-    struct slice text = text_now(ctx, &scratch);
+    struct slice text = text_now(ctx, operation->offset, &scratch);
     wide before = field_get(text, operation);
     if (operation->kind == FIELD_GET) {
         reply_integer(ctx->reply, (int64_t)before);
@@ -221,7 +222,7 @@ static void make_room(struct command_ctx *ctx, const struct summary *summary)
 {
     struct kv_scratch scratch;
     size_t last = (size_t)(summary->last_bit / 8);
-    bool is_missing = last >= text_now(ctx, &scratch).size;
+    bool is_missing = last >= text_now(ctx, summary->last_bit, &scratch).size;
     db_overwrite(ctx, ctx->argv[1], is_missing ? last : 0, slice_make("", is_missing));
 }
 

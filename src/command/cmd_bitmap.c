@@ -65,7 +65,7 @@ void setbit_command(struct command_ctx *ctx)
     struct kv_scratch scratch;
     struct slice text;
     if (!setbit_read(ctx, &offset, &bit) ||
-        !db_text(ctx, db_peek(ctx, ctx->argv[1]), &scratch, &text)) {
+        !db_text_unchecked(ctx, db_peek(ctx, ctx->argv[1]), &scratch, &text)) {
         return;
     }
     size_t at = (size_t)(offset / 8);
@@ -81,8 +81,12 @@ void getbit_command(struct command_ctx *ctx)
     uint64_t offset = 0;
     struct kv_scratch scratch;
     struct slice text;
-    if (bits_read_offset(ctx, 2, 0, &offset) &&
-        db_text(ctx, db_read(ctx, ctx->argv[1]), &scratch, &text)) {
+    if (!bits_read_offset(ctx, 2, 0, &offset)) {
+        return;
+    }
+    const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
+    if (db_text_unchecked(ctx, entry, &scratch, &text)) {
+        kv_entry_check_part(entry, offset / 8, 1);
         reply_integer(ctx->reply, bits_get(text, offset));
     }
 }
@@ -164,13 +168,18 @@ void bitcount_command(struct command_ctx *ctx)
         (void)args_syntax_error(ctx);
         return;
     }
-    if (!range_read(ctx, 2, &range) || !db_text(ctx, db_read(ctx, ctx->argv[1]), &scratch, &text)) {
+    if (!range_read(ctx, 2, &range)) {
+        return;
+    }
+    const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
+    if (!db_text_unchecked(ctx, entry, &scratch, &text)) {
         return;
     }
     uint64_t first = 0;
     uint64_t last = 0;
     bool is_backwards = range.start < 0 && range.end < 0 && range.start > range.end;
     bool is_some = !is_backwards && range_bits(&range, text.size, &first, &last);
+    kv_entry_check_part(entry, first / 8, last / 8 - first / 8 + 1);
     reply_integer(ctx->reply, is_some ? (int64_t)ones_between(text, first, last) : 0);
 }
 
@@ -208,7 +217,7 @@ void bitpos_command(struct command_ctx *ctx)
     struct kv_scratch scratch;
     struct slice text;
     const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
-    if (!db_text(ctx, entry, &scratch, &text)) {
+    if (!db_text_unchecked(ctx, entry, &scratch, &text)) {
         return;
     }
     uint64_t first = 0;
@@ -216,6 +225,8 @@ void bitpos_command(struct command_ctx *ctx)
     int64_t found = entry == NULL && bit == 0 ? 0 : -1;
     if (range_bits(&range, text.size, &first, &last)) {
         found = find_between(text, first, last, bit == 1);
+        last = found < 0 ? last : (uint64_t)found;
+        kv_entry_check_part(entry, first / 8, last / 8 - first / 8 + 1);
         if (found < 0 && bit == 0 && !range.has_end) {
             found = (int64_t)text.size * 8; /* behind the end there are zeros */
         }

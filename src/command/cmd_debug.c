@@ -59,14 +59,14 @@ void debug_sleep_command(struct command_ctx *ctx)
     reply_ok(ctx->reply);
 }
 
-/* The second half of a string becomes zeros, or is cut off; or the key is gone.  As with bad
- * memory, neither its version nor the partition's sums know of it. */
+/* The second half of a string is cut off, or the key is gone.  As with bad memory, neither its
+ * version, its seal nor the partition's sums know of it. */
 static void corrupt_much(struct command_ctx *ctx, struct kv *kv, struct slice key)
 {
-    bool zeroes = admin_word(ctx, 3, "zero"), drops = admin_word(ctx, 3, "drop");
+    bool drops = admin_word(ctx, 3, "drop");
     uint64_t hash = kv_hash(kv, key);
     const struct kv_entry *entry = kv_find(kv, key, hash, ctx->now_ms);
-    if (ctx->argc > 4 || !(zeroes || drops || admin_word(ctx, 3, "cut"))) {
+    if (ctx->argc > 4 || !(drops || admin_word(ctx, 3, "cut"))) {
         reply_syntax_error(ctx->reply);
         return;
     }
@@ -81,11 +81,10 @@ static void corrupt_much(struct command_ctx *ctx, struct kv *kv, struct slice ke
     } else {
         struct kv_scratch scratch;
         struct slice value = kv_entry_value(entry, &scratch);
-        char *bytes = mem_zalloc(value.size + 1);
-        memcpy(bytes, value.data, value.size / 2);
-        kv_put(kv, key, hash, slice_make(bytes, zeroes ? value.size : value.size / 2),
-               kv_entry_expire_ms(entry), kv_entry_version(entry));
-        mem_free(bytes);
+        uint16_t seal = entry->seal;
+        kv_put(kv, key, hash, slice_make(value.data, value.size / 2), kv_entry_expire_ms(entry),
+               kv_entry_version(entry));
+        ((struct kv_entry *)(uintptr_t)kv_peek(kv, key, hash))->seal = seal;
     }
     kv_digest_settle(kv, range, sum);
     reply_ok(ctx->reply);
@@ -96,9 +95,10 @@ void debug_corrupt_command(struct command_ctx *ctx)
 {
     struct slice key = ctx->argv[2];
     struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
-    if (ctx->argc > 3) {
+    bool zeroes = ctx->argc == 4 && admin_word(ctx, 3, "zero");
+    if (ctx->argc > 3 && !zeroes) {
         corrupt_much(ctx, kv, key);
-    } else if (kv_corrupt(kv, key, kv_hash(kv, key), ctx->now_ms)) {
+    } else if (kv_corrupt(kv, key, kv_hash(kv, key), zeroes ? KV_HARM_ZERO : KV_HARM_FLIP)) {
         reply_ok(ctx->reply);
     } else {
         reply_error(ctx->reply, "ERR no such key");
@@ -178,8 +178,8 @@ static void digest_add_partition(struct digest *sum, const struct kv *kv, uint64
 
 static struct digest digest_of(struct slice bytes, uint64_t seed)
 {
-    XXH128_hash_t hash = XXH3_128bits_withSeed(bytes.data, bytes.size, seed);
-    return (struct digest){ hash.low64, hash.high64 ^ seed };
+    struct hash_128 hash = hash_128(bytes, seed);
+    return (struct digest){ hash.low, hash.high ^ seed };
 }
 
 /* Lists: in their order.  Others: in any. */
@@ -214,7 +214,7 @@ static struct digest entry_digest(const struct kv_entry *entry, uint64_t now_ms)
 {
     struct kv_scratch scratch;
     struct slice key = kv_entry_key(entry);
-    uint64_t seed = XXH3_64bits_withSeed(key.data, key.size, kv_entry_expire_ms(entry));
+    uint64_t seed = hash_bytes(key.data, key.size, kv_entry_expire_ms(entry));
     return kv_entry_type(entry) == KV_STRING ? digest_of(kv_entry_value(entry, &scratch), seed)
                                              : items_digest(entry, seed, now_ms);
 }

@@ -356,7 +356,7 @@ void fault_corrupt_command(struct command_ctx *ctx)
     struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
     if (ctx->argc != 3) {
         reply_syntax_error(ctx->reply);
-    } else if (kv_corrupt(kv, key, kv_hash(kv, key), ctx->now_ms)) {
+    } else if (kv_corrupt(kv, key, kv_hash(kv, key), KV_HARM_FLIP)) {
         ctx->host->faults->corrupted++;
         reply_ok(ctx->reply);
     } else {

@@ -21,6 +21,7 @@
 #include "command/rdb_file.h"
 #include "command/rdb_value.h"
 #include "storage/kv_entry.h"
+#include "storage/kv_seal.h"
 
 enum { ARGC_BEGIN = 2, ARGC_GO_ON = 4 };
 
@@ -113,7 +114,7 @@ static bool put_piece(struct readout *readout, struct buffer *out, uint32_t *key
             continue;
         }
         const struct kv_entry *entry = kv_view_next(readout->view);
-        if (entry == NULL) {
+        if (entry == NULL || !kv_entry_check(entry)) {
             return false;
         }
         put_entry(readout, entry, out);
@@ -156,7 +157,8 @@ void readout_command(struct command_ctx *ctx)
     uint32_t keys = 0;
     readout->piece += 1;
     readout->used_ms = ctx->now_ms;
-    if (!put_piece(readout, &piece, &keys)) {
+    uint64_t broken = seals_broken;
+    if (!put_piece(readout, &piece, &keys) || seals_broken != broken) {
         readout_end(&ctx->keyspace->readouts, readout);
         ticket = 0;
     }

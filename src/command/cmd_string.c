@@ -30,7 +30,7 @@ static bool mget_is_bounded(struct command_ctx *ctx)
     for (uint32_t i = 1; i < ctx->argc && bytes <= REPLY_VALUES_BYTES_MAX; i++) {
         const struct kv_entry *entry = db_peek(ctx, ctx->argv[i]);
         struct kv_scratch scratch;
-        bytes += is_string(entry) ? kv_entry_value(entry, &scratch).size : 0;
+        bytes += is_string(entry) ? kv_entry_value_unchecked(entry, &scratch).size : 0;
     }
     return bytes <= REPLY_VALUES_BYTES_MAX;
 }
@@ -83,7 +83,7 @@ void strlen_command(struct command_ctx *ctx)
 {
     struct kv_scratch scratch;
     struct slice value;
-    if (db_text(ctx, db_read(ctx, ctx->argv[1]), &scratch, &value)) {
+    if (db_text_unchecked(ctx, db_read(ctx, ctx->argv[1]), &scratch, &value)) {
         reply_integer(ctx->reply, (int64_t)value.size);
     }
 }
@@ -91,7 +91,7 @@ void strlen_command(struct command_ctx *ctx)
 /* Bytes `start` to `end`, both included, negative ones counted from the end. */
 static struct slice slice_range(struct slice value, int64_t start, int64_t end)
 {
-    const struct slice nothing = { "", 0 };
+    const struct slice nothing = { value.data, 0 };
     int64_t size = (int64_t)value.size;
     if (start < 0 && end < 0 && start > end) {
         return nothing;
@@ -116,8 +116,11 @@ void getrange_command(struct command_ctx *ctx)
     }
     struct kv_scratch scratch;
     struct slice value;
-    if (db_text(ctx, db_read(ctx, ctx->argv[1]), &scratch, &value)) {
-        reply_bulk(ctx->reply, slice_range(value, start, end));
+    const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
+    if (db_text_unchecked(ctx, entry, &scratch, &value)) {
+        struct slice part = slice_range(value, start, end);
+        kv_entry_check_part(entry, (size_t)(part.data - value.data), part.size);
+        reply_bulk(ctx->reply, part);
     }
 }
 
@@ -140,7 +143,8 @@ void append_command(struct command_ctx *ctx)
     const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
     struct kv_scratch scratch;
     struct slice value;
-    if (!db_text(ctx, entry, &scratch, &value) || !check_size(ctx, value.size, more.size)) {
+    if (!db_text_unchecked(ctx, entry, &scratch, &value) ||
+        !check_size(ctx, value.size, more.size)) {
         return;
     }
     int64_t size = (int64_t)(value.size + more.size);
@@ -177,7 +181,7 @@ void setrange_command(struct command_ctx *ctx)
     const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
     struct kv_scratch scratch;
     struct slice value;
-    if (!db_text(ctx, entry, &scratch, &value)) {
+    if (!db_text_unchecked(ctx, entry, &scratch, &value)) {
         return;
     }
     if (part.size == 0) {

@@ -307,6 +307,9 @@ MUST_USE bool db_has_type(struct command_ctx *ctx, const struct kv_entry *entry,
 /* The text of a string, an empty one when there is no entry.  False: WRONGTYPE was answered. */
 MUST_USE bool db_text(struct command_ctx *ctx, const struct kv_entry *entry,
                       struct kv_scratch *scratch, struct slice *out_text);
+/* The same for a command that needs its size, or a part of it (kv_entry_check_part). */
+MUST_USE bool db_text_unchecked(struct command_ctx *ctx, const struct kv_entry *entry,
+                                struct kv_scratch *scratch, struct slice *out_text);
 /* Opens the collection under a key for reading, an empty one when the key is missing.  False: the
  * key holds another type, and WRONGTYPE was answered.  Counts a hit or a miss.  Valid until the
  * next change of a key. */

@@ -9,6 +9,7 @@
 #include "command/db_internal.h"
 #include "command/effect.h"
 #include "storage/items_large.h"
+#include "storage/kv_seal.h"
 
 bool db_has_type(struct command_ctx *ctx, const struct kv_entry *entry, enum kv_type type)
 {
@@ -20,14 +21,24 @@ bool db_has_type(struct command_ctx *ctx, const struct kv_entry *entry, enum kv_
     return is_right;
 }
 
-bool db_text(struct command_ctx *ctx, const struct kv_entry *entry, struct kv_scratch *scratch,
-             struct slice *out_text)
+bool db_text_unchecked(struct command_ctx *ctx, const struct kv_entry *entry,
+                       struct kv_scratch *scratch, struct slice *out_text)
 {
     if (!db_has_type(ctx, entry, KV_STRING)) {
         return false;
     }
-    *out_text = entry == NULL ? (struct slice){ "", 0 } : kv_entry_value(entry, scratch);
+    *out_text = entry == NULL ? (struct slice){ "", 0 } : kv_entry_value_unchecked(entry, scratch);
     return true;
+}
+
+bool db_text(struct command_ctx *ctx, const struct kv_entry *entry, struct kv_scratch *scratch,
+             struct slice *out_text)
+{
+    bool is_text = db_text_unchecked(ctx, entry, scratch, out_text);
+    if (is_text) {
+        kv_entry_check_part(entry, 0, out_text->size);
+    }
+    return is_text;
 }
 
 bool db_items(struct command_ctx *ctx, struct slice key, enum kv_type type, struct items *out_items)
@@ -122,6 +133,9 @@ void db_put_copy(struct command_ctx *ctx, struct slice key, const struct kv_entr
                  uint64_t expire_ms)
 {
     struct kv_scratch scratch;
+    if (!kv_entry_check(from)) { /* one that a scan has found */
+        return;
+    }
     struct items_large *large = kv_entry_large(from);
     if (kv_entry_type(from) == KV_STRING) {
         struct slice value = kv_entry_value(from, &scratch);

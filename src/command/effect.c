@@ -513,7 +513,7 @@ static void run_items(struct kv *kv, const struct effect *effect, uint64_t hash,
 static bool run_more_items(struct kv *kv, const struct effect *effect, uint64_t hash,
                            uint64_t version)
 {
-    const struct kv_entry *entry = kv_find(kv, effect->key, hash, /* now_ms= */ 0);
+    const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
     if (entry == NULL || kv_entry_large(entry) == NULL || kv_entry_type(entry) != effect->type) {
         return false;
     }
@@ -524,7 +524,7 @@ static bool run_more_items(struct kv *kv, const struct effect *effect, uint64_t 
 
 static bool run_change(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version)
 {
-    const struct kv_entry *entry = kv_find(kv, effect->key, hash, /* now_ms= */ 0);
+    const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
     if (entry == NULL || kv_entry_large(entry) == NULL || kv_entry_type(entry) != effect->type) {
         return false;
     }

@@ -8,6 +8,7 @@
 #include "command/items_reply.h"
 #include "command/stream_request.h"
 #include "network/gap.h"
+#include "storage/kv_seal.h"
 
 enum { ELEMENTS_AT_ONCE = 64 };
 
@@ -113,7 +114,9 @@ static enum gap_result frozen_fill(struct gap *gap, struct buffer *out)
 {
     struct frozen_range *frozen = (struct frozen_range *)gap;
     struct cursor *cursor = &frozen->cursor;
-    size_t end = out->size + GAP_SLICE_BYTES;
+    size_t begin = out->size;
+    size_t end = begin + GAP_SLICE_BYTES;
+    uint64_t broken = seals_broken;
     if (!frozen->has_begun) {
         frozen->has_begun = true;
         reply_begin_bare(&frozen->reply, gap->protocol, out);
@@ -122,6 +125,11 @@ static enum gap_result frozen_fill(struct gap *gap, struct buffer *out)
     frozen->reply.out = out;
     for (uint32_t i = 0; i < GAP_SLICE_ITEMS && cursor->range.count > 0 && out->size < end; i++) {
         cursor_write(cursor, &frozen->reply);
+    }
+    if (UNLIKELY(seals_broken != broken)) {
+        kv_spoil_large(frozen->items.large);
+        out->size = begin;
+        return GAP_LOST;
     }
     if (cursor->range.count > 0) {
         return GAP_MORE;

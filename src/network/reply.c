@@ -57,6 +57,19 @@ void reply_begin_kept(struct reply *reply, struct buffer *out)
     reply->is_kept = true;
 }
 
+void reply_retract(struct reply *reply)
+{
+    if (reply->is_sink) {
+        reply_begin_sink(reply);
+        return;
+    }
+    bool is_kept = reply->is_kept;
+    gaps_release(reply->gaps);
+    reply->out->size = reply->start;
+    reply_begin(reply, reply->protocol, reply->out, reply->id);
+    reply->is_kept = is_kept;
+}
+
 void reply_end(struct reply *reply)
 {
     ASSERT(reply->owed == 0);

@@ -51,6 +51,8 @@ struct reply {
 void reply_begin(struct reply *reply, enum protocol protocol, struct buffer *out, struct slice id);
 /* Finishes; asserts that exactly one value was written. */
 void reply_end(struct reply *reply);
+/* Takes back all that was written, before reply_end: another value follows in its place. */
+void reply_retract(struct reply *reply);
 /* A reply that encodes nothing: what it says is for nobody, or only its sum counts. */
 void reply_begin_sink(struct reply *reply);
 /* A reply in RESP3 that reply_replay will say again, in whatever protocol. */

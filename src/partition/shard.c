@@ -12,6 +12,7 @@
 #include "base/varint.h"
 #include "command/command_table.h"
 #include "io/io.h"
+#include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "storage/snapshot.h"
 
@@ -361,7 +362,7 @@ void shard_propose_effects(struct shard *shard, const struct command *command, u
         .stats = &shard->delta,
     };
     uint64_t start_ns = io_clock_ns(shard->io);
-    command->run(&ctx);
+    run_sealed(&ctx);
     struct conn *conn = asker->kind == ASKER_CLIENT ? asker->client.conn : NULL;
     meter_one(shard->meter, command, argv, argc, conn, shard->now_ms,
               io_clock_ns(shard->io) - start_ns);
@@ -369,10 +370,14 @@ void shard_propose_effects(struct shard *shard, const struct command *command, u
     if (origin->node != 0 && !capture.is_error) {
         remember(shard, home);
     }
+    uint64_t broken = seals_broken;
     if (!capture.is_error && !effects_finish(&shard->effects)) {
         answer_error(&shard->answers, asker, command,
                      "ERR what it would change is too large for the log; nothing was written");
         return;
+    }
+    if (UNLIKELY(seals_broken != broken)) { /* damage would go into the log */
+        spoiled_command(&ctx);
     }
     if (capture.is_error || shard->effects.count == 0) { /* nothing changes */
         effects_deinit(&shard->effects);
@@ -711,5 +716,5 @@ void shard_run_read_as_of(struct shard *shard, const struct command *command, ui
         .has_first_key_hash = place.is_known,
         .stats = stats,
     };
-    command->run(&ctx);
+    run_sealed(&ctx);
 }

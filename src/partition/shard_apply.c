@@ -19,6 +19,7 @@
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/members.h"
+#include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "storage/snapshot.h"
 
@@ -202,7 +203,7 @@ static void run_command(struct shard *shard, const struct shard_stage *stage, st
         .has_first_key_hash = stage->has_key,
         .stats = &shard->delta,
     };
-    stage->decoded.command->run(&ctx);
+    run_sealed(&ctx);
 }
 
 /* Runs a COMMAND or an EFFECT; false when its body is malformed. */

@@ -3,6 +3,7 @@
  */
 #include "base/crc32c.h"
 #include "base/endian.h"
+#include "base/seal.h"
 #include "io/log.h"
 #include "partition/group_aux.h"
 #include "partition/snapshot_transfer_internal.h"
@@ -260,7 +261,12 @@ void sending_step(struct snapshot_transfers *transfers, struct sending *sending,
         send_end(transfers, sending);
         return;
     }
+    uint64_t broken = seals_broken;
     bool has_more = block_fill(transfers, sending);
+    if (UNLIKELY(seals_broken != broken)) { /* two wrong replicas would be a majority */
+        sending_break(transfers, sending);
+        return;
+    }
     struct slice block = buffer_slice(&sending->block);
     bool is_full = sending->block_entries >= BLOCK_ENTRIES || block.size >= SNAPSHOT_BLOCK_BYTES;
     if (is_full || (!has_more && block.size > 0)) {

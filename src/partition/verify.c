@@ -10,6 +10,7 @@
 #include "partition/shard.h"
 #include "partition/verify_internal.h"
 #include "replication/consensus.h"
+#include "storage/kv_seal.h"
 
 enum {
     TICK_MS = 100,
@@ -204,6 +205,18 @@ void verify_suspect(struct verify *verify, uint32_t partition)
     verify->is_hurried = true;
 }
 
+/* Where a command or a snapshot has met damage. */
+static void suspect_spoiled(struct verify *verify)
+{
+    const struct keyspace *keyspace = &verify->shard->keyspace;
+    verify->seals_broken = seals_broken;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        uint64_t leaves = kv_take_spoiled(keyspace->partitions[i]);
+        verify->groups[i].suspects |= leaves;
+        verify->is_hurried |= leaves != 0;
+    }
+}
+
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
 static void rounds_step(struct verify *verify)
@@ -224,6 +237,9 @@ static void rounds_step(struct verify *verify)
 
 void verify_step(struct verify *verify)
 {
+    if (UNLIKELY(verify->seals_broken != seals_broken)) {
+        suspect_spoiled(verify);
+    }
     if (verify->reader.count > 0) {
         reader_step(&verify->reader);
     }

@@ -86,6 +86,7 @@ struct verify {
     uint64_t next_ms;
     uint32_t next_group;
     uint64_t last_id;
+    uint64_t seals_broken; /* when the partitions were last asked for spoiled keys */
     struct verify_stats stats;
     struct verify_finding findings[VERIFY_FINDINGS_MAX]; /* a ring, for people */
     uint64_t findings_count;                             /* ever */

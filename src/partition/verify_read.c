@@ -7,6 +7,7 @@
 #include "base/endian.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/seal.h"
 #include "io/log.h"
 #include "network/peers.h"
 #include "partition/shard.h"
@@ -39,7 +40,7 @@ struct reading {
     uint32_t cost;                     /* in this step, in entries */
     uint64_t kept[REPAIR_CHILDREN];    /* of the root's, when they were read */
     uint64_t written[REPAIR_CHILDREN]; /* what these should be, as the entries are now ... */
-    uint64_t read[REPAIR_CHILDREN];    /* ... and the same with the contents of what is large */
+    uint64_t read[REPAIR_CHILDREN];    /* ... and the same with their contents */
     struct buffer keys;                /* of struct repair_key */
     struct buffer hashes, block;       /* MEND, so far */
     struct buffer answers;             /* likewise */
@@ -128,8 +129,10 @@ void reader_begin(struct reader *reader, const struct verify_look *look, uint64_
 static void add_entry(void *context, uint64_t hash, const struct kv_entry *entry)
 {
     struct reading *reading = context;
-    uint64_t digest = kv_entry_digest(entry, hash);
-    uint64_t whole = digest + kv_entry_contents(entry, reading->look.salt, &reading->cost);
+    uint64_t broken = seals_broken;
+    uint64_t contents = kv_entry_contents(entry, reading->look.salt, &reading->cost);
+    uint64_t digest = kv_entry_digest(entry, hash) + (seals_broken != broken); /* not as written */
+    uint64_t whole = digest + contents;
     uint32_t child = reading->child % REPAIR_CHILDREN;
     reading->entries++;
     reading->cost++;

@@ -153,8 +153,10 @@ static void lent_send(struct loans *loans, struct loan *loan)
     struct buffer *filled = &loan->filled;
     if (filled->size == 0) {
         enum gap_result result = loan->source->fill(loan->source, filled);
-        ASSERT(result == GAP_MORE || result == GAP_DONE); /* nobody lends what he has borrowed */
-        loan->end = result == GAP_DONE ? SLICE_LAST : SLICE_MORE;
+        ASSERT(result != GAP_WAITS); /* nobody lends what he has borrowed */
+        loan->end = result == GAP_DONE   ? SLICE_LAST
+                    : result == GAP_MORE ? SLICE_MORE
+                                         : SLICE_UNKNOWN;
     }
     size_t left = filled->size - loan->filled_sent;
     size_t size = left < SLICE_BYTES_MAX ? left : SLICE_BYTES_MAX;
@@ -168,7 +170,7 @@ static void lent_send(struct loans *loans, struct loan *loan)
         memcpy(body + SLICE_HEAD_BYTES, filled->data + loan->filled_sent, size);
         peers_frame_end(loans->peers, loan->link, SLICE_HEAD_BYTES + size);
     }
-    if (body == NULL || kind == SLICE_LAST) { /* it had room: the link is gone */
+    if (body == NULL || kind != SLICE_MORE) { /* it had room: the link is gone */
         gaps_release(lent_end(loans, loan));
         return;
     }

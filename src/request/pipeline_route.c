@@ -513,7 +513,7 @@ void route_read(struct pipeline *pipeline, struct staged *staged)
     /* The common case without copies: one key, led here, under a lease, nothing before it. */
     bool is_strong = level == CONSISTENCY_STRONG || level == CONSISTENCY_ANY;
     if (staged->place.is_known && conn_owed(staged->conn) == 0 && command->last_key == 1 &&
-        is_strong) {
+        is_strong && LIKELY(pipeline->shard->disputed_count == 0)) {
         struct replica *replica =
             consensus_replica(pipeline->shard->consensus, staged->place.partition);
         if (replica_may_read(replica, pipeline->shard->consensus->now_ms)) {

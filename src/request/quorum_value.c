@@ -23,7 +23,7 @@ static bool may_differ(const struct command *command)
 static uint64_t version_of(const struct keyspace *keyspace, uint32_t partition, struct slice key)
 {
     const struct kv *kv = keyspace->partitions[partition];
-    const struct kv_entry *entry = kv_find(kv, key, kv_hash(kv, key), /* now_ms= */ 0);
+    const struct kv_entry *entry = kv_peek(kv, key, kv_hash(kv, key));
     return entry == NULL ? 0 : kv_entry_version(entry);
 }
 
@@ -38,7 +38,7 @@ static uint64_t versions_of(const struct shard *shard, const struct replica *rep
     }
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk); count++) {
         uint64_t version = version_of(&shard->keyspace, replica->group, argv[walk.at]);
-        versions = count == 0 ? version : XXH3_64bits_withSeed(&version, sizeof(version), versions);
+        versions = count == 0 ? version : hash_bytes(&version, sizeof(version), versions);
     }
     return count > 1 ? versions | OF_SEVERAL : versions;
 }
@@ -63,7 +63,7 @@ struct quorum_value quorum_value_of(struct shard *shard, const struct replica *r
         .gaps = reply.gaps,
     };
     if (!may_differ(command)) {
-        value.digest = XXH3_64bits(captured->data, captured->size) | 1;
+        value.digest = hash_bytes(captured->data, captured->size, 0) | 1;
     }
     if (shard_is_settled(shard, replica, command, argc, argv)) {
         value.flags |= QUORUM_VALUE_SETTLED;

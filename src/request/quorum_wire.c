@@ -11,7 +11,7 @@ uint32_t quorum_config_digest(const struct raft_config *config)
 {
     char bytes[RAFT_CONFIG_BYTES_MAX];
     size_t size = raft_config_encode(config, bytes);
-    return (uint32_t)XXH3_64bits(bytes, size);
+    return (uint32_t)hash_bytes(bytes, size, 0);
 }
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */

@@ -58,6 +58,7 @@ struct items_large *items_large_new(enum kv_type type, struct tree_heap *heap)
 struct items_large *items_large_copy(const struct items_large *large, struct tree_heap *heap)
 {
     struct items_large *copy = items_large_new(large->type, heap);
+    copy->key_hash = large->key_hash;
     copy->ranked = tree_share(&large->ranked);
     copy->members = tree_share(&large->members);
     stale_copy(copy, large);
@@ -80,6 +81,7 @@ struct items_large *items_large_freeze(const struct items_large *large, uint64_t
                                        uint64_t count)
 {
     struct items_large *frozen = items_large_new(large->type, large->heap);
+    frozen->key_hash = large->key_hash;
     frozen->ranked = tree_share_range(large->heap, &large->ranked, rank, count);
     if (large->type != KV_ZSET) {
         frozen->members = tree_share(&large->members);

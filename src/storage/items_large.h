@@ -24,6 +24,7 @@ struct items_large {
     struct kv_shared shared;
     enum kv_type type;
     struct tree_heap *heap; /* of the keyspace that it belongs to */
+    uint64_t key_hash;      /* of its key there */
     struct tree ranked, members;
     struct stale *stale; /* sorted sets: owned; NULL when `members` has only members (stale.h) */
 };

@@ -12,8 +12,7 @@ void items_prefetch(const struct items_wanted *wanted, uint32_t count)
     uint32_t trees_count = 0;
     ASSERT(count <= KV_PREFETCH_MAX);
     for (uint32_t i = 0; i < count; i++) {
-        const struct kv_entry *entry =
-            kv_find(wanted[i].kv, wanted[i].key, wanted[i].hash, /* now_ms= */ 0);
+        const struct kv_entry *entry = kv_peek(wanted[i].kv, wanted[i].key, wanted[i].hash);
         const struct items_large *large = entry == NULL ? NULL : kv_entry_large(entry);
         if (large != NULL && large->type != KV_LIST && large->type != KV_STREAM) {
             struct slice member = large->type == KV_ZSET ? wanted[i].last : wanted[i].first;

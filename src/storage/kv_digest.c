@@ -14,7 +14,6 @@
 #include "storage/kv_internal.h"
 
 enum {
-    SHORT_BYTES = 64,       /* of a value that each write can afford to read once more */
     WINDOW_BYTES = 1 << 20, /* of a long text, read at a time: some hundred microseconds */
     WINDOW_ITEMS = 4096,    /* of a large collection, likewise */
     BYTES_AS_ENTRY = 1024,  /* take as long to read as an entry does */
@@ -41,80 +40,33 @@ static inline uint64_t fold(uint64_t a, uint64_t b)
     return (uint64_t)product ^ (uint64_t)(product >> 64);
 }
 
-/* Of up to SHORT_BYTES: all of them in a few multiplications. */
-static inline uint64_t short_digest(const char *text, size_t size)
+/* Of what stands outside the entry: its size, and how many items it has. */
+static uint64_t shared_digest(const struct kv_entry *entry)
 {
-    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
-    const char *end = text + size;
-    uint64_t sum = size * UINT64_C(0xa0761d6478bd642f);
-    uint64_t first = 0;
-    uint64_t last = 0;
-    if (size >= 16) {
-        for (; end - text > 16; text += 16) {
-            sum = fold(load_u64(text) ^ sum, load_u64(text + 8) ^ odd);
-        }
-        first = load_u64(end - 16);
-        last = load_u64(end - 8);
-    } else if (size >= 8) {
-        first = load_u64(text);
-        last = load_u64(end - 8);
-    } else if (size >= 4) {
-        first = load_u32(text);
-        last = load_u32(end - 4);
-    } else if (size > 0) {
-        first = (unsigned char)text[0] | (uint64_t)(unsigned char)text[size / 2] << 8;
-        last = (unsigned char)end[-1];
-    }
-    return fold(first ^ sum, last ^ odd);
-}
-
-/* An integer has the digest of its text; what stands outside the entry that of its size, and of how
- * many items it has. */
-static uint64_t word_digest(const struct kv_entry *entry)
-{
-    if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0) {
-        const struct items_large *large = kv_entry_large(entry);
-        uint64_t count = large != NULL ? items_large_count(large) : 0;
-        return fold(kv_entry_value_size(entry) + 1, count ^ UINT64_C(0xa0761d6478bd642f));
-    }
-    struct kv_scratch scratch;
-    struct slice text = kv_entry_value(entry, &scratch);
-    return short_digest(text.data, text.size);
-}
-
-/* Of a longer value its size: the old one is in no cache when a new one comes. */
-static inline uint64_t value_digest(const struct kv_entry *entry)
-{
-    unsigned flags = kv_entry_flags(entry);
-    unsigned width = flags & KV_ENTRY_KEY_WIDTH;
-    unsigned form = (flags & KV_ENTRY_VALUE_FORM) >> 2;
-    if (UNLIKELY(form == 3)) {
-        return word_digest(entry);
-    }
-    const char *at = kv_entry_sizes(entry);
-    size_t key_size = kv_size_load(at, width);
-    at += (size_t)1 << width;
-    size_t size = kv_size_load(at, form);
-    at += ((size_t)1 << form) + key_size;
-    return size <= SHORT_BYTES ? short_digest(at, size) : size;
+    const struct items_large *large = kv_entry_large(entry);
+    uint64_t count = large != NULL ? items_large_count(large) : 0;
+    return fold(kv_entry_value_size(entry) + 1, count ^ UINT64_C(0xa0761d6478bd642f));
 }
 
 uint64_t(kv_entry_digest)(const struct kv_entry *entry, uint64_t hash)
 {
-    uint64_t type = (uint64_t)KV_ENTRY_TYPE << 48;
-    uint64_t version = entry->word & (kv_word_version_mask(entry->word) | type);
-    uint64_t expiry = kv_entry_expiry(entry) * UINT64_C(0xe7037ed1a0b428db);
-    return fold(value_digest(entry) + version * UINT64_C(0x9e3779b97f4a7c15),
-                hash ^ expiry ^ UINT64_C(0x8ebc6af09c88c6e3));
+    uint64_t sum =
+        (kv_word_version(entry->word) << 16 | entry->seal) * UINT64_C(0x9e3779b97f4a7c15);
+    if (UNLIKELY((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0)) {
+        sum += shared_digest(entry);
+    }
+    return fold(sum, hash ^ UINT64_C(0x8ebc6af09c88c6e3));
 }
 
-static uint64_t text_contents(struct slice text, uint64_t salt, uint32_t *cost)
+static uint64_t text_contents(const struct kv_entry *entry, uint64_t salt, uint32_t *cost)
 {
-    if (text.size > WINDOW_BYTES) {
-        text = slice_make(text.data + salt % (text.size - WINDOW_BYTES + 1), WINDOW_BYTES);
-    }
-    *cost += (uint32_t)(text.size / BYTES_AS_ENTRY);
-    return XXH3_64bits(text.data, text.size);
+    struct kv_scratch scratch;
+    struct slice text = kv_entry_value_unchecked(entry, &scratch);
+    size_t size = text.size < WINDOW_BYTES ? text.size : WINDOW_BYTES;
+    size_t offset = salt % (text.size - size + 1);
+    kv_entry_check_part(entry, offset, size);
+    *cost += (uint32_t)(size / BYTES_AS_ENTRY);
+    return hash_bytes(text.data + offset, size, 0);
 }
 
 static uint64_t items_contents(const struct kv_entry *entry, uint64_t salt, uint32_t *cost)
@@ -131,9 +83,9 @@ static uint64_t items_contents(const struct kv_entry *entry, uint64_t salt, uint
     for (; seen < WINDOW_ITEMS && items_next(&walk, &item); seen++) {
         uint64_t score = 0;
         memcpy(&score, &item.score, sizeof(score));
-        sum = fold(sum ^ XXH3_64bits(item.member.data, item.member.size),
+        sum = fold(sum ^ hash_bytes(item.member.data, item.member.size, 0),
                    UINT64_C(0x589965cc75374cc3) ^ score ^
-                       XXH3_64bits(item.value.data, item.value.size));
+                       hash_bytes(item.value.data, item.value.size, 0));
     }
     *cost += seen / ITEMS_AS_ENTRY;
     return sum;
@@ -141,12 +93,27 @@ static uint64_t items_contents(const struct kv_entry *entry, uint64_t salt, uint
 
 uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, uint32_t *cost)
 {
-    if (UNLIKELY(kv_entry_large(entry) != NULL)) {
-        return items_contents(entry, salt, cost);
+    uint32_t sum = kv_entry_sum(entry);
+    if (UNLIKELY(entry->seal != seal_16(sum))) {
+        seals_broken += 1;
+        return sum;
     }
-    struct kv_scratch scratch;
-    struct slice text = kv_entry_value(entry, &scratch);
-    return text.size <= SHORT_BYTES ? 0 : text_contents(text, salt, cost);
+    if (LIKELY((kv_entry_flags(entry) & KV_ENTRY_VALUE_FORM) == 0)) {
+        return sum;
+    }
+    uint64_t broken = seals_broken;
+    uint64_t more = 0;
+    if (kv_entry_large(entry) != NULL) {
+        more = items_contents(entry, salt, cost);
+    } else if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0) {
+        more = text_contents(entry, salt, cost);
+    } else {
+        *cost += (uint32_t)(kv_entry_value_size(entry) / BYTES_AS_ENTRY);
+    }
+    if (UNLIKELY(seals_broken != broken)) {
+        kv_entry_spoil(entry);
+    }
+    return sum + more;
 }
 
 /* ── of a range ──────────────────────────────────────────────────────────────────────────────── */
@@ -172,45 +139,4 @@ bool kv_range(const struct kv *kv, uint64_t *from, uint64_t last, uint32_t budge
     *from = has_more ? item->hash : last;
     kv_walk_end(&walk);
     return has_more;
-}
-
-/* ── for tests ───────────────────────────────────────────────────────────────────────────────── */
-
-/* Bytes of the value that can be any; size 0: it has none. */
-static struct slice loose_bytes(const struct kv_entry *entry, struct kv_scratch *scratch)
-{
-    if (kv_entry_type(entry) == KV_STRING) {
-        struct slice text = kv_entry_value(entry, scratch);
-        bool is_integer = text.data == scratch->bytes;
-        struct slice key = kv_entry_key_slice(entry);
-        return is_integer ? slice_make(key.data + key.size, sizeof(uint64_t)) : text;
-    }
-    struct items items;
-    struct item item;
-    if (kv_entry_type(entry) == KV_STREAM) {
-        return slice_make(NULL, 0); /* its rows are read with trust in their form */
-    }
-    items_of(&items, entry);
-    if (!items_at(&items, items_count(&items) / 2, &item)) {
-        return slice_make(NULL, 0);
-    }
-    return item.value.size > 0 ? item.value : item.member;
-}
-
-bool kv_corrupt(struct kv *kv, struct slice key, uint64_t hash, uint64_t now_ms)
-{
-    const struct kv_entry *found = kv_find(kv, key, hash, now_ms);
-    if (found == NULL) {
-        return false;
-    }
-    struct kv_entry *entry = (struct kv_entry *)(uintptr_t)found;
-    struct kv_scratch scratch;
-    struct slice bytes = loose_bytes(entry, &scratch);
-    if (bytes.size == 0) {
-        entry->word ^= 1; /* its version */
-        return true;
-    }
-    char *byte = (char *)(uintptr_t)bytes.data + bytes.size / 2;
-    *byte = (char)(*byte ^ 1);
-    return true;
 }

@@ -5,9 +5,9 @@
  * sum of them for each of KV_DIGESTS ranges of hashes, up to date with every write.  Two replicas
  * that have applied the same entries of the log have the same sums.
  *
- * Only short values count with their text.  A longer one counts with its size, and a collection in
- * trees with the number of its items: to take it out of a sum it would have to be read again.  Its
- * version says which write it is of; its contents are read when the partition is compared
+ * A value inside the entry counts with the entry's seal (kv_seal.h), a long text with its size, and
+ * a collection in trees with the number of its items: so no write reads the value that it replaces.
+ * The version says which write it is of; contents are read when the partition is compared
  * (kv_entry_contents).
  *
  * Read next: repair/tree.h, partition/verify.h.
@@ -28,9 +28,8 @@ uint64_t kv_entry_digest(const struct kv_entry *entry, uint64_t hash);
 #ifdef MINIDB_NO_DIGESTS /* only to measure what they cost (bench/replica_bench.py) */
 #define kv_entry_digest(entry, hash) ((void)(entry), (void)(hash), UINT64_C(0))
 #endif
-/* Of what the digest above leaves out: the contents of a longer value; 0: it leaves out nothing.
- * Of a very large one a part, chosen by `salt`: the same on every replica.  Adds to *cost how many
- * usual entries took as long. */
+/* Of what the entry holds now; its seals are checked.  Of a very large value a part, chosen by
+ * `salt`: the same on every replica.  Adds to *cost how many usual entries took as long. */
 uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, uint32_t *cost);
 
 /* Hands the entries with *from <= hash <= last to `fn`, in the order of their hashes: `budget`, and
@@ -39,6 +38,7 @@ typedef void kv_range_fn(void *context, uint64_t hash, const struct kv_entry *en
 bool kv_range(const struct kv *kv, uint64_t *from, uint64_t last, uint32_t budget, kv_range_fn *fn,
               void *context);
 
-/* For tests: flips one bit of what a key holds, as bad memory does, and changes nothing else.
- * False: there is no such key. */
-bool kv_corrupt(struct kv *kv, struct slice key, uint64_t hash, uint64_t now_ms);
+/* For tests: flips one bit of what a key holds, or zeroes half of it, as bad memory does, and
+ * changes nothing else.  False: there is no such key. */
+enum kv_harm { KV_HARM_FLIP, KV_HARM_ZERO };
+bool kv_corrupt(struct kv *kv, struct slice key, uint64_t hash, enum kv_harm harm);

@@ -8,6 +8,8 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "storage/items_large.h"
+#include "storage/kv_block.h"
+#include "storage/kv_seal.h"
 
 enum { MOVED_BYTES_MAX = 14336 }; /* larger ones have pages of their own */
 
@@ -24,9 +26,7 @@ static size_t inline_size(const struct kv_entry *entry, unsigned form);
 static struct kv_shared *entry_shared(const struct kv_entry *entry);
 static struct kv_block *entry_block(const struct kv_entry *entry);
 
-static struct kv_block *block_new(struct slice text);
 static void shared_unref(const struct kv_entry *entry);
-static size_t block_class(uint32_t size);
 
 static void store_u48(char *at, uint64_t value);
 static bool text_is_worth_binary(struct slice text, uint64_t *out);
@@ -44,7 +44,8 @@ void kv_entry_plan(struct kv_entry_plan *plan, struct slice key, struct slice va
     if (flags >> KV_ENTRY_TYPE_SHIFT != KV_STRING) {
         ASSERT(value.size <= KV_INLINE_VALUE_MAX);
         plan->flags |= value.size > UINT8_MAX ? 1 << 2 : 0;
-    } else if ((flags & KV_ENTRY_RAW) == 0 && text_is_worth_binary(value, &plan->word)) {
+    } else if ((flags & KV_ENTRY_RAW) == 0 && key.size <= KV_INTEGER_KEY_MAX &&
+               text_is_worth_binary(value, &plan->word)) {
         plan->flags |= KV_ENTRY_WORD;
     } else if (value.size > KV_INLINE_VALUE_MAX) {
         plan->flags |= KV_ENTRY_WORD | KV_ENTRY_SHARED;
@@ -79,6 +80,7 @@ void kv_entry_plan_from(struct kv_entry_plan *plan, const struct kv_entry *entry
         .expire_ms = expire_ms,
         .version = version,
         .flags = kv_entry_flags(entry) & keep,
+        .flaw = kv_entry_flaw(entry),
     };
     if ((plan->flags & KV_ENTRY_SHARED) != 0) {
         plan->shared = entry_shared(entry);
@@ -94,7 +96,7 @@ void kv_entry_plan_from(struct kv_entry_plan *plan, const struct kv_entry *entry
 static void plan_finish(struct kv_entry_plan *plan)
 {
     ASSERT(plan->key.size <= UINT32_MAX);
-    size_t size = sizeof(struct kv_entry) + plan->key.size;
+    size_t size = KV_ENTRY_HEADER_BYTES + plan->key.size;
     unsigned width = plan->key.size <= UINT8_MAX ? 0 : plan->key.size <= UINT16_MAX ? 1 : 2;
     plan->flags |= width;
     size += (size_t)1 << width;
@@ -132,6 +134,7 @@ struct kv_entry *kv_entry_new(const struct kv_entry_plan *plan)
     struct kv_entry *entry = mem_alloc(kv_size_class(plan->size));
     ASSERT((uintptr_t)entry >> 48 == 0);
     plan_write(plan, entry);
+    kv_entry_seal(entry, plan->flaw);
     ASSERT_SLOW(entry_size(entry) == plan->size);
     return entry;
 }
@@ -171,7 +174,7 @@ static void plan_write(const struct kv_entry_plan *plan, struct kv_entry *entry)
         if (shared != NULL) {
             shared->refs += 1;
         } else {
-            shared = &block_new(plan->text)->shared;
+            shared = &kv_block_new(plan->text)->shared;
         }
         word = (uint64_t)(uintptr_t)shared;
     }
@@ -204,6 +207,7 @@ bool kv_entry_patch(struct kv_entry *entry, const struct kv_entry_plan *plan, ui
     if (plan->text.size > 0) {
         memcpy(at, plan->text.data, plan->text.size);
     }
+    kv_entry_seal(entry, plan->flaw);
     *text_bytes += plan->text.size - old_text_size;
     return true;
 }
@@ -216,6 +220,7 @@ bool kv_entry_overwrite(struct kv_entry *entry, const struct kv_entry_plan *plan
     }
     if (plan->from == entry) {
         entry_set_expiry(entry, plan->expire_ms, plan->version);
+        kv_entry_seal(entry, plan->flaw);
         return true;
     }
     uintptr_t begin = (uintptr_t)entry;
@@ -228,6 +233,7 @@ bool kv_entry_overwrite(struct kv_entry *entry, const struct kv_entry_plan *plan
         return false; /* the new text may lie in the old block */
     }
     plan_write(plan, entry);
+    kv_entry_seal(entry, plan->flaw);
     return true;
 }
 
@@ -237,7 +243,7 @@ static void entry_set_expiry(struct kv_entry *entry, uint64_t expire_ms, uint64_
     ASSERT(version <= KV_U48_MAX);
     size_t had = (kv_entry_flags(entry) & KV_ENTRY_EXPIRES) != 0 ? 6 : 0;
     size_t has = expire_ms != KV_NO_EXPIRY ? 6 : 0;
-    size_t tail = entry_size(entry) - sizeof(struct kv_entry) - had;
+    size_t tail = entry_size(entry) - KV_ENTRY_HEADER_BYTES - had;
     unsigned flags = kv_entry_flags(entry) & ~(unsigned)(KV_ENTRY_EXPIRES | KV_ENTRY_STAMPED);
     if (had != has) {
         memmove(entry->bytes + has, entry->bytes + had, tail);
@@ -247,6 +253,13 @@ static void entry_set_expiry(struct kv_entry *entry, uint64_t expire_ms, uint64_
         store_u48(entry->bytes, expire_ms);
     }
     entry->word = version | (uint64_t)flags << 48;
+}
+
+void kv_entry_set_version(struct kv_entry *entry, uint64_t version)
+{
+    uint16_t flaw = kv_entry_flaw(entry);
+    entry->word = (entry->word & ~(KV_U48_MAX | (uint64_t)KV_ENTRY_STAMPED << 48)) | version;
+    kv_entry_seal(entry, flaw);
 }
 
 void kv_entry_free(struct kv_entry *entry)
@@ -278,46 +291,28 @@ void *kv_entry_own_text(const struct kv_entry *entry)
         return NULL;
     }
     struct kv_block *block = entry_block(entry);
-    return block->shared.refs == 1 && block_class(block->size) <= MOVED_BYTES_MAX ? block : NULL;
+    return block->shared.refs == 1 && kv_block_memory(block->size) <= MOVED_BYTES_MAX ? block
+                                                                                      : NULL;
 }
 
 void kv_entry_move_text(struct kv_entry *entry)
 {
     struct kv_block *block = entry_block(entry);
     ASSERT(block->shared.refs == 1);
-    block = mem_move(block, block_class(block->size));
+    block = mem_move(block, kv_block_memory(block->size));
     store_u64((char *)(uintptr_t)entry_value_at(entry), (uint64_t)(uintptr_t)block);
 }
 
 /* ── blocks ──────────────────────────────────────────────────────────────────────────────────── */
-
-static struct kv_block *block_new(struct slice text)
-{
-    struct kv_block *block = mem_alloc(block_class((uint32_t)text.size));
-    block->shared.refs = 1;
-    block->size = (uint32_t)text.size;
-    memcpy(block->bytes, text.data, text.size);
-    return block;
-}
 
 static void shared_unref(const struct kv_entry *entry)
 {
     struct items_large *large = kv_entry_large(entry);
     if (large != NULL) {
         items_large_unref(large);
-        return;
+    } else {
+        kv_block_unref(entry_block(entry));
     }
-    struct kv_block *block = entry_block(entry);
-    ASSERT(block->shared.refs > 0);
-    block->shared.refs -= 1;
-    if (block->shared.refs == 0) {
-        mem_free_sized(block, block_class(block->size));
-    }
-}
-
-static size_t block_class(uint32_t size)
-{
-    return kv_size_class(sizeof(struct kv_block) + size);
 }
 
 bool kv_entry_has_room(const struct kv_entry *entry, size_t size)
@@ -326,7 +321,7 @@ bool kv_entry_has_room(const struct kv_entry *entry, size_t size)
         return false;
     }
     uint32_t old_size = entry_block(entry)->size;
-    return size <= old_size || block_class((uint32_t)size) == block_class(old_size);
+    return size <= old_size || kv_block_memory(size) == kv_block_memory(old_size);
 }
 
 /* What others share stays as it is. */
@@ -335,16 +330,12 @@ size_t kv_entry_write(struct kv_entry *entry, size_t offset, struct slice part)
     struct kv_block *block = entry_block(entry);
     if (block->shared.refs > 1) {
         block->shared.refs -= 1;
-        block = block_new(slice_make(block->bytes, block->size));
+        block = kv_block_copy(block);
         store_u64((char *)(uintptr_t)entry_value_at(entry), (uint64_t)(uintptr_t)&block->shared);
     }
     size_t old_size = block->size;
-    size_t size = offset + part.size > old_size ? offset + part.size : old_size;
-    ASSERT(block_class((uint32_t)size) == block_class(block->size));
-    memset(block->bytes + old_size, 0, size - old_size);
-    memcpy(block->bytes + offset, part.data, part.size);
-    block->size = (uint32_t)size;
-    return size - old_size;
+    kv_block_write(block, offset, part);
+    return block->size - old_size;
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
@@ -428,7 +419,22 @@ struct slice kv_entry_key(const struct kv_entry *entry)
     return kv_entry_key_slice(entry);
 }
 
+void kv_entry_check_part(const struct kv_entry *entry, size_t offset, size_t size)
+{
+    if (entry != NULL && UNLIKELY((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0)) {
+        kv_block_check(entry_block(entry), offset, size);
+    }
+}
+
 struct slice kv_entry_value(const struct kv_entry *entry, struct kv_scratch *scratch)
+{
+    if (UNLIKELY((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0)) {
+        kv_block_check(entry_block(entry), 0, UINT32_MAX);
+    }
+    return kv_entry_value_unchecked(entry, scratch);
+}
+
+struct slice kv_entry_value_unchecked(const struct kv_entry *entry, struct kv_scratch *scratch)
 {
     unsigned flags = kv_entry_flags(entry);
     unsigned form = (flags & KV_ENTRY_VALUE_FORM) >> 2;
@@ -479,7 +485,7 @@ size_t kv_entry_memory(const struct kv_entry *entry)
     size_t size = kv_size_class(entry_size(entry));
     if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0) {
         size += kv_entry_large(entry) != NULL ? sizeof(struct items_large)
-                                              : block_class(entry_block(entry)->size);
+                                              : kv_block_memory(entry_block(entry)->size);
     }
     return size;
 }

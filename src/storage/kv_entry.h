@@ -2,7 +2,8 @@
  * kv_entry.h — one key with its value: a single allocation with a compact header.
  *
  *    0  u64  version (low 48 bits) and flags (high 16 bits)
- *    8  u48  expiry in milliseconds          only with KV_ENTRY_EXPIRES
+ *    8  u16  seal (kv_seal.h)
+ *   10  u48  expiry in milliseconds          only with KV_ENTRY_EXPIRES
  *       u8 | u16 | u32  key size             width by KV_ENTRY_KEY_WIDTH
  *       u8 | u16        value size           only when the value is inline text
  *       key
@@ -18,7 +19,7 @@
  * hint, no contents: replicas differ in it.
  *
  * An integer is kept in binary when that is shorter than its text.  Text over KV_INLINE_VALUE_MAX
- * bytes lives in a reference-counted block of its own, so that copies kept for views share it.  A
+ * bytes lives in a block of its own (kv_block.h), so that copies kept for views share it.  A
  * small collection is text (packed.h), a large one is shared like long text (items_large.h).
  *
  * What an entry will look like is computed first (struct kv_entry_plan); the same plan either fills
@@ -35,6 +36,7 @@
 
 enum {
     KV_INLINE_VALUE_MAX = 4096, /* longer text gets a block of its own */
+    KV_INTEGER_KEY_MAX = 255,   /* under a longer key an integer stays text */
     KV_EMBSTR_MAX = 44,         /* Redis's bound for "embstr" */
 };
 
@@ -72,18 +74,15 @@ enum {
 
 struct kv_entry {
     uint64_t word; /* version and flags */
+    uint16_t seal;
     char bytes[];
 };
+
+enum { KV_ENTRY_HEADER_BYTES = offsetof(struct kv_entry, bytes) };
 
 /* What an entry's word may point to: begins a kv_block, or the items_large of a collection. */
 struct kv_shared {
     uint32_t refs; /* entries that point here */
-};
-
-struct kv_block {
-    struct kv_shared shared;
-    uint32_t size;
-    char bytes[];
 };
 
 /* The rounded size of an allocation: jemalloc's classes (multiples of 16 up to 128, then four per
@@ -162,12 +161,6 @@ static inline void kv_entry_stamp(const struct kv_entry *entry, uint64_t now_s)
     ((struct kv_entry *)(uintptr_t)entry)->word = (word & ~mask) | (now_s << KV_STAMP_SHIFT & mask);
 }
 
-/* It has no stamp then. */
-static inline void kv_entry_set_version(struct kv_entry *entry, uint64_t version)
-{
-    entry->word = (entry->word & ~(KV_U48_MAX | (uint64_t)KV_ENTRY_STAMPED << 48)) | version;
-}
-
 static inline uint64_t kv_load_u48(const char *at)
 {
     return load_u32(at) | (uint64_t)load_u16(at + 4) << 32;
@@ -225,7 +218,8 @@ struct kv_entry_plan {
     uint64_t expire_ms;
     uint64_t version;
     unsigned flags;
-    size_t size; /* bytes of the entry, not rounded */
+    uint16_t flaw; /* of the seal of `from` */
+    size_t size;   /* bytes of the entry, not rounded */
 };
 
 /* `flags`: KV_ENTRY_RAW, KV_ENTRY_TOMBSTONE, a type other than KV_STRING (then the value is packed
@@ -249,6 +243,9 @@ MUST_USE bool kv_entry_patch(struct kv_entry *entry, const struct kv_entry_plan 
 /* Overwrites in place when the plan rounds to the same size and does not borrow from the entry
  * (or is nothing but the entry itself with another expiry and version). */
 MUST_USE bool kv_entry_overwrite(struct kv_entry *entry, const struct kv_entry_plan *plan);
+
+/* It has no stamp then. */
+void kv_entry_set_version(struct kv_entry *entry, uint64_t version);
 
 /* The same entry in another place; the old one is freed.  Nobody else may know it. */
 struct kv_entry *kv_entry_move(struct kv_entry *entry);

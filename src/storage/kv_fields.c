@@ -69,6 +69,7 @@ uint32_t kv_expire_fields(struct kv *kv, uint64_t hash, uint64_t time_ms, uint64
     if (LIKELY(kv->expiring_hashes == 0)) {
         return 0;
     }
+    uint64_t broken = seals_broken;
     struct kv_walk walk;
     kv_walk_begin(&walk, &kv->table, hash);
     uint32_t count = kv_walk_range(&walk, hash, hash);
@@ -81,5 +82,8 @@ uint32_t kv_expire_fields(struct kv *kv, uint64_t hash, uint64_t time_ms, uint64
         }
     }
     kv_walk_end(&walk);
+    if (UNLIKELY(seals_broken != broken)) {
+        kv_spoil(kv, hash);
+    }
     return removed;
 }

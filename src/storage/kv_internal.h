@@ -8,6 +8,7 @@
  *   kv_idle.c     for how long they were not used
  *   kv_database.c what belongs to which database
  *   kv_digest.c   digests of ranges, for comparing replicas
+ *   kv_seal.c     entries whose memory has changed
  *   kv_view.c     views: what they keep, how they walk
  *   kv_expiry.c   which keys are due
  *   kv_fields.c   hashes whose fields expire
@@ -40,6 +41,7 @@ struct kv {
     bool is_wheel_ahead;        /* the clock was set back: `wheel` finds what is due too late */
     unsigned generation;        /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
 
+    uint64_t spoiled;       /* for kv_take_spoiled */
     uint64_t edited_due_ms; /* kv_entry_due_ms before kv_edit_begin */
 
     struct kv_stats stats;

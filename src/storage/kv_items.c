@@ -30,6 +30,7 @@ void kv_put_large(struct kv *kv, struct slice key, uint64_t hash, struct items_l
 {
     ASSERT(large->heap == &kv->heap);
     struct kv_entry_plan plan;
+    large->key_hash = hash;
     kv_entry_plan_large(&plan, key, large, expire_ms, version);
     kv_put_plan(kv, &plan, hash);
     items_large_unref(large);

@@ -74,11 +74,17 @@ void kv_reserve(struct kv *kv, uint64_t keys)
 
 /* ── finding ─────────────────────────────────────────────────────────────────────────────────── */
 
+const struct kv_entry *kv_peek(const struct kv *kv, struct slice key, uint64_t hash)
+{
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    return place.bucket == NULL ? NULL : kv_place_entry(place);
+}
+
 const struct kv_entry *kv_find(const struct kv *kv, struct slice key, uint64_t hash,
                                uint64_t now_ms)
 {
     struct kv_place place = kv_table_find(&kv->table, key, hash);
-    if (place.bucket == NULL) {
+    if (place.bucket == NULL || !kv_entry_check(kv_place_entry(place))) {
         return NULL;
     }
     const struct kv_entry *entry = kv_place_entry(place);
@@ -289,7 +295,7 @@ static uint32_t drop_hash(struct kv *kv, uint64_t hash, bool only_expired, uint6
     uint32_t dropped = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct kv_entry *entry = walk.items[i].entry;
-        if (!only_expired || kv_entry_is_expired(entry, time_ms)) {
+        if (!only_expired || (kv_entry_is_expired(entry, time_ms) && kv_entry_check(entry))) {
             kv_remove_place(kv, kv_table_find(&kv->table, kv_entry_key_slice(entry), hash), hash);
             dropped += 1;
         }

@@ -76,7 +76,9 @@ void kv_prefetch_sums(const struct kv *kv, uint64_t hash);
 /* About so many keys are going to be put into an empty kv. */
 void kv_reserve(struct kv *kv, uint64_t keys);
 
-/* The entry, or NULL when missing or expired at now_ms. */
+/* The entry as it is, whatever its expiry and its seal; or NULL. */
+const struct kv_entry *kv_peek(const struct kv *kv, struct slice key, uint64_t hash);
+/* The entry, or NULL when missing, expired at now_ms, or damaged (kv_seal.h). */
 const struct kv_entry *kv_find(const struct kv *kv, struct slice key, uint64_t hash,
                                uint64_t now_ms);
 /* Inserts or replaces.  `value` may point into the entry being replaced.  expire_ms: absolute
@@ -163,6 +165,10 @@ struct slice kv_entry_key(const struct kv_entry *entry);
 /* The value's text; points into the entry or into `scratch`.  Of a collection its packed text; a
  * large one has none. */
 struct slice kv_entry_value(const struct kv_entry *entry, struct kv_scratch *scratch);
+/* The same in constant time: the seals of a long text are left to kv_entry_check_part, for the
+ * bytes that are used.  There `entry` may be NULL, and the bytes may lie behind the end. */
+struct slice kv_entry_value_unchecked(const struct kv_entry *entry, struct kv_scratch *scratch);
+void kv_entry_check_part(const struct kv_entry *entry, size_t offset, size_t size);
 uint64_t kv_entry_version(const struct kv_entry *entry);
 uint64_t kv_entry_expire_ms(const struct kv_entry *entry); /* KV_NO_EXPIRY when none */
 /* Expired, or a hash all of whose fields have. */
@@ -207,6 +213,8 @@ const struct kv_entry *kv_view_next(struct kv_view *view);
 void kv_view_part_begin(struct kv_view *view, const struct kv_entry *entry);
 const struct kv_entry *kv_view_part(struct kv_view *view, uint64_t **out_rank);
 void kv_view_part_end(struct kv_view *view);
+/* What the view has shown of this key was damaged: kv_spoil. */
+void kv_view_spoil(struct kv_view *view, struct slice key);
 /* Bytes kept for this view only. */
 uint64_t kv_view_kept_bytes(const struct kv_view *view);
 void kv_view_end(struct kv_view *view);

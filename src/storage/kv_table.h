@@ -32,7 +32,7 @@
 #pragma once
 
 #include "base/hash.h"
-#include "storage/kv_entry.h"
+#include "storage/kv_seal.h"
 
 enum {
     KV_BUCKET_SLOTS = 7,
@@ -201,9 +201,13 @@ static inline int kv_bucket_find(const struct kv_bucket *bucket, struct slice ke
     for (; matches != 0; matches &= matches - 1) {
         unsigned slot = (unsigned)__builtin_ctzll(matches) >> 3;
         uint64_t word = bucket->slots[slot];
-        if (word >> 48 == tag && word != 0 && kv_entry_has_key(kv_slot_entry(word), key)) {
+        if (word >> 48 != tag || word == 0) {
+            continue;
+        }
+        if (LIKELY(kv_entry_has_key(kv_slot_entry(word), key))) {
             return (int)slot;
         }
+        (void)kv_entry_check(kv_slot_entry(word)); /* its name may have been this one */
     }
     return -1;
 }

@@ -141,6 +141,11 @@ uint32_t kv_views_count(const struct kv *kv)
     return kv->views_count;
 }
 
+void kv_view_spoil(struct kv_view *view, struct slice key)
+{
+    kv_spoil(view->kv, kv_hash(view->kv, key));
+}
+
 /* ── keeping ─────────────────────────────────────────────────────────────────────────────────── */
 
 bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_entry *old)

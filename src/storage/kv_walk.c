@@ -175,6 +175,9 @@ static void gather_bucket(struct kv_walk *walk, const struct gather *gather,
         }
         struct kv_entry *entry = kv_slot_entry(word);
         uint64_t hash = kv_hash_of(walk->table, entry);
+        if (UNLIKELY(kv_tag(hash, gather->segment->depth) != tag)) {
+            kv_name_is_damaged();
+        }
         if (hash >= gather->low && hash <= gather->high) {
             walk_push(walk, entry, hash);
         }

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "storage/items_large.h"
 #include "storage/kv_digest.h"
+#include "storage/kv_seal.h"
 #include "storage/packed.h"
 #include "storage/snapshot_format.h"
 
@@ -20,6 +21,7 @@ static void write_entry(const struct kv_entry *entry, struct slice value, bool g
     size_t room = SNAPSHOT_ENTRY_HEADER_BYTES_MAX + kv_entry_key(entry).size + value.size;
     size_t size = snapshot_entry_write(entry, value, goes_on, buffer_reserve(out, room));
     ASSERT(size <= room);
+    (void)kv_entry_check(entry);
     out->size += size;
 }
 
@@ -45,7 +47,11 @@ static bool write_part(struct kv_view *view, struct buffer *out)
     if (LIKELY(entry == NULL)) {
         return false;
     }
+    uint64_t broken = seals_broken;
     bool has_written = write_items(entry, rank, out);
+    if (UNLIKELY(seals_broken != broken)) {
+        kv_view_spoil(view, kv_entry_key(entry));
+    }
     if (!has_written) {
         kv_view_part_end(view);
     }
@@ -71,7 +77,11 @@ bool snapshot_block_fill(struct kv_view *view, uint32_t budget_entries, size_t b
             ASSERT(has_any);
         } else {
             struct kv_scratch scratch;
+            uint64_t broken = seals_broken;
             write_entry(entry, kv_entry_value(entry, &scratch), /* goes_on= */ false, out);
+            if (UNLIKELY(seals_broken != broken)) {
+                kv_view_spoil(view, kv_entry_key(entry));
+            }
         }
         *out_entries += 1;
     }

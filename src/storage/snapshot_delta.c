@@ -56,7 +56,7 @@ static struct slice reading_peek(const struct reading *reading, struct snapshot_
 
 static void reading_pass(struct reading *reading, struct slice bytes)
 {
-    reading->digest = XXH3_64bits_withSeed(bytes.data, bytes.size, reading->digest);
+    reading->digest = hash_bytes(bytes.data, bytes.size, reading->digest);
     reading->bytes += bytes.size;
     reading->at += bytes.size;
 }

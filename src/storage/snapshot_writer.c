@@ -21,6 +21,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/seal.h"
 #include "io/io.h"
 #include "storage/kv_store.h"
 #include "storage/snapshot_block.h"
@@ -424,10 +425,14 @@ static void encode(struct snapshot_writer *writer, uint32_t budget)
     size_t open_bytes = buffer->size - writer->block_at;
     ASSERT(open_bytes < SNAPSHOT_BLOCK_BYTES);
     uint32_t entries = 0;
+    uint64_t broken = seals_broken;
     bool has_more = snapshot_block_fill(writer->view, budget, SNAPSHOT_BLOCK_BYTES - open_bytes,
                                         buffer, &entries);
     writer->block_entries += entries;
-    if (!has_more) {
+    if (UNLIKELY(seals_broken != broken)) { /* the files that there are hold it right */
+        writer->error = -EHWPOISON;
+        writer->is_full = true;
+    } else if (!has_more) {
         block_end(writer);
         char *to = buffer_reserve(buffer, SNAPSHOT_FOOTER_BYTES);
         snapshot_footer_write(to, &writer->totals);
@@ -443,6 +448,10 @@ static void encode(struct snapshot_writer *writer, uint32_t budget)
 /* Hands the full buffer to the disk and begins a block in the other one. */
 static void write_start(struct snapshot_writer *writer)
 {
+    if (UNLIKELY(writer->error != 0)) {
+        abandon(writer, writer->error);
+        return;
+    }
     ASSERT(writer->is_full && writer->file >= 0);
     struct buffer *full = &writer->buffers[writer->filling];
     writer->op.file = writer->file;

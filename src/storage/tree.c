@@ -48,7 +48,8 @@ struct tree_sums tree_node_sums(const struct tree_node *node)
 {
     if (node->level == 0) {
         const struct tree_leaf *leaf = tree_leaf_of(node);
-        return (struct tree_sums){ node->count, leaf->bytes, node->size, tree_leaf_weight(leaf) };
+        return (struct tree_sums){ node->count, leaf->bytes - node->count * TREE_SEAL_BYTES,
+                                   node->size, tree_leaf_weight(leaf) };
     }
     const struct tree_inner *inner = tree_inner_of(node);
     return (struct tree_sums){ inner->items, inner->bytes, inner->memory + node->size,
@@ -126,7 +127,10 @@ static bool way_to_key(struct tree_walk *way, const struct tree *tree, uint64_t 
 static uint32_t way_item(const struct tree_walk *way, struct tree_item *out_item)
 {
     uint32_t last = way->depth - 1;
-    return tree_leaf_item(tree_leaf_of(way->nodes[last]), way->at[last], way->offset, out_item);
+    uint32_t size =
+        tree_leaf_item(tree_leaf_of(way->nodes[last]), way->at[last], way->offset, out_item);
+    tree_leaf_check(out_item);
+    return size;
 }
 
 bool tree_find(const struct tree *tree, uint64_t order, struct slice key,

@@ -14,6 +14,8 @@
  * be.  No operation looks at more than a few nodes: what is no longer needed becomes trash, and
  * tree_reclaim gives it back little by little.
  *
+ * Each item has a seal, which is checked whenever the item is read (base/seal.h).
+ *
  * Deterministic; no clock, no I/O.  Owned by one data thread.
  */
 #pragma once

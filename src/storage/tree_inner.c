@@ -60,6 +60,7 @@ static struct slice first_key(const struct tree_node *node)
     }
     struct tree_item item;
     (void)tree_leaf_item(tree_leaf_of(node), 0, 0, &item);
+    tree_leaf_check(&item);
     return item.key;
 }
 

@@ -39,7 +39,7 @@ static uint32_t column_sum(const char *sizes, uint32_t count, size_t width)
 /* Bytes of the items [begin, end). */
 static uint32_t leaf_span(const struct tree_leaf *leaf, uint32_t begin, uint32_t end)
 {
-    uint32_t span = 0;
+    uint32_t span = (end - begin) * TREE_SEAL_BYTES;
     for (unsigned column = LEAF_VALUE_SIZES; column < LEAF_COLUMNS; column++) {
         size_t width = leaf->node.widths[column];
         const char *sizes = leaf->columns + leaf_column(leaf, column) + begin * width;
@@ -60,11 +60,35 @@ uint32_t tree_leaf_item(const struct tree_leaf *leaf, uint32_t at, uint32_t offs
 {
     uint32_t key_size = leaf_size(leaf, LEAF_KEY_SIZES, at);
     uint32_t value_size = leaf_size(leaf, LEAF_VALUE_SIZES, at);
-    const char *key = (const char *)leaf + leaf_data(leaf, offset) - key_size - value_size;
+    uint32_t size = key_size + value_size + TREE_SEAL_BYTES;
+    const char *key = (const char *)leaf + leaf_data(leaf, offset) - size;
     out_item->order = leaf_order(leaf, at);
     out_item->key = slice_make(key, key_size);
     out_item->value = slice_make(key + key_size, value_size);
-    return key_size + value_size;
+    return size;
+}
+
+static inline void check(uint64_t order, const char *key, size_t size)
+{
+    if (UNLIKELY(key[size] != leaf_seal(order, key, size))) {
+        seals_broken += 1;
+    }
+}
+
+void tree_leaf_check(const struct tree_item *item)
+{
+    check(item->order, item->key.data, item->key.size + item->value.size);
+}
+
+/* A search that a damaged item has led astray ends beside that item. */
+static void check_neighbours(const struct tree_leaf *leaf, uint32_t place)
+{
+    uint32_t at = place - (place > 0);
+    for (uint32_t offset = tree_leaf_offset(leaf, at); at <= place && at < leaf->node.count; at++) {
+        struct tree_item item;
+        offset += tree_leaf_item(leaf, at, offset, &item);
+        tree_leaf_check(&item);
+    }
 }
 
 uint32_t tree_leaf_keys(const struct tree_leaf *leaf, uint32_t at, uint32_t offset, uint32_t count,
@@ -74,7 +98,9 @@ uint32_t tree_leaf_keys(const struct tree_leaf *leaf, uint32_t at, uint32_t offs
     const char *key = end;
     for (uint32_t i = 0; i < count; i++) {
         uint32_t key_size = leaf_size(leaf, LEAF_KEY_SIZES, at + i);
-        key -= key_size + leaf_size(leaf, LEAF_VALUE_SIZES, at + i);
+        uint32_t size = key_size + leaf_size(leaf, LEAF_VALUE_SIZES, at + i);
+        key -= size + TREE_SEAL_BYTES;
+        check(leaf_order(leaf, at + i), key, size);
         out_keys[i] = slice_make(key, key_size);
     }
     return (uint32_t)(end - key);
@@ -82,7 +108,8 @@ uint32_t tree_leaf_keys(const struct tree_leaf *leaf, uint32_t at, uint32_t offs
 
 uint32_t tree_leaf_item_size(const struct tree_leaf *leaf, uint32_t at)
 {
-    return leaf_size(leaf, LEAF_KEY_SIZES, at) + leaf_size(leaf, LEAF_VALUE_SIZES, at);
+    return leaf_size(leaf, LEAF_KEY_SIZES, at) + leaf_size(leaf, LEAF_VALUE_SIZES, at) +
+           TREE_SEAL_BYTES;
 }
 
 uint64_t tree_leaf_order(const struct tree_leaf *leaf)
@@ -132,6 +159,7 @@ bool tree_leaf_find(const struct tree_leaf *leaf, uint64_t order, struct slice k
         begin = difference < 0 ? at + 1 : begin;
         end = difference < 0 ? end : at;
     }
+    check_neighbours(leaf, begin);
     *out_at = begin;
     *out_offset = 0;
     return false;
@@ -199,7 +227,7 @@ static void leaf_make_room(struct tree_leaf *leaf, uint32_t below, uint32_t abov
 static void leaf_insert(struct tree_leaf *leaf, uint32_t at, const struct tree_item *item)
 {
     uint32_t offset = tree_leaf_offset(leaf, at);
-    uint32_t size = (uint32_t)(item->key.size + item->value.size);
+    uint32_t size = leaf_item_bytes(item);
     uint32_t widths = leaf_widths(leaf->node.widths);
     if (offset < leaf->bytes - offset) {
         leaf_make_room(leaf, widths, size);
@@ -251,13 +279,13 @@ bool tree_leaf_change(struct tree_leaf *leaf, uint32_t at, uint32_t removed,
             !column_takes(leaf, LEAF_VALUE_SIZES, item->value.size)) {
             return false;
         }
-        if (removed == 1 && gone == item->key.size + item->value.size) {
+        if (removed == 1 && gone == leaf_item_bytes(item)) {
             leaf_write(leaf, at, tree_leaf_offset(leaf, at), item);
             return true;
         }
-        used += widths + item->key.size + item->value.size;
+        used += widths + leaf_item_bytes(item);
     }
-    bool is_too_large = used > leaf->node.size || used > TREE_LEAF_BYTES || items > TREE_LEAF_ITEMS;
+    bool is_too_large = used > leaf->node.size || used > TREE_LEAF_BYTES;
     bool is_too_small = used < leaf_used(leaf) && used < leaf->node.size / 4 * 3;
     if (items == 0 || is_too_large || is_too_small) {
         return false;
@@ -275,7 +303,7 @@ bool tree_leaf_change(struct tree_leaf *leaf, uint32_t at, uint32_t removed,
 
 void tree_leaf_verify(const struct tree_leaf *leaf)
 {
-    ASSERT(leaf->node.count > 0 && leaf->node.count <= TREE_LEAF_ITEMS);
+    ASSERT(leaf->node.count > 0);
     ASSERT(leaf->node.size == kv_size_class(leaf->node.size));
     ASSERT(leaf_used(leaf) + leaf->slack <= leaf->node.size);
     ASSERT(leaf->node.count == 1 || leaf->node.size <= TREE_LEAF_BYTES);

@@ -2,12 +2,13 @@
  * tree_leaf.h — a leaf of a tree: items packed one after the other.
  *
  *      columns, an entry an item:               free    items, the last one first     slack
- *      orders    value sizes    key sizes  -->      <-- ... key value | key value
+ *      orders    value sizes    key sizes  -->      <-- key value seal | key value seal
  *
  *   orders       u64, TREE_SORTED only
  *   sizes        no column at all while they are equal, else u8 each, or u16 when one needs it
+ *   seal         u8, of order, key and value (base/seal.h)
  *
- * So a list of short texts costs one byte an item or none, and what stands where is found by adding
+ * So a list of short texts costs one byte an item or two, and what stands where is found by adding
  * sizes up, eight at a time.  Both ends have room to grow: neither pushing nor popping moves the
  * other items.
  *
@@ -17,9 +18,11 @@
 
 #include "storage/tree_node.h"
 
+enum { TREE_SEAL_BYTES = 1 };
+
 struct tree_leaf {
     struct tree_node node; /* widths: bytes an item of each column */
-    uint32_t bytes;        /* of keys and values */
+    uint32_t bytes;        /* of keys, values and seals */
     uint32_t slack;        /* free bytes behind the first item */
     uint32_t value_size;   /* every item's, without a column for it */
     uint32_t key_size;
@@ -36,7 +39,10 @@ uint32_t tree_leaf_offset(const struct tree_leaf *leaf, uint32_t at);
 /* Returns the item's size. */
 uint32_t tree_leaf_item(const struct tree_leaf *leaf, uint32_t at, uint32_t offset,
                         struct tree_item *out_item);
-/* The keys of `count` items from `at` on, which has this offset; returns the items' size. */
+/* Checks the seal of an item that tree_leaf_item has returned. */
+void tree_leaf_check(const struct tree_item *item);
+/* The keys of `count` items from `at` on, which has this offset; returns the items' size.  Their
+ * seals are checked. */
 uint32_t tree_leaf_keys(const struct tree_leaf *leaf, uint32_t at, uint32_t offset, uint32_t count,
                         struct slice *out_keys);
 uint32_t tree_leaf_item_size(const struct tree_leaf *leaf, uint32_t at);

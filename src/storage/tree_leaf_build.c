@@ -85,7 +85,7 @@ static void run_sizes(const struct run *run, unsigned column, uint32_t *least, u
 static uint32_t run_bytes(const struct run *run)
 {
     if (run->leaf == NULL) {
-        return (uint32_t)(run->item->key.size + run->item->value.size);
+        return leaf_item_bytes(run->item);
     }
     return tree_leaf_offset(run->leaf, run->end) - tree_leaf_offset(run->leaf, run->begin);
 }
@@ -132,7 +132,7 @@ static bool part_fits(const struct part *part)
 {
     struct shape shape;
     size_t size = part_shape(part, &shape);
-    return shape.items == 1 || (size <= TREE_LEAF_BYTES && shape.items <= TREE_LEAF_ITEMS);
+    return shape.items == 1 || size <= TREE_LEAF_BYTES;
 }
 
 /* Copies a run to where its items belong: from item `at` on, which has this offset. */
@@ -208,7 +208,7 @@ struct tree_node *tree_leaf_fill(struct tree_heap *heap, enum tree_kind kind,
 {
     ASSERT(count > 0 && items[0].key.size + items[0].value.size <= ITEM_BYTES_MAX);
     struct shape shape = shape_empty(kind == TREE_SORTED ? 8 : 0);
-    for (uint32_t i = 0; i < count && i < TREE_LEAF_ITEMS; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         struct shape more = shape;
         shape_add(&more, &(struct run){ .item = &items[i], .end = 1 });
         if (i > 0 && shape_finish(&more) > TREE_LEAF_BYTES) {
@@ -220,7 +220,7 @@ struct tree_node *tree_leaf_fill(struct tree_heap *heap, enum tree_kind kind,
     uint32_t offset = 0;
     for (uint32_t i = 0; i < shape.items; i++) {
         leaf_write(as_leaf(node), i, offset, &items[i]);
-        offset += (uint32_t)(items[i].key.size + items[i].value.size);
+        offset += leaf_item_bytes(&items[i]);
     }
     return node;
 }
@@ -257,12 +257,6 @@ struct splice {
     uint32_t behind; /* the first item that stays behind `item` */
 };
 
-/* What an item takes besides its bytes; empty ones count as well. */
-static size_t item_overhead(const struct tree_leaf *leaf)
-{
-    return leaf_widths(leaf->node.widths) + 1;
-}
-
 /* How many items it takes to fill so many bytes. */
 static uint32_t leaf_cut(const struct tree_leaf *leaf, size_t bytes)
 {
@@ -270,7 +264,7 @@ static uint32_t leaf_cut(const struct tree_leaf *leaf, size_t bytes)
     uint32_t end = leaf->node.count;
     while (begin < end) {
         uint32_t at = (begin + end) / 2;
-        size_t before = tree_leaf_offset(leaf, at) + at * item_overhead(leaf);
+        size_t before = tree_leaf_offset(leaf, at) + at * (size_t)leaf_widths(leaf->node.widths);
         begin = before < bytes ? at + 1 : begin;
         end = before < bytes ? end : at;
     }
@@ -282,8 +276,8 @@ static bool splice_halve(const struct splice *splice, struct part *left, struct 
 {
     const struct tree_leaf *leaf = splice->leaf;
     uint32_t count = leaf->node.count;
-    size_t item_size = splice->item->key.size + splice->item->value.size + item_overhead(leaf);
-    size_t half = (leaf->bytes + count * item_overhead(leaf) + item_size) / 2;
+    size_t item_size = leaf_item_bytes(splice->item) + (size_t)leaf_widths(leaf->node.widths);
+    size_t half = (leaf->bytes + count * (size_t)leaf_widths(leaf->node.widths) + item_size) / 2;
     uint32_t cut = leaf_cut(leaf, half);
     if (cut > splice->at) {
         cut = leaf_cut(leaf, half > item_size ? half - item_size : 0);

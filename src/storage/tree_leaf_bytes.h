@@ -4,6 +4,7 @@
 #pragma once
 
 #include "base/endian.h"
+#include "base/seal.h"
 #include "storage/tree_leaf.h"
 
 enum { LEAF_ORDERS, LEAF_VALUE_SIZES, LEAF_KEY_SIZES, LEAF_COLUMNS }; /* as their bytes follow */
@@ -69,12 +70,24 @@ static inline size_t leaf_data(const struct tree_leaf *leaf, uint32_t offset)
     return leaf->node.size - leaf->slack - offset;
 }
 
+/* What an item takes beside its columns. */
+static inline uint32_t leaf_item_bytes(const struct tree_item *item)
+{
+    return (uint32_t)(item->key.size + item->value.size + TREE_SEAL_BYTES);
+}
+
+/* Of an item whose key and value stand in a leaf, and are so long together. */
+static inline char leaf_seal(uint64_t order, const char *key, size_t size)
+{
+    return (char)seal_8(seal_sum(order, slice_make(key, size)));
+}
+
 /* Writes an item into its place, which is free. */
 static inline void leaf_write(struct tree_leaf *leaf, uint32_t at, uint32_t offset,
                               const struct tree_item *item)
 {
     size_t size = item->key.size + item->value.size;
-    char *key = (char *)leaf + leaf_data(leaf, offset) - size;
+    char *key = (char *)leaf + leaf_data(leaf, offset) - leaf_item_bytes(item);
     if (item->key.size > 0) {
         memcpy(key, item->key.data, item->key.size);
     }
@@ -84,6 +97,7 @@ static inline void leaf_write(struct tree_leaf *leaf, uint32_t at, uint32_t offs
     if (leaf->node.widths[LEAF_ORDERS] != 0) {
         store_u64(leaf->columns + (size_t)at * 8, item->order);
     }
+    key[size] = leaf_seal(leaf_order(leaf, at), key, size);
     leaf_set_size(leaf, LEAF_KEY_SIZES, at, (uint32_t)item->key.size);
     leaf_set_size(leaf, LEAF_VALUE_SIZES, at, (uint32_t)item->value.size);
 }

@@ -18,7 +18,6 @@
 
 enum {
     TREE_LEAF_BYTES = 4096, /* a larger leaf holds one item */
-    TREE_LEAF_ITEMS = 4096, /* empty items take no room */
     TREE_BRANCHES = 83,     /* of an inner node: 2 KiB */
     TREE_ROW = 3,           /* a large item between two halves of a leaf */
 };

@@ -152,9 +152,10 @@ class Row:
         except (RuntimeError, *cluster.FAILURES) as failure:
             print(failure, *(node.log()[-2000:] for node in self.nodes.nodes), sep="\n",
                   file=sys.stderr)
-        # Who asks one replica gets what its memory holds.
+        # A replica cannot know by itself that it lacks a key.
         alone = {"ANY", "STRONG"} if self.role == "leader" else {"ANY"}
-        is_good = len(cells) == 3 and self.wrong_at <= (alone if self.what == MEMORY else set())
+        is_unseen = (self.what, self.harm) == (MEMORY, "missing")
+        is_good = len(cells) == 3 and self.wrong_at <= (alone if is_unseen else set())
         right = ", ".join(level for level in LEVELS if level not in self.wrong_at)
         return [right if self.wrong_at else "every level", *(cells + ["FAILED"] * 3)[:3]], is_good
 

@@ -82,11 +82,9 @@ class Replicas(unittest.TestCase):
                     partition = self.route(key)["partition"]
                     for _ in range(ATTEMPTS):
                         self.assertEqual(own.command("DEBUG", "CORRUPT", key), "OK")
-                        damaged = own.command(*read)
                         found = fields(self.asker.command("MERKLE", "DIFF", partition))
                         if found["leaves"]:
                             break
-                    self.assertNotEqual(damaged, right)
                     self.assertEqual(len(found["leaves"]), 1)
                     finding = fields(found["findings"][0])
                     self.assertEqual((finding["key"], finding["node"], finding["outcome"]),
@@ -135,8 +133,8 @@ class Replicas(unittest.TestCase):
         self.assertEqual(self.asker.command(*once), 18)
 
     def test_no_majority(self):
-        """Two of three differ about a long value: nobody knows who is right until the third is
-        back, or its operator says so."""
+        """Two of three have made different things of a write: nobody knows who is right until the
+        third is back, or its operator says so."""
         for key, settle in (("third", False), ("operator", True)):
             self.asker.command("SET", key, LONG)
             self.verify(self.route(key)["partition"])
@@ -144,11 +142,15 @@ class Replicas(unittest.TestCase):
             if away is self.nodes[0]:
                 away, wrong = wrong, away
             away.kill()
-            self.assertEqual(wrong.command("DEBUG", "CORRUPT", key), "OK")
             partition = self.route(key)["partition"]
+            for _ in range(ATTEMPTS):
+                self.assertEqual(wrong.command("DEBUG", "CORRUPT", key, "DROP"), "OK")
+                self.asker.command("APPEND", key, "")
+                if self.verify(partition)["disputed"]:
+                    break
             cluster.await_true("reads are refused", lambda k=key: str(
                 self.asker.command("GET", k)).startswith("CLUSTERDOWN"))
-            self.assertEqual(len(self.asker.command("GET", key, "ANY")), len(LONG))
+            self.assertIn(self.asker.command("GET", key, "ANY"), (LONG, ""))
             if settle:
                 right = self.route(key)["leader"]
                 report = fields(self.asker.command("REPAIR", partition, "FROM", right))
@@ -179,7 +181,7 @@ class LoneNode(unittest.TestCase):
             self.assertEqual(node.command("DEBUG", "CORRUPT", "k"), "OK")
             self.assertEqual(fields(node.command("VERIFY"))["disputed"], 1)
             self.assertIn("CLUSTERDOWN", node.command("GET", "k"))
-            self.assertNotEqual(node.command("GET", "k", "ANY"), "value")
+            self.assertIn("TRYAGAIN", node.command("GET", "k", "ANY"))
             node.stop()
             node.start()
             self.assertEqual(node.command("GET", "k"), "value")

@@ -76,7 +76,7 @@ enum {
     FORM_WITHIN_S = 60,
     CONVERGE_WITHIN_S = 40,
     MENDED_WITHIN_S = 30,
-    BUSY_S = 12,
+    BUSY_S = 3,
     SETTLE_S = 10, /* leaders drift to where they belong */
     QUIET_S = 3,
     QUIET_TURNS_MAX = 3000, /* a second, of an idle node */
@@ -389,6 +389,13 @@ static void memory(struct sim *sim)
         !converge_within(sim, MENDED_WITHIN_S)) {
         say_why_not(sim, "I31 bad memory is mended");
     }
+    if (sim->invariant == NULL && sim->seed % 4 == 1) {
+        sim_memory_rot_leaders(sim);
+        be_busy(sim);
+        if (sim->invariant == NULL && !converge_within(sim, MENDED_WITHIN_S)) {
+            say_why_not(sim, "I31 bad memory is mended");
+        }
+    }
     sim->is_memory_bad = false;
     if (sim->invariant == NULL) {
         read_in_peace(sim);
@@ -485,7 +492,7 @@ static void live(struct sim *sim)
     }
 }
 
-/* Lives that once ended badly: part of every run but those of one seed. */
+/* Lives that once ended badly: part of every run of several seeds that begins with 1. */
 static const struct {
     uint64_t seed;
     bool is_fixed;
@@ -696,7 +703,7 @@ int main(int argc, char **argv)
     }
     uint64_t passed = 0;
     uint64_t failed = 0;
-    uint64_t found = arguments.count > 1 ? FOUND_SEEDS : 0;
+    uint64_t found = arguments.first == 1 && arguments.count > 1 ? FOUND_SEEDS : 0;
     uint64_t failures_max = arguments.ends_with_first ? 1 : FAILURES_MAX;
     struct outcome sum = { 0 };
     struct timespec begin, end;

@@ -256,7 +256,7 @@ TEST(memory_that_is_in_doubt_replaces_no_file)
     CHECK_EQ(ASK(machine, "SET", "k", "right")[0], '+');
     struct keyspace *keyspace = &machine->minidb->shard.keyspace;
     struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, slice_from("k"))];
-    CHECK(kv_corrupt(kv, slice_from("k"), kv_hash(kv, slice_from("k")), /* now_ms= */ 0));
+    CHECK(kv_corrupt(kv, slice_from("k"), kv_hash(kv, slice_from("k")), KV_HARM_FLIP));
     pass(machine, 30 * SECOND, /* until_answer= */ false);
     CHECK(path_of(machine, "snap-", 1, path));
     harm(machine, path, HARM_FLIP, 1000);

@@ -352,6 +352,8 @@ void sim_rot_check(struct sim_machine *machine);
 
 /* sim_memory.c: at most one replica of each partition; returns how many. */
 uint32_t sim_memory_rot(struct sim *sim, bool spares_leaders);
+/* Bits flip in the values of leaders. */
+void sim_memory_rot_leaders(struct sim *sim);
 
 /* sim_back.c */
 void sim_back(struct sim *sim);

@@ -3,8 +3,9 @@
  * that was deleted is there again.
  *
  * At most one replica of a partition is harmed at a time, so a majority knows better: the others
- * have to find it, and mend it (partition/verify.h).  What clients read meanwhile must be right:
- * so leaders are harmed only when nobody reads.
+ * have to find it, and mend it (partition/verify.h).  What clients read meanwhile must be right.
+ * A leader cannot know by itself that a key is gone, or there again: while clients read, only what
+ * its keys hold changes.
  */
 #include "invariants/checks.h"
 #include "sim.h"
@@ -12,7 +13,7 @@
 
 #include <stdio.h>
 
-enum { HARMS_MAX = 4 }; /* of one replica */
+enum { HARMS_MAX = 4, KEYS_MAX = 16 }; /* of one replica */
 
 /* The group's voters that run; 0 unless all do, and there are enough of them. */
 static uint32_t voters_of(const struct sim *sim, uint32_t group, uint32_t *out_leader)
@@ -53,7 +54,31 @@ static void harm(struct sim *sim, struct kv *kv, uint32_t number)
     if (prng_chance(&sim->prng, 1, 3)) {
         (void)kv_delete(kv, kv_entry_key(entry), hash);
     } else {
-        (void)kv_corrupt(kv, kv_entry_key(entry), hash, /* now_ms= */ 0);
+        (void)kv_corrupt(kv, kv_entry_key(entry), hash, KV_HARM_FLIP);
+    }
+}
+
+/* Half of the keys, so that clients meet some. */
+static void harm_contents(struct sim *sim, struct kv *kv)
+{
+    const struct kv_entry *entries[KEYS_MAX + KV_SCAN_SLACK];
+    uint32_t count = kv_scan(kv, &(uint64_t){ 0 }, KEYS_MAX, entries, ARRAY_COUNT(entries));
+    for (uint32_t i = 0; i < count; i++) {
+        struct slice key = kv_entry_key(entries[i]);
+        if (prng_chance(&sim->prng, 1, 2)) {
+            (void)kv_corrupt(kv, key, kv_hash(kv, key), KV_HARM_FLIP);
+        }
+    }
+}
+
+void sim_memory_rot_leaders(struct sim *sim)
+{
+    for (uint32_t group = 0; group < SIM_PARTITIONS; group++) {
+        uint32_t leader = 0;
+        if (voters_of(sim, group, &leader) != 0) {
+            sim_say(sim, "node%u: memory of group %u goes bad", leader + 1, group);
+            harm_contents(sim, sim->machines[leader].node->shard.keyspace.partitions[group]);
+        }
     }
 }
 

@@ -447,7 +447,7 @@ TEST(all_comes_after_a_delta_that_does_not_fit)
 {
     struct world *world = delta_world(22, 10);
     struct kv *kv = world->hosts[LAGGARD].node.shard.keyspace.partitions[0];
-    CHECK(kv_corrupt(kv, slice_from("old3"), kv_hash(kv, slice_from("old3")), 0));
+    CHECK(kv_corrupt(kv, slice_from("old3"), kv_hash(kv, slice_from("old3")), KV_HARM_FLIP));
     check_deltas(world, /* deltas= */ 1, /* failed= */ 1, /* rejected= */ 1);
     fall_behind(world); /* it is not held against the next one */
     ((struct lab *)world->context)->writes_per_ms = 0;

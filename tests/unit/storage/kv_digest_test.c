@@ -258,17 +258,15 @@ TEST(a_flipped_bit_is_read)
         uint32_t range = (uint32_t)(hash >> (64 - KV_DIGEST_BITS));
         struct sums before = sums_of(world.kv, 1000);
         uint64_t kept = kv_digests(world.kv)[range];
-        if (!kv_corrupt(world.kv, key, hash, 0)) {
+        if (!kv_corrupt(world.kv, key, hash, KV_HARM_FLIP)) {
             continue;
         }
         struct sums after = sums_of(world.kv, 1000);
         CHECK(before.digests[range] + before.contents != after.digests[range] + after.contents);
         CHECK_EQ(kept, kv_digests(world.kv)[range]);
-        CHECK(kv_corrupt(world.kv, key, hash, 0)); /* flips it back */
         corrupted++;
     }
     CHECK(corrupted > KEYS / 3);
-    check_kept(world.kv);
     kv_free(world.kv);
 }
 

@@ -13,6 +13,9 @@
 
 #include <stdlib.h>
 
+#define XXH_INLINE_ALL /* for its secret */
+#include <xxhash.h>
+
 enum { SEED = 12345, VALUE_MAX = 9000 };
 
 /* ── the model ───────────────────────────────────────────────────────────────────────────────── */
@@ -924,7 +927,7 @@ TEST(view_gives_back_what_it_has_passed)
     for (uint64_t i = 10000; i < 20000; i++) { /* a fifth of them is still to come */
         put_number(kv, i, 7);
     }
-    CHECK(kv_view_kept_bytes(view) - kept < 10000 * 16 / 3);
+    CHECK(kv_view_kept_bytes(view) - kept < 10000 * 32 / 3);
     CHECK(kv_view_kept_bytes(view) > kept);
     kv_view_end(view);
     kv_free(kv);

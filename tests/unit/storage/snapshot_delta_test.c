@@ -253,7 +253,7 @@ TEST(a_large_collection_is_read_in_steps_and_stays)
     }
     CHECK(trial_run(&trial) && are_equal(trial.copy, trial.now));
     CHECK(trial.bytes < 20 && trial.giver_steps > 10 && trial.check_steps > 10);
-    CHECK(kv_corrupt(trial.old, key, kv_hash(trial.old, key), 0));
+    CHECK(kv_corrupt(trial.old, key, kv_hash(trial.old, key), KV_HARM_FLIP));
     CHECK(!trial_run(&trial));
     trial_end(&trial);
 }
@@ -269,7 +269,7 @@ TEST(a_bit_or_an_expiry_that_no_version_tells_of)
         struct slice key = name_of(name, i % 3);
         uint64_t hash = kv_hash(trial.old, key);
         CHECK(trial_run(&trial));
-        CHECK(i % 2 == 0 ? kv_corrupt(trial.old, key, hash, 0)
+        CHECK(i % 2 == 0 ? kv_corrupt(trial.old, key, hash, KV_HARM_FLIP)
                          : kv_set_expiry(trial.old, key, hash, 99, 1));
         CHECK(!trial_run(&trial));
         trial_end(&trial);

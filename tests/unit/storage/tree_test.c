@@ -429,7 +429,7 @@ TEST(sequences_leave_full_nodes)
         heap_init(&heap);
         struct tree tree = list_of_numbers(&heap, COUNT, is_backward);
         tree_verify(&tree);
-        CHECK(tree_memory(&tree) < tree_bytes(&tree) * 103 / 100 + COUNT / 10);
+        CHECK(tree_memory(&tree) < (tree_bytes(&tree) + COUNT) * 103 / 100 + COUNT / 10);
         CHECK_EQ(tree_memory(&tree), heap.memory_bytes);
         heap_deinit(&heap, &tree);
 
@@ -441,7 +441,7 @@ TEST(sequences_leave_full_nodes)
             CHECK(tree_put(&heap.heap, &tree, &item));
         }
         tree_verify(&tree);
-        CHECK(tree_memory(&tree) < (tree_bytes(&tree) + COUNT * 8) * 103 / 100);
+        CHECK(tree_memory(&tree) < (tree_bytes(&tree) + COUNT * 9) * 103 / 100);
         heap_deinit(&heap, &tree);
     }
 }
@@ -499,7 +499,7 @@ TEST(a_range_goes_in_steps)
     heap_deinit(&heap, &tree);
 }
 
-TEST(empty_items_take_no_room)
+TEST(empty_items_take_only_their_seals)
 {
     enum { COUNT = 100000 };
     struct heap heap;
@@ -511,7 +511,7 @@ TEST(empty_items_take_no_room)
     tree_verify(&tree);
     CHECK_EQ(tree_count(&tree), COUNT);
     CHECK_EQ(tree_bytes(&tree), 0);
-    CHECK(tree_memory(&tree) < COUNT / 10);
+    CHECK(tree_memory(&tree) < COUNT + COUNT / 10);
     tree_remove(&heap.heap, &tree, 10, COUNT - 20);
     CHECK_EQ(tree_count(&tree), 20);
     heap_deinit(&heap, &tree);
