@@ -61,6 +61,7 @@ enum command_flag {
                                       that no argument names (SORT k BY w_*) */
     COMMAND_FOR_NODES = 1 << 21, /* one node may run it for another (admin_on_nodes, request/ask.h):
                                     it does without a connection */
+    COMMAND_PREPARES_OPTIONS = 1 << 22, /* without optional arguments `prepare` has nothing to do */
 };
 
 /* What happens when the keys of a command lie in different partitions. */
@@ -104,6 +105,12 @@ struct command {
     uint32_t id;    /* place in the table: index of statistics.  Subcommands follow all commands */
     uint32_t first_subcommand; /* of a container: id; they follow each other */
 };
+
+static inline bool command_needs_prepare(const struct command *command, uint32_t argc)
+{
+    return command->prepare != NULL &&
+           ((command->flags & COMMAND_PREPARES_OPTIONS) == 0 || (int64_t)argc != -command->arity);
+}
 
 uint32_t command_count(void); /* without subcommands */
 uint32_t command_rows(void);  /* with them */

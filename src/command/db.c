@@ -27,9 +27,9 @@ const struct kv_entry *db_look(const struct command_ctx *ctx, struct slice key)
 }
 
 const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,
-                               struct db_place place)
+                               const struct db_place *place)
 {
-    const struct kv_entry *entry = look(ctx, key, place);
+    const struct kv_entry *entry = look(ctx, key, *place);
     if (entry == NULL) {
         return NULL;
     }
@@ -43,7 +43,7 @@ const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,
 const struct kv_entry *db_peek(struct command_ctx *ctx, struct slice key)
 {
     struct db_place place = db_place_of(ctx, key);
-    return db_find(ctx, key, place);
+    return db_find(ctx, key, &place);
 }
 
 static inline const struct kv_entry *counted(struct command_ctx *ctx, const struct kv_entry *entry)
@@ -108,7 +108,7 @@ void db_overwrite(struct command_ctx *ctx, struct slice key, size_t offset, stru
 {
     ASSERT(db_may_write(ctx));
     struct db_place place = db_place_of(ctx, key);
-    const struct kv_entry *entry = db_find(ctx, key, place);
+    const struct kv_entry *entry = db_find(ctx, key, &place);
     if (entry != NULL && ctx->effects == NULL &&
         kv_overwrite(place.kv, key, place.hash, offset, part, ctx->version)) {
         return;
@@ -131,7 +131,7 @@ bool db_set_expiry(struct command_ctx *ctx, struct slice key, uint64_t expire_ms
     ASSERT(db_may_write(ctx));
     ASSERT(expire_ms <= EXPIRE_MS_MAX);
     struct db_place place = db_place_of(ctx, key);
-    const struct kv_entry *entry = db_find(ctx, key, place);
+    const struct kv_entry *entry = db_find(ctx, key, &place);
     if (entry == NULL) {
         return false;
     }
@@ -146,7 +146,7 @@ bool db_delete(struct command_ctx *ctx, struct slice key)
 {
     ASSERT(db_may_write(ctx));
     struct db_place place = db_place_of(ctx, key);
-    bool is_live = db_find(ctx, key, place) != NULL;
+    bool is_live = db_find(ctx, key, &place) != NULL;
     if (ctx->effects == NULL) {
         (void)kv_delete(place.kv, key, place.hash); /* an expired one goes too */
     } else if (is_live) {

@@ -33,7 +33,7 @@ static inline struct db_place db_place_of(const struct command_ctx *ctx, struct 
 }
 
 const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,
-                               struct db_place place);
+                               const struct db_place *place);
 /* What changes keys is a write, and runs from the log or for it: else this replica alone would
  * have it. */
 bool db_may_write(const struct command_ctx *ctx);

@@ -67,7 +67,7 @@ bool db_items_edit(struct command_ctx *ctx, struct slice key, enum kv_type type,
     ASSERT(db_may_write(ctx));
     struct db_place place = db_place_of(ctx, key);
     struct tree_heap *heap = heap_for(ctx, place);
-    const struct kv_entry *entry = db_find(ctx, key, place);
+    const struct kv_entry *entry = db_find(ctx, key, &place);
     if (!db_has_type(ctx, entry, type)) {
         return false;
     }

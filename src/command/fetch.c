@@ -6,10 +6,11 @@
 #include "base/assert.h"
 #include "base/prefetch.h"
 
-/* Strings have no members, and the elements of lists are not looked for. */
+/* Strings have no members, and the elements of streams and lists are not looked for. */
 static bool may_have_member(const struct command *command, uint32_t argc)
 {
-    return argc > 2 && strcmp(command->group, "string") != 0 && strcmp(command->group, "list") != 0;
+    return argc > 2 && memcmp(command->group, "str", 3) != 0 &&
+           memcmp(command->group, "list", 4) != 0;
 }
 
 void fetch_add(struct fetch *fetch, const struct kv *kv, uint64_t hash,

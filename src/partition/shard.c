@@ -701,20 +701,19 @@ void shard_run_read_as_of(struct shard *shard, const struct command *command, ui
                           struct read_moment moment, struct command_stats_delta *stats,
                           struct reply *reply)
 {
-    struct command_ctx ctx = {
-        .command = command,
-        .argv = argv,
-        .argc = argc,
-        .reply = reply,
-        .keyspace = &shard->keyspace,
-        .is_part = place.is_known && (command->flags & COMMAND_KEYSPACE) != 0,
-        .partition = place.partition,
-        .now_ms = moment.now_ms,
-        .seed = moment.seed,
-        .first_key_hash = place.hash,
-        .first_key_partition = place.partition,
-        .has_first_key_hash = place.is_known,
-        .stats = stats,
-    };
-    run_sealed(&ctx);
+    struct command_ctx *ctx = &shard->reading;
+    ctx->command = command;
+    ctx->argv = argv;
+    ctx->argc = argc;
+    ctx->reply = reply;
+    ctx->keyspace = &shard->keyspace;
+    ctx->is_part = place.is_known && (command->flags & COMMAND_KEYSPACE) != 0;
+    ctx->partition = place.partition;
+    ctx->now_ms = moment.now_ms;
+    ctx->seed = moment.seed;
+    ctx->first_key_hash = place.hash;
+    ctx->first_key_partition = place.partition;
+    ctx->has_first_key_hash = place.is_known;
+    ctx->stats = stats;
+    run_sealed(ctx);
 }

@@ -91,6 +91,8 @@ struct shard {
     bool has_more_fields; /* an EXPIRE entry left fields that are due: look again at once */
     uint64_t entries_applied;
     uint64_t sessions_refused; /* writes of clients that there was no room for (SESSION_FULL) */
+    /* Of the command that runs.  Most of them stays zero: clearing one takes a thirtieth of a GET. */
+    struct command_ctx reading, writing;
 };
 
 /* Allocates the partitions; the AOF is attached after recovery. */

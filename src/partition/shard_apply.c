@@ -188,22 +188,21 @@ static void stage_decode(struct shard *shard, struct shard_stage *stage)
 
 static void run_command(struct shard *shard, const struct shard_stage *stage, struct reply *reply)
 {
-    struct command_ctx ctx = {
-        .command = stage->decoded.command,
-        .argv = stage->decoded.argv,
-        .argc = stage->decoded.argc,
-        .reply = reply,
-        .keyspace = &shard->keyspace,
-        .partition = stage->entry.group,
-        .now_ms = MUTANT(MUT_LOCAL_TIME) ? shard->now_ms : stage->entry.time_ms,
-        .version = stage->entry.index,
-        .seed = stage->entry.seed,
-        .first_key_hash = stage->hash,
-        .first_key_partition = stage->entry.group,
-        .has_first_key_hash = stage->has_key,
-        .stats = &shard->delta,
-    };
-    run_sealed(&ctx);
+    struct command_ctx *ctx = &shard->writing;
+    ctx->command = stage->decoded.command;
+    ctx->argv = stage->decoded.argv;
+    ctx->argc = stage->decoded.argc;
+    ctx->reply = reply;
+    ctx->keyspace = &shard->keyspace;
+    ctx->partition = stage->entry.group;
+    ctx->now_ms = MUTANT(MUT_LOCAL_TIME) ? shard->now_ms : stage->entry.time_ms;
+    ctx->version = stage->entry.index;
+    ctx->seed = stage->entry.seed;
+    ctx->first_key_hash = stage->hash;
+    ctx->first_key_partition = stage->entry.group;
+    ctx->has_first_key_hash = stage->has_key;
+    ctx->stats = &shard->delta;
+    run_sealed(ctx);
 }
 
 /* Runs a COMMAND or an EFFECT; false when its body is malformed. */

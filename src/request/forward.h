@@ -120,3 +120,11 @@ struct remote_request {
     struct request_origin origin;
 };
 void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request *request);
+
+/* Before that: the keys of up to PIPELINE_BATCH reads, which wait for memory together. */
+struct remote_key {
+    uint32_t partition;
+    struct slice key;
+};
+void pipeline_fetch_remote(const struct pipeline *pipeline, const struct remote_key *keys,
+                           uint32_t count);

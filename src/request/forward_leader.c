@@ -314,14 +314,40 @@ static void request_run(struct forward *forward, uint64_t link,
     forward_answers_take(forward); /* now: large ones are bounded by what waits already */
 }
 
+/* Looks ahead at a batch of requests; returns how many bytes lie behind them. */
+static size_t requests_fetch(struct forward *forward, struct slice body)
+{
+    struct remote_key keys[PIPELINE_BATCH];
+    struct forward_wire_request request;
+    struct forward_wire_call call;
+    uint32_t count = 0;
+    for (uint32_t i = 0;
+         i < PIPELINE_BATCH && body.size > 0 && forward_wire_request_read(&body, &request) &&
+         forward_wire_call_read(&body, &forward->args, &call);
+         i++) {
+        if (!request.is_write && call.argc > 1 && request.group < forward->groups_count - 1) {
+            keys[count++] = (struct remote_key){ request.group, call.argv[1] };
+        }
+    }
+    pipeline_fetch_remote(forward->pipeline, keys, count);
+    return body.size;
+}
+
 bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags, struct slice body)
 {
     link_get(forward, link)->takes_applied = (flags & FORWARD_TAKES_APPLIED) != 0;
+    size_t unfetched = body.size;
     while (body.size > 0) {
         struct forward_wire_request request;
         struct forward_wire_call call;
-        if (!forward_wire_request_read(&body, &request) ||
-            !forward_wire_call_read(&body, &forward->args, &call) ||
+        struct slice rest = body;
+        if (!forward_wire_request_read(&body, &request)) {
+            return false;
+        }
+        if (!request.is_write && rest.size <= unfetched) { /* writes are fetched at apply */
+            unfetched = requests_fetch(forward, rest);
+        }
+        if (!forward_wire_call_read(&body, &forward->args, &call) ||
             forward_group(forward, request.group) == NULL) {
             return false;
         }

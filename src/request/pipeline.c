@@ -248,7 +248,11 @@ static void answer_captured(struct pipeline *pipeline, const struct staged *stag
 const struct asker *pipeline_asker(struct staged *staged)
 {
     if (!staged->has_asker) {
-        staged->asker = asker_client(staged->conn, conn_defer(staged->conn, staged->id));
+        /* Field by field: a copy of the whole would wait for these stores. */
+        staged->asker.kind = ASKER_CLIENT;
+        staged->asker.part = 0;
+        staged->asker.client.conn = staged->conn;
+        staged->asker.client.ticket = conn_defer(staged->conn, staged->id);
         staged->has_asker = true;
         if (UNLIKELY(staged->wire_bytes >= LARGE_REQUEST_BYTES)) {
             conn_weigh(staged->conn, staged->asker.client.ticket, staged->wire_bytes);
@@ -440,8 +444,8 @@ static void run_read(struct pipeline *pipeline, struct staged *staged)
     const struct command *command = staged->command;
     struct command_ctx ctx;
     ctx.consistency = staged->consistency;
-    if (!partitions_serve(pipeline, staged) ||
-        (command->prepare != NULL && !pipeline_prepare(pipeline, staged, &ctx))) {
+    if (!partitions_serve(pipeline, staged) || (command_needs_prepare(command, staged->argc) &&
+                                                !pipeline_prepare(pipeline, staged, &ctx))) {
         return;
     }
     if (UNLIKELY(command->id == COMMAND_ID_exec)) {
@@ -454,7 +458,7 @@ static void run_read(struct pipeline *pipeline, struct staged *staged)
         return;
     }
     staged->consistency = ctx.consistency;
-    if (!pipeline_replicas_agree(pipeline, staged)) {
+    if (UNLIKELY(shard->disputed_count > 0) && !pipeline_replicas_agree(pipeline, staged)) {
         return;
     }
     if (conn_owed(staged->conn) > 0 && shard_is_busy(shard)) {
@@ -575,7 +579,7 @@ static void run_write(struct pipeline *pipeline, struct staged *staged)
     if (!partitions_serve(pipeline, staged)) {
         return;
     }
-    if (command->prepare == NULL) {
+    if (!command_needs_prepare(command, staged->argc)) {
         propose(pipeline, staged, command, staged->argc, staged->argv);
         return;
     }
@@ -655,13 +659,15 @@ static void set_hold(struct pipeline *pipeline, enum pipeline_hold reason, bool 
  * wait for the writes that their connection sent before them. */
 static bool follows_own_writes(const struct pipeline *pipeline, const struct staged *staged)
 {
+    if (conn_owed(staged->conn) == 0) {
+        return false;
+    }
     if (multi_must_wait(staged) || conn_is_selecting(staged->conn) ||
         flush_holds(pipeline, staged->conn)) {
         return true;
     }
     uint32_t others = COMMAND_READ | COMMAND_WRITE | COMMAND_KEYSPACE | COMMAND_CONNECTION;
-    if (staged->command == NULL || (staged->command->flags & others) != 0 ||
-        conn_owed(staged->conn) == 0) {
+    if (staged->command == NULL || (staged->command->flags & others) != 0) {
         return false;
     }
     return pipeline->shard->consensus != NULL || shard_is_busy(pipeline->shard);

@@ -24,6 +24,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/prefetch.h"
 #include "command/command_table.h"
 #include "config/config.h"
 #include "meta/members.h"
@@ -68,7 +69,7 @@ static void refuse_disputed(struct pipeline *pipeline, struct staged *staged, ui
 bool pipeline_replicas_agree(struct pipeline *pipeline, struct staged *staged)
 {
     const struct shard *shard = pipeline->shard;
-    if (LIKELY(shard->disputed_count == 0) || pipeline_level(pipeline, staged) == CONSISTENCY_ANY) {
+    if (pipeline_level(pipeline, staged) == CONSISTENCY_ANY) {
         return true;
     }
     for (struct key_walk walk = { 0 };
@@ -282,7 +283,7 @@ static void write_here(struct pipeline *pipeline, struct replica *replica, struc
         pipeline_answer_error(pipeline, staged, refused);
         return;
     }
-    if (command->prepare == NULL) {
+    if (!command_needs_prepare(command, staged->argc)) {
         propose_here(pipeline, routed, command, staged->argc, staged->argv);
         return;
     }
@@ -435,9 +436,22 @@ static void route_split(struct pipeline *pipeline, struct staged *staged, bool i
     mem_free(argv);
 }
 
+/* It is argv[1], and staging has found its partition. */
+static bool has_one_key(const struct command *command)
+{
+    return command->first_key == 1 && command->last_key == 1 &&
+           (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0;
+}
+
 static void route_keys(struct pipeline *pipeline, struct staged *staged, bool is_write)
 {
     const struct command *command = staged->command;
+    if (LIKELY(has_one_key(command))) {
+        struct routed routed = routed_of(pipeline, staged, is_write);
+        routed.partition = staged->place.partition;
+        route_one(pipeline, &routed);
+        return;
+    }
     const struct slice *key = command_first_key(command, staged->argc, staged->argv);
     ASSERT(key != NULL);
     bool is_whole = !staged_is_large(staged) || command->spread != SPREAD_SPLIT;
@@ -594,6 +608,9 @@ static void run_for_cluster(struct pipeline *pipeline, struct staged *staged)
 bool route_keys_belong(const struct shard *shard, const struct command *command, uint32_t argc,
                        const struct slice *argv, uint32_t partition)
 {
+    if (LIKELY(has_one_key(command))) {
+        return keyspace_partition(&shard->keyspace, argv[1]) == partition;
+    }
     uint32_t effect = command_effect(command, argc, argv);
     bool has_keys = false;
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
@@ -605,6 +622,21 @@ bool route_keys_belong(const struct shard *shard, const struct command *command,
     /* A command about the whole partition has none. */
     bool is_about_all = (effect & COMMAND_KEYSPACE) != 0;
     return has_keys != is_about_all && (effect & COMMAND_OTHER_KEYS) == 0;
+}
+
+void pipeline_fetch_remote(const struct pipeline *pipeline, const struct remote_key *keys,
+                           uint32_t count)
+{
+    const struct keyspace *keyspace = &pipeline->shard->keyspace;
+    struct kv_wanted wanted[PIPELINE_BATCH];
+    ASSERT(count <= PIPELINE_BATCH);
+    for (uint32_t i = 0; i < count; i++) {
+        wanted[i].kv = keyspace->partitions[keys[i].partition];
+        wanted[i].hash = keyspace_hash(keyspace, keys[i].key);
+        prefetch_line(wanted[i].kv);
+        prefetch_line(&consensus_replica(pipeline->shard->consensus, keys[i].partition)->role);
+    }
+    kv_prefetch(wanted, count);
 }
 
 void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request *request)

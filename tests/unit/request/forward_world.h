@@ -401,6 +401,14 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
     asked[count] = (struct asked){ *request, op_of(request) };
 }
 
+void pipeline_fetch_remote(const struct pipeline *pipeline, const struct remote_key *keys,
+                           uint32_t count)
+{
+    (void)pipeline;
+    (void)keys;
+    (void)count;
+}
+
 /* What the meta group is asked for comes once at most: nobody there would know it again. */
 static uint64_t apply_meta(struct world *world, unsigned at)
 {
