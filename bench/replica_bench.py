@@ -3,6 +3,7 @@
 
 usage: bench/replica_bench.py catch-up [--keys N] [--partitions N] [--delete]
        bench/replica_bench.py levels
+       bench/replica_bench.py mending
        bench/replica_bench.py digests OTHER      OTHER: a build with -DMINIDB_NO_DIGESTS
 
 catch-up  One of three nodes is away while a hundredth of the keys, drawn by lot, is written or
@@ -11,6 +12,8 @@ catch-up  One of three nodes is away while a hundredth of the keys, drawn by lot
           greetings, headers and heartbeats too.  The unit is the size of the snapshot files that it
           has written by then.
 levels    GETs a second at QUORUM beside STRONG, in alternating slices, clients of one node.
+mending   Bits flip among a million keys: how long until they are mended, if a client reads them,
+          and if none does.
 digests   Processor time of a SET that replaces a value, beside the other build.
 """
 import argparse
@@ -124,6 +127,37 @@ def bench_levels(_, directory):
             node.stop()
 
 
+def seconds_until(condition, pause_s):
+    begun = time.monotonic()
+    while not condition():
+        if time.monotonic() > begun + 300:
+            sys.exit("it is not mended")
+        time.sleep(pause_s)
+    return time.monotonic() - begun
+
+
+def keys_mended(nodes):
+    return sum(int(node.command("INFO", "partitions").split(b"verify_keys_mended:")[1].split()[0])
+               for node in nodes)
+
+
+def bench_mending(_, directory):
+    nodes = minidb_cluster(directory)
+    fill(nodes[0], KEYS, batch=5 * BATCH)
+    keys = [b"key:%012d" % number for number in random.Random(1).sample(range(KEYS), 30)]
+    run_all(nodes[0], [("DEBUG", "CORRUPT", key) for key in keys])
+    seconds = seconds_until(lambda: keys_mended(nodes) >= len(keys), 0.1)
+    print(f"seconds until the last of {len(keys)} keys that nobody reads is mended: {seconds:.1f}")
+    times = []
+    for key in keys:
+        right = nodes[1].command("GET", key)
+        run_all(nodes[1], [("DEBUG", "CORRUPT", key)])
+        times.append(seconds_until(lambda: nodes[1].command("GET", key, "ANY") == right, 0.002))
+    print_ratios("seconds from the read that finds one until it is mended", times)
+    for node in nodes:
+        node.stop()
+
+
 def bench_digests(options, directory):
     """On a lone node, where nothing hides them.  Two of each build, all under load at once: the
     machine's speed drifts by more than what is looked for."""
@@ -155,6 +189,7 @@ def main():
     catch_up.add_argument("--delete", action="store_true")
     catch_up.set_defaults(run=bench_catch_up)
     benches.add_parser("levels").set_defaults(run=bench_levels)
+    benches.add_parser("mending").set_defaults(run=bench_mending)
     digests = benches.add_parser("digests")
     digests.add_argument("other")
     digests.set_defaults(run=bench_digests)

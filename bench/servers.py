@@ -17,6 +17,7 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 CLUSTER_LOAD = os.path.join(ROOT, "build/release/bench/cluster_load")
+REDIS = os.environ.get("REDIS_SERVER", "redis-server")      # or a valkey-server
 MINIDB = os.path.join(ROOT, os.environ.get("MINIDB", "build/minidb"))
 KEYS = 1_000_000
 VALUE_BYTES = 64
@@ -126,7 +127,7 @@ def minidb(directory, *extra, program=MINIDB):
 
 def redis(*extra, directory="/tmp"):
     port = free_port()
-    return Server("redis", ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--dir",
+    return Server("redis", [REDIS, "--bind", "127.0.0.1", "--port", str(port), "--dir",
                             directory, *(extra or ("--save", "", "--appendonly", "no"))], port)
 
 

@@ -91,7 +91,7 @@ struct shard {
     bool has_more_fields; /* an EXPIRE entry left fields that are due: look again at once */
     uint64_t entries_applied;
     uint64_t sessions_refused; /* writes of clients that there was no room for (SESSION_FULL) */
-    /* Of the command that runs.  Most of them stays zero: clearing one takes a thirtieth of a GET. */
+    /* Of the command that runs.  Most fields stay zero: clearing them takes 3 % of a GET. */
     struct command_ctx reading, writing;
 };
 

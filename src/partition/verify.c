@@ -14,10 +14,11 @@
 
 enum {
     TICK_MS = 100,
-    ROUND_TICKS = 10,     /* in so many each partition has its turn once */
-    READ_MS = 5000,       /* between two times that all its keys are read */
-    VERIFY_RATE = 20000,  /* keys a second that a leader has read for that: one percent of a core */
-    TURN_ENTRIES = 20000, /* of one partition at a time */
+    ROUND_TICKS = 10,        /* in so many each partition has its turn once */
+    READ_MS = 5000,          /* between two times that all its keys are read */
+    VERIFY_RATE = 15000,     /* keys a second that a leader has read for that */
+    TURN_ENTRIES = 20000,    /* of one partition at a time */
+    ANSWERS_AS_ENTRY = 1024, /* bytes of them take as long to read as an entry does */
 };
 
 static const uint64_t ALL_LEAVES = UINT64_MAX;
@@ -135,43 +136,62 @@ static void look_at_wanted(struct verify *verify)
     }
 }
 
-/* The next leaves of the partition, in their order; 0: not now. */
-static uint64_t next_leaves(struct verify *verify, uint32_t partition)
+/* Has the next leaves of the partition read, in their order. */
+static void read_leaves(struct verify *verify, uint32_t partition)
 {
+    const struct shard *shard = verify->shard;
     struct verify_group *group = &verify->groups[partition];
-    uint64_t now_ms = verify->shard->timer_ms;
-    uint64_t leaves = 0;
-    if ((group->next_leaf == 0 && now_ms < group->read_ms) ||
-        !rate_limiter_allows(&verify->limiter, verify->shard->now_sampled_ns)) {
-        return 0;
+    uint64_t leaves = some_of(verify, partition, ALL_LEAVES << group->next_leaf);
+    uint32_t count = (uint32_t)__builtin_popcountll(leaves);
+    uint64_t cost = kv_stats(shard->keyspace.partitions[partition])->keys * count / REPAIR_CHILDREN;
+    if (group->next_leaf == 0) {
+        cost += sessions_memory(&shard->sessions[partition]) / ANSWERS_AS_ENTRY;
     }
-    for (uint32_t i = turn_leaves(verify, partition); i > 0; i--) {
-        leaves |= UINT64_C(1) << group->next_leaf;
-        group->next_leaf = (uint8_t)((group->next_leaf + 1) % REPAIR_CHILDREN);
-        if (group->next_leaf == 0) {
-            group->read_ms = now_ms + READ_MS;
-            break;
-        }
-    }
-    return leaves;
+    rate_limiter_take(&verify->limiter, cost + 1);
+    group->next_leaf = (uint8_t)((group->next_leaf + count) % REPAIR_CHILDREN);
+    group->read_ms = group->next_leaf == 0 ? shard->timer_ms + READ_MS : 0;
+    verify_round_begin(verify, partition, leaves);
 }
 
-/* A few partitions in each tick, so that all have had their turn after a second. */
+/* So many in each tick, so that all have had their turn after a second. */
+static uint32_t tick_partitions(const struct verify *verify)
+{
+    return (verify->shard->keyspace.count + ROUND_TICKS - 1) / ROUND_TICKS;
+}
+
+/* One partition after the other, as fast as the rate allows: none is read twice while another one
+ * waits. */
+static void read_on(struct verify *verify)
+{
+    const struct shard *shard = verify->shard;
+    for (uint32_t i = tick_partitions(verify); i > 0; i--) {
+        uint32_t at = verify->next_read;
+        const struct verify_group *group = &verify->groups[at];
+        if (verify_leads(verify, at) && shard->timer_ms >= group->read_ms) {
+            if (group->is_busy || verify->rounds_count == VERIFY_ROUNDS_MAX ||
+                !rate_limiter_allows(&verify->limiter, shard->now_sampled_ns)) {
+                return;
+            }
+            read_leaves(verify, at);
+            if (group->next_leaf != 0) {
+                return;
+            }
+        }
+        verify->next_read = at + 1 < shard->keyspace.count ? at + 1 : 0;
+    }
+}
+
+/* The kept sums of partitions that were written. */
 static void look_around(struct verify *verify)
 {
-    uint32_t count = verify->shard->keyspace.count;
-    ASSERT(count > 0);
-    for (uint32_t i = 0; i < (count + ROUND_TICKS - 1) / ROUND_TICKS; i++) {
+    for (uint32_t i = tick_partitions(verify); i > 0; i--) {
         uint32_t at = verify->next_group;
         const struct verify_group *group = &verify->groups[at];
-        verify->next_group = (at + 1) % count;
-        if (group->is_busy || !verify_leads(verify, at) ||
-            verify->rounds_count == VERIFY_ROUNDS_MAX) {
-            continue;
-        }
-        uint64_t leaves = next_leaves(verify, at);
-        if (leaves != 0 || verify->shard->groups[at].applied != group->compared_index) {
-            verify_round_begin(verify, at, leaves);
+        verify->next_group = at + 1 < verify->shard->keyspace.count ? at + 1 : 0;
+        if (!group->is_busy && verify_leads(verify, at) &&
+            verify->rounds_count < VERIFY_ROUNDS_MAX &&
+            verify->shard->groups[at].applied != group->compared_index) {
+            verify_round_begin(verify, at, /* leaves= */ 0);
         }
     }
 }
@@ -252,9 +272,10 @@ void verify_step(struct verify *verify)
     }
     verify->is_hurried = false;
     look_at_wanted(verify);
+    tell_suspects(verify);
     if (verify->shard->timer_ms >= verify->next_ms) {
         verify->next_ms = verify->shard->timer_ms + TICK_MS;
-        tell_suspects(verify);
+        read_on(verify);
         look_around(verify);
     }
 }

@@ -7,8 +7,9 @@
  *
  *   once a second       the sums that every write keeps up to date (storage/kv_digest.h), when
  *                       something was written
- *   every ten seconds   what the memory really holds: every key is read; with more than two
- *                       hundred thousand keys led by a node it takes longer (VERIFY_RATE)
+ *   every five seconds  what the memory really holds: every key is read; with more than 75,000 keys
+ *                       led by a node it takes longer (VERIFY_RATE)
+ *   at once             where a command or a snapshot has met a broken seal (spoiled.h)
  *
  * The majority decides who is wrong, and the wrong replica gets the right entries for exactly the
  * keys that differ, as of one index of the log.  A wrong leader hands over first.  Where no

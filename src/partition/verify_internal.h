@@ -84,7 +84,7 @@ struct verify {
     uint32_t rounds_count;
     struct rate_limiter limiter; /* of entries that are read without anybody asking */
     uint64_t next_ms;
-    uint32_t next_group;
+    uint32_t next_group, next_read; /* to have its sums compared, and its keys read */
     uint64_t last_id;
     uint64_t seals_broken; /* when the partitions were last asked for spoiled keys */
     struct verify_stats stats;

@@ -154,8 +154,8 @@ static bool read_node(struct reader *reader, struct reading *reading, struct rep
     }
     uint32_t budget = replica_of(reader, reading->look.group) != NULL ? reader->left : UINT32_MAX;
     reading->cost = 0;
-    bool has_more =
-        kv_range(kv, &reading->from, repair_node_last(node), budget, add_entry, reading);
+    bool has_more = (reading->look.mode == VERIFY_KEYS ? kv_range : kv_range_unordered)(
+        kv, &reading->from, repair_node_last(node), budget, add_entry, reading);
     reader->left -= reading->cost < reader->left ? reading->cost : reader->left;
     return has_more;
 }

@@ -30,12 +30,11 @@
 #include "storage/kv_digest.h"
 
 enum {
-    PATIENCE_MS = 1000,      /* for answers; who is silent for longer is left out */
-    RETRY_MS = 250,          /* when something did not work */
-    DISPUTED_MS = 1000,      /* where nobody could say what is right */
-    NAMES_MAX = 16,          /* keys of one replica that are told by name */
-    FINDINGS_MAX = 4096,     /* keys mended at a time; the others follow */
-    ANSWERS_AS_ENTRY = 1024, /* bytes of them take as long to read as an entry does */
+    PATIENCE_MS = 1000,  /* for answers; who is silent for longer is left out */
+    RETRY_MS = 250,      /* when something did not work */
+    DISPUTED_MS = 1000,  /* where nobody could say what is right */
+    NAMES_MAX = 16,      /* keys of one replica that are told by name */
+    FINDINGS_MAX = 4096, /* keys mended at a time; the others follow */
 };
 
 static const uint64_t ALL_LEAVES = UINT64_MAX;
@@ -377,11 +376,6 @@ static bool see_leaves(struct verify *verify, struct verify_round *round)
     if (round->look.mask == ALL_LEAVES) {
         verify_asks_note_tree(verify, round);
     }
-    if ((round->look.mask & 1) != 0) {
-        self_entries += (uint32_t)(sessions_memory(&verify->shard->sessions[round->look.group]) /
-                                   ANSWERS_AS_ENTRY);
-    }
-    rate_limiter_take(&verify->limiter, self_entries + 1);
     note_same(verify, round, round->look.mask & ~found);
     if (found == 0) {
         if (!has_same_roots(round)) {

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/hash.h"
+#include "base/prefetch.h"
 #include "storage/items.h"
 #include "storage/items_large.h"
 #include "storage/kv_internal.h"
@@ -139,4 +140,75 @@ bool kv_range(const struct kv *kv, uint64_t *from, uint64_t last, uint32_t budge
     *from = has_more ? item->hash : last;
     kv_walk_end(&walk);
     return has_more;
+}
+
+/* Slots of one segment whose tags lie in a range. */
+struct pick {
+    uint64_t first_tag, last_tag;
+    uint32_t count;
+    uint64_t slots[KV_BLOCKS_MAX * KV_BLOCK_BUCKETS * KV_BUCKET_SLOTS];
+};
+
+static void pick_from(struct pick *pick, const struct kv_bucket *bucket)
+{
+    uint64_t first = pick->first_tag, span = pick->last_tag - first;
+    uint32_t count = pick->count;
+    for (unsigned i = 0; i < KV_BUCKET_SLOTS; i++) {
+        uint64_t slot = bucket->slots[i];
+        pick->slots[count] = slot;
+        count += (unsigned)(slot != 0) & (unsigned)((slot >> 48) - first <= span);
+    }
+    pick->count = count;
+}
+
+/* Each bucket once: the homes, the bucket behind them, and their stash. */
+static void pick_range(struct pick *pick, const struct kv_segment *segment, uint64_t first,
+                       uint64_t last)
+{
+    unsigned first_home = kv_home(first, segment), last_home = kv_home(last, segment);
+    unsigned meta = 0;
+    pick->first_tag = kv_tag(first, segment->depth);
+    pick->last_tag = kv_tag(last, segment->depth);
+    pick->count = 0;
+    for (unsigned home = first_home; home <= last_home; home++) {
+        meta |= kv_head_meta(kv_segment_bucket(segment, home)->head);
+        pick_from(pick, kv_segment_bucket(segment, home));
+    }
+    if (kv_next_home(last_home, segment) != first_home) {
+        pick_from(pick, kv_segment_bucket(segment, kv_next_home(last_home, segment)));
+    }
+    for (unsigned stash = meta & KV_META_STASH_ALL; stash != 0; stash &= stash - 1) {
+        pick_from(pick, kv_stash_bucket(segment, stash));
+    }
+}
+
+bool kv_range_unordered(const struct kv *kv, uint64_t *from, uint64_t last, uint32_t budget,
+                        kv_range_fn *fn, void *context)
+{
+    enum { AHEAD = 12 };
+    struct pick pick;
+    for (uint64_t seen = 0; seen < budget; seen += pick.count) {
+        const struct kv_segment *segment = kv_table_segment(&kv->table, *from);
+        if (UNLIKELY(segment->beyond != NULL)) {
+            return kv_range(kv, from, last, budget, fn, context);
+        }
+        uint64_t end = *from | UINT64_MAX >> segment->depth;
+        end = end < last ? end : last;
+        pick_range(&pick, segment, *from, end);
+        for (uint32_t i = 0, fetched = 0; i < pick.count; i++) {
+            for (; fetched < pick.count && fetched < i + AHEAD; fetched++) {
+                prefetch_line(kv_slot_entry(pick.slots[fetched]));
+                prefetch_line((const char *)kv_slot_entry(pick.slots[fetched]) + CACHE_LINE_BYTES);
+            }
+            uint64_t hash = kv_slot_hash(&kv->table, segment, pick.slots[i]);
+            if (hash >= *from && hash <= end) {
+                fn(context, hash, kv_slot_entry(pick.slots[i]));
+            }
+        }
+        *from = end + (end < last);
+        if (end == last) {
+            return false;
+        }
+    }
+    return true;
 }

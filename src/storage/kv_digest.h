@@ -38,6 +38,10 @@ typedef void kv_range_fn(void *context, uint64_t hash, const struct kv_entry *en
 bool kv_range(const struct kv *kv, uint64_t *from, uint64_t last, uint32_t budget, kv_range_fn *fn,
               void *context);
 
+/* The same in any order, which is quicker, and up to a few hundred beyond `budget`. */
+bool kv_range_unordered(const struct kv *kv, uint64_t *from, uint64_t last, uint32_t budget,
+                        kv_range_fn *fn, void *context);
+
 /* For tests: flips one bit of what a key holds, or zeroes half of it, as bad memory does, and
  * changes nothing else.  False: there is no such key. */
 enum kv_harm { KV_HARM_FLIP, KV_HARM_ZERO };

@@ -477,14 +477,8 @@ static uint64_t slot_moved(const struct kv_table *table, const struct kv_segment
     if ((depth & ~3u) == (from->depth & ~3u)) {
         return word;
     }
-    uint64_t tag = (uint64_t)(prefix & 15) << 12 | word >> 52;
-    if (depth > from->depth) {
-        uint64_t hash = kv_hash_of(table, kv_slot_entry(word));
-        if (UNLIKELY(kv_tag(hash, from->depth) != word >> 48)) {
-            kv_name_is_damaged();
-        }
-        tag = kv_tag(hash, depth);
-    }
+    uint64_t tag = depth > from->depth ? kv_tag(kv_slot_hash(table, from, word), depth)
+                                       : (uint64_t)(prefix & 15) << 12 | word >> 52;
     return tag << 48 | (word & KV_U48_MAX);
 }
 

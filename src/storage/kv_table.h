@@ -170,6 +170,17 @@ static inline uint64_t kv_hash_of(const struct kv_table *table, const struct kv_
     return hash_key(kv_entry_key_slice(entry), table->seed);
 }
 
+/* Of the entry in a slot of this segment. */
+static inline uint64_t kv_slot_hash(const struct kv_table *table, const struct kv_segment *segment,
+                                    uint64_t slot)
+{
+    uint64_t hash = kv_hash_of(table, kv_slot_entry(slot));
+    if (UNLIKELY(kv_tag(hash, segment->depth) != slot >> 48)) {
+        kv_name_is_damaged();
+    }
+    return hash;
+}
+
 /* ── looking up ──────────────────────────────────────────────────────────────────────────────── */
 
 static inline unsigned kv_fingerprint(uint64_t hash)

@@ -174,10 +174,7 @@ static void gather_bucket(struct kv_walk *walk, const struct gather *gather,
             continue;
         }
         struct kv_entry *entry = kv_slot_entry(word);
-        uint64_t hash = kv_hash_of(walk->table, entry);
-        if (UNLIKELY(kv_tag(hash, gather->segment->depth) != tag)) {
-            kv_name_is_damaged();
-        }
+        uint64_t hash = kv_slot_hash(walk->table, gather->segment, word);
         if (hash >= gather->low && hash <= gather->high) {
             walk_push(walk, entry, hash);
         }

@@ -175,6 +175,37 @@ TEST(kept_with_every_write)
     kv_free(world.kv);
 }
 
+static void add_hash(void *context, uint64_t hash, const struct kv_entry *entry)
+{
+    (void)entry;
+    *(uint64_t *)context += hash;
+}
+
+TEST(a_range_in_any_order_has_each_entry_once)
+{
+    static uint64_t hashes[10000];
+    struct kv *kv = kv_new(SEED);
+    struct prng prng;
+    prng_init(&prng, 4);
+    for (uint32_t count = 0; count < ARRAY_COUNT(hashes); count++) {
+        uint64_t from = count % 3 == 0 ? 0 : prng_next(&prng);
+        uint64_t last = from | UINT64_MAX >> prng_below(&prng, 12);
+        uint64_t wanted = 0, sum = 0;
+        if (count < 500 || count % 20 == 0) {
+            for (uint32_t i = 0; i < count; i++) {
+                wanted += hashes[i] >= from && hashes[i] <= last ? hashes[i] : 0;
+            }
+            while (kv_range_unordered(kv, &from, last, 1 + count % 700, add_hash, &sum)) {
+            }
+            CHECK_EQ(sum, wanted);
+        }
+        struct slice key = slice_make(&count, sizeof(count));
+        hashes[count] = kv_hash(kv, key);
+        kv_put(kv, key, hashes[count], key, KV_NO_EXPIRY, 1);
+    }
+    kv_free(kv);
+}
+
 /* ── equal contents ──────────────────────────────────────────────────────────────────────────── */
 
 TEST(the_same_after_a_snapshot)

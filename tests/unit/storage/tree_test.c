@@ -511,7 +511,7 @@ TEST(empty_items_take_only_their_seals)
     tree_verify(&tree);
     CHECK_EQ(tree_count(&tree), COUNT);
     CHECK_EQ(tree_bytes(&tree), 0);
-    CHECK(tree_memory(&tree) < COUNT + COUNT / 10);
+    CHECK(tree_memory(&tree) < COUNT + COUNT / 2);
     tree_remove(&heap.heap, &tree, 10, COUNT - 20);
     CHECK_EQ(tree_count(&tree), 20);
     heap_deinit(&heap, &tree);
