@@ -150,8 +150,28 @@ static bool read_double(struct slice text, double *out)
     return *end == '\0' && !isnan(*out);
 }
 
+/* Most scores are a few digits and nothing else, which a double holds exactly. */
+static bool read_digits(struct slice text, double *out)
+{
+    enum { DIGITS_MAX = 15 };
+    int64_t value = 0;
+    size_t at = 0;
+    for (; at < text.size && at < DIGITS_MAX && text.data[at] >= '0' && text.data[at] <= '9';
+         at++) {
+        value = value * 10 + (text.data[at] - '0');
+    }
+    if (at == 0 || at < text.size) {
+        return false;
+    }
+    *out = (double)value;
+    return true;
+}
+
 bool text_to_double(struct slice text, double *out)
 {
+    if (read_digits(text, out)) {
+        return true;
+    }
     double value = 0;
     if (text.size == 0 || strchr(" \t\n\v\f\r", text.data[0])) {
         return false; /* strchr finds the NUL too: a text may not begin with one */

@@ -384,9 +384,7 @@ bool items_set(struct items *items, struct slice member, struct slice value)
         struct item old;
         bool was_due = fields_expire(items->large) &&
                        items_large_find(items->large, member, &old) && is_due(items, &old);
-        bool is_new = items->type == KV_HASH || !items_large_find(items->large, member, &item)
-                          ? items_large_put(items->large, &item)
-                          : false;
+        bool is_new = items_large_put(items->large, &item);
         items->is_changed |= is_new || items->type == KV_HASH;
         return is_new || was_due;
     }

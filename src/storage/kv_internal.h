@@ -41,8 +41,9 @@ struct kv {
     bool is_wheel_ahead;        /* the clock was set back: `wheel` finds what is due too late */
     unsigned generation;        /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
 
-    uint64_t spoiled;       /* for kv_take_spoiled */
-    uint64_t edited_due_ms; /* kv_entry_due_ms before kv_edit_begin */
+    uint64_t spoiled;        /* for kv_take_spoiled */
+    struct kv_entry *edited; /* between kv_edit_begin and kv_edit_end ... */
+    uint64_t edited_due_ms;  /* ... and its kv_entry_due_ms before */
 
     struct kv_stats stats;
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */

@@ -66,6 +66,7 @@ struct items_large *kv_edit_begin(struct kv *kv, struct slice key, uint64_t hash
         kv_entry_set_large(entry, large);
     }
     kv->stats.value_bytes -= items_large_bytes(large);
+    kv->edited = entry;
     kv->edited_due_ms = kv_entry_due_ms(entry);
     kv->expiring_hashes -= kv_entry_has_expiring_fields(entry);
     return large;
@@ -74,9 +75,9 @@ struct items_large *kv_edit_begin(struct kv *kv, struct slice key, uint64_t hash
 void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t version)
 {
     ASSERT(version <= KV_U48_MAX);
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
-    ASSERT(place.bucket != NULL);
-    struct kv_entry *entry = kv_place_entry(place);
+    struct kv_entry *entry = kv->edited;
+    ASSERT(entry != NULL && kv_entry_has_key(entry, key));
+    kv->edited = NULL;
     if (version != 0) {
         kv_entry_set_version(entry, version);
     }

@@ -390,8 +390,34 @@ static void tree_set_root(struct tree_heap *heap, struct tree *tree, const struc
     tree->root = root;
 }
 
+/* The usual insertion: no node on the way is shared, the leaf has room, and its first order stays.
+ * Then only sums change above it.  False: nothing was done. */
+static bool insert_in_place(const struct tree *tree, const struct change *change)
+{
+    const struct tree_walk *way = change->way;
+    uint32_t last = way->depth - 1;
+    bool may = change->removed == 0 && (way->at[last] > 0 || tree->kind == TREE_LIST);
+    for (uint32_t depth = 0; depth <= last; depth++) {
+        may &= way->nodes[depth]->refs == 1;
+    }
+    if (!may || !tree_leaf_change((struct tree_leaf *)(uintptr_t)way->nodes[last], way->at[last], 0,
+                                  change->item)) {
+        return false;
+    }
+    for (uint32_t depth = 0; depth < last; depth++) {
+        struct tree_inner *inner = (struct tree_inner *)(uintptr_t)way->nodes[depth];
+        inner->branches[way->at[depth]].items += 1;
+        inner->items += 1;
+        inner->bytes += change->item->key.size + change->item->value.size;
+    }
+    return true;
+}
+
 static void tree_change(struct tree *tree, const struct change *change)
 {
+    if (insert_in_place(tree, change)) {
+        return;
+    }
     struct tree_row row;
     node_change(change, tree->root, 0, &row);
     tree_set_root(change->heap, tree, &row);
@@ -406,6 +432,13 @@ bool tree_put(struct tree_heap *heap, struct tree *tree, const struct tree_item 
     }
     struct tree_walk way;
     bool is_there = way_to_key(&way, tree, item->order, item->key);
+    if (is_there && item->value.size == 0) { /* a member of a set: nothing may have to change */
+        struct tree_item old;
+        (void)way_item(&way, &old);
+        if (old.value.size == 0) {
+            return false;
+        }
+    }
     struct change change = { heap, &way, is_there ? 1 : 0, item };
     tree_change(tree, &change);
     return !is_there;
