@@ -34,14 +34,15 @@ need           = $(sort $(deps_$1) $(foreach d,$(deps_$1),$(call need,$d)))
 link           = $(patsubst %,$(B)/lib%.a,$(filter $1 $(call need,$1),$(LAYERS)))
 
 # ── variants ────────────────────────────────────────────────────────────────────────────────────
+# Sanitized builds and the code of unit tests take longer to compile than to run: hence -Og -g1.
 VARIANT     ?= release
 opt_debug   := -Og -g3 -DMINIDB_SLOW_CHECKS
 opt_release := -O2 -g -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection -fcf-protection
-opt_asan    := -O1 -g -fsanitize=address,undefined -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
+opt_asan    := -Og -g1 -Wno-format-truncation -fsanitize=address,undefined -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
 opt_tsan    := -O1 -g -fsanitize=thread -DMINIDB_LIBC_MALLOC
 opt_pgo     := $(opt_release) -flto=auto $(if $(TRAIN),-fprofile-generate -fprofile-update=prefer-atomic,\
                -fprofile-use -fprofile-correction -fprofile-partial-training)
-opt_fuzz    := -O1 -g -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
+opt_fuzz    := $(if $(FUZZ_RUNS),-O0,-O1) -g1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
 ifndef opt_$(VARIANT)
 $(error unknown VARIANT '$(VARIANT)'; use one of: release debug asan tsan)
 endif
@@ -109,7 +110,7 @@ $(B)/lib$(1).a: $$(filter-out %/node/main.o %/cli/cli.o,$$(objs_$(1)))
 tests_$(1) := $$(patsubst tests/unit/%.c,$(B)/tests/%,$$(wildcard tests/unit/$(1)/*_test.c))
 $$(tests_$(1)): $(B)/tests/%: tests/unit/%.c tests/unit/test.h $(call link,$(1)) $(B)/flags
 	@mkdir -p $$(@D)
-	$$(Q)$$(CC) $$(FLAGS) -I$(B)/inc/$(1) $(api_$(1)) -Itests/unit -MMD -MP $$< $(call link,$(1)) $$(LDFLAGS) $$(LDLIBS) -o $$@
+	$$(Q)$$(CC) $$(FLAGS) -Og -g1 -I$(B)/inc/$(1) $(api_$(1)) -Itests/unit -MMD -MP $$< $(call link,$(1)) $$(LDFLAGS) $$(LDLIBS) -o $$@
 UNIT_TESTS += $$(tests_$(1))
 OBJS  += $$(objs_$(1))
 endef

@@ -14,6 +14,9 @@ A stage first runs its build command, then one of three kinds of tests:
 Tests of one stage run side by side, each in a lane of its own: as many as the stage says, those of
 LONGEST first.
 
+With SOAK=1 (`make soak`) the same tests run with more seeds, more of them with sanitizers, and real
+nodes are the profile-guided build.
+
 A program that crashes, hangs, or ends without that line counts as a failed test.  Words on the
 command line select stages whose name contains one of them; `check` is CHECK.  Logs of everything
 lie in build/log.
@@ -34,7 +37,8 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 PYTHON = "/usr/bin/python3"
-FUZZ_RUNS = 5000
+IS_SOAK = bool(os.environ.get("SOAK"))
+FUZZ_RUNS = 10_000 if IS_SOAK else 1500
 BUILD_TIMEOUT_S = 1800
 CPUS = os.cpu_count() or 2
 JOBS = f"-j{CPUS}"
@@ -52,13 +56,17 @@ class Stage:
     build: list = dataclasses.field(default_factory=list)
     env: dict = dataclasses.field(default_factory=dict)
     words: dict = dataclasses.field(default_factory=dict)   # program -> arguments of each run
-    without: tuple = ()            # suites: file names that are left out
+    without: tuple = ()            # file names that are left out
     at_once: int = 1               # so many side by side
     has_nodes: bool = False        # real ones: of the track that is not to be disturbed
 
 
 def make(*words):
     return ["make", "--no-print-directory", JOBS, *words]
+
+
+def lives(count):
+    return str(count * (5 if IS_SOAK else 1))
 
 
 def servers(variant):
@@ -79,39 +87,44 @@ ELSEWHERE = ("test_hosting.py", "test_membership.py", "test_keyspace.py", "test_
              "test_copies.py")
 # The sanitizer's allocator does not count what maxmemory limits.
 COUNTED = ("test_interface.py", "test_cache.py", "test_maxmemory.py")
+# With asan in every run: what clients and files send in, and what no simulated client asks for.
+SANITIZED = [f"tests/e2e/test_{name}.py" for name in (
+    "commands", "dump", "library", "limits", "long_replies", "metrics", "operations", "program",
+    "redis_conf", "released", "replicas", "requests", "scrub", "seals", "transactions", "upkeep")]
+SUITES = ["tests/e2e/test_*.py"]
+# With asan these take a minute each, for code that `sim asan` runs as well.
+SIMULATED = ("transfer_test", "consensus_test", "raft_random_test", "placement_test")
 # A lane that begins one of these last would leave the others idle meanwhile.
 LONGEST = ("cluster_sim", "transfer_test", "placement_test", "test_copies.py",
            "test_elastic_clients.py", "test_cluster.py", "test_slot_port.py", "test_membership.py",
-           "test_keyspace.py", "test_flow.py")
-FUZZ = make("VARIANT=fuzz", "CC=clang", "fuzz-build", "build/fuzz-clang/minidb")
+           "test_keyspace.py", "test_flow.py", "run_spec.py", "raft_random_test")
+POINTS = ["--points", "--quiet", *([] if IS_SOAK else ["--third"])]
+FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={FUZZ_RUNS}")
 
 # Suites that run side by side ask make for these; two of them must not build the same file at once.
 SHARED = [f"build/release/{name}" for name in ("libminidb.so", "libminidb.a")]
 FIRST = Stage("build gcc", "check", make("CC=gcc", "all", *SHARED), BUILD_TIMEOUT_S)
 STAGES = [
-    Stage("lint", "check", make("lint"), 900),
-    Stage("purity", "check", make("purity"), 300),
-    Stage("unit", "programs", make("unit-list"), 600, build=UNIT,
-          at_once=CPUS),
+    Stage("unit", "programs", make("unit-list"), 600, build=UNIT, at_once=CPUS),
     Stage("unit asan", "programs", make("VARIANT=asan", "unit-list"), 600, build=ASAN,
-          at_once=CPUS),
+          without=() if IS_SOAK else SIMULATED, at_once=CPUS),
     Stage("unit tsan", "programs", make("VARIANT=tsan", *THREADED, "unit-list"), 600, build=TSAN,
           at_once=CPUS),
-    Stage("sim", "programs", make("sim-list"), 900, build=make("CC=gcc", "sim-build"),
-          at_once=CPUS, words={"cluster_sim": [["1", "75"], ["76", "75"]]}),
-    Stage("sim points", "check", ["build/release/sim/cluster_sim", "--points", "--quiet"], 900,
-          build=make("CC=gcc", "sim-build")),
-    Stage("sim asan", "programs", make("VARIANT=asan", "sim-list"), 600, build=ASAN,
-          at_once=CPUS, words={"crash_sim": [["1", "20"]],
-                               "cluster_sim": [["1", "13"], ["14", "12"]]}),
-    Stage("fuzz", "check", make("VARIANT=fuzz", "CC=clang", "fuzz-run",
-                                f"FUZZ_RUNS={FUZZ_RUNS}"), 900, build=FUZZ),
-    Stage("e2e", "suites", ["tests/e2e/test_*.py"], 600, build=make("pgo"), env=servers("pgo"),
-          at_once=CPUS, has_nodes=True),
+    Stage("sim", "programs", make("sim-list"), 1800, build=make("CC=gcc", "sim-build"),
+          at_once=CPUS, words={"cluster_sim": [["1", lives(100)], POINTS],
+                               "crash_sim": [["1", lives(60)]]}),
+    Stage("sim asan", "programs", make("VARIANT=asan", "sim-list"), 900, build=ASAN,
+          at_once=CPUS, words={"crash_sim": [["2", lives(8)]], "cluster_sim": [["2", lives(8)]]}),
+    Stage("fuzz", "check", make(*FUZZ, "fuzz-run"), 900,
+          build=make(*FUZZ, "fuzz-build", "build/fuzz-clang/minidb")),
+    Stage("lint", "check", make("lint"), 1800),
+    Stage("purity", "check", make("purity"), 300),
+    Stage("e2e", "suites", SUITES, 900, build=make("pgo") if IS_SOAK else [],
+          env=servers("pgo" if IS_SOAK else "release"), at_once=LANES_MAX, has_nodes=True),
     Stage("spec", "suites", ["tests/spec/*.py"], 300, build=UNIT, env=servers("release"),
-          at_once=CPUS, has_nodes=True),
-    Stage("e2e asan", "suites", ["tests/spec/*.py", "tests/e2e/test_*.py"], 900, build=ASAN,
-          env=servers("asan"), without=LONG + ELSEWHERE + COUNTED, at_once=CPUS,
+          at_once=LANES_MAX, has_nodes=True),
+    Stage("e2e asan", "suites", ["tests/spec/*.py", *(SUITES if IS_SOAK else SANITIZED)], 900,
+          build=ASAN, env=servers("asan"), without=LONG + ELSEWHERE + COUNTED, at_once=CPUS,
           has_nodes=True),
 ]
 
@@ -253,7 +266,7 @@ def programs(stage, result):
         return
     run_tests(stage, [(" ".join([path.split("/", 2)[2], *words]), [path, *words],
                        os.path.basename(path))
-                      for path in paths
+                      for path in paths if os.path.basename(path) not in stage.without
                       for words in stage.words.get(os.path.basename(path), [[]])], result)
 
 
@@ -296,8 +309,9 @@ def run_stage(stage):
 
 def run_idly(stages):
     os.nice(NICE)   # of this thread, and of what it starts
-    return [run_stage(dataclasses.replace(stage, timeout_s=2 * stage.timeout_s))
-            for stage in stages]
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:      # no core waits for a stage's end
+        return list(pool.map(run_stage, (dataclasses.replace(stage, timeout_s=2 * stage.timeout_s)
+                                         for stage in stages)))
 
 
 def run_stages(stages):

@@ -7,7 +7,7 @@ libs   := $(LAYERS:%=$(B)/lib%.a)
 # TESTS_SKIP="a b": without tests/unit/*/a_test and b_test.
 UNIT_TESTS := $(filter-out $(foreach t,$(TESTS_SKIP),%/$(t)_test),$(UNIT_TESTS))
 
-.PHONY: run test check unit unit-build unit-list purity lint lint-new format fuzz fuzz-build fuzz-list fuzz-run
+.PHONY: run test soak check unit unit-build unit-list purity lint lint-new format fuzz fuzz-build fuzz-list fuzz-run
 
 # ── a cluster to try ────────────────────────────────────────────────────────────────────────────
 NODES ?= 3
@@ -26,6 +26,9 @@ endif
 test:                              ## install what is missing, build and run every test (ONLY="unit e2e")
 	@tools/deps.sh test
 	@$(PYTHON) tests/run.py $(ONLY)
+soak:                              ## the same with more seeds and sanitizers, on the build of `make pgo`: before a release
+	@tools/deps.sh test
+	@SOAK=1 $(PYTHON) tests/run.py $(ONLY)
 check:                             ## build, lint, unit tests and tables of commands: between commits
 	@tools/deps.sh test
 	@CHANGED=1 $(PYTHON) tests/run.py check
@@ -83,8 +86,8 @@ lint-new: $(LINT_C)
 	  --strict --follow-imports silent $(filter tools/%,$(LINT_PY)))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
 LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE -Iinclude -Isrc -Itests/unit -Itests/sim
-# The analyzer follows paths in full depth for what is about to be committed, and less far for all.
-LINT_DEPTH := $(if $(CHANGED),,-Xclang -analyzer-config -Xclang max-nodes=20000)
+# The analyzer follows paths in full depth for what is about to be committed, and in a soak.
+LINT_DEPTH := $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=8000)
 $(LINT_C): build/lint/%.clean: % .clang-tidy
 	@mkdir -p $(@D)
 	@clang-tidy --quiet $< -- $(LINT_FLAGS) $(LINT_DEPTH) 2>$@.err || { cat $@.err; exit 1; }

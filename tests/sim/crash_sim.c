@@ -882,7 +882,7 @@ int main(int argc, char **argv)
     uint64_t passed = 0;
     uint64_t failed = 0;
     uint64_t hash = 0;
-    for (size_t i = 0; argc <= 1 && i < ARRAY_COUNT(found_seeds); i++) {
+    for (size_t i = 0; first == 1 && count > 1 && i < ARRAY_COUNT(found_seeds); i++) {
         *(run_seed(found_seeds[i], &hash) ? &passed : &failed) += 1;
     }
     for (uint64_t seed = first; seed < first + count && failed < 5; seed++) {
