@@ -57,7 +57,7 @@
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
- *        cluster_sim [first seed] --points [--third] [--quiet] [--first]: to die at each named point
+ *        cluster_sim [first seed] --points [--third] [--quiet] [--first]: deaths at named points
  * A failure prints one line that repeats it.  mutants.sh proves that known bugs are found.
  */
 #include "base/assert.h"
