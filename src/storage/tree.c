@@ -364,6 +364,7 @@ static void node_change(const struct change *change, struct tree_node *node, uin
                         struct tree_row *out)
 {
     struct tree_heap *heap = change->heap;
+    ASSERT(depth < change->way->depth);
     uint32_t at = change->way->at[depth];
     if (node->level == 0) {
         tree_leaf_splice(heap, node, at, change->removed, change->item, out);
@@ -396,7 +397,8 @@ static bool insert_in_place(const struct tree *tree, const struct change *change
 {
     const struct tree_walk *way = change->way;
     uint32_t last = way->depth - 1;
-    bool may = change->removed == 0 && (way->at[last] > 0 || tree->kind == TREE_LIST);
+    bool may = change->item != NULL && change->removed == 0 &&
+               (way->at[last] > 0 || tree->kind == TREE_LIST);
     for (uint32_t depth = 0; depth <= last; depth++) {
         may &= way->nodes[depth]->refs == 1;
     }
