@@ -126,7 +126,7 @@ class Snapshots(harness.TestCase):
         self.bgsave(client)
         self.assertEqual(len(self.files("snap-*.mdb")), 32)
         # Everything before the second generation's begin; what is younger stays.
-        harness.await_true("log is released", lambda: len(self.files("aof-*.log")) <= grown + 2)
+        harness.await_true("log is released", lambda: len(self.files("aof-*.log")) < grown * 1.5)
         self.assertLess(released, min(self.files("aof-*.log")))
         self.server.kill()
         self.server.start()
