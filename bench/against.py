@@ -3,7 +3,8 @@
 
 usage: bench/against.py OTHER [--only lone|three] [--slices N]    OTHER: the build to compare with
 
-Servers of both builds run all the time and get the same load in alternating slices, A B B A.  Each
+Servers of both builds run all the time and get the same load in alternating slices, A B B A.  The
+servers that were started first take more, so all is done twice, and each build is first once.  Each
 row is the median of the ratios of neighbouring slices, with their quartiles.
 """
 import argparse
@@ -25,7 +26,8 @@ def start(shape: str, program: str, directory: str) -> list[servers.Server]:
     return nodes
 
 
-def compare(sides: list[list[servers.Server]], test: str, pipeline: int, slices: int) -> str:
+def compare(sides: list[list[servers.Server]], test: str, pipeline: int,
+            slices: int) -> list[float]:
     ratios = []
     for number in range(slices):
         cost = [0.0, 0.0]
@@ -34,8 +36,18 @@ def compare(sides: list[list[servers.Server]], test: str, pipeline: int, slices:
             cost[side] = servers.load(nodes[number % len(nodes)], test, REQUESTS[pipeline],
                                       pipeline, measured=nodes)[1]
         ratios.append(cost[0] / cost[1])
-    low, median, high = statistics.quantiles(ratios)
-    return f"{median:.2f} ({low:.2f} to {high:.2f})"
+    return ratios
+
+
+def measure(shape: str, programs: list[str], slices: int) -> dict[str, list[float]]:
+    with tempfile.TemporaryDirectory(prefix="minidb-against-") as directory:
+        sides = [start(shape, program, os.path.join(directory, str(number)))
+                 for number, program in enumerate(programs)]
+        rows = {f"{test.upper()} at pipeline {pipeline}": compare(sides, test, pipeline, slices)
+                for test in ("get", "set") for pipeline in REQUESTS}
+        for node in sides[0] + sides[1]:
+            node.stop()
+    return rows
 
 
 def main() -> None:
@@ -45,15 +57,11 @@ def main() -> None:
     parser.add_argument("--slices", type=int, default=18)
     options = parser.parse_args()
     for shape in [options.only] if options.only else ["lone", "three"]:
-        with tempfile.TemporaryDirectory(prefix="minidb-against-") as directory:
-            sides = [start(shape, program, os.path.join(directory, str(number)))
-                     for number, program in enumerate((servers.MINIDB, options.other))]
-            for test in ("get", "set"):
-                for pipeline in REQUESTS:
-                    print(f"{shape}, {test.upper()} at pipeline {pipeline}: "
-                          f"{compare(sides, test, pipeline, options.slices)}", flush=True)
-            for node in sides[0] + sides[1]:
-                node.stop()
+        first = measure(shape, [servers.MINIDB, options.other], options.slices)
+        second = measure(shape, [options.other, servers.MINIDB], options.slices)
+        for row, ratios in first.items():
+            low, median, high = statistics.quantiles(ratios + [1 / one for one in second[row]])
+            print(f"{shape}, {row}: {median:.2f} ({low:.2f} to {high:.2f})", flush=True)
 
 
 if __name__ == "__main__":
