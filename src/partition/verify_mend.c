@@ -11,6 +11,7 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/seal.h"
 #include "network/peers.h"
 #include "partition/shard.h"
 #include "storage/snapshot_block.h"
@@ -135,8 +136,13 @@ static void send_more(struct verify *verify, struct verify_round *round)
     if (mending->block_at == mending->block.size) {
         mending->block.size = 0;
         mending->block_at = 0;
+        uint64_t broken = seals_broken;
         bool has_more =
             snapshot_pick_fill(mending->pick, PIECE_BYTES, &mending->block, &mending->entries);
+        if (UNLIKELY(seals_broken != broken)) { /* the patient would seal it anew */
+            round->until_ms = 0;
+            return;
+        }
         if (!has_more && mending->block.size == 0) {
             send_end(verify, round);
             return;
