@@ -8,6 +8,7 @@
 #include "base/endian.h"
 
 _Thread_local uint64_t seals_broken;
+_Thread_local uint64_t seals_restored;
 
 /* A CRC-32C goes on over eight bytes. */
 typedef uint64_t step_fn(uint64_t crc, uint64_t word);

@@ -18,6 +18,9 @@
 
 /* How many broken seals this thread has met. */
 extern _Thread_local uint64_t seals_broken;
+/* How often it has put damage right on the spot, and not yet said so.  That works for the way to
+ * the data: buckets of tables and branches of trees. */
+extern _Thread_local uint64_t seals_restored;
 
 /* Of a number and some bytes. */
 uint32_t seal_sum(uint64_t number, struct slice bytes);

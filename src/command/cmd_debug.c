@@ -90,15 +90,20 @@ static void corrupt_much(struct command_ctx *ctx, struct kv *kv, struct slice ke
     reply_ok(ctx->reply);
 }
 
-/* DEBUG CORRUPT key [ZERO | CUT | DROP]; without one of these a bit flips. */
+/* DEBUG CORRUPT key [ZERO | LOSE | CUT | DROP]; without one of these a bit flips. */
 void debug_corrupt_command(struct command_ctx *ctx)
 {
     struct slice key = ctx->argv[2];
     struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
-    bool zeroes = ctx->argc == 4 && admin_word(ctx, 3, "zero");
-    if (ctx->argc > 3 && !zeroes) {
+    enum kv_harm harm = KV_HARM_FLIP;
+    if (ctx->argc == 4 && admin_word(ctx, 3, "zero")) {
+        harm = KV_HARM_ZERO;
+    } else if (ctx->argc == 4 && admin_word(ctx, 3, "lose")) {
+        harm = KV_HARM_LOSE;
+    }
+    if (ctx->argc > 3 && harm == KV_HARM_FLIP) {
         corrupt_much(ctx, kv, key);
-    } else if (kv_corrupt(kv, key, kv_hash(kv, key), zeroes ? KV_HARM_ZERO : KV_HARM_FLIP)) {
+    } else if (kv_corrupt(kv, key, kv_hash(kv, key), harm)) {
         reply_ok(ctx->reply);
     } else {
         reply_error(ctx->reply, "ERR no such key");

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "io/log.h"
 #include "network/peers.h"
 #include "partition/shard.h"
 #include "partition/verify_internal.h"
@@ -237,6 +238,15 @@ static void suspect_spoiled(struct verify *verify)
     }
 }
 
+static void tell_restored(struct verify *verify)
+{
+    if (seals_restored > 0) {
+        log_event(verify->log, LOG_WARN, "memory_restored", LOG_U64("places", seals_restored),
+                  LOG_STR("meaning", "memory of this node has changed by itself; nothing is lost"));
+        seals_restored = 0;
+    }
+}
+
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
 static void rounds_step(struct verify *verify)
@@ -275,6 +285,7 @@ void verify_step(struct verify *verify)
     tell_suspects(verify);
     if (verify->shard->timer_ms >= verify->next_ms) {
         verify->next_ms = verify->shard->timer_ms + TICK_MS;
+        tell_restored(verify);
         read_on(verify);
         look_around(verify);
     }

@@ -2,8 +2,7 @@
  * kv_corrupt.c — damage on purpose: what bad memory does to a key (DEBUG CORRUPT, FAULT CORRUPT).
  */
 #include "storage/items.h"
-#include "storage/kv_digest.h"
-#include "storage/kv_entry.h"
+#include "storage/kv_internal.h"
 
 /* Bytes of the value that can be any; size 0: it has none. */
 static struct slice loose_bytes(const struct kv_entry *entry, struct kv_scratch *scratch)
@@ -28,10 +27,15 @@ static struct slice loose_bytes(const struct kv_entry *entry, struct kv_scratch 
 
 bool kv_corrupt(struct kv *kv, struct slice key, uint64_t hash, enum kv_harm harm)
 {
-    struct kv_entry *entry = (struct kv_entry *)(uintptr_t)kv_peek(kv, key, hash);
-    if (entry == NULL) {
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    if (place.bucket == NULL) {
         return false;
     }
+    if (harm == KV_HARM_LOSE) {
+        *place.bucket = (struct kv_bucket){ 0 };
+        return true;
+    }
+    struct kv_entry *entry = kv_place_entry(place);
     struct kv_scratch scratch;
     struct slice bytes = loose_bytes(entry, &scratch);
     if (bytes.size == 0) {

@@ -21,9 +21,10 @@ struct batch {
 static uint32_t move_entry(struct kv *kv, struct kv_entry *entry)
 {
     struct slice key = kv_entry_key_slice(entry);
-    struct kv_place place = kv_table_find(&kv->table, key, kv_hash(kv, key));
+    uint64_t hash = kv_hash(kv, key);
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
     ASSERT(place.bucket != NULL && kv_place_entry(place) == entry);
-    kv_place_set(place, kv_entry_move(entry));
+    kv_table_replace(&kv->table, place, hash, kv_entry_move(entry));
     return 1;
 }
 

@@ -178,7 +178,7 @@ static void pick_range(struct pick *pick, const struct kv_segment *segment, uint
         pick_from(pick, kv_segment_bucket(segment, kv_next_home(last_home, segment)));
     }
     for (unsigned stash = meta & KV_META_STASH_ALL; stash != 0; stash &= stash - 1) {
-        pick_from(pick, kv_stash_bucket(segment, stash));
+        pick_from(pick, kv_segment_bucket(segment, kv_stash(stash, segment)));
     }
 }
 

@@ -49,7 +49,7 @@ static struct kv_entry *entry_to_change(struct kv *kv, struct slice key, uint64_
     kv_entry_plan_from(&plan, entry, kv_entry_expiry(entry), kv_entry_version(entry));
     struct kv_entry *copy = kv_entry_new(&plan);
     kv_entry_set_marks(copy, kv_entry_flags(entry) & KV_ENTRY_MARKS);
-    kv_place_set(place, copy);
+    kv_table_replace(&kv->table, place, hash, copy);
     kv->stats.memory_bytes += kv_entry_memory(copy) - kv_entry_memory(entry);
     return copy;
 }

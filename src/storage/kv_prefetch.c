@@ -23,7 +23,7 @@ static inline bool fetch_entry(const struct kv_bucket *bucket, uint64_t hash, un
     uint64_t matches = kv_head_matches(bucket->head, kv_fingerprint(hash));
     for (; matches != 0; matches &= matches - 1) {
         uint64_t word = bucket->slots[(unsigned)__builtin_ctzll(matches) >> 3];
-        if (word >> 48 == tag && word != 0) {
+        if (word >> 48 == tag) {
             const char *entry = (const char *)kv_slot_entry(word);
             prefetch_line(entry);
             prefetch_line(entry + 64);
@@ -37,10 +37,10 @@ static inline bool fetch_entry(const struct kv_bucket *bucket, uint64_t hash, un
 static void fetch_displaced_buckets(const struct kv_segment *segment, uint64_t hash, unsigned meta)
 {
     if ((meta & KV_META_NEXT) != 0) {
-        prefetch_line(kv_segment_bucket(segment, kv_next_home(kv_home(hash, segment), segment)));
+        prefetch_line(kv_bucket_address(segment, kv_next_home(kv_home(hash, segment), segment)));
     }
     for (unsigned stash = meta & KV_META_STASH_ALL; stash != 0; stash &= stash - 1) {
-        prefetch_line(kv_stash_bucket(segment, stash));
+        prefetch_line(kv_bucket_address(segment, kv_stash(stash, segment)));
     }
 }
 
@@ -48,11 +48,12 @@ static void fetch_displaced_entry(const struct kv_segment *segment, uint64_t has
 {
     bool found =
         (meta & KV_META_NEXT) != 0 &&
-        fetch_entry(kv_segment_bucket(segment, kv_next_home(kv_home(hash, segment), segment)), hash,
+        fetch_entry(kv_bucket_address(segment, kv_next_home(kv_home(hash, segment), segment)), hash,
                     segment->depth);
     unsigned stash = meta & KV_META_STASH_ALL;
     for (; !found && stash != 0; stash &= stash - 1) {
-        found = fetch_entry(kv_stash_bucket(segment, stash), hash, segment->depth);
+        found =
+            fetch_entry(kv_bucket_address(segment, kv_stash(stash, segment)), hash, segment->depth);
     }
 }
 
@@ -75,12 +76,13 @@ void kv_prefetch(const struct kv_wanted *keys, uint32_t count)
         prefetch_line(segments[i]);
     }
     for (uint32_t i = 0; i < count; i++) {
-        homes[i] = kv_segment_bucket(segments[i], kv_home(keys[i].hash, segments[i]));
+        homes[i] = kv_bucket_address(segments[i], kv_home(keys[i].hash, segments[i]));
         prefetch_line(homes[i]);
     }
     for (uint32_t i = 0; i < count; i++) {
         unsigned meta = kv_head_meta(homes[i]->head);
-        if (!fetch_entry(homes[i], keys[i].hash, segments[i]->depth) && meta != 0) {
+        if (!fetch_entry(homes[i], keys[i].hash, segments[i]->depth) && meta != 0 &&
+            kv_bucket_is_whole(homes[i])) { /* else it may name buckets that do not exist */
             fetch_displaced_buckets(segments[i], keys[i].hash, meta);
             displaced[displaced_count++] = i;
         }

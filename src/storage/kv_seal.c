@@ -9,6 +9,7 @@
 #include "storage/kv_internal.h"
 
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 /* An integer counts as its text does behind the key. */
@@ -72,8 +73,11 @@ uint64_t kv_take_spoiled(struct kv *kv)
     return ranges;
 }
 
-void kv_name_is_damaged(void)
+void kv_beyond_mending(const char *what)
 {
-    panic_say("the name of a key has changed in memory; the files are right: start the node again");
+    char line[160];
+    (void)snprintf(line, sizeof(line),
+                   "%s has changed in memory; the files are right: start the node again", what);
+    panic_say(line);
     abort();
 }

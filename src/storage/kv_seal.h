@@ -49,5 +49,5 @@ void kv_spoil_large(const struct items_large *large);
 /* The ranges (kv_digest.h; a bit each) that were noted since the last call. */
 uint64_t kv_take_spoiled(struct kv *kv);
 
-/* An entry stands in the table where one of its name cannot. */
-NORETURN COLD void kv_name_is_damaged(void);
+/* Says that `what` has changed in memory, and ends the process. */
+NORETURN COLD void kv_beyond_mending(const char *what);

@@ -165,7 +165,7 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
     bool is_taken = kv_views_keep(kv, plan->key, hash, old);
     if (is_taken || !kv_entry_overwrite(old, plan)) {
         entry = kv_entry_new(plan);
-        kv_place_set(place, entry);
+        kv_table_replace(&kv->table, place, hash, entry);
         if (!is_taken) {
             kv_entry_free(old);
         }

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/prefetch.h"
 
 static const uint8_t segment_sizes[] = { 0, 1, 2, 3, 4, 6, 8, 12, 16, 20, 24, 32, 40, 48, 56, 64 };
@@ -28,7 +29,6 @@ enum {
 
 _Static_assert(KV_DEPTH_MAX + KV_HOME_BITS <= 32, "32 bits of a hash determine its home");
 _Static_assert(KV_HOME_BITS + 3 <= 16, "a tag determines the home");
-_Static_assert(sizeof(struct kv_bucket) == 64, "a bucket is a cache line");
 
 /* Slots taken out of a segment. */
 struct loose {
@@ -60,6 +60,33 @@ static void table_split(struct kv_table *table, uint64_t hash);
 static void table_resize(struct kv_table *table, struct kv_segment *segment, unsigned size);
 static void table_shrink(struct kv_table *table, uint64_t hash);
 static bool table_merge(struct kv_table *table, uint32_t first);
+
+/* Every change of a bucket: these bits of a slot and of the head flip.  Seal and parity follow. */
+static inline void bucket_flip(struct kv_segment *segment, struct kv_bucket *bucket, unsigned slot,
+                               uint64_t slot_bits, uint64_t head_bits)
+{
+    head_bits ^= kv_bucket_seal(slot_bits ^ head_bits);
+    bucket->slots[slot] ^= slot_bits;
+    bucket->head ^= head_bits;
+    segment->parity.slots[slot] ^= slot_bits;
+    segment->parity.head ^= head_bits;
+}
+
+static void bucket_clear(struct kv_segment *segment, struct kv_bucket *bucket, unsigned slot)
+{
+    uint64_t fingerprint = kv_head_fingerprint(bucket->head, slot);
+    bucket_flip(segment, bucket, slot, bucket->slots[slot], fingerprint << (slot * 8));
+}
+
+static void meta_set(struct kv_segment *segment, struct kv_bucket *home, unsigned bit)
+{
+    bucket_flip(segment, home, 0, 0, (uint64_t)bit << 56 & ~home->head);
+}
+
+static void meta_clear(struct kv_segment *segment, struct kv_bucket *home, unsigned bit)
+{
+    bucket_flip(segment, home, 0, 0, (uint64_t)bit << 56 & home->head);
+}
 
 void kv_table_init(struct kv_table *table, uint64_t seed, uint64_t *memory_bytes)
 {
@@ -136,7 +163,7 @@ struct kv_place kv_table_find_displaced(const struct kv_segment *segment, struct
     }
     unsigned stash = meta & KV_META_STASH_ALL;
     for (; stash != 0; stash &= stash - 1) {
-        struct kv_bucket *bucket = kv_stash_bucket(segment, stash);
+        struct kv_bucket *bucket = kv_segment_bucket(segment, kv_stash(stash, segment));
         int slot = kv_bucket_find(bucket, key, fingerprint, tag);
         if (slot >= 0) {
             return (struct kv_place){ bucket, (unsigned)slot };
@@ -144,7 +171,7 @@ struct kv_place kv_table_find_displaced(const struct kv_segment *segment, struct
     }
     uint32_t beyond = (meta & KV_META_BEYOND) != 0 ? kv_segment_beyond(segment) : 0;
     for (uint32_t i = 0; i < beyond; i++) {
-        int slot = kv_bucket_find(&segment->beyond[i], key, fingerprint, tag);
+        int slot = kv_bucket_find(kv_beyond_bucket(segment, i), key, fingerprint, tag);
         if (slot >= 0) {
             return (struct kv_place){ &segment->beyond[i], (unsigned)slot };
         }
@@ -152,15 +179,21 @@ struct kv_place kv_table_find_displaced(const struct kv_segment *segment, struct
     return (struct kv_place){ NULL, 0 };
 }
 
+void kv_table_replace(struct kv_table *table, struct kv_place place, uint64_t hash,
+                      struct kv_entry *entry)
+{
+    uint64_t bits = (place.bucket->slots[place.slot] & KV_U48_MAX) ^ (uintptr_t)entry;
+    bucket_flip(kv_table_segment(table, hash), place.bucket, place.slot, bits, 0);
+}
+
 void kv_table_remove(struct kv_table *table, struct kv_place place, uint64_t hash)
 {
     struct kv_segment *segment = kv_table_segment(table, hash);
-    struct kv_bucket *home = kv_segment_bucket(segment, kv_home(hash, segment));
+    struct kv_bucket *home = kv_bucket_address(segment, kv_home(hash, segment));
     struct kv_bucket *bucket = place.bucket;
     ASSERT(segment->count > 0);
     ASSERT(bucket->slots[place.slot] != 0);
-    bucket->slots[place.slot] = 0;
-    bucket->head &= ~(UINT64_C(0xff) << (place.slot * 8));
+    bucket_clear(segment, bucket, place.slot);
     if (bucket != home) {
         home_forget(segment, hash, bucket);
     }
@@ -174,7 +207,14 @@ void kv_table_remove(struct kv_table *table, struct kv_place place, uint64_t has
 /* ── segments ────────────────────────────────────────────────────────────────────────────────── */
 
 /* Every segment without buckets of its own points here, so that lookups need no extra branch. */
-static const struct kv_bucket no_bucket;
+static const struct kv_bucket no_bucket = { .head = KV_HEAD_EMPTY };
+
+static void buckets_empty(struct kv_bucket *buckets, size_t bytes)
+{
+    for (size_t i = 0; i < bytes / sizeof(*buckets); i++) {
+        buckets[i] = no_bucket;
+    }
+}
 
 static void segment_set_block(struct kv_segment *segment, uint32_t i, const void *block)
 {
@@ -207,15 +247,46 @@ static uint32_t segment_buckets(const struct kv_segment *segment)
 }
 
 /* Any bucket: those of the segment proper, then those beyond. */
-static struct kv_bucket *segment_any_bucket(const struct kv_segment *segment, uint32_t at)
+static struct kv_bucket *segment_any_address(const struct kv_segment *segment, uint32_t at)
 {
     uint32_t buckets = segment_buckets(segment);
-    return at < buckets ? kv_segment_bucket(segment, at) : &segment->beyond[at - buckets];
+    return at < buckets ? kv_bucket_address(segment, at) : &segment->beyond[at - buckets];
+}
+
+static struct kv_bucket *segment_any_bucket(const struct kv_segment *segment, uint32_t at)
+{
+    return kv_bucket_checked(segment, segment_any_address(segment, at));
 }
 
 static uint32_t segment_all_buckets(const struct kv_segment *segment)
 {
     return segment_buckets(segment) + kv_segment_beyond(segment);
+}
+
+void kv_bucket_restore(const struct kv_segment *segment, struct kv_bucket *bucket)
+{
+    if (MUTANT(MUT_BUCKET_TRUSTED)) {
+        return;
+    }
+    struct kv_bucket right = segment->parity;
+    uint32_t others = 0;
+    right.head ^= KV_HEAD_EMPTY;
+    for (uint32_t at = 0; at < segment_all_buckets(segment); at++) {
+        const struct kv_bucket *other = segment_any_address(segment, at);
+        if (!kv_bucket_is_whole(other)) {
+            continue;
+        }
+        others += 1;
+        right.head ^= other->head ^ KV_HEAD_EMPTY;
+        for (unsigned slot = 0; slot < KV_BUCKET_SLOTS; slot++) {
+            right.slots[slot] ^= other->slots[slot];
+        }
+    }
+    if (others + 1 != segment_all_buckets(segment) || !kv_bucket_is_whole(&right)) {
+        kv_beyond_mending("the table of keys");
+    }
+    *bucket = right;
+    seals_restored += 1;
 }
 
 /* Bytes of the i-th block of a segment with so many buckets. */
@@ -238,7 +309,7 @@ static void segment_shape(struct kv_table *table, struct kv_segment *segment, un
         size_t bytes = block_bytes(buckets, i);
         struct kv_bucket *block = NULL;
         if (old_bytes != 0) {
-            block = kv_segment_bucket(segment, i * KV_BLOCK_BUCKETS);
+            block = kv_bucket_address(segment, i * KV_BLOCK_BUCKETS);
         }
         if (old_bytes != bytes) {
             mem_free_sized(block, old_bytes);
@@ -246,14 +317,13 @@ static void segment_shape(struct kv_table *table, struct kv_segment *segment, un
             *table->memory_bytes += bytes - old_bytes;
             segment_set_block(segment, i, block);
         }
-        if (bytes != 0) {
-            memset(block, 0, bytes);
-        }
+        buckets_empty(block, bytes);
     }
     uint32_t stash = buckets < 4 ? 0 : (buckets + 9) / 10;
     segment->homes = (uint8_t)(buckets < 64 ? buckets - stash : KV_HOMES_MAX);
     segment->size = (uint8_t)size;
     segment->count = 0;
+    segment->parity = (struct kv_bucket){ 0 };
     if (size == 0) {
         segment->homes = 1;
         segment_set_block(segment, 0, &no_bucket);
@@ -268,7 +338,8 @@ static void segment_extend(struct kv_table *table, struct kv_segment *segment)
     ASSERT(bits <= BEYOND_BITS_MAX);
     size_t old_bytes = old_buckets * sizeof(struct kv_bucket);
     size_t bytes = sizeof(struct kv_bucket) << bits;
-    struct kv_bucket *beyond = mem_zalloc(bytes);
+    struct kv_bucket *beyond = mem_alloc(bytes);
+    buckets_empty(beyond, bytes);
     if (old_bytes != 0) {
         memcpy(beyond, segment->beyond, old_bytes);
         mem_free_sized(segment->beyond, old_bytes);
@@ -300,27 +371,16 @@ static unsigned size_for(uint64_t count)
 
 /* ── placing ─────────────────────────────────────────────────────────────────────────────────── */
 
-static bool bucket_add(struct kv_bucket *bucket, unsigned fingerprint, uint64_t word)
+static inline bool bucket_add(struct kv_segment *segment, struct kv_bucket *bucket,
+                              unsigned fingerprint, uint64_t word)
 {
     uint64_t vacant = kv_head_matches(bucket->head, 0);
     if (vacant == 0) {
         return false;
     }
     unsigned slot = (unsigned)__builtin_ctzll(vacant) >> 3;
-    bucket->slots[slot] = word;
-    bucket->head |= (uint64_t)fingerprint << (slot * 8);
+    bucket_flip(segment, bucket, slot, word, (uint64_t)fingerprint << (slot * 8));
     return true;
-}
-
-static void bucket_clear(struct kv_bucket *bucket, unsigned slot)
-{
-    bucket->slots[slot] = 0;
-    bucket->head &= ~(UINT64_C(0xff) << (slot * 8));
-}
-
-static unsigned bucket_fingerprint(const struct kv_bucket *bucket, unsigned slot)
-{
-    return (unsigned)(bucket->head >> (slot * 8)) & 0xff;
 }
 
 /* Finds room for a slot's word; false when there is none. */
@@ -331,13 +391,13 @@ static bool segment_place(struct kv_segment *segment, unsigned fingerprint, uint
     }
     unsigned home_at = kv_home_of_tag(word >> 48, segment);
     struct kv_bucket *home = kv_segment_bucket(segment, home_at);
-    if (bucket_add(home, fingerprint, word)) {
+    if (bucket_add(segment, home, fingerprint, word)) {
         return true;
     }
     unsigned next_at = kv_next_home(home_at, segment);
     struct kv_bucket *next = kv_segment_bucket(segment, next_at);
-    if (next != home && bucket_add(next, fingerprint, word)) {
-        home->head |= (uint64_t)KV_META_NEXT << 56;
+    if (next != home && bucket_add(segment, next, fingerprint, word)) {
+        meta_set(segment, home, KV_META_NEXT);
         return true;
     }
     /* Homes prefer a stash bucket each, so that their entries do not spread over all of them. */
@@ -345,19 +405,20 @@ static bool segment_place(struct kv_segment *segment, unsigned fingerprint, uint
     uint32_t preferred = home_at * stash / segment->homes;
     for (uint32_t i = 0; i < stash; i++) {
         uint32_t at = (preferred + i) % stash;
-        if (bucket_add(kv_segment_bucket(segment, segment->homes + at), fingerprint, word)) {
-            home->head |= (uint64_t)KV_META_STASH << at << 56;
+        if (bucket_add(segment, kv_segment_bucket(segment, segment->homes + at), fingerprint,
+                       word)) {
+            meta_set(segment, home, (unsigned)KV_META_STASH << at);
             return true;
         }
     }
-    if (segment_make_room(segment, next_at) && bucket_add(next, fingerprint, word)) {
-        home->head |= (uint64_t)KV_META_NEXT << 56;
+    if (segment_make_room(segment, next_at) && bucket_add(segment, next, fingerprint, word)) {
+        meta_set(segment, home, KV_META_NEXT);
         return true;
     }
     uint32_t beyond = kv_segment_beyond(segment);
     for (uint32_t i = 0; i < beyond; i++) {
-        if (bucket_add(&segment->beyond[i], fingerprint, word)) {
-            home->head |= (uint64_t)KV_META_BEYOND << 56;
+        if (bucket_add(segment, kv_beyond_bucket(segment, i), fingerprint, word)) {
+            meta_set(segment, home, KV_META_BEYOND);
             return true;
         }
     }
@@ -398,10 +459,11 @@ static bool segment_make_room(struct kv_segment *segment, unsigned at)
         struct kv_bucket *to = kv_segment_bucket(segment, at);
         struct kv_bucket *from = kv_segment_bucket(segment, chain[length]);
         unsigned slot = (unsigned)slots[length];
-        bool fits = bucket_add(to, bucket_fingerprint(from, slot), from->slots[slot]);
+        bool fits =
+            bucket_add(segment, to, kv_head_fingerprint(from->head, slot), from->slots[slot]);
         ASSERT(fits);
-        bucket_clear(from, slot);
-        from->head |= (uint64_t)KV_META_NEXT << 56;
+        bucket_clear(segment, from, slot);
+        meta_set(segment, from, KV_META_NEXT);
         at = chain[length];
     }
     return true;
@@ -411,12 +473,12 @@ static bool segment_make_room(struct kv_segment *segment, unsigned at)
 static unsigned meta_bit(const struct kv_segment *segment, unsigned home,
                          const struct kv_bucket *bucket)
 {
-    if (bucket == kv_segment_bucket(segment, kv_next_home(home, segment))) {
+    if (bucket == kv_bucket_address(segment, kv_next_home(home, segment))) {
         return KV_META_NEXT;
     }
     uint32_t stash = segment_buckets(segment) - segment->homes;
     for (uint32_t i = 0; i < stash; i++) {
-        if (bucket == kv_segment_bucket(segment, segment->homes + i)) {
+        if (bucket == kv_bucket_address(segment, segment->homes + i)) {
             return (unsigned)KV_META_STASH << i;
         }
     }
@@ -438,7 +500,7 @@ static void home_forget(struct kv_segment *segment, uint64_t hash, const struct 
             return;
         }
     }
-    kv_segment_bucket(segment, home)->head &= ~((uint64_t)bit << 56);
+    meta_clear(segment, kv_segment_bucket(segment, home), bit);
 }
 
 /* ── taking apart and putting together ───────────────────────────────────────────────────────── */
@@ -499,13 +561,13 @@ static void segment_take(const struct kv_table *table, const struct kv_segment *
     for (uint32_t i = 0; i < buckets; i++) {
         const struct kv_bucket *bucket = segment_any_bucket(segment, i);
         if (touches_entries && i + 2 < buckets) {
-            bucket_prefetch_entries(segment_any_bucket(segment, i + 2));
+            bucket_prefetch_entries(segment_any_address(segment, i + 2));
         }
         for (unsigned slot = 0; slot < KV_BUCKET_SLOTS; slot++) {
             uint64_t word = bucket->slots[slot];
             if (word != 0) {
                 bool is_right = right != NULL && slot_side(segment, word) == 1;
-                loose_add(is_right ? right : left, bucket_fingerprint(bucket, slot),
+                loose_add(is_right ? right : left, kv_head_fingerprint(bucket->head, slot),
                           slot_moved(table, segment, prefix, depth, word));
             }
         }
@@ -695,13 +757,14 @@ static bool table_merge(struct kv_table *table, uint32_t first)
 
 /* ── taking a table apart ────────────────────────────────────────────────────────────────────── */
 
-static uint32_t bucket_drain(struct kv_bucket *bucket, struct kv_entry **out, uint32_t max)
+static uint32_t bucket_drain(struct kv_segment *segment, struct kv_bucket *bucket,
+                             struct kv_entry **out, uint32_t max)
 {
     uint32_t count = 0;
     for (unsigned slot = 0; slot < KV_BUCKET_SLOTS && count < max; slot++) {
         if (bucket->slots[slot] != 0) {
             out[count++] = kv_slot_entry(bucket->slots[slot]);
-            bucket->slots[slot] = 0;
+            bucket_clear(segment, bucket, slot);
         }
     }
     return count;
@@ -722,7 +785,7 @@ uint32_t kv_table_drain(struct kv_table *table, struct kv_entry **out, uint32_t 
             continue;
         }
         struct kv_bucket *bucket = segment_any_bucket(segment, table->drain_bucket);
-        uint32_t got = bucket_drain(bucket, out + taken, max - taken);
+        uint32_t got = bucket_drain(segment, bucket, out + taken, max - taken);
         table->drain_bucket += taken + got < max;
         segment->count -= got;
         table->count -= got;
@@ -738,7 +801,7 @@ static void verify_slot(const struct kv_table *table, const struct kv_segment *s
                         unsigned *metas)
 {
     uint64_t word = bucket->slots[slot];
-    unsigned fingerprint = bucket_fingerprint(bucket, slot);
+    unsigned fingerprint = kv_head_fingerprint(bucket->head, slot);
     ASSERT((word == 0) == (fingerprint == 0));
     if (word == 0) {
         return;
@@ -761,14 +824,18 @@ static void verify_segment(const struct kv_table *table, uint32_t first)
     unsigned metas[KV_HOMES_MAX] = { 0 };
     uint32_t count = 0;
     uint32_t buckets = segment_all_buckets(segment);
+    struct kv_bucket rest = segment->parity;
     for (uint32_t at = 0; at < buckets; at++) {
         const struct kv_bucket *bucket = segment_any_bucket(segment, at);
+        rest.head ^= bucket->head ^ KV_HEAD_EMPTY;
         for (unsigned slot = 0; slot < KV_BUCKET_SLOTS; slot++) {
             verify_slot(table, segment, first, bucket, slot, metas);
             count += bucket->slots[slot] != 0;
+            rest.slots[slot] ^= bucket->slots[slot];
         }
     }
     ASSERT(count == segment->count);
+    ASSERT(memcmp(&rest, &(struct kv_bucket){ 0 }, sizeof(rest)) == 0);
     for (unsigned home = 0; home < segment->homes; home++) {
         unsigned meta = kv_head_meta(kv_segment_bucket(segment, home)->head);
         ASSERT((meta | KV_META_BEYOND) == (metas[home] | KV_META_BEYOND));

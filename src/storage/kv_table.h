@@ -5,15 +5,12 @@
  * stands in 2^(depth - d) consecutive places and holds exactly the entries whose top d bits are
  * its prefix.  So segments in directory order, and buckets in segment order, are in hash order.
  *
- *   bucket, one cache line:   head  f0 f1 f2 f3 f4 f5 f6 meta      a byte each, f = 0: slot is free
- *                             slot  tag (16 bits) | entry (48 bits)   seven of them
- *
  *   home bucket = KV_HOME_BITS bits of the hash below the top d, scaled to the number of homes
  *   (multiply and shift keeps the order).  Full: the entry goes to the next bucket, else to one of
  *   the stash buckets at the segment's end; the home's meta byte has a bit for each bucket that
  *   holds entries of it, so a lookup goes only where it must.
  *
- *   f = the hash's low byte.  tag = 16 bits of the hash from bit (d rounded down to a multiple of
+ *   A slot's tag (kv_bucket.h) = 16 bits of the hash from bit (d rounded down to a multiple of
  *   four) on: home and order of an entry are known without touching it, and only every fourth
  *   generation of splits has to look at the keys again.
  *
@@ -23,19 +20,22 @@
  * merge with their buddy.  Keys that no split can separate (equal hashes) go to stash buckets
  * beyond the segment proper: slow for those keys, never wrong.
  *
- * The buckets stand in blocks of eight, to which the segment (one cache line) points.  So a growing
+ * The buckets stand in blocks of eight, to which the segment points.  So a growing
  * segment adds a block and keeps the others: all memory is of one size, and what one segment gives
  * back the next one takes, without holes in between.
+ *
+ * A bit that changes in a bucket would make a key vanish.  So a segment keeps the exclusive or of
+ * its buckets, and one whose seal is broken is made anew from the others before it is used.
  *
  * The table does not own the entries.  Read next: kv_table.c, kv_walk.h.
  */
 #pragma once
 
 #include "base/hash.h"
+#include "storage/kv_bucket.h"
 #include "storage/kv_seal.h"
 
 enum {
-    KV_BUCKET_SLOTS = 7,
     KV_HOMES_MAX = 58, /* home buckets of a segment */
     KV_BLOCK_BUCKETS = 8,
     KV_BLOCKS_MAX = 8,
@@ -48,11 +48,6 @@ enum {
     KV_META_STASH_ALL = ((1 << KV_STASH_MAX) - 1) * KV_META_STASH,
 };
 
-struct kv_bucket {
-    uint64_t head; /* fingerprints; top byte: meta */
-    uint64_t slots[KV_BUCKET_SLOTS];
-};
-
 struct kv_segment {
     char blocks[KV_BLOCKS_MAX][6]; /* 48-bit pointers; the first is always valid */
     struct kv_bucket *beyond;      /* 1 << beyond_bits more stash buckets, or NULL; owned */
@@ -61,9 +56,10 @@ struct kv_segment {
     uint8_t homes;                 /* home buckets: 1..KV_HOMES_MAX; stash buckets follow */
     uint8_t size;                  /* step of growth: kv_table.c says how many buckets */
     uint8_t beyond_bits;
+    struct kv_bucket parity; /* exclusive or of how all buckets differ from an empty one */
 };
 
-_Static_assert(sizeof(struct kv_segment) == 64, "a segment is described by a cache line");
+_Static_assert(sizeof(struct kv_segment) == 128, "a cache line for lookups, and the parity");
 
 struct kv_table {
     struct kv_segment **directory; /* 1 << depth places; segments owned */
@@ -92,6 +88,9 @@ void kv_table_deinit(struct kv_table *table);
 void kv_table_reserve(struct kv_table *table, uint64_t count);
 /* Adds an entry whose key is not in the table. */
 void kv_table_insert(struct kv_table *table, uint64_t hash, struct kv_entry *entry);
+/* Puts another entry of the same key in the place. */
+void kv_table_replace(struct kv_table *table, struct kv_place place, uint64_t hash,
+                      struct kv_entry *entry);
 /* Takes the entry out of its place; the table may shrink, so other places become invalid. */
 void kv_table_remove(struct kv_table *table, struct kv_place place, uint64_t hash);
 /* Takes out up to `max` entries, from the end; returns how many.  0: the table is empty.  Only
@@ -139,19 +138,40 @@ static inline unsigned kv_next_home(unsigned home, const struct kv_segment *segm
     return home + 1u == segment->homes ? 0 : home + 1;
 }
 
-/* A bucket of the segment proper: homes first, then stash. */
-static inline struct kv_bucket *kv_segment_bucket(const struct kv_segment *segment, unsigned at)
+/* A bucket of the segment proper: homes first, then stash.  Unchecked: good for a prefetch. */
+static inline struct kv_bucket *kv_bucket_address(const struct kv_segment *segment, unsigned at)
 {
     const char *pointer = (const char *)segment + at / KV_BLOCK_BUCKETS * 6;
     struct kv_bucket *block = (struct kv_bucket *)(uintptr_t)(load_u64(pointer) & KV_U48_MAX);
     return block + at % KV_BLOCK_BUCKETS;
 }
 
-/* The bucket that the lowest bit of `stash_bits` (of a meta byte) speaks of. */
-static inline struct kv_bucket *kv_stash_bucket(const struct kv_segment *segment,
-                                                unsigned stash_bits)
+/* Ends the process if more than this bucket is damaged. */
+COLD void kv_bucket_restore(const struct kv_segment *segment, struct kv_bucket *bucket);
+
+static inline struct kv_bucket *kv_bucket_checked(const struct kv_segment *segment,
+                                                  struct kv_bucket *bucket)
 {
-    return kv_segment_bucket(segment, segment->homes + (unsigned)__builtin_ctz(stash_bits) - 1);
+    if (UNLIKELY(!kv_bucket_is_whole(bucket))) {
+        kv_bucket_restore(segment, bucket);
+    }
+    return bucket;
+}
+
+static inline struct kv_bucket *kv_segment_bucket(const struct kv_segment *segment, unsigned at)
+{
+    return kv_bucket_checked(segment, kv_bucket_address(segment, at));
+}
+
+static inline struct kv_bucket *kv_beyond_bucket(const struct kv_segment *segment, uint32_t at)
+{
+    return kv_bucket_checked(segment, &segment->beyond[at]);
+}
+
+/* The bucket that the lowest bit of `stash_bits` (of a meta byte) speaks of. */
+static inline unsigned kv_stash(unsigned stash_bits, const struct kv_segment *segment)
+{
+    return segment->homes + (unsigned)__builtin_ctz(stash_bits) - 1;
 }
 
 /* How many stash buckets there are beyond the segment proper. */
@@ -176,34 +196,12 @@ static inline uint64_t kv_slot_hash(const struct kv_table *table, const struct k
 {
     uint64_t hash = kv_hash_of(table, kv_slot_entry(slot));
     if (UNLIKELY(kv_tag(hash, segment->depth) != slot >> 48)) {
-        kv_name_is_damaged();
+        kv_beyond_mending("the name of a key");
     }
     return hash;
 }
 
 /* ── looking up ──────────────────────────────────────────────────────────────────────────────── */
-
-static inline unsigned kv_fingerprint(uint64_t hash)
-{
-    unsigned byte = (unsigned)hash & 0xff;
-    return byte + (byte == 0);
-}
-
-#define KV_BYTES_LOW UINT64_C(0x0001010101010101)
-#define KV_BYTES_HIGH UINT64_C(0x0080808080808080)
-
-/* High bits of the seven fingerprint bytes that equal `fingerprint`.  A byte above a matching one
- * may be reported wrongly (the borrow of the subtraction), never a match missed. */
-static inline uint64_t kv_head_matches(uint64_t head, unsigned fingerprint)
-{
-    uint64_t diff = head ^ (KV_BYTES_LOW * fingerprint);
-    return (diff - KV_BYTES_LOW) & ~diff & KV_BYTES_HIGH;
-}
-
-static inline unsigned kv_head_meta(uint64_t head)
-{
-    return (unsigned)(head >> 56);
-}
 
 static inline int kv_bucket_find(const struct kv_bucket *bucket, struct slice key,
                                  unsigned fingerprint, uint64_t tag)
@@ -212,7 +210,7 @@ static inline int kv_bucket_find(const struct kv_bucket *bucket, struct slice ke
     for (; matches != 0; matches &= matches - 1) {
         unsigned slot = (unsigned)__builtin_ctzll(matches) >> 3;
         uint64_t word = bucket->slots[slot];
-        if (word >> 48 != tag || word == 0) {
+        if (word >> 48 != tag) {
             continue;
         }
         if (LIKELY(kv_entry_has_key(kv_slot_entry(word), key))) {
@@ -245,10 +243,4 @@ static inline struct kv_place kv_table_find(const struct kv_table *table, struct
 static inline struct kv_entry *kv_place_entry(struct kv_place place)
 {
     return kv_slot_entry(place.bucket->slots[place.slot]);
-}
-
-static inline void kv_place_set(struct kv_place place, struct kv_entry *entry)
-{
-    uint64_t *slot = &place.bucket->slots[place.slot];
-    *slot = (*slot & ~KV_U48_MAX) | (uint64_t)(uintptr_t)entry;
 }

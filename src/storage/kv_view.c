@@ -9,6 +9,9 @@
  * A key needs keeping when the view reads the live table, has not passed the key's hash, and has
  * not kept that key already.  The old entry itself moves into the first view that needs it; other
  * views get copies (which share big values).  What the view has passed is given back.
+ *
+ * At its end a view must have shown what the sums of digests (kv_digest.h) say was written.  If
+ * not, that counts as a broken seal: so a snapshot fails rather than lack a key.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -32,6 +35,7 @@ struct kv_view {
     struct kv_walk kept_walk;
     struct kv_entry *part; /* owned: a copy of the collection that is read in parts, or NULL */
     uint64_t part_rank;    /* of the item that comes next */
+    uint64_t unseen[KV_DIGESTS]; /* the sums at the beginning, less what was shown */
 };
 
 static bool view_needs(const struct kv_view *view, struct slice key, uint64_t hash);
@@ -49,12 +53,23 @@ struct kv_view *kv_view_begin(struct kv *kv)
     struct kv_view *view = mem_zalloc(sizeof(*view));
     view->kv = kv;
     view->base = &kv->table;
+    memcpy(view->unseen, kv->digests, sizeof(view->unseen));
     kv_table_init(&view->kept, kv->table.seed, &kv->stats.memory_bytes);
     kv_walk_begin(&view->base_walk, view->base, 0);
     kv_walk_begin(&view->kept_walk, &view->kept, 0);
     kv->views[kv->views_count++] = view;
     kv->stats.memory_bytes += sizeof(*view);
     return view;
+}
+
+static void view_check_sums(const struct kv_view *view)
+{
+    for (uint32_t range = 0; range < KV_DIGESTS; range++) {
+        if (UNLIKELY(view->unseen[range] != 0)) {
+            view->kv->spoiled |= UINT64_C(1) << range;
+            seals_broken += 1;
+        }
+    }
 }
 
 const struct kv_entry *kv_view_next(struct kv_view *view)
@@ -70,6 +85,11 @@ const struct kv_entry *kv_view_next(struct kv_view *view)
     do {
         is_hit = view_merge(view, &item);
     } while (is_hit && (kv_entry_flags(item.entry) & KV_ENTRY_TOMBSTONE) != 0);
+    if (is_hit) {
+        view->unseen[item.hash >> (64 - KV_DIGEST_BITS)] -= kv_entry_digest(item.entry, item.hash);
+    } else {
+        view_check_sums(view);
+    }
     view->is_done = !is_hit;
     view->steps += 1;
     if (view->is_done || view->steps >= TRIM_INTERVAL) {

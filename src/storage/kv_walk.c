@@ -104,11 +104,11 @@ static void home_prefetch(const struct kv_table *table, uint64_t hash)
     const struct kv_bucket *bucket = kv_segment_bucket(segment, home);
     bucket_prefetch(bucket);
     if (home + 1 < segment->homes) {
-        bucket_prefetch(kv_segment_bucket(segment, home + 1));
+        bucket_prefetch(kv_bucket_address(segment, home + 1));
     }
     unsigned stash = kv_head_meta(bucket->head) & KV_META_STASH_ALL;
     for (; stash != 0; stash &= stash - 1) {
-        bucket_prefetch(kv_stash_bucket(segment, stash));
+        bucket_prefetch(kv_bucket_address(segment, kv_stash(stash, segment)));
     }
 }
 
@@ -154,11 +154,11 @@ static void gather_displaced(struct kv_walk *walk, const struct gather *gather)
         gather_bucket(walk, gather, kv_segment_bucket(segment, next));
     }
     for (unsigned stash = meta & KV_META_STASH_ALL; stash != 0; stash &= stash - 1) {
-        gather_bucket(walk, gather, kv_stash_bucket(segment, stash));
+        gather_bucket(walk, gather, kv_segment_bucket(segment, kv_stash(stash, segment)));
     }
     uint32_t beyond = (meta & KV_META_BEYOND) != 0 ? kv_segment_beyond(segment) : 0;
     for (uint32_t i = 0; i < beyond; i++) {
-        gather_bucket(walk, gather, &segment->beyond[i]);
+        gather_bucket(walk, gather, kv_beyond_bucket(segment, i));
     }
 }
 

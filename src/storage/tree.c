@@ -100,6 +100,23 @@ static void way_to_rank(struct tree_walk *way, const struct tree *tree, uint64_t
     way_add(way, node, (uint32_t)rank);
 }
 
+/* A damaged order leads a search to the edge of a leaf.  True: that has happened, and is over. */
+static bool way_was_astray(const struct tree_walk *way)
+{
+    uint32_t depth = way->depth - 1;
+    uint32_t is_at_end = way->at[depth] == way->nodes[depth]->count;
+    if (LIKELY(way->at[depth] > 0 && !is_at_end)) {
+        return false;
+    }
+    while (depth-- > 0) { /* up to the branch that begins at this edge */
+        uint32_t at = way->at[depth] + is_at_end;
+        if (at > 0 && at < way->nodes[depth]->count) {
+            return tree_branch_restore_order(&tree_inner_of(way->nodes[depth])->branches[at]);
+        }
+    }
+    return false;
+}
+
 /* The way to where (order, key) stands or would stand; true: it is there. */
 static bool way_to_key(struct tree_walk *way, const struct tree *tree, uint64_t order,
                        struct slice key)
@@ -121,7 +138,7 @@ static bool way_to_key(struct tree_walk *way, const struct tree *tree, uint64_t 
     uint32_t at;
     bool is_there = tree_leaf_find(tree_leaf_of(node), order, key, guess, &at, &way->offset);
     way_add(way, node, at);
-    return is_there;
+    return is_there || (way_was_astray(way) && way_to_key(way, tree, order, key));
 }
 
 static uint32_t way_item(const struct tree_walk *way, struct tree_item *out_item)
@@ -155,7 +172,7 @@ uint64_t tree_rank(const struct tree *tree, uint64_t order, struct slice key)
     for (uint32_t depth = 0; depth + 1 < way.depth; depth++) {
         const struct tree_inner *inner = tree_inner_of(way.nodes[depth]);
         for (uint32_t at = 0; at < way.at[depth]; at++) {
-            rank += inner->branches[at].items;
+            rank += tree_branch_items(&inner->branches[at]);
         }
     }
     return rank;
@@ -408,7 +425,7 @@ static bool insert_in_place(const struct tree *tree, const struct change *change
     }
     for (uint32_t depth = 0; depth < last; depth++) {
         struct tree_inner *inner = (struct tree_inner *)(uintptr_t)way->nodes[depth];
-        inner->branches[way->at[depth]].items += 1;
+        inner->branches[way->at[depth]].tally += TREE_TALLY_ITEM;
         inner->items += 1;
         inner->bytes += change->item->key.size + change->item->value.size;
     }
@@ -618,7 +635,7 @@ static void node_verify(const struct tree_node *node, enum tree_kind kind)
         ASSERT(branch->node->level + 1 == node->level);
         node_verify(branch->node, kind);
         struct tree_sums sums = tree_node_sums(branch->node);
-        ASSERT(branch->items == sums.items);
+        ASSERT(tree_branch_items(branch) == sums.items);
         ASSERT(branch->order == tree_node_order(branch->node));
         ASSERT(at == 0 || !tree_node_is_sparse(branch[-1].node) ||
                !tree_node_is_sparse(branch->node));

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/prefetch.h"
+#include "base/seal.h"
 #include "storage/kv_entry.h"
 #include "storage/tree_leaf.h"
 
@@ -39,21 +40,21 @@ uint32_t tree_inner_seek(const struct tree_inner *inner, uint64_t *rank, uint32_
     uint32_t last = inner->node.count - 1;
     if (*rank < inner->items / 2) {
         uint32_t at = 0;
-        for (; at < last && *rank >= branches[at].items + before; at++) {
-            *rank -= branches[at].items;
+        for (; at < last && *rank >= tree_branch_items(&branches[at]) + before; at++) {
+            *rank -= tree_branch_items(&branches[at]);
         }
         return at;
     }
     uint32_t at = last;
-    uint64_t begin = inner->items - branches[last].items;
+    uint64_t begin = inner->items - tree_branch_items(&branches[last]);
     for (; at > 0 && *rank < begin + before; at--) {
-        begin -= branches[at - 1].items;
+        begin -= tree_branch_items(&branches[at - 1]);
     }
     *rank -= begin;
     return at;
 }
 
-static struct slice first_key(const struct tree_node *node)
+static struct tree_item first_item(const struct tree_node *node)
 {
     while (node->level > 0) {
         node = tree_inner_of(node)->branches[0].node;
@@ -61,7 +62,27 @@ static struct slice first_key(const struct tree_node *node)
     struct tree_item item;
     (void)tree_leaf_item(tree_leaf_of(node), 0, 0, &item);
     tree_leaf_check(&item);
-    return item.key;
+    return item;
+}
+
+uint64_t tree_branch_recount(const struct tree_branch *branch)
+{
+    uint64_t items = tree_node_sums(branch->node).items;
+    ((struct tree_branch *)(uintptr_t)branch)->tally = items * TREE_TALLY_ITEM;
+    seals_restored += 1;
+    return items;
+}
+
+bool tree_branch_restore_order(const struct tree_branch *branch)
+{
+    uint64_t broken = seals_broken;
+    uint64_t order = first_item(branch->node).order;
+    if (LIKELY(order == branch->order) || seals_broken != broken) {
+        return false;
+    }
+    ((struct tree_branch *)(uintptr_t)branch)->order = order;
+    seals_restored += 1;
+    return true;
 }
 
 uint32_t tree_branch_fetch(const struct tree_branch *branch, unsigned level, uint64_t order,
@@ -70,7 +91,7 @@ uint32_t tree_branch_fetch(const struct tree_branch *branch, unsigned level, uin
     uint32_t guess = 0;
     if (level == 0) {
         const struct tree_leaf *leaf = tree_leaf_of(branch->node);
-        guess = tree_order_guess(branch->order, end_order, order, branch->items);
+        guess = tree_order_guess(branch->order, end_order, order, tree_branch_items(branch));
         prefetch(leaf, sizeof(*leaf));
         prefetch(leaf->columns + (size_t)guess * sizeof(uint64_t), CACHE_LINE_BYTES);
     } else {
@@ -94,7 +115,7 @@ uint32_t tree_inner_find(const struct tree_inner *inner, uint64_t order, struct 
         const struct tree_branch *branch = &inner->branches[at];
         bool is_behind = branch->order > order;
         if (branch->order == order) {
-            is_behind = tree_key_compare(first_key(branch->node), key) > 0;
+            is_behind = tree_key_compare(first_item(branch->node).key, key) > 0;
         }
         begin = is_behind ? begin : at + 1;
         end = is_behind ? at : end;
@@ -114,7 +135,8 @@ uint64_t tree_node_order(const struct tree_node *node)
 
 static struct tree_branch branch_of(struct tree_node *node)
 {
-    return (struct tree_branch){ node, tree_node_sums(node).items, tree_node_order(node) };
+    return (struct tree_branch){ node, tree_node_sums(node).items * TREE_TALLY_ITEM,
+                                 tree_node_order(node) };
 }
 
 /* Adds the branches of a node, of which it takes over a share. */

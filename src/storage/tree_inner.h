@@ -5,15 +5,19 @@
  * one node a level.  Where branches begin with the same order, the keys of their first items
  * decide; these are looked up below, since a key may be of any size.
  *
+ * Both numbers follow from what is below, and are taken from there again when memory has changed
+ * them (base/seal.h).
+ *
  * A node is as large as its branches need: another number of branches makes another node.
  */
 #pragma once
 
+#include "base/compiler.h"
 #include "storage/tree_node.h"
 
 struct tree_branch {
     struct tree_node *node;
-    uint64_t items;
+    uint64_t tally; /* its items, times TREE_TALLY_ITEM */
     uint64_t order; /* of the first item; TREE_LIST: 0 */
 };
 
@@ -29,6 +33,21 @@ static inline const struct tree_inner *tree_inner_of(const struct tree_node *nod
 {
     return (const struct tree_inner *)node;
 }
+
+/* Their product is 1.  A tally with a flipped bit stands for more items than memory can hold. */
+#define TREE_TALLY_ITEM UINT64_C(0xf1de83e19937733d)
+#define TREE_TALLY_INVERSE UINT64_C(0x9e3779b97f4a7c15)
+
+COLD uint64_t tree_branch_recount(const struct tree_branch *branch);
+
+static inline uint64_t tree_branch_items(const struct tree_branch *branch)
+{
+    uint64_t items = branch->tally * TREE_TALLY_INVERSE;
+    return LIKELY((items - 1) >> 48 == 0) ? items : tree_branch_recount(branch);
+}
+
+/* True: its order was not that of its first item, and is now. */
+bool tree_branch_restore_order(const struct tree_branch *branch);
 
 /* The branch that holds the item of this rank, which becomes the rank in there.  With `before` = 1:
  * the branch that holds the item before it, if there is one. */

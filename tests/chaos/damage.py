@@ -24,7 +24,8 @@ import harness  # noqa: E402
 
 MEMORY = "key in memory"
 FILES = {"log": "aof-0*.log", "snapshot": "snap-*.mdb", "meta file": "meta-?"}
-HARMS = {"flipped bit": [], "zeroed block": ["ZERO"], "truncated": ["CUT"], "missing": ["DROP"]}
+HARMS = {"flipped bit": [], "zeroed block": ["ZERO"], "truncated": ["CUT"], "missing": ["LOSE"]}
+MISTAKE = "deleted around the log"      # as a bug would do it: no byte is damaged
 LEVELS = ("ANY", "STRONG", "QUORUM", "ALL")
 OPTIONS = ("--partitions", "16", "--aof-segment-size", "128kb", "--scrub-interval", "0")
 KEY = "victim"
@@ -91,8 +92,9 @@ class Row:
             raise RuntimeError("nobody leads")
         node = leader if self.role == "leader" else self.nodes[leader.number % 3]
         if self.what == MEMORY:
-            cluster.ask_until_node(node, "DEBUG", "CORRUPT", KEY, *HARMS[self.harm])
-            return node, "event=replica_mended"
+            how = ["DROP"] if self.harm == MISTAKE else HARMS[self.harm]
+            cluster.ask_until_node(node, "DEBUG", "CORRUPT", KEY, *how)
+            return node, "event=" + ("memory_restored" if "LOSE" in how else "replica_mended")
         paths = sorted(pathlib.Path(node.directory).glob(FILES[self.what]))
         if self.what == "meta file":    # the one that counts
             path = max(paths, key=lambda one: int.from_bytes(one.read_bytes()[16:24], "little"))
@@ -152,10 +154,9 @@ class Row:
         except (RuntimeError, *cluster.FAILURES) as failure:
             print(failure, *(node.log()[-2000:] for node in self.nodes.nodes), sep="\n",
                   file=sys.stderr)
-        # A replica cannot know by itself that it lacks a key.
+        # No seal is broken by a mistake.
         alone = {"ANY", "STRONG"} if self.role == "leader" else {"ANY"}
-        is_unseen = (self.what, self.harm) == (MEMORY, "missing")
-        is_good = len(cells) == 3 and self.wrong_at <= (alone if is_unseen else set())
+        is_good = len(cells) == 3 and self.wrong_at <= (alone if self.harm == MISTAKE else set())
         right = ", ".join(level for level in LEVELS if level not in self.wrong_at)
         return [right if self.wrong_at else "every level", *(cells + ["FAILED"] * 3)[:3]], is_good
 
@@ -167,7 +168,8 @@ def main():
     print("| what | damage | on the | served right at | mended by itself | all killed "
           "| killed unmended |\n" + "|---" * 7 + "|")
     outcomes = []
-    for case in itertools.product([*FILES, MEMORY], HARMS, ("leader", "follower")):
+    damages = [*itertools.product([*FILES, MEMORY], HARMS), (MEMORY, MISTAKE)]
+    for case in ((*damage, role) for damage in damages for role in ("leader", "follower")):
         if all(word in " ".join(case) for word in only):
             with cluster.Cluster(3, *OPTIONS) as nodes:
                 cells, is_good = Row(nodes, *case).run()

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """What has changed in a node's memory gets neither into a reply nor into a file."""
+import pathlib
 import unittest
 
 import cluster
@@ -73,6 +74,26 @@ class LoneNode(unittest.TestCase):
                 self.restart()
                 self.assertEqual(self.node.command(*on("k", read)), right)
 
+    def test_a_lost_bucket_is_restored(self):
+        self.node.command("SET", "k", 17)
+        for words, right in ((("GET", "k"), "17"), (("INCR", "k"), 18), (("KEYS", "*"), ["k"]),
+                             (("SETNX", "k", 0), 0), (("SAVE",), "OK")):
+            self.assertEqual(self.node.command("DEBUG", "CORRUPT", "k", "LOSE"), "OK")
+            self.assertEqual(self.node.command(*words), right)
+        cluster.await_true("it says so", lambda: "event=memory_restored" in self.node.log())
+        self.restart()
+        self.assertEqual(self.node.command("GET", "k"), "18")
+
+    def test_no_snapshot_or_backup_lacks_a_key(self):
+        for how in ((), ("DROP",)):
+            for words in (("SAVE",), ("READOUT", "k")):
+                self.assertNotIsInstance(self.node.command(*words), cluster.Error)
+                self.node.command("SET", "k", "value")
+                self.assertEqual(self.node.command("DEBUG", "CORRUPT", "k", *how), "OK")
+                self.assertIsInstance(self.node.command(*words), cluster.Error, (how, words))
+                self.restart()
+                self.assertEqual(self.node.command("GET", "k"), "value")
+
     def test_what_is_made_of_it_is_not_served(self):
         self.node.command("SET", "{a}from", 17)
         self.node.command("DEBUG", "CORRUPT", "{a}from")
@@ -105,6 +126,26 @@ class Leader(unittest.TestCase):
                     return (answer(own, *on(key, read)) == right
                             and leader.log().count("event=replica_mended") > mended)
             cluster.await_true(f"{key} is mended", is_mended)
+
+    def test_peers_have_what_file_and_memory_have_lost(self):
+        nodes = self.enterContext(cluster.Cluster(3, "--partitions", "16", is_steady=True))
+        for how in ((), ("DROP",)):
+            value = f"the value that is lost {how}"
+            cluster.ask_until(nodes, "SET", "k", value)
+            cluster.ask_until(nodes, "GET", "k", "ALL")
+            node = nodes.leader_of("k") or nodes[0]
+
+            def snapshots_with_it():
+                return [path for path in pathlib.Path(node.directory).glob("snap-*.mdb")
+                        if value.encode() in path.read_bytes()]
+            cluster.ask_until_node(node, "SAVE")
+            path, = snapshots_with_it()
+            path.write_bytes(path.read_bytes().replace(value.encode(), bytes(len(value))))
+            cluster.ask_until_node(node, "DEBUG", "CORRUPT", "k", *how)
+            node.command("SCRUB")
+            cluster.await_true("the file is mended",
+                               lambda: f"event=file_mended file={path.name}" in node.log())
+            self.assertTrue(snapshots_with_it())
 
 
 if __name__ == "__main__":

@@ -4,12 +4,13 @@
  *
  * At most one replica of a partition is harmed at a time, so a majority knows better: the others
  * have to find it, and mend it (partition/verify.h).  What clients read meanwhile must be right.
- * A leader cannot know by itself that a key is gone, or there again: while clients read, only what
- * its keys hold changes.
+ * A key that is gone or there again, with counts and sums to match, stands for a mistake of this
+ * program.  A leader cannot know of that by itself: while clients read, its bytes alone change.
  */
+#include "base/assert.h"
 #include "invariants/checks.h"
 #include "sim.h"
-#include "storage/kv_digest.h"
+#include "storage/kv_internal.h"
 
 #include <stdio.h>
 
@@ -71,13 +72,34 @@ static void harm_contents(struct sim *sim, struct kv *kv)
     }
 }
 
+/* A bit of a bucket flips, or all of it is zeroed. */
+static void harm_table(struct sim *sim, struct kv *kv)
+{
+    const struct kv_entry *entry = kv_successor(kv, prng_next(&sim->prng), 0, /* now_ms= */ 0);
+    if (entry == NULL) {
+        return;
+    }
+    struct slice key = kv_entry_key(entry);
+    if (prng_chance(&sim->prng, 1, 2)) {
+        (void)kv_corrupt(kv, key, kv_hash(kv, key), KV_HARM_LOSE);
+        return;
+    }
+    struct kv_place place = kv_table_find(&kv->table, key, kv_hash(kv, key));
+    ASSERT(place.bucket != NULL);
+    uint64_t *word =
+        prng_chance(&sim->prng, 1, 2) ? &place.bucket->head : &place.bucket->slots[place.slot];
+    *word ^= UINT64_C(1) << prng_below(&sim->prng, 64);
+}
+
 void sim_memory_rot_leaders(struct sim *sim)
 {
     for (uint32_t group = 0; group < SIM_PARTITIONS; group++) {
         uint32_t leader = 0;
         if (voters_of(sim, group, &leader) != 0) {
             sim_say(sim, "node%u: memory of group %u goes bad", leader + 1, group);
-            harm_contents(sim, sim->machines[leader].node->shard.keyspace.partitions[group]);
+            struct kv *kv = sim->machines[leader].node->shard.keyspace.partitions[group];
+            harm_contents(sim, kv);
+            harm_table(sim, kv);
         }
     }
 }

@@ -456,6 +456,22 @@ TEST(all_comes_after_a_delta_that_does_not_fit)
     lab_free(world);
 }
 
+TEST(damage_of_the_sender_does_not_arrive)
+{
+    struct world *world = delta_world(24, 10);
+    struct slice key = slice_from("old3");
+    struct kv *kv = world->hosts[1].node.shard.keyspace.partitions[0];
+    uint64_t hash = kv_hash(kv, key);
+    CHECK(kv_corrupt(kv, key, hash, KV_HARM_FLIP));
+    come_back(world);
+    CHECK(stats_of(world, LAGGARD).failed > 0);
+    kv = world->hosts[LAGGARD].node.shard.keyspace.partitions[0];
+    const struct kv_entry *entry = kv_find(kv, key, hash, 0);
+    struct kv_scratch scratch;
+    CHECK(entry != NULL && slice_equal(kv_entry_value(entry, &scratch), key));
+    lab_free(world);
+}
+
 TEST(all_comes_after_a_delta_that_the_sender_breaks_off)
 {
     struct world *world = delta_world(23, 10);

@@ -3,8 +3,7 @@
  * broken seal was counted.
  */
 #include "base/prng.h"
-#include "storage/kv_digest.h"
-#include "storage/kv_seal.h"
+#include "storage/kv_internal.h"
 #include "storage/tree_leaf.h"
 #include "test.h"
 
@@ -144,22 +143,51 @@ TEST(no_item_is_missed_or_wrong_in_silence)
     CHECK(!tree_reclaim(&heap, ITEMS));
 }
 
-TEST(a_changed_name_ends_the_process)
+static void check_ends_process(void (*harm)(struct kv *kv, struct slice key))
 {
     pid_t child = fork();
     if (child == 0) {
         struct kv *kv = kv_new(1);
-        struct slice key = slice_from("name");
         (void)setrlimit(RLIMIT_CORE, &(struct rlimit){ 0 });
         (void)close(STDERR_FILENO);
-        kv_put(kv, key, kv_hash(kv, key), key, KV_NO_EXPIRY, 1);
-        flip(kv_entry_key(kv_peek(kv, key, kv_hash(kv, key))).data, 0);
-        (void)kv_view_next(kv_view_begin(kv));
+        for (uint32_t i = 0; i < 100; i++) {
+            struct slice key = slice_make(&i, sizeof(i));
+            kv_put(kv, key, kv_hash(kv, key), key, KV_NO_EXPIRY, 1);
+        }
+        harm(kv, slice_make(&(uint32_t){ 0 }, sizeof(uint32_t)));
+        for (struct kv_view *view = kv_view_begin(kv); kv_view_next(view) != NULL;) {
+        }
         _exit(0);
     }
     int status = 0;
     CHECK(waitpid(child, &status, 0) == child && WIFSIGNALED(status));
     CHECK_EQ(WTERMSIG(status), SIGABRT);
+}
+
+static void harm_name(struct kv *kv, struct slice key)
+{
+    flip(kv_entry_key(kv_peek(kv, key, kv_hash(kv, key))).data, 0);
+}
+
+static void harm_two_buckets(struct kv *kv, struct slice key)
+{
+    const struct kv_segment *segment = kv_table_segment(&kv->table, kv_hash(kv, key));
+    flip(kv_segment_bucket(segment, 0), 0);
+    flip(kv_segment_bucket(segment, 1), 0);
+}
+
+static void harm_bucket_and_parity(struct kv *kv, struct slice key)
+{
+    const struct kv_segment *segment = kv_table_segment(&kv->table, kv_hash(kv, key));
+    flip(kv_segment_bucket(segment, 0), 0);
+    flip(&segment->parity, 9);
+}
+
+TEST(what_cannot_be_mended_ends_the_process)
+{
+    check_ends_process(harm_name);
+    check_ends_process(harm_two_buckets);
+    check_ends_process(harm_bucket_and_parity);
 }
 
 TEST_MAIN

@@ -826,7 +826,7 @@ TEST(empty_partitions_are_small)
     struct kv *kv = kv_new(SEED);
     CHECK(kv_stats(kv)->memory_bytes < 1024);
     put_text(kv, "k", "v", 0);
-    CHECK(kv_stats(kv)->memory_bytes < 1024);
+    CHECK(kv_stats(kv)->memory_bytes < 1024 + sizeof(struct kv_bucket));
     kv_free(kv);
 }
 
