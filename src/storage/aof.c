@@ -429,14 +429,15 @@ static void flight_start(struct aof *aof, uint64_t now_ns)
     struct aof_segment *current = &aof->segments.current;
     batch_seal(batch, current->nonce, current->used);
     uint64_t size = batch->bytes.size;
-    memset(buffer_reserve(&batch->bytes, AOF_TERMINATOR_BYTES), 0, AOF_TERMINATOR_BYTES);
+    uint64_t zeros = aof_segments_zeros_behind(&aof->segments, size);
+    memset(buffer_reserve(&batch->bytes, zeros), 0, zeros);
     batch->sync = aof->sync == AOF_SYNC_ALWAYS;
     aof->write_op = (struct io_file_op){
         .kind = IO_FILE_WRITE,
         .flags = batch->sync && !MUTANT(MUT_ACK_BEFORE_FSYNC) ? IO_FILE_THEN_SYNC : 0,
         .file = current->file,
         .data = batch->bytes.data,
-        .size = size + AOF_TERMINATOR_BYTES,
+        .size = size + zeros,
         .offset = current->used,
         .owner = aof,
     };

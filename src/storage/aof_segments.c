@@ -292,6 +292,15 @@ static uint64_t blocks_end(uint64_t offset)
     return (offset + AOF_HEADER_COPY_BYTES - 1) & ~(uint64_t)(AOF_HEADER_COPY_BYTES - 1);
 }
 
+uint64_t aof_segments_zeros_behind(const struct aof_segments *segments, uint64_t size)
+{
+    const struct aof_segment *current = &segments->current;
+    uint64_t end = blocks_end(current->used + size + AOF_TERMINATOR_BYTES);
+    bool enters_block = end > blocks_end(current->used);
+    return enters_block && end <= current->prepared ? end - current->used - size
+                                                    : AOF_TERMINATOR_BYTES;
+}
+
 /* Bytes that a new segment must have for records of this size. */
 static uint64_t next_needed(uint64_t size)
 {

@@ -128,6 +128,9 @@ void aof_segments_deinit(struct aof_segments *segments);
 bool aof_segments_fit(const struct aof_segments *segments, uint64_t size);
 /* True while that space is being zero-filled: writing there now would be lost. */
 bool aof_segments_is_zeroing(const struct aof_segments *segments, uint64_t size);
+/* How many zeros are written behind records of this size: the terminator, and the rest of a block
+ * that they enter.  To change a part of a block that is not cached, the kernel reads it first. */
+uint64_t aof_segments_zeros_behind(const struct aof_segments *segments, uint64_t size);
 /* Begins to move to segment `number`, with room for at least `size` bytes of records.  Its nonce
  * and first offset are known at once: roll_header.nonce and AOF_SEGMENT_START. */
 void aof_segments_roll(struct aof_segments *segments, uint64_t number, uint64_t first_sequence,

@@ -196,6 +196,31 @@ TEST(what_is_appended_is_read_back)
     model_free(model);
 }
 
+/* The kernel would read a block first of which a write gives only a part. */
+TEST(a_write_fills_the_block_that_it_enters)
+{
+    enum { BLOCK = 4096 };
+    struct model *model = model_new(1 << 20);
+    unsigned entered = 0;
+    model_open(model, AOF_SYNC_ALWAYS, 1, 1);
+    for (unsigned i = 0; i < 1000; i++) {
+        settle(model);
+        append(model, false);
+        aof_flush(model->aof, model->disk->now_ns);
+        const struct io_file_op *op = model->disk->queue[0];
+        CHECK(model->disk->queued > 0 && op->kind == IO_FILE_WRITE);
+        uint64_t end = op->offset + op->size;
+        if ((op->offset - 1) / BLOCK != (end - 1) / BLOCK) {
+            CHECK_EQ(end % BLOCK, 0);
+            entered++;
+        }
+    }
+    CHECK(entered > 20);
+    settle(model);
+    CHECK_EQ(aof_close(model->aof), 0);
+    model_free(model);
+}
+
 TEST(an_empty_log)
 {
     struct model *model = model_new(64 << 10);
