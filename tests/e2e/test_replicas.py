@@ -16,7 +16,7 @@ def fields(flat):
 class Replicas(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3, is_steady=True)
+        cls.nodes = cluster.Cluster(3, "--strong-reads", "lease", is_steady=True)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
         cls.asker = cluster.Connection(cls.nodes[0], timeout_s=60)
@@ -150,6 +150,9 @@ class Replicas(unittest.TestCase):
                     break
             cluster.await_true("reads are refused", lambda k=key: str(
                 self.asker.command("GET", k)).startswith("CLUSTERDOWN"))
+            leader = self.node_of(self.route(key)["leader"])    # its lease is no way around
+            cluster.await_true("by the leader, too", lambda k=key, n=leader: str(
+                n.command("GET", k)).startswith("CLUSTERDOWN"))
             self.assertIn(self.asker.command("GET", key, "ANY"), (LONG, ""))
             if settle:
                 right = self.route(key)["leader"]
