@@ -326,15 +326,11 @@ uint32_t command_effect(const struct command *command, uint32_t argc, const stru
     return command->flags | (leaves ? (uint32_t)COMMAND_OTHER_KEYS : 0);
 }
 
-enum command_fault command_check(const struct command *command, uint32_t argc,
-                                 const struct slice *argv)
+__attribute__((noinline)) static enum command_fault
+check_any(const struct command *command, uint32_t argc, const struct slice *argv)
 {
     if (UNLIKELY(!command_arity_ok(command, typed_argc(command, argc, argv)))) {
         return COMMAND_BAD_ARITY;
-    }
-    if (LIKELY(command->last_key == 1 && (command->flags & COMMAND_MOVABLE_KEYS) == 0)) {
-        /* One key, in its usual place. */
-        return key_fits(argv[1]) ? COMMAND_FITS : COMMAND_KEY_TOO_LONG;
     }
     if (UNLIKELY(command->id == COMMAND_ID_exec) && !exec_is_sound(argc, argv)) {
         return COMMAND_MALFORMED;
@@ -345,6 +341,15 @@ enum command_fault command_check(const struct command *command, uint32_t argc,
         }
     }
     return COMMAND_FITS;
+}
+
+enum command_fault command_check(const struct command *command, uint32_t argc,
+                                 const struct slice *argv)
+{
+    bool is_usual = command->last_key == 1 &&
+                    (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0 &&
+                    command_arity_ok(command, argc) && argv[1].size <= KEY_BYTES_MAX;
+    return LIKELY(is_usual) ? COMMAND_FITS : check_any(command, argc, argv);
 }
 
 int command_prepare(struct command_ctx *ctx)

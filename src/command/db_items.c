@@ -14,7 +14,7 @@
 bool db_has_type(struct command_ctx *ctx, const struct kv_entry *entry, enum kv_type type)
 {
     bool is_right = entry == NULL || kv_entry_type(entry) == type;
-    if (!is_right) {
+    if (UNLIKELY(!is_right)) {
         reply_error(ctx->reply,
                     "WRONGTYPE Operation against a key holding the wrong kind of value");
     }

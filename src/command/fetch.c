@@ -3,9 +3,6 @@
  */
 #include "command/fetch.h"
 
-#include "base/assert.h"
-#include "base/prefetch.h"
-
 /* Strings have no members, and the elements of streams and lists are not looked for. */
 static bool may_have_member(const struct command *command, uint32_t argc)
 {
@@ -13,12 +10,9 @@ static bool may_have_member(const struct command *command, uint32_t argc)
            memcmp(command->group, "list", 4) != 0;
 }
 
-void fetch_add(struct fetch *fetch, const struct kv *kv, uint64_t hash,
-               const struct command *command, uint32_t argc, const struct slice *argv)
+void fetch_add_more(struct fetch *fetch, const struct kv *kv, uint64_t hash,
+                    const struct command *command, uint32_t argc, const struct slice *argv)
 {
-    ASSERT(fetch->keys_count < KV_PREFETCH_MAX);
-    fetch->keys[fetch->keys_count++] = (struct kv_wanted){ kv, hash };
-    prefetch_line(kv);
     if ((command->flags & COMMAND_WRITE) != 0) {
         kv_prefetch_sums(kv, hash);
     }

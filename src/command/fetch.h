@@ -6,6 +6,8 @@
  */
 #pragma once
 
+#include "base/assert.h"
+#include "base/prefetch.h"
 #include "command/command.h"
 #include "storage/items_prefetch.h"
 
@@ -21,7 +23,20 @@ static inline void fetch_begin(struct fetch *fetch)
     fetch->members_count = 0;
 }
 
+/* What a command needs beside its key; for fetch_add. */
+void fetch_add_more(struct fetch *fetch, const struct kv *kv, uint64_t hash,
+                    const struct command *command, uint32_t argc, const struct slice *argv);
+
 /* A command whose argv[1] is a key with this hash, in this partition. */
-void fetch_add(struct fetch *fetch, const struct kv *kv, uint64_t hash,
-               const struct command *command, uint32_t argc, const struct slice *argv);
+static inline void fetch_add(struct fetch *fetch, const struct kv *kv, uint64_t hash,
+                             const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    ASSERT(fetch->keys_count < KV_PREFETCH_MAX);
+    fetch->keys[fetch->keys_count++] = (struct kv_wanted){ kv, hash };
+    prefetch_line(kv);
+    if (argc > 2 || (command->flags & COMMAND_WRITE) != 0) {
+        fetch_add_more(fetch, kv, hash, command, argc, argv);
+    }
+}
+
 void fetch_run(const struct fetch *fetch);

@@ -19,12 +19,9 @@ static bool looks_at_all(const struct command *command)
 }
 
 /* True when nothing has to change in database 0. */
-static bool stays(const struct staged *staged)
+__attribute__((noinline)) static bool stays(const struct staged *staged)
 {
     const struct command *command = staged->command;
-    if (LIKELY(command->last_key == 1 && (command->flags & COMMAND_MOVABLE_KEYS) == 0)) {
-        return staged->argc < 2 || !database_is_marked(staged->argv[1]);
-    }
     if (command->id == COMMAND_ID_exec) {
         return staged->argc == 1;
     }
@@ -68,7 +65,8 @@ bool database_selected(const struct command *command, uint32_t argc, const struc
 }
 
 /* EXEC with its calls; what is malformed stays, and is refused later. */
-static void enter_calls(struct arena *arena, struct staged *staged, uint32_t database)
+__attribute__((noinline)) static void enter_calls(struct arena *arena, struct staged *staged,
+                                                  uint32_t database)
 {
     struct slice *argv = arena_alloc(arena, 2 * staged->argc * sizeof(*argv));
     uint32_t argc = 1;
@@ -100,7 +98,8 @@ static void enter_calls(struct arena *arena, struct staged *staged, uint32_t dat
     }
 }
 
-static void enter_one(struct arena *arena, struct staged *staged, uint32_t database)
+__attribute__((noinline)) static void enter_one(struct arena *arena, struct staged *staged,
+                                                uint32_t database)
 {
     struct slice *argv = arena_alloc(arena, (staged->argc + 1) * sizeof(*argv));
     memcpy(argv, staged->argv, staged->argc * sizeof(*argv));
@@ -121,7 +120,11 @@ void database_enter(struct pipeline *pipeline, struct staged *staged)
     }
     uint32_t database =
         UNLIKELY(staged->in_database != 0) ? staged->in_database - 1 : conn_database(staged->conn);
-    if (LIKELY(database == 0 && stays(staged))) {
+    bool has_one_key =
+        staged->command->last_key == 1 && (staged->command->flags & COMMAND_MOVABLE_KEYS) == 0;
+    if (LIKELY(database == 0 &&
+               (has_one_key ? staged->argc < 2 || !database_is_marked(staged->argv[1])
+                            : stays(staged)))) {
         return;
     }
     if (staged->command->id == COMMAND_ID_exec) {

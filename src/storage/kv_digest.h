@@ -43,6 +43,6 @@ bool kv_range_unordered(const struct kv *kv, uint64_t *from, uint64_t last, uint
                         kv_range_fn *fn, void *context);
 
 /* For tests: flips one bit of what a key holds, or zeroes half of it, as bad memory does, and
- * changes nothing else.  KV_HARM_LOSE zeroes its bucket of the table.  False: there is no such key. */
+ * changes nothing else.  KV_HARM_LOSE zeroes its bucket of the table.  False: no such key. */
 enum kv_harm { KV_HARM_FLIP, KV_HARM_ZERO, KV_HARM_LOSE };
 bool kv_corrupt(struct kv *kv, struct slice key, uint64_t hash, enum kv_harm harm);
