@@ -43,8 +43,9 @@ struct log {
     uint64_t head, tail;
     uint64_t dropped;          /* since the start */
     uint64_t dropped_unlogged; /* of those, not yet told about */
-    bool stopping, abandoned,
-        reopen_wanted; /* abandoned: the writer frees it all, if it ever ends */
+    bool stopping, abandoned;  /* abandoned: the writer frees it all, if it ever ends */
+    bool reopen_wanted;
+    uint64_t reopen_at; /* what stands before it belongs into the old file */
     /* the writer's: */
     int fd;
 };
@@ -172,6 +173,7 @@ void log_reopen(struct log *log)
     if (log != NULL && log->options.file != NULL) {
         (void)pthread_mutex_lock(&log->mutex);
         log->reopen_wanted = true;
+        log->reopen_at = log->head;
         (void)pthread_mutex_unlock(&log->mutex);
     }
 }
@@ -324,11 +326,19 @@ static void writer_reopen(struct log *log)
     }
 }
 
+/* Under the mutex: whether the next piece is the first of a new file. */
+static bool take_reopen(struct log *log)
+{
+    bool is_due = log->reopen_wanted && log->tail >= log->reopen_at;
+    log->reopen_wanted &= !is_due;
+    return is_due;
+}
+
 /* Copies the oldest bytes of the ring, as many as one write takes; returns how many. */
 static size_t piece_copy(const struct log *log, char piece[LOG_PIECE_BYTES])
 {
     size_t at = (size_t)(log->tail % log->capacity);
-    size_t size = (size_t)(log->head - log->tail);
+    size_t size = (size_t)((log->reopen_wanted ? log->reopen_at : log->head) - log->tail);
     size = size < log->capacity - at ? size : log->capacity - at;
     size = size < LOG_PIECE_BYTES ? size : LOG_PIECE_BYTES;
     memcpy(piece, log->ring + at, size);
@@ -347,8 +357,7 @@ static void *writer_run(void *argument)
         if (log->stopping) {
             break;
         }
-        bool reopen = log->reopen_wanted;
-        log->reopen_wanted = false;
+        bool reopen = take_reopen(log);
         size_t size = piece_copy(log, piece);
         (void)pthread_mutex_unlock(&log->mutex);
         if (reopen) {
@@ -370,12 +379,12 @@ static void *writer_run(void *argument)
 /* Under the mutex.  A pipe that says it has room takes a whole piece at once. */
 static void write_without_thread(struct log *log, int timeout_ms)
 {
-    if (log->reopen_wanted) {
-        log->reopen_wanted = false;
-        writer_reopen(log);
-    }
     struct pollfd ready = { .fd = log->fd, .events = POLLOUT };
     while (log->tail < log->head && poll(&ready, 1, timeout_ms) > 0) {
+        if (take_reopen(log)) {
+            writer_reopen(log);
+            ready.fd = log->fd;
+        }
         char piece[LOG_PIECE_BYTES];
         size_t size = piece_copy(log, piece);
         write_fully(log->fd, piece, size);
