@@ -2,6 +2,7 @@
  * restore_test.c — damage on the way to the data (buckets of a table, branches of a tree) changes
  * no answer: arrays say what is right.
  */
+#include "base/assert.h"
 #include "base/prng.h"
 #include "storage/kv_internal.h"
 #include "storage/tree_inner.h"
@@ -11,6 +12,7 @@ enum { KEYS = 1500, ITEMS = 1500 };
 
 static void flip(const void *bytes, size_t bit)
 {
+    ASSERT(bytes != NULL);
     unsigned char *byte = (unsigned char *)(uintptr_t)bytes + bit / 8;
     *byte = (unsigned char)(*byte ^ 1 << bit % 8);
 }
