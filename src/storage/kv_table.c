@@ -265,7 +265,8 @@ static uint32_t segment_all_buckets(const struct kv_segment *segment)
 
 void kv_bucket_restore(const struct kv_segment *segment, struct kv_bucket *bucket)
 {
-    if (MUTANT(MUT_BUCKET_TRUSTED)) {
+    if (MUTANT(MUT_BUCKET_EMPTIED)) {
+        *bucket = no_bucket;
         return;
     }
     struct kv_bucket right = segment->parity;
@@ -784,6 +785,7 @@ uint32_t kv_table_drain(struct kv_table *table, struct kv_entry **out, uint32_t 
             segment_shape(table, segment, 0);
             continue;
         }
+        ASSERT(table->drain_bucket < segment_all_buckets(segment));
         struct kv_bucket *bucket = segment_any_bucket(segment, table->drain_bucket);
         uint32_t got = bucket_drain(segment, bucket, out + taken, max - taken);
         table->drain_bucket += taken + got < max;

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """What has changed in a node's memory gets neither into a reply nor into a file."""
+import contextlib
 import pathlib
 import unittest
 
@@ -40,6 +41,13 @@ def answer(node, *words):
         return node.command(*words)
     except cluster.FAILURES as failure:
         return cluster.Error(f"TRYAGAIN {failure}")
+
+
+def snapshots_with(node, value):
+    for path in pathlib.Path(node.directory).glob("snap-*.mdb"):
+        with contextlib.suppress(FileNotFoundError):    # an older one is being deleted
+            if value.encode() in path.read_bytes():
+                yield path
 
 
 class LoneNode(unittest.TestCase):
@@ -134,18 +142,14 @@ class Leader(unittest.TestCase):
             cluster.ask_until(nodes, "SET", "k", value)
             cluster.ask_until(nodes, "GET", "k", "ALL")
             node = nodes.leader_of("k") or nodes[0]
-
-            def snapshots_with_it():
-                return [path for path in pathlib.Path(node.directory).glob("snap-*.mdb")
-                        if value.encode() in path.read_bytes()]
             cluster.ask_until_node(node, "SAVE")
-            path, = snapshots_with_it()
+            path = max(snapshots_with(node, value))
             path.write_bytes(path.read_bytes().replace(value.encode(), bytes(len(value))))
             cluster.ask_until_node(node, "DEBUG", "CORRUPT", "k", *how)
             node.command("SCRUB")
             cluster.await_true("the file is mended",
                                lambda: f"event=file_mended file={path.name}" in node.log())
-            self.assertTrue(snapshots_with_it())
+            self.assertTrue(list(snapshots_with(node, value)))
 
 
 if __name__ == "__main__":
