@@ -635,7 +635,7 @@ static void node_verify(const struct tree_node *node, enum tree_kind kind)
         ASSERT(branch->node->level + 1 == node->level);
         node_verify(branch->node, kind);
         struct tree_sums sums = tree_node_sums(branch->node);
-        ASSERT(tree_branch_items(branch) == sums.items);
+        ASSERT(branch->tally == sums.items * TREE_TALLY_ITEM);
         ASSERT(branch->order == tree_node_order(branch->node));
         ASSERT(at == 0 || !tree_node_is_sparse(branch[-1].node) ||
                !tree_node_is_sparse(branch->node));
