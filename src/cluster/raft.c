@@ -765,6 +765,11 @@ void raft_set_pace(struct raft *raft, uint32_t heartbeat_ms, uint32_t promise_ms
     raft->promise_ms = promise_ms;
 }
 
+bool raft_has_invited(const struct raft *raft)
+{
+    return raft->role == RAFT_LEADER && raft->is_lease_void;
+}
+
 bool raft_has_transfer(const struct raft *raft)
 {
     return raft->transfer_target != 0;

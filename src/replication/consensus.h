@@ -228,8 +228,10 @@ void consensus_read(struct consensus *consensus, struct replica *replica, struct
 
 /* ── members, leadership, snapshots ──────────────────────────────────────────────────────────── */
 
-/* The answer to a write that surely did not and will not happen. */
-extern const char consensus_not_done[];
+/* The answer to a write that surely did not and will not happen.
+ * Other nodes know it by these very words, and send the write again (request/forward.h). */
+static const char consensus_not_done[] =
+    "NOQUORUM the partition's leader changed before the write was accepted; it was not carried out";
 /* For shard.c: the group has applied up to here .  Forgets entries
  * nobody needs. */
 void consensus_applied(struct consensus *consensus, struct replica *replica);

@@ -17,8 +17,6 @@ void refuse_by(struct consensus *consensus, uint64_t time_ms)
     }
 }
 
-const char consensus_not_done[] =
-    "NOQUORUM the partition's leader changed before the write was accepted; it was not carried out";
 static const char unknown[] =
     "UNKNOWN the write was not acknowledged by a majority in time; it may "
     "or may not take effect";

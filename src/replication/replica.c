@@ -222,4 +222,5 @@ void replica_refresh(struct replica *replica)
     take_hint(replica);
     replica->is_lease_known = false;
     replica->has_transfer = raft_has_transfer(raft);
+    replica->has_invited = raft_has_invited(raft);
 }

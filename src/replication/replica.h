@@ -73,6 +73,7 @@ struct replica {
     uint64_t unhinted_bytes;       /* of entries appended since the last commit hint */
     uint64_t hard_state_sequence; /* of the newest AOF_HARD_STATE record; 0: none in this process */
     bool has_transfer;            /* leadership is being handed over: nothing is proposed */
+    bool has_invited;             /* a successor, which may take over at any moment */
 
     uint64_t follows, follows_term; /* the leader that this node's word stands for (uphold.h) */
     bool is_reading;                /* in uphold.reading */

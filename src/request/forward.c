@@ -762,6 +762,26 @@ static bool is_turned_away(struct slice resp)
     return false;
 }
 
+/* Another leader's entry has taken the place of the write's. */
+static bool is_overwritten(struct slice resp)
+{
+    size_t size = strlen(consensus_not_done);
+    return resp.size > size && memcmp(resp.data + 1, consensus_not_done, size) == 0;
+}
+
+/* The write is to be sent again: answers to the reads behind it, which lack it, are for nobody. */
+static void reads_behind_forget(struct kept *write)
+{
+    for (struct list *at = write->in_group.next; at != &write->group->requests; at = at->next) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        if (kept->is_write) {
+            return; /* it was overwritten as well, and sees to those behind it */
+        }
+        kept->first_id = 0;
+        kept->id = 0;
+    }
+}
+
 /* What is said about one sending is not the whole truth when there were others: a definite error is
  * believed only of the single one, and a read is run again by whoever runs the writes before it. */
 static bool answer_take_whole(struct forward *forward, struct kept *kept,
@@ -774,6 +794,11 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
             kept_refused(forward, answer->id);
         }
         return true; /* a later sending is under way */
+    }
+    if (is_away && kept->is_write && is_overwritten(answer->resp)) {
+        reads_behind_forget(kept);
+        kept_refused(forward, answer->id);
+        return true;
     }
     if (is_away && kept->is_write && kept->doubts > 1) {
         static const char doubtful[] = "-UNKNOWN the write was sent again and turned away; it may "

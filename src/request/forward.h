@@ -5,6 +5,7 @@
  * sent to the leader over the CLIENT link, and answered when the answer comes back.  While no
  * leader is known, or the leader says that it is none (definite: nothing was done), the request
  * waits and is sent again; the requests of a group always leave in the order in which they came.
+ * A write whose entry a new leader has overwritten is sent again as well.
  *
  * Exactly once.  A write carries its origin (node, boot, seq), which apply looks up in the group's
  * sessions (storage/sessions.h): a request that is sent again because its link broke is applied

@@ -337,12 +337,14 @@ static bool leads(const struct pipeline *pipeline, const struct replica *replica
            !(follows_others && forward_holds(pipeline->forward, replica->group));
 }
 
-/* It will wait for its confirmation: forward.c keeps what its connection sends next behind it. */
-static bool waits_for_lease(const struct pipeline *pipeline, struct replica *replica,
-                            const struct routed *routed)
+/* What runs here by way of forward.c.  A read that will wait for its confirmation: what its
+ * connection sends next stays behind it.  A write that a late successor may overwrite: it is then
+ * sent there. */
+static bool is_to_be_kept(const struct pipeline *pipeline, struct replica *replica,
+                          const struct routed *routed)
 {
-    return !routed->is_write &&
-           pipeline->shard->consensus->now_ms >= replica_lease_until_ms(replica);
+    return routed->is_write ? replica->has_invited && !MUTANT(MUT_LATE_SUCCESSOR_FORGOTTEN)
+                            : pipeline->shard->consensus->now_ms >= replica_lease_until_ms(replica);
 }
 
 /* Reads at QUORUM and ALL ask the replicas; behind such a one, others of its connection do so as
@@ -376,7 +378,7 @@ void route_one(struct pipeline *pipeline, struct routed *routed)
     struct replica *replica = consensus_replica(pipeline->shard->consensus, routed->partition);
     seen_ask(routed->staged.conn, routed->partition);
     if (leads(pipeline, replica, routed->follows_writes) &&
-        !waits_for_lease(pipeline, replica, routed)) {
+        !is_to_be_kept(pipeline, replica, routed)) {
         run_here(pipeline, replica, routed);
     } else {
         send_on(pipeline, routed);

@@ -117,7 +117,7 @@ class LoneNode(harness.TestCase):
 class Slots(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3, has_slot_ports=True)
+        cls.nodes = cluster.Calm(3, has_slot_ports=True)
         cls.nodes.start()
 
     @classmethod
@@ -283,8 +283,7 @@ class HandOver(harness.TestCase):
     SECONDS = 9
 
     def node_js(self, kind):
-        with cluster.Cluster(3, has_slot_ports=True) as nodes:
-            nodes.wait_steady()
+        with cluster.Calm(3, has_slot_ports=True) as nodes:
             ports = [str(node.slot_port) for node in nodes.nodes]
             # In most partitions, but not in the last of any node, which FAILOVER moves later.
             keys = ",".join(key_of_slot(slot) for slot in range(0, 12288, 64))

@@ -33,6 +33,7 @@ static inline void start(struct machine *machine)
     machine->io = sim_node_boot(machine->node);
     CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, NULL, error, sizeof(error)),
              0);
+    io_wake(machine->io);
     machine->client = sim_client_connect(machine->world, machine->node, PORT, NULL);
     pass(machine, SECOND / 10, /* until_answer= */ false); /* it takes a moment */
 }
@@ -51,30 +52,44 @@ static inline void option(struct machine *machine, const char *name, const char 
 {
     struct buffer error = { 0 };
     int id = config_option_find(slice_from(name));
-    CHECK(config_value_set(&machine->config, (enum config_id)id, slice_from(value), &error));
+    CHECK(config_assign(&machine->config, (enum config_id)id, SOURCE_FLAG, slice_from(value),
+                        &error));
 }
 
 /* Its node has not been started yet. */
-static inline struct machine *machine_make(uint64_t seed)
+static inline struct machine *machine_add(struct sim_world *world, const char *name)
 {
     struct machine *machine = mem_zalloc(sizeof(*machine));
-    struct sim_options calm = sim_options_calm();
-    machine->world = sim_world_new(seed, &calm);
-    machine->node = sim_node_new(machine->world, "node1");
+    machine->world = world;
+    machine->node = sim_node_new(world, name);
     machine->minidb = mem_zalloc(sizeof(*machine->minidb));
+    sim_node_owner_set(machine->node, machine);
     config_defaults(&machine->config);
     option(machine, "data-dir", "/data");
     return machine;
 }
 
-static inline void machine_free(struct machine *machine)
+static inline void machine_remove(struct machine *machine)
 {
     stop(machine);
     buffer_free(&machine->answer);
-    sim_world_free(machine->world);
     config_deinit(&machine->config);
     mem_free(machine->minidb);
     mem_free(machine);
+}
+
+/* The same in a world of its own. */
+static inline struct machine *machine_make(uint64_t seed)
+{
+    struct sim_options calm = sim_options_calm();
+    return machine_add(sim_world_new(seed, &calm), "node1");
+}
+
+static inline void machine_free(struct machine *machine)
+{
+    struct sim_world *world = machine->world;
+    machine_remove(machine);
+    sim_world_free(world);
 }
 
 static inline bool is_whole(struct buffer *answer)
@@ -89,14 +104,15 @@ static inline bool is_whole(struct buffer *answer)
     return answer->data[1] == '-' || answer->size == head + strtoul(answer->data + 1, NULL, 10) + 2;
 }
 
-/* Runs the node for so long, or until the client has an answer. */
+/* Runs the world for so long, or until the client has an answer. */
 static inline void pass(struct machine *machine, uint64_t ns, bool until_answer)
 {
     uint64_t until_ns = sim_world_now_ns(machine->world) + ns;
     struct sim_turn turn;
     while (sim_world_step(machine->world, until_ns, &turn)) {
         if (turn.node != NULL) {
-            CHECK(node_run_once(machine->minidb) > 0);
+            const struct machine *running = sim_node_owner(turn.node);
+            CHECK(node_run_once(running->minidb) > 0);
         } else {
             (void)sim_client_recv(machine->client, &machine->answer);
             if (until_answer && is_whole(&machine->answer)) {

@@ -317,6 +317,33 @@ TEST(a_read_follows_its_writes_to_the_next_leader)
     world_free(world);
 }
 
+/* The old leader says so before the new one is known here. */
+TEST(a_write_that_was_overwritten_is_sent_again)
+{
+    struct world *world = world_led();
+    unsigned write = ask(world, 0, 0, true);
+    unsigned read = ask(world, 0, 0, false);
+    settle(world);
+    const struct asked *asked = world->nodes[1].asked[0];
+    forward_answer(world->nodes[1].forward, 1, asked[0].request.request,
+                   slice_from("-NOQUORUM the partition's leader changed before the write was "
+                              "accepted; it was not carried out\r\n"),
+                   0, 0);
+    forward_answer(world->nodes[1].forward, 1, asked[1].request.request, slice_from(":0\r\n"), 0,
+                   0);
+    settle(world);
+    CHECK_EQ(world->ops[write].fate, OP_OPEN);
+    CHECK_EQ(world->ops[read].fate, OP_OPEN);
+    believe(world, 2, 0, 6, 2);
+    believe(world, 0, 0, 6, 2);
+    settle(world);
+    leader_apply(world, 2, 0, 2, /* answers= */ true);
+    settle(world);
+    CHECK_EQ(world->ops[write].fate, OP_DONE);
+    CHECK(world->ops[read].fate == OP_DONE && world->ops[read].answer >= world->ops[write].place);
+    world_free(world);
+}
+
 TEST(what_follows_reads_that_run_here_stays_behind_them)
 {
     struct world *world = world_led();

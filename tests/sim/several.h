@@ -1,0 +1,111 @@
+/*
+ * several.h — for tests: whole nodes that form a cluster, each with a client (lone.h).
+ *
+ * The members are named by their part in the partition of the tag {k} when the cluster was formed.
+ */
+#pragma once
+
+#include "lone.h"
+
+#include "replication/consensus.h"
+
+enum { SEVERAL_MAX = 4 };
+
+struct several {
+    struct sim_world *world;
+    uint32_t count;
+    struct machine *machines[SEVERAL_MAX];
+    uint32_t partition;
+    char partition_text[12];
+    struct machine *leader, *first, *second;
+    struct machine *outsider; /* of four: it holds no replica */
+};
+
+static inline struct replica *replica_on(const struct several *nodes, const struct machine *machine)
+{
+    return consensus_replica(machine->minidb->shard.consensus, nodes->partition);
+}
+
+static inline void wait_ms(const struct several *nodes, uint64_t ms)
+{
+    pass(nodes->machines[0], ms * (SECOND / 1000), /* until_answer= */ false);
+}
+
+static inline struct machine *member_start(struct sim_world *world, uint32_t number)
+{
+    char name[16], host[24];
+    (void)snprintf(name, sizeof(name), "node%u", number);
+    (void)snprintf(host, sizeof(host), "10.0.0.%u", number);
+    struct machine *machine = machine_add(world, name);
+    option(machine, "node-id", name);
+    option(machine, "host", host);
+    option(machine, "cluster-port", "8001");
+    option(machine, "partitions", "16");
+    option(machine, "aof-segment-size", "64kb");
+    option(machine, "activedefrag", "no"); /* the allocator has no seed */
+    if (number > 1) {
+        option(machine, "seed", "10.0.0.1:8001");
+    }
+    start(machine);
+    return machine;
+}
+
+static inline struct several several_new(uint64_t seed, uint32_t count)
+{
+    struct sim_options calm = sim_options_calm();
+    struct several nodes = { .world = sim_world_new(seed, &calm), .count = count };
+    ASSERT(count >= 3 && count <= SEVERAL_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        nodes.machines[i] = member_start(nodes.world, i + 1);
+    }
+    wait_ms(&nodes, 20000);
+    for (uint32_t i = 0; i < count; i++) { /* a node that asks to join takes no clients */
+        struct machine *machine = nodes.machines[i];
+        sim_client_close(machine->client);
+        machine->client = sim_client_connect(nodes.world, machine->node, PORT, NULL);
+    }
+    wait_ms(&nodes, 100);
+    nodes.partition =
+        keyspace_partition(&nodes.machines[0]->minidb->shard.keyspace, slice_from("k"));
+    (void)snprintf(nodes.partition_text, sizeof(nodes.partition_text), "%u", nodes.partition);
+    for (uint32_t i = 0; i < count; i++) {
+        struct machine *machine = nodes.machines[i];
+        const struct replica *replica = replica_on(&nodes, machine);
+        *(replica_is_leader(replica) ? &nodes.leader
+          : replica->is_vacant       ? &nodes.outsider
+          : nodes.first == NULL      ? &nodes.first
+                                     : &nodes.second) = machine;
+    }
+    ASSERT(nodes.leader != NULL && nodes.first != NULL && nodes.second != NULL);
+    ASSERT((nodes.outsider != NULL) == (count == SEVERAL_MAX));
+    return nodes;
+}
+
+static inline void several_free(const struct several *nodes)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        machine_remove(nodes->machines[i]);
+    }
+    sim_world_free(nodes->world);
+}
+
+/* From the other nodes, until sim_net_heal. */
+static inline void cut_off(const struct several *nodes, const struct machine *machine)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        if (nodes->machines[i] != machine) {
+            sim_net_block(nodes->world, machine->node, nodes->machines[i]->node, true);
+            sim_net_block(nodes->world, nodes->machines[i]->node, machine->node, true);
+        }
+    }
+}
+
+/* Says what it is instead. */
+static inline bool begins(const char *answer, const char *wanted)
+{
+    bool does = strncmp(answer, wanted, strlen(wanted)) == 0;
+    if (!does) {
+        printf("the answer is %s\n", answer);
+    }
+    return does;
+}
