@@ -232,7 +232,7 @@ uint64_t raft_leader_heard_ms(const struct raft *raft);
  * with raft_term what its VACATE asks for. */
 bool raft_is_gone(const struct raft *raft, uint64_t node, uint64_t *out_index);
 bool raft_has_transfer(const struct raft *raft);
-/* Leader: it has told a voter to take over, which may still do so after the transfer was given up. */
+/* Leader: it has told a voter to take over, which may do so after the transfer was given up. */
 bool raft_has_invited(const struct raft *raft);
 /* Leader: read rounds are under way. */
 bool raft_is_reading(const struct raft *raft);

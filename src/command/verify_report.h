@@ -42,6 +42,7 @@ struct verify_tree {
 struct verify_request {
     uint32_t partition; /* or VERIFY_ALL */
     uint64_t trusted;   /* the node that is right where no majority is; 0: none */
+    bool is_for_asker;  /* a comparison counts only if the replica of the asking node took part */
     enum verify_shape {
         VERIFY_TOTALS, /* VERIFY, REPAIR */
         VERIFY_ROOT,   /* MERKLE ROOT ... */

@@ -346,7 +346,8 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
                    node->cluster.data_dir != NULL ? config->data_dir : NULL,
                    node->cluster.meta.identity, config->snapshot_log_size);
     node->cluster.snapshots = &node->snapshots;
-    scrub_init(&node->scrub, &node->snapshots, node->cluster.data_dir, config->data_dir);
+    scrub_init(&node->scrub, &node->snapshots, node->cluster.verify, node->cluster.data_dir,
+               config->data_dir);
     node_tell_scrub(config, &node->scrub);
     snapshots_members_written(&node->snapshots, node->cluster.members.index);
     node_open_pipeline(node);

@@ -268,14 +268,16 @@ static void pass_end(struct scrub *scrub)
 
 /* ── the loop's side ─────────────────────────────────────────────────────────────────────────── */
 
-void scrub_init(struct scrub *scrub, struct snapshots *snapshots, struct data_dir *data_dir,
-                const char *dir)
+void scrub_init(struct scrub *scrub, struct snapshots *snapshots, struct verify *verify,
+                struct data_dir *data_dir, const char *dir)
 {
     *scrub = (struct scrub){
         .reread = { .io = snapshots->io, .dir = dir, .identity = snapshots->identity },
         .mend = { .snapshots = snapshots, .data_dir = data_dir, .dir = dir },
         .since_ms = snapshots->shard->timer_ms,
     };
+    scrub->mend.fetch =
+        (struct scrub_fetch){ .verify = verify, .shard = snapshots->shard, .log = snapshots->log };
 }
 
 void scrub_deinit(struct scrub *scrub)

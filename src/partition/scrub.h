@@ -60,8 +60,8 @@ struct scrub {
 };
 
 /* All are borrowed.  The caller sets interval and rate, and may change them. */
-void scrub_init(struct scrub *scrub, struct snapshots *snapshots, struct data_dir *data_dir,
-                const char *dir);
+void scrub_init(struct scrub *scrub, struct snapshots *snapshots, struct verify *verify,
+                struct data_dir *data_dir, const char *dir);
 /* Not while busy. */
 void scrub_deinit(struct scrub *scrub);
 

@@ -34,6 +34,9 @@ void scrub_mend_add(struct scrub_mend *mend, const struct reread_file *file, boo
         data_dir_copy_distrust(mend->data_dir, (unsigned)file->number);
     } else if (file->kind == REREAD_SNAPSHOT) {
         mend->snapshots->shard->groups[file->group].wants_snapshot = !MUTANT(MUT_SCRUB_NO_SNAPSHOT);
+        scrub_fetch_want(&mend->fetch, file->group);
+    } else {
+        scrub_fetch_want(&mend->fetch, VERIFY_ALL); /* whose records it held is not known */
     }
     scrub_mend_hurry(mend);
 }
@@ -167,8 +170,10 @@ static const char *attempt(struct scrub_mend *mend, const bool needs[NEEDS])
     struct snapshots *snapshots = mend->snapshots;
     uint64_t now_ms = snapshots->shard->timer_ms;
     const char *obstacle = needs[NEED_ROUND] ? round_obstacle(snapshots->shard) : NULL;
-    bool begins_round = needs[NEED_ROUND] && obstacle == NULL && !snapshots->is_running &&
-                        snapshots->release != RELEASE_SYNC;
+    bool is_fetching = scrub_fetch_step(&mend->fetch, needs[NEED_ROUND] && obstacle == NULL);
+    obstacle = is_fetching ? NULL : obstacle; /* it may pass by that */
+    bool begins_round = needs[NEED_ROUND] && obstacle == NULL && !is_fetching &&
+                        !snapshots->is_running && snapshots->release != RELEASE_SYNC;
     if ((begins_round || needs[NEED_META] || needs[NEED_NAME]) && now_ms >= mend->retry_at_ms) {
         mend->wants_meta = needs[NEED_META];
         if (begins_round) {
@@ -209,6 +214,9 @@ void scrub_mend_step(struct scrub_mend *mend)
     }
     if (mend->is_busy) {
         return;
+    }
+    if (mend->count == 0) {
+        scrub_fetch_cancel(&mend->fetch);
     }
     const char *obstacle = mend->count > 0 ? attempt(mend, needs) : NULL;
     if (obstacle != NULL && obstacle != mend->obstacle) {

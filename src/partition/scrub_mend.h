@@ -1,8 +1,8 @@
 /*
- * scrub_mend.h — damaged files are replaced by what the node has in its memory.
+ * scrub_mend.h — damaged files are replaced.
  *
- * A running node reads none of its files, so it has lost nothing yet.  Nothing is patched; the node
- * does what it does anyway, only now, until it can do without the file:
+ * A member first fetches what the file held from its peers (scrub_fetch.h).  Nothing is patched;
+ * the node then does what it does anyway, only now, until it can do without the file:
  *
  *   a meta file   both are written again
  *   a segment     takes no more records, and rounds of snapshots follow until it is released
@@ -16,6 +16,7 @@
  */
 #pragma once
 
+#include "partition/scrub_fetch.h"
 #include "storage/reread.h"
 
 struct data_dir;
@@ -29,6 +30,7 @@ struct scrub_mend {
     struct scrub_flaw *flaws; /* owned; at most one for each file */
     uint32_t count;
     uint64_t mended;
+    struct scrub_fetch fetch;
     uint32_t attempts; /* since the last flaw was found */
     uint64_t retry_at_ms;
     const char *obstacle; /* why what is left has to wait; NULL: it does not */

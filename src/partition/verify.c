@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "io/log.h"
 #include "network/peers.h"
 #include "partition/shard.h"
@@ -96,6 +97,7 @@ struct verify_stats verify_stats(const struct verify *verify)
     }
     struct verify_stats stats = verify->stats;
     stats.keys_read = verify->reader.entries_read;
+    stats.keys_fetched = verify->reader.keys_mended;
     stats.disputed = verify->shard->disputed_count;
     return stats;
 }
@@ -168,7 +170,8 @@ static void read_on(struct verify *verify)
     for (uint32_t i = tick_partitions(verify); i > 0; i--) {
         uint32_t at = verify->next_read;
         const struct verify_group *group = &verify->groups[at];
-        if (verify_leads(verify, at) && shard->timer_ms >= group->read_ms) {
+        if (verify_leads(verify, at) && shard->timer_ms >= group->read_ms &&
+            !MUTANT(MUT_COMPARE_SUMS_ALONE)) {
             if (group->is_busy || verify->rounds_count == VERIFY_ROUNDS_MAX ||
                 !rate_limiter_allows(&verify->limiter, shard->now_sampled_ns)) {
                 return;

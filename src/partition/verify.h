@@ -39,7 +39,8 @@ struct verify_stats {
     uint64_t keys_compared; /* by this node as a leader */
     uint64_t keys_read;     /* for anybody */
     uint64_t keys_wrong, keys_mended, handed_over;
-    uint32_t disputed; /* partitions, now */
+    uint64_t keys_fetched; /* mended in this node's own replicas */
+    uint32_t disputed;     /* partitions, now */
 };
 
 /* All are borrowed. */
@@ -60,9 +61,11 @@ void verify_suspect(struct verify *verify, uint32_t partition);
 /* NULL: the node is still loading, or asks to join. */
 struct verify_stats verify_stats(const struct verify *verify);
 
-/* A client wants this compared now, on all nodes.  0: too many do already.  Ends with
- * verify_ask_answer. */
+/* A client, or the scrub, wants this compared now, on all nodes.  0: too many do already.  Ends
+ * with verify_ask_answer or verify_ask_end. */
 uint64_t verify_ask(struct verify *verify, const struct verify_request *request);
 bool verify_ask_is_done(const struct verify *verify, uint64_t id);
 /* Answers with what is known by now. */
 void verify_ask_answer(struct verify *verify, uint64_t id, struct host *host, struct reply *reply);
+/* Returns how many of its partitions have not been compared to the end. */
+uint32_t verify_ask_end(struct verify *verify, uint64_t id);

@@ -4,7 +4,7 @@
  * Who is asked need not lead anything: it asks all members, every ASK_AGAIN_MS, until each
  * partition has been reported by its leader or the client gives up.
  *
- *   ASK      u64 id, u16 partition (0xffff: all), u16 0, u64 trusted
+ *   ASK      u64 id, u16 partition (0xffff: all), u16 flags (1: for the asker), u64 trusted
  *   TOLD     u64 id, u64 keys, u64 wrong, u64 mended, u32 disputed, u16 findings, u16 trees,
  *            u64 index, a bit for each partition that this is about; then findings and trees
  *   finding  u32 partition, u32 keys, u64 node, u8 outcome, u8 key size, 64 bytes of the key
@@ -15,6 +15,7 @@
  */
 #include "partition/verify_internal.h"
 
+#include "base/assert.h"
 #include "base/endian.h"
 #include "base/limits.h"
 #include "base/mem.h"
@@ -29,6 +30,7 @@ enum {
     ASK_AGAIN_MS = 250,
     SERVED_MS = 5000, /* who does not ask again has gone */
     ASK_BYTES = 20,
+    ASK_FOR_ASKER = 1,
     TOLD_BYTES = 48, /* and the bits, findings and trees */
     FINDING_BYTES = 18 + VERIFY_KEY_BYTES,
     TREE_BYTES = 8 + VERIFY_LEAVES * 8,
@@ -118,7 +120,6 @@ static void served_begin(struct verify *verify, struct served *served)
         }
         set_bit(served->running, i);
         group->unseen = UINT64_MAX;
-        group->trusted = served->request.trusted;
         group->retry_ms = 0;
     }
     verify->is_hurried = true;
@@ -171,8 +172,34 @@ void verify_asks_on_ask(struct verify *verify, const struct peer_event *event)
     struct verify_request request = {
         .partition = partition == PARTITION_ALL ? VERIFY_ALL : partition,
         .trusted = load_u64(event->body.data + 12),
+        .is_for_asker = (load_u16(event->body.data + 10) & ASK_FOR_ASKER) != 0,
     };
     on_ask(verify, event->number, load_u64(event->body.data), &request);
+}
+
+uint64_t verify_asks_trusted(const struct verify *verify, uint32_t partition)
+{
+    for (uint32_t i = 0; i < SERVED_MAX; i++) {
+        const struct served *served = &verify->asks->served[i];
+        if (has_bit(served->running, partition) && served->request.trusted != 0) {
+            return served->request.trusted;
+        }
+    }
+    return 0;
+}
+
+bool verify_asks_need(const struct verify *verify, uint32_t partition, uint64_t node)
+{
+    const struct verify_asks *asks = verify->asks;
+    uint64_t asker = node == verify_self(verify) ? 0 : node;
+    for (uint32_t i = 0; asks->served_count > 0 && i < SERVED_MAX; i++) {
+        const struct served *served = &asks->served[i];
+        if (served->request.is_for_asker && served->asker == asker &&
+            has_bit(served->running, partition)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool verify_asks_want_tree(const struct verify *verify, uint32_t partition)
@@ -180,7 +207,8 @@ bool verify_asks_want_tree(const struct verify *verify, uint32_t partition)
     const struct verify_asks *asks = verify->asks;
     for (uint32_t i = 0; asks->served_count > 0 && i < SERVED_MAX; i++) {
         const struct served *served = &asks->served[i];
-        if (served->id != 0 && served->request.partition == partition && served->trees == NULL) {
+        if (served->id != 0 && served->request.partition == partition && served->trees == NULL &&
+            !served->request.is_for_asker) {
             return true;
         }
     }
@@ -400,7 +428,7 @@ static void ask_everybody(struct verify *verify, struct wait *wait)
             store_u16(to + 8, wait->request.partition == VERIFY_ALL
                                   ? PARTITION_ALL
                                   : (uint16_t)wait->request.partition);
-            store_u16(to + 10, 0);
+            store_u16(to + 10, wait->request.is_for_asker ? ASK_FOR_ASKER : 0);
             store_u64(to + 12, wait->request.trusted);
             peers_frame_end(verify->peers, link, ASK_BYTES);
         }
@@ -444,9 +472,18 @@ void verify_ask_answer(struct verify *verify, uint64_t id, struct host *host, st
     }
     wait->report->missing = wanted_of(verify, wait) - wait->report->partitions;
     verify_reply(reply, host, &wait->request, wait->report);
+    (void)verify_ask_end(verify, id);
+}
+
+uint32_t verify_ask_end(struct verify *verify, uint64_t id)
+{
+    struct wait *wait = wait_find(verify, id);
+    ASSERT(wait != NULL);
+    uint32_t missing = wanted_of(verify, wait) - wait->report->partitions;
     mem_free(wait->report);
     *wait = (struct wait){ .id = 0 };
     verify->asks->waits_count--;
+    return missing;
 }
 
 /* ── the step ────────────────────────────────────────────────────────────────────────────────── */

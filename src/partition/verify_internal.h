@@ -30,8 +30,6 @@ struct verify_group {
     uint64_t compared_index; /* its sums were the same there */
     uint8_t next_leaf;       /* to be read; 0: all were */
     bool is_busy;            /* has a round */
-    uint64_t
-        trusted; /* the node that is right where no majority is, as its operator says; 0: none */
     uint64_t keys_wrong, keys_mended; /* ever */
 };
 
@@ -129,6 +127,10 @@ void verify_asks_free(struct verify_asks *asks);
 void verify_asks_on_ask(struct verify *verify, const struct peer_event *event);
 void verify_asks_on_told(struct verify *verify, const struct peer_event *event);
 void verify_asks_step(struct verify *verify);
+/* The node that is right where no majority is, as an operator says who still waits; 0: none. */
+uint64_t verify_asks_trusted(const struct verify *verify, uint32_t partition);
+/* That node waits for its own replica of the partition to be compared. */
+bool verify_asks_need(const struct verify *verify, uint32_t partition, uint64_t node);
 /* Somebody wants to see this partition's tree. */
 bool verify_asks_want_tree(const struct verify *verify, uint32_t partition);
 void verify_asks_note_tree(struct verify *verify, const struct verify_round *round);

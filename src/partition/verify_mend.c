@@ -139,8 +139,8 @@ static void send_more(struct verify *verify, struct verify_round *round)
         uint64_t broken = seals_broken;
         bool has_more =
             snapshot_pick_fill(mending->pick, PIECE_BYTES, &mending->block, &mending->entries);
-        if (UNLIKELY(seals_broken != broken)) { /* the patient would seal it anew */
-            round->until_ms = 0;
+        if (UNLIKELY(seals_broken != broken) && !MUTANT(MUT_MEND_SENDS_DAMAGE)) {
+            round->until_ms = 0; /* the patient would seal it anew */
             return;
         }
         if (!has_more && mending->block.size == 0) {

@@ -7,6 +7,7 @@
 #include "base/endian.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/seal.h"
 #include "io/log.h"
 #include "network/peers.h"
@@ -395,7 +396,8 @@ static bool has_arrived(const struct reader *reader, const struct reading *readi
     if (replica == NULL) {
         return !group->is_damaged;
     }
-    bool is_here = replica->applied == look->index && replica->applied_term == look->term;
+    bool is_here = (replica->applied == look->index && replica->applied_term == look->term) ||
+                   MUTANT(MUT_COMPARE_ANY_INDEX);
     *out_is_lost = group->is_damaged || replica->is_vacant || replica->is_fetching ||
                    raft_is_suspect(replica->raft) || (replica->applied >= look->index && !is_here);
     return is_here && !*out_is_lost;

@@ -22,6 +22,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/prng.h"
 #include "io/log.h"
 #include "network/peers.h"
@@ -253,15 +254,29 @@ static void note_memories(struct verify_round *round)
     }
 }
 
+/* A node that wants its replica compared has not said what that holds. */
+static bool lacks_asker(const struct verify *verify, const struct verify_round *round)
+{
+    for (uint32_t i = 0; i < round->voters_count; i++) {
+        const struct verify_voter *voter = &round->voters[i];
+        if (!is_good(round, voter) && verify_asks_need(verify, round->look.group, voter->node)) {
+            return !MUTANT(MUT_SCRUB_ASKER_UNHEARD);
+        }
+    }
+    return false;
+}
+
 /* These leaves are the same on a majority, and nobody who answered has anything else. */
 static void note_same(struct verify *verify, const struct verify_round *round, uint64_t leaves)
 {
     struct verify_group *group = &verify->groups[round->look.group];
     uint64_t disputed = verify->shard->groups[round->look.group].disputed;
     group->suspects &= ~leaves;
-    group->unseen &= ~leaves;
-    group->retry_ms = leaves != 0 ? 0 : group->retry_ms;
-    if ((disputed & leaves) != 0) {
+    if (leaves != 0 && !lacks_asker(verify, round)) {
+        group->unseen &= ~leaves;
+        group->retry_ms = 0;
+    }
+    if ((disputed & leaves) != 0 && !MUTANT(MUT_DISPUTE_STAYS)) {
         shard_set_disputed(verify->shard, round->look.group, disputed & ~leaves);
         group->suspects |= disputed & leaves; /* once more: so the others hear of it */
         if ((disputed & ~leaves) == 0) {
@@ -283,6 +298,7 @@ static void note_disputed(struct verify *verify, const struct verify_round *roun
         return;
     }
     shard_set_disputed(verify->shard, group, disputed | leaf);
+    verify->groups[group].retry_ms = 0; /* once more: so the others hear of it */
     struct verify_finding finding = { .partition = group,
                                       .keys = keys,
                                       .outcome = VERIFY_DISPUTED };
@@ -494,7 +510,7 @@ static bool act(struct verify *verify, struct verify_round *round, uint32_t unde
     }
     for (uint32_t i = 0; i < round->voters_count; i++) {
         bool is_self = round->voters[i].node == verify_self(verify);
-        if (is_self && (wrong >> i & 1) != 0) {
+        if (is_self && (wrong >> i & 1) != 0 && !MUTANT(MUT_WRONG_LEADER_STAYS)) {
             uint64_t disputed = verify->shard->groups[round->look.group].disputed;
             shard_set_disputed(verify->shard, round->look.group, /* until another one leads */
                                disputed | UINT64_C(1) << round->leaf);
@@ -517,6 +533,7 @@ static bool see_keys(struct verify *verify, struct verify_round *round)
     struct repair_answer answers[RAFT_PEERS_MAX];
     uint32_t who[RAFT_PEERS_MAX];
     uint32_t count = 0;
+    uint64_t trusted_node = verify_asks_trusted(verify, round->look.group);
     int32_t trusted = -1;
     for (uint32_t i = 0; i < round->voters_count; i++) {
         const struct verify_voter *voter = &round->voters[i];
@@ -530,8 +547,7 @@ static bool see_keys(struct verify *verify, struct verify_round *round)
             }
             return may_descend;
         }
-        trusted =
-            voter->node == verify->groups[round->look.group].trusted ? (int32_t)count : trusted;
+        trusted = voter->node == trusted_node ? (int32_t)count : trusted;
         who[count] = i;
         answers[count++] = (struct repair_answer){ voter->pairs, voter->seen.count,
                                                    voter->is_rotten, voter->kept };

@@ -10,8 +10,8 @@
  *   MEND     u64 id, u16 group, u8 part (0 hashes, 1 entries, 2 answers, 3 end), u8 0, then: u64
  *            hashes; bytes of a block (storage/snapshot_block.h); those of the remembered answers
  *            (storage/sessions.h); u32 hashes, u32 entries in all
- *   ASK      u64 id, u16 group (0xffff: all), u8 what, u8 0
- *   TOLD     see verify_ask.c
+ *   ASK      see verify_ask.c
+ *   TOLD     likewise
  *   SUSPECT  u16 group, u64 leaves: to its leader
  *
  * The path, bits and masks are of the tree (repair/tree.h).  A node of 0.1.0 knows none of these

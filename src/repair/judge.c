@@ -60,7 +60,8 @@ static struct repair_finding decide(const struct repair_vote *vote, const uint64
 {
     struct repair_finding finding = { .hash = hash };
     for (uint32_t i = 0; i < vote->count && !finding.is_decided; i++) {
-        finding.is_decided = votes_for(vote->answers, held, vote->count, i) > vote->voters / 2;
+        finding.is_decided = votes_for(vote->answers, held, vote->count, i) > vote->voters / 2 ||
+                             MUTANT(MUT_MINORITY_DECIDES);
         finding.right = held[i];
     }
     for (uint32_t i = 0; MUTANT(MUT_MEND_REVIVES) && i < vote->count; i++) {

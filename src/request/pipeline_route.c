@@ -174,7 +174,7 @@ static void read_here(struct pipeline *pipeline, struct replica *replica, struct
     struct staged *staged = &routed->staged;
     uint64_t now_ms = shard->consensus->now_ms;
     if (UNLIKELY(shard->disputed_count > 0) && routed->level != CONSISTENCY_ANY &&
-        shard->groups[replica->group].disputed != 0) {
+        shard->groups[replica->group].disputed != 0 && !MUTANT(MUT_DISPUTE_SERVED)) {
         refuse_disputed(pipeline, staged, replica->group);
         return;
     }

@@ -387,7 +387,7 @@ static void inquiry_begin(struct quorum *quorum, struct inquiry *inquiry, struct
     inquiry->moment = moment;
     inquiry->provider = provider_for(quorum, inquiry, replica);
     inquiry->replies.size = 0;
-    inquiry->is_too_large = false;
+    inquiry->is_withheld = false;
     memset(inquiry->ends, 0, members * sizeof(*inquiry->ends));
     memset(inquiry->voters, 0, members * sizeof(*inquiry->voters));
     size_t said = (size_t)inquiry->count * members * sizeof(*inquiry->said);
@@ -471,7 +471,7 @@ static void value_note(struct inquiry *inquiry, struct level_read *read, uint32_
     if (inquiry->config.members[member].node != inquiry->provider) {
         return;
     }
-    inquiry->is_too_large |= (value->flags & QUORUM_VALUE_LARGE) != 0;
+    inquiry->is_withheld |= (value->flags & QUORUM_VALUE_WITHHELD) != 0;
     if ((value->flags & QUORUM_VALUE_REPLY) != 0 && reply_value_size(value->reply) > 0 &&
         reply_value_size(value->reply) == value->reply.size) {
         read->reply_at = inquiry->replies.size;

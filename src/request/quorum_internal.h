@@ -49,9 +49,9 @@ struct inquiry {
     uint32_t slot;
     uint32_t group;
     bool is_all;
-    bool has_config;   /* what it has heard of, and goes by */
-    bool is_too_large; /* the reply, for this way */
-    bool is_doubted;   /* replicas contradicted each other: no leader is to be believed alone */
+    bool has_config;  /* what it has heard of, and goes by */
+    bool is_withheld; /* the reply: the leader is to give it */
+    bool is_doubted;  /* replicas contradicted each other: no leader is to be believed alone */
     uint8_t tries;
     enum inquiry_state state;
     uint64_t began_ms;
@@ -154,5 +154,7 @@ void inquiry_reason(const struct quorum *quorum, const struct inquiry *inquiry, 
 
 /* ── quorum_voter.c ──────────────────────────────────────────────────────────────────────────── */
 
+/* Our replica gives no replies then.  The leader refuses, or has a successor that can answer. */
+bool quorum_is_disputed(const struct quorum *quorum, uint32_t partition);
 /* Answers the questions in a frame; false: malformed. */
 MUST_USE bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body);

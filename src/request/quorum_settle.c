@@ -7,6 +7,7 @@
 #include "request/quorum_internal.h"
 
 #include "base/assert.h"
+#include "base/mutant.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "partition/settled.h"
@@ -33,7 +34,7 @@ enum outcome {
 struct candidate {
     int member; /* place in the configuration; -1: our replica, which does not vote */
     struct quorum_said said;
-    struct slice reply;
+    struct slice reply; /* empty: the leader is to give it */
     uint64_t shown;
     struct gap *gaps; /* of our own reply; owned until it is given */
 };
@@ -74,6 +75,13 @@ static const char *name_of(const struct quorum *quorum, uint64_t node)
 {
     const struct member *member = members_find(quorum->ground.members, node);
     return member != NULL ? member->id : "nobody";
+}
+
+/* Whose reply a candidate's is. */
+static uint64_t node_of(const struct quorum *quorum, const struct inquiry *inquiry, int member)
+{
+    return member >= 0 ? inquiry->config.members[member].node
+                       : quorum->ground.consensus->options.node;
 }
 
 /* node 0: nobody knows who is wrong. */
@@ -170,9 +178,7 @@ static enum outcome look_for_truth(struct quorum *quorum, struct inquiry *inquir
         answer_contradiction(quorum, inquiry, read, 0);
         return OUTCOME_DONE;
     }
-    doubt(quorum, inquiry,
-          wrong >= 0 ? inquiry->config.members[wrong].node
-                     : quorum->ground.consensus->options.node);
+    doubt(quorum, inquiry, node_of(quorum, inquiry, wrong));
     inquiry->provider = trusted;
     return OUTCOME_AGAIN;
 }
@@ -181,7 +187,8 @@ static enum outcome settle_quorum(struct quorum *quorum, struct inquiry *inquiry
                                   const struct level_read *read, struct candidate *candidate)
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
-    if (agreement(inquiry, read, candidate, votes) != RAFT_TALLY_WON) {
+    if (agreement(inquiry, read, candidate, votes) != RAFT_TALLY_WON &&
+        !MUTANT(MUT_QUORUM_UNCOMPARED)) {
         return look_for_truth(quorum, inquiry, read, candidate->member);
     }
     int wrong = first_rejected(inquiry, votes);
@@ -199,7 +206,8 @@ static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
     if (!all_have_answered(inquiry)) {
-        return OUTCOME_WAITS;
+        return MUTANT(MUT_ALL_BY_MAJORITY) ? settle_quorum(quorum, inquiry, read, candidate)
+                                           : OUTCOME_WAITS;
     }
     bool are_equal = true;
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
@@ -210,11 +218,10 @@ static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
     }
     enum raft_tally tally = agreement(inquiry, read, candidate, votes);
     int wrong = first_rejected(inquiry, votes);
-    if (wrong >= 0) {
+    if (wrong >= 0 && !MUTANT(MUT_ALL_UNCOMPARED)) {
         uint64_t trusted = who_is_trusted(inquiry, read);
-        uint64_t self = quorum->ground.consensus->options.node;
         uint64_t node = tally == RAFT_TALLY_WON ? inquiry->config.members[wrong].node
-                        : trusted != 0          ? self
+                        : trusted != 0          ? node_of(quorum, inquiry, candidate->member)
                                                 : 0;
         doubt(quorum, inquiry, node);
         answer_contradiction(quorum, inquiry, read, node);
@@ -239,7 +246,7 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, const struc
     bool is_call = forward_wire_call_read(&left, &quorum->args, &call);
     ASSERT(is_call);
     if (!quorum_holds_here(quorum, replica) ||
-        (replica->applied < mark->index &&
+        (replica->applied < mark->index && !MUTANT(MUT_QUORUM_BEFORE_APPLY) &&
          (!raft_has_entry(replica->raft, mark->index, mark->term) ||
           !shard_is_settled(shard, replica, read->command, call.argc, call.argv)))) {
         return false;
@@ -256,7 +263,7 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, const struc
                       ? inquiry_find(inquiry, quorum->ground.consensus->options.node)
                       : -1,
         .said = { value.version, value.digest, replica->applied },
-        .reply = value.reply,
+        .reply = quorum_is_disputed(quorum, inquiry->group) ? (struct slice){ 0 } : value.reply,
         .shown = value.shown,
         .gaps = value.gaps,
     };
@@ -281,7 +288,7 @@ static enum outcome take_from(const struct inquiry *inquiry, const struct level_
     }
     bool is_there = voter->applied >= mark->index ||
                     (read->is_settled_there && !raft_log_is_behind(&inquiry->ends[member], mark));
-    if (!voter->holds || !is_there || (read->reply_size == 0 && !inquiry->is_too_large)) {
+    if (!voter->holds || !is_there || (read->reply_size == 0 && !inquiry->is_withheld)) {
         return OUTCOME_AGAIN;
     }
     *out = (struct candidate){

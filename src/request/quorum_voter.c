@@ -8,12 +8,20 @@
 
 #include "base/endian.h"
 #include "base/limits.h"
+#include "base/mutant.h"
 #include "command/command_table.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "request/pipeline_internal.h"
 
 enum { FRAME_BYTES = 128 << 10 }; /* a frame with so much is full */
+
+bool quorum_is_disputed(const struct quorum *quorum, uint32_t partition)
+{
+    const struct shard *shard = quorum->ground.shard;
+    return UNLIKELY(shard->disputed_count > 0) && shard->groups[partition].disputed != 0 &&
+           !MUTANT(MUT_DISPUTE_SERVED_BY_QUORUM);
+}
 
 static bool is_read_of(const struct shard *shard, const struct command *command,
                        const struct forward_wire_call *call, uint32_t group)
@@ -39,10 +47,11 @@ static void value_put(struct quorum *quorum, const struct quorum_question *quest
     }
     size_t reply = 0;
     if (question->wants_replies && value.reply.size > 0) {
-        bool is_large = value.gaps != NULL || value.reply.size > QUORUM_REPLY_BYTES_MAX ||
-                        out->size + value.reply.size > PEER_FRAME_BYTES_MAX / 2;
-        value.flags |= is_large ? QUORUM_VALUE_LARGE : QUORUM_VALUE_REPLY;
-        reply = is_large ? 0 : value.reply.size;
+        bool is_withheld = value.gaps != NULL || value.reply.size > QUORUM_REPLY_BYTES_MAX ||
+                           out->size + value.reply.size > PEER_FRAME_BYTES_MAX / 2 ||
+                           quorum_is_disputed(quorum, question->group);
+        value.flags |= is_withheld ? QUORUM_VALUE_WITHHELD : QUORUM_VALUE_REPLY;
+        reply = is_withheld ? 0 : value.reply.size;
     }
     gaps_release(value.gaps);
     out->size += quorum_value_write(&value, buffer_reserve(out, QUORUM_VALUE_BYTES_MAX + reply));

@@ -30,9 +30,9 @@ enum quorum_word_flag {
 };
 
 enum quorum_value_flag {
-    QUORUM_VALUE_SETTLED = 1 << 0, /* nothing on its way there concerns the keys */
-    QUORUM_VALUE_REPLY = 1 << 1,   /* the reply follows */
-    QUORUM_VALUE_LARGE = 1 << 2,   /* the reply was asked for, and is too large for this way */
+    QUORUM_VALUE_SETTLED = 1 << 0,  /* nothing on its way there concerns the keys */
+    QUORUM_VALUE_REPLY = 1 << 1,    /* the reply follows */
+    QUORUM_VALUE_WITHHELD = 1 << 2, /* the reply is too large for this way, or disputed */
     QUORUM_VALUE_FLAGS = 7,
 };
 

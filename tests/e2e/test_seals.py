@@ -150,6 +150,7 @@ class Leader(unittest.TestCase):
             cluster.await_true("the file is mended",
                                lambda: f"event=file_mended file={path.name}" in node.log())
             self.assertTrue(list(snapshots_with(node, value)))
+            self.assertIn("event=scrub_fetched", node.log())
 
 
 if __name__ == "__main__":

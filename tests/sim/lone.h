@@ -139,7 +139,7 @@ static inline const char *ask_with(struct machine *machine, const char *const *w
     machine->answer.size = 0;
     CHECK_EQ(sim_client_send(machine->client, buffer_slice(&out)), out.size);
     buffer_free(&out);
-    pass(machine, 10 * SECOND, /* until_answer= */ true);
+    pass(machine, 20 * SECOND, /* until_answer= */ true);
     buffer_append(&machine->answer, "", 1);
     return machine->answer.data;
 }

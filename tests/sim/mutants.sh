@@ -3,13 +3,14 @@
 #
 # Builds whole nodes once per known bug (src/base/mutant.h: those of the Raft core and those of the
 # node around it) and demands that cluster_sim catches it within SEEDS lives, or else crash_sim, or
-# else one of the named points (--points); what whole nodes cannot show, the unit test named below
+# else one of the named points (--points); what these cannot show, the test named below
 # must.  The nodes without a bug must pass.  One line each; fails if any survives.
 # Works on a copy: nobody's edits change what is being tried; only the files that contain the bug
 # are compiled anew.
 #
 #   tests/sim/mutants.sh [MUT_NAME ...]       SEEDS=n (default 300)  JOBS=n
 set -eu -o pipefail
+shopt -s inherit_errexit # a mutant that does not compile is not caught
 cd "$(dirname "$0")/../.."
 SEEDS=${SEEDS:-300}
 tree=$(mktemp -d)
@@ -32,7 +33,7 @@ MUT_WATERMARK_ONE_HALF MUT_WATERMARK_LEARNER MUT_WATERMARK_OLD_CONFIG"
 # a pipeline.
 elsewhere+=" MUT_WRITE_BEFORE_READ"
 
-# Bugs that change nothing which whole nodes can meet: other evidence always says the same.
+# Bugs that random lives do not meet, and the test that stages what each needs.
 declare -A unit=(
     # Only when the log's first file vanishes is a hole the sole evidence: sim_rot.c spares it.
     [MUT_HOLE_FORGOTTEN]=partition/recovery_test
@@ -51,6 +52,20 @@ declare -A unit=(
     [MUT_SUSPECT_UPHOLDS]=cluster/raft_suspect_test
     # Memory goes bad only while nobody is behind.
     [MUT_DELTA_UNCHECKED]=storage/snapshot_delta_test
+    # Random lives harm one replica of three that run, and take any refusal for an answer.
+    [MUT_QUORUM_UNCOMPARED]=../sim/mend_test
+    [MUT_ALL_UNCOMPARED]=../sim/mend_test
+    [MUT_ALL_BY_MAJORITY]=../sim/mend_test
+    [MUT_WRONG_LEADER_STAYS]=../sim/mend_test
+    [MUT_MINORITY_DECIDES]=../sim/mend_test
+    [MUT_DISPUTE_SERVED]=../sim/mend_test
+    [MUT_DISPUTE_SERVED_BY_QUORUM]=../sim/mend_test
+    [MUT_DISPUTE_STAYS]=../sim/mend_test
+    [MUT_MEND_SENDS_DAMAGE]=../sim/mend_test
+    [MUT_COMPARE_SUMS_ALONE]=../sim/mend_test
+    [MUT_SCRUB_ASKS_NOBODY]=../sim/scrub_fetch_test
+    [MUT_SCRUB_ASKER_UNHEARD]=../sim/scrub_fetch_test
+    [MUT_LATE_SUCCESSOR_FORGOTTEN]=../sim/handover_test
 )
 
 if [ $# -gt 0 ]; then
@@ -89,13 +104,17 @@ run() { # program and arguments: the first failure, and who found it
 }
 
 find_bug() { # name
-    local found
+    local found status=0 test=${unit[$1]:-}
+    if [ -n "$test" ]; then
+        build "$1" "tests/unit/$test"
+        "./${test##*/}" >log 2>&1 || status=$?
+        [ $status -ne 139 ] || echo "signal 11" >log
+        [ $status -eq 0 ] || echo "${test##*/} seed -: $(head -1 log)"
+        return
+    fi
+    build "$1" tests/sim/cluster_sim tests/sim/crash_sim
     found=$(run ./cluster_sim 1 "$SEEDS" --quiet --first)
     [ -n "$found" ] || found=$(run ./crash_sim 1 "$SEEDS")
-    if [ -z "$found" ] && [ -n "${unit[$1]:-}" ]; then
-        build "$1" "tests/unit/${unit[$1]}"
-        "./${unit[$1]##*/}" >log 2>&1 || found="${unit[$1]##*/} seed -: $(head -1 log)"
-    fi
     [ -n "$found" ] || found=$(run ./cluster_sim --points --quiet --first)
     echo "$found"
 }
@@ -103,7 +122,6 @@ find_bug() { # name
 survivors=0
 count=0
 for mutant in $all; do
-    build "$mutant" tests/sim/cluster_sim tests/sim/crash_sim
     found=$(find_bug "$mutant")
     count=$((count + 1))
     if [ -z "$found" ] || grep -q 'signal 11' <<<"$found"; then

@@ -3,15 +3,13 @@
  *
  * The judges are what the client has written, and `minidb --check` after a power loss.
  */
-#include "lone.h"
+#include "bad_files.h"
 
 #include "node/check.h"
 #include "storage/aof_format.h"
 #include "storage/kv_digest.h"
 
-enum { KEYS = 48, VALUE_BYTES = 2000, PATH_BYTES = 128 };
-
-enum harm { HARM_FLIP, HARM_ZERO, HARM_CUT, HARM_REMOVE, HARMS };
+enum { KEYS = 48, VALUE_BYTES = 2000 };
 
 static void write_keys(struct machine *machine, char letter)
 {
@@ -64,54 +62,6 @@ static struct machine *machine_filled(uint64_t seed)
     aof_sync_soon(machine->minidb->shard.aof);
     pass(machine, 5 * SECOND, /* until_answer= */ false);
     return machine;
-}
-
-/* The n-th file that begins so; the last one if there are fewer.  False: there is none. */
-static bool path_of(struct machine *machine, const char *begin, int n, char out[PATH_BYTES])
-{
-    struct buffer names = { 0 };
-    out[0] = '\0';
-    (void)sim_disk_list(machine->node, "/data", SIM_DISK_CACHE, &names);
-    for (size_t at = 0; at < names.size; at += strlen(names.data + at) + 1) {
-        if (strncmp(names.data + at, begin, strlen(begin)) == 0 && n-- >= 0) {
-            (void)snprintf(out, PATH_BYTES, "/data/%s", names.data + at);
-        }
-    }
-    buffer_free(&names);
-    return out[0] != '\0';
-}
-
-static void harm(struct machine *machine, const char *path, enum harm how, uint64_t offset)
-{
-    struct slice file = { 0 };
-    char bytes[64] = { 0 };
-    bool is_there = sim_disk_platter(machine->node, path, &file);
-    ASSERT(is_there && offset < file.size);
-    if (how == HARM_FLIP) {
-        bytes[0] = (char)(file.data[offset] ^ 4);
-        CHECK(sim_disk_decay(machine->node, path, offset, slice_make(bytes, 1)));
-    } else if (how == HARM_ZERO) {
-        CHECK(sim_disk_decay(machine->node, path, offset, slice_make(bytes, sizeof(bytes))));
-    } else {
-        CHECK(how == HARM_CUT ? sim_disk_cut(machine->node, path, offset)
-                              : sim_disk_remove(machine->node, path));
-    }
-}
-
-static int64_t field(struct machine *machine, const char *name)
-{
-    const char *at = strstr(machine->answer.data, name);
-    return at != NULL ? number_of(at + strlen(name) + 2) : -1;
-}
-
-static void scrub(struct machine *machine, int64_t found, int64_t damaged)
-{
-    (void)ASK(machine, "SCRUB");
-    machine->answer.size -= 1; /* more than its first line may be to come */
-    pass(machine, SECOND / 100, /* until_answer= */ false);
-    buffer_append_byte(&machine->answer, '\0');
-    CHECK_EQ(field(machine, "found"), found);
-    CHECK_EQ(field(machine, "damaged"), damaged);
 }
 
 static void survives_power_loss(struct machine *machine, const char *letters)

@@ -7,6 +7,7 @@
 
 #include "lone.h"
 
+#include "partition/verify_internal.h"
 #include "replication/consensus.h"
 
 enum { SEVERAL_MAX = 4 };
@@ -98,6 +99,27 @@ static inline void cut_off(const struct several *nodes, const struct machine *ma
             sim_net_block(nodes->world, nodes->machines[i]->node, machine->node, true);
         }
     }
+}
+
+static inline struct kv *keys_on(const struct several *nodes, const struct machine *machine)
+{
+    return machine->minidb->shard.keyspace.partitions[nodes->partition];
+}
+
+/* Around the log and in good order, as a bug would: no seal breaks. */
+static inline void drop(const struct several *nodes, const struct machine *machine, const char *key)
+{
+    struct kv *kv = keys_on(nodes, machine);
+    CHECK(kv_delete(kv, slice_from(key), kv_hash(kv, slice_from(key))));
+}
+
+/* As among very many keys: it is long until those of the partition are read in the background. */
+static inline void put_off_comparing(const struct several *nodes)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        nodes->machines[i]->minidb->cluster.verify->groups[nodes->partition].read_ms = UINT64_MAX;
+    }
+    wait_ms(nodes, 2000); /* the sums of what was written last are compared */
 }
 
 /* Says what it is instead. */

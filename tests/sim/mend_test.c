@@ -1,0 +1,156 @@
+/*
+ * mend_test.c — replicas that differ: what each level answers, who is mended, and when nobody is.
+ *
+ * The judge is what the client has written.  mutants.sh breaks each of these rules.
+ */
+#include "several.h"
+
+#include "storage/kv_digest.h"
+
+static const char RIGHT[] = "$5\r\nright\r\n";
+
+static struct several filled(uint64_t seed, uint32_t count)
+{
+    struct several nodes = several_new(seed, count);
+    CHECK(begins(ASK(nodes.leader, "MSET", "k", "right", "{k}other", "right"), "+OK"));
+    wait_ms(&nodes, 2000);
+    return nodes;
+}
+
+static void end_all_right(const struct several *nodes)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        CHECK(begins(ASK(nodes->machines[i], "GET", "k", "ANY"), RIGHT));
+        CHECK(begins(ASK(nodes->machines[i], "GET", "k", "STRONG"), RIGHT));
+        CHECK(begins(ASK(nodes->machines[i], "GET", "k", "ALL"), RIGHT));
+    }
+    several_free(nodes);
+}
+
+static void flip(const struct several *nodes, const struct machine *machine)
+{
+    struct kv *kv = keys_on(nodes, machine);
+    CHECK(kv_corrupt(kv, slice_from("k"), kv_hash(kv, slice_from("k")), KV_HARM_FLIP));
+}
+
+TEST(quorum_outvotes_the_node_that_is_asked)
+{
+    for (uint64_t seed = 0; seed < 2; seed++) {
+        struct several nodes = filled(seed, 3);
+        struct machine *wrong = seed == 0 ? nodes.first : nodes.leader;
+        put_off_comparing(&nodes);
+        drop(&nodes, wrong, "k");
+        CHECK(begins(ASK(wrong, "GET", "k", "QUORUM"), RIGHT));
+        wait_ms(&nodes, 1000);
+        end_all_right(&nodes);
+    }
+}
+
+TEST(all_names_who_differs_and_who_is_silent)
+{
+    struct several nodes = filled(2, 3);
+    put_off_comparing(&nodes);
+    flip(&nodes, nodes.first);
+    const char *answer = ASK(nodes.second, "GET", "k", "ALL");
+    CHECK(begins(answer, "-CLUSTERDOWN") && strstr(answer, sim_node_name(nodes.first->node)));
+    wait_ms(&nodes, 1000);
+    cut_off(&nodes, nodes.first);
+    answer = ASK(nodes.second, "GET", "k", "ALL");
+    CHECK(begins(answer, "-NOQUORUM") && strstr(answer, sim_node_name(nodes.first->node)));
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 5000);
+    end_all_right(&nodes);
+}
+
+/* The reply comes from the replica that is wrong. */
+TEST(all_names_the_right_node_where_no_replica_is)
+{
+    struct several nodes = filled(3, 4);
+    put_off_comparing(&nodes);
+    drop(&nodes, nodes.leader, "k");
+    const char *answer = ASK(nodes.outsider, "GET", "k", "ALL");
+    CHECK(begins(answer, "-CLUSTERDOWN") && strstr(answer, sim_node_name(nodes.leader->node)));
+    wait_ms(&nodes, 1000);
+    end_all_right(&nodes);
+}
+
+TEST(a_wrong_leader_hands_over_though_nobody_reads)
+{
+    struct several nodes = filled(4, 3);
+    drop(&nodes, nodes.leader, "k");
+    wait_ms(&nodes, 8000);
+    CHECK_EQ(verify_stats(nodes.leader->minidb->cluster.verify).handed_over, 1);
+    CHECK_EQ(verify_stats(nodes.leader->minidb->cluster.verify).keys_fetched, 1);
+    end_all_right(&nodes);
+}
+
+/* Also of a key on which the two agree. */
+static void check_refused(struct machine *machine)
+{
+    CHECK(begins(ASK(machine, "GET", "{k}other", "STRONG"), "-CLUSTERDOWN"));
+    CHECK(begins(ASK(machine, "GET", "{k}other", "QUORUM"), "-CLUSTERDOWN"));
+}
+
+TEST(one_against_one_is_refused_until_the_third_is_back)
+{
+    for (uint64_t seed = 5; seed < 7; seed++) {
+        struct several nodes = filled(seed, 4);
+        cut_off(&nodes, nodes.second);
+        drop(&nodes, seed == 5 ? nodes.first : nodes.leader, "k");
+        wait_ms(&nodes, 10000);
+        check_refused(nodes.leader);
+        check_refused(nodes.first);
+        check_refused(nodes.outsider);
+        CHECK(begins(ASK(nodes.first, "GET", "{k}other", "ANY"), RIGHT));
+        sim_net_heal(nodes.world);
+        wait_ms(&nodes, 10000);
+        end_all_right(&nodes);
+    }
+}
+
+TEST(an_operator_decides_one_dispute_and_not_the_next)
+{
+    struct several nodes = filled(7, 3);
+    cut_off(&nodes, nodes.second);
+    drop(&nodes, nodes.first, "k");
+    wait_ms(&nodes, 10000);
+    check_refused(nodes.leader);
+    (void)ASK(nodes.leader, "REPAIR", nodes.partition_text, "FROM",
+              sim_node_name(nodes.leader->node));
+    pass(nodes.leader, SECOND, /* until_answer= */ false); /* the rest of its answer */
+    CHECK(begins(ASK(nodes.first, "GET", "k", "QUORUM"), RIGHT));
+
+    drop(&nodes, nodes.leader, "k");
+    wait_ms(&nodes, 10000);
+    check_refused(nodes.leader);
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 10000);
+    end_all_right(&nodes);
+}
+
+static bool is_mending(const struct machine *machine)
+{
+    const struct verify *verify = machine->minidb->cluster.verify;
+    bool found = false;
+    for (uint32_t i = 0; i < verify->rounds_count; i++) {
+        found |= verify->rounds[i]->look.mode == VERIFY_HOLD;
+    }
+    return found;
+}
+
+/* The two would then outvote the only replica that is right. */
+TEST(a_leader_that_goes_bad_while_it_mends_sends_nothing)
+{
+    struct several nodes = filled(8, 3);
+    drop(&nodes, nodes.first, "k");
+    verify_suspect(nodes.leader->minidb->cluster.verify, nodes.partition);
+    for (uint32_t i = 0; i < 100000 && !is_mending(nodes.leader); i++) {
+        pass(nodes.leader, SECOND / 100000, /* until_answer= */ false);
+    }
+    CHECK(is_mending(nodes.leader));
+    flip(&nodes, nodes.leader);
+    wait_ms(&nodes, 8000);
+    end_all_right(&nodes);
+}
+
+TEST_MAIN
