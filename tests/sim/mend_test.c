@@ -138,18 +138,38 @@ static bool is_mending(const struct machine *machine)
     return found;
 }
 
-/* The two would then outvote the only replica that is right. */
+/* The patient would seal the damage anew, and serve it. */
 TEST(a_leader_that_goes_bad_while_it_mends_sends_nothing)
 {
     struct several nodes = filled(8, 3);
     drop(&nodes, nodes.first, "k");
     verify_suspect(nodes.leader->minidb->cluster.verify, nodes.partition);
-    for (uint32_t i = 0; i < 100000 && !is_mending(nodes.leader); i++) {
-        pass(nodes.leader, SECOND / 100000, /* until_answer= */ false);
+    for (uint32_t i = 0; i < 1000000 && !is_mending(nodes.leader); i++) {
+        pass(nodes.leader, SECOND / 1000000, /* until_answer= */ false);
     }
     CHECK(is_mending(nodes.leader));
     flip(&nodes, nodes.leader);
     wait_ms(&nodes, 8000);
+    CHECK_EQ(verify_stats(nodes.first->minidb->cluster.verify).keys_fetched, 1);
+    end_all_right(&nodes);
+}
+
+/* Once is enough only if the entry is as of the index at which the patient halts. */
+TEST(a_key_is_mended_while_it_is_written)
+{
+    struct several nodes = filled(9, 3);
+    struct slice request = slice_from("INCR {k}n\r\n");
+    for (uint32_t i = 0; i < 5000; i++) {
+        CHECK_EQ(sim_client_send(nodes.leader->client, request), request.size);
+        pass(nodes.leader, SECOND / 10000, /* until_answer= */ false);
+        if (i == 1000) {
+            drop(&nodes, nodes.first, "{k}n");
+            verify_suspect(nodes.leader->minidb->cluster.verify, nodes.partition);
+        }
+    }
+    CHECK_EQ(verify_stats(nodes.first->minidb->cluster.verify).keys_fetched, 1);
+    pass(nodes.leader, SECOND, /* until_answer= */ false);
+    CHECK(begins(ASK(nodes.first, "GET", "{k}n", "ALL"), "$4\r\n5000"));
     end_all_right(&nodes);
 }
 

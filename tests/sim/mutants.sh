@@ -61,6 +61,7 @@ declare -A unit=(
     [MUT_DISPUTE_SERVED]=../sim/mend_test
     [MUT_DISPUTE_SERVED_BY_QUORUM]=../sim/mend_test
     [MUT_DISPUTE_STAYS]=../sim/mend_test
+    [MUT_MEND_EARLY]=../sim/mend_test
     [MUT_MEND_SENDS_DAMAGE]=../sim/mend_test
     [MUT_COMPARE_SUMS_ALONE]=../sim/mend_test
     [MUT_SCRUB_ASKS_NOBODY]=../sim/scrub_fetch_test
