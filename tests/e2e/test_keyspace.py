@@ -8,6 +8,7 @@ that is there all the time it takes, while others come and go, nodes are killed 
 import json
 import os
 import random
+import re
 import subprocess
 import threading
 import time
@@ -34,6 +35,14 @@ def scan_all(nodes, *options, rng=random):
     return found, calls
 
 
+def await_held(node, count):
+    """Until the node's own replicas have so many keys.  DBSIZE at ANY would not tell: where a
+    replica is known to be behind, its leader answers."""
+    def held():
+        return sum(map(int, re.findall(r"keys=(\d+)", node.command("INFO", "keyspace"))))
+    harness.await_true(f"n{node.number} holds {count} keys", lambda: held() == count)
+
+
 class WholeCluster(harness.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -51,10 +60,8 @@ class WholeCluster(harness.TestCase):
     def setUp(self):
         """Empty everywhere: how many partitions a SCAN asks depends on what a node holds."""
         self.assertEqual(self.nodes[0].command("FLUSHALL"), "OK")
-        deadline = time.monotonic() + 10
         for node in self.nodes:
-            while self.any(node, "DBSIZE") != 0:
-                self.assertLess(time.monotonic(), deadline)
+            await_held(node, 0)
 
     @staticmethod
     def any(node, *words):
@@ -118,7 +125,7 @@ class WholeCluster(harness.TestCase):
             self.assertEqual(writer.command("SET", f"w:{i}", i), "OK")
             self.assertEqual(reader.command("DBSIZE"), 1)
             self.assertEqual(reader.command("KEYS", "*"), [f"w:{i}"])
-            self.assertEqual(reader.command("SCAN", 0), ["0", [f"w:{i}"]])
+            self.assertEqual(scan_all([reader])[0], [f"w:{i}"])
             self.assertEqual(reader.command("RANDOMKEY"), f"w:{i}")
             self.assertEqual(reader.command("DEL", f"w:{i}"), 1)
             self.assertEqual(writer.command("DBSIZE"), 0)
@@ -155,10 +162,9 @@ class WholeCluster(harness.TestCase):
     def test_any(self):
         """The node's own replicas, which follow soon."""
         names = self.fill(20)
-        deadline = time.monotonic() + 10
         for node in self.nodes:
-            while self.any(node, "DBSIZE") != 20:
-                self.assertLess(time.monotonic(), deadline)
+            await_held(node, 20)
+            self.assertEqual(self.any(node, "DBSIZE"), 20)
             self.check_keys(self.any(node, "KEYS", "*"), names)
             self.check_keys(self.any(node, "SCAN", "0", "COUNT", "1000")[1], names)
             self.assertIn(self.any(node, "RANDOMKEY"), names)
@@ -270,8 +276,8 @@ class Faults(harness.TestCase):
         self.cluster.__enter__()
         self.nodes = self.cluster.nodes
         self.stable = {f"stable:{i}" for i in range(self.STABLE)}
-        for key in self.stable:
-            self.assertEqual(self.nodes[0].command("SET", key, "v"), "OK")
+        pairs = [word for key in self.stable for word in (key, "v")]
+        self.assertEqual(cluster.ask_until(self.cluster, "MSET", *pairs), "OK")
 
     def tearDown(self):
         self.cluster.__exit__()
@@ -358,6 +364,7 @@ class Faults(harness.TestCase):
         self.check(failovers)
 
     def test_no_majority(self):
+        await_held(self.nodes[0], self.STABLE)
         self.nodes[1].kill()
         self.nodes[2].kill()
         node = self.nodes[0]
