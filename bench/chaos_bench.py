@@ -19,12 +19,12 @@ THEIRS = re.compile(r"chaos/|io_chaos\.|request/rates\.")       # files
 
 
 class Counted(harness.Server):
-    def command_line(self):
+    def command_line(self) -> list[str]:
         return ["valgrind", "--tool=callgrind", "--callgrind-out-file=counts",
                 "--toggle-collect=node_run_once", *super().command_line()]
 
 
-def instructions(options):
+def instructions(options: tuple[str, ...]) -> list[tuple[int, str]]:
     """Of the node's loop: [(how many, file and function)]"""
     with Counted("--partitions", "16", *options) as server:
         with wire.Client(server.port) as client:
@@ -40,7 +40,7 @@ def instructions(options):
             for count, place in re.findall(r"(?m)^ *([\d,]+) +(\S+:\S+)", table)]
 
 
-def main():
+def main() -> None:
     for options in CASES:
         counts = instructions(options)
         total = sum(count for count, _ in counts)

@@ -17,17 +17,17 @@ import servers
 CLI = os.path.join(servers.ROOT, "build/minidb-cli")
 
 
-def redis(directory):
+def redis(directory: str) -> servers.Server:
     return servers.redis("--save", "", "--enable-debug-command", "yes", directory=directory)
 
 
-def load_s(directory):
+def load_s(directory: str) -> float:
     server = redis(directory)
     server.stop()
     return server.start_s       # it answers when it has loaded everything
 
 
-def import_s(directory):
+def import_s(directory: str) -> float:
     with tempfile.TemporaryDirectory(prefix="minidb-import-") as data:
         server = servers.minidb(data)
         begun = time.monotonic()
@@ -39,7 +39,7 @@ def import_s(directory):
     return took
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--keys", type=int, default=5_000_000)
     parser.add_argument("--rounds", type=int, default=3)

@@ -14,6 +14,7 @@ The pause is the longest that a client waits who sends PING to each node every m
 """
 import argparse
 import contextlib
+import ctypes
 import itertools
 import multiprocessing
 import os
@@ -21,11 +22,13 @@ import random
 import socket
 import tempfile
 import time
+from collections.abc import Iterator, Sequence
+from multiprocessing.synchronize import Event
 
 import cluster_bench
 import elastic_bench
 import servers
-from servers import encode
+from servers import Server, encode
 
 BATCH = 1000
 WORDS = {"RPUSH": lambda n: b"$16\r\nm%015d\r\n" % n, "SADD": lambda n: b"$16\r\nm%015d\r\n" % n,
@@ -33,7 +36,7 @@ WORDS = {"RPUSH": lambda n: b"$16\r\nm%015d\r\n" % n, "SADD": lambda n: b"$16\r\
          "ZADD": lambda n: b"$8\r\n%08d\r\n$16\r\nm%015d\r\n" % (n * 7919 % 99999989, n)}
 
 
-def probe(nodes, stop, longest):
+def probe(nodes: Sequence[Server], stop: Event, longest: ctypes.c_double) -> None:
     links = [node.connect() for node in nodes]
     while not stop.wait(0.001):
         for link in links:
@@ -44,8 +47,8 @@ def probe(nodes, stop, longest):
 
 
 @contextlib.contextmanager
-def paused(what, *nodes, after_s=0.05):
-    stop, longest = multiprocessing.Event(), multiprocessing.Value("d", 0.0)
+def paused(what: str, *nodes: Server, after_s: float = 0.05) -> Iterator[None]:
+    stop, longest = multiprocessing.Event(), multiprocessing.RawValue(ctypes.c_double)
     prober = multiprocessing.Process(target=probe, args=(nodes, stop, longest), daemon=True)
     prober.start()
     time.sleep(0.05)
@@ -58,7 +61,7 @@ def paused(what, *nodes, after_s=0.05):
     print(f"{what:50} takes {took:6.3f} s, pause {longest.value * 1e3:6.1f} ms", flush=True)
 
 
-def drain(link, requests):
+def drain(link: socket.socket, requests: bytes) -> None:
     """Sends them and reads all their replies, of which the first must be no error."""
     link.sendall(requests + b"ECHO the-end\r\n")
     tail = link.recv(1 << 16)
@@ -69,12 +72,12 @@ def drain(link, requests):
         tail = tail[-9:] + more
 
 
-def run(node, line, *others, after_s=0.05):
+def run(node: Server, line: str, *others: Server, after_s: float = 0.05) -> None:
     with node.connect() as link, paused(f"{node.name}: {line}", node, *others, after_s=after_s):
         drain(link, encode(line.split()))
 
 
-def fill(node, command, key, count):
+def fill(node: Server, command: str, key: str, count: int) -> None:
     word = WORDS[command]
     head = encode([command, key]).replace(b"*2", b"*%d" % (2 + BATCH * word(0).count(b"$")))
     with node.connect() as link:
@@ -83,26 +86,26 @@ def fill(node, command, key, count):
         drain(link, b"")
 
 
-def repeat(node, form, count):
+def repeat(node: Server, form: bytes, count: int) -> None:
     with node.connect() as link:
         for first in range(0, count, BATCH):
             drain(link, b"".join(form % n for n in range(first, first + BATCH)))
 
 
-def used(node):
+def used(node: Server) -> int:
     time.sleep(0.3)
     return int(node.command("INFO", "memory").split(b"used_memory:")[1].split()[0])
 
 
 @contextlib.contextmanager
-def weighed(node, what, count, payload):
+def weighed(node: Server, what: str, count: int, payload: float) -> Iterator[None]:
     before = used(node)
     yield
     print(f"{node.name}: {what}: {(used(node) - before) / count - payload:.1f} bytes an element "
           "beside its own", flush=True)
 
 
-def replies(directory, count):
+def replies(directory: str, count: int) -> None:
     node = servers.minidb(os.path.join(directory, "lone"))
     for command, key in ("RPUSH", "l"), ("HSET", "h"), ("SADD", "s"), ("ZADD", "z"):
         fill(node, command, key, count // 10)
@@ -119,14 +122,14 @@ def replies(directory, count):
         node.stop()
 
 
-def fill_both(node, count):
+def fill_both(node: Server, count: int) -> None:
     with weighed(node, "a list", count, 16):
         fill(node, "RPUSH", "l", count)
     with weighed(node, "a sorted set", count, 24):
         fill(node, "ZADD", "z", count)
 
 
-def whole(directory, count):
+def whole(directory: str, count: int) -> None:
     node = servers.minidb(directory)
     fill_both(node, count)
     for line in "PING", "SAVE", f"ZREMRANGEBYRANK z 0 {count // 10}", "DEL z", "DEL l":
@@ -134,7 +137,7 @@ def whole(directory, count):
     node.stop()
 
 
-def redis(directory, count):
+def redis(directory: str, count: int) -> None:
     fields = b"".join(b" field:%02d value:%010d" % (n, n) for n in range(10))
     for node in servers.minidb(directory), servers.redis(directory=directory):
         with weighed(node, "hashes of 10 fields", count, 24 + 16 / 10):
@@ -144,7 +147,7 @@ def redis(directory, count):
         node.stop()
 
 
-def slow(directory, _count):
+def slow(directory: str, _count: int) -> None:
     for node in servers.minidb(directory), servers.redis(directory=directory):
         for command, key in ("RPUSH", "l"), ("HSET", "h"), ("SADD", "s"), ("ZADD", "z"):
             fill(node, command, key, 200_000)
@@ -156,7 +159,7 @@ def slow(directory, _count):
         node.stop()
 
 
-def move(directory, count):
+def move(directory: str, count: int) -> None:
     seed, port = servers.free_port(), servers.free_port()
     first = servers.minidb(os.path.join(directory, "n1"), "--node-id", "n1", "--cluster-port",
                            str(seed), "--partitions", "16")
@@ -167,14 +170,14 @@ def move(directory, count):
     run(first, "SAVE")
     before = peak = first.rss()
 
-    def has_it():
+    def has_it() -> bool:
         nonlocal peak
         peak = max(peak, first.rss())
         with socket.create_connection(("127.0.0.1", port)) as link:
             link.sendall(b"CONSISTENCY EVENTUAL\r\nINFO keyspace\r\nQUIT\r\n")
             return b"keys=1" in link.makefile("rb").read() and used(second) > 100 * count
     with paused("the list moves: who sends", first):
-        second = servers.Server("n4", elastic_bench.node_line([first], directory, port), port)
+        second = Server("n4", elastic_bench.node_line([first], directory, port), port)
         with paused("who receives", second):
             elastic_bench.await_true(has_it, "the list has moved", 90)
     print(f"resident: {before >> 20} MiB before, {peak >> 20} at most, {second.rss() >> 20} there")
@@ -182,7 +185,7 @@ def move(directory, count):
     first.stop()
 
 
-def hit_rate(node, reads):
+def hit_rate(node: Server, reads: list[int]) -> float:
     hits = 0
     with node.connect() as link, link.makefile("rb") as lines:
         for first in range(0, len(reads), 200):
@@ -194,7 +197,7 @@ def hit_rate(node, reads):
     return 200 * hits / len(reads)
 
 
-def hits(directory, count):
+def hits(directory: str, count: int) -> None:
     keys = count // 10
     sums = list(itertools.accumulate(1 / (rank + 1) ** 0.99 for rank in range(keys)))
     reads = random.Random(1).choices(range(keys), cum_weights=sums, k=2 * keys)
@@ -207,7 +210,7 @@ def hits(directory, count):
             node.stop()
 
 
-def main():
+def main() -> None:
     parts = {part.__name__: part for part in (replies, whole, redis, slow, move, hits)}
     parser = argparse.ArgumentParser()
     parser.add_argument("--elements", type=int, default=10_000_000)

@@ -25,28 +25,29 @@ import statistics
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 import servers
 from cluster_bench import minidb_cluster, wait_still
 from elastic_bench import await_true
-from servers import KEYS, VALUE_BYTES, encode, fill, load
+from servers import KEYS, VALUE_BYTES, Server, encode, fill, load
 
 SLICES = 9
 BATCH = 1000
 IDLE_S = 2
 
 
-def numbers_of(node):
+def numbers_of(node: Server) -> dict[str, int]:
     pairs = (line.partition(":") for line in node.command("INFO", "raft").decode().splitlines())
     return {name: int(value) for name, _, value in pairs if value.isdigit()}
 
 
-def link_bytes(numbers):
+def link_bytes(numbers: dict[str, int]) -> int:
     return numbers["cluster_net_input_bytes"] + numbers["cluster_net_output_bytes"]
 
 
-def run_all(node, commands):
+def run_all(node: Server, commands: Sequence[Sequence[str | bytes]]) -> None:
     with node.connect() as connection, connection.makefile("rb") as replies:
         for first in range(0, len(commands), BATCH):
             batch = commands[first:first + BATCH]
@@ -56,7 +57,7 @@ def run_all(node, commands):
                     sys.exit(reply.decode())
 
 
-def forget_log(nodes):
+def forget_log(nodes: list[Server]) -> None:
     for node in nodes:
         await_true(lambda n=node: n.command("SAVE") == b"+OK", "snapshots are taken")
     for node in nodes:
@@ -66,14 +67,14 @@ def forget_log(nodes):
     await_true(lambda: nodes[0].command("DBSIZE").startswith(b":"), "all partitions have leaders")
 
 
-def snapshot_bytes(directory):
+def snapshot_bytes(directory: str) -> int:
     """Of the newest file of each partition."""
     names = sorted(glob.glob("snap-*.mdb", root_dir=directory))
     newest = {name.split("-")[1]: name for name in names}
     return sum(os.path.getsize(os.path.join(directory, name)) for name in newest.values())
 
 
-def bench_catch_up(options, directory):
+def bench_catch_up(options: argparse.Namespace, directory: str) -> None:
     nodes = minidb_cluster(directory, "--partitions", str(options.partitions))
     *others, away = nodes
     fill(nodes[0], options.keys, batch=5 * BATCH)
@@ -84,7 +85,7 @@ def bench_catch_up(options, directory):
     away.stop()
     keys = (b"key:%012d" % number
             for number in random.Random(1).sample(range(options.keys), options.keys // 100))
-    run_all(others[0], [("DEL", key) if options.delete else ("SET", key, b"x" * VALUE_BYTES)
+    run_all(others[0], [[b"DEL", key] if options.delete else [b"SET", key, b"x" * VALUE_BYTES]
                         for key in keys])
     forget_log(others)
     away.start()
@@ -103,18 +104,18 @@ def bench_catch_up(options, directory):
         node.stop()
 
 
-def print_ratios(what, ratios):
+def print_ratios(what: str, ratios: list[float]) -> None:
     print(f"{what}: {statistics.median(ratios):.3f} ({min(ratios):.2f} to {max(ratios):.2f})",
           flush=True)
 
 
-def gets_a_second(node, level, requests, pipeline):
+def gets_a_second(node: Server, level: str, requests: int, pipeline: int) -> float:
     if node.command("CONFIG", "SET", "consistency", level) != b"+OK":
         sys.exit(f"{level} is refused")
     return load(node, "get", requests, pipeline, keys=KEYS // 10)[0]
 
 
-def bench_levels(_, directory):
+def bench_levels(_: argparse.Namespace, directory: str) -> None:
     for how in "readindex", "lease":
         nodes = minidb_cluster(os.path.join(directory, how), "--strong-reads", how)
         fill(nodes[0], KEYS // 10)
@@ -127,7 +128,7 @@ def bench_levels(_, directory):
             node.stop()
 
 
-def seconds_until(condition, pause_s):
+def seconds_until(condition: Callable[[], bool], pause_s: float) -> float:
     begun = time.monotonic()
     while not condition():
         if time.monotonic() > begun + 300:
@@ -136,13 +137,13 @@ def seconds_until(condition, pause_s):
     return time.monotonic() - begun
 
 
-def keys_mended(nodes):
+def keys_mended(nodes: list[Server]) -> int:
     return sum(int(node.command("INFO", "partitions").split(b"verify_keys_mended:")[1].split()[0])
                for node in nodes)
 
 
-def bench_mending(_, directory):
-    nodes = minidb_cluster(directory)
+def bench_mending(_: argparse.Namespace, directory: str) -> None:
+    nodes: list[Server] = minidb_cluster(directory)
     fill(nodes[0], KEYS, batch=5 * BATCH)
     keys = [b"key:%012d" % number for number in random.Random(1).sample(range(KEYS), 30)]
     run_all(nodes[0], [("DEBUG", "CORRUPT", key) for key in keys])
@@ -158,11 +159,11 @@ def bench_mending(_, directory):
         node.stop()
 
 
-def bench_digests(options, directory):
+def bench_digests(options: argparse.Namespace, directory: str) -> None:
     """On a lone node, where nothing hides them.  Two of each build, all under load at once: the
     machine's speed drifts by more than what is looked for."""
-    filling = [["MSET"] + [word for number in range(first, first + BATCH)
-                           for word in (b"key:%012d" % number, b"x" * VALUE_BYTES)]
+    filling = [[b"MSET"] + [word for number in range(first, first + BATCH)
+                            for word in (b"key:%012d" % number, b"x" * VALUE_BYTES)]
                for first in range(0, KEYS, BATCH)]
     nodes = []
     for at, program in enumerate((servers.MINIDB, options.other, options.other, servers.MINIDB)):
@@ -179,7 +180,7 @@ def bench_digests(options, directory):
         node.stop()
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawTextHelpFormatter)
     benches = parser.add_subparsers(required=True)

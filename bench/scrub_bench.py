@@ -13,15 +13,16 @@ import harness  # noqa: E402
 MIB = 1 << 20
 
 
-def used(server):
+def used(server: harness.Server) -> tuple[float, float, int]:
     """Seconds, seconds of the processor, and bytes that came from the disk, as the kernel says."""
+    assert server.process is not None
     process = pathlib.Path("/proc", str(server.process.pid))
     ticks = sum(map(int, (process / "stat").read_text().split()[13:15]))
     io = dict(line.split(": ") for line in (process / "io").read_text().splitlines())
     return time.monotonic(), ticks / os.sysconf("SC_CLK_TCK"), int(io["read_bytes"])
 
 
-def scrub(server, what):
+def scrub(server: harness.Server, what: str) -> None:
     before = used(server)
     with ask.Json(server.port) as client:
         report = client.data("SCRUB")
@@ -30,7 +31,7 @@ def scrub(server, what):
           f"{seconds:.1f} s, {100 * cpu / seconds:.1f} % of a core; {report}")
 
 
-def main():
+def main() -> None:
     with harness.Server() as server:
         subprocess.run(["redis-benchmark", "-p", str(server.port), "-t", "set", "-d", "100",
                         "-n", "250000", "-r", "1000000000", "-P", "64"],

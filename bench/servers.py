@@ -43,6 +43,8 @@ def free_port():
 class Process:
     """Any server that is_up says is up."""
 
+    start_s: float      # from its start until it was up
+
     def __init__(self, name, argv, port, wait=True):
         self.name, self.port = name, port
         self.slot_port = port    # which cluster-aware clients know
@@ -99,7 +101,7 @@ class Server(Process):
     def connect(self, timeout=120):
         return socket.create_connection(("127.0.0.1", self.port), timeout=timeout)
 
-    def command(self, *args):
+    def command(self, *args: object) -> bytes:
         with self.connect() as s:
             s.sendall(encode(args))
             f = s.makefile("rb")
@@ -119,19 +121,20 @@ def encode(args):
     return out
 
 
-def minidb(directory, *extra, program=MINIDB):
+def minidb(directory: str, *extra: str, program: str = MINIDB) -> Server:
     port = free_port()
     return Server("minidb", [program, "--port", str(port), "--data-dir", directory,
                              "--log-level", "warn", *extra], port)
 
 
-def redis(*extra, directory="/tmp"):
+def redis(*extra: str, directory: str = "/tmp") -> Server:
     port = free_port()
     return Server("redis", [REDIS, "--bind", "127.0.0.1", "--port", str(port), "--dir",
                             directory, *(extra or ("--save", "", "--appendonly", "no"))], port)
 
 
-def load(server, test, requests, pipeline, keys=KEYS, clients=50, measured=None, aware_of=None):
+def load(server, test, requests, pipeline, keys=KEYS, clients=50, measured=None,
+         aware_of=None) -> tuple[float, float]:
     """One slice of load; returns (operations per second, CPU microseconds per operation of all
     servers in `measured`, else of this one).  test: a name that redis-benchmark knows, or a command
     as a list of words.  aware_of: "set" and "get" from clients that know who leads what and ask for

@@ -19,7 +19,7 @@ import servers
 servers.SERVER_CORE = f"0-{(os.cpu_count() or 1) - 1}"      # all of them
 
 
-def prepare(directory, keys):
+def prepare(directory: str, keys: int) -> dict[str, str]:
     """Data directories with the same keys: a log, and snapshots."""
     log, snapshots = os.path.join(directory, "log"), os.path.join(directory, "snapshots")
     server = servers.minidb(log, "--appendfsync", "no", "--snapshot-log-size", "0")
@@ -35,7 +35,7 @@ def prepare(directory, keys):
     return {"log": log, "snapshots": snapshots}
 
 
-def start_s(program, path):
+def start_s(program: str, path: str) -> tuple[float, float]:
     """Wall time and processor time until it serves."""
     port = servers.free_port()
     server = servers.Server("minidb", [program, "--port", str(port), "--data-dir", path,
@@ -48,7 +48,7 @@ def start_s(program, path):
     return wall, ticks / os.sysconf("SC_CLK_TCK")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("other")
     parser.add_argument("--keys", type=int, default=10_000_000)

@@ -16,7 +16,7 @@ import redis
 
 
 class Lock:
-    def __init__(self, client: redis.Redis, name: str, hold_ms: int = 10000) -> None:
+    def __init__(self, client: "redis.Redis[bytes]", name: str, hold_ms: int = 10000) -> None:
         self.client = client
         self.name = name
         self.hold_ms = hold_ms

@@ -16,7 +16,7 @@ from typing import Any
 import redis
 
 
-def update(client: redis.Redis, key: str, change: Callable[[Any], Any]) -> Any:
+def update(client: "redis.Redis[bytes]", key: str, change: Callable[[Any], Any]) -> Any:
     """Replaces the JSON value of the key by change(value); None stands for no value."""
     while True:
         text, version = client.execute_command("GETV", key)

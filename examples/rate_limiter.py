@@ -13,7 +13,7 @@ import sys
 import redis
 
 
-def wait_us(client: redis.Redis, who: str, limit: int, per_ms: int) -> int:
+def wait_us(client: "redis.Redis[bytes]", who: str, limit: int, per_ms: int) -> int:
     """0: go on.  Else nothing was counted, and there is room in so many microseconds."""
     per_us = per_ms * 1000
     while True:

@@ -79,11 +79,12 @@ lint: $(wildcard build/minidb)     ## check format and style; new files more clo
 # seconds a file: one that it found clean is looked at again when it, or a header of it, has changed.
 LINT_C  := $(patsubst %,build/lint/%.clean,$(filter %.c,$(NEW)))
 LINT_PY := $(filter %.py,$(NEW))
+LINT_TYPED := $(filter-out tests/%,$(LINT_PY))# they may call older modules, which have no types
 LINT_SH := $(filter %.sh,$(NEW))
 lint-new: $(LINT_C)
 	@$(if $(LINT_PY),flake8 --max-line-length 100 $(LINT_PY))
-	@$(if $(filter tools/%,$(LINT_PY)),mypy --no-error-summary --cache-dir build/lint/mypy \
-	  --strict --follow-imports silent $(filter tools/%,$(LINT_PY)))
+	@$(if $(LINT_TYPED),MYPYPATH=bench:tests/e2e mypy --no-error-summary --cache-dir build/lint/mypy \
+	  --strict --allow-untyped-calls --follow-imports silent $(LINT_TYPED))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
 LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE -Iinclude -Isrc -Itests/unit -Itests/sim
 # The analyzer follows paths in full depth for what is about to be committed, and in a soak.

@@ -11,7 +11,7 @@ build_packages="gcc make libc6-dev libjansson-dev libxxhash-dev libjemalloc-dev
                 libedit-dev libssl-dev liblzf-dev"
 manual_packages="help2man"
 deb_packages="help2man debhelper"
-test_packages="clang clang-format clang-tidy flake8 mypy shellcheck
+test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellcheck
                libclang-rt-dev libasan8 libubsan1 libtsan2
                man-db $deb_packages
                git strace redis-server redis-tools python3 python3-redis libhiredis-dev"
