@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Replicas whose memory goes bad: found, mended, and never read above ANY."""
+import re
 import unittest
 
 import cluster
@@ -13,6 +14,12 @@ def fields(flat):
     return dict(zip(flat[::2], flat[1::2]))
 
 
+def await_held(node, key):
+    """In its own memory: a read at ANY may be answered by the leader."""
+    harness.await_true(f"n{node.number} holds {key}", lambda: not isinstance(
+        node.command("DEBUG", "OBJECT", key), cluster.Error))
+
+
 class Replicas(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -22,7 +29,7 @@ class Replicas(unittest.TestCase):
         cls.asker = cluster.Connection(cls.nodes[0], timeout_s=60)
         cls.addClassCleanup(cls.asker.close)
         for i in range(500):
-            cls.asker.command("SET", f"key:{i}", f"value {i}")
+            cluster.ask_until_node(cls.nodes[0], "SET", f"key:{i}", f"value {i}")
 
     def route(self, key):
         route = {}
@@ -78,7 +85,8 @@ class Replicas(unittest.TestCase):
                 follower = self.followers(key)[0]
                 with cluster.Connection(follower) as own:
                     own.command("CONSISTENCY", "ANY")
-                    harness.await_true("the write is there", lambda: own.command(*read) == right)
+                    await_held(follower, key)
+                    self.assertEqual(own.command(*read), right)
                     partition = self.route(key)["partition"]
                     for _ in range(ATTEMPTS):
                         self.assertEqual(own.command("DEBUG", "CORRUPT", key), "OK")
@@ -107,7 +115,7 @@ class Replicas(unittest.TestCase):
             leader = self.node_of(route["leader"])
             self.assertEqual(leader.command("DEBUG", "CORRUPT", "key:3"), "OK")
             report = self.verify(route["partition"])
-            if report["wrong"]:
+            if report["wrong"] and "event=wrong_leader" in leader.log():    # it did still lead
                 break
         self.assertEqual((report["wrong"], report["mended"]), (1, 1))
         self.assertEqual(self.asker.command("GET", "key:3"), "value 3")
@@ -121,16 +129,34 @@ class Replicas(unittest.TestCase):
         partition = self.route("counter")["partition"]
         self.verify(partition)
         follower = self.followers("counter")[0]
-        once = ("ONCE", "7", "1", "INCR", "counter")
-        self.assertEqual(follower.command("DEBUG", "CORRUPT", "counter"), "OK")
-        self.assertEqual(self.asker.command(*once), 18)
-        harness.await_true("what it remembers is mended",
-                           lambda: f"partition={partition} answers=true" in follower.log())
+        await_held(follower, "counter")
+
+        def version():
+            return self.nodes[0].json({"type": "CLIENT", "command": "GET counter"})["version"]
+
+        def is_forgotten():
+            return f"partition={partition} answers=true" in follower.log()
+
+        def is_mended_between(first, end):
+            found = re.findall(rf"event=replica_mended partition={partition} keys=\d+ index=(\d+)",
+                               follower.log())
+            return any(first <= int(index) < end for index in found)
+        for seq in range(1, ATTEMPTS + 1):
+            once = ("ONCE", "7", seq, "INCR", "counter")
+            before = version()
+            self.assertEqual(follower.command("DEBUG", "CORRUPT", "counter"), "OK")
+            self.assertEqual(self.asker.command(*once), 17 + seq)
+            after = version()
+            harness.await_true("what it remembers is mended, or the key was before the write",
+                               lambda: is_forgotten() or is_mended_between(before, after))
+            if is_forgotten():
+                break
+        self.assertTrue(is_forgotten())
         leader = self.node_of(self.route("counter")["leader"])
         self.assertEqual(leader.command("FAILOVER", f"n{follower.number}"), "OK")
         harness.await_true("it leads",
                            lambda: self.node_of(self.route("counter")["leader"]) is follower)
-        self.assertEqual(self.asker.command(*once), 18)
+        self.assertEqual(self.asker.command(*once), 17 + seq)
 
     def test_no_majority(self):
         """Two of three have made different things of a write: nobody knows who is right until the
@@ -141,6 +167,9 @@ class Replicas(unittest.TestCase):
             away, wrong = sorted(self.followers(key), key=lambda node: -node.number)
             if away is self.nodes[0]:
                 away, wrong = wrong, away
+            right, = set(self.nodes.nodes) - {away, wrong}      # whoever leads later
+            for node in (right, wrong):
+                await_held(node, key)
             away.kill()
             partition = self.route(key)["partition"]
             for _ in range(ATTEMPTS):
@@ -155,8 +184,7 @@ class Replicas(unittest.TestCase):
                 n.command("GET", k)).startswith("CLUSTERDOWN"))
             self.assertIn(self.asker.command("GET", key, "ANY"), (LONG, ""))
             if settle:
-                right = self.route(key)["leader"]
-                report = fields(self.asker.command("REPAIR", partition, "FROM", right))
+                report = fields(self.asker.command("REPAIR", partition, "FROM", f"n{right.number}"))
                 self.assertEqual((report["disputed"], report["mended"]), (0, 1))
                 self.assertEqual(self.asker.command("GET", key), LONG)
             away.start()
