@@ -59,6 +59,16 @@ class SmallestNode(unittest.TestCase):
         nodes = node.json({"type": "CLUSTER", "command": "NODES"})["data"]
         return {one["id"]: one["maxmemory_percent"] for one in nodes}
 
+    def write(self, client, *words):
+        """What was not done because another node leads now is asked again."""
+        answers = []
+
+        def is_answered():
+            answers.append(client.command(*words))
+            return not str(answers[-1]).startswith("NOQUORUM") or answers[-1]
+        harness.await_true(f"{words[0]} is answered", is_answered)
+        return answers[-1]
+
     def test_it_decides_and_is_named(self):
         with cluster.Cluster(3) as nodes:
             used = int(self.info(nodes[2], "used_memory"))
@@ -68,7 +78,9 @@ class SmallestNode(unittest.TestCase):
             self.assertEqual(nodes[2].command("CONFIG", "SET", "maxmemory", limit), "OK")
             with cluster.Connection(nodes[0]) as client:
                 stored = 0
-                while (answer := client.command("SET", f"key:{stored}", VALUE)) == "OK":
+                while (answer := self.write(client, "SET", f"key:{stored}", VALUE)) == "OK":
+                    if stored % 50 == 0:    # n3 keeps up: it tells only of what has reached it
+                        cluster.ask_until_node(nodes[0], "GET", f"key:{stored}", "ALL")
                     stored += 1
                     self.assertLess(stored, 5000, "never refused")
                 self.assertRegex(answer, "^OOM command not allowed when used memory > "
@@ -89,7 +101,7 @@ class SmallestNode(unittest.TestCase):
                 # Deletes go on, and heal.
                 self.assertEqual(nodes[2].command("CONFIG", "SET", "maxmemory", limit), "OK")
                 for i in range(stored):
-                    self.assertEqual(client.command("DEL", f"key:{i}"), 1)
+                    self.assertEqual(self.write(client, "DEL", f"key:{i}"), 1)
                 await_true("a write after deletes",
                            lambda: client.command("SET", "after", "v") == "OK")
                 # Who is gone stands in nobody's way.

@@ -18,9 +18,19 @@ def members(node):
 
 
 def at_any(nodes, *arguments):
-    """What a node of those that run answers: it is the cluster's answer."""
+    """What a node of those that run answers: it is the cluster's answer.  It is asked again
+    when the cluster's leader has changed under it, or suspects a node that has stalled."""
     running = [n for n in nodes.nodes if n.process is not None and n.process.poll() is None]
-    return random.choice(running).command(*arguments)
+    answers = []
+
+    def is_decided():
+        answers.append(random.choice(running).command(*arguments))
+        is_open = answers[-1].startswith(("UNKNOWN", "NOQUORUM", "TRYAGAIN", "ERR without that"))
+        return answers[-1] if is_open else True
+    harness.await_true("the cluster decides", is_decided, pause_s=0.1)
+    was_done = (any(answer.startswith("UNKNOWN") for answer in answers)
+                and answers[-1].startswith(("ERR Unknown node", "ERR that node has left")))
+    return "OK" if was_done else answers[-1]
 
 
 def kill_for_all_to_see(nodes, victim):
@@ -60,7 +70,7 @@ class TellingLoad(cluster.Load):
 
 class Membership(harness.TestCase):
     def test_a_drained_node_leaves_without_a_failed_request(self):
-        with cluster.Cluster(4) as nodes:
+        with cluster.Cluster(4, "--election-timeout-ms", "2000") as nodes:  # a stall elects nobody
             load = TellingLoad(nodes, seconds=8, clients=6, counters=2)
             load.start()
             time.sleep(1)
@@ -71,8 +81,8 @@ class Membership(harness.TestCase):
             others = [nodes[i] for i in range(3)]
             for node in others:
                 await_true("n4 has left", lambda n=node: members(n)["n4"]["state"] == "LEFT")
-                self.assertEqual(members(node)["n4"]["partitions_led"], 0)
-                self.assertTrue(all("n4" not in held for held in replicas(node)))
+                await_true("it leads and holds nothing", lambda n=node: leads(n, "n4") == 0
+                           and all("n4" not in held for held in replicas(n)))
             load.join()
             nodes.nodes = others
             load.check(self)
@@ -88,7 +98,8 @@ class Membership(harness.TestCase):
         with cluster.Cluster(3) as nodes:
             answer = at_any(nodes, "CLUSTER", "DRAIN", "n2")
             self.assertIn("with two nodes left", answer)
-            self.assertIn("n2 is alive", nodes[0].command("CLUSTER", "FORGET", "n2"))
+            await_true("n2 is not suspected, and so not forgotten",
+                       lambda: "n2 is alive" in nodes[0].command("CLUSTER", "FORGET", "n2"))
             nodes.nodes.append(cluster.Node(nodes, 4))
             nodes[3].start()
             await_true("n4 leads", lambda: leads(nodes[0], "n4") > 0)
@@ -178,7 +189,7 @@ class Membership(harness.TestCase):
             self.assertEqual(newcomer.process.wait(60), 1)
             self.assertIn(f"node 'n2' is there already, at 127.0.0.1 port {nodes[1].cluster_port}",
                           newcomer.log())
-            self.assertEqual(members(nodes[0])["n2"]["state"], "ALIVE")
+            await_true("n2 lives on", lambda: members(nodes[0])["n2"]["state"] == "ALIVE")
 
     def test_swapped_directories_are_refused(self):
         with cluster.Cluster(3) as nodes:

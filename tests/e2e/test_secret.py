@@ -141,7 +141,7 @@ class Secret(harness.TestCase):
             for node in nodes:
                 self.assertEqual(node.command("GET", "key:1"), "1")
             self.assertEqual(self.lost(nodes[1]), lost)
-            self.assertEqual(all_alive(nodes), True)
+            await_true("all ALIVE", lambda: all_alive(nodes))   # who stalls is SUSPECT meanwhile
             # And it is the proof alone that was missing.
             with Stranger(nodes[0], {**named, "nonce": nonce()}) as stranger:
                 stranger.read()
@@ -206,8 +206,8 @@ class Secret(harness.TestCase):
                            lambda node=node: log_has(node, "event=peer_refused", "cluster-secret"))
             self.assertEqual(cluster.ask_until_node(nodes[0], "SET", "key", "new"), "OK")
             await_true("n3 is DEAD or LEFT", lambda: states(nodes[0])["n3"] in ("DEAD", "LEFT"))
-            info = nodes[0].command("INFO", "gossip")
-            self.assertNotIn("gossip_dropped_key:0", info)
+            await_true("its gossip is dropped",
+                       lambda: "gossip_dropped_key:0" not in nodes[0].command("INFO", "gossip"))
             nodes[2].stop()
             nodes[2].options = []
             nodes[2].start()

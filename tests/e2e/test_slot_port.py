@@ -44,11 +44,18 @@ def key_of_slot(slot):
 KEYS = {}
 
 
+def flags_of(node, asked):
+    """As CLUSTER NODES of the asked one has them; none if it is not listed."""
+    with slots_connection(asked) as connection:
+        lines = connection.command("CLUSTER", "NODES").splitlines()
+    return [flag for line in lines if f":{node.slot_port}@" in line
+            for flag in line.split()[2].split(",")]
+
+
 def leads_nothing(node):
     """So it is a replica, which READONLY connections may ask."""
-    with slots_connection(node) as connection:
-        lines = connection.command("CLUSTER", "NODES").splitlines()
-        return any(" myself,slave " in line for line in lines) or lines
+    flags = flags_of(node, node)
+    return flags == ["myself", "slave"] or flags
 
 
 def run(*words, stdin="", timeout_s=120):
@@ -151,8 +158,8 @@ class Slots(harness.TestCase):
                 for line in connection.command("CLUSTER", "NODES").splitlines():
                     words = line.split()
                     port = int(re.fullmatch(r"127\.0\.0\.1:(\d+)@\d+", words[1])[1])
-                    self.assertEqual(words[2], "myself,master" if port == node.slot_port
-                                     else "master")
+                    self.assertIn(words[2], ["myself,master"] if port == node.slot_port
+                                  else ["master", "master,fail?"])      # it may have stalled
                     names.add((words[0], port))
                     if port == node.slot_port:
                         self.assertEqual(connection.command("CLUSTER", "MYID"), words[0])
@@ -312,20 +319,21 @@ class HandOver(harness.TestCase):
             self.assertEqual(nodes[0].command("CLUSTER", "DRAIN", "n4"), "OK")
 
             def is_gone():
-                with slots_connection(nodes[0]) as connection:
-                    text = connection.command("CLUSTER", "NODES")
-                self.assertNotIn("fail", text)
-                return f":{nodes[3].slot_port}@" not in text
+                flags = flags_of(nodes[3], nodes[0])
+                self.assertNotIn("fail", flags)
+                if nodes[3].process.poll() is not None:     # until then it may have stalled
+                    self.assertNotIn("fail?", flags)
+                return not flags
 
             harness.await_true("it is gone", is_gone)
             self.assertEqual(nodes[3].process.wait(60), 0)
 
     def test_who_leads_nothing_answers_reads(self):
         """redis-py finds the replica, and reads from it in turn with the masters."""
-        with cluster.Cluster(3, has_slot_ports=True) as nodes:
-            nodes.wait_steady()
+        with cluster.Calm(3, has_slot_ports=True) as nodes:
             self.assertEqual(nodes[1].command("FAILOVER"), "OK")
             await_true("it leads nothing", lambda: leads_nothing(nodes[1]))
+            await_true("n1 knows it", lambda: flags_of(nodes[1], nodes[0]) == ["slave"])
             client = RedisCluster(host="127.0.0.1", port=nodes[0].slot_port,
                                   read_from_replicas=True)
             self.assertEqual([node.port for node in client.get_replicas()], [nodes[1].slot_port])

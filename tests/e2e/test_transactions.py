@@ -217,6 +217,7 @@ class Three(harness.TestCase, Clients):
         with cluster.Cluster(3) as nodes:
             done, doubts = [], []
             stopped = threading.Event()
+            self.addCleanup(stopped.set)
 
             def count(node: cluster.Node) -> None:
                 while not stopped.is_set():
@@ -241,7 +242,8 @@ class Three(harness.TestCase, Clients):
             for _ in range(2):
                 have = len(done)
                 cluster.await_true("transactions", lambda have=have: len(done) > have + 200)
-                leader = nodes.leader_of("{t}a")
+                while (leader := nodes.leader_of("{t}a")) is None:
+                    cluster.ask_until(nodes, "GET", "{t}a")     # waits for the election
                 leader.kill()
                 have = len(done)
                 cluster.await_true("others go on", lambda have=have: len(done) > have + 200)
