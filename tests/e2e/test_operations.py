@@ -240,6 +240,8 @@ class Latency(OperationsCase):
         self.assert_ok(client.call("CONFIG", "SET", "latency-monitor-threshold", 5))
         self.assert_ok(client.call("DEBUG", "SLEEP", "0.05"))
         self.assert_ok(client.call("DEBUG", "SLEEP", "0.01"))
+        # Nor is one of the following commands an event, if the machine stalls in it.
+        self.assert_ok(client.call("CONFIG", "SET", "latency-monitor-threshold", 1000000))
         events = {event[0]: event for event in client.call("LATENCY", "LATEST")}
         name, at, last_ms, max_ms = events[b"command"]
         self.assertAlmostEqual(at, time.time(), delta=3600)
@@ -626,6 +628,8 @@ class MaxMemory(OperationsCase):
         self.assert_ok(client.call("CONFIG", "SET", "maxmemory", limit))
         self.assert_ok(client.call("MSET", "n", 1, "old", "old"))
         stored = self.fill(client, 0)
+        # What was only used for a moment may be free again: from now on it is surely full.
+        self.assert_ok(client.call("CONFIG", "SET", "maxmemory", limit // 2))
         # Definite: nothing of what was refused is there.
         self.assertIsNone(client.call("GET", f"key:{stored}"))
         self.assertEqual(client.call("DBSIZE"), stored + 2)
@@ -647,6 +651,7 @@ class MaxMemory(OperationsCase):
         # Deletes go on, and heal.
         for i in range(stored):
             self.assertEqual(client.call("DEL", f"key:{i}"), 1)
+        self.assert_ok(client.call("CONFIG", "SET", "maxmemory", limit))
         harness.await_true("a write after deletes",
                            lambda: client.call("SET", "old", "new") == b"OK")
         self.assertGreater(self.fill(client, 0), 0)

@@ -139,8 +139,8 @@ class Loading(harness.TestCase):
             client, answer = start_and_ask(server, "PING")
             harness.await_true("it says that it loads",
                                lambda: b"LOADING" in server.command("PING"), despite=(OSError,))
-            self.assertEqual(server.stop(), 0)
             client.join()
+            self.assertEqual(server.stop(), 0)
             self.assertIn(b"LOADING", answer[0])
             os.unlink(standstill.path)
             for name, changed in before.items():
@@ -165,7 +165,7 @@ class Loading(harness.TestCase):
     def test_a_member_loads_while_the_others_serve(self):
         with cluster.Cluster(3) as nodes:
             for i in range(50):
-                self.assertEqual(nodes[0].command("SET", f"key:{i}", i), "OK")
+                self.assertEqual(cluster.ask_until_node(nodes[0], "SET", f"key:{i}", i), "OK")
             nodes[2].stop()
             standstill = Standstill(nodes[2].directory)
             nodes[2].start(wait=False)
@@ -238,8 +238,9 @@ class End(harness.TestCase):
         self.addCleanup(other.__exit__, OSError)
         with self.assertRaisesRegex(RuntimeError, "another process uses this data directory"):
             other.start()
-        self.assertIn("event=start_failed", self.lines(server)[-1])
-        self.assertIn("another process uses this data directory", self.lines(server)[-1])
+        # The one that runs writes to the same file, before or behind it.
+        failed, = [line for line in self.lines(server) if "event=start_failed" in line]
+        self.assertIn("another process uses this data directory", failed)
 
 
 class Disk(harness.TestCase):
@@ -343,7 +344,8 @@ class Secrets(harness.TestCase):
                        self.ask(node, password, "INFO", "replication"))
 
     def test_they_change_while_all_go_on(self):
-        nodes = cluster.Cluster(3, "--requirepass", OLD, "--cluster-secret", OLD)
+        nodes = cluster.Cluster(3, "--requirepass", OLD, "--cluster-secret", OLD,
+                                "--election-timeout-ms", "2000")    # a stall elects nobody
         self.addCleanup(nodes.__exit__)
         for node in nodes:
             node.start(wait=False)
@@ -368,7 +370,7 @@ class Secrets(harness.TestCase):
         with cluster.Connection(nodes[0]) as connection:
             self.assertIn("WRONGPASS", connection.command("AUTH", OLD))
         nodes[2].stop()
-        nodes.options = ["--requirepass", NEW, "--cluster-secret", NEW]
+        nodes.options = [NEW if word == OLD else word for word in nodes.options]
         nodes[2].start(wait=False)
         self.await_alive(nodes, NEW)
 
