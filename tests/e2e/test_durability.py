@@ -22,6 +22,8 @@ import wire
 
 KILLS = 10
 LOG_START = 8192                # records begin behind a segment's two headers
+WATERMARKS = (4608, 5120)
+MARK = 3                        # a type of record
 WAIT_S = 30
 
 
@@ -131,8 +133,7 @@ class Crashes(DurabilityCase):
         with wire.Client(server.port) as client:
             client.call("SET", "long", "v", "EX", 1000)
             client.call("SET", "short", "v", "PX", 300)
-            client.call("SET", "kept", "v", "PX", 300)
-            client.call("PERSIST", "kept")
+            client.pipeline([("SET", "kept", "v", "PX", 300), ("PERSIST", "kept")])
             client.call("SAVE")
             client.call("SET", "logged", "v", "EX", 1000)
             client.call("SET", "logged-short", "v", "PX", 300)
@@ -221,6 +222,26 @@ class DamageCase(DurabilityCase):
         with open(path, "rb") as file:
             return file.read().index(text)
 
+    @staticmethod
+    def number_at(path, offset):
+        with open(path, "rb") as file:
+            file.seek(offset)
+            return int.from_bytes(file.read(8), "little")
+
+    @staticmethod
+    def ends_with_a_mark(log):
+        """Of a short log."""
+        with open(log, "rb") as file:
+            records = file.read(1 << 18)
+        return records[records.rindex(b"AMB1") - 16] == MARK
+
+    @staticmethod
+    def forget_watermarks(log):
+        """Makes the file what it is in its first second, and what older versions wrote."""
+        with open(log, "r+b") as file:
+            file.seek(WATERMARKS[0])
+            file.write(bytes(2 * 512))
+
 
 class Damage(DamageCase):
     def test_flipped_bit_in_the_log(self):
@@ -261,7 +282,9 @@ class Damage(DamageCase):
         self.fill(server, 0, self.keys)
         logs = self.data("aof-*.log")
         self.assertGreater(len(logs), 1)
-        time.sleep(1.5)                          # the meta file names the newest
+        newest = self.number_at(logs[-1], 16)
+        harness.await_true("the meta file names the newest", lambda: any(
+            self.number_at(meta, 56) == newest for meta in self.data("meta-*")))
         server.kill()
         os.unlink(logs[-1])
         check = [harness.MINIDB, "--check", os.path.join(self.directory, "data")]
@@ -342,9 +365,10 @@ class Damage(DamageCase):
         """Wherever one bit goes bad, nothing wrong is ever served, and never silently less."""
         server = self.server(*self.options).start()
         self.fill(server, 0, 300)
-        time.sleep(1.5)              # the log marks that all of it is durable
-        server.kill()
         log = self.data("aof-*.log")[-1]
+        harness.await_true("the log marks that all of it is durable",
+                           lambda: self.ends_with_a_mark(log))
+        server.kill()
         used = self.used_bytes(log)
         chance = random.Random(2)
         for _ in range(8):
@@ -419,7 +443,9 @@ class Damage(DamageCase):
                 self.fill(server, 0, 500)
                 server.kill()
                 log = self.data("aof-*.log")[-1]
-                os.truncate(log, self.used_bytes(log) - cut)
+                # Without the watermark and the mark that it has if a second did pass.
+                self.forget_watermarks(log)
+                os.truncate(log, self.offset_of(log, b"value:499") + len(b"value:499") - cut)
                 server.start()
                 self.assertNotEqual(last_line(server, "log_tail_torn"), "")
                 good, missing, refused = self.read(server, 500)
@@ -451,12 +477,6 @@ class MissingEnd(DamageCase):
             file.seek(begin)
             file.write(bytes(end - begin))
 
-    def forget_watermarks(self, log):
-        """Makes the file what older versions wrote."""
-        with open(log, "r+b") as file:
-            file.seek(4096 + 512)
-            file.write(bytes(2 * 512))
-
     def lose(self, options, stop, *changes):
         shutil.rmtree(os.path.join(self.directory, "data"), ignore_errors=True)
         server = self.server(*options, "--partitions", "16").start()
@@ -486,7 +506,9 @@ class MissingEnd(DamageCase):
         self.assertEqual(server.stop(), 0)
 
     def kill_later(self, server):
-        time.sleep(2.5)                          # the log notes how far it has come
+        log = self.data("aof-*.log")[-1]
+        harness.await_true("the log notes how far it has come", lambda: any(
+            self.number_at(log, at + 16) > self.keys for at in WATERMARKS))
         server.kill()
 
     def test_second_half_after_a_clean_stop(self):
