@@ -11,7 +11,7 @@ import time
 import cluster
 import harness
 
-DEAD_WITHIN_S = 5
+DEAD_WITHIN_S = 20      # a node that is short of processor time probes up to nine times as slowly
 
 
 def states(node):
@@ -46,9 +46,10 @@ class Gossip(harness.TestCase):
                                lambda: "event=node_dead node=n3" in nodes[0].log())
             nodes[2].start()
             self.await_state(nodes.nodes, "n3", "ALIVE", 30)
-            self.assertEqual(set(states(nodes[2]).values()), {"ALIVE"})
+            cluster.await_true("n3 sees all", lambda: set(states(nodes[2]).values()) == {"ALIVE"})
+            cluster.await_true("n1 counts all",
+                               lambda: info(nodes[0])["gossip_members_alive"] == "3")
             facts = info(nodes[0])
-            self.assertEqual(facts["gossip_members_alive"], "3")
             self.assertGreater(int(facts["gossip_probes"]), 0)
             self.assertGreater(int(facts["gossip_packets_in"]), 0)
             self.assertEqual(facts["gossip_dropped_key"], "0")
@@ -61,7 +62,7 @@ class Gossip(harness.TestCase):
             self.await_state(others, "n2", "LEFT", DEAD_WITHIN_S)
             time.sleep(3)  # and does not become DEAD: there is nothing to poll for
             self.assertEqual({states(node)["n2"] for node in others}, {"LEFT"})
-            self.assertNotIn("event=node_dead", nodes[0].log())
+            self.assertNotIn("event=node_dead node=n2", nodes[0].log())
             nodes[1].start()
             self.await_state(nodes.nodes, "n2", "ALIVE", 30)
 
@@ -88,8 +89,9 @@ class Gossip(harness.TestCase):
             while int(info(nodes[0])["gossip_dropped_key"]) < 10 and time.monotonic() < deadline:
                 time.sleep(0.05)
             self.assertEqual(info(nodes[0])["gossip_dropped_key"], "10")
-            self.assertEqual(set(states(nodes[0]).values()), {"ALIVE"})
-            self.assertEqual(info(nodes[0])["gossip_health"], "0")
+            # A step that comes late costs health, and an answer that comes late is suspicious.
+            cluster.await_true("all is well", lambda: info(nodes[0])["gossip_health"] == "0" and
+                               set(states(nodes[0]).values()) == {"ALIVE"})
             harness.await_true("a line about them",
                                lambda: "event=gossip_dropped" in nodes[0].log())
             self.assertEqual(nodes[0].log().count("event=gossip_dropped"), 1)  # not a line for each

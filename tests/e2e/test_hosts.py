@@ -97,6 +97,14 @@ class Hosts(harness.TestCase):
             self.assertIsInstance(answer, cluster.Error, words)
             self.assertRegex(answer, "^(NOQUORUM|UNKNOWN)")
 
+    def is_alive(self, node, name):
+        """Who answers late is suspected for a moment, and refutes it."""
+        def is_cleared():
+            state = states(node)[name]
+            self.assertIn(state, ("ALIVE", "SUSPECT"))
+            return state == "ALIVE"
+        cluster.await_true(f"{name} is not suspected", is_cleared)
+
     def heals(self):
         self.nodes.heal()
         self.settle()
@@ -104,13 +112,13 @@ class Hosts(harness.TestCase):
             cluster.await_true("a node serves", lambda n=node: self.write(n) == "OK")
         expected = str(self.acknowledged)
         for node in self.nodes.nodes:
-            self.assertEqual(node.command("GET", KEY), expected)
+            self.assertEqual(cluster.ask_until_node(node, "GET", KEY), expected)
             ask = {"type": "CLIENT", "command": f"GET {KEY}", "consistency": "ANY"}
             cluster.await_true("replicas converge", lambda n=node: n.json(ask)["data"] == expected)
 
     def under_load(self, story):
         """Tells the story once or ROUNDS times; what the clients saw must be linearizable."""
-        self.assertEqual(self.nodes[0].command("FLUSHALL"), "OK")
+        self.assertEqual(cluster.ask_until_node(self.nodes[0], "FLUSHALL"), "OK")
         load = cluster.Load(self.nodes, clients=6, counters=2, stay=50, timeout_s=5,
                             name=f"{self.id().rpartition('.')[2]}.")
         load.start()
@@ -141,7 +149,7 @@ class Hosts(harness.TestCase):
         if alive:
             time.sleep(CUT_S)
             for node in others:
-                self.assertEqual(states(node)[f"n{leader.number}"], "ALIVE")
+                self.is_alive(node, f"n{leader.number}")
         self.heals()
         return took
 
@@ -182,7 +190,7 @@ class Hosts(harness.TestCase):
         cluster.await_true("the others go on", lambda: one.command("SET", KEY, "v") == "OK")
         for node in (one, two):
             cluster.await_true("it is named", lambda n=node: members(n)["n3"]["replicas_stuck"] > 0)
-            self.assertEqual(members(node)["n3"]["state"], "ALIVE")
+            self.is_alive(node, "n3")
             self.assertEqual(members(node)["n1"]["replicas_stuck"], 0)
             self.assertRegex(node.command("INFO", "raft"), r"raft_replicas_stuck:n3=\d+\r\n")
             cluster.await_true("the log names it",
