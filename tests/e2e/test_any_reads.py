@@ -12,12 +12,12 @@ ROUNDS = 300
 class AnyReads(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3, is_steady=True)
+        cls.nodes = cluster.Calm(3)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 
     def connect(self, node):
-        connection = cluster.Connection(node)
+        connection = cluster.Connection(node, harness.WAIT_S)
         self.addCleanup(connection.close)
         self.assertEqual(connection.command("CONSISTENCY", "ANY"), "OK")
         return connection

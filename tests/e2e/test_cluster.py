@@ -191,7 +191,8 @@ class OneDatabase(harness.TestCase):
             members = node.json({"type": "CLUSTER", "command": "NODES"})["data"]
             self.assertEqual(sorted(m["id"] for m in members), ["n1", "n2", "n3"])
             self.assertEqual([m["id"] for m in members if m["self"]], [f"n{node.number}"])
-            self.assertEqual({m["state"] for m in members}, {"ALIVE"})
+            cluster.await_true("nobody is suspected", lambda node=node: {"ALIVE"} == {
+                m["state"] for m in node.json({"type": "CLUSTER", "command": "NODES"})["data"]})
         leaders = {node.json({"type": "CLUSTER", "command": "LEADER"})["data"]["leader"]
                    for node in self.cluster.nodes}
         self.assertEqual(len(leaders), 1)
@@ -199,11 +200,16 @@ class OneDatabase(harness.TestCase):
         self.assertEqual(sorted(route["replicas"]), ["n1", "n2", "n3"])
 
     def test_a_load_without_faults_is_linearizable(self):
-        load = cluster.Load(self.cluster, seconds=3, pause_s=0)
+        load = cluster.Load(self.cluster, pause_s=0)
         load.start()
-        load.join()
+        until = time.monotonic() + 3
+        try:
+            cluster.await_true("there is enough to judge",
+                               lambda: time.monotonic() > until and load.operations() > 500)
+        finally:
+            load.stopped.set()
+            load.join()
         load.check(self)
-        self.assertGreater(load.operations(), 500)
         self.assertEqual(load.errors, {})
 
     def test_flushall_empties_every_node(self):
@@ -331,9 +337,10 @@ class Faults(harness.TestCase):
             self.assertIn("timing_differs", nodes[1].log())
 
     def test_a_minority_cannot_write(self):
-        with cluster.Cluster(3, "--request-timeout", "1000") as nodes:
+        with cluster.Cluster(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "a", "1"), "OK")
             cluster.await_true("n1 has it", lambda: nodes[0].command("GET", "a", "ANY") == "1")
+            self.assertEqual(nodes[0].command("CONFIG", "SET", "request-timeout", 1000), "OK")
             nodes[1].kill()
             nodes[2].kill()
             answer = nodes[0].command("SET", "a", "2")

@@ -187,7 +187,7 @@ class Copies(harness.TestCase):
             self.assertEqual(len(keys), 2000)
             nodes[2].start()
             nodes.wait_steady()
-            self.assertEqual(nodes[0].command("WAIT", 2, 20000), 2)
+            self.assertEqual(nodes[0].command("WAIT", 2, 20000, timeout_s=30), 2)
             everything = [f"round{i}:{j}" for i in range(3) for j in range(800)] + keys
 
             def all_are_alike():
@@ -204,8 +204,9 @@ class Copies(harness.TestCase):
             self.assertEqual(missing(nodes[2], keys), [])
 
     def test_an_older_copy_in_the_majority(self):
-        with cluster.Cluster(3, "--request-timeout", "1000") as nodes:
+        with cluster.Cluster(3) as nodes:
             write(nodes[0], "first", 500)
+            await_true("n2 has them", lambda: "keys=500," in nodes[1].command("INFO", "keyspace"))
             nodes[1].stop()
             copy = nodes[1].directory + ".old"
             shutil.copytree(nodes[1].directory, copy)
@@ -226,8 +227,10 @@ class Copies(harness.TestCase):
             nodes[0].kill()
             nodes[2].start()
             # Nobody who lives knows: so nobody decides.
+            self.assertEqual(nodes[2].command("CONFIG", "SET", "request-timeout", 1000), "OK")
             answer = nodes[2].command("SET", "k", "w")
             self.assertIn("NOQUORUM", answer)
+            self.assertEqual(nodes[2].command("CONFIG", "SET", "request-timeout", 20000), "OK")
             nodes[0].start()
             nodes.wait_settled()
             self.assertEqual(missing(nodes[2], keys), [])
@@ -260,7 +263,7 @@ class Copies(harness.TestCase):
                 self.assertEqual(set(members(first)), {"n1", "n2", "n3"})
 
     def test_the_last_of_three_goes_on_alone(self):
-        with cluster.Cluster(3, "--request-timeout", "1000") as nodes:
+        with cluster.Cluster(3) as nodes:
             keys = write(nodes[0], "key", 1500)
             await_true("all have it", lambda: nodes[0].command("WAIT", 2, 5000) == 2)
             for node in nodes.nodes:

@@ -65,10 +65,12 @@ class Faults(harness.TestCase):
 
     def test_everybody_sees_it_until_it_ends(self):
         first, second, _ = self.nodes
-        self.fault(second, "DELAY", 2, "FOR", "3s")
+        await_true("earlier ones are forgotten", lambda: not members(first)["n2"]["faults"])
+        self.fault(second, "DELAY", 2, "FOR", "1h")
         self.assertEqual(info(second, "server")["faults"], "delay 2 ms")
         await_true("others name it", lambda: members(first)["n2"]["faults"])
         self.assertFalse(members(first)["n1"]["faults"])
+        self.fault(second, "DELAY", 2, "FOR", "1s")     # takes its place
         await_true("it ends", lambda: not members(first)["n2"]["faults"])
         self.assertEqual(info(second, "server")["faults"], "")
         self.assertIn('event=faults on_purpose="delay 2 ms"', second.log())

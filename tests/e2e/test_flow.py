@@ -263,7 +263,7 @@ class ClientsThatHaveGone(harness.TestCase):
         carried out when the nodes go on, but for what was on its way before anybody knew."""
         for leads in (False, True):
             self.cluster.wait_settled()
-            key = next(key for key in (f"key{i}" for i in range(1000))
+            key = next(key for key in (f"key{i}:{leads}" for i in range(1000))
                        if (self.cluster.leader_of(key) is self.cluster[0]) == leads)
             for node in self.cluster[1], self.cluster[2]:
                 node.signal(signal.SIGSTOP)
@@ -273,6 +273,8 @@ class ClientsThatHaveGone(harness.TestCase):
                         client.call("INCR", key)
                 except OSError:
                     pass
+                # Attempts do not pile up before a node that does not run itself.
+                self.assertEqual(self.cluster[0].command("PING"), "PONG")
             for node in self.cluster[1], self.cluster[2]:
                 node.signal(signal.SIGCONT)
             cluster.await_true("the nodes serve", lambda: self.cluster[0].command(

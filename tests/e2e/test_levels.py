@@ -111,16 +111,19 @@ class WithoutLeader(unittest.TestCase):
                 node.command("GET", f"k{key}", "ANY") == str(key)
                 for node in nodes.nodes for key in range(KEYS)))
             dead = nodes.leader_of("k0")
+            orphans = [key for key in range(KEYS) if nodes.leader_of(f"k{key}", dead) is dead]
             dead.kill()
             alive = [node for node in nodes.nodes if node is not dead]
             for node in alive:
                 with cluster.Connection(node, timeout_s=5) as connection:
-                    for key in range(KEYS):
+                    for key in orphans:
+                        self.assertEqual(connection.command("GET", f"k{key}", "QUORUM"), str(key))
+                    self.assertEqual(fields(node)["quorum_reads_to_leader"], "0")
+                    for key in range(KEYS):     # a leader that lives is asked after a heartbeat
                         self.assertEqual(connection.command("GET", f"k{key}", "QUORUM"), str(key))
                 error = node.command("GET", "k0", "ALL")
                 self.assertTrue(error.startswith("NOQUORUM"), error)
                 self.assertIn(f"n{dead.number}", error)
-                self.assertEqual(fields(node)["quorum_reads_to_leader"], "0")
             self.assertEqual(total(alive, "replica_contradictions"), 0)
             dead.start()
             cluster.await_true("ALL is answered again",

@@ -133,8 +133,10 @@ class Connections(LimitCase):
     def test_maxclients(self):
         self.server.options += ["--maxclients", "10"]
         server = self.start()
-        time.sleep(0.2)                                       # the harness's probe has left
-        clients = [wire.Client(server.port) for _ in range(10)]
+        clients = [wire.Client(server.port)]
+        harness.await_true("the harness's probe has left", lambda:
+                           b"connected_clients:1\r\n" in clients[0].call("INFO", "clients"))
+        clients += [wire.Client(server.port) for _ in range(9)]
         self.assertEqual(len(self.answering(clients)), 10)
         with wire.Client(server.port) as late:
             self.assertEqual(late.rest(), b"-ERR max number of clients reached\r\n")
