@@ -31,18 +31,24 @@ static bool next_hash(const struct repair_answer *answers, const uint32_t *at, u
     return has_any;
 }
 
-/* Who stands for what `candidate` holds: whoever holds the same, and whoever knows that its own is
- * bad and remembers what the candidate does. */
-static uint32_t votes_for(const struct repair_answer *answers, const uint64_t *held, uint32_t count,
-                          uint32_t candidate)
+struct support {
+    uint32_t votes;
+    uint32_t holders; /* of them: those that hold the same */
+};
+
+/* A replica stands for what `candidate` holds when it holds the same, and when it knows that its own
+ * memory is bad and remembers what the candidate does. */
+static struct support support_for(const struct repair_answer *answers, const uint64_t *held,
+                                  uint32_t count, uint32_t candidate)
 {
-    uint32_t votes = 0;
+    struct support support = { 0 };
     for (uint32_t i = 0; i < count; i++) {
         bool remembers = answers[i].is_rotten && !answers[candidate].is_rotten &&
                          answers[i].remembered == answers[candidate].remembered;
-        votes += held[i] == held[candidate] || remembers;
+        support.votes += held[i] == held[candidate] || remembers;
+        support.holders += held[i] == held[candidate];
     }
-    return votes;
+    return support;
 }
 
 static bool is_same(const uint64_t *held, uint32_t count)
@@ -59,11 +65,16 @@ static struct repair_finding decide(const struct repair_vote *vote, const uint64
                                     uint64_t hash)
 {
     struct repair_finding finding = { .hash = hash };
-    for (uint32_t i = 0; i < vote->count && !finding.is_decided; i++) {
-        finding.is_decided = votes_for(vote->answers, held, vote->count, i) > vote->voters / 2 ||
-                             MUTANT(MUT_MINORITY_DECIDES);
-        finding.right = held[i];
+    struct support best = { 0 }; /* with bad memory among them, two values may have a majority */
+    for (uint32_t i = 0; i < vote->count; i++) {
+        struct support support = support_for(vote->answers, held, vote->count, i);
+        if (support.votes > best.votes ||
+            (support.votes == best.votes && support.holders > best.holders)) {
+            best = support;
+            finding.right = held[i];
+        }
     }
+    finding.is_decided = best.votes > vote->voters / 2 || MUTANT(MUT_MINORITY_DECIDES);
     for (uint32_t i = 0; MUTANT(MUT_MEND_REVIVES) && i < vote->count; i++) {
         finding.right = finding.right == 0 ? held[i] : finding.right; /* who has a key is right */
     }

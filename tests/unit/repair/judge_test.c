@@ -117,6 +117,32 @@ TEST(who_knows_that_it_is_wrong_does_not_vote_for_itself)
     CHECK_EQ(finding.wrong, 0);
 }
 
+/* Two values have a majority then; the order of the answers does not choose. */
+TEST(replicas_that_know_of_their_damage_outvote_no_sound_one)
+{
+    struct repair_key good[] = { { 1, 10 }, { 2, 20 } };
+    struct repair_key bad[] = { { 1, 10 }, { 2, 21 } };
+    struct repair_key bad_elsewhere[] = { { 1, 11 }, { 2, 20 } };
+    const struct repair_answer cases[][3] = {
+        { { bad, 2, true, 30 }, { bad, 2, true, 30 }, { good, 2, false, 30 } },
+        { { bad, 2, false, 30 }, { bad_elsewhere, 2, true, 30 }, { good, 2, false, 30 } },
+    };
+    for (uint32_t i = 0; i < 2 * 3; i++) {
+        struct repair_answer answers[3];
+        for (uint32_t k = 0; k < 3; k++) {
+            answers[k] = cases[i / 3][(i + k) % 3];
+        }
+        struct repair_finding findings[2];
+        struct repair_vote vote = { answers, 3, 3, -1 };
+        uint32_t found = repair_judge(&vote, findings, 2);
+        CHECK_EQ(found, 1 + i / 3);
+        for (uint32_t k = 0; k < found; k++) {
+            CHECK(findings[k].is_decided);
+            CHECK_EQ(findings[k].right, 10 * findings[k].hash);
+        }
+    }
+}
+
 /* A replica that missed a deletion has the newest value there is. */
 TEST(what_was_deleted_stays_deleted)
 {
