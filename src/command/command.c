@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/mutant.h"
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/command_store.h"
@@ -322,8 +323,14 @@ uint32_t command_effect(const struct command *command, uint32_t argc, const stru
     if (command->id == COMMAND_ID_exec) {
         return exec_effect(argc, argv);
     }
-    bool leaves = sort_leaves_slot(command, argc, argv);
+    bool leaves = sort_reach(command, argc, argv) == SORT_ANY_SLOT;
     return command->flags | (leaves ? (uint32_t)COMMAND_OTHER_KEYS : 0);
+}
+
+bool command_names_its_keys(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    return (command->flags & COMMAND_KEYSPACE) == 0 &&
+           (sort_reach(command, argc, argv) == SORT_NAMED_KEYS || MUTANT(MUT_PATTERNS_UNSEEN));
 }
 
 __attribute__((noinline)) static enum command_fault

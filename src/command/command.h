@@ -192,6 +192,8 @@ static inline const struct slice *command_first_key(const struct command *comman
 }
 /* What this very request does: the row's flags, or those of all calls of an EXEC together. */
 uint32_t command_effect(const struct command *command, uint32_t argc, const struct slice *argv);
+/* False when the answer to a read may depend on keys that are not among its arguments. */
+bool command_names_its_keys(const struct command *command, uint32_t argc, const struct slice *argv);
 
 /* ── the one way from a name to running ──────────────────────────────────────────────────────────
  *

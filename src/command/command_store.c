@@ -103,20 +103,22 @@ static bool stays_in_slot(struct slice pattern, const char *star, uint16_t slot)
     return close != NULL && close > open + 1 && hash_slot(front) == slot;
 }
 
-bool sort_leaves_slot(const struct command *command, uint32_t argc, const struct slice *argv)
+enum sort_reach sort_reach(const struct command *command, uint32_t argc, const struct slice *argv)
 {
+    enum sort_reach reach = SORT_NAMED_KEYS;
     if (command->id != COMMAND_ID_sort && command->id != COMMAND_ID_sort_ro) {
-        return false;
+        return reach;
     }
     for (uint32_t at = options_begin(command); at + 1 < argc; at++) {
         if (slice_equal_nocase(argv[at], "by") || slice_equal_nocase(argv[at], "get")) {
             struct slice pattern = argv[at + 1];
             const char *star = pattern.size == 0 ? NULL : memchr(pattern.data, '*', pattern.size);
             if (star != NULL && !stays_in_slot(pattern, star, hash_slot(argv[1]))) {
-                return true;
+                return SORT_ANY_SLOT;
             }
+            reach = star != NULL ? SORT_OWN_SLOT : reach;
         }
         at += option_values(argv, at);
     }
-    return false;
+    return reach;
 }

@@ -23,5 +23,6 @@ const struct command *command_without_store(const struct command *command, uint3
 /* command_key_run for them. */
 bool stored_key_run(const struct command *command, uint32_t argc, const struct slice *argv,
                     struct key_walk *walk);
-/* True when a SORT may look at keys of other slots. */
-bool sort_leaves_slot(const struct command *command, uint32_t argc, const struct slice *argv);
+/* Which keys a command may look at: a SORT, by its patterns, more than it names. */
+enum sort_reach { SORT_NAMED_KEYS, SORT_OWN_SLOT, SORT_ANY_SLOT };
+enum sort_reach sort_reach(const struct command *command, uint32_t argc, const struct slice *argv);

@@ -4,6 +4,7 @@
 #include "partition/settled.h"
 
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/varint.h"
 #include "replication/consensus.h"
 
@@ -16,11 +17,14 @@ struct read {
     const struct slice *argv;
 };
 
+/* In whichever database: MOVE and COPY name their destination without it. */
 static bool reads_key(const struct read *read, struct slice key)
 {
     for (struct key_walk walk = { 0 };
          command_key_next(read->command, read->argc, read->argv, &walk);) {
-        if (slice_equal(read->argv[walk.at], key)) {
+        struct slice own = read->argv[walk.at];
+        if (MUTANT(MUT_MOVE_UNSEEN) ? slice_equal(own, key)
+                                    : slice_equal(database_bare(own), database_bare(key))) {
             return true;
         }
     }
@@ -100,7 +104,7 @@ bool shard_is_settled(const struct shard *shard, const struct replica *replica,
     }
     struct read read = { shard, command, argc, argv };
     if (last - replica->applied > LOOKED_AT_MAX || replica->applied + 1 < replica->window_first ||
-        command_first_key(command, argc, argv) == NULL) {
+        !command_names_its_keys(command, argc, argv)) {
         return false;
     }
     struct command_args args = { 0 };

@@ -307,7 +307,7 @@ static bool mend(struct reader *reader, const struct reading *reading, uint32_t 
     return is_good;
 }
 
-/* A wrong key has led to wrong answers, which a writer who repeats himself would get. */
+/* A wrong key has led to wrong answers, which a client would get that repeats a write. */
 static bool mend_answers(struct reader *reader, const struct reading *reading)
 {
     struct sessions right = { 0 };
@@ -333,7 +333,11 @@ void reader_on_look(struct reader *reader, const struct peer_event *event)
         peers_close(reader->peers, event->link);
         return;
     }
-    shard_set_disputed(reader->shard, look.group, look.disputed);
+    const struct replica *replica = replica_of(reader, look.group);
+    bool is_of_leader = replica != NULL && replica->leader == event->number; /* it may come late */
+    if (is_of_leader || MUTANT(MUT_DISPUTE_BY_ANYBODY)) {
+        shard_set_disputed(reader->shard, look.group, look.disputed);
+    }
     reader_begin(reader, &look, event->number);
 }
 

@@ -139,7 +139,9 @@ void verify_round_begin(struct verify *verify, uint32_t group, uint64_t leaves)
     round->look.salt = (uint64_t)verify->last_id * UINT64_C(0x9e3779b97f4a7c15);
     round->leaves = leaves;
     verify->groups[group].is_busy = true;
-    verify->groups[group].retry_ms = verify->shard->timer_ms + RETRY_MS;
+    if (leaves != 0) { /* the kept sums alone are no attempt at what is suspected */
+        verify->groups[group].retry_ms = verify->shard->timer_ms + RETRY_MS;
+    }
     verify->rounds[verify->rounds_count++] = round;
     if (find_voters(verify, round)) {
         ask_all(verify, round, VERIFY_SUMS, REPAIR_ROOT, leaves);
@@ -510,6 +512,9 @@ static bool act(struct verify *verify, struct verify_round *round, uint32_t unde
     }
     for (uint32_t i = 0; i < round->voters_count; i++) {
         bool is_self = round->voters[i].node == verify_self(verify);
+        if (is_self && !is_good(round, &round->voters[i])) {
+            return false; /* nobody has confirmed what this node would send */
+        }
         if (is_self && (wrong >> i & 1) != 0 && !MUTANT(MUT_WRONG_LEADER_STAYS)) {
             uint64_t disputed = verify->shard->groups[round->look.group].disputed;
             shard_set_disputed(verify->shard, round->look.group, /* until another one leads */

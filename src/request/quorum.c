@@ -22,7 +22,7 @@ enum {
     FRAME_BYTES = 128 << 10, /* a frame with so much is full, and so is an inquiry */
     SCRATCH_BYTES = 1 << 20,
     LOOK_MS = 5,       /* all inquiries are looked at that often */
-    RETRY_MS = 25,     /* who has not answered is asked again; then twice as late ... */
+    RETRY_MS = 25,     /* a silent voter is asked again; then twice as late ... */
     RETRIES_MAX = 4,   /* ... so often */
     ELSEWHERE_MS = 10, /* our replica is behind: somebody else may answer */
     RATE_MS = 1,
@@ -189,7 +189,7 @@ static void read_keep(struct quorum *quorum, const struct quorum_request *reques
     }
 }
 
-/* Somebody can be asked, and he will understand. */
+/* There are voters to ask, and they know the question. */
 static bool has_voters(struct quorum *quorum, uint32_t partition)
 {
     const struct replica *replica = consensus_replica(quorum->ground.consensus, partition);
@@ -464,10 +464,16 @@ static struct inquiry *inquiry_asked(const struct quorum *quorum, uint64_t id)
 }
 
 static void value_note(struct inquiry *inquiry, struct level_read *read, uint32_t member,
-                       uint64_t applied, const struct quorum_value *value)
+                       const struct quorum_word *word, const struct quorum_value *value)
 {
-    *inquiry_said(inquiry, read, member) =
-        (struct quorum_said){ value->version, value->digest, applied };
+    *inquiry_said(inquiry, read, member) = (struct quorum_said){
+        .version = value->version,
+        .digest = value->digest,
+        .applied = word->applied,
+        .last_term = word->term,
+        .last_index = word->index,
+        .is_settled = (value->flags & QUORUM_VALUE_SETTLED) != 0,
+    };
     if (inquiry->config.members[member].node != inquiry->provider) {
         return;
     }
@@ -477,7 +483,6 @@ static void value_note(struct inquiry *inquiry, struct level_read *read, uint32_
         read->reply_at = inquiry->replies.size;
         read->reply_size = value->reply.size;
         read->reply_shown = value->shown;
-        read->is_settled_there = (value->flags & QUORUM_VALUE_SETTLED) != 0;
         buffer_append_slice(&inquiry->replies, value->reply);
     }
 }
@@ -496,7 +501,7 @@ static bool values_take(struct inquiry *inquiry, int member, const struct quorum
             read = read->next;
         }
         if (read != NULL && read->at == i && member >= 0) {
-            value_note(inquiry, read, (uint32_t)member, word->applied, &value);
+            value_note(inquiry, read, (uint32_t)member, word, &value);
         }
     }
     return true;
@@ -639,8 +644,25 @@ static void open_leave(struct quorum *quorum, struct inquiry *inquiry)
     inquiry->state = INQUIRY_RESTING;
 }
 
+static void inquiry_fail(struct quorum *quorum, struct inquiry *inquiry)
+{
+    char text[256];
+    inquiry_reason(quorum, inquiry, text, sizeof(text));
+    while (inquiry->first != NULL) {
+        struct level_read *read = inquiry->first;
+        inquiry->first = read->next;
+        quorum->stats.failed++;
+        answer_error(&quorum->ground.shard->answers, &read->asker, read->command, text);
+        read_free(quorum, inquiry, read);
+    }
+    group_touch(quorum, group_of(quorum, inquiry->group, inquiry->is_all));
+}
+
 void inquiry_to_leader(struct quorum *quorum, struct inquiry *inquiry)
 {
+    if (UNLIKELY(inquiry_doubts_leader(quorum, inquiry))) {
+        inquiry_fail(quorum, inquiry);
+    }
     while (inquiry->first != NULL) {
         struct level_read *read = inquiry->first;
         inquiry->first = read->next;
@@ -660,20 +682,6 @@ void group_to_leader(struct quorum *quorum, struct asked_group *group)
         inquiry_to_leader(quorum, inquiry);
         inquiry_free(quorum, inquiry);
     }
-}
-
-static void inquiry_fail(struct quorum *quorum, struct inquiry *inquiry)
-{
-    char text[256];
-    inquiry_reason(quorum, inquiry, text, sizeof(text));
-    while (inquiry->first != NULL) {
-        struct level_read *read = inquiry->first;
-        inquiry->first = read->next;
-        quorum->stats.failed++;
-        answer_error(&quorum->ground.shard->answers, &read->asker, read->command, text);
-        read_free(quorum, inquiry, read);
-    }
-    group_touch(quorum, group_of(quorum, inquiry->group, inquiry->is_all));
 }
 
 /* A voter that cannot be reached: a read at ALL need not wait for it. */
@@ -715,7 +723,7 @@ static void look_at_asked(struct quorum *quorum, struct inquiry *inquiry, uint64
         inquiry_rest(quorum, inquiry, /* for_ms= */ 0);
     } else if ((!is_decided || inquiry->is_all || inquiry->provider != 0) &&
                now_ms >= inquiry->asked_ms + retry_ms) {
-        inquiry->provider = 0; /* perhaps it is he who does not answer */
+        inquiry->provider = 0; /* perhaps that is the one that does not answer */
         inquiry_rest(quorum, inquiry, /* for_ms= */ 0);
     }
 }
@@ -725,7 +733,7 @@ static bool is_hopeless(const struct quorum *quorum, const struct inquiry *inqui
 {
     const struct consensus_options *options = &quorum->ground.consensus->options;
     return age_ms >= options->request_timeout_ms ||
-           (inquiry->is_doubted && age_ms >= options->heartbeat_ms) ||
+           (inquiry_doubts_leader(quorum, inquiry) && age_ms >= options->heartbeat_ms) ||
            (inquiry->is_all && age_ms >= 2 * (uint64_t)options->heartbeat_ms &&
             misses_somebody(quorum, inquiry));
 }
@@ -800,7 +808,7 @@ uint64_t quorum_deadline_ms(const struct quorum *quorum)
     return quorum->slots_count == quorum->free_count ? UINT64_MAX : quorum->look_ms;
 }
 
-/* ── for people, and for who repairs ─────────────────────────────────────────────────────────── */
+/* ── for people, and for the repair ──────────────────────────────────────────────────────────── */
 
 struct quorum_stats quorum_stats(const struct quorum *quorum)
 {

@@ -27,7 +27,6 @@ struct level_read {
     size_t reply_at;   /* in inquiry->replies ... */
     size_t reply_size; /* ... 0: none */
     uint64_t reply_shown;
-    bool is_settled_there; /* by the word of who gave it */
     size_t call_size;
     char call[]; /* forward_wire_call_write */
 };
@@ -51,12 +50,14 @@ struct inquiry {
     bool is_all;
     bool has_config;  /* what it has heard of, and goes by */
     bool is_withheld; /* the reply: the leader is to give it */
-    bool is_doubted;  /* replicas contradicted each other: no leader is to be believed alone */
+    bool is_doubted;  /* replicas contradicted each other */
+    bool is_patient;  /* young enough to ask again what an answer has left open */
     uint8_t tries;
     enum inquiry_state state;
     uint64_t began_ms;
     uint64_t asked_ms; /* RESTING: when it is to be asked again */
     struct read_moment moment;
+    uint64_t outvoted; /* is_doubted: the node that a majority contradicts; 0: not known */
     uint64_t provider; /* whose reply is the answer; 0: our own replica's */
 
     struct level_read *first, *last; /* owned */
@@ -136,7 +137,7 @@ static inline struct quorum_said *inquiry_said(const struct inquiry *inquiry,
 {
     return &inquiry->said[(size_t)read->at * inquiry->config.members_count + member];
 }
-/* The reads that are left go to the leader, in order. */
+/* The reads that are left go to the leader, in order; they fail if that is doubted. */
 void inquiry_to_leader(struct quorum *quorum, struct inquiry *inquiry);
 void group_to_leader(struct quorum *quorum, struct asked_group *group);
 /* The read has been answered, and is out of its list. */
@@ -148,6 +149,8 @@ void inquiry_free(struct quorum *quorum, struct inquiry *inquiry);
 
 /* Answers what can be answered of a group by now. */
 void group_settle(struct quorum *quorum, struct asked_group *group);
+/* Replicas have contradicted each other, and the leader may be the wrong one. */
+bool inquiry_doubts_leader(const struct quorum *quorum, const struct inquiry *inquiry);
 /* Why an inquiry is not answered, for its asker. */
 void inquiry_reason(const struct quorum *quorum, const struct inquiry *inquiry, char *text,
                     size_t size);

@@ -2,7 +2,8 @@
  * quorum_settle.c — see quorum_internal.h.
  *
  * A read is answered when the replica whose reply it is has applied as much as the watermark says,
- * and a majority gives the same reply, or stands somewhere else in the same history.
+ * and a majority gives the same reply, or stands somewhere else in the same history.  Once a replica
+ * contradicts it, only the same reply counts.
  */
 #include "request/quorum_internal.h"
 
@@ -46,17 +47,41 @@ static bool is_compared(const struct inquiry *inquiry, uint32_t member)
     return inquiry->ends[member].is_said && inquiry->voters[member].holds;
 }
 
-/* Who of the members agrees. */
+static enum quorum_verdict verdict_of(const struct inquiry *inquiry, const struct level_read *read,
+                                      const struct candidate *candidate, uint32_t member)
+{
+    if (!inquiry->ends[member].is_said) {
+        return QUORUM_OPEN;
+    }
+    if ((int)member == candidate->member) {
+        return QUORUM_SAME;
+    }
+    enum quorum_verdict verdict =
+        is_compared(inquiry, member)
+            ? quorum_compare(&candidate->said, inquiry_said(inquiry, read, member))
+            : QUORUM_EXCUSED;
+    /* A replica that stays behind must not keep the others from answering. */
+    bool is_excused = !inquiry->is_patient && !MUTANT(MUT_LAGGARD_BLOCKS);
+    return verdict == QUORUM_OPEN && is_excused ? QUORUM_EXCUSED : verdict;
+}
+
+/* Which of the members agree. */
 static enum raft_tally agreement(const struct inquiry *inquiry, const struct level_read *read,
                                  const struct candidate *candidate,
                                  enum raft_vote votes[RAFT_PEERS_MAX])
 {
+    enum quorum_verdict verdicts[RAFT_PEERS_MAX];
+    bool is_contested = false;
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
-        votes[i] = inquiry->ends[i].is_said ? RAFT_VOTE_GRANTED : RAFT_VOTE_MISSING;
-        if ((int)i != candidate->member && is_compared(inquiry, i) &&
-            quorum_contradicts(&candidate->said, inquiry_said(inquiry, read, i))) {
-            votes[i] = RAFT_VOTE_REJECTED;
-        }
+        verdicts[i] = verdict_of(inquiry, read, candidate, i);
+        is_contested |= verdicts[i] == QUORUM_CONTRADICTS;
+    }
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        bool agrees =
+            verdicts[i] == QUORUM_SAME || (verdicts[i] == QUORUM_EXCUSED && !is_contested);
+        votes[i] = agrees                              ? RAFT_VOTE_GRANTED
+                   : verdicts[i] == QUORUM_CONTRADICTS ? RAFT_VOTE_REJECTED
+                                                       : RAFT_VOTE_MISSING;
     }
     return raft_read_tally(&inquiry->config, votes);
 }
@@ -85,9 +110,12 @@ static uint64_t node_of(const struct quorum *quorum, const struct inquiry *inqui
 }
 
 /* node 0: nobody knows who is wrong. */
-static void doubt(struct quorum *quorum, const struct inquiry *inquiry, uint64_t node)
+static void doubt(struct quorum *quorum, struct inquiry *inquiry, uint64_t node)
 {
     uint64_t now_ms = quorum->ground.consensus->now_ms;
+    bool is_another = inquiry->outvoted != 0 && inquiry->outvoted != node;
+    inquiry->is_doubted = true;
+    inquiry->outvoted = is_another ? 0 : node;
     quorum->stats.contradictions++;
     quorum->doubts += quorum->doubted[inquiry->group] == 0;
     quorum->doubted[inquiry->group] = node + 1;
@@ -99,6 +127,33 @@ static void doubt(struct quorum *quorum, const struct inquiry *inquiry, uint64_t
                   LOG_STR("meaning", "replicas have different values of a key; what a majority has "
                                      "is served"));
     }
+}
+
+bool inquiry_doubts_leader(const struct quorum *quorum, const struct inquiry *inquiry)
+{
+    uint64_t leader = consensus_replica(quorum->ground.consensus, inquiry->group)->leader;
+    return inquiry->is_doubted && (inquiry->outvoted == 0 || inquiry->outvoted == leader) &&
+           !MUTANT(MUT_OUTVOTED_LEADER_ANSWERS);
+}
+
+/* For a better answer.  After a whole heartbeat the leader is asked. */
+static uint32_t patience_ms(const struct consensus *consensus)
+{
+    return consensus->options.heartbeat_ms / 2;
+}
+
+/* A voter that can be reached has not answered, and is not late yet. */
+static bool may_hear_more(const struct quorum *quorum, const struct inquiry *inquiry)
+{
+    const struct consensus *consensus = quorum->ground.consensus;
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        const struct raft_member *member = &inquiry->config.members[i];
+        if (raft_member_votes(member) && !inquiry->voters[i].has_answered &&
+            quorum_peer(quorum, member->node) != NULL) {
+            return consensus->now_ms < inquiry->asked_ms + patience_ms(consensus);
+        }
+    }
+    return false;
 }
 
 /* Everybody who may say something has. */
@@ -135,7 +190,7 @@ static enum outcome answer(struct quorum *quorum, const struct inquiry *inquiry,
 {
     if (UNLIKELY(candidate->reply.size == 0 ||
                  (candidate->gaps != NULL && read->asker.kind != ASKER_CLIENT))) {
-        return OUTCOME_LEADER;
+        return may_hear_more(quorum, inquiry) ? OUTCOME_WAITS : OUTCOME_LEADER; /* is it right? */
     }
     if (inquiry->provider != 0) {
         seen_note(quorum->ground.consensus, &read->asker, inquiry->group, candidate->said.applied);
@@ -146,15 +201,21 @@ static enum outcome answer(struct quorum *quorum, const struct inquiry *inquiry,
     return OUTCOME_DONE;
 }
 
-static void answer_contradiction(struct quorum *quorum, const struct inquiry *inquiry,
-                                 const struct level_read *read, uint64_t node)
+static void contradiction_write(const struct quorum *quorum, const struct inquiry *inquiry,
+                                uint64_t node, char *text, size_t size)
 {
-    char text[256];
-    (void)snprintf(text, sizeof(text),
+    (void)snprintf(text, size,
                    "CLUSTERDOWN replicas of partition %u contradict each other: %s%s. Nothing is "
                    "answered before that is repaired",
                    inquiry->group, node != 0 ? "the others have another value than " : "",
                    node != 0 ? name_of(quorum, node) : "no majority has the same value");
+}
+
+static void answer_contradiction(struct quorum *quorum, const struct inquiry *inquiry,
+                                 const struct level_read *read, uint64_t node)
+{
+    char text[256];
+    contradiction_write(quorum, inquiry, node, text, sizeof(text));
     quorum->stats.failed++;
     answer_error(&quorum->ground.shard->answers, &read->asker, read->command, text);
 }
@@ -166,13 +227,14 @@ static void answer_contradiction(struct quorum *quorum, const struct inquiry *in
 static enum outcome look_for_truth(struct quorum *quorum, struct inquiry *inquiry,
                                    const struct level_read *read, int wrong)
 {
-    uint64_t now_ms = quorum->ground.consensus->now_ms;
-    uint64_t late_ms = inquiry->asked_ms + quorum->ground.consensus->options.heartbeat_ms / 2;
     inquiry->is_doubted = true;
-    if (!all_have_answered(inquiry) && now_ms < late_ms) {
+    if (may_hear_more(quorum, inquiry)) {
         return OUTCOME_WAITS;
     }
     uint64_t trusted = who_is_trusted(inquiry, read);
+    if (trusted == 0 && inquiry->is_patient) {
+        return OUTCOME_AGAIN; /* one that could decide may have been elsewhere in the log */
+    }
     if (trusted == 0) {
         doubt(quorum, inquiry, 0);
         answer_contradiction(quorum, inquiry, read, 0);
@@ -187,11 +249,15 @@ static enum outcome settle_quorum(struct quorum *quorum, struct inquiry *inquiry
                                   const struct level_read *read, struct candidate *candidate)
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
-    if (agreement(inquiry, read, candidate, votes) != RAFT_TALLY_WON &&
-        !MUTANT(MUT_QUORUM_UNCOMPARED)) {
+    bool is_confirmed = agreement(inquiry, read, candidate, votes) == RAFT_TALLY_WON ||
+                        MUTANT(MUT_QUORUM_UNCOMPARED);
+    int wrong = first_rejected(inquiry, votes);
+    if (!is_confirmed && wrong >= 0) {
         return look_for_truth(quorum, inquiry, read, candidate->member);
     }
-    int wrong = first_rejected(inquiry, votes);
+    if (!is_confirmed) {
+        return may_hear_more(quorum, inquiry) ? OUTCOME_WAITS : OUTCOME_AGAIN;
+    }
     if (UNLIKELY(wrong >= 0)) {
         doubt(quorum, inquiry, inquiry->config.members[wrong].node);
     }
@@ -262,7 +328,8 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, const struc
         .member = raft_self_is_voter(replica->raft, &inquiry->config)
                       ? inquiry_find(inquiry, quorum->ground.consensus->options.node)
                       : -1,
-        .said = { value.version, value.digest, replica->applied },
+        .said = { value.version, value.digest, replica->applied, raft_last_term(replica->raft),
+                  raft_last_index(replica->raft), (value.flags & QUORUM_VALUE_SETTLED) != 0 },
         .reply = quorum_is_disputed(quorum, inquiry->group) ? (struct slice){ 0 } : value.reply,
         .shown = value.shown,
         .gaps = value.gaps,
@@ -286,14 +353,15 @@ static enum outcome take_from(const struct inquiry *inquiry, const struct level_
     if (!voter->has_answered) {
         return OUTCOME_WAITS;
     }
+    const struct quorum_said *said = inquiry_said(inquiry, read, (uint32_t)member);
     bool is_there = voter->applied >= mark->index ||
-                    (read->is_settled_there && !raft_log_is_behind(&inquiry->ends[member], mark));
+                    (said->is_settled && !raft_log_is_behind(&inquiry->ends[member], mark));
     if (!voter->holds || !is_there || (read->reply_size == 0 && !inquiry->is_withheld)) {
         return OUTCOME_AGAIN;
     }
     *out = (struct candidate){
         .member = member,
-        .said = *inquiry_said(inquiry, read, (uint32_t)member),
+        .said = *said,
         .reply = slice_make(inquiry->replies.data + read->reply_at, read->reply_size),
         .shown = read->reply_shown,
     };
@@ -358,6 +426,8 @@ static bool may_pass(struct quorum *quorum, struct inquiry *inquiry)
         !raft_watermark(&inquiry->config, inquiry->ends, &mark)) {
         return inquiry->is_all;
     }
+    const struct consensus *consensus = quorum->ground.consensus;
+    inquiry->is_patient = consensus->now_ms < inquiry->began_ms + patience_ms(consensus);
     enum outcome outcome = inquiry_settle(quorum, inquiry, &mark);
     if (outcome == OUTCOME_AGAIN) {
         inquiry_rest(quorum, inquiry, AGAIN_MS);
@@ -416,7 +486,9 @@ void inquiry_reason(const struct quorum *quorum, const struct inquiry *inquiry, 
 {
     char names[160] = "";
     bool is_missing = add_names(quorum, inquiry, names, sizeof(names)) > 0;
-    if (!inquiry->is_all) {
+    if (inquiry_doubts_leader(quorum, inquiry)) {
+        contradiction_write(quorum, inquiry, inquiry->outvoted, text, size);
+    } else if (!inquiry->is_all) {
         (void)snprintf(text, size,
                        "NOQUORUM no majority of the replicas of partition %u answered the read in "
                        "time, and no leader could be reached",

@@ -4,6 +4,7 @@
 #include "request/quorum_value.h"
 
 #include "base/hash.h"
+#include "base/mutant.h"
 #include "command/command_table.h"
 #include "partition/settled.h"
 #include "replication/consensus.h"
@@ -33,7 +34,7 @@ static uint64_t versions_of(const struct shard *shard, const struct replica *rep
 {
     uint32_t count = 0;
     uint64_t versions = 0;
-    if ((command->flags & COMMAND_KEYSPACE) != 0) {
+    if (!command_names_its_keys(command, argc, argv)) {
         return replica->applied;
     }
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk); count++) {
@@ -71,19 +72,30 @@ struct quorum_value quorum_value_of(struct shard *shard, const struct replica *r
     return value;
 }
 
-bool quorum_contradicts(const struct quorum_said *a, const struct quorum_said *b)
+/* The last index of the other's log at which its keys are what it says.  Logs that end in the same
+ * term are the same as far as both reach. */
+static uint64_t holds_until(const struct quorum_said *said, const struct quorum_said *other)
+{
+    bool sees_ahead = said->is_settled && said->last_term == other->last_term;
+    return sees_ahead && !MUTANT(MUT_AHEAD_IS_RIGHT) ? said->last_index : said->applied;
+}
+
+enum quorum_verdict quorum_compare(const struct quorum_said *a, const struct quorum_said *b)
 {
     if (a->version == QUORUM_NOT_READ || b->version == QUORUM_NOT_READ) {
-        return false;
+        return QUORUM_EXCUSED;
     }
     if (a->version == b->version) {
-        return a->digest != b->digest;
-    }
-    if (a->applied == b->applied) {
-        return true;
+        return a->digest == b->digest ? QUORUM_SAME : QUORUM_CONTRADICTS;
     }
     const struct quorum_said *ahead = a->applied > b->applied ? a : b;
     const struct quorum_said *behind = ahead == a ? b : a;
-    bool are_comparable = ahead->version < OF_SEVERAL && behind->version < OF_SEVERAL;
-    return are_comparable && ahead->version != 0 && ahead->version < behind->version;
+    uint64_t until = holds_until(behind, ahead);
+    if (ahead->applied <= until) {
+        return QUORUM_CONTRADICTS;
+    }
+    if (ahead->version != 0 && ahead->version < OF_SEVERAL) { /* the index of its last write */
+        return ahead->version <= until ? QUORUM_CONTRADICTS : QUORUM_EXCUSED;
+    }
+    return behind->is_settled && !MUTANT(MUT_AHEAD_IS_RIGHT) ? QUORUM_OPEN : QUORUM_EXCUSED;
 }

@@ -5,7 +5,9 @@
  *
  *   at the same log index            they have the same versions and replies
  *   with the same version of a key   they have the same reply, whatever they have applied
- *   with different versions          the later version is where more was applied
+ *   with different versions          a write to the key lies between what they have applied
+ *
+ * The replica that is behind can often tell that there is no such write: it holds those entries.
  *
  * The reply itself is compared, run at the asker's clock and with the asker's dice: so it costs
  * each replica what the read costs, whatever its type.  Of a long value, which leaves a gap
@@ -28,10 +30,18 @@ struct quorum_value quorum_value_of(struct shard *shard, const struct replica *r
 /* What one replica said, and up to where it had applied its log. */
 struct quorum_said {
     uint64_t version, digest, applied;
+    uint64_t last_term, last_index; /* of its log */
+    bool is_settled;                /* no entry behind `applied` concerns the read */
 };
 
 /* As a version: the replica did not understand the read. */
 static const uint64_t QUORUM_NOT_READ = UINT64_MAX;
 
-/* One of them has lost or changed something. */
-bool quorum_contradicts(const struct quorum_said *a, const struct quorum_said *b);
+enum quorum_verdict {
+    QUORUM_SAME,
+    QUORUM_EXCUSED,     /* a write explains the difference, or one of them cannot say */
+    QUORUM_OPEN,        /* nothing explains it, but one of them lacks the entries that might */
+    QUORUM_CONTRADICTS, /* one of them has lost or changed something */
+};
+
+enum quorum_verdict quorum_compare(const struct quorum_said *a, const struct quorum_said *b);

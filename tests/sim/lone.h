@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "config/config.h"
 #include "io/io_sim.h"
+#include "network/reply_check.h"
 #include "node/node.h"
 
 #include "../unit/test.h"
@@ -96,12 +97,7 @@ static inline bool is_whole(struct buffer *answer)
 {
     buffer_append(answer, "", 1); /* ends the text, and does not count */
     answer->size -= 1;
-    const char *line = strchr(answer->data, '\n');
-    if (line == NULL || answer->data[0] != '$') {
-        return line != NULL;
-    }
-    size_t head = (size_t)(line - answer->data) + 1;
-    return answer->data[1] == '-' || answer->size == head + strtoul(answer->data + 1, NULL, 10) + 2;
+    return reply_value_size(buffer_slice(answer)) > 0 || strcmp(answer->data, "$-1\r\n") == 0;
 }
 
 /* Runs the world for so long, or until the client has an answer. */

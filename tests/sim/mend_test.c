@@ -46,6 +46,56 @@ TEST(quorum_outvotes_the_node_that_is_asked)
     }
 }
 
+/* Followers learn later than the leader that a write is committed.  That it has applied more does
+ * not make a key look deleted. */
+TEST(quorum_outvotes_a_leader_that_is_ahead)
+{
+    for (uint64_t seed = 10; seed < 12; seed++) {
+        struct several nodes = filled(seed, 3);
+        put_off_comparing(&nodes);
+        drop(&nodes, nodes.leader, "k");
+        halt_followers(&nodes, true);
+        CHECK(begins(ASK(nodes.leader, "INCR", "{k}n"), ":1"));
+        CHECK(replica_on(&nodes, nodes.first)->applied < replica_on(&nodes, nodes.leader)->applied);
+        CHECK(begins(ASK(nodes.leader, "CONSISTENCY", "QUORUM"), "+OK"));
+        CHECK(seed == 10 ? begins(ASK(nodes.leader, "GET", "k"), RIGHT)
+                         : begins(ASK(nodes.leader, "EXISTS", "k", "{k}other"), ":2"));
+        halt_followers(&nodes, false);
+        wait_ms(&nodes, 1000);
+        end_all_right(&nodes);
+    }
+}
+
+/* The only other replica that answers lacks the deletion, and nobody leads who could send it. */
+TEST(quorum_believes_a_deletion_that_nobody_can_confirm)
+{
+    struct several nodes = filled(12, 3);
+    block(&nodes, nodes.leader, nodes.second);
+    CHECK(begins(ASK(nodes.leader, "DEL", "k"), ":1"));
+    wait_ms(&nodes, 100);
+    cut_off(&nodes, nodes.leader);
+    uint64_t term = replica_on(&nodes, nodes.first)->term;
+    CHECK(begins(ASK(nodes.first, "GET", "k", "QUORUM"), "$-1"));
+    CHECK_EQ(replica_on(&nodes, nodes.first)->term, term);
+    several_free(&nodes);
+}
+
+/* A reply that is too large for a comparison is the leader's to give, unless that is wrong. */
+TEST(quorum_leaves_no_large_reply_to_a_wrong_leader)
+{
+    for (uint64_t seed = 13; seed < 15; seed++) {
+        struct several nodes = filled(seed, 4);
+        struct machine *asked = seed == 13 ? nodes.leader : nodes.outsider;
+        CHECK(begins(ASK(nodes.leader, "SETRANGE", "{k}large", "1100000", "x"), ":"));
+        put_off_comparing(&nodes);
+        drop(&nodes, nodes.leader, "{k}large");
+        CHECK(begins(ASK(asked, "GET", "{k}large", "QUORUM"), "-CLUSTERDOWN"));
+        wait_ms(&nodes, 2000);
+        CHECK(strncmp(ASK(asked, "GET", "{k}large", "QUORUM"), "$1100001\r\n", 10) == 0);
+        end_all_right(&nodes);
+    }
+}
+
 TEST(all_names_who_differs_and_who_is_silent)
 {
     struct several nodes = filled(2, 3);
@@ -106,6 +156,23 @@ TEST(one_against_one_is_refused_until_the_third_is_back)
         wait_ms(&nodes, 10000);
         end_all_right(&nodes);
     }
+}
+
+/* What a node asked while it led may come late. */
+TEST(only_the_leader_ends_a_dispute)
+{
+    struct several nodes = filled(15, 3);
+    cut_off(&nodes, nodes.second);
+    drop(&nodes, nodes.first, "k");
+    wait_ms(&nodes, 10000);
+    char bytes[VERIFY_LOOK_BYTES];
+    verify_look_write(&(struct verify_look){ .id = 1, .group = nodes.partition }, bytes);
+    struct peer_event late = { .frame_kind = PEER_FRAME_VERIFY_LOOK,
+                               .number = verify_self(nodes.second->minidb->cluster.verify),
+                               .body = slice_make(bytes, sizeof(bytes)) };
+    CHECK(verify_on_frame(nodes.leader->minidb->cluster.verify, &late));
+    check_refused(nodes.leader);
+    several_free(&nodes);
 }
 
 TEST(an_operator_decides_one_dispute_and_not_the_next)

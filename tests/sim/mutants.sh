@@ -64,6 +64,13 @@ declare -A unit=(
     [MUT_MEND_EARLY]=../sim/mend_test
     [MUT_MEND_SENDS_DAMAGE]=../sim/mend_test
     [MUT_COMPARE_SUMS_ALONE]=../sim/mend_test
+    [MUT_AHEAD_IS_RIGHT]=../sim/mend_test
+    [MUT_LAGGARD_BLOCKS]=../sim/mend_test
+    [MUT_OUTVOTED_LEADER_ANSWERS]=../sim/mend_test
+    [MUT_DISPUTE_BY_ANYBODY]=../sim/mend_test
+    # The simulator's clients send a few commands only.
+    [MUT_MOVE_UNSEEN]=../sim/levels_test
+    [MUT_PATTERNS_UNSEEN]=../sim/levels_test
     [MUT_SCRUB_ASKS_NOBODY]=../sim/scrub_fetch_test
     [MUT_SCRUB_ASKER_UNHEARD]=../sim/scrub_fetch_test
     [MUT_LATE_SUCCESSOR_FORGOTTEN]=../sim/handover_test

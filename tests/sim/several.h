@@ -90,13 +90,33 @@ static inline void several_free(const struct several *nodes)
     sim_world_free(nodes->world);
 }
 
-/* From the other nodes, until sim_net_heal. */
+/* Both ways, until sim_net_heal. */
+static inline void block(const struct several *nodes, const struct machine *one,
+                         const struct machine *other)
+{
+    sim_net_block(nodes->world, one->node, other->node, true);
+    sim_net_block(nodes->world, other->node, one->node, true);
+}
+
+/* From the other nodes. */
 static inline void cut_off(const struct several *nodes, const struct machine *machine)
 {
     for (uint32_t i = 0; i < nodes->count; i++) {
         if (nodes->machines[i] != machine) {
-            sim_net_block(nodes->world, machine->node, nodes->machines[i]->node, true);
-            sim_net_block(nodes->world, nodes->machines[i]->node, machine->node, true);
+            block(nodes, machine, nodes->machines[i]);
+        }
+    }
+}
+
+/* Followers apply nothing more; or they go on.  A comparison of replicas lets them go on, too. */
+static inline void halt_followers(const struct several *nodes, bool halts)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        struct shard *shard = &nodes->machines[i]->minidb->shard;
+        for (uint32_t partition = 0; partition < shard->keyspace.count; partition++) {
+            struct replica *replica = consensus_replica(shard->consensus, partition);
+            replica->halt_index = halts && !replica_is_leader(replica) ? replica->applied : 0;
+            consensus_touch(shard->consensus, replica);
         }
     }
 }
