@@ -115,6 +115,21 @@ TEST(rows_are_sound)
     CHECK(command_by_opcode(UINT64_MAX) == NULL);
 }
 
+/* A write goes where its keys are.  One without any is routed by name, and a new one has to be. */
+TEST(only_flushes_go_to_every_partition)
+{
+    for (uint32_t i = 0; i < command_rows(); i++) {
+        const struct command *command = command_at(i);
+        bool is_flush =
+            strcmp(command->name, "flushall") == 0 || strcmp(command->name, "flushdb") == 0;
+        CHECK_EQ(command->spread == SPREAD_EVERYWHERE, is_flush);
+        bool has_keys = command->first_key > 0 || (command->flags & COMMAND_MOVABLE_KEYS) != 0;
+        if ((command->flags & COMMAND_WRITE) != 0 && !has_keys) {
+            CHECK(is_flush || strcmp(command->name, "swapdb") == 0);
+        }
+    }
+}
+
 /* Compares the keys, which are one letter each. */
 static bool has_keys(const char *line, const char *expected)
 {
