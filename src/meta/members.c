@@ -11,8 +11,7 @@
  *            (cluster/confchange.h), u8 count, members in the order in which they joined,
  *            u8 count, u64 settings, u8 count, (u64 number, u64 incarnation) of the removed
  *
- * Format 2 had neither weight nor state, settings nor removed ones, and is read as if all were
- * ACTIVE and of weight 1.  A member's number is not written: it follows from its id.
+ * A member's number is not written: it follows from its id.
  */
 #include "meta/members.h"
 
@@ -24,9 +23,7 @@
 
 enum {
     MEMBERS_FORMAT = 3,
-    MEMBERS_FORMAT_OLD = 2,
-    MEMBER_OLD_BYTES = 8 + 2 + 2 + 2, /* behind the texts */
-    MEMBER_FIXED_BYTES = MEMBER_OLD_BYTES + 1 + 1,
+    MEMBER_FIXED_BYTES = 8 + 2 + 2 + 2 + 1 + 1, /* behind the texts */
     MEMBER_BYTES_MAX = 3 * (1 + MEMBER_TEXT_MAX) + MEMBER_FIXED_BYTES,
     SETTINGS_CHANGE_HEADER_BYTES = 1 + 1,
     SETTING_VALUE_BYTES = 1 + 8,
@@ -44,7 +41,7 @@ _Static_assert(RING_WEIGHT_MAX <= UINT8_MAX, "a weight fits");
 static const uint64_t NUMBER_SEED = UINT64_C(0x6d656d6265727331);
 
 static char *member_write(const struct member *member, char *to);
-static bool member_read(struct slice *left, unsigned format, struct member *out);
+static bool member_read(struct slice *left, struct member *out);
 static void member_change(struct members *members, enum member_change change,
                           const struct member *member);
 static void member_add(struct members *members, const struct member *member);
@@ -149,24 +146,17 @@ void members_change_encode(enum member_change change, const struct member *membe
     out->size += (size_t)(end - start);
 }
 
-static bool format_is_known(unsigned format)
-{
-    return format == MEMBERS_FORMAT || format == MEMBERS_FORMAT_OLD;
-}
-
 bool members_change_decode(struct slice body, enum member_change *out_change,
                            struct member *out_member)
 {
-    unsigned format = body.size < 2 ? 0 : (unsigned char)body.data[0];
-    if (!format_is_known(format)) {
+    if (body.size < 2 || body.data[0] != MEMBERS_FORMAT) {
         return false;
     }
     unsigned change = (unsigned char)body.data[1];
-    unsigned last = format == MEMBERS_FORMAT_OLD ? MEMBER_REMOVE : MEMBER_REPLACE;
     struct slice left = slice_make(body.data + 2, body.size - 2);
     *out_change = (enum member_change)change;
-    if (change < MEMBER_ADD || change > last || change == MEMBER_SETTING ||
-        !member_read(&left, format, out_member)) {
+    if (change < MEMBER_ADD || change > MEMBER_REPLACE || change == MEMBER_SETTING ||
+        !member_read(&left, out_member)) {
         return false;
     }
     const char *predecessor = change == MEMBER_REPLACE ? take(&left, 8) : NULL;
@@ -411,14 +401,13 @@ static bool text_read(struct slice *left, char out[MEMBER_TEXT_MAX])
     return true;
 }
 
-static bool member_read(struct slice *left, unsigned format, struct member *out)
+static bool member_read(struct slice *left, struct member *out)
 {
-    bool is_old = format == MEMBERS_FORMAT_OLD;
     *out = (struct member){ .number = 0 };
     if (!text_read(left, out->id) || !text_read(left, out->host) || !text_read(left, out->zone)) {
         return false;
     }
-    const char *rest = take(left, is_old ? MEMBER_OLD_BYTES : MEMBER_FIXED_BYTES);
+    const char *rest = take(left, MEMBER_FIXED_BYTES);
     if (rest == NULL || out->id[0] == '\0') {
         return false;
     }
@@ -427,8 +416,8 @@ static bool member_read(struct slice *left, unsigned format, struct member *out)
     out->cluster_port = load_u16(rest + 8);
     out->port = load_u16(rest + 10);
     out->slot_port = load_u16(rest + 12);
-    out->weight = is_old ? 1 : (uint8_t)rest[14];
-    out->state = is_old ? MEMBER_ACTIVE : (uint8_t)rest[15];
+    out->weight = (uint8_t)rest[14];
+    out->state = (uint8_t)rest[15];
     return out->incarnation != 0 && out->weight >= 1 && out->weight <= RING_WEIGHT_MAX &&
            out->state >= MEMBER_ACTIVE && out->state <= MEMBER_DOWN;
 }
@@ -504,11 +493,9 @@ bool members_decode(struct members *members, struct slice bytes)
 {
     struct members found = { .count = 0 };
     const char *head = take(&bytes, MEMBERS_HEADER_BYTES);
-    unsigned format = head != NULL ? (unsigned char)head[0] : 0;
-    if (!format_is_known(format)) {
+    if (head == NULL || head[0] != MEMBERS_FORMAT) {
         return false;
     }
-    settings_default(&found.settings);
     found.epoch = load_u64(head + 1);
     found.index = load_u64(head + 9);
     found.term = load_u64(head + 17);
@@ -523,14 +510,11 @@ bool members_decode(struct members *members, struct slice bytes)
         return false;
     }
     for (uint32_t i = 0; i < found.count; i++) {
-        if (!member_read(&bytes, format, &found.items[i])) {
+        if (!member_read(&bytes, &found.items[i])) {
             return false;
         }
     }
-    if (format == MEMBERS_FORMAT && !tail_read(&bytes, &found)) {
-        return false;
-    }
-    if (bytes.size != 0 || !members_are_sane(&found)) {
+    if (!tail_read(&bytes, &found) || bytes.size != 0 || !members_are_sane(&found)) {
         return false;
     }
     *members = found;

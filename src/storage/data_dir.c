@@ -15,7 +15,7 @@
  *   244 u32 size and 248 u32 CRC-32C of the members   252 u32 CRC-32C of bytes 0..251
  *   256 the members
  *
- * Format 1 ended at 256, with zeros from 144 on; formats 2 and 3 had zeros from 192 on.
+ * Format 3, that of the first release, has zeros from 192 on.
  *
  * Invariant: after data_dir_write has returned 0 both copies are valid (the first time, and after
  * one was found damaged, both are written).
@@ -229,7 +229,7 @@ static int64_t lock_take(struct data_dir *dir)
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Format 2 and above; false when what is there cannot be right. */
+/* False when what is there cannot be right. */
 static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_t size)
 {
     uint32_t members_size = load_u32(from + 244);
@@ -263,7 +263,7 @@ static struct copy copy_decode(const char *from, int64_t size)
     }
     copy.generation = load_u64(from + 16);
     uint32_t format = load_u32(from + 8);
-    if (format > DATA_DIR_FORMAT) {
+    if (format < DATA_DIR_FORMAT_FIRST || format > DATA_DIR_FORMAT) {
         copy.check = COPY_TOO_NEW;
         return copy;
     }
@@ -282,7 +282,7 @@ static struct copy copy_decode(const char *from, int64_t size)
     copy.birth = load_u64(from + 208);
     memcpy(copy.meta.cluster_id, from + 64, sizeof(copy.meta.cluster_id));
     memcpy(copy.meta.node_id, from + 80, DATA_DIR_ID_MAX);
-    if (format == 1 || cluster_decode(&copy.meta, from, (uint64_t)size)) {
+    if (cluster_decode(&copy.meta, from, (uint64_t)size)) {
         copy.check = COPY_GOOD;
     }
     return copy;
@@ -360,7 +360,9 @@ static enum data_dir_result judge(struct data_dir *dir, struct data_dir_meta *me
     for (unsigned i = 0; i < COPIES; i++) {
         const struct copy *copy = &dir->copies[i];
         if (copy->check == COPY_TOO_NEW) {
-            (void)snprintf(detail, detail_size, "%s was written in a later format", COPY_NAMES[i]);
+            (void)snprintf(detail, detail_size,
+                           "%s was written in a later format, or before the first release",
+                           COPY_NAMES[i]);
             return DATA_DIR_TOO_NEW;
         }
         if (copy->check == COPY_GOOD && (best == NULL || copy->generation > best->generation)) {

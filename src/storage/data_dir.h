@@ -28,8 +28,8 @@ struct io;
 enum {
     DATA_DIR_ID_MAX = 64,
     DATA_DIR_COPIES = 2,
-    DATA_DIR_FORMAT = 4, /* 1 knew no cluster; read as not clustered.  2: an older list of members,
-                            which members.h reads.  3: the incarnation was the identity */
+    DATA_DIR_FORMAT = 4,
+    DATA_DIR_FORMAT_FIRST = 3, /* of the first release; its incarnation is the identity */
     DATA_DIR_BOOT_MAX = 40,
     DATA_DIR_MEMBERS_BYTES_MAX = 4096,
 };
@@ -68,7 +68,7 @@ enum data_dir_result {
     DATA_DIR_EXISTING, /* `meta` is filled in */
     DATA_DIR_LOCKED,   /* another process has it */
     DATA_DIR_DAMAGED,  /* both copies bad, or data files without any copy */
-    DATA_DIR_TOO_NEW,  /* written by a later format */
+    DATA_DIR_TOO_NEW,  /* in a format that this build does not read */
     DATA_DIR_ERROR,    /* `error` < 0 */
 };
 

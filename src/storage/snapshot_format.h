@@ -25,7 +25,7 @@
 #include "storage/snapshot.h"
 
 enum {
-    SNAPSHOT_FORMAT = 2, /* 1 had no aux; read as one of size 0 */
+    SNAPSHOT_FORMAT = 2,
     SNAPSHOT_HEADER_BYTES = 88,
     SNAPSHOT_FRAME_BYTES = 32,
     SNAPSHOT_FOOTER_BYTES = 56,

@@ -1,9 +1,8 @@
 /*
  * fuzz_members.c — the list of members, and changes of it, made of anything.
  *
- * A list that is read is written back byte for byte (one of the format before: the same list).  A
- * change is refused, or leaves a list that is whole: it can be written and read, and somebody in it
- * is ACTIVE.
+ * A list that is read is written back byte for byte.  A change is refused, or leaves a list that is
+ * whole: it can be written and read, and somebody in it is ACTIVE.
  */
 #include "meta/members.h"
 
@@ -18,7 +17,7 @@ static void again(const struct members *members, struct slice bytes)
     struct buffer twice = { 0 };
     members_encode(members, &out);
     ASSERT(out.size <= MEMBERS_BYTES_MAX);
-    ASSERT(bytes.size == 0 || bytes.data[0] == 2 || slice_equal(buffer_slice(&out), bytes));
+    ASSERT(bytes.size == 0 || slice_equal(buffer_slice(&out), bytes));
     ASSERT(members_decode(&read, buffer_slice(&out)));
     members_encode(&read, &twice);
     ASSERT(slice_equal(buffer_slice(&out), buffer_slice(&twice)));

@@ -473,52 +473,6 @@ TEST(settings_change_together)
     buffer_free(&body);
 }
 
-/* What the version before wrote: docs/FORMATS.md, format 2. */
-TEST(the_format_before_is_read)
-{
-    static const char member[] = "\1a\x8"
-                                 "10.0.0.1\2z1\xb\0\0\0\0\0\0\0\x41\x1f\x59\x1b\0\0";
-    struct member self = make("a", 11);
-    struct members members;
-    struct buffer bytes = { 0 };
-    char head[27] = { 2, 7 };
-    char config[2 + 17];
-    members_found(&members, &self);
-    size_t config_size = raft_config_encode(&members.config, config);
-    head[25] = (char)config_size;
-    buffer_append(&bytes, head, sizeof(head));
-    buffer_append(&bytes, config, config_size);
-    buffer_append_byte(&bytes, 1);
-    buffer_append(&bytes, member, sizeof(member) - 1);
-    struct members decoded;
-    CHECK(members_decode(&decoded, buffer_slice(&bytes)));
-    CHECK_EQ(decoded.epoch, 7);
-    CHECK_EQ(decoded.count, 1);
-    CHECK_EQ(decoded.items[0].weight, 1);
-    CHECK_EQ(decoded.items[0].state, MEMBER_ACTIVE);
-    CHECK_EQ(decoded.items[0].incarnation, 11);
-    CHECK_EQ(decoded.items[0].cluster_port, 8001);
-    CHECK(strcmp(decoded.items[0].host, "10.0.0.1") == 0);
-    CHECK_EQ(decoded.settings.values[SETTING_REPLICATION_FACTOR], 0);
-    for (size_t cut = 0; cut < bytes.size; cut++) {
-        CHECK(!members_decode(&decoded, slice_make(bytes.data, cut)));
-    }
-    buffer_free(&bytes);
-
-    static const char added[] = { 2, MEMBER_ADD };
-    static const char moved[] = { 2, MEMBER_STATE };
-    struct buffer body = { 0 };
-    buffer_append(&body, added, sizeof(added));
-    buffer_append(&body, member, sizeof(member) - 1);
-    body.data[3] = 'b';
-    CHECK(members_apply(&members, buffer_slice(&body), 1, 1));
-    CHECK_EQ(members.count, 2);
-    CHECK_EQ(members.items[1].weight, 1);
-    memcpy(body.data, moved, sizeof(moved)); /* it had no such change */
-    CHECK(!members_apply(&members, buffer_slice(&body), 2, 1));
-    buffer_free(&body);
-}
-
 /* ── targets ─────────────────────────────────────────────────────────────────────────────────── */
 
 TEST(one_voter_until_there_are_three)

@@ -126,32 +126,24 @@ TEST(every_other_size)
     disk_free(disk);
 }
 
-/* As it was written before there were clusters. */
-TEST(format_one)
+/* Refused, and not taken for damage. */
+TEST(formats_of_no_release)
 {
-    struct disk *disk = disk_new();
-    char bytes[256] = "MinMETA\n";
-    bytes[8] = 1;
-    store_u32(bytes + 12, sizeof(bytes));
-    store_u64(bytes + 16, 9);
-    store_u64(bytes + 24, 0x1234);
-    store_u32(bytes + 40, 256);
-    store_u32(bytes + 44, 1);
-    memcpy(bytes + 80, "old", 3);
-    store_u32(bytes + 252, crc32c(0, bytes, 252));
-    disk_put(disk, "d/meta-a", slice_make(bytes, sizeof(bytes)));
-    disk_put(disk, "d/meta-b", slice_make(bytes, sizeof(bytes)));
-    struct data_dir_meta meta;
-    struct data_dir *dir = NULL;
-    CHECK_EQ(open_dir(disk, true, &meta, &dir), DATA_DIR_EXISTING);
-    CHECK(strcmp(meta.node_id, "old") == 0);
-    CHECK_EQ(meta.identity, 0x1234);
-    CHECK(meta.clean && !meta.is_clustered);
-    CHECK_EQ(meta.members_size, 0);
-    CHECK_EQ(meta.incarnation, meta.identity);
-    CHECK(!data_dir_is_copied(dir)); /* it does not say */
-    data_dir_close(dir);
-    disk_free(disk);
+    static const uint32_t formats[] = { 1, 2, DATA_DIR_FORMAT + 1 };
+    for (unsigned i = 0; i < 3; i++) {
+        struct disk *disk = disk_new();
+        char bytes[256] = "MinMETA\n";
+        store_u32(bytes + 8, formats[i]);
+        store_u32(bytes + 12, sizeof(bytes));
+        store_u32(bytes + 252, crc32c(0, bytes, 252));
+        disk_put(disk, "d/meta-a", slice_make(bytes, sizeof(bytes)));
+        disk_put(disk, "d/meta-b", slice_make(bytes, sizeof(bytes)));
+        struct data_dir_meta meta;
+        struct data_dir *dir = NULL;
+        CHECK_EQ(open_dir(disk, true, &meta, &dir), DATA_DIR_TOO_NEW);
+        data_dir_close(dir);
+        disk_free(disk);
+    }
 }
 
 /* The same bytes in files that were made later: one copy of the two, or both. */
