@@ -539,6 +539,9 @@ static void word_note(struct quorum *quorum, struct inquiry *inquiry, uint32_t m
         .index = word->index,
         .commit = word->commit,
     };
+    if (inquiry->provider == 0) {
+        quorum_fetch_inquiry(quorum, inquiry);
+    }
     group_touch(quorum, group_of(quorum, inquiry->group, inquiry->is_all));
 }
 
@@ -603,6 +606,7 @@ bool quorum_on_frame(struct quorum *quorum, const struct peer_event *event, bool
                   LOG_U64("node", event->number), LOG_U64("kind", event->frame_kind));
         peers_close(quorum->ground.peers, event->link);
     }
+    quorum_fetch_run(quorum);
     settle_touched(quorum);
     return true;
 }

@@ -4,6 +4,7 @@
  *   quorum.c         keeping reads, asking, hearing, and when to give up
  *   quorum_settle.c  whether a read can be answered, and by whom
  *   quorum_voter.c   what this node says when others ask
+ *   quorum_fetch.c   memory, ahead of both
  *
  * Reads of one partition that come in one turn share an inquiry: one question to each voter.
  *
@@ -107,9 +108,11 @@ struct quorum {
     bool may_count;
     uint64_t look_ms; /* all inquiries are to be looked at then */
 
-    struct command_args args; /* scratch */
-    struct buffer captured;   /* scratch: a reply */
-    struct buffer answers;    /* scratch: to the questions of another node */
+    struct command_args args;                 /* scratch */
+    struct buffer captured;                   /* scratch: a reply */
+    struct buffer answers;                    /* scratch: to the questions of another node */
+    struct kv_wanted wanted[KV_PREFETCH_MAX]; /* scratch: keys that are to be fetched */
+    uint32_t wanted_count;
     struct quorum_stats stats;
     uint64_t logged_ms;
     uint64_t *doubted; /* owned, by partition: node + 1; 0: none */
@@ -161,3 +164,11 @@ void inquiry_reason(const struct quorum *quorum, const struct inquiry *inquiry, 
 bool quorum_is_disputed(const struct quorum *quorum, uint32_t partition);
 /* Answers the questions in a frame; false: malformed. */
 MUST_USE bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body);
+
+/* ── quorum_fetch.c ──────────────────────────────────────────────────────────────────────────── */
+
+/* Its reads are about to run here.  quorum_fetch_run has to follow in the same turn. */
+void quorum_fetch_inquiry(struct quorum *quorum, const struct inquiry *inquiry);
+void quorum_fetch_run(struct quorum *quorum);
+/* Fetches for the first of these questions; returns how many bytes follow those. */
+size_t quorum_fetch_questions(struct quorum *quorum, struct slice questions);

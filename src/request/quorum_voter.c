@@ -101,8 +101,12 @@ bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body)
     struct read_moment moment = { load_u64(body.data), load_u64(body.data + 8) };
     body = slice_make(body.data + QUORUM_ASK_HEAD_BYTES, body.size - QUORUM_ASK_HEAD_BYTES);
     out->size = 0;
+    size_t unfetched = body.size;
     while (body.size > 0) {
         struct quorum_question question;
+        if (body.size <= unfetched) {
+            unfetched = quorum_fetch_questions(quorum, body);
+        }
         if (!quorum_question_read(&body, &question) || question.group >= quorum->partitions) {
             return false;
         }
