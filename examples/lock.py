@@ -63,7 +63,7 @@ class Ledger:
 def main() -> None:
     client = redis.Redis(port=int(sys.argv[1]) if len(sys.argv) > 1 else 7001)
     ledger = Ledger()
-    slow = Lock(client, "ledger", hold_ms=200)
+    slow = Lock(client, "ledger", hold_ms=1000)
     quick = Lock(client, "ledger")
     print("slow takes the lock:", slow.acquire())
     print("quick has to wait:", not quick.acquire())

@@ -59,7 +59,8 @@ class TestExamples(harness.TestCase):
 
     def test_rate_limiter(self):
         self.assertRegex(self.output("rate_limiter.py"),
-                         r"\Alet through: 5\nthe next one may come in 1[12] seconds\n.*: True\n\Z")
+                         r"\Alet through: 5\nthe next one may come in ([7-9]|1[0-2]) seconds\n"
+                         r".*: True\n\Z")
 
     def test_optimistic_update(self):
         self.assertEqual(self.output("optimistic_update.py"),

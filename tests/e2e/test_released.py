@@ -113,7 +113,9 @@ class Cluster(DirectoryCase):
         for node in nodes.nodes:
             with wire.Client(node.port) as client:
                 self.assertEqual(released.read_keys(client), was["keys"])
-                # Each replica by itself has it all, too, when it has heard of the last entries.
+            # Each replica by itself has it all, too, when it has heard of the last entries.  Of a
+            # connection that has seen more, the leader would answer.
+            with wire.Client(node.port) as client:
                 self.assertEqual(client.call("CONSISTENCY", "ANY"), b"OK")
                 cluster.await_true(f"the replicas of n{node.number} are whole", lambda:
                                    released.read_keys(client) == was["keys"])

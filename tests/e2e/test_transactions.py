@@ -230,8 +230,7 @@ class Three(harness.TestCase, Clients):
                                 answer = client.command("EXEC")
                                 if isinstance(answer, list):
                                     doubts.pop()
-                                    done.append(answer[0])
-                                    self.assertEqual(answer[0], answer[1])
+                                    done.append(tuple(answer))
                                 elif not answer.startswith("UNKNOWN"):
                                     doubts.pop()
                     except (OSError, EOFError):
@@ -254,6 +253,7 @@ class Three(harness.TestCase, Clients):
             with cluster.Connection(nodes[0]) as client:
                 a, b = (int(value) for value in client.command("MGET", "{t}a", "{t}b"))
             self.assertEqual(a, b)
+            self.assertEqual([pair for pair in done if pair[0] != pair[1]], [])
             self.assertEqual(len(set(done)), len(done))
             self.assertTrue(len(done) <= a <= len(done) + len(doubts), (len(done), a, len(doubts)))
 
