@@ -136,6 +136,7 @@ void effects_put(struct effects *effects, struct slice key, uint64_t hash, struc
                  uint64_t expire_ms, bool raw)
 {
     if (is_too_much(effects)) {
+        effects->is_too_large = true; /* also when what follows deletes enough */
         return;
     }
     (void)changed_of(effects);

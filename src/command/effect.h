@@ -31,7 +31,7 @@ struct effects {
     const struct keyspace *keyspace; /* what was there; borrowed */
     struct kv *changed;              /* owned: keys as they will be; NULL: none */
     struct kv *gone;                 /* owned: keys that will not be there; NULL: none */
-    bool is_too_large;               /* a collection is, for the log */
+    bool is_too_large;               /* something had to be left out */
     uint64_t steps;                  /* numbers what was done: the version of entries in both */
     uint64_t *cleared;               /* owned, by partition: the step that emptied it; NULL: none */
     struct effects_part {
