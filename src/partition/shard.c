@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/varint.h"
+#include "command/calls.h"
 #include "command/command_table.h"
 #include "io/io.h"
 #include "partition/spoiled.h"
@@ -195,9 +196,10 @@ void shard_seal_origin(struct request_origin *origin, const struct command *comm
         return;
     }
     uint64_t digest = hash_key(slice_from(command->name), /* seed= */ 0);
-    /* The calls of an EXEC are prepared by now: in a repetition, EX 10 has become another time. */
-    uint32_t count = command->id == COMMAND_ID_exec ? 1 : argc;
-    for (uint32_t i = 1; i < count; i++) {
+    if (command->id == COMMAND_ID_exec) {
+        digest = exec_digest(argc, argv, digest);
+    }
+    for (uint32_t i = 1; command->id != COMMAND_ID_exec && i < argc; i++) {
         digest = hash_key(argv[i], digest);
     }
     origin->digest = digest | 1ull << 63; /* never 0 */

@@ -127,6 +127,16 @@ class Lone(harness.TestCase, Clients):
             self.assertRegex(str(client.call("EXEC")), "-EXECABORT")
             self.assertIsNone(client.call("GET", "a"))
 
+    def test_what_is_too_much_for_a_moment_is_not_done_in_part(self) -> None:
+        large = [f"large:{i}" for i in range(5)]
+        with harness.Server() as server, wire.Client(server.port) as client:
+            client.call("SET", "a", "value")
+            answers = client.pipeline([
+                ("MULTI",), *(("SETRANGE", key, 8000000, "x") for key in large),
+                ("RENAME", "a", "b"), ("DEL", *large), ("EXEC",)])
+            self.assertIsInstance(answers[-1], wire.Error)
+            self.assertEqual(client.call("MGET", "a", "b"), [b"value", None])
+
     def test_a_rate_limit_cuts_none_in_half(self) -> None:
         words = [("SET", "before", 1), ("SELECT", 3), ("CONSISTENCY", "STRONG"), ("WATCH", "w"),
                  ("MULTI",), ("INCR", "a"), ("INCR", "b"), ("EXEC",)]
@@ -167,8 +177,9 @@ class Lone(harness.TestCase, Clients):
         with harness.Server() as server:
             for tag in ("", "{t}"):
                 client = JsonClient(server.port)
-                again = {"client": "me" + tag, "seq": 1, "multi": [
-                    ["SET", f"{tag}a", "1"], ["INCR", f"{tag}b"], ["INCR", f"{tag}c"], ["PING"]]}
+                calls = [["SET", f"{tag}a", "1", "EX", "1000"], ["INCR", f"{tag}b"],
+                         ["INCR", f"{tag}c"], ["PING"]]
+                again = {"client": "me" + tag, "seq": 1, "multi": calls}
                 self.assertEqual(client.ask(again), ["OK", 1, 1, "PONG"])
                 server.kill()
                 server.start()
@@ -176,6 +187,8 @@ class Lone(harness.TestCase, Clients):
                 client = JsonClient(server.port)
                 for _ in range(3):
                     self.assertEqual(client.ask(again), ["OK", 1, 1, "PONG"])
+                other = {**again, "multi": [["SET", f"{tag}a", "2"], *calls[1:]]}
+                self.assertRegex(str(client.whole(other)), "SEQUSED")
                 more = {"client": "me" + tag, "seq": 2, "args": ["DEL", f"{tag}a", f"{tag}b"]}
                 self.assertEqual([client.ask(more) for _ in range(3)], [2, 2, 2])
                 self.assertEqual(client.ask({"args": ["MGET", f"{tag}a", f"{tag}b", f"{tag}c"]}),
