@@ -3,7 +3,11 @@
  */
 #include "partition/spoiled.h"
 
+#include "base/mem.h"
 #include "base/mutant.h"
+#include "base/text.h"
+#include "command/calls.h"
+#include "command/command_table.h"
 #include "storage/keyspace.h"
 #include "storage/kv_seal.h"
 
@@ -25,26 +29,57 @@ static bool is_any(const struct kv_entry *entry)
     return !MUTANT(MUT_DAMAGE_SEALED_ANEW);
 }
 
+/* False: it is not chosen. */
+static bool spoil_key(const struct command_ctx *ctx, struct slice key, choice_fn *is_chosen)
+{
+    struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
+    uint64_t hash = kv_hash(kv, key);
+    const struct kv_entry *entry = kv_peek(kv, key, hash);
+    if (!is_chosen(entry)) {
+        return false;
+    }
+    if (entry == NULL) { /* that it is missing may be wrong, too */
+        kv_put(kv, key, hash, slice_from(""), KV_NO_EXPIRY, ctx->version);
+    }
+    kv_spoil(kv, hash);
+    return true;
+}
+
 /* Spoils some of the command's keys; false: none. */
 static bool spoil(const struct command_ctx *ctx, choice_fn *is_chosen)
 {
     bool has_any = false;
     for (struct key_walk walk = { 0 };
          command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
-        struct slice key = ctx->argv[walk.at];
-        struct kv *kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, key)];
-        uint64_t hash = kv_hash(kv, key);
-        const struct kv_entry *entry = kv_peek(kv, key, hash);
-        if (!is_chosen(entry)) {
-            continue;
-        }
-        if (entry == NULL) { /* that it is missing may be wrong, too */
-            kv_put(kv, key, hash, slice_from(""), KV_NO_EXPIRY, ctx->version);
-        }
-        kv_spoil(kv, hash);
-        has_any = true;
+        has_any |= spoil_key(ctx, ctx->argv[walk.at], is_chosen);
     }
     return has_any;
+}
+
+/* MOVE key db, COPY from to DB db: the key that they write is no argument. */
+static void spoil_destination(const struct command_ctx *ctx, const struct call *call)
+{
+    bool is_move = call->command != NULL && call->command->id == COMMAND_ID_move;
+    bool is_copy = call->command != NULL && call->command->id == COMMAND_ID_copy;
+    for (uint32_t i = is_move ? 2 : 3; (is_move || is_copy) && i < call->argc; i++) {
+        int64_t database = 0;
+        if (text_to_i64(call->argv[i], &database) && database >= 0 && database < DATABASES) {
+            struct slice bare = database_bare(call->argv[is_move ? 1 : 2]);
+            char *room = mem_alloc(bare.size + DATABASE_MARK_BYTES);
+            (void)spoil_key(ctx, database_key(room, (uint32_t)database, bare), is_any);
+            mem_free(room);
+        }
+    }
+}
+
+static void spoil_destinations(const struct command_ctx *ctx)
+{
+    struct call call = { .command = ctx->command, .argc = ctx->argc, .argv = ctx->argv };
+    spoil_destination(ctx, &call);
+    for (uint32_t at = 1;
+         ctx->command->id == COMMAND_ID_exec && calls_next(ctx->argc, ctx->argv, &at, &call);) {
+        spoil_destination(ctx, &call);
+    }
 }
 
 void spoiled_command(const struct command_ctx *ctx)
@@ -55,6 +90,7 @@ void spoiled_command(const struct command_ctx *ctx)
     reply_retract(ctx->reply);
     if (ctx->version != 0) {
         (void)spoil(ctx, is_any);
+        spoil_destinations(ctx);
         reply_error(ctx->reply, "UNKNOWN the write is in the log, but its result is not known: a "
                                 "key is damaged in the memory of this node");
         return;

@@ -102,6 +102,18 @@ class LoneNode(unittest.TestCase):
                 self.restart()
                 self.assertEqual(self.node.command("GET", "k"), "value")
 
+    def test_what_went_to_another_database_is_not_served(self):
+        for write in (("MOVE", "{a}k", 1), ("COPY", "{a}k", "{a}k", "DB", 1),
+                      ("EXEC", 3, "MOVE", "{a}k", 1)):
+            self.node.command("FLUSHALL")
+            self.node.command("SET", "{a}k", "value")
+            self.node.command("DEBUG", "CORRUPT", "{a}k")
+            self.assertRegex(self.node.command(*write), "^UNKNOWN")
+            with cluster.Connection(self.node) as other:
+                other.command("SELECT", 1)
+                self.assertRegex(str(other.command("GET", "{a}k", "ANY")), "^TRYAGAIN")
+            self.restart()
+
     def test_what_is_made_of_it_is_not_served(self):
         self.node.command("SET", "{a}from", 17)
         self.node.command("DEBUG", "CORRUPT", "{a}from")
