@@ -149,6 +149,7 @@ struct sim_machine {
     bool has_left;         /* its process ended, or did not start, as it is no member any more */
     uint64_t listed_epoch; /* LEAVING: of the latest list of members seen that had it; 0: none */
     uint64_t restart_ns;
+    uint64_t paused_until_ns;
     uint32_t starts;
     uint32_t starts_failed; /* in a row */
     bool lost_power;        /* since its last start */

@@ -13,6 +13,7 @@
  */
 #include "base/mem.h"
 #include "invariants/checks.h"
+#include "network/peers.h"
 #include "sim.h"
 
 #include <stdio.h>
@@ -95,6 +96,18 @@ static bool may_clone(const struct sim *sim)
     return sim->clone == NULL && sim->plan.members_max == sim->plan.nodes;
 }
 
+/* Else its clone rightly takes its place, and it is the one that ends. */
+static bool is_heard(const struct sim *sim, const struct sim_machine *machine)
+{
+    bool is = sim_now(sim) >= machine->paused_until_ns;
+    for (uint32_t i = 0; i < sim->count; i++) {
+        const struct sim_machine *other = &sim->machines[i];
+        is &= other == machine ||
+              peers_link(other->node->cluster.peers, probe_number(machine), PEER_RAFT) != 0;
+    }
+    return is;
+}
+
 static void clone_make(struct sim *sim, const struct sim_machine *of)
 {
     char text[32];
@@ -151,7 +164,9 @@ void sim_back(struct sim *sim)
         return;
     }
     if (may_clone(sim) && prng_chance(&sim->prng, 1, 3)) {
-        clone_make(sim, machine);
+        if (is_heard(sim, machine)) {
+            clone_make(sim, machine);
+        }
     } else if (machine->shelf == NULL || prng_chance(&sim->prng, 1, 3)) {
         keep(sim, machine);
     } else {

@@ -57,6 +57,15 @@ static void crash(struct sim *sim, struct sim_machine *machine)
     }
 }
 
+static void pause_machine(struct sim *sim, struct sim_machine *machine)
+{
+    uint64_t pause_ns = sim_draw_ns(sim, 1500 * SIM_MS);
+    sim_node_pause(machine->machine, pause_ns);
+    if (sim_now(sim) + pause_ns > machine->paused_until_ns) {
+        machine->paused_until_ns = sim_now(sim) + pause_ns;
+    }
+}
+
 static void crash_all(struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->count; i++) {
@@ -160,7 +169,7 @@ static void fault_do(struct sim *sim, enum fault fault)
         crash_all(sim);
         break;
     case FAULT_PAUSE:
-        sim_node_pause(machine->machine, sim_draw_ns(sim, 1500 * SIM_MS));
+        pause_machine(sim, machine);
         break;
     case FAULT_ISOLATE:
         cut(sim, machine->number, false, false);
