@@ -185,7 +185,10 @@ static struct asker asker_of_whole(const struct asker *asker)
 struct conn *asker_conn(const struct asker *asker)
 {
     struct asker whole = asker_of_whole(asker);
-    return whole.kind == ASKER_CLIENT ? whole.client.conn : NULL;
+    return whole.kind == ASKER_CLIENT      ? whole.client.conn
+           : whole.kind == ASKER_WATCHING  ? watching_conn(whole.watching)
+           : whole.kind == ASKER_SELECTING ? selecting_conn(whole.selecting)
+                                           : NULL;
 }
 
 bool asker_is_next(const struct asker *asker)

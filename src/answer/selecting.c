@@ -36,6 +36,11 @@ void selecting_answered(struct answers *answers, struct selecting *selecting, st
     mem_free(selecting);
 }
 
+struct conn *selecting_conn(const struct selecting *selecting)
+{
+    return selecting->client.client.conn;
+}
+
 void selecting_drop(struct selecting *selecting)
 {
     mem_free(selecting);

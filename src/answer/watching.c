@@ -102,6 +102,11 @@ void watching_answered(struct answers *answers, struct watching *watching, struc
     mem_free(watching);
 }
 
+struct conn *watching_conn(const struct watching *watching)
+{
+    return watching->client.client.conn;
+}
+
 void watching_drop(struct watching *watching)
 {
     mem_free(watching);

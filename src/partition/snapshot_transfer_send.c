@@ -3,6 +3,7 @@
  */
 #include "base/crc32c.h"
 #include "base/endian.h"
+#include "base/mutant.h"
 #include "base/seal.h"
 #include "io/log.h"
 #include "partition/group_aux.h"
@@ -114,6 +115,13 @@ static bool is_damaged(const struct snapshot_transfers *transfers, const struct 
     return replica->group != GROUP_META && transfers->shard->groups[replica->group].is_damaged;
 }
 
+/* With a copy of it this replica would be a majority, right or wrong. */
+static bool is_disputed(const struct snapshot_transfers *transfers, const struct replica *replica)
+{
+    return replica->group != GROUP_META && transfers->shard->groups[replica->group].disputed != 0 &&
+           !MUTANT(MUT_DISPUTE_COPIED);
+}
+
 void sending_on_ask(struct snapshot_transfers *transfers, const struct peer_event *event)
 {
     struct replica *replica = NULL;
@@ -125,6 +133,8 @@ void sending_on_ask(struct snapshot_transfers *transfers, const struct peer_even
     } else if (replica->applied < load_u64(event->body.data + 2) ||
                is_damaged(transfers, replica)) {
         refuse(transfers, event->link, "this replica is behind as well");
+    } else if (is_disputed(transfers, replica)) {
+        refuse(transfers, event->link, "the replicas differ and no majority agrees: see VERIFY");
     } else if (sending_of(transfers, /* a free one: */ 0) == NULL ||
                !transfers_have_view_left(transfers, replica->group)) {
         refuse(transfers, event->link, "too many transfers are under way");

@@ -367,29 +367,50 @@ void pipeline_run(struct pipeline *pipeline, struct staged *staged)
     }
 }
 
-/* True when every key's partition may be served; else answers. */
-static bool partitions_serve(struct pipeline *pipeline, struct staged *staged)
+uint32_t pipeline_unfit_partition(const struct shard *shard, const struct staged *staged,
+                                  bool (*is_unfit)(const struct group *))
 {
-    const struct shard *shard = pipeline->shard;
-    if (LIKELY(shard->damaged_count == 0)) {
-        return true;
+    uint32_t effect = command_effect(staged->command, staged->argc, staged->argv);
+    bool needs_all = (effect & COMMAND_OTHER_KEYS) != 0 ||
+                     ((effect & COMMAND_KEYSPACE) != 0 && (effect & COMMAND_WRITE) != 0);
+    for (uint32_t partition = 0; needs_all && partition < shard->keyspace.count; partition++) {
+        if (is_unfit(&shard->groups[partition])) {
+            return partition;
+        }
     }
-    /* KEYS, SCAN and the like show what is there. */
     for (struct key_walk walk = { 0 };
          command_key_next(staged->command, staged->argc, staged->argv, &walk);) {
         uint32_t partition = keyspace_partition(&shard->keyspace, staged->argv[walk.at]);
-        if (shard->groups[partition].is_damaged) {
-            pipeline_note_rejected(pipeline, staged);
-            struct reply *reply = pipeline_answer_begin(pipeline, staged);
-            reply_errorf(reply,
-                         "CLUSTERDOWN partition %u is damaged on disk and not served; see the log "
-                         "and minidb --check",
-                         partition);
-            pipeline_answer_end(pipeline, staged, reply);
-            return false;
+        if (is_unfit(&shard->groups[partition])) {
+            return partition;
         }
     }
-    return true;
+    return UINT32_MAX;
+}
+
+static bool is_damaged(const struct group *group)
+{
+    return group->is_damaged;
+}
+
+/* True when every partition that it needs may be served; else answers. */
+static bool partitions_serve(struct pipeline *pipeline, struct staged *staged)
+{
+    const struct shard *shard = pipeline->shard;
+    uint32_t partition = LIKELY(shard->damaged_count == 0)
+                             ? UINT32_MAX
+                             : pipeline_unfit_partition(shard, staged, is_damaged);
+    if (LIKELY(partition == UINT32_MAX)) {
+        return true;
+    }
+    pipeline_note_rejected(pipeline, staged);
+    struct reply *reply = pipeline_answer_begin(pipeline, staged);
+    reply_errorf(reply,
+                 "CLUSTERDOWN partition %u is damaged on disk and not served; see the log and "
+                 "minidb --check",
+                 partition);
+    pipeline_answer_end(pipeline, staged, reply);
+    return false;
 }
 
 /* ── reads ───────────────────────────────────────────────────────────────────────────────────── */

@@ -71,6 +71,10 @@ const char *pipeline_refusal(const struct pipeline *pipeline, const struct stage
 /* True when all keys lie in the partition of the first, and nothing else is touched. */
 bool pipeline_is_one_partition(const struct shard *shard, const struct command *command,
                                uint32_t argc, const struct slice *argv);
+/* The first partition that the request needs and that is unfit; UINT32_MAX: none.  KEYS, SCAN and the
+ * like need none: they show what is there. */
+uint32_t pipeline_unfit_partition(const struct shard *shard, const struct staged *staged,
+                                  bool (*is_unfit)(const struct group *));
 /* Runs a read against what is applied here, and answers. */
 void pipeline_read_now(struct pipeline *pipeline, struct staged *staged);
 /* Runs what looks at the node or the cluster, and answers, or sees to it that it is answered. */

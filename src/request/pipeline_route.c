@@ -65,6 +65,11 @@ static void refuse_disputed(struct pipeline *pipeline, struct staged *staged, ui
     pipeline_answer_end(pipeline, staged, reply);
 }
 
+static bool is_disputed(const struct group *group)
+{
+    return group->disputed != 0;
+}
+
 /* A lone node: what it holds of a key's partition is not what it has written; else answers. */
 bool pipeline_replicas_agree(struct pipeline *pipeline, struct staged *staged)
 {
@@ -72,15 +77,11 @@ bool pipeline_replicas_agree(struct pipeline *pipeline, struct staged *staged)
     if (pipeline_level(pipeline, staged) == CONSISTENCY_ANY) {
         return true;
     }
-    for (struct key_walk walk = { 0 };
-         command_key_next(staged->command, staged->argc, staged->argv, &walk);) {
-        uint32_t partition = keyspace_partition(&shard->keyspace, staged->argv[walk.at]);
-        if (shard->groups[partition].disputed != 0) {
-            refuse_disputed(pipeline, staged, partition);
-            return false;
-        }
+    uint32_t partition = pipeline_unfit_partition(shard, staged, is_disputed);
+    if (partition != UINT32_MAX) {
+        refuse_disputed(pipeline, staged, partition);
     }
-    return true;
+    return partition == UINT32_MAX;
 }
 
 /* ── here ────────────────────────────────────────────────────────────────────────────────────── */
@@ -474,6 +475,10 @@ static void route_keys(struct pipeline *pipeline, struct staged *staged, bool is
 
 enum consistency pipeline_level(const struct pipeline *pipeline, const struct staged *staged)
 {
+    if (UNLIKELY((staged->command->flags & COMMAND_TRANSACTION) != 0) &&
+        pipeline->shard->consensus != NULL) {
+        return CONSISTENCY_STRONG; /* only the leader knows whether a version is the latest */
+    }
     if (staged->consistency != CONSISTENCY_DEFAULT) {
         return staged->consistency;
     }

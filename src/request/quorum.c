@@ -209,6 +209,10 @@ bool quorum_ask(struct quorum *quorum, const struct quorum_request *request)
     size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
     if (follows || size > QUORUM_CALL_BYTES_MAX || quorum->bytes > QUORUM_BYTES_MAX ||
         slots_are_full(quorum) || !has_voters(quorum, request->group)) {
+        if (conn_awaits(conn, seen->compared) &&
+            !MUTANT(MUT_QUORUM_OVERTAKEN)) { /* they go first */
+            group_to_leader(quorum, group_of(quorum, request->group, /* is_all= */ false));
+        }
         return false;
     }
     seen->compared = conn_tickets(conn);
@@ -382,7 +386,8 @@ static void inquiry_begin(struct quorum *quorum, struct inquiry *inquiry, struct
     }
     uint32_t members = inquiry->config.members_count;
     inquiry->state = INQUIRY_ASKED;
-    inquiry->id = ++quorum->askings << SLOT_BITS | inquiry->slot;
+    inquiry->asking = ++quorum->askings;
+    inquiry->id = inquiry->asking << SLOT_BITS | inquiry->slot;
     inquiry->asked_ms = quorum->ground.consensus->now_ms;
     inquiry->moment = moment;
     inquiry->provider = provider_for(quorum, inquiry, replica);
@@ -677,6 +682,14 @@ void inquiry_to_leader(struct quorum *quorum, struct inquiry *inquiry)
 
 void group_to_leader(struct quorum *quorum, struct asked_group *group)
 {
+    const struct inquiry *doubter = group->first;
+    while (doubter != NULL && !inquiry_doubts_leader(quorum, doubter)) {
+        doubter = doubter->next;
+    }
+    for (struct inquiry *at = group->first; doubter != NULL && at != NULL; at = at->next) {
+        at->is_doubted = true; /* those that waited behind it have compared nothing yet */
+        at->outvoted = doubter->outvoted;
+    }
     while (group->first != NULL) {
         struct inquiry *inquiry = group->first;
         group->first = inquiry->next;

@@ -28,6 +28,7 @@ struct level_read {
     size_t reply_at;   /* in inquiry->replies ... */
     size_t reply_size; /* ... 0: none */
     uint64_t reply_shown;
+    bool has_run; /* here, and was counted */
     size_t call_size;
     char call[]; /* forward_wire_call_write */
 };
@@ -45,6 +46,7 @@ struct inquiry {
     struct inquiry *next;      /* of its group, in order */
     struct inquiry *next_open; /* in quorum->open */
     uint64_t id;               /* of the latest time that it was asked; its slot in the low bits */
+    uint64_t asking;           /* quorum->askings at that time */
     struct raft_log_end config_end; /* of the log in which `config` is in force */
     uint32_t slot;
     uint32_t group;
@@ -75,6 +77,9 @@ struct inquiry {
 /* Inquiries of a partition at one level. */
 struct asked_group {
     struct inquiry *first, *last;
+    /* The newest state that an answer came from, and quorum->askings then: what is asked later has a
+     * watermark behind it. */
+    uint64_t answered_index, answered_asking;
     bool is_touched; /* in quorum->touched: something may be answered */
 };
 

@@ -65,13 +65,12 @@ static enum quorum_verdict verdict_of(const struct inquiry *inquiry, const struc
     return verdict == QUORUM_OPEN && is_excused ? QUORUM_EXCUSED : verdict;
 }
 
-/* Which of the members agree. */
+/* Which of the members agree.  is_contested: a contradiction is known already. */
 static enum raft_tally agreement(const struct inquiry *inquiry, const struct level_read *read,
-                                 const struct candidate *candidate,
+                                 const struct candidate *candidate, bool is_contested,
                                  enum raft_vote votes[RAFT_PEERS_MAX])
 {
     enum quorum_verdict verdicts[RAFT_PEERS_MAX];
-    bool is_contested = false;
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
         verdicts[i] = verdict_of(inquiry, read, candidate, i);
         is_contested |= verdicts[i] == QUORUM_CONTRADICTS;
@@ -167,17 +166,18 @@ static bool all_have_answered(const struct inquiry *inquiry)
     return true;
 }
 
-/* A member with whose reply a majority agrees; 0: there is none. */
-static uint64_t who_is_trusted(const struct inquiry *inquiry, const struct level_read *read)
+/* A member that contradicts the candidate, and with whose reply a majority agrees; 0: none. */
+static uint64_t who_is_trusted(const struct inquiry *inquiry, const struct level_read *read,
+                               const struct candidate *candidate)
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
-        struct candidate candidate = { .member = (int)i };
-        if (is_compared(inquiry, i)) {
-            candidate.said = *inquiry_said(inquiry, read, i);
-            if (agreement(inquiry, read, &candidate, votes) == RAFT_TALLY_WON) {
-                return inquiry->config.members[i].node;
-            }
+        if (verdict_of(inquiry, read, candidate, i) != QUORUM_CONTRADICTS) {
+            continue;
+        }
+        struct candidate rival = { .member = (int)i, .said = *inquiry_said(inquiry, read, i) };
+        if (agreement(inquiry, read, &rival, /* is_contested= */ true, votes) == RAFT_TALLY_WON) {
+            return inquiry->config.members[i].node;
         }
     }
     return 0;
@@ -191,6 +191,14 @@ static enum outcome answer(struct quorum *quorum, const struct inquiry *inquiry,
     if (UNLIKELY(candidate->reply.size == 0 ||
                  (candidate->gaps != NULL && read->asker.kind != ASKER_CLIENT))) {
         return may_hear_more(quorum, inquiry) ? OUTCOME_WAITS : OUTCOME_LEADER; /* is it right? */
+    }
+    struct asked_group *group = &quorum->groups[2 * inquiry->group + inquiry->is_all];
+    if (candidate->said.applied > group->answered_index) {
+        group->answered_index = candidate->said.applied;
+        group->answered_asking = quorum->askings;
+    } else if (candidate->said.applied < group->answered_index &&
+               inquiry->asking <= group->answered_asking && !MUTANT(MUT_QUORUM_GOES_BACK)) {
+        return OUTCOME_AGAIN; /* a read before it may have got something newer */
     }
     if (inquiry->provider != 0) {
         seen_note(quorum->ground.consensus, &read->asker, inquiry->group, candidate->said.applied);
@@ -222,16 +230,15 @@ static void answer_contradiction(struct quorum *quorum, const struct inquiry *in
 
 /* ── QUORUM ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* A majority is not behind this reply: perhaps it is behind another one.  wrong: whose reply it is;
- * -1: that of a replica that does not vote. */
+/* A majority is not behind this reply: perhaps it is behind another one. */
 static enum outcome look_for_truth(struct quorum *quorum, struct inquiry *inquiry,
-                                   const struct level_read *read, int wrong)
+                                   const struct level_read *read, const struct candidate *candidate)
 {
     inquiry->is_doubted = true;
     if (may_hear_more(quorum, inquiry)) {
         return OUTCOME_WAITS;
     }
-    uint64_t trusted = who_is_trusted(inquiry, read);
+    uint64_t trusted = who_is_trusted(inquiry, read, candidate);
     if (trusted == 0 && inquiry->is_patient) {
         return OUTCOME_AGAIN; /* one that could decide may have been elsewhere in the log */
     }
@@ -240,7 +247,7 @@ static enum outcome look_for_truth(struct quorum *quorum, struct inquiry *inquir
         answer_contradiction(quorum, inquiry, read, 0);
         return OUTCOME_DONE;
     }
-    doubt(quorum, inquiry, node_of(quorum, inquiry, wrong));
+    doubt(quorum, inquiry, node_of(quorum, inquiry, candidate->member));
     inquiry->provider = trusted;
     return OUTCOME_AGAIN;
 }
@@ -249,11 +256,12 @@ static enum outcome settle_quorum(struct quorum *quorum, struct inquiry *inquiry
                                   const struct level_read *read, struct candidate *candidate)
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
-    bool is_confirmed = agreement(inquiry, read, candidate, votes) == RAFT_TALLY_WON ||
-                        MUTANT(MUT_QUORUM_UNCOMPARED);
+    bool is_confirmed =
+        agreement(inquiry, read, candidate, /* is_contested= */ false, votes) == RAFT_TALLY_WON ||
+        MUTANT(MUT_QUORUM_UNCOMPARED);
     int wrong = first_rejected(inquiry, votes);
     if (!is_confirmed && wrong >= 0) {
-        return look_for_truth(quorum, inquiry, read, candidate->member);
+        return look_for_truth(quorum, inquiry, read, candidate);
     }
     if (!is_confirmed) {
         return may_hear_more(quorum, inquiry) ? OUTCOME_WAITS : OUTCOME_AGAIN;
@@ -282,10 +290,10 @@ static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
                          inquiry_said(inquiry, read, i)->version == candidate->said.version;
         }
     }
-    enum raft_tally tally = agreement(inquiry, read, candidate, votes);
+    enum raft_tally tally = agreement(inquiry, read, candidate, /* is_contested= */ false, votes);
     int wrong = first_rejected(inquiry, votes);
     if (wrong >= 0 && !MUTANT(MUT_ALL_UNCOMPARED)) {
-        uint64_t trusted = who_is_trusted(inquiry, read);
+        uint64_t trusted = who_is_trusted(inquiry, read, candidate);
         uint64_t node = tally == RAFT_TALLY_WON ? inquiry->config.members[wrong].node
                         : trusted != 0          ? node_of(quorum, inquiry, candidate->member)
                                                 : 0;
@@ -302,7 +310,7 @@ static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
 /* ── one read ────────────────────────────────────────────────────────────────────────────────── */
 
 /* Our replica's reply; false: it has not applied enough. */
-static bool run_here(struct quorum *quorum, struct inquiry *inquiry, const struct level_read *read,
+static bool run_here(struct quorum *quorum, struct inquiry *inquiry, struct level_read *read,
                      const struct raft_log_end *mark, struct candidate *out)
 {
     struct shard *shard = quorum->ground.shard;
@@ -318,12 +326,15 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, const struc
         return false;
     }
     uint64_t start_ns = io_clock_ns(shard->io);
-    struct quorum_value value = quorum_value_of(shard, replica, read->command, call.argc, call.argv,
-                                                inquiry->moment, &shard->delta, &quorum->captured);
-    if ((read->command->flags & COMMAND_KEYSPACE) == 0) {
+    struct command_stats_delta ignored = { 0 };
+    struct quorum_value value =
+        quorum_value_of(shard, replica, read->command, call.argc, call.argv, inquiry->moment,
+                        read->has_run ? &ignored : &shard->delta, &quorum->captured);
+    if ((read->command->flags & COMMAND_KEYSPACE) == 0 && !read->has_run) {
         meter_one(shard->meter, read->command, call.argv, call.argc, asker_conn(&read->asker),
                   shard->now_ms, io_clock_ns(shard->io) - start_ns);
     }
+    read->has_run = true;
     *out = (struct candidate){
         .member = raft_self_is_voter(replica->raft, &inquiry->config)
                       ? inquiry_find(inquiry, quorum->ground.consensus->options.node)
@@ -369,7 +380,7 @@ static enum outcome take_from(const struct inquiry *inquiry, const struct level_
 }
 
 static enum outcome read_settle(struct quorum *quorum, struct inquiry *inquiry,
-                                const struct level_read *read, const struct raft_log_end *mark)
+                                struct level_read *read, const struct raft_log_end *mark)
 {
     struct candidate candidate;
     if (inquiry->provider != 0 && inquiry->provider != quorum->ground.consensus->options.node) {

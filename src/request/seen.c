@@ -24,7 +24,7 @@ void seen_note(const struct consensus *consensus, const struct asker *asker, uin
     }
     struct conn *conn = asker_conn(asker);
     if (conn == NULL) {
-        return; /* WATCH: its client is told nothing of the data */
+        return;
     }
     if (replica->is_vacant) {
         raise_to(&replica->any_floor, index);

@@ -265,6 +265,10 @@ class Damage(DamageCase):
         with wire.Client(server.port) as client:
             self.assertRegex(str(client.call("SET", "key:1200", "x")), "^-CLUSTERDOWN")
             self.assertEqual(client.call("SET", f"key:{min(good)}", f"value:{min(good)}"), b"OK")
+            self.assertEqual(client.call("SMEMBERS", f"{{key:{min(good)}}}set"), [])
+            for words in (("FLUSHALL",), ("FLUSHDB",), ("SWAPDB", 0, 1),    # they name no key of it
+                          ("SORT", f"{{key:{min(good)}}}set", "GET", "key:*")):
+                self.assertRegex(str(client.call(*words)), "^-CLUSTERDOWN")
         server.kill()
         server.start()                           # still known after another start
         self.assertEqual(self.read(server)[2], refused)

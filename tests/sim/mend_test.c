@@ -96,6 +96,41 @@ TEST(quorum_leaves_no_large_reply_to_a_wrong_leader)
     }
 }
 
+/* It contradicts neither of the two, and must not be taken for a majority. */
+TEST(a_replica_that_is_behind_decides_nothing)
+{
+    struct several nodes = filled(16, 3);
+    nodes.leader->minidb->cluster.verify->next_ms = UINT64_MAX; /* comparing would end the halt */
+    wait_ms(&nodes, 100);
+    replica_on(&nodes, nodes.second)->halt_index = replica_on(&nodes, nodes.second)->applied;
+    CHECK(begins(ASK(nodes.leader, "SET", "k", "newer"), "+OK"));
+    wait_ms(&nodes, 60);
+    drop(&nodes, nodes.leader, "k");
+    const char *answer = ASK(nodes.first, "GET", "k", "ALL");
+    CHECK(begins(answer, "-CLUSTERDOWN") && strstr(answer, "no majority") != NULL);
+    several_free(&nodes);
+}
+
+TEST(reads_that_wait_behind_a_doubt_are_not_left_to_the_leader)
+{
+    struct several nodes = filled(17, 4);
+    CHECK(begins(ASK(nodes.leader, "SETRANGE", "{k}large", "1100000", "x"), ":"));
+    put_off_comparing(&nodes);
+    drop(&nodes, nodes.leader, "{k}large");
+    struct slice request = slice_from("GET {k}large QUORUM\r\n");
+    nodes.outsider->answer.size = 0;
+    for (uint32_t i = 0; i < 3; i++) {
+        CHECK_EQ(sim_client_send(nodes.outsider->client, request), request.size);
+        pass(nodes.outsider, SECOND / 20000, /* until_answer= */ false);
+    }
+    nodes.leader->minidb->cluster.verify->groups[nodes.partition].retry_ms = UINT64_MAX;
+    pass(nodes.outsider, SECOND / 5, /* until_answer= */ false);
+    buffer_append(&nodes.outsider->answer, "", 1);
+    CHECK(begins(nodes.outsider->answer.data, "-CLUSTERDOWN"));
+    CHECK(strstr(nodes.outsider->answer.data, "$-1") == NULL);
+    several_free(&nodes);
+}
+
 TEST(all_names_who_differs_and_who_is_silent)
 {
     struct several nodes = filled(2, 3);
@@ -156,6 +191,27 @@ TEST(one_against_one_is_refused_until_the_third_is_back)
         wait_ms(&nodes, 10000);
         end_all_right(&nodes);
     }
+}
+
+/* It would copy the leader, and the two would outvote the replica that is right. */
+TEST(a_replica_that_is_far_behind_copies_no_disputed_leader)
+{
+    struct several nodes = filled(18, 3);
+    nodes.leader->minidb->shard.consensus->lag_entries = 4;
+    cut_off(&nodes, nodes.second);
+    for (uint32_t i = 0; i < 100; i++) {
+        CHECK(begins(ASK(nodes.leader, "INCR", "{k}n"), ":"));
+    }
+    drop(&nodes, nodes.leader, "k");
+    wait_ms(&nodes, 10000);
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 10000);
+    CHECK(begins(ASK(nodes.first, "GET", "k", "ANY"), RIGHT));
+    check_refused(nodes.leader);
+    (void)ASK(nodes.leader, "REPAIR", nodes.partition_text, "FROM",
+              sim_node_name(nodes.first->node));
+    wait_ms(&nodes, 20000);
+    end_all_right(&nodes);
 }
 
 /* What a node asked while it led may come late. */

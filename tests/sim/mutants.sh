@@ -68,6 +68,10 @@ declare -A unit=(
     [MUT_LAGGARD_BLOCKS]=../sim/mend_test
     [MUT_OUTVOTED_LEADER_ANSWERS]=../sim/mend_test
     [MUT_DISPUTE_BY_ANYBODY]=../sim/mend_test
+    [MUT_DISPUTE_COPIED]=../sim/mend_test
+    # The simulator's clients wait for each answer.
+    [MUT_QUORUM_GOES_BACK]=../sim/order_test
+    [MUT_QUORUM_OVERTAKEN]=../sim/order_test
     # The simulator's clients send a few commands only.
     [MUT_MOVE_UNSEEN]=../sim/levels_test
     [MUT_PATTERNS_UNSEEN]=../sim/levels_test
