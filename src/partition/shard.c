@@ -319,11 +319,19 @@ static void propose_effects_batch(struct shard *shard, uint32_t home,
     }
 }
 
-/* The partition that remembers a command over several: the first key's. */
+/* The partition that remembers a command over several: the first key's.  Not a watched one's: a
+ * repetition may come without the WATCH of its connection. */
 static uint32_t home_of(const struct shard *shard, const struct command *command, uint32_t argc,
                         const struct slice *argv)
 {
-    const struct slice *key = command_first_key(command, argc, argv);
+    bool is_exec = command->id == COMMAND_ID_exec;
+    const struct slice *key = is_exec ? NULL : command_first_key(command, argc, argv);
+    struct call call;
+    for (uint32_t at = 1; is_exec && key == NULL && calls_next(argc, argv, &at, &call);) {
+        if (call.command != NULL && call.command->id != COMMAND_ID_watch) {
+            key = command_first_key(call.command, call.argc, call.argv);
+        }
+    }
     return key == NULL ? 0 : keyspace_partition(&shard->keyspace, *key);
 }
 

@@ -127,9 +127,11 @@ static uint64_t some_of(const struct verify *verify, uint32_t partition, uint64_
 static void look_at_wanted(struct verify *verify)
 {
     uint64_t now_ms = verify->shard->timer_ms;
+    bool has_disputes = verify->shard->consensus != NULL && verify->shard->disputed_count > 0;
     for (uint32_t i = 0; i < verify->shard->keyspace.count; i++) {
         struct verify_group *group = &verify->groups[i];
-        uint64_t wanted = group->suspects | group->unseen;
+        uint64_t disputed = has_disputes ? verify->shard->groups[i].disputed : 0; /* may be over */
+        uint64_t wanted = group->suspects | group->unseen | disputed;
         if (LIKELY(wanted == 0) || group->is_busy || now_ms < group->retry_ms ||
             !verify_leads(verify, i) || verify->rounds_count == VERIFY_ROUNDS_MAX) {
             continue;

@@ -600,6 +600,16 @@ static bool has_majority(const struct verify_round *round)
     return good > round->voters_count / 2;
 }
 
+/* The others may be waiting for a copy of this replica, which they get of no disputed one.  So an
+ * operator's word for it needs no majority. */
+static void end_dispute_alone(struct verify *verify, uint32_t group)
+{
+    if (verify->shard->consensus != NULL && verify->shard->groups[group].disputed != 0 &&
+        verify_asks_trusted(verify, group) == verify_self(verify)) {
+        shard_set_disputed(verify->shard, group, 0);
+    }
+}
+
 bool verify_round_step(struct verify *verify, struct verify_round *round)
 {
     const struct consensus *consensus = verify->shard->consensus;
@@ -615,6 +625,7 @@ bool verify_round_step(struct verify *verify, struct verify_round *round)
         return true;
     }
     if (!has_majority(round)) {
+        end_dispute_alone(verify, round->look.group);
         return false;
     }
     switch (round->look.mode) {

@@ -36,8 +36,8 @@ struct support {
     uint32_t holders; /* of them: those that hold the same */
 };
 
-/* A replica stands for what `candidate` holds when it holds the same, and when it knows that its own
- * memory is bad and remembers what the candidate does. */
+/* A replica stands for what `candidate` holds when it holds the same, and when it knows that its
+ * own memory is bad and remembers what the candidate does. */
 static struct support support_for(const struct repair_answer *answers, const uint64_t *held,
                                   uint32_t count, uint32_t candidate)
 {

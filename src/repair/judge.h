@@ -6,8 +6,8 @@
  * the newest value: a replica that missed a deletion would bring the key back.
  *
  * A replica also says what it remembers having written (the sums it keeps with every write).  When
- * what it holds is something else, its memory is bad, and it knows, though not at which key: then it
- * also votes for a replica that holds what both of them remember, and the value with most votes is
+ * what it holds is something else, its memory is bad, and it knows, though not at which key: then
+ * it also votes for a replica that holds what both of them remember.  The value with most votes is
  * right.  So two of three replicas are enough to find the right one, and two of two.
  *
  * Read next: tree.h, partition/verify.h.

@@ -479,7 +479,9 @@ static void run_read(struct pipeline *pipeline, struct staged *staged)
         return;
     }
     staged->consistency = ctx.consistency;
-    if (UNLIKELY(shard->disputed_count > 0) && !pipeline_replicas_agree(pipeline, staged)) {
+    if (UNLIKELY(shard->disputed_count > 0) &&
+        pipeline_level(pipeline, staged) != CONSISTENCY_ANY &&
+        !pipeline_replicas_agree(pipeline, staged)) {
         return;
     }
     if (conn_owed(staged->conn) > 0 && shard_is_busy(shard)) {
@@ -541,6 +543,15 @@ bool pipeline_is_one_partition(const struct shard *shard, const struct command *
     return true;
 }
 
+/* Effects are made of what memory holds, and a restart would not put them right.  False: that was
+ * the answer. */
+static bool may_log_effects(struct pipeline *pipeline, struct staged *staged)
+{
+    return LIKELY(pipeline->shard->disputed_count == 0) ||
+           staged->command->spread == SPREAD_EVERYWHERE ||
+           pipeline_replicas_agree(pipeline, staged);
+}
+
 /* Puts a prepared write into the log, or behind the barrier. */
 static void propose(struct pipeline *pipeline, struct staged *staged, const struct command *command,
                     uint32_t argc, const struct slice *argv)
@@ -571,7 +582,7 @@ static void propose(struct pipeline *pipeline, struct staged *staged, const stru
     } else if (command->spread == SPREAD_SPLIT) {
         proposal.typed = meter_type(shard->meter, command, staged->argv, staged->argc);
         shard_propose_split(shard, &proposal);
-    } else if (flush_takes(pipeline, staged)) {
+    } else if (flush_takes(pipeline, staged) || !may_log_effects(pipeline, staged)) {
         return;
     } else if (!shard_is_busy(shard)) {
         shard_propose_effects(shard, command, argc, argv, &staged->asker, &origin);

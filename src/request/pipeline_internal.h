@@ -71,8 +71,8 @@ const char *pipeline_refusal(const struct pipeline *pipeline, const struct stage
 /* True when all keys lie in the partition of the first, and nothing else is touched. */
 bool pipeline_is_one_partition(const struct shard *shard, const struct command *command,
                                uint32_t argc, const struct slice *argv);
-/* The first partition that the request needs and that is unfit; UINT32_MAX: none.  KEYS, SCAN and the
- * like need none: they show what is there. */
+/* The first partition that the request needs and that is unfit; UINT32_MAX: none.  KEYS, SCAN and
+ * the like need none: they show what is there. */
 uint32_t pipeline_unfit_partition(const struct shard *shard, const struct staged *staged,
                                   bool (*is_unfit)(const struct group *));
 /* Runs a read against what is applied here, and answers. */
@@ -167,7 +167,7 @@ bool route_may_follow(const struct late_request *late);
 /* False when some key is of another partition: what is run there may touch nothing else. */
 bool route_keys_belong(const struct shard *shard, const struct command *command, uint32_t argc,
                        const struct slice *argv, uint32_t partition);
-/* A lone node's read: false when what the node holds is not what was written (struct group,
+/* On a lone node: false when what the node holds is not what was written (struct group,
  * `disputed`); then that was the answer. */
 bool pipeline_replicas_agree(struct pipeline *pipeline, struct staged *staged);
 /* The level at which a client's read is to be answered. */

@@ -74,9 +74,6 @@ static bool is_disputed(const struct group *group)
 bool pipeline_replicas_agree(struct pipeline *pipeline, struct staged *staged)
 {
     const struct shard *shard = pipeline->shard;
-    if (pipeline_level(pipeline, staged) == CONSISTENCY_ANY) {
-        return true;
-    }
     uint32_t partition = pipeline_unfit_partition(shard, staged, is_disputed);
     if (partition != UINT32_MAX) {
         refuse_disputed(pipeline, staged, partition);

@@ -2,7 +2,7 @@
  * quorum_fetch.c — the memory that the reads of a frame need, fetched together.
  *
  * A frame names many partitions, each with a key or two.  One after the other they would spend most
- * of their time waiting for memory.  This only fetches: a first argument that is no key does no harm.
+ * of their time waiting for memory.  A first argument that is no key is fetched in vain.
  */
 #include "request/quorum_internal.h"
 

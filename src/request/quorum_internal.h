@@ -77,8 +77,8 @@ struct inquiry {
 /* Inquiries of a partition at one level. */
 struct asked_group {
     struct inquiry *first, *last;
-    /* The newest state that an answer came from, and quorum->askings then: what is asked later has a
-     * watermark behind it. */
+    /* The newest state that an answer came from, and quorum->askings then: what is asked later has
+     * a watermark behind it. */
     uint64_t answered_index, answered_asking;
     bool is_touched; /* in quorum->touched: something may be answered */
 };

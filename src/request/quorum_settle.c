@@ -2,8 +2,8 @@
  * quorum_settle.c — see quorum_internal.h.
  *
  * A read is answered when the replica whose reply it is has applied as much as the watermark says,
- * and a majority gives the same reply, or stands somewhere else in the same history.  Once a replica
- * contradicts it, only the same reply counts.
+ * and a majority gives the same reply, or stands somewhere else in the same history.  Once a
+ * replica contradicts it, only the same reply counts.
  */
 #include "request/quorum_internal.h"
 

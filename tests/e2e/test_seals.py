@@ -102,6 +102,15 @@ class LoneNode(unittest.TestCase):
                 self.restart()
                 self.assertEqual(self.node.command("GET", "k"), "value")
 
+    def test_the_log_gets_nothing_that_was_made_of_a_disputed_partition(self):
+        self.node.command("SADD", "k", "member")
+        self.assertEqual(self.node.command("DEBUG", "CORRUPT", "k", "DROP"), "OK")
+        self.node.command("VERIFY")
+        for words in (("SWAPDB", 0, 1), ("SUNIONSTORE", "in another partition", "k")):
+            self.assertRegex(str(self.node.command(*words)), "^CLUSTERDOWN")
+        self.restart()
+        self.assertEqual(self.node.command("SMEMBERS", "k"), ["member"])
+
     def test_what_went_to_another_database_is_not_served(self):
         for write in (("MOVE", "{a}k", 1), ("COPY", "{a}k", "{a}k", "DB", 1),
                       ("EXEC", 3, "MOVE", "{a}k", 1)):

@@ -137,6 +137,12 @@ class Lone(harness.TestCase, Clients):
             self.assertIsInstance(answers[-1], wire.Error)
             self.assertEqual(client.call("MGET", "a", "b"), [b"value", None])
 
+    def test_a_repetition_may_come_without_its_watch(self) -> None:
+        with harness.Server() as server, wire.Client(server.port) as client:
+            self.assertEqual(client.call("WATCH", "w"), b"OK")
+            for _ in range(2):
+                self.assertEqual(client.call("ONCE", "me", 1, "EXEC", 2, "INCR", "k"), [1])
+
     def test_a_rate_limit_cuts_none_in_half(self) -> None:
         words = [("SET", "before", 1), ("SELECT", 3), ("CONSISTENCY", "STRONG"), ("WATCH", "w"),
                  ("MULTI",), ("INCR", "a"), ("INCR", "b"), ("EXEC",)]

@@ -193,11 +193,12 @@ TEST(one_against_one_is_refused_until_the_third_is_back)
     }
 }
 
-/* It would copy the leader, and the two would outvote the replica that is right. */
-TEST(a_replica_that_is_far_behind_copies_no_disputed_leader)
+/* The leader has lost k while no log reaches back to `second`, which is there again. */
+static struct several disputed_and_behind(uint64_t seed)
 {
-    struct several nodes = filled(18, 3);
+    struct several nodes = filled(seed, 3);
     nodes.leader->minidb->shard.consensus->lag_entries = 4;
+    nodes.first->minidb->shard.consensus->lag_entries = 4;
     cut_off(&nodes, nodes.second);
     for (uint32_t i = 0; i < 100; i++) {
         CHECK(begins(ASK(nodes.leader, "INCR", "{k}n"), ":"));
@@ -205,6 +206,13 @@ TEST(a_replica_that_is_far_behind_copies_no_disputed_leader)
     drop(&nodes, nodes.leader, "k");
     wait_ms(&nodes, 10000);
     sim_net_heal(nodes.world);
+    return nodes;
+}
+
+/* It would copy the leader, and the two would outvote the replica that is right. */
+TEST(a_replica_that_is_far_behind_copies_no_disputed_leader)
+{
+    struct several nodes = disputed_and_behind(18);
     wait_ms(&nodes, 10000);
     CHECK(begins(ASK(nodes.first, "GET", "k", "ANY"), RIGHT));
     check_refused(nodes.leader);
@@ -212,6 +220,20 @@ TEST(a_replica_that_is_far_behind_copies_no_disputed_leader)
               sim_node_name(nodes.first->node));
     wait_ms(&nodes, 20000);
     end_all_right(&nodes);
+}
+
+TEST(an_operator_decides_when_the_other_side_of_a_dispute_is_gone)
+{
+    struct several nodes = disputed_and_behind(19);
+    cut_off(&nodes, nodes.leader);
+    wait_ms(&nodes, 10000);
+    CHECK(ASK(nodes.first, "GET", "k", "STRONG")[0] == '-');
+    (void)ASK(nodes.first, "REPAIR", nodes.partition_text, "FROM",
+              sim_node_name(nodes.first->node));
+    wait_ms(&nodes, 20000);
+    CHECK(begins(ASK(nodes.second, "SET", "{k}new", "x"), "+OK"));
+    CHECK(begins(ASK(nodes.second, "GET", "k", "QUORUM"), RIGHT));
+    several_free(&nodes);
 }
 
 /* What a node asked while it led may come late. */
