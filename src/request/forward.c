@@ -7,7 +7,7 @@
  *               under way    ^ to be sent         under way: sent in this term over this link
  *                            cursor
  *
- * Whoever is answered leaves the queue, wherever he stands.  When leader, term or link change, the
+ * What is answered leaves the queue, wherever it stands.  When leader, term or link change, the
  * cursor goes back to the first: all is sent again, in the old order.  That is safe because a write
  * that was taken twice is applied once.  A refusal puts the cursor back to the refused request; as
  * the receiver refuses all behind it as well, until it sees one marked as renewed, order is kept
@@ -56,34 +56,6 @@ static void kept_expire_due(struct forward *forward);
 static void kept_fail(struct forward *forward, struct kept *kept, const char *message);
 static void kept_refused(struct forward *forward, uint64_t id);
 static void kept_abandon(struct forward *forward, struct kept *kept);
-
-/* ── lists ───────────────────────────────────────────────────────────────────────────────────── */
-
-static void list_init(struct list *list)
-{
-    list->previous = list;
-    list->next = list;
-}
-
-static bool list_is_empty(const struct list *list)
-{
-    return list->next == list;
-}
-
-static void list_push(struct list *list, struct list *node)
-{
-    node->previous = list->previous;
-    node->next = list;
-    list->previous->next = node;
-    list->previous = node;
-}
-
-static void list_remove(struct list *node)
-{
-    node->previous->next = node->next;
-    node->next->previous = node->previous;
-    list_init(node);
-}
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -234,6 +206,9 @@ void forward_send(struct forward *forward, const struct forward_request *request
     struct kept *kept = kept_new(forward, request);
     kept->group = group;
     kept->slot = slot_take(forward, kept);
+    if (UNLIKELY(request->asker.kind == ASKER_REMOTE)) {
+        kept->term = consensus_replica(forward->consensus, request->group)->term;
+    }
     kept->writes_before = group->writes;
     group->writes += kept->is_write;
     group->reads += !kept->is_write;
@@ -489,6 +464,21 @@ static struct request_origin kept_origin(const struct forward *forward, const st
     return origin;
 }
 
+/* Another node's request has waited here, and the term is over.  That node sends it again, behind
+ * what it sent before and may be overwritten here.  Passed on from here it would overtake that. */
+static bool kept_goes_back(struct forward *forward, struct kept *kept)
+{
+    bool is_ours = kept->group->route == own_route(forward) && kept->group->term == kept->term;
+    if (LIKELY(kept->asker.kind != ASKER_REMOTE) || is_ours || MUTANT(MUT_WAITING_PASSED_ON)) {
+        return false;
+    }
+    if (kept->doubts == 0) { /* else it may be in the log, and must not count as refused */
+        forward_refuse(forward, kept->asker.remote.link, kept->asker.remote.request);
+    }
+    kept_settle(forward, kept);
+    return true;
+}
+
 /* The next request to take this way; NULL: none. */
 static struct kept *route_next(struct forward *forward, struct route *route)
 {
@@ -497,6 +487,9 @@ static struct kept *route_next(struct forward *forward, struct route *route)
         group_route(forward, group);
         if (group->list == &route->ready) {
             struct kept *kept = OWNER_OF(group->cursor, struct kept, in_group);
+            if (kept_goes_back(forward, kept)) {
+                continue;
+            }
             if (LIKELY(!asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms))) {
                 return kept;
             }
@@ -782,6 +775,20 @@ static void reads_behind_forget(struct kept *write)
     }
 }
 
+/* A read that is to be sent again, behind another one: that may get a newer answer than this is. */
+static bool read_is_overtaken(const struct kept *kept)
+{
+    if (LIKELY(kept->is_write || kept_is_under_way(kept))) {
+        return false;
+    }
+    for (struct list *at = kept->group->requests.next; at != &kept->in_group; at = at->next) {
+        if (!OWNER_OF(at, struct kept, in_group)->is_write) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* What is said about one sending is not the whole truth when there were others: a definite error is
  * believed only of the single one, and a read is run again by whoever runs the writes before it. */
 static bool answer_take_whole(struct forward *forward, struct kept *kept,
@@ -794,6 +801,9 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
             kept_refused(forward, answer->id);
         }
         return true; /* a later sending is under way */
+    }
+    if (read_is_overtaken(kept)) {
+        return true;
     }
     if (is_away && kept->is_write && is_overwritten(answer->resp)) {
         reads_behind_forget(kept);
@@ -833,7 +843,7 @@ static bool answer_take(struct forward *forward, const struct forward_wire_answe
     if (!kept_take_part(forward, kept, answer->resp)) {
         return false;
     }
-    return answer->kind == FORWARD_ANSWER_PART ||
+    return answer->kind == FORWARD_ANSWER_PART || read_is_overtaken(kept) ||
            kept_answered(forward, kept, buffer_slice(&kept->partial), answer);
 }
 

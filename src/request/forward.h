@@ -26,7 +26,8 @@
  * or surely not done, UNKNOWN when it may still take effect.
  *
  * Waiting for room.  A write that its group does not take right now waits here as well, at the
- * leader, whoever asked: it runs when there is room, in order with what its connection sends.
+ * leader, whoever asked: it runs when there is room, in order with what its connection sends.  When
+ * the term ends first, another node's request goes back to that node.
  *
  * Clients that have gone.  A request whose client waits for no answer any more is not sent, nor
  * run.  What was sent cannot be taken back, so that a node of which nothing is heard is sent no

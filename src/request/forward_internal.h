@@ -5,23 +5,15 @@
  */
 #pragma once
 
+#include "base/list.h"
 #include "command/command.h"
 #include "request/forward.h"
 #include "request/forward_wire.h"
 #include "request/loans.h"
 
-#include <stddef.h>
-
 enum {
     FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */
 };
-
-/* A circular list; the head is a node, too. */
-struct list {
-    struct list *previous, *next;
-};
-
-#define OWNER_OF(node, type, member) ((type *)(void *)((char *)(node)-offsetof(type, member)))
 
 /* A request that is not settled. */
 struct kept {
@@ -29,6 +21,7 @@ struct kept {
     struct kept_group *group;
     uint64_t order; /* of arrival */
     uint64_t arrived_ms;
+    uint64_t term;          /* ASKER_REMOTE: in which this node led when it came */
     uint64_t writes_before; /* of its group */
     uint64_t first_id, id;  /* of the first and the latest sending; 0: none */
     uint32_t slot;

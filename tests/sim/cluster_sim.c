@@ -54,6 +54,7 @@
  *   I36  reads at QUORUM and ALL find no replicas that contradict each other
  *   I37  files that go bad under running nodes are mended: then all may lose their power at once
  *   I38  a delta from a sound replica to a sound one is never rejected
+ *   I39  writes of one connection take effect in their order within a partition
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]

@@ -1,7 +1,9 @@
 /*
- * handover_test.c — a successor that takes over after its leader has stopped waiting for it.
+ * handover_test.c — writes that are under way when another node takes over.
  */
 #include "several.h"
+
+#include "request/forward.h"
 
 /* The leader has taken writes again, which nobody else has yet. */
 TEST(clients_do_not_notice_a_late_successor)
@@ -34,6 +36,39 @@ TEST(clients_do_not_notice_a_late_successor)
         CHECK(begins(ASK(nodes.second, "GET", "k"), "$3\r\nabc"));
         several_free(&nodes);
     }
+}
+
+/* Of two writes that another node passed on, the first is in the leader's log and is overwritten.
+ * The second waits there for room, and the old leader hears first of the new one. */
+TEST(a_write_that_waits_at_a_former_leader_overtakes_none)
+{
+    struct several nodes = several_new(8, 4);
+    struct machine *old = nodes.leader;
+    struct machine *asked = nodes.outsider;
+    CHECK(begins(ASK(asked, "SET", "k", "a"), "+OK"));
+    block(&nodes, old, nodes.first, true);
+    block(&nodes, old, nodes.second, true);
+    block(&nodes, asked, nodes.first, true);
+    block(&nodes, asked, nodes.second, true);
+    asked->answer.size = 0;
+    CHECK_EQ(sim_client_send(asked->client, slice_from("APPEND k b\r\n")), 12);
+    wait_ms(&nodes, 2);
+    struct consensus_options *options = &old->minidb->shard.consensus->options;
+    options->request_timeout_ms += options->election_timeout_ms; /* as if it had waited that long */
+    CHECK_EQ(sim_client_send(asked->client, slice_from("APPEND k c\r\n")), 12);
+    wait_ms(&nodes, 2);
+    CHECK(forward_holds(old->minidb->cluster.forward, nodes.partition));
+    wait_ms(&nodes, 600);
+    cut_off(&nodes, asked);
+    block(&nodes, old, nodes.first, false);
+    block(&nodes, old, nodes.second, false);
+    wait_ms(&nodes, 500);
+    sim_net_heal(nodes.world);
+    pass(asked, 2 * SECOND, /* until_answer= */ false);
+    buffer_append_byte(&asked->answer, '\0');
+    CHECK(begins(asked->answer.data, ":2\r\n:3\r\n"));
+    CHECK(begins(ASK(nodes.second, "GET", "k"), "$3\r\nabc"));
+    several_free(&nodes);
 }
 
 TEST_MAIN

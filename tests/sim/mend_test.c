@@ -70,7 +70,7 @@ TEST(quorum_outvotes_a_leader_that_is_ahead)
 TEST(quorum_believes_a_deletion_that_nobody_can_confirm)
 {
     struct several nodes = filled(12, 3);
-    block(&nodes, nodes.leader, nodes.second);
+    block(&nodes, nodes.leader, nodes.second, true);
     CHECK(begins(ASK(nodes.leader, "DEL", "k"), ":1"));
     wait_ms(&nodes, 100);
     cut_off(&nodes, nodes.leader);

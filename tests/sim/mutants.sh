@@ -77,6 +77,7 @@ declare -A unit=(
     [MUT_PATTERNS_UNSEEN]=../sim/levels_test
     [MUT_SCRUB_ASKS_NOBODY]=../sim/scrub_fetch_test
     [MUT_SCRUB_ASKER_UNHEARD]=../sim/scrub_fetch_test
+    [MUT_WAITING_PASSED_ON]=../sim/handover_test
     [MUT_LATE_SUCCESSOR_FORGOTTEN]=../sim/handover_test
 )
 

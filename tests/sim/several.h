@@ -90,20 +90,20 @@ static inline void several_free(const struct several *nodes)
     sim_world_free(nodes->world);
 }
 
-/* Both ways, until sim_net_heal. */
+/* Both ways. */
 static inline void block(const struct several *nodes, const struct machine *one,
-                         const struct machine *other)
+                         const struct machine *other, bool blocks)
 {
-    sim_net_block(nodes->world, one->node, other->node, true);
-    sim_net_block(nodes->world, other->node, one->node, true);
+    sim_net_block(nodes->world, one->node, other->node, blocks);
+    sim_net_block(nodes->world, other->node, one->node, blocks);
 }
 
-/* From the other nodes. */
+/* From the other nodes, until sim_net_heal. */
 static inline void cut_off(const struct several *nodes, const struct machine *machine)
 {
     for (uint32_t i = 0; i < nodes->count; i++) {
         if (nodes->machines[i] != machine) {
-            block(nodes, machine, nodes->machines[i]);
+            block(nodes, machine, nodes->machines[i], true);
         }
     }
 }

@@ -287,6 +287,7 @@ struct sim_connected {
         uint32_t key;
         uint64_t index;
     } any_seen[64]; /* per place: of this connection at ANY: what it wrote or saw of the key */
+    uint64_t written[64]; /* per partition: the index of this connection's latest write */
 };
 
 void sim_clients_new(struct sim *sim);

@@ -102,8 +102,10 @@ static bool is_heard(const struct sim *sim, const struct sim_machine *machine)
     bool is = sim_now(sim) >= machine->paused_until_ns;
     for (uint32_t i = 0; i < sim->count; i++) {
         const struct sim_machine *other = &sim->machines[i];
+        struct membership_view view;
         is &= other == machine ||
-              peers_link(other->node->cluster.peers, probe_number(machine), PEER_RAFT) != 0;
+              (peers_link(other->node->cluster.peers, probe_number(machine), PEER_RAFT) != 0 &&
+               probe_gossip(other, machine->number, &view) && view.state == MEMBERSHIP_ALIVE);
     }
     return is;
 }

@@ -206,6 +206,7 @@ static void connect_somewhere(struct sim_connected *client)
                                                          : "QUORUM");
     }
     memset(client->any_seen, 0, sizeof(client->any_seen));
+    memset(client->written, 0, sizeof(client->written));
     resend(client);
 }
 

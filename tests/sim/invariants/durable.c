@@ -66,12 +66,14 @@ static bool has_compacted(const struct sim_machine *machine, uint32_t group, uin
 }
 
 /* It acknowledged what it had, then its disk went back: that acknowledgement may still be on its
- * way.  Until the replica has caught up it neither votes nor counts again. */
+ * way.  Until the replica has caught up it neither votes nor counts again.  Or a file went bad
+ * between the write and the commit. */
 static bool may_have_had(const struct sim_machine *machine, uint32_t group)
 {
     struct probe probe;
-    return machine->went_back || (machine->is_serving && probe_group(machine, group, &probe) &&
-                                  probe.raft != NULL && raft_is_suspect(probe.raft));
+    return machine->went_back || machine->damages > 0 ||
+           (machine->is_serving && probe_group(machine, group, &probe) && probe.raft != NULL &&
+            raft_is_suspect(probe.raft));
 }
 
 /* How many of the configuration's voters have it for certain. */

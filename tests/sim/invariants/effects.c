@@ -6,6 +6,7 @@
  * (That an unanswered write takes effect at most once, and a repeated one of a session exactly
  * once, is for the linearizability of appends and counters to show: I9, I12.)
  */
+#include "base/assert.h"
 #include "checks.h"
 
 #include <inttypes.h>
@@ -56,6 +57,19 @@ static void check_any(struct sim *sim, const struct sim_op *op, uint64_t newest)
     client->any_seen[place].index = newest > seen ? newest : seen;
 }
 
+/* I39: writes of a connection take effect in their order within a partition. */
+static void check_order(struct sim *sim, const struct sim_op *op, uint32_t group, uint64_t index)
+{
+    struct sim_connected *client = &sim->clients[op->client];
+    ASSERT(group < ARRAY_COUNT(client->written));
+    if (index < client->written[group]) {
+        sim_fail(sim, "I39 writes keep their order",
+                 "#%08u has index %" PRIu64 ", a write before it %" PRIu64, op->number, index,
+                 client->written[group]);
+    }
+    client->written[group] = index;
+}
+
 static void check_shown(struct sim *sim, const struct check_chain *chain, const struct sim_op *op)
 {
     uint64_t newest = 0;
@@ -90,6 +104,9 @@ void check_effects_answer(struct sim *sim, const struct check_chain *chain, cons
     if (has_effect && index == 0) {
         sim_fail(sim, "I10 acknowledged is committed", "#%08u was acknowledged, not committed",
                  op->number);
+    }
+    if (index > 0 && op->attempts == 1) {
+        check_order(sim, op, group, index);
     }
     if (index > 0 && is_in_order(sim, op)) {
         check_any(sim, op, index);

@@ -344,6 +344,29 @@ TEST(a_write_that_was_overwritten_is_sent_again)
     world_free(world);
 }
 
+/* The first read is with the new leader, which may have more than the old one had. */
+TEST(a_late_answer_to_a_read_is_not_older_than_that_to_the_read_before)
+{
+    struct world *world = world_led();
+    unsigned first = ask(world, 0, 0, false);
+    unsigned second = ask(world, 0, 0, false);
+    settle(world);
+    uint64_t late = world->nodes[1].asked[0][1].request.request;
+    believe(world, 0, 0, 6, -1);
+    settle(world);
+    forward_answer(world->nodes[1].forward, 1, late, slice_from(":0\r\n"), 0, 0);
+    settle(world);
+    CHECK_EQ(world->ops[second].fate, OP_OPEN);
+    believe(world, 2, 0, 6, 2);
+    believe(world, 0, 0, 6, 2);
+    settle(world);
+    leader_apply(world, 2, 0, 2, /* answers= */ true);
+    settle(world);
+    CHECK_EQ(world->ops[first].fate, OP_DONE);
+    CHECK_EQ(world->ops[second].fate, OP_DONE);
+    world_free(world);
+}
+
 TEST(what_follows_reads_that_run_here_stays_behind_them)
 {
     struct world *world = world_led();
