@@ -52,7 +52,9 @@ static void harm(struct sim *sim, struct kv *kv, uint32_t number)
         return;
     }
     uint64_t hash = kv_hash(kv, kv_entry_key(entry));
-    if (prng_chance(&sim->prng, 1, 3)) {
+    /* A leader does not let expire what it has lost: under a successor whose clock is behind, that
+     * key would outlive its twin. */
+    if (prng_chance(&sim->prng, 1, 3) && kv_entry_expire_ms(entry) == KV_NO_EXPIRY) {
         (void)kv_delete(kv, kv_entry_key(entry), hash);
     } else {
         (void)kv_corrupt(kv, kv_entry_key(entry), hash, KV_HARM_FLIP);
