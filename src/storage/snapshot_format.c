@@ -216,8 +216,9 @@ static enum snapshot_item decode_header(struct snapshot_decoder *decoder, struct
     if (load_u64(from) != HEADER_MAGIC || load_u32(from + SNAPSHOT_HEADER_BYTES - 4) != crc) {
         return bad(decoder, SNAPSHOT_ITEM_DAMAGED, "the header's checksum is wrong");
     }
-    if (load_u32(from + 8) > SNAPSHOT_FORMAT) {
-        return bad(decoder, SNAPSHOT_ITEM_TOO_NEW, "written in a later format");
+    if (load_u32(from + 8) != SNAPSHOT_FORMAT) {
+        return bad(decoder, SNAPSHOT_ITEM_TOO_NEW,
+                   "written in a later format, or before the first release");
     }
     decoder->meta = (struct snapshot_meta){
         .identity = load_u64(from + 16),

@@ -447,6 +447,7 @@ TEST(aux_has_its_place)
     CHECK_EQ(made_load(10, SNAPSHOT_FORMAT, aux_aux), SNAPSHOT_DAMAGED);
     CHECK_EQ(made_load(11, SNAPSHOT_FORMAT, aux_block), SNAPSHOT_DAMAGED);
     CHECK_EQ(made_load(0, SNAPSHOT_FORMAT, aux), SNAPSHOT_DAMAGED);
+    CHECK_EQ(made_load(0, 1, block), SNAPSHOT_TOO_NEW); /* no release wrote it */
     CHECK_EQ(made_load(0, SNAPSHOT_FORMAT + 1, block), SNAPSHOT_TOO_NEW);
 }
 
