@@ -77,6 +77,7 @@ struct cluster {
     struct gossip *gossip;
     struct wait_replicas *acks;
     struct rebalance *moves;
+    bool are_moves_held; /* for tests: partitions stay as they are */
     struct leader_hints *hints;
     struct quorum *quorum;
     struct removal *removal;

@@ -268,7 +268,8 @@ void rebalance_step(struct cluster *cluster)
     for (uint32_t i = 0; i < consensus->count; i++) {
         struct replica *replica = consensus->replicas[i];
         bool moves = cluster->moves->phases[i] != MIGRATION_SETTLED;
-        if (LIKELY(!moves) || is_joint(replica) || !migration_make(cluster, replica, &migration)) {
+        if (LIKELY(!moves) || cluster->are_moves_held || is_joint(replica) ||
+            !migration_make(cluster, replica, &migration)) {
             continue; /* a joint configuration the leader leaves by itself */
         }
         migration_next(&migration, &budget, &step);

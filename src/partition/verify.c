@@ -63,6 +63,9 @@ void verify_free(struct verify *verify)
     for (uint32_t i = 0; i < verify->rounds_count; i++) {
         verify_round_free(verify, verify->rounds[i]);
     }
+    for (uint32_t i = 0; i < verify->gifts_count; i++) {
+        verify_gift_free(verify->gifts[i]);
+    }
     reader_deinit(&verify->reader);
     verify_asks_free(verify->asks);
     mem_free(verify->groups);
@@ -137,6 +140,8 @@ static void look_at_wanted(struct verify *verify)
             continue;
         }
         bool is_tree = verify_asks_want_tree(verify, i);
+        uint64_t news = group->unseen | (group->suspects & ~disputed); /* disputes may last */
+        wanted = news != 0 ? news : wanted;
         verify_round_begin(verify, i, is_tree ? ALL_LEAVES : some_of(verify, i, wanted));
     }
 }
@@ -281,6 +286,9 @@ void verify_step(struct verify *verify)
     if (verify->rounds_count > 0) {
         rounds_step(verify);
     }
+    if (UNLIKELY(verify->gifts_count > 0)) {
+        verify_mend_send_gifts(verify);
+    }
     verify_asks_step(verify);
     if (verify->shard->timer_ms < verify->next_ms && !verify->is_hurried) {
         return;
@@ -299,11 +307,28 @@ void verify_step(struct verify *verify)
 bool verify_has_work(const struct verify *verify)
 {
     for (uint32_t i = 0; i < verify->rounds_count; i++) {
-        if (verify_mend_has_work(verify, verify->rounds[i])) {
+        if (verify_mend_has_work(verify->rounds[i])) {
+            return true;
+        }
+    }
+    for (uint32_t i = 0; i < verify->gifts_count; i++) {
+        if (verify_gift_has_work(verify->gifts[i])) {
             return true;
         }
     }
     return verify->is_hurried || reader_has_work(&verify->reader);
+}
+
+static void on_mend(struct verify *verify, const struct peer_event *event)
+{
+    struct verify_piece piece;
+    if (event->number == 0 || !verify_piece_read(event->body, &piece)) {
+        peers_close(verify->peers, event->link);
+    } else if (piece.part == VERIFY_PART_WANTED) {
+        verify_mend_on_wanted(verify, event->number, &piece);
+    } else {
+        reader_on_mend(&verify->reader, event->number, &piece);
+    }
 }
 
 bool verify_on_frame(struct verify *verify, const struct peer_event *event)
@@ -320,7 +345,7 @@ bool verify_on_frame(struct verify *verify, const struct peer_event *event)
         }
         return true;
     case PEER_FRAME_VERIFY_MEND:
-        reader_on_mend(&verify->reader, event);
+        on_mend(verify, event);
         return true;
     case PEER_FRAME_VERIFY_ASK:
         verify_asks_on_ask(verify, event);

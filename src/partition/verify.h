@@ -12,7 +12,8 @@
  *   at once             where a command or a snapshot has met a broken seal (spoiled.h)
  *
  * The majority decides who is wrong, and the wrong replica gets the right entries for exactly the
- * keys that differ, as of one index of the log.  A wrong leader hands over first.  Where no
+ * keys that differ, as of one index of the log.  A wrong leader hands over first, if it can.
+ * Learners are compared and mended like voters; repair/judge.h says when they have a say.  Where no
  * majority agrees, nothing but reads at ANY is answered (struct group, `disputed`) until one does.
  * The answers that a partition remembers (storage/sessions.h) are compared and mended as a whole.
  *

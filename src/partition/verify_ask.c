@@ -226,13 +226,13 @@ void verify_asks_note_tree(struct verify *verify, const struct verify_round *rou
         }
         served->trees = mem_zalloc(VERIFY_REPLICAS_MAX * sizeof(*served->trees));
         served->index = round->look.index;
-        for (uint32_t v = 0; v < round->voters_count; v++) {
-            const struct verify_voter *voter = &round->voters[v];
-            if (voter->has_answered && voter->seen.count == VERIFY_LEAVES) {
+        for (uint32_t v = 0; v < round->members_count; v++) {
+            const struct verify_member *member = &round->members[v];
+            if (member->has_answered && member->seen.count == VERIFY_LEAVES) {
                 struct verify_tree *tree = &served->trees[served->trees_count++];
-                tree->node = voter->node;
+                tree->node = member->node;
                 for (uint32_t leaf = 0; leaf < VERIFY_LEAVES; leaf++) {
-                    tree->leaves[leaf] = voter->pairs[leaf].digest;
+                    tree->leaves[leaf] = member->pairs[leaf].digest;
                 }
             }
         }

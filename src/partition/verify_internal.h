@@ -3,7 +3,8 @@
  *
  *   verify.c         what is looked at, when and how fast; frames; the loop
  *   verify_round.c   a leader compares one partition: asks, descends, judges
- *   verify_mend.c    ... and sends the right entries to whoever is wrong
+ *   verify_mend.c    ... and has whoever is wrong mended
+ *   verify_gift.c    the right entries on their way
  *   verify_read.c    what a replica does for all that
  *   verify_ask.c     clients who want to know, on any node
  */
@@ -13,9 +14,8 @@
 #include "cluster/quorum.h"
 #include "command/verify_report.h"
 #include "partition/verify.h"
+#include "partition/verify_gift.h"
 #include "partition/verify_read.h"
-
-struct snapshot_pick;
 
 enum {
     VERIFY_ROUNDS_MAX = 64, /* partitions that one leader compares at a time */
@@ -33,8 +33,8 @@ struct verify_group {
     uint64_t keys_wrong, keys_mended; /* ever */
 };
 
-/* One voter of the partition, and what it has said. */
-struct verify_voter {
+/* One replica of the partition, voter or learner, and what it has said. */
+struct verify_member {
     uint64_t node;
     bool is_asked, has_answered;
     struct verify_seen seen;
@@ -43,20 +43,17 @@ struct verify_voter {
     bool is_rotten;
 };
 
-/* The right entries on their way to a replica. */
+/* Who gets the right entries from whom.  Members are named by their places in the round. */
 struct verify_mending {
-    uint32_t left;                   /* voters that are still to be mended (bits) */
-    uint32_t patient;                /* the one that is */
-    uint32_t mended;                 /* voters */
+    uint32_t left;                   /* those that are still to be mended (bits) */
+    uint32_t patient, giver;         /* one of the two is this node */
+    uint32_t mended;                 /* how many were */
     bool is_of_answers;              /* that are remembered, and of no keys */
     struct repair_finding *findings; /* owned */
     uint32_t findings_count;
-    struct buffer hashes;       /* of the patient's findings */
-    struct snapshot_pick *pick; /* owned; NULL until this node stands at the index */
-    struct buffer block;
-    size_t block_at; /* so much of it is sent */
-    uint32_t entries;
-    bool has_hashes, is_ended; /* sent */
+    struct buffer hashes;     /* of the patient's findings */
+    struct verify_gift *gift; /* owned; NULL until this node gives, and stands at the index */
+    bool is_ended;            /* only the patient's word is missing */
 };
 
 struct verify_round {
@@ -65,8 +62,10 @@ struct verify_round {
     struct verify_look look;
     uint64_t leaves; /* asked for at the beginning */
     uint32_t leaf;   /* the one that is looked into */
-    uint32_t voters_count;
-    struct verify_voter voters[RAFT_PEERS_MAX];
+    uint32_t members_count;
+    uint32_t voters; /* of the members, those that vote (bits) */
+    uint32_t self;   /* this node's place */
+    struct verify_member members[RAFT_PEERS_MAX];
     struct verify_mending mending;
 };
 
@@ -80,6 +79,8 @@ struct verify {
     struct verify_group *groups;                    /* owned */
     struct verify_round *rounds[VERIFY_ROUNDS_MAX]; /* owned */
     uint32_t rounds_count;
+    struct verify_gift *gifts[VERIFY_ROUNDS_MAX]; /* owned: what leaders want of this node */
+    uint32_t gifts_count;
     struct rate_limiter limiter; /* of entries that are read without anybody asking */
     uint64_t next_ms;
     uint32_t next_group, next_read; /* to have its sums compared, and its keys read */
@@ -107,18 +108,21 @@ void verify_round_answer(struct verify *verify, uint64_t node, const struct veri
 /* False: it has ended, and is to be freed. */
 bool verify_round_step(struct verify *verify, struct verify_round *round);
 void verify_round_free(struct verify *verify, struct verify_round *round);
-/* Asks voters (bits) at the log's last index. */
-void verify_round_ask(struct verify *verify, struct verify_round *round, uint32_t voters);
+/* Asks members (bits) at the log's last index. */
+void verify_round_ask(struct verify *verify, struct verify_round *round, uint32_t members);
 
 /* ── verify_mend.c ───────────────────────────────────────────────────────────────────────────── */
 
-/* Begins with the next voter of round->mending.left; false: there is none. */
+/* Begins with the next of round->mending.left; false: there is none. */
 bool verify_mend_next(struct verify *verify, struct verify_round *round);
 /* True while it goes on. */
 bool verify_mend_step(struct verify *verify, struct verify_round *round);
 /* More can be sent right now. */
-bool verify_mend_has_work(const struct verify *verify, const struct verify_round *round);
+bool verify_mend_has_work(const struct verify_round *round);
 void verify_mend_free(struct verify_mending *mending);
+/* A leader wants entries of this node's replica. */
+void verify_mend_on_wanted(struct verify *verify, uint64_t node, const struct verify_piece *wanted);
+void verify_mend_send_gifts(struct verify *verify);
 
 /* ── verify_ask.c ────────────────────────────────────────────────────────────────────────────── */
 

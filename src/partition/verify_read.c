@@ -33,6 +33,7 @@ enum reading_state {
 struct reading {
     struct verify_look look;
     uint64_t asker;
+    uint64_t giver; /* who may mend it */
     enum reading_state state;
     uint64_t until_ms;
     uint32_t child;                    /* VERIFY_SUMS: which is being read */
@@ -46,6 +47,8 @@ struct reading {
     struct buffer hashes, block;       /* MEND, so far */
     struct buffer answers;             /* likewise */
 };
+
+static void answer_bad(const struct reader *reader, const struct reading *reading);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -105,6 +108,9 @@ void reader_end(struct reader *reader, uint32_t group, uint64_t id)
 void reader_begin(struct reader *reader, const struct verify_look *look, uint64_t asker)
 {
     int32_t at = find(reader, look->group);
+    if (at >= 0 && reader->readings[at]->asker == 0) {
+        answer_bad(reader, reader->readings[at]);
+    }
     if (at >= 0) {
         end_at(reader, (uint32_t)at);
     }
@@ -116,6 +122,7 @@ void reader_begin(struct reader *reader, const struct verify_look *look, uint64_
     struct reading *reading = mem_zalloc(sizeof(*reading));
     reading->look = *look;
     reading->asker = asker;
+    reading->giver = asker;
     reading->until_ms = reader->shard->timer_ms + PATIENCE_MS;
     reading->from = look->node.path;
     reader->readings[reader->count++] = reading;
@@ -323,6 +330,24 @@ static bool mend_answers(struct reader *reader, const struct reading *reading)
     return is_good;
 }
 
+/* Whether the replica is where it was asked to be.  False: not yet, or (*out_is_lost) never. */
+static bool has_arrived(const struct reader *reader, const struct reading *reading,
+                        bool *out_is_lost)
+{
+    const struct verify_look *look = &reading->look;
+    const struct replica *replica = replica_of(reader, look->group);
+    const struct group *group = &reader->shard->groups[look->group];
+    *out_is_lost = group->is_damaged;
+    if (replica == NULL) {
+        return !group->is_damaged;
+    }
+    bool is_here = (replica->applied == look->index && replica->applied_term == look->term) ||
+                   MUTANT(MUT_COMPARE_ANY_INDEX);
+    *out_is_lost = group->is_damaged || replica->is_vacant || replica->is_fetching ||
+                   raft_is_suspect(replica->raft) || (replica->applied >= look->index && !is_here);
+    return is_here && !*out_is_lost;
+}
+
 /* ── frames ──────────────────────────────────────────────────────────────────────────────────── */
 
 void reader_on_look(struct reader *reader, const struct peer_event *event)
@@ -354,22 +379,45 @@ static bool take_part(struct reader *reader, struct reading *reading, enum verif
     return true;
 }
 
-void reader_on_mend(struct reader *reader, const struct peer_event *event)
+/* The reading that halts for this look; -1: it took too long, and the replica has gone on. */
+static int32_t find_held(const struct reader *reader, uint32_t group, uint64_t id)
 {
-    if (event->body.size < VERIFY_MEND_BYTES || event->number == 0) {
-        peers_close(reader->peers, event->link);
+    int32_t at = find(reader, group);
+    bool is_held = at >= 0 && reader->readings[at]->look.id == id &&
+                   reader->readings[at]->state == READING_HOLDS;
+    return is_held ? at : -1;
+}
+
+bool reader_expect(struct reader *reader, uint32_t group, uint64_t id, uint64_t giver)
+{
+    int32_t at = find_held(reader, group, id);
+    if (at < 0 || reader->readings[at]->asker != 0) {
+        return false;
+    }
+    reader->readings[at]->giver = giver;
+    return true;
+}
+
+bool reader_let_go(struct reader *reader, uint64_t node, const struct verify_piece *piece)
+{
+    int32_t at = find_held(reader, piece->group, piece->id);
+    bool is_lost = false;
+    if (at < 0 || reader->readings[at]->asker != node ||
+        !has_arrived(reader, reader->readings[at], &is_lost)) {
+        return false;
+    }
+    end_at(reader, (uint32_t)at);
+    return true;
+}
+
+void reader_on_mend(struct reader *reader, uint64_t node, const struct verify_piece *piece)
+{
+    int32_t at = find_held(reader, piece->group, piece->id);
+    if (at < 0 || reader->readings[at]->giver != node) {
         return;
     }
-    uint64_t id = load_u64(event->body.data);
-    int32_t at = find(reader, load_u16(event->body.data + 8));
-    unsigned part = (unsigned char)event->body.data[10];
-    struct slice body =
-        slice_make(event->body.data + VERIFY_MEND_BYTES, event->body.size - VERIFY_MEND_BYTES);
-    if (at < 0 || reader->readings[at]->look.id != id ||
-        reader->readings[at]->asker != event->number ||
-        reader->readings[at]->state != READING_HOLDS) {
-        return; /* it took too long: the replica has gone on */
-    }
+    enum verify_part part = piece->part;
+    struct slice body = piece->body;
     struct reading *reading = reader->readings[at];
     bool is_good = part < VERIFY_PART_END && take_part(reader, reading, part, body);
     if (part == VERIFY_PART_END && body.size == 8 &&
@@ -388,24 +436,6 @@ void reader_on_mend(struct reader *reader, const struct peer_event *event)
 }
 
 /* ── the step ────────────────────────────────────────────────────────────────────────────────── */
-
-/* Whether the replica is where it was asked to be.  False: not yet, or (*out_is_lost) never. */
-static bool has_arrived(const struct reader *reader, const struct reading *reading,
-                        bool *out_is_lost)
-{
-    const struct verify_look *look = &reading->look;
-    const struct replica *replica = replica_of(reader, look->group);
-    const struct group *group = &reader->shard->groups[look->group];
-    *out_is_lost = group->is_damaged;
-    if (replica == NULL) {
-        return !group->is_damaged;
-    }
-    bool is_here = (replica->applied == look->index && replica->applied_term == look->term) ||
-                   MUTANT(MUT_COMPARE_ANY_INDEX);
-    *out_is_lost = group->is_damaged || replica->is_vacant || replica->is_fetching ||
-                   raft_is_suspect(replica->raft) || (replica->applied >= look->index && !is_here);
-    return is_here && !*out_is_lost;
-}
 
 /* True when it has ended. */
 static bool reading_step(struct reader *reader, struct reading *reading)

@@ -41,7 +41,8 @@ struct reader {
 };
 
 void reader_deinit(struct reader *reader);
-/* asker: the node that wants to know; 0: this one.  One of the same group makes way. */
+/* asker: the node that wants to know; 0: this one.  One of the same group makes way; if that
+ * was this node's own, it fails. */
 void reader_begin(struct reader *reader, const struct verify_look *look, uint64_t asker);
 /* Ends what this node has asked of itself: the replica goes on. */
 void reader_end(struct reader *reader, uint32_t group, uint64_t id);
@@ -49,7 +50,11 @@ void reader_end(struct reader *reader, uint32_t group, uint64_t id);
 void reader_settle(struct reader *reader, uint32_t group, uint32_t leaf);
 /* Frames LOOK and MEND. */
 void reader_on_look(struct reader *reader, const struct peer_event *event);
-void reader_on_mend(struct reader *reader, const struct peer_event *event);
+void reader_on_mend(struct reader *reader, uint64_t node, const struct verify_piece *piece);
+/* This node halts for a look of its own, and is mended by `giver`.  False: it halts no more. */
+MUST_USE bool reader_expect(struct reader *reader, uint32_t group, uint64_t id, uint64_t giver);
+/* True when the replica has halted for `node` to send that: it goes on after this turn. */
+MUST_USE bool reader_let_go(struct reader *reader, uint64_t node, const struct verify_piece *piece);
 /* A bounded piece of work, once per iteration; after what was committed has been applied. */
 void reader_step(struct reader *reader);
 bool reader_has_work(const struct reader *reader);

@@ -7,8 +7,8 @@
  *   KEYS of that leaf  ── too many ──> SUMS of its children ──> KEYS of one of these ...
  *        │
  *        ▼
- *   the majority decides (repair/judge.h) ── this node is wrong ──> another one leads first
- *        │
+ *   the majority decides (repair/judge.h) ── this node is wrong ──> another one leads first,
+ *        │                                                     or mends it if none can
  *        ▼
  *   each wrong replica is mended (verify_mend.c), and the leaf is compared once more
  *
@@ -59,13 +59,13 @@ static void look_at_end(const struct verify *verify, struct verify_look *look)
     }
 }
 
-static void forget_answer(struct verify_voter *voter)
+static void forget_answer(struct verify_member *member)
 {
-    mem_free(voter->pairs);
-    voter->pairs = NULL;
-    voter->is_asked = false;
-    voter->has_answered = false;
-    voter->seen = (struct verify_seen){ 0 };
+    mem_free(member->pairs);
+    member->pairs = NULL;
+    member->is_asked = false;
+    member->has_answered = false;
+    member->seen = (struct verify_seen){ 0 };
 }
 
 static bool send_look(const struct verify *verify, const struct verify_look *look, uint64_t node)
@@ -80,22 +80,22 @@ static bool send_look(const struct verify *verify, const struct verify_look *loo
     return to != NULL;
 }
 
-void verify_round_ask(struct verify *verify, struct verify_round *round, uint32_t voters)
+void verify_round_ask(struct verify *verify, struct verify_round *round, uint32_t members)
 {
     round->look.id = ++verify->last_id;
     round->until_ms = verify->shard->timer_ms + PATIENCE_MS;
     look_at_end(verify, &round->look);
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        struct verify_voter *voter = &round->voters[i];
-        forget_answer(voter);
-        if ((voters >> i & 1) == 0) {
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        struct verify_member *member = &round->members[i];
+        forget_answer(member);
+        if ((members >> i & 1) == 0) {
             continue;
         }
-        if (voter->node == verify_self(verify)) {
+        if (i == round->self) {
             reader_begin(&verify->reader, &round->look, /* asker= */ 0);
-            voter->is_asked = true;
+            member->is_asked = true;
         } else {
-            voter->is_asked = send_look(verify, &round->look, voter->node);
+            member->is_asked = send_look(verify, &round->look, member->node);
         }
     }
 }
@@ -112,23 +112,29 @@ static void ask_all(struct verify *verify, struct verify_round *round, enum veri
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
 /* False: there is nobody to compare right now. */
-static bool find_voters(const struct verify *verify, struct verify_round *round)
+static bool find_members(const struct verify *verify, struct verify_round *round)
 {
     const struct consensus *consensus = verify->shard->consensus;
     if (consensus == NULL) {
-        round->voters_count = 1; /* node 0: this one */
+        round->members_count = 1; /* node 0: this one */
+        round->voters = 1;
         return true;
     }
     const struct replica *replica = consensus_replica(consensus, round->look.group);
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
-    for (uint32_t i = 0; i < config->members_count; i++) {
-        if (raft_member_votes(&config->members[i])) {
-            round->voters[round->voters_count++].node = config->members[i].node;
-        }
+    if (raft_config_is_joint(config) || !raft_config_is_voter(config, verify_self(verify))) {
+        return false;
     }
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        round->members[i].node = config->members[i].node;
+        round->voters |= (uint32_t)raft_member_votes(&config->members[i]) << i;
+    }
+    round->members_count = config->members_count;
+    round->self = (uint32_t)raft_config_find(config, verify_self(verify));
+    round->mending.giver = round->self;
     round->term = replica->term;
-    return !raft_config_is_joint(config) && raft_config_is_voter(config, verify_self(verify));
+    return true;
 }
 
 void verify_round_begin(struct verify *verify, uint32_t group, uint64_t leaves)
@@ -143,18 +149,16 @@ void verify_round_begin(struct verify *verify, uint32_t group, uint64_t leaves)
         verify->groups[group].retry_ms = verify->shard->timer_ms + RETRY_MS;
     }
     verify->rounds[verify->rounds_count++] = round;
-    if (find_voters(verify, round)) {
+    if (find_members(verify, round)) {
         ask_all(verify, round, VERIFY_SUMS, REPAIR_ROOT, leaves);
-    } else {
-        round->voters_count = 0;
     }
 }
 
 void verify_round_free(struct verify *verify, struct verify_round *round)
 {
     reader_end(&verify->reader, round->look.group, round->look.id);
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        forget_answer(&round->voters[i]);
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        forget_answer(&round->members[i]);
     }
     verify_mend_free(&round->mending);
     verify->groups[round->look.group].is_busy = false;
@@ -168,17 +172,17 @@ void verify_round_answer(struct verify *verify, uint64_t node, const struct veri
     for (uint32_t i = 0; i < verify->rounds_count && round == NULL; i++) {
         round = verify->rounds[i]->look.id == seen->id ? verify->rounds[i] : NULL;
     }
-    for (uint32_t i = 0; round != NULL && i < round->voters_count; i++) {
-        struct verify_voter *voter = &round->voters[i];
-        if (voter->node == node && voter->is_asked && !voter->has_answered) {
-            voter->has_answered = true;
-            voter->seen = *seen;
-            mem_free(voter->pairs);
-            voter->pairs = mem_alloc(pairs.size + 1);
+    for (uint32_t i = 0; round != NULL && i < round->members_count; i++) {
+        struct verify_member *member = &round->members[i];
+        if (member->node == node && member->is_asked && !member->has_answered) {
+            member->has_answered = true;
+            member->seen = *seen;
+            mem_free(member->pairs);
+            member->pairs = mem_alloc(pairs.size + 1);
             if (pairs.size > 0) {
-                memcpy(voter->pairs, pairs.data, pairs.size);
+                memcpy(member->pairs, pairs.data, pairs.size);
             }
-            voter->seen.pairs = voter->pairs;
+            member->seen.pairs = member->pairs;
         }
     }
 }
@@ -186,31 +190,52 @@ void verify_round_answer(struct verify *verify, uint64_t node, const struct veri
 /* ── comparing sums ──────────────────────────────────────────────────────────────────────────── */
 
 /* Whether all who could answer have said as much as was asked for. */
-static bool is_good(const struct verify_round *round, const struct verify_voter *voter)
+static bool is_good(const struct verify_round *round, const struct verify_member *member)
 {
     uint32_t wanted = round->look.mode == VERIFY_KEPT
                           ? REPAIR_CHILDREN
                           : (uint32_t)__builtin_popcountll(round->look.mask);
-    bool is_whole = round->look.mode == VERIFY_KEYS || voter->seen.count == wanted;
-    return voter->has_answered && voter->seen.is_good && is_whole;
+    bool is_whole = round->look.mode == VERIFY_KEYS || member->seen.count == wanted;
+    return member->has_answered && member->seen.is_good && is_whole;
+}
+
+/* The members (bits) that have. */
+static uint32_t good_of(const struct verify_round *round)
+{
+    uint32_t good = 0;
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        good |= (uint32_t)is_good(round, &round->members[i]) << i;
+    }
+    return good;
+}
+
+static bool is_majority(const struct verify_round *round, uint32_t members)
+{
+    return __builtin_popcount(members & round->voters) > __builtin_popcount(round->voters) / 2;
+}
+
+/* This node is the only voter, and no learner has answered. */
+static bool is_alone(const struct verify_round *round)
+{
+    return good_of(round) == 1u << round->self;
 }
 
 /* The children (of those asked for) for which the answers are not all the same. */
 static uint64_t differing(const struct verify_round *round, bool by_kept)
 {
-    const struct verify_voter *first = NULL;
+    const struct verify_member *first = NULL;
     uint64_t mask = round->look.mode == VERIFY_KEPT ? ALL_LEAVES : round->look.mask;
     uint64_t found = 0;
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        const struct verify_voter *voter = &round->voters[i];
-        if (!is_good(round, voter)) {
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        const struct verify_member *member = &round->members[i];
+        if (!is_good(round, member)) {
             continue;
         }
-        first = first == NULL ? voter : first;
+        first = first == NULL ? member : first;
         uint32_t at = 0;
         for (uint64_t left = mask; left != 0; left &= left - 1, at++) {
             const struct repair_key *a = &first->pairs[at];
-            const struct repair_key *b = &voter->pairs[at];
+            const struct repair_key *b = &member->pairs[at];
             bool is_same = by_kept ? a->hash == b->hash : a->digest == b->digest;
             found |= is_same ? 0 : left & -left;
         }
@@ -221,20 +246,20 @@ static uint64_t differing(const struct verify_round *round, bool by_kept)
 static uint64_t rotten(const struct verify_round *round)
 {
     uint64_t found = 0;
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        found |= is_good(round, &round->voters[i]) ? round->voters[i].seen.rotten : 0;
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        found |= is_good(round, &round->members[i]) ? round->members[i].seen.rotten : 0;
     }
     return found & round->look.mask;
 }
 
 static bool has_same_roots(const struct verify_round *round)
 {
-    const struct verify_voter *first = NULL;
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        const struct verify_voter *voter = &round->voters[i];
-        if (is_good(round, voter)) {
-            first = first == NULL ? voter : first;
-            if (voter->seen.root != first->seen.root) {
+    const struct verify_member *first = NULL;
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        const struct verify_member *member = &round->members[i];
+        if (is_good(round, member)) {
+            first = first == NULL ? member : first;
+            if (member->seen.root != first->seen.root) {
                 return false;
             }
         }
@@ -247,11 +272,11 @@ static void note_memories(struct verify_round *round)
 {
     uint64_t before = round->look.mask & ((UINT64_C(1) << round->leaf) - 1);
     uint32_t at = (uint32_t)__builtin_popcountll(before);
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        struct verify_voter *voter = &round->voters[i];
-        if (is_good(round, voter)) {
-            voter->kept = voter->pairs[at].hash;
-            voter->is_rotten = (voter->seen.rotten >> round->leaf & 1) != 0;
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        struct verify_member *member = &round->members[i];
+        if (is_good(round, member)) {
+            member->kept = member->pairs[at].hash;
+            member->is_rotten = (member->seen.rotten >> round->leaf & 1) != 0;
         }
     }
 }
@@ -259,9 +284,9 @@ static void note_memories(struct verify_round *round)
 /* A node that wants its replica compared has not said what that holds. */
 static bool lacks_asker(const struct verify *verify, const struct verify_round *round)
 {
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        const struct verify_voter *voter = &round->voters[i];
-        if (!is_good(round, voter) && verify_asks_need(verify, round->look.group, voter->node)) {
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        const struct verify_member *member = &round->members[i];
+        if (!is_good(round, member) && verify_asks_need(verify, round->look.group, member->node)) {
             return !MUTANT(MUT_SCRUB_ASKER_UNHEARD);
         }
     }
@@ -295,7 +320,8 @@ static void note_disputed(struct verify *verify, const struct verify_round *roun
     uint64_t disputed = verify->shard->groups[group].disputed;
     uint64_t leaf = UINT64_C(1) << round->leaf;
     verify->groups[group].unseen &= ~leaf;
-    verify->groups[group].retry_ms = verify->shard->timer_ms + DISPUTED_MS;
+    verify->groups[group].retry_ms =
+        verify->groups[group].unseen != 0 ? 0 : verify->shard->timer_ms + DISPUTED_MS;
     if ((disputed & leaf) != 0) {
         return;
     }
@@ -315,19 +341,29 @@ static void note_disputed(struct verify *verify, const struct verify_round *roun
                             "ANY are refused until more of its nodes answer"));
 }
 
-/* Leadership goes to a voter that is right about everything. */
-static void hand_over(struct verify *verify, const struct verify_round *round, uint32_t wrong)
+/* The others may be waiting for a copy of this replica, which they get of no disputed one.  So an
+ * operator's word for it needs no majority. */
+static void end_dispute_alone(struct verify *verify, uint32_t group)
+{
+    if (verify->shard->consensus != NULL && verify->shard->groups[group].disputed != 0 &&
+        verify_asks_trusted(verify, group) == verify_self(verify)) {
+        shard_set_disputed(verify->shard, group, 0);
+    }
+}
+
+/* Leadership goes to a voter that is right about everything.  False: there is none. */
+static bool hand_over(struct verify *verify, const struct verify_round *round, uint32_t wrong)
 {
     struct consensus *consensus = verify->shard->consensus;
     struct replica *replica = consensus_replica(consensus, round->look.group);
+    uint32_t fit = good_of(round) & round->voters & ~wrong;
     uint64_t best = 0;
     uint64_t best_match = 0;
-    for (uint32_t i = 0; i < round->voters_count; i++) {
+    for (uint32_t i = 0; i < round->members_count; i++) {
         struct raft_peer_view view;
-        if ((wrong >> i & 1) == 0 && is_good(round, &round->voters[i]) &&
-            raft_peer(replica->raft, round->voters[i].node, &view) && !view.is_suspect &&
-            view.match >= best_match) {
-            best = round->voters[i].node;
+        if ((fit >> i & 1) != 0 && raft_peer(replica->raft, round->members[i].node, &view) &&
+            !view.is_suspect && view.match >= best_match) {
+            best = round->members[i].node;
             best_match = view.match;
         }
     }
@@ -335,21 +371,21 @@ static void hand_over(struct verify *verify, const struct verify_round *round, u
     verify->stats.handed_over += result == RAFT_OK;
     log_event(verify->log, LOG_WARN, "wrong_leader", LOG_U64("partition", round->look.group),
               LOG_BOOL("hands_over", result == RAFT_OK));
+    return best != 0;
 }
 
-/* The voters (bits) that remember other answers than a majority does. */
+/* The members (bits) that remember other answers than a majority of the voters does. */
 static uint32_t wrong_answers(const struct verify_round *round)
 {
-    for (uint32_t i = 0; i < round->voters_count; i++) {
+    uint32_t good = good_of(round);
+    for (uint32_t i = 0; i < round->members_count; i++) {
         uint32_t same = 0;
-        uint32_t others = 0;
-        for (uint32_t k = 0; k < round->voters_count && is_good(round, &round->voters[i]); k++) {
-            bool is_same = round->voters[k].seen.answers == round->voters[i].seen.answers;
-            uint32_t bit = is_good(round, &round->voters[k]) ? 1u << k : 0;
-            *(is_same ? &same : &others) |= bit;
+        for (uint32_t k = 0; k < round->members_count; k++) {
+            same |= (uint32_t)(round->members[k].seen.answers == round->members[i].seen.answers)
+                    << k;
         }
-        if ((uint32_t)__builtin_popcount(same) > round->voters_count / 2) {
-            return others;
+        if (is_majority(round, same & good)) {
+            return good & ~same;
         }
     }
     return 0;
@@ -365,16 +401,12 @@ static bool see_answers(struct verify *verify, struct verify_round *round)
     }
     group->suspects |= 1; /* they are looked at with the first leaf */
     group->retry_ms = verify->shard->timer_ms + RETRY_MS;
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        if (round->voters[i].node != verify_self(verify)) {
-            continue;
-        }
-        if ((wrong >> i & 1) != 0) {
-            hand_over(verify, round, wrong);
-        }
-        if ((wrong >> i & 1) != 0 || !is_good(round, &round->voters[i])) {
-            return false;
-        }
+    if ((wrong >> round->self & 1) != 0) {
+        (void)hand_over(verify, round, wrong); /* a majority of the voters is right */
+        return false;
+    }
+    if (!is_good(round, &round->members[round->self])) {
+        return false;
     }
     round->mending.is_of_answers = true;
     round->mending.left = wrong;
@@ -385,12 +417,12 @@ static bool see_leaves(struct verify *verify, struct verify_round *round)
 {
     struct verify_group *group = &verify->groups[round->look.group];
     uint64_t found = differing(round, /* by_kept= */ false) | rotten(round);
-    uint32_t self_entries = 0;
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        bool is_self = round->voters[i].node == verify_self(verify);
-        self_entries = is_self ? round->voters[i].seen.entries : self_entries;
+    const uint64_t *disputed = &verify->shard->groups[round->look.group].disputed;
+    if (is_alone(round) && round->members_count > 1 && !MUTANT(MUT_DISPUTE_ENDS_ALONE)) {
+        end_dispute_alone(verify, round->look.group);
+        found |= *disputed & round->look.mask; /* the other side is only silent */
     }
-    verify->stats.keys_compared += self_entries;
+    verify->stats.keys_compared += round->members[round->self].seen.entries;
     if (round->look.mask == ALL_LEAVES) {
         verify_asks_note_tree(verify, round);
     }
@@ -404,9 +436,9 @@ static bool see_leaves(struct verify *verify, struct verify_round *round)
         return see_answers(verify, round);
     }
     group->suspects |= found;
-    uint64_t undisputed = found & ~verify->shard->groups[round->look.group].disputed;
-    round->leaf = (uint32_t)__builtin_ctzll(undisputed != 0 ? undisputed : found);
-    if (round->voters_count == 1) {
+    uint64_t news = found & (~*disputed | group->unseen);
+    round->leaf = (uint32_t)__builtin_ctzll(news != 0 ? news : found);
+    if (is_alone(round)) {
         note_disputed(verify, round, /* keys= */ 1);
         group->suspects &= ~(UINT64_C(1) << round->leaf);
         return false;
@@ -454,19 +486,19 @@ static void copy_name(void *context, uint64_t hash, const struct kv_entry *entry
 }
 
 /* The first keys one by one, the others together. */
-static uint32_t note_keys(struct verify *verify, const struct verify_round *round, uint32_t voter)
+static uint32_t note_keys(struct verify *verify, const struct verify_round *round, uint32_t place)
 {
     const struct verify_mending *mending = &round->mending;
     const struct kv *kv = verify->shard->keyspace.partitions[round->look.group];
     struct verify_finding finding = {
         .partition = round->look.group,
-        .node = round->voters[voter].node,
+        .node = round->members[place].node,
         .outcome = VERIFY_MENDED,
     };
     uint32_t wrong = 0;
     for (uint32_t i = 0; i < mending->findings_count; i++) {
         uint64_t hash = mending->findings[i].hash;
-        if ((mending->findings[i].wrong >> voter & 1) == 0) {
+        if ((mending->findings[i].wrong >> place & 1) == 0) {
             continue;
         }
         if (++wrong <= NAMES_MAX) {
@@ -484,19 +516,37 @@ static uint32_t note_keys(struct verify *verify, const struct verify_round *roun
     return wrong;
 }
 
-static void note_wrong(struct verify *verify, const struct verify_round *round, uint32_t voter)
+static void note_wrong(struct verify *verify, const struct verify_round *round, uint32_t place)
 {
-    uint32_t keys = note_keys(verify, round, voter);
+    uint32_t keys = note_keys(verify, round, place);
     if (keys == 0) {
         return;
     }
     const struct members *members = verify->shard->consensus->members;
-    const struct member *member = members_find(members, round->voters[voter].node);
+    const struct member *member = members_find(members, round->members[place].node);
     verify->stats.keys_wrong += keys;
     verify->groups[round->look.group].keys_wrong += keys;
     log_event(verify->log, LOG_WARN, "replica_differs", LOG_U64("partition", round->look.group),
               LOG_STR("node", member != NULL ? member->id : ""), LOG_U64("keys", keys),
               LOG_STR("meaning", "a majority of its replicas holds something else: it gets that"));
+}
+
+/* This node is wrong, and nobody can lead in its place: a replica that is right about its first
+ * wrong key gives it all that it is right about.  The rest is for the next round. */
+static bool mend_self(struct verify *verify, struct verify_round *round)
+{
+    struct verify_mending *mending = &round->mending;
+    uint32_t self = 1u << round->self;
+    uint32_t givers = good_of(round) & ~self;
+    for (uint32_t i = 0; i < mending->findings_count; i++) {
+        struct repair_finding *finding = &mending->findings[i];
+        bool is_given = (finding->wrong & self) != 0 && (givers & ~finding->wrong) != 0;
+        givers &= is_given ? ~finding->wrong : UINT32_MAX;
+        finding->wrong = is_given ? self : 0;
+    }
+    mending->giver = (uint32_t)__builtin_ctz(givers);
+    mending->left = self;
+    return verify_mend_next(verify, round);
 }
 
 /* Who is wrong, or does not know what it holds, gets what this node has. */
@@ -510,22 +560,20 @@ static bool act(struct verify *verify, struct verify_round *round, uint32_t unde
     if (undecided > 0) {
         note_disputed(verify, round, undecided);
     }
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        bool is_self = round->voters[i].node == verify_self(verify);
-        if (is_self && !is_good(round, &round->voters[i])) {
-            return false; /* nobody has confirmed what this node would send */
-        }
-        if (is_self && (wrong >> i & 1) != 0 && !MUTANT(MUT_WRONG_LEADER_STAYS)) {
-            uint64_t disputed = verify->shard->groups[round->look.group].disputed;
-            shard_set_disputed(verify->shard, round->look.group, /* until another one leads */
-                               disputed | UINT64_C(1) << round->leaf);
-            hand_over(verify, round, wrong);
-            return false;
-        }
-        if (is_self && round->voters[i].is_rotten && undecided == 0) {
+    if (!is_good(round, &round->members[round->self])) {
+        return false; /* nobody has confirmed what this node would send */
+    }
+    if ((wrong >> round->self & 1) != 0 && !MUTANT(MUT_WRONG_LEADER_STAYS)) {
+        uint64_t disputed = verify->shard->groups[round->look.group].disputed;
+        shard_set_disputed(verify->shard, round->look.group, /* until a right one leads */
+                           disputed | UINT64_C(1) << round->leaf);
+        return !hand_over(verify, round, wrong) && mend_self(verify, round);
+    }
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        bool is_unsettled = round->members[i].is_rotten && undecided == 0;
+        if (i == round->self && is_unsettled) {
             reader_settle(&verify->reader, round->look.group, round->leaf);
-        } else if (!is_self &&
-                   ((wrong >> i & 1) != 0 || (round->voters[i].is_rotten && undecided == 0))) {
+        } else if (i != round->self && ((wrong >> i & 1) != 0 || is_unsettled)) {
             mending->left |= 1u << i;
         }
         note_wrong(verify, round, i);
@@ -540,32 +588,37 @@ static bool see_keys(struct verify *verify, struct verify_round *round)
     uint32_t count = 0;
     uint64_t trusted_node = verify_asks_trusted(verify, round->look.group);
     int32_t trusted = -1;
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        const struct verify_voter *voter = &round->voters[i];
-        if (!is_good(round, voter)) {
+    if (is_alone(round)) {
+        return false; /* the one that differed has gone */
+    }
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        const struct verify_member *member = &round->members[i];
+        if (!is_good(round, member)) {
             continue;
         }
-        if (voter->seen.is_cut) {
+        if (member->seen.is_cut) {
             bool may_descend = round->look.node.bits < REPAIR_BITS_MAX;
             if (may_descend) {
                 ask_all(verify, round, VERIFY_SUMS, round->look.node, ALL_LEAVES);
             }
             return may_descend;
         }
-        trusted = voter->node == trusted_node ? (int32_t)count : trusted;
+        trusted = member->node == trusted_node ? (int32_t)count : trusted;
         who[count] = i;
-        answers[count++] = (struct repair_answer){ voter->pairs, voter->seen.count,
-                                                   voter->is_rotten, voter->kept };
+        answers[count++] =
+            (struct repair_answer){ member->pairs, member->seen.count, member->is_rotten,
+                                    member->kept, (round->voters >> i & 1) == 0 };
     }
     struct verify_mending *mending = &round->mending;
     struct repair_finding *findings = mem_alloc(FINDINGS_MAX * sizeof(*findings));
-    struct repair_vote vote = { answers, count, round->voters_count, trusted };
+    struct repair_vote vote = { answers, count, (uint32_t)__builtin_popcount(round->voters),
+                                trusted };
     uint32_t found = repair_judge(&vote, findings, FINDINGS_MAX);
     found = found < FINDINGS_MAX ? found : FINDINGS_MAX;
     mending->findings = findings;
     uint32_t undecided = 0;
     for (uint32_t i = 0; i < found; i++) {
-        uint32_t wrong = 0; /* of the answers' places, and now of the voters' */
+        uint32_t wrong = 0; /* of the answers' places, and now of the members' */
         for (uint32_t k = 0; k < count; k++) {
             wrong |= (findings[i].wrong >> k & 1) << who[k];
         }
@@ -583,48 +636,33 @@ static bool see_keys(struct verify *verify, struct verify_round *round)
 /* Everybody who was asked has answered, or is late. */
 static bool is_complete(const struct verify *verify, const struct verify_round *round)
 {
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        if (round->voters[i].is_asked && !round->voters[i].has_answered) {
+    for (uint32_t i = 0; i < round->members_count; i++) {
+        if (round->members[i].is_asked && !round->members[i].has_answered) {
             return verify->shard->timer_ms >= round->until_ms;
         }
     }
     return true;
 }
 
-static bool has_majority(const struct verify_round *round)
-{
-    uint32_t good = 0;
-    for (uint32_t i = 0; i < round->voters_count; i++) {
-        good += is_good(round, &round->voters[i]);
-    }
-    return good > round->voters_count / 2;
-}
-
-/* The others may be waiting for a copy of this replica, which they get of no disputed one.  So an
- * operator's word for it needs no majority. */
-static void end_dispute_alone(struct verify *verify, uint32_t group)
-{
-    if (verify->shard->consensus != NULL && verify->shard->groups[group].disputed != 0 &&
-        verify_asks_trusted(verify, group) == verify_self(verify)) {
-        shard_set_disputed(verify->shard, group, 0);
-    }
-}
-
 bool verify_round_step(struct verify *verify, struct verify_round *round)
 {
     const struct consensus *consensus = verify->shard->consensus;
-    if (!verify_leads(verify, round->look.group) || round->voters_count == 0 ||
+    if (!verify_leads(verify, round->look.group) || round->members_count == 0 ||
         (consensus != NULL &&
          consensus_replica(consensus, round->look.group)->term != round->term)) {
         return false;
     }
     if (round->look.mode == VERIFY_HOLD) {
-        return verify_mend_step(verify, round);
+        bool goes_on = verify_mend_step(verify, round);
+        if (round->mending.patient == round->self && round->mending.mended > 0) {
+            note_wrong(verify, round, round->self); /* now it has the names of the keys */
+        }
+        return goes_on;
     }
     if (!is_complete(verify, round)) {
         return true;
     }
-    if (!has_majority(round)) {
+    if (!is_majority(round, good_of(round))) {
         end_dispute_alone(verify, round->look.group);
         return false;
     }

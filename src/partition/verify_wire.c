@@ -73,3 +73,28 @@ bool verify_seen_read(struct slice body, struct verify_seen *out, struct slice *
     *out_pairs = slice_make(body.data + VERIFY_SEEN_BYTES, pairs_size);
     return true;
 }
+
+void verify_piece_write(const struct verify_piece *piece, char *to)
+{
+    store_u64(to, piece->id);
+    store_u16(to + 8, (uint16_t)piece->group);
+    to[10] = (char)piece->part;
+    to[11] = 0;
+    if (piece->body.size > 0) {
+        memcpy(to + VERIFY_MEND_BYTES, piece->body.data, piece->body.size);
+    }
+}
+
+bool verify_piece_read(struct slice frame, struct verify_piece *out)
+{
+    if (frame.size < VERIFY_MEND_BYTES || (unsigned char)frame.data[10] >= VERIFY_PARTS) {
+        return false;
+    }
+    *out = (struct verify_piece){
+        .id = load_u64(frame.data),
+        .group = load_u16(frame.data + 8),
+        .part = (enum verify_part)frame.data[10],
+        .body = slice_make(frame.data + VERIFY_MEND_BYTES, frame.size - VERIFY_MEND_BYTES),
+    };
+    return true;
+}

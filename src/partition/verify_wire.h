@@ -9,7 +9,8 @@
  *            u64 rotten, then pairs of u64
  *   MEND     u64 id, u16 group, u8 part (0 hashes, 1 entries, 2 answers, 3 end), u8 0, then: u64
  *            hashes; bytes of a block (storage/snapshot_block.h); those of the remembered answers
- *            (storage/sessions.h); u32 hashes, u32 entries in all
+ *            (storage/sessions.h); u32 hashes, u32 entries in all.  Part 4 goes the other way, from
+ *            a leader that is to be mended: the u64 hashes that it wants
  *   ASK      see verify_ask.c
  *   TOLD     likewise
  *   SUSPECT  u16 group, u64 leaves: to its leader
@@ -78,7 +79,16 @@ enum verify_part {
     VERIFY_PART_ENTRIES,
     VERIFY_PART_ANSWERS,
     VERIFY_PART_END,
+    VERIFY_PART_WANTED,
     VERIFY_PARTS
+};
+
+/* A frame MEND. */
+struct verify_piece {
+    uint64_t id; /* of the look */
+    uint32_t group;
+    enum verify_part part;
+    struct slice body; /* borrowed */
 };
 
 void verify_look_write(const struct verify_look *look, char to[VERIFY_LOOK_BYTES]);
@@ -88,3 +98,6 @@ void verify_seen_write(const struct verify_seen *seen, char to[VERIFY_SEEN_BYTES
 /* The pairs are borrowed from `body`, which may lie anywhere: out->pairs is NULL, *out_pairs is
  * where they are. */
 MUST_USE bool verify_seen_read(struct slice body, struct verify_seen *out, struct slice *out_pairs);
+/* Writes VERIFY_MEND_BYTES and the body. */
+void verify_piece_write(const struct verify_piece *piece, char *to);
+MUST_USE bool verify_piece_read(struct slice frame, struct verify_piece *out);

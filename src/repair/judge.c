@@ -31,6 +31,20 @@ static bool next_hash(const struct repair_answer *answers, const uint32_t *at, u
     return has_any;
 }
 
+static bool counts(const struct repair_vote *vote, uint32_t at)
+{
+    const struct repair_answer *answer = &vote->answers[at];
+    if (!answer->is_learner || MUTANT(MUT_LEARNER_JUDGES)) {
+        return true;
+    }
+    bool is_voter_rotten = false;
+    for (uint32_t i = 0; i < vote->count; i++) {
+        is_voter_rotten |= !vote->answers[i].is_learner && vote->answers[i].is_rotten;
+    }
+    return vote->voters == 1 && (!answer->is_rotten || is_voter_rotten) &&
+           !MUTANT(MUT_ONE_VOTER_DECIDES);
+}
+
 struct support {
     uint32_t votes;
     uint32_t holders; /* of them: those that hold the same */
@@ -38,11 +52,15 @@ struct support {
 
 /* A replica stands for what `candidate` holds when it holds the same, and when it knows that its
  * own memory is bad and remembers what the candidate does. */
-static struct support support_for(const struct repair_answer *answers, const uint64_t *held,
-                                  uint32_t count, uint32_t candidate)
+static struct support support_for(const struct repair_vote *vote, const uint64_t *held,
+                                  uint32_t candidate)
 {
+    const struct repair_answer *answers = vote->answers;
     struct support support = { 0 };
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < vote->count; i++) {
+        if (!counts(vote, i)) {
+            continue;
+        }
         bool remembers = answers[i].is_rotten && !answers[candidate].is_rotten &&
                          answers[i].remembered == answers[candidate].remembered;
         support.votes += held[i] == held[candidate] || remembers;
@@ -66,15 +84,20 @@ static struct repair_finding decide(const struct repair_vote *vote, const uint64
 {
     struct repair_finding finding = { .hash = hash };
     struct support best = { 0 }; /* with bad memory among them, two values may have a majority */
+    uint32_t voters = vote->voters;
     for (uint32_t i = 0; i < vote->count; i++) {
-        struct support support = support_for(vote->answers, held, vote->count, i);
+        if (!counts(vote, i)) {
+            continue;
+        }
+        struct support support = support_for(vote, held, i);
+        voters += vote->voters == 1 && vote->answers[i].is_learner;
         if (support.votes > best.votes ||
             (support.votes == best.votes && support.holders > best.holders)) {
             best = support;
             finding.right = held[i];
         }
     }
-    finding.is_decided = best.votes > vote->voters / 2 || MUTANT(MUT_MINORITY_DECIDES);
+    finding.is_decided = best.votes > voters / 2 || MUTANT(MUT_MINORITY_DECIDES);
     for (uint32_t i = 0; MUTANT(MUT_MEND_REVIVES) && i < vote->count; i++) {
         finding.right = finding.right == 0 ? held[i] : finding.right; /* who has a key is right */
     }
@@ -91,9 +114,9 @@ static struct repair_finding decide(const struct repair_vote *vote, const uint64
 
 uint32_t repair_judge(const struct repair_vote *vote, struct repair_finding *out, uint32_t out_max)
 {
-    ASSERT(vote->count <= vote->voters && vote->voters <= REPAIR_VOTERS_MAX);
-    uint32_t at[REPAIR_VOTERS_MAX] = { 0 };
-    uint64_t held[REPAIR_VOTERS_MAX];
+    ASSERT(vote->count <= REPAIR_REPLICAS_MAX && vote->voters > 0);
+    uint32_t at[REPAIR_REPLICAS_MAX] = { 0 };
+    uint64_t held[REPAIR_REPLICAS_MAX];
     uint32_t found = 0;
     uint64_t hash = 0;
     while (next_hash(vote->answers, at, vote->count, &hash)) {

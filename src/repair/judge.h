@@ -1,14 +1,18 @@
 /*
  * judge.h — which replica is wrong about which key.  Pure.
  *
- * Each voter that answered has said what it holds in one node of the tree, all at the same index of
- * the log.  Right is what a majority of all voters says, those that do not answer included.  Never
- * the newest value: a replica that missed a deletion would bring the key back.
+ * Each replica that answered has said what it holds in one node of the tree, all at the same index
+ * of the log.  Right is what a majority of all voters says, those that do not answer included.
+ * Never the newest value: a replica that missed a deletion would bring the key back.
  *
  * A replica also says what it remembers having written (the sums it keeps with every write).  When
  * what it holds is something else, its memory is bad, and it knows, though not at which key: then
  * it also votes for a replica that holds what both of them remember.  The value with most votes is
  * right.  So two of three replicas are enough to find the right one, and two of two.
+ *
+ * A learner is judged and has no vote: it may be a fresh copy of the one that is wrong.  But where
+ * there is one voter, learners are all that can speak against it, and it must not overwrite the
+ * only good copy.  There they count, unless they know that their memory is bad and it does not.
  *
  * Read next: tree.h, partition/verify.h.
  */
@@ -17,7 +21,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { REPAIR_VOTERS_MAX = 16 };
+enum { REPAIR_REPLICAS_MAX = 16 };
 
 struct repair_key {
     uint64_t hash;
@@ -29,6 +33,7 @@ struct repair_answer {
     uint32_t count;
     bool is_rotten;      /* it does not hold what it remembers ... */
     uint64_t remembered; /* ... which is this, of the whole range */
+    bool is_learner;
 };
 
 /* One key (or several with the same hash) that is not the same everywhere. */

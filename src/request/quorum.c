@@ -304,9 +304,19 @@ struct raft_log_end quorum_own_end(const struct quorum *quorum, const struct rep
     };
 }
 
-static bool is_asked(const struct raft_member *member)
+static bool is_counted(const struct raft_member *member)
 {
     return raft_member_votes(member) || MUTANT(MUT_WATERMARK_LEARNER);
+}
+
+bool inquiry_awaits(const struct quorum *quorum, const struct inquiry *inquiry, uint32_t member)
+{
+    const struct raft_member *asked = &inquiry->config.members[member];
+    if (raft_member_votes(asked)) {
+        return !inquiry->ends[member].is_said;
+    }
+    return inquiry->is_all && !inquiry->voters[member].has_answered &&
+           asked->node != quorum->ground.consensus->options.node && !MUTANT(MUT_ALL_OF_VOTERS);
 }
 
 /* Somebody who is there gives the answer when we cannot: the leader, or any other voter. */
@@ -319,7 +329,7 @@ static uint64_t provider_for(const struct quorum *quorum, const struct inquiry *
     uint64_t provider = 0;
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
         const struct raft_member *member = &inquiry->config.members[i];
-        bool is_there = is_asked(member) && quorum_peer(quorum, member->node) != NULL;
+        bool is_there = is_counted(member) && quorum_peer(quorum, member->node) != NULL;
         if (is_there && (provider == 0 || member->node == replica->leader)) {
             provider = member->node;
         }
@@ -417,7 +427,8 @@ static void inquiry_ask(struct quorum *quorum, struct inquiry *inquiry, struct r
             }
             continue;
         }
-        for (uint32_t p = 0; p < quorum->peers_count && is_asked(member); p++) {
+        bool is_asked = is_counted(member) || inquiry_awaits(quorum, inquiry, i);
+        for (uint32_t p = 0; p < quorum->peers_count && is_asked; p++) {
             struct level_peer *peer = &quorum->peers[p];
             if (peer->node == member->node && peer->link != 0 && !peer->is_old) {
                 question_put(quorum, peer, inquiry, digest);
@@ -526,7 +537,8 @@ static bool is_of_others(const struct inquiry *inquiry, const struct quorum_word
 static void word_note(struct quorum *quorum, struct inquiry *inquiry, uint32_t member,
                       const struct quorum_word *word)
 {
-    if (is_of_others(inquiry, word)) {
+    bool counts = is_counted(&inquiry->config.members[member]);
+    if (counts && is_of_others(inquiry, word)) {
         raft_config_copy(&inquiry->config, &word->config);
         inquiry->config_end = (struct raft_log_end){ true, word->term, word->index, word->commit };
         inquiry->has_config = true;
@@ -539,7 +551,7 @@ static void word_note(struct quorum *quorum, struct inquiry *inquiry, uint32_t m
         .applied = word->applied,
     };
     inquiry->ends[member] = (struct raft_log_end){
-        .is_said = (word->flags & QUORUM_WORD_COUNTS) != 0,
+        .is_said = counts && (word->flags & QUORUM_WORD_COUNTS) != 0,
         .term = word->term,
         .index = word->index,
         .commit = word->commit,
@@ -701,12 +713,12 @@ void group_to_leader(struct quorum *quorum, struct asked_group *group)
     }
 }
 
-/* A voter that cannot be reached: a read at ALL need not wait for it. */
+/* A replica that cannot be reached: a read at ALL need not wait for it. */
 static bool misses_somebody(const struct quorum *quorum, const struct inquiry *inquiry)
 {
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
         const struct raft_member *member = &inquiry->config.members[i];
-        if (raft_member_votes(member) && !inquiry->ends[i].is_said &&
+        if (inquiry_awaits(quorum, inquiry, i) &&
             member->node != quorum->ground.consensus->options.node &&
             quorum_peer(quorum, member->node) == NULL) {
             return true;

@@ -4,7 +4,8 @@
  *   QUORUM   a majority says where its logs end: that is how much the answering replica must have
  *            applied (cluster/watermark.h).  No leader and no clock is needed.  The replies of a
  *            majority agree, else the read is not answered by those who are wrong.
- *   ALL      every voter has applied as much, and all give the same reply
+ *   ALL      every replica has applied as much, and all give the same reply.  Learners too, unless
+ *            they say that they have no copy yet
  *
  * The answer is this node's own replica's, if it has one; else that of a replica that is asked for
  * it.  All reads of a turn leave in one frame to each node, with a question for each partition.

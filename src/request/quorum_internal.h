@@ -133,6 +133,8 @@ const struct level_peer *quorum_peer(const struct quorum *quorum, uint64_t node)
 bool quorum_holds_here(const struct quorum *quorum, const struct replica *replica);
 /* Where this log ends, for a question. */
 struct raft_log_end quorum_own_end(const struct quorum *quorum, const struct replica *replica);
+/* The member with this place has yet to answer, with a word that counts.  Learners only at ALL. */
+bool inquiry_awaits(const struct quorum *quorum, const struct inquiry *inquiry, uint32_t member);
 /* What the inquiry has heard is void: it is asked anew in a moment. */
 void inquiry_rest(struct quorum *quorum, struct inquiry *inquiry, uint32_t for_ms);
 /* The node with this place in a configuration; -1: none. */

@@ -156,10 +156,10 @@ static bool may_hear_more(const struct quorum *quorum, const struct inquiry *inq
 }
 
 /* Everybody who may say something has. */
-static bool all_have_answered(const struct inquiry *inquiry)
+static bool all_have_answered(const struct quorum *quorum, const struct inquiry *inquiry)
 {
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
-        if (raft_member_votes(&inquiry->config.members[i]) && !inquiry->ends[i].is_said) {
+        if (inquiry_awaits(quorum, inquiry, i)) {
             return false;
         }
     }
@@ -239,6 +239,9 @@ static enum outcome look_for_truth(struct quorum *quorum, struct inquiry *inquir
         return OUTCOME_WAITS;
     }
     uint64_t trusted = who_is_trusted(inquiry, read, candidate);
+    if (raft_config_is_alone(&inquiry->config, trusted)) {
+        trusted = 0; /* the only voter, against our own replica */
+    }
     if (trusted == 0 && inquiry->is_patient) {
         return OUTCOME_AGAIN; /* one that could decide may have been elsewhere in the log */
     }
@@ -274,20 +277,51 @@ static enum outcome settle_quorum(struct quorum *quorum, struct inquiry *inquiry
 
 /* ── ALL ─────────────────────────────────────────────────────────────────────────────────────── */
 
+static bool is_level(const struct inquiry *inquiry, const struct level_read *read,
+                     const struct candidate *candidate, const struct raft_log_end *mark,
+                     uint32_t member)
+{
+    return inquiry->voters[member].applied >= mark->index &&
+           inquiry_said(inquiry, read, member)->version == candidate->said.version;
+}
+
+/* The voters have all given the candidate's reply. */
+static enum outcome settle_learners(struct quorum *quorum, struct inquiry *inquiry,
+                                    const struct level_read *read, struct candidate *candidate,
+                                    const struct raft_log_end *mark)
+{
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        const struct raft_member *member = &inquiry->config.members[i];
+        if (raft_member_votes(member) || !inquiry->voters[i].has_answered ||
+            (!inquiry->voters[i].holds && !MUTANT(MUT_ALL_AWAITS_COPY))) {
+            continue;
+        }
+        if (quorum_compare(&candidate->said, inquiry_said(inquiry, read, i)) ==
+            QUORUM_CONTRADICTS) {
+            doubt(quorum, inquiry, member->node);
+            answer_contradiction(quorum, inquiry, read, member->node);
+            return OUTCOME_DONE;
+        }
+        if (!is_level(inquiry, read, candidate, mark, i)) {
+            return OUTCOME_AGAIN;
+        }
+    }
+    return answer(quorum, inquiry, read, candidate);
+}
+
 static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
                                const struct level_read *read, struct candidate *candidate,
                                const struct raft_log_end *mark)
 {
     enum raft_vote votes[RAFT_PEERS_MAX];
-    if (!all_have_answered(inquiry)) {
+    if (!all_have_answered(quorum, inquiry)) {
         return MUTANT(MUT_ALL_BY_MAJORITY) ? settle_quorum(quorum, inquiry, read, candidate)
                                            : OUTCOME_WAITS;
     }
     bool are_equal = true;
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
         if (raft_member_votes(&inquiry->config.members[i]) && (int)i != candidate->member) {
-            are_equal &= is_compared(inquiry, i) && inquiry->voters[i].applied >= mark->index &&
-                         inquiry_said(inquiry, read, i)->version == candidate->said.version;
+            are_equal &= is_compared(inquiry, i) && is_level(inquiry, read, candidate, mark, i);
         }
     }
     enum raft_tally tally = agreement(inquiry, read, candidate, /* is_contested= */ false, votes);
@@ -301,10 +335,7 @@ static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
         answer_contradiction(quorum, inquiry, read, node);
         return OUTCOME_DONE;
     }
-    if (!are_equal) {
-        return OUTCOME_AGAIN;
-    }
-    return answer(quorum, inquiry, read, candidate);
+    return are_equal ? settle_learners(quorum, inquiry, read, candidate, mark) : OUTCOME_AGAIN;
 }
 
 /* ── one read ────────────────────────────────────────────────────────────────────────────────── */
@@ -483,7 +514,7 @@ static size_t add_names(const struct quorum *quorum, const struct inquiry *inqui
     size_t used = 0;
     for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
         const struct raft_member *member = &inquiry->config.members[i];
-        if (raft_member_votes(member) && !inquiry->ends[i].is_said && used < size) {
+        if (inquiry_awaits(quorum, inquiry, i) && used < size) {
             int more = snprintf(text + used, size - used, "%s%s", used > 0 ? ", " : "",
                                 name_of(quorum, member->node));
             used += more > 0 ? (size_t)more : 0;

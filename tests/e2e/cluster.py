@@ -208,11 +208,12 @@ class Cluster:
 
     def wait_settled(self, timeout_s=60):
         """Until every partition has a leader, all its voters and no learner, and all nodes lead
-        some; returns how many each leads."""
+        some; returns how many each leads.  Of two nodes one leads all, and the other one learns."""
         copies = 3
         if "--replication-factor" in self.options:
             copies = int(self.options[self.options.index("--replication-factor") + 1])
-        copies = min(copies, len(self.running()))
+        learners = int(len(self.nodes) == 2)
+        copies = 2 if learners else min(copies, len(self.running()))
         deadline = time.monotonic() + timeout_s
         while time.monotonic() < deadline:
             try:
@@ -220,8 +221,9 @@ class Cluster:
                 leaders = [shard["leader"] for shard in shards]
                 roles = [[one["role"] for one in shard["replicas"]] for shard in shards]
                 spread = {leader: leaders.count(leader) for leader in set(leaders)}
-                if (None not in spread and len(spread) == len(self.running())
-                        and all(len(role) == copies and "learner" not in role for role in roles)):
+                if (None not in spread and len(spread) == len(self.running()) - learners
+                        and all(len(role) == copies and role.count("learner") == learners
+                                for role in roles)):
                     return spread
             except (OSError, ValueError, KeyError, TypeError):
                 pass

@@ -214,5 +214,26 @@ class Contradictions(unittest.TestCase):
             self.assertIn("event=replicas_contradict", logs)
 
 
+class TwoNodes(unittest.TestCase):
+    """The second node does not vote."""
+
+    def test_both_are_asked_and_either_is_mended(self):
+        with cluster.Calm(2) as nodes:
+            for victim in nodes.nodes:
+                key, value = f"bad{victim.number}", f"the value of node {victim.number} is right"
+                self.assertEqual(nodes[0].command("SET", key, value), "OK")
+                for other in range(50):     # so that nothing but the key itself has it
+                    nodes[0].command("SET", f"{{{key}}}{other}", other)
+                is_whole = functools.partial(is_all, nodes[1], key, value)
+                cluster.await_true("both have the key", is_whole)
+                self.assertGreater(damage(victim, value.encode(), value.upper().encode()), 0)
+                cluster.await_true("the replica is mended", is_whole)
+                self.assertIn("event=replica_mended", victim.log())
+            nodes[1].kill()
+            answer = nodes[0].command("GET", key, "ALL")
+            self.assertTrue(answer.startswith("NOQUORUM") and answer.endswith("n2"), answer)
+            self.assertEqual(nodes[0].command("GET", key, "QUORUM"), value)
+
+
 if __name__ == "__main__":
     harness.main()

@@ -5,8 +5,6 @@
  */
 #include "several.h"
 
-#include "storage/kv_digest.h"
-
 static const char RIGHT[] = "$5\r\nright\r\n";
 
 static struct several filled(uint64_t seed, uint32_t count)
@@ -25,12 +23,6 @@ static void end_all_right(const struct several *nodes)
         CHECK(begins(ASK(nodes->machines[i], "GET", "k", "ALL"), RIGHT));
     }
     several_free(nodes);
-}
-
-static void flip(const struct several *nodes, const struct machine *machine)
-{
-    struct kv *kv = keys_on(nodes, machine);
-    CHECK(kv_corrupt(kv, slice_from("k"), kv_hash(kv, slice_from("k")), KV_HARM_FLIP));
 }
 
 TEST(quorum_outvotes_the_node_that_is_asked)
@@ -100,7 +92,7 @@ TEST(quorum_leaves_no_large_reply_to_a_wrong_leader)
 TEST(a_replica_that_is_behind_decides_nothing)
 {
     struct several nodes = filled(16, 3);
-    nodes.leader->minidb->cluster.verify->next_ms = UINT64_MAX; /* comparing would end the halt */
+    verify_on(nodes.leader)->next_ms = UINT64_MAX; /* comparing would end the halt */
     wait_ms(&nodes, 100);
     replica_on(&nodes, nodes.second)->halt_index = replica_on(&nodes, nodes.second)->applied;
     CHECK(begins(ASK(nodes.leader, "SET", "k", "newer"), "+OK"));
@@ -123,7 +115,7 @@ TEST(reads_that_wait_behind_a_doubt_are_not_left_to_the_leader)
         CHECK_EQ(sim_client_send(nodes.outsider->client, request), request.size);
         pass(nodes.outsider, SECOND / 20000, /* until_answer= */ false);
     }
-    nodes.leader->minidb->cluster.verify->groups[nodes.partition].retry_ms = UINT64_MAX;
+    verify_on(nodes.leader)->groups[nodes.partition].retry_ms = UINT64_MAX;
     pass(nodes.outsider, SECOND / 5, /* until_answer= */ false);
     buffer_append(&nodes.outsider->answer, "", 1);
     CHECK(begins(nodes.outsider->answer.data, "-CLUSTERDOWN"));
@@ -135,7 +127,7 @@ TEST(all_names_who_differs_and_who_is_silent)
 {
     struct several nodes = filled(2, 3);
     put_off_comparing(&nodes);
-    flip(&nodes, nodes.first);
+    flip(&nodes, nodes.first, "k");
     const char *answer = ASK(nodes.second, "GET", "k", "ALL");
     CHECK(begins(answer, "-CLUSTERDOWN") && strstr(answer, sim_node_name(nodes.first->node)));
     wait_ms(&nodes, 1000);
@@ -164,8 +156,8 @@ TEST(a_wrong_leader_hands_over_though_nobody_reads)
     struct several nodes = filled(4, 3);
     drop(&nodes, nodes.leader, "k");
     wait_ms(&nodes, 8000);
-    CHECK_EQ(verify_stats(nodes.leader->minidb->cluster.verify).handed_over, 1);
-    CHECK_EQ(verify_stats(nodes.leader->minidb->cluster.verify).keys_fetched, 1);
+    CHECK_EQ(verify_stats(verify_on(nodes.leader)).handed_over, 1);
+    CHECK_EQ(verify_stats(verify_on(nodes.leader)).keys_fetched, 1);
     end_all_right(&nodes);
 }
 
@@ -246,9 +238,9 @@ TEST(only_the_leader_ends_a_dispute)
     char bytes[VERIFY_LOOK_BYTES];
     verify_look_write(&(struct verify_look){ .id = 1, .group = nodes.partition }, bytes);
     struct peer_event late = { .frame_kind = PEER_FRAME_VERIFY_LOOK,
-                               .number = verify_self(nodes.second->minidb->cluster.verify),
+                               .number = verify_self(verify_on(nodes.second)),
                                .body = slice_make(bytes, sizeof(bytes)) };
-    CHECK(verify_on_frame(nodes.leader->minidb->cluster.verify, &late));
+    CHECK(verify_on_frame(verify_on(nodes.leader), &late));
     check_refused(nodes.leader);
     several_free(&nodes);
 }
@@ -273,9 +265,53 @@ TEST(an_operator_decides_one_dispute_and_not_the_next)
     end_all_right(&nodes);
 }
 
+/* The nth key of the partition that lies in the leaf of k, or in another one. */
+static void key_name(const struct several *nodes, bool is_beside, uint32_t nth, char out[24])
+{
+    const struct kv *kv = keys_on(nodes, nodes->leader);
+    uint32_t leaf = repair_child_of(REPAIR_ROOT, kv_hash(kv, slice_from("k")));
+    for (uint32_t i = 0, found = 0; found <= nth; i++) {
+        (void)snprintf(out, 24, "{k}%u", i);
+        found += (repair_child_of(REPAIR_ROOT, kv_hash(kv, slice_from(out))) == leaf) == is_beside;
+    }
+}
+
+/* Nobody is right about everything, so nobody can take the lead over. */
+TEST(each_replica_has_lost_another_key)
+{
+    struct several nodes = filled(20, 3);
+    char keys[2][24];
+    key_name(&nodes, /* is_beside= */ true, 0, keys[0]);
+    key_name(&nodes, /* is_beside= */ true, 1, keys[1]);
+    CHECK(begins(ASK(nodes.leader, "MSET", keys[0], "right", keys[1], "right"), "+OK"));
+    wait_ms(&nodes, 2000);
+    drop(&nodes, nodes.leader, "k");
+    drop(&nodes, nodes.first, keys[0]);
+    drop(&nodes, nodes.second, keys[1]);
+    wait_ms(&nodes, 10000);
+    CHECK(holds(&nodes, nodes.leader, "k"));
+    CHECK(holds(&nodes, nodes.first, keys[0]) && holds(&nodes, nodes.second, keys[1]));
+    end_all_right(&nodes);
+}
+
+TEST(verify_reports_a_partition_with_two_disputes)
+{
+    struct several nodes = filled(21, 3);
+    char key[24];
+    key_name(&nodes, /* is_beside= */ false, 0, key);
+    CHECK(begins(ASK(nodes.leader, "SET", key, "right"), "+OK"));
+    wait_ms(&nodes, 2000);
+    cut_off(&nodes, nodes.second);
+    drop(&nodes, nodes.first, "k");
+    drop(&nodes, nodes.first, key);
+    wait_ms(&nodes, 15000);
+    CHECK(strstr(ASK(nodes.leader, "VERIFY", nodes.partition_text), "disputed\r\n:1\r\n") != NULL);
+    several_free(&nodes);
+}
+
 static bool is_mending(const struct machine *machine)
 {
-    const struct verify *verify = machine->minidb->cluster.verify;
+    const struct verify *verify = verify_on(machine);
     bool found = false;
     for (uint32_t i = 0; i < verify->rounds_count; i++) {
         found |= verify->rounds[i]->look.mode == VERIFY_HOLD;
@@ -288,14 +324,14 @@ TEST(a_leader_that_goes_bad_while_it_mends_sends_nothing)
 {
     struct several nodes = filled(8, 3);
     drop(&nodes, nodes.first, "k");
-    verify_suspect(nodes.leader->minidb->cluster.verify, nodes.partition);
+    verify_suspect(verify_on(nodes.leader), nodes.partition);
     for (uint32_t i = 0; i < 1000000 && !is_mending(nodes.leader); i++) {
         pass(nodes.leader, SECOND / 1000000, /* until_answer= */ false);
     }
     CHECK(is_mending(nodes.leader));
-    flip(&nodes, nodes.leader);
+    flip(&nodes, nodes.leader, "k");
     wait_ms(&nodes, 8000);
-    CHECK_EQ(verify_stats(nodes.first->minidb->cluster.verify).keys_fetched, 1);
+    CHECK_EQ(verify_stats(verify_on(nodes.first)).keys_fetched, 1);
     end_all_right(&nodes);
 }
 
@@ -309,10 +345,10 @@ TEST(a_key_is_mended_while_it_is_written)
         pass(nodes.leader, SECOND / 10000, /* until_answer= */ false);
         if (i == 1000) {
             drop(&nodes, nodes.first, "{k}n");
-            verify_suspect(nodes.leader->minidb->cluster.verify, nodes.partition);
+            verify_suspect(verify_on(nodes.leader), nodes.partition);
         }
     }
-    CHECK_EQ(verify_stats(nodes.first->minidb->cluster.verify).keys_fetched, 1);
+    CHECK_EQ(verify_stats(verify_on(nodes.first)).keys_fetched, 1);
     pass(nodes.leader, SECOND, /* until_answer= */ false);
     CHECK(begins(ASK(nodes.first, "GET", "{k}n", "ALL"), "$4\r\n5000"));
     end_all_right(&nodes);

@@ -69,6 +69,12 @@ declare -A unit=(
     [MUT_OUTVOTED_LEADER_ANSWERS]=../sim/mend_test
     [MUT_DISPUTE_BY_ANYBODY]=../sim/mend_test
     [MUT_DISPUTE_COPIED]=../sim/mend_test
+    # Their learners are short-lived, and their memory is good.
+    [MUT_ALL_OF_VOTERS]=../sim/learner_test
+    [MUT_ALL_AWAITS_COPY]=../sim/learner_test
+    [MUT_LEARNER_JUDGES]=../sim/learner_test
+    [MUT_ONE_VOTER_DECIDES]=../sim/learner_test
+    [MUT_DISPUTE_ENDS_ALONE]=../sim/learner_test
     # The simulator's clients wait for each answer.
     [MUT_QUORUM_GOES_BACK]=../sim/order_test
     [MUT_QUORUM_OVERTAKEN]=../sim/order_test

@@ -63,6 +63,17 @@ TEST(what_a_bad_file_held_comes_from_the_peers)
     }
 }
 
+TEST(a_learner_fetches_as_well)
+{
+    struct several nodes = several_new(23, 2);
+    CHECK(begins(ASK(nodes.leader, "MSET", "k", "right", "{k}other", "right"), "+OK"));
+    put_off_comparing(&nodes);
+    harm_snapshot(&nodes, nodes.first, HARM_FLIP);
+    flip(&nodes, nodes.first, "k");
+    scrub(nodes.first, 1, 0);
+    end_with_key_on_disk(&nodes, nodes.first);
+}
+
 /* The other two agree while it does not hear the leader, which says nothing about its replica. */
 TEST(a_comparison_without_the_node_does_not_count)
 {

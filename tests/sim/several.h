@@ -9,6 +9,7 @@
 
 #include "partition/verify_internal.h"
 #include "replication/consensus.h"
+#include "storage/kv_digest.h"
 
 enum { SEVERAL_MAX = 4 };
 
@@ -18,7 +19,8 @@ struct several {
     struct machine *machines[SEVERAL_MAX];
     uint32_t partition;
     char partition_text[12];
-    struct machine *leader, *first, *second;
+    struct machine *leader, *first;
+    struct machine *second;   /* of three or four; of two, `first` is a learner */
     struct machine *outsider; /* of four: it holds no replica */
 };
 
@@ -55,7 +57,7 @@ static inline struct several several_new(uint64_t seed, uint32_t count)
 {
     struct sim_options calm = sim_options_calm();
     struct several nodes = { .world = sim_world_new(seed, &calm), .count = count };
-    ASSERT(count >= 3 && count <= SEVERAL_MAX);
+    ASSERT(count >= 2 && count <= SEVERAL_MAX);
     for (uint32_t i = 0; i < count; i++) {
         nodes.machines[i] = member_start(nodes.world, i + 1);
     }
@@ -77,7 +79,7 @@ static inline struct several several_new(uint64_t seed, uint32_t count)
           : nodes.first == NULL      ? &nodes.first
                                      : &nodes.second) = machine;
     }
-    ASSERT(nodes.leader != NULL && nodes.first != NULL && nodes.second != NULL);
+    ASSERT(nodes.leader != NULL && nodes.first != NULL && (nodes.second != NULL) == (count > 2));
     ASSERT((nodes.outsider != NULL) == (count == SEVERAL_MAX));
     return nodes;
 }
@@ -133,11 +135,31 @@ static inline void drop(const struct several *nodes, const struct machine *machi
     CHECK(kv_delete(kv, slice_from(key), kv_hash(kv, slice_from(key))));
 }
 
+/* A bit of its value: the seal breaks. */
+static inline void flip(const struct several *nodes, const struct machine *machine, const char *key)
+{
+    struct kv *kv = keys_on(nodes, machine);
+    CHECK(kv_corrupt(kv, slice_from(key), kv_hash(kv, slice_from(key)), KV_HARM_FLIP));
+}
+
+/* In its own memory, whatever it would answer. */
+static inline bool holds(const struct several *nodes, const struct machine *machine,
+                         const char *key)
+{
+    struct kv *kv = keys_on(nodes, machine);
+    return kv_peek(kv, slice_from(key), kv_hash(kv, slice_from(key))) != NULL;
+}
+
+static inline struct verify *verify_on(const struct machine *machine)
+{
+    return machine->minidb->cluster.verify;
+}
+
 /* As among very many keys: it is long until those of the partition are read in the background. */
 static inline void put_off_comparing(const struct several *nodes)
 {
     for (uint32_t i = 0; i < nodes->count; i++) {
-        nodes->machines[i]->minidb->cluster.verify->groups[nodes->partition].read_ms = UINT64_MAX;
+        verify_on(nodes->machines[i])->groups[nodes->partition].read_ms = UINT64_MAX;
     }
     wait_ms(nodes, 2000); /* the sums of what was written last are compared */
 }

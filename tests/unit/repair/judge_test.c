@@ -104,7 +104,7 @@ TEST(who_knows_that_it_is_wrong_does_not_vote_for_itself)
 {
     struct repair_key good[] = { { 1, 10 }, { 2, 20 } };
     struct repair_key bad[] = { { 1, 10 }, { 2, 21 } };
-    struct repair_answer answers[] = { { bad, 2, true, 30 }, { good, 2, false, 30 } };
+    struct repair_answer answers[] = { { bad, 2, true, 30, false }, { good, 2, false, 30, false } };
     struct repair_finding finding = { 0 };
     struct repair_vote vote = { answers, 2, 3, -1 };
     CHECK_EQ(repair_judge(&vote, &finding, 1), 1);
@@ -124,8 +124,10 @@ TEST(replicas_that_know_of_their_damage_outvote_no_sound_one)
     struct repair_key bad[] = { { 1, 10 }, { 2, 21 } };
     struct repair_key bad_elsewhere[] = { { 1, 11 }, { 2, 20 } };
     const struct repair_answer cases[][3] = {
-        { { bad, 2, true, 30 }, { bad, 2, true, 30 }, { good, 2, false, 30 } },
-        { { bad, 2, false, 30 }, { bad_elsewhere, 2, true, 30 }, { good, 2, false, 30 } },
+        { { bad, 2, true, 30, false }, { bad, 2, true, 30, false }, { good, 2, false, 30, false } },
+        { { bad, 2, false, 30, false },
+          { bad_elsewhere, 2, true, 30, false },
+          { good, 2, false, 30, false } },
     };
     for (uint32_t i = 0; i < 2 * 3; i++) {
         struct repair_answer answers[3];
@@ -143,13 +145,61 @@ TEST(replicas_that_know_of_their_damage_outvote_no_sound_one)
     }
 }
 
+/* One key, held by a voter and by a learner, in the order of the bits of `rotten`. */
+static struct repair_finding beside_one_voter(unsigned rotten, uint64_t remembered)
+{
+    struct repair_key keys[] = { { 1, 10 }, { 1, 11 } };
+    struct repair_answer answers[] = { { &keys[0], 1, (rotten & 1) != 0, 30, false },
+                                       { &keys[1], 1, (rotten & 2) != 0, remembered, true } };
+    struct repair_finding finding = { 0 };
+    CHECK_EQ(repair_judge(&(struct repair_vote){ answers, 2, 1, -1 }, &finding, 1), 1);
+    return finding;
+}
+
+TEST(a_learner_counts_beside_one_voter)
+{
+    CHECK(!beside_one_voter(0, 30).is_decided);
+    CHECK_EQ(beside_one_voter(1, 30).wrong, 1);
+    CHECK(!beside_one_voter(1, 31).is_decided);
+    CHECK_EQ(beside_one_voter(2, 30).wrong, 2);
+    CHECK_EQ(beside_one_voter(2, 31).wrong, 2);
+    CHECK(!beside_one_voter(3, 30).is_decided);
+}
+
+TEST(learners_change_no_verdict_of_several_voters)
+{
+    struct prng prng;
+    prng_init(&prng, 3);
+    for (uint32_t round = 0; round < 20000; round++) {
+        struct model model;
+        struct repair_finding findings[HASHES];
+        model_draw(&model, &prng);
+        uint32_t count = model.count;
+        model.count = 1 + (uint32_t)prng_below(&prng, count); /* the model hears voters only */
+        model.voters = model.count + 1 + (uint32_t)prng_below(&prng, 2);
+        for (uint32_t i = model.count; i < count; i++) {
+            model.answers[i].is_learner = true;
+        }
+        struct repair_vote vote = { model.answers, count, model.voters, -1 };
+        for (uint32_t at = repair_judge(&vote, findings, HASHES); at-- > 0;) {
+            uint32_t hash = (uint32_t)findings[at].hash;
+            uint64_t right = 0;
+            bool is_decided = majority(&model, hash, &right);
+            CHECK_EQ(findings[at].is_decided, is_decided);
+            for (uint32_t i = 0; i < count; i++) {
+                CHECK_EQ(findings[at].wrong >> i & 1, is_decided && model.held[i][hash] != right);
+            }
+        }
+    }
+}
+
 /* A replica that missed a deletion has the newest value there is. */
 TEST(what_was_deleted_stays_deleted)
 {
     struct repair_key late[] = { { 7, 99 } };
-    struct repair_answer answers[] = { { NULL, 0, false, 0 },
-                                       { late, 1, false, 99 },
-                                       { NULL, 0, false, 0 } };
+    struct repair_answer answers[] = { { NULL, 0, false, 0, false },
+                                       { late, 1, false, 99, false },
+                                       { NULL, 0, false, 0, false } };
     struct repair_finding finding = { 0 };
     struct repair_vote vote = { answers, 3, 3, -1 };
     CHECK_EQ(repair_judge(&vote, &finding, 1), 1);
