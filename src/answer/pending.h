@@ -20,12 +20,12 @@ struct late_request {
     const struct command *command;
     uint32_t argc;
     struct slice *argv; /* lies behind the struct, in the same allocation */
+    uint64_t since_ms;  /* shard time at which it came */
     /* Of requests that the pipeline keeps: */
     uint64_t origin_node, origin_seq; /* JSON client and seq; node 0: none */
     uint8_t consistency;              /* enum consistency */
     uint32_t in_database;             /* JSON db; see struct request */
     bool waits_turn;                  /* until all before it on its connection are answered */
-    uint64_t since_ms;                /* shard time */
     struct late_request *next;
 };
 
@@ -44,6 +44,7 @@ struct pending {
     uint64_t term;     /* replicated: the leader's when it was proposed or asked */
     uint64_t until_ms; /* replicated: no longer than this (consensus_patience_ms) */
     uint64_t behind;   /* PENDING_READ by read id: an index that must be applied as well */
+    uint64_t logged;   /* likewise: the last index when it came */
     enum pending_kind kind;
     bool is_partial;            /* a part of a split command, and not its last one */
     struct slowlog_args *typed; /* PENDING_WRITE: as meter_type made it; owned */

@@ -30,9 +30,7 @@ void memory_usage_command(struct command_ctx *ctx)
     if (entry == NULL) {
         reply_null(ctx->reply);
     } else {
-        const struct items_large *large = kv_entry_large(entry);
-        size_t trees = large == NULL ? 0 : items_large_memory(large) - sizeof(*large);
-        reply_integer(ctx->reply, (int64_t)(kv_entry_memory(entry) + trees));
+        reply_integer(ctx->reply, (int64_t)kv_entry_memory_with_trees(entry));
     }
 }
 

@@ -226,7 +226,7 @@ void set_command(struct command_ctx *ctx)
         }
         return;
     }
-    db_put(ctx, ctx->argv[1], ctx->argv[2], KV_NO_EXPIRY);
+    db_replace(ctx, ctx->argv[1], ctx->argv[2]);
     reply_ok(ctx->reply);
     reply_version(ctx->reply, ctx->version);
 }

@@ -57,7 +57,7 @@ void mget_command(struct command_ctx *ctx)
 void mset_command(struct command_ctx *ctx)
 {
     for (uint32_t i = 1; i + 1 < ctx->argc; i += 2) {
-        db_put(ctx, ctx->argv[i], ctx->argv[i + 1], KV_NO_EXPIRY);
+        db_replace(ctx, ctx->argv[i], ctx->argv[i + 1]);
     }
     reply_ok(ctx->reply);
     reply_version(ctx->reply, ctx->version);

@@ -297,6 +297,8 @@ const struct kv_entry *db_ask(struct command_ctx *ctx, struct slice key);
 /* Seconds since the key's entry was used on this node. */
 uint64_t db_idle_s(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry);
 void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint64_t expire_ms);
+/* The same without an expiry, for a command that has not looked at the key: it is used. */
+void db_replace(struct command_ctx *ctx, struct slice key, struct slice value);
 void db_put_raw(struct command_ctx *ctx, struct slice key, struct slice value, uint64_t expire_ms);
 /* Writes over part of a string, with zeros up to there; a missing one is empty.  The expiry stays.
  * The key holds no other type. */

@@ -92,6 +92,14 @@ void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint6
     }
 }
 
+void db_replace(struct command_ctx *ctx, struct slice key, struct slice value)
+{
+    if (UNLIKELY(ctx->keyspace->counts_uses)) {
+        (void)db_peek(ctx, key);
+    }
+    db_put(ctx, key, value, KV_NO_EXPIRY);
+}
+
 void db_put_raw(struct command_ctx *ctx, struct slice key, struct slice value, uint64_t expire_ms)
 {
     ASSERT(db_may_write(ctx));

@@ -30,6 +30,7 @@ enum effect_kind {
     EFFECT_MORE_ITEMS = 8, /* of the one before */
     EFFECT_CLEAR_DATABASE = 9,
     EFFECT_CHANGE_ITEMS = 10,
+    EFFECT_DELETE_VOLATILE = 11,
 };
 
 struct effect {
@@ -247,6 +248,11 @@ void effect_append_clear(struct buffer *body)
 void effect_append_delete(struct buffer *body, struct slice key)
 {
     append_head(body, EFFECT_DELETE, key);
+}
+
+void effect_append_delete_volatile(struct buffer *body, struct slice key)
+{
+    append_head(body, EFFECT_DELETE_VOLATILE, key);
 }
 
 void effect_append_clear_database(struct buffer *body, const struct kv *kv, uint32_t database,
@@ -479,6 +485,7 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
     case EFFECT_EXPIRY:
         return read_expiry(at, end, &out->expire_ms);
     case EFFECT_DELETE:
+    case EFFECT_DELETE_VOLATILE:
         return at;
     case EFFECT_ITEMS:
     case EFFECT_MORE_ITEMS:
@@ -536,6 +543,14 @@ static bool run_change(struct kv *kv, const struct effect *effect, uint64_t hash
            (has_expiry || kv_set_expiry(kv, effect->key, hash, effect->expire_ms, version));
 }
 
+static void run_delete_volatile(struct kv *kv, const struct effect *effect, uint64_t hash)
+{
+    const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
+    if (entry != NULL && kv_entry_expire_ms(entry) != KV_NO_EXPIRY) {
+        (void)kv_delete(kv, effect->key, hash);
+    }
+}
+
 static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t version)
 {
     uint64_t hash = kv_hash(kv, effect->key);
@@ -548,6 +563,9 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t vers
         break;
     case EFFECT_DELETE:
         (void)kv_delete(kv, effect->key, hash);
+        break;
+    case EFFECT_DELETE_VOLATILE:
+        run_delete_volatile(kv, effect, hash);
         break;
     case EFFECT_EXPIRY:
         (void)kv_set_expiry(kv, effect->key, hash, effect->expire_ms, version);

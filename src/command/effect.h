@@ -6,9 +6,10 @@
  * ITEMS and MORE_ITEMS put a collection: varint expiry, u8 type (128: it is a large one), varint
  * size, packed text (storage/packed.h); a large one takes as many as it needs, one behind the
  * other.  CHANGE_ITEMS says in the same way what to change of a large one that there is
- * (storage/items_change.h), so that a command costs what it does and not what is there.  All others
- * are applied unconditionally.  An ANSWER (no key, varint size, a reply in RESP3) stands first,
- * in the one entry that names the request's origin: what the partition's session is to remember.
+ * (storage/items_change.h), so that a command costs what it does and not what is there.
+ * DELETE_VOLATILE spares a key that has no expiry by then.  All others are applied unconditionally.
+ * An ANSWER (no key, varint size, a reply in RESP3) stands first, in the one entry that names the
+ * request's origin: what the partition's session is to remember.
  *
  * CLEAR empties the partition.  Right behind a DELETE of the mark of database 0, which is no key
  * (base/database.h), it spares the other databases; programs without databases take both words.
@@ -72,6 +73,7 @@ MUST_USE bool effects_finish(struct effects *effects);
 void effect_append_put(struct buffer *body, struct slice key, struct slice value,
                        uint64_t expire_ms, bool raw);
 void effect_append_delete(struct buffer *body, struct slice key);
+void effect_append_delete_volatile(struct buffer *body, struct slice key);
 void effect_append_clear(struct buffer *body);
 /* As kv_clear_database.  A partition that holds database 0 alone is emptied whole, in words that
  * programs without databases understand. */

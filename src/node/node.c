@@ -105,7 +105,8 @@ int node_run_once(struct node *node)
         pipeline_read(&node->pipeline, conn);
     }
     uint64_t now_ns = io_clock_ns(node->io);
-    if (now_ns >= node->next_tick_ns || node->has_more_due || shard->has_more_fields) {
+    if (now_ns >= node->next_tick_ns || node->has_more_due || shard->has_more_fields ||
+        node->owes_expiry) {
         housekeeping(node, now_ns);
     }
     relief_step(&node->relief);
@@ -292,7 +293,7 @@ static void evict(struct node *node)
     node->evict.is_on = is_cache; /* without a limit, too: other members may have one */
     node->evict.limit = config->maxmemory;
     node->evict.how = eviction_of(config->maxmemory_policy);
-    if (is_cache) {
+    if (is_cache && pipeline_lets_log(&node->pipeline) && !relief_is_freeing(&node->relief)) {
         evict_step(&node->evict);
     }
     node->pipeline.is_over_memory =
@@ -424,8 +425,8 @@ static void tend_files(struct node *node)
 static void housekeeping(struct node *node, uint64_t now_ns)
 {
     struct shard *shard = &node->shard;
-    bool may_expire =
-        node->is_expiry_active && !node->cluster.is_stopping && node->pipeline.pause_until_ms == 0;
+    node->owes_expiry = !pipeline_lets_log(&node->pipeline);
+    bool may_expire = node->is_expiry_active && !node->cluster.is_stopping && !node->owes_expiry;
     shard->has_more_fields = false;
     node->has_more_due = may_expire && shard_propose_expiry(shard);
     if (now_ns < node->next_tick_ns) {

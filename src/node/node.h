@@ -66,6 +66,7 @@ struct node {
     bool has_shard, is_serving;
     bool is_supervised;    /* a service manager wants to know how the node is */
     bool is_expiry_active; /* DEBUG SET-ACTIVE-EXPIRE */
+    bool owes_expiry;      /* it was not its turn */
     bool has_more_due;     /* expiry was cut short by its bound */
     bool was_full;         /* disk full, as last logged */
     uint64_t faults_seen;  /* faults.changes, as logged last */

@@ -16,13 +16,28 @@ enum {
     ALLOWANCE_MIN = 24 << 20,
 };
 
+static uint64_t last_index(const struct shard *shard, uint32_t partition)
+{
+    return shard->consensus != NULL ? consensus_replica(shard->consensus, partition)->window_last
+                                    : shard->groups[partition].last_index;
+}
+
+static bool is_under_way(const struct shard *shard, struct evict_place place)
+{
+    return shard->groups[place.partition].applied < place.index &&
+           place.index <= last_index(shard, place.partition) &&
+           shard_may_remove(shard, place.partition);
+}
+
 void evict_sample(struct evict *evict, uint64_t allocated)
 {
     const struct consensus *consensus = evict->shard->consensus;
     uint64_t for_others = consensus != NULL ? consensus->window_bytes : 0;
     evict->allocated = allocated > for_others ? allocated - for_others : 0;
     evict->keys_bytes = keyspace_stats(&evict->shard->keyspace).memory_bytes;
-    evict->logged_bytes = 0;
+    if (!is_under_way(evict->shard, evict->first)) { /* else a slow disk would multiply them */
+        evict->logged_bytes = 0;
+    }
 }
 
 /* Memory in use by now, as far as keys have changed it since the last sample. */
@@ -41,17 +56,18 @@ static uint64_t let_go(struct evict *evict, uint32_t partition, const struct kv_
     struct buffer body = { 0 };
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
-        effect_append_delete(&body, kv_entry_key(entries[i]));
-        bytes += kv_entry_memory(entries[i]);
+        if (evict->how.only_volatile) { /* a write that is under way may take its expiry away */
+            effect_append_delete_volatile(&body, kv_entry_key(entries[i]));
+        } else {
+            effect_append_delete(&body, kv_entry_key(entries[i]));
+        }
+        bytes += kv_entry_memory_with_trees(entries[i]);
     }
     if (shard_propose_entry(evict->shard, partition, ENTRY_EFFECT, buffer_slice(&body))) {
         evict->evicted += count;
+        evict->newest = (struct evict_place){ partition, last_index(evict->shard, partition) };
+        evict->first = evict->logged_bytes == 0 ? evict->newest : evict->first;
         evict->logged_bytes += bytes;
-        if (evict->shard->consensus != NULL) {
-            evict->newest.partition = partition;
-            evict->newest.index =
-                consensus_replica(evict->shard->consensus, partition)->window_last;
-        }
     }
     buffer_free(&body);
     return bytes;
@@ -81,10 +97,11 @@ void evict_step(struct evict *evict)
     uint64_t own_bytes = excess(evict);
     for (uint32_t i = 0; i < LOOKS_MAX && own_bytes + evict->owed_bytes > 0; i++) {
         uint32_t count = 0;
+        struct kv *kv = keyspace->partitions[evict->partition];
         if ((own_bytes > 0 || evict->pressed_by[evict->partition] != 0) &&
+            (!evict->how.only_volatile || kv_stats(kv)->volatile_keys > 0) &&
             shard_may_remove(evict->shard, evict->partition)) {
-            count = kv_evict_next(keyspace->partitions[evict->partition], &evict->how,
-                                  &evict->position, entries, ARRAY_COUNT(entries));
+            count = kv_evict_next(kv, &evict->how, &evict->position, entries, ARRAY_COUNT(entries));
         } else {
             evict->position = 0;
         }

@@ -19,22 +19,25 @@
 
 struct shard;
 
+struct evict_place {
+    uint32_t partition;
+    uint64_t index;
+};
+
 struct evict {
     struct shard *shard; /* borrowed */
     bool is_on;          /* maxmemory-policy is not noeviction */
     struct kv_evict how;
     uint64_t limit, allocated; /* bytes: maxmemory, and what was in use when last asked */
     uint64_t keys_bytes;       /* what the keys took then */
-    uint64_t logged_bytes;     /* of deletions since then */
+    uint64_t logged_bytes;     /* of deletions since then, or not applied then */
     uint32_t partition;        /* where the hand is */
     uint64_t position;
     uint64_t pressed_by[PARTITIONS_MAX]; /* of one led here: a holder at its limit; 0: none */
-    struct {
-        uint32_t partition;
-        uint64_t index;
-    } newest, awaited;   /* a member's last deletion: so far, and before the last share */
-    uint32_t pressure;   /* each step doubles the share */
-    uint64_t owed_bytes; /* of pressed partitions, until the next sample */
+    struct evict_place first;            /* of the deletions in logged_bytes */
+    struct evict_place newest, awaited;  /* the last deletion: so far, and before the last share */
+    uint32_t pressure;                   /* each step doubles the share */
+    uint64_t owed_bytes;                 /* of pressed partitions, until the next sample */
     uint64_t evicted;
 };
 

@@ -46,6 +46,12 @@ bool relief_has_work(const struct relief *relief)
     return relief->partitions_left > 0;
 }
 
+bool relief_is_freeing(const struct relief *relief)
+{
+    return relief->partitions_left > 0 &&
+           kv_has_trash(relief->shard->keyspace.partitions[relief->partitions_left - 1]);
+}
+
 uint64_t relief_ask(struct relief *relief)
 {
     relief_look(relief);

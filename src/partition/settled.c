@@ -115,3 +115,22 @@ bool shard_is_settled(const struct shard *shard, const struct replica *replica,
     mem_free(args.argv);
     return is_settled;
 }
+
+bool shard_meets_due(const struct shard *shard, const struct command *command, uint32_t argc,
+                     const struct slice *argv, struct key_place place, uint64_t now_ms)
+{
+    const struct keyspace *keyspace = &shard->keyspace;
+    if (MUTANT(MUT_RENEWAL_UNSEEN)) {
+        return false;
+    }
+    if (LIKELY(place.is_known && command->first_key == 1 && command->last_key == 1)) {
+        return kv_is_due(keyspace->partitions[place.partition], argv[1], place.hash, now_ms);
+    }
+    for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
+        const struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, argv[walk.at])];
+        if (kv_is_due(kv, argv[walk.at], kv_hash(kv, argv[walk.at]), now_ms)) {
+            return true;
+        }
+    }
+    return false;
+}

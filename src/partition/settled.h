@@ -12,3 +12,9 @@
 /* True when no entry that the replica has not applied may change what the read answers. */
 bool shard_is_settled(const struct shard *shard, const struct replica *replica,
                       const struct command *command, uint32_t argc, const struct slice *argv);
+
+/* True when the read would miss a key or field only because its time has come.  A write goes by the
+ * time at which it was logged: one that is under way may have renewed it before.  Such a read waits
+ * for what was logged before it, and goes by the time at which it came. */
+bool shard_meets_due(const struct shard *shard, const struct command *command, uint32_t argc,
+                     const struct slice *argv, struct key_place place, uint64_t now_ms);

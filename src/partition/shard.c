@@ -560,10 +560,11 @@ bool shard_propose_expiry(struct shard *shard)
         while (kv_expiry_next_ms(kv) <= shard->now_ms && shard_may_remove(shard, p)) {
             uint64_t hashes[EXPIRY_BATCH];
             uint32_t count = kv_expiry_collect(kv, shard->now_ms, hashes, EXPIRY_BATCH);
-            if (count == 0 || !propose_expire(shard, p, hashes, count)) {
+            if (count > 0 && !propose_expire(shard, p, hashes, count)) {
                 break;
             }
-            proposed += count;
+            /* A look that found nothing and did not come to an end was as much work. */
+            proposed += count == 0 && kv_expiry_next_ms(kv) <= shard->now_ms ? EXPIRY_BATCH : count;
             if (proposed >= EXPIRY_ROUND_MAX) {
                 return true;
             }

@@ -19,6 +19,7 @@
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/members.h"
+#include "partition/settled.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "storage/snapshot.h"
@@ -338,7 +339,16 @@ static bool apply_other(struct shard *shard, const struct entry *entry)
 
 /* ── who waits ───────────────────────────────────────────────────────────────────────────────── */
 
-/* `replica`: which the read waited for; NULL: a lone node. */
+/* The time by which a read goes: no write that it does not wait for was logged earlier.
+ * `replica`: which it waited for; NULL: a lone node. */
+static uint64_t time_of_read(const struct shard *shard, const struct replica *replica,
+                             const struct late_request *late)
+{
+    uint64_t applied_ms = replica != NULL ? shard->groups[replica->group].time_ms : 0;
+    uint64_t time_ms = late->since_ms > applied_ms ? late->since_ms : applied_ms;
+    return time_ms < shard->now_ms && !MUTANT(MUT_READ_GOES_BY_NOW) ? time_ms : shard->now_ms;
+}
+
 static void answer_read(struct shard *shard, const struct replica *replica,
                         struct late_request *late)
 {
@@ -346,7 +356,9 @@ static void answer_read(struct shard *shard, const struct replica *replica,
     uint64_t start_ns = io_clock_ns(shard->io);
     bool is_part = replica != NULL && (late->command->flags & COMMAND_KEYSPACE) != 0;
     struct key_place place = { .is_known = is_part, .partition = is_part ? replica->group : 0 };
-    shard_run_read(shard, late->command, late->argc, late->argv, place, reply);
+    struct read_moment moment = { time_of_read(shard, replica, late), prng_next(&shard->prng) };
+    shard_run_read_as_of(shard, late->command, late->argc, late->argv, place, moment, &shard->delta,
+                         reply);
     struct conn *conn = late->asker.kind == ASKER_CLIENT ? late->asker.client.conn : NULL;
     if (!is_part) {
         meter_one(shard->meter, late->command, late->argv, late->argc, conn, shard->now_ms,
@@ -404,10 +416,19 @@ static void settle(struct shard *shard, struct replica *replica, uint64_t index,
     }
 }
 
-/* True when what the read's connection wrote before it has been applied, or never will be. */
-static bool is_behind_its_writes(const struct replica *replica, const struct pending *read)
+/* True when what the read's connection wrote before it has been applied, or never will be; and
+ * likewise what may have renewed one of its keys. */
+static bool is_behind_its_writes(const struct shard *shard, const struct replica *replica,
+                                 const struct pending *read)
 {
-    return replica->applied >= read->behind || replica->applied_term > read->term;
+    const struct late_request *late = read->read;
+    if (replica->applied_term > read->term || replica->applied >= read->logged) {
+        return true;
+    }
+    return replica->applied >= read->behind &&
+           !(kv_has_expiries(shard->keyspace.partitions[replica->group]) &&
+             shard_meets_due(shard, late->command, late->argc, late->argv, (struct key_place){ 0 },
+                             time_of_read(shard, replica, late)));
 }
 
 static void run_waiting_reads(struct shard *shard, struct replica *replica)
@@ -416,7 +437,7 @@ static void run_waiting_reads(struct shard *shard, struct replica *replica)
     const struct pending *front = NULL;
     while (replica->applied >= replica->read_index &&
            (front = pending_front(&replica->reads, replica->confirmed_read_id)) != NULL &&
-           is_behind_its_writes(replica, front)) {
+           is_behind_its_writes(shard, replica, front)) {
         struct late_request *late = front->read;
         replica->reads.head++;
         answer_read(shard, replica, late);

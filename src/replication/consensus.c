@@ -833,6 +833,7 @@ void consensus_read(struct consensus *consensus, struct replica *replica, struct
         .term = replica->term,
         .until_ms = consensus_patience_ms(consensus),
         .behind = behind,
+        .logged = replica->window_last,
         .kind = PENDING_READ,
         .asker = late->asker,
         .command = late->command,

@@ -12,6 +12,7 @@
 #include "config/config.h"
 #include "io/io.h"
 #include "meta/members.h"
+#include "partition/settled.h"
 
 /* What an argument may take in the log beyond its bytes.  The records' own headers, at most one a
  * partition, are within what the log keeps in reserve. */
@@ -454,9 +455,18 @@ void pipeline_read_now(struct pipeline *pipeline, struct staged *staged)
     }
 }
 
-struct late_request *pipeline_late(struct staged *staged)
+struct late_request *pipeline_late(const struct pipeline *pipeline, struct staged *staged)
 {
-    return late_request_new(pipeline_asker(staged), staged->command, staged->argc, staged->argv);
+    struct late_request *late =
+        late_request_new(pipeline_asker(staged), staged->command, staged->argc, staged->argv);
+    late->since_ms = pipeline->shard->now_ms;
+    return late;
+}
+
+bool pipeline_meets_due(const struct pipeline *pipeline, const struct staged *staged)
+{
+    return shard_meets_due(pipeline->shard, staged->command, staged->argc, staged->argv,
+                           staged->place, pipeline->shard->now_ms);
 }
 
 static void run_read(struct pipeline *pipeline, struct staged *staged)
@@ -484,9 +494,10 @@ static void run_read(struct pipeline *pipeline, struct staged *staged)
         !pipeline_replicas_agree(pipeline, staged)) {
         return;
     }
-    if (conn_owed(staged->conn) > 0 && shard_is_busy(shard)) {
-        /* Behind the writes that this connection sent before it. */
-        shard_read_later(shard, pipeline_late(staged));
+    if (shard_is_busy(shard) &&
+        (conn_owed(staged->conn) > 0 || pipeline_meets_due(pipeline, staged))) {
+        /* Behind the writes that this connection sent before it, or that may have renewed a key. */
+        shard_read_later(shard, pipeline_late(pipeline, staged));
         return;
     }
     pipeline_read_now(pipeline, staged);
@@ -590,6 +601,7 @@ static void propose(struct pipeline *pipeline, struct staged *staged, const stru
         ASSERT(pipeline->barrier == NULL);
         pipeline->barrier = late_request_new(&staged->asker, command, argc, argv);
         pipeline->barrier_origin = origin;
+        pipeline->barrier_ns = shard->now_sampled_ns;
         set_hold(pipeline, HOLD_BARRIER, true);
     }
 }
@@ -756,13 +768,12 @@ static void hold(struct pipeline *pipeline, struct staged *staged)
 {
     staged->argv = staged->typed;
     staged->argc = staged->typed_argc;
-    struct late_request *late = pipeline_late(staged);
+    struct late_request *late = pipeline_late(pipeline, staged);
     late->in_database = staged->in_database;
     late->consistency = (uint8_t)staged->consistency;
     late->origin_node = staged->origin_node;
     late->origin_seq = staged->origin_seq;
     late->waits_turn = follows_own_writes(pipeline, staged);
-    late->since_ms = pipeline->shard->now_ms;
     if (pipeline->held_last != NULL) {
         pipeline->held_last->next = late;
     } else {
@@ -844,6 +855,12 @@ static void held_run(struct pipeline *pipeline)
 static bool barrier_is_over(const struct pipeline *pipeline)
 {
     return pipeline->barrier != NULL && !shard_is_busy(pipeline->shard);
+}
+
+bool pipeline_lets_log(const struct pipeline *pipeline)
+{
+    return pipeline->pause_until_ms == 0 &&
+           (pipeline->barrier == NULL || pipeline->barrier_ns == pipeline->shard->now_sampled_ns);
 }
 
 static bool log_hold_is_over(const struct pipeline *pipeline)

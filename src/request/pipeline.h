@@ -70,6 +70,7 @@ struct pipeline {
     uint32_t holds;               /* enum pipeline_hold */
     struct late_request *barrier; /* owned: the conditional write that waits for the log to drain */
     struct request_origin barrier_origin;
+    uint64_t barrier_ns;                         /* the turn in which it was raised */
     struct late_request *held_first, *held_last; /* owned, in arrival order */
     uint32_t held_count;
     uint64_t pause_until_ms;        /* CLIENT PAUSE; 0: none */
@@ -94,3 +95,6 @@ void pipeline_pause(struct pipeline *pipeline, uint64_t until_ms, bool writes_on
 void pipeline_answer_waiting(struct pipeline *pipeline);
 /* Wants pipeline_resume by this time, in shard time; UINT64_MAX: never. */
 uint64_t pipeline_deadline_ms(const struct pipeline *pipeline);
+/* Whether keys may expire or be evicted now.  Not during CLIENT PAUSE, and only once for each
+ * barrier: that waits until nothing is under way. */
+bool pipeline_lets_log(const struct pipeline *pipeline);

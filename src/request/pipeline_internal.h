@@ -82,7 +82,9 @@ void pipeline_run_admin(struct pipeline *pipeline, struct staged *staged);
 /* The same for what is answered at once, into any reply. */
 void pipeline_run_into(struct pipeline *pipeline, const struct staged *staged, struct reply *reply);
 /* A copy that can run later. */
-struct late_request *pipeline_late(struct staged *staged);
+struct late_request *pipeline_late(const struct pipeline *pipeline, struct staged *staged);
+/* See shard_meets_due. */
+bool pipeline_meets_due(const struct pipeline *pipeline, const struct staged *staged);
 /* The origin of a write whose client numbers its requests; node 0: it does not. */
 static inline struct request_origin pipeline_origin(const struct staged *staged)
 {

@@ -179,10 +179,11 @@ static void read_here(struct pipeline *pipeline, struct replica *replica, struct
     bool has_lease = now_ms < replica_lease_until_ms(replica);
     if (!has_lease || (routed->follows_writes && replica_has_waiting_reads(replica))) {
         uint64_t behind = routed->follows_writes ? replica->window_last : 0;
-        consensus_read(shard->consensus, replica, pipeline_late(staged), behind);
-    } else if ((routed->follows_writes && replica->window_last > replica->applied) ||
+        consensus_read(shard->consensus, replica, pipeline_late(pipeline, staged), behind);
+    } else if ((replica->window_last > replica->applied &&
+                (routed->follows_writes || pipeline_meets_due(pipeline, staged))) ||
                replica->commit_index > replica->applied) {
-        shard_read_behind(shard, replica, pipeline_late(staged));
+        shard_read_behind(shard, replica, pipeline_late(pipeline, staged));
     } else {
         pipeline_read_now(pipeline, staged);
     }
@@ -534,7 +535,8 @@ void route_read(struct pipeline *pipeline, struct staged *staged)
         is_strong && LIKELY(pipeline->shard->disputed_count == 0)) {
         struct replica *replica =
             consensus_replica(pipeline->shard->consensus, staged->place.partition);
-        if (replica_may_read(replica, pipeline->shard->consensus->now_ms)) {
+        if (replica_may_read(replica, pipeline->shard->consensus->now_ms) &&
+            (replica->window_last <= replica->applied || !pipeline_meets_due(pipeline, staged))) {
             pipeline_read_now(pipeline, staged);
             return;
         }

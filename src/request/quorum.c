@@ -630,7 +630,7 @@ bool quorum_on_frame(struct quorum *quorum, const struct peer_event *event, bool
 
 /* ── giving up ───────────────────────────────────────────────────────────────────────────────── */
 
-static bool leader_is_there(const struct quorum *quorum, const struct replica *replica)
+bool quorum_leader_is_there(const struct quorum *quorum, const struct replica *replica)
 {
     return replica_is_leader(replica) ||
            (replica->leader != 0 && quorum_peer(quorum, replica->leader) != NULL);
@@ -778,7 +778,7 @@ static void look_at(struct quorum *quorum, struct inquiry *inquiry, uint64_t now
         inquiry_fail(quorum, inquiry);
     } else if (!is_open && !inquiry->is_all &&
                age_ms >= quorum->ground.consensus->options.heartbeat_ms &&
-               leader_is_there(quorum, replica)) {
+               quorum_leader_is_there(quorum, replica)) {
         group_to_leader(quorum, group_of(quorum, inquiry->group, false));
     } else if (inquiry->state == INQUIRY_RESTING && now_ms >= inquiry->asked_ms) {
         inquiry_open(quorum, inquiry);

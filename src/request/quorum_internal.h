@@ -131,6 +131,7 @@ void quorum_peers_refresh(struct quorum *quorum);
 const struct level_peer *quorum_peer(const struct quorum *quorum, uint64_t node);
 /* Our replica of the partition is whole, and may answer. */
 bool quorum_holds_here(const struct quorum *quorum, const struct replica *replica);
+bool quorum_leader_is_there(const struct quorum *quorum, const struct replica *replica);
 /* Where this log ends, for a question. */
 struct raft_log_end quorum_own_end(const struct quorum *quorum, const struct replica *replica);
 /* The member with this place has yet to answer, with a word that counts.  Learners only at ALL. */
@@ -167,8 +168,10 @@ void inquiry_reason(const struct quorum *quorum, const struct inquiry *inquiry, 
 
 /* ── quorum_voter.c ──────────────────────────────────────────────────────────────────────────── */
 
-/* Our replica gives no replies then.  The leader refuses, or has a successor that can answer. */
-bool quorum_is_disputed(const struct quorum *quorum, uint32_t partition);
+/* Our replica gives no reply to this read: the leader is to, or to refuse it. */
+bool quorum_withholds(const struct quorum *quorum, const struct replica *replica,
+                      const struct command *command, const struct forward_wire_call *call,
+                      uint64_t now_ms);
 /* Answers the questions in a frame; false: malformed. */
 MUST_USE bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body);
 

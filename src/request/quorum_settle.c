@@ -366,13 +366,15 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, struct leve
                   shard->now_ms, io_clock_ns(shard->io) - start_ns);
     }
     read->has_run = true;
+    bool is_withheld =
+        quorum_withholds(quorum, replica, read->command, &call, inquiry->moment.now_ms);
     *out = (struct candidate){
         .member = raft_self_is_voter(replica->raft, &inquiry->config)
                       ? inquiry_find(inquiry, quorum->ground.consensus->options.node)
                       : -1,
         .said = { value.version, value.digest, replica->applied, raft_last_term(replica->raft),
                   raft_last_index(replica->raft), (value.flags & QUORUM_VALUE_SETTLED) != 0 },
-        .reply = quorum_is_disputed(quorum, inquiry->group) ? (struct slice){ 0 } : value.reply,
+        .reply = is_withheld ? (struct slice){ 0 } : value.reply,
         .shown = value.shown,
         .gaps = value.gaps,
     };

@@ -10,17 +10,28 @@
 #include "base/limits.h"
 #include "base/mutant.h"
 #include "command/command_table.h"
+#include "partition/settled.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "request/pipeline_internal.h"
 
 enum { FRAME_BYTES = 128 << 10 }; /* a frame with so much is full */
 
-bool quorum_is_disputed(const struct quorum *quorum, uint32_t partition)
+bool quorum_withholds(const struct quorum *quorum, const struct replica *replica,
+                      const struct command *command, const struct forward_wire_call *call,
+                      uint64_t now_ms)
 {
     const struct shard *shard = quorum->ground.shard;
-    return UNLIKELY(shard->disputed_count > 0) && shard->groups[partition].disputed != 0 &&
-           !MUTANT(MUT_DISPUTE_SERVED_BY_QUORUM);
+    const struct kv *kv = shard->keyspace.partitions[replica->group];
+    if (UNLIKELY(shard->disputed_count > 0) && shard->groups[replica->group].disputed != 0 &&
+        !MUTANT(MUT_DISPUTE_SERVED_BY_QUORUM)) {
+        return true; /* a successor of the leader may be able to answer */
+    }
+    /* Only the leader knows whether it has logged a renewal in time. */
+    return kv_has_expiries(kv) &&
+           shard_meets_due(shard, command, call->argc, call->argv, (struct key_place){ 0 },
+                           now_ms) &&
+           quorum_leader_is_there(quorum, replica);
 }
 
 static bool is_read_of(const struct shard *shard, const struct command *command,
@@ -49,7 +60,7 @@ static void value_put(struct quorum *quorum, const struct quorum_question *quest
     if (question->wants_replies && value.reply.size > 0) {
         bool is_withheld = value.gaps != NULL || value.reply.size > QUORUM_REPLY_BYTES_MAX ||
                            out->size + value.reply.size > PEER_FRAME_BYTES_MAX / 2 ||
-                           quorum_is_disputed(quorum, question->group);
+                           quorum_withholds(quorum, replica, command, call, moment.now_ms);
         value.flags |= is_withheld ? QUORUM_VALUE_WITHHELD : QUORUM_VALUE_REPLY;
         reply = is_withheld ? 0 : value.reply.size;
     }
@@ -100,6 +111,7 @@ bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body)
     }
     struct read_moment moment = { load_u64(body.data), load_u64(body.data + 8) };
     body = slice_make(body.data + QUORUM_ASK_HEAD_BYTES, body.size - QUORUM_ASK_HEAD_BYTES);
+    quorum_peers_refresh(quorum);
     out->size = 0;
     size_t unfetched = body.size;
     while (body.size > 0) {

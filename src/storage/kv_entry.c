@@ -489,3 +489,10 @@ size_t kv_entry_memory(const struct kv_entry *entry)
     }
     return size;
 }
+
+size_t kv_entry_memory_with_trees(const struct kv_entry *entry)
+{
+    const struct items_large *large = kv_entry_large(entry);
+    return kv_entry_memory(entry) +
+           (large == NULL ? 0 : items_large_memory(large) - sizeof(*large));
+}

@@ -184,6 +184,22 @@ static void collect_item(struct kv *kv, const struct kv_wheel_item *item, bool i
     }
 }
 
+bool kv_has_expiries(const struct kv *kv)
+{
+    return kv->stats.volatile_keys + kv->expiring_hashes > 0;
+}
+
+bool kv_is_due(const struct kv *kv, struct slice key, uint64_t hash, uint64_t now_ms)
+{
+    if (LIKELY(!kv_has_expiries(kv))) {
+        return false;
+    }
+    const struct kv_entry *entry = kv_peek(kv, key, hash);
+    uint64_t due_ms =
+        entry != NULL && kv_entry_check(entry) ? kv_entry_due_ms(entry) : KV_NO_EXPIRY;
+    return due_ms != KV_NO_EXPIRY && due_ms <= now_ms;
+}
+
 uint64_t kv_expiry_next_ms(const struct kv *kv)
 {
     uint64_t next_ms = kv->wheel != NULL ? kv_wheel_next_ms(kv->wheel) : UINT64_MAX;

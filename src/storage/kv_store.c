@@ -286,6 +286,11 @@ bool kv_reclaim(struct kv *kv, uint32_t budget)
     return has_items || has_stale || has_trash || kv->detached != NULL;
 }
 
+bool kv_has_trash(const struct kv *kv)
+{
+    return kv->detached != NULL || kv->heap.trash != NULL;
+}
+
 /* Removes what has this hash and had expired at this time. */
 static uint32_t drop_hash(struct kv *kv, uint64_t hash, bool only_expired, uint64_t time_ms)
 {

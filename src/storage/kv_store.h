@@ -123,6 +123,8 @@ void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t
  * large collections that are gone; true while more is left.  To be called now and then: nothing
  * else frees them. */
 bool kv_reclaim(struct kv *kv, uint32_t budget);
+/* Entries or nodes wait for that; they still count as memory in use. */
+bool kv_has_trash(const struct kv *kv);
 
 /* Moves entries that stand in nearly empty pages to others, so that the machine gets these back.
  * Looks at about `count` of them with hash >= *position, and moves *position on; 0: all were seen.
@@ -181,6 +183,7 @@ enum kv_encoding kv_entry_encoding(const struct kv_entry *entry);
 /* Bytes the entry takes, allocator rounding included; kv_stats counts the trees of large
  * collections for themselves. */
 size_t kv_entry_memory(const struct kv_entry *entry);
+size_t kv_entry_memory_with_trees(const struct kv_entry *entry);
 
 /* ── walking in hash order ───────────────────────────────────────────────────────────────────── */
 
@@ -232,6 +235,9 @@ uint32_t kv_expiry_collect(struct kv *kv, uint64_t now_ms, uint64_t *out_hashes,
 /* The clock was set back to now_ms: what is due by it is found in time again, as kv_reclaim goes
  * on. */
 void kv_expiry_turn_back(struct kv *kv, uint64_t now_ms);
+bool kv_has_expiries(const struct kv *kv); /* of keys or of fields */
+/* The key is there though its time, or that of one of its fields, has come. */
+bool kv_is_due(const struct kv *kv, struct slice key, uint64_t hash, uint64_t now_ms);
 /* A lower bound for the next time kv_expiry_collect may return something; UINT64_MAX: never. */
 uint64_t kv_expiry_next_ms(const struct kv *kv);
 /* Drops the entries with this hash whose expiry is <= time_ms; returns how many. */

@@ -5,7 +5,9 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "chaos/faults.h"
 #include "config/config.h"
+#include "io/io_chaos.h"
 #include "io/io_sim.h"
 #include "network/reply_check.h"
 #include "node/node.h"
@@ -32,6 +34,7 @@ static inline void start(struct machine *machine)
 {
     char error[512] = "";
     machine->io = sim_node_boot(machine->node);
+    machine->io = machine->config.chaos ? io_chaos_new(machine->io) : machine->io;
     CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, NULL, error, sizeof(error)),
              0);
     io_wake(machine->io);
@@ -41,6 +44,10 @@ static inline void start(struct machine *machine)
 
 static inline void stop(struct machine *machine)
 {
+    if (machine->config.chaos) { /* what the disk holds back would never end */
+        (void)faults_clear(io_faults(machine->io));
+        pass(machine, SECOND, /* until_answer= */ false);
+    }
     sim_client_close(machine->client);
     if (sim_node_is_up(machine->node)) {
         sim_node_crash(machine->node, /* power_loss= */ false);

@@ -69,6 +69,9 @@ declare -A unit=(
     [MUT_OUTVOTED_LEADER_ANSWERS]=../sim/mend_test
     [MUT_DISPUTE_BY_ANYBODY]=../sim/mend_test
     [MUT_DISPUTE_COPIED]=../sim/mend_test
+    # Their clients renew no key in its last moment.
+    [MUT_RENEWAL_UNSEEN]=../sim/expiry_test
+    [MUT_READ_GOES_BY_NOW]=../sim/expiry_test
     # Their learners are short-lived, and their memory is good.
     [MUT_ALL_OF_VOTERS]=../sim/learner_test
     [MUT_ALL_AWAITS_COPY]=../sim/learner_test

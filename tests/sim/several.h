@@ -34,7 +34,8 @@ static inline void wait_ms(const struct several *nodes, uint64_t ms)
     pass(nodes->machines[0], ms * (SECOND / 1000), /* until_answer= */ false);
 }
 
-static inline struct machine *member_start(struct sim_world *world, uint32_t number)
+static inline struct machine *member_start(struct sim_world *world, uint32_t number,
+                                           const char *const *options)
 {
     char name[16], host[24];
     (void)snprintf(name, sizeof(name), "node%u", number);
@@ -46,6 +47,9 @@ static inline struct machine *member_start(struct sim_world *world, uint32_t num
     option(machine, "partitions", "16");
     option(machine, "aof-segment-size", "64kb");
     option(machine, "activedefrag", "no"); /* the allocator has no seed */
+    for (; *options != NULL; options += 2) {
+        option(machine, options[0], options[1]);
+    }
     if (number > 1) {
         option(machine, "seed", "10.0.0.1:8001");
     }
@@ -53,13 +57,14 @@ static inline struct machine *member_start(struct sim_world *world, uint32_t num
     return machine;
 }
 
-static inline struct several several_new(uint64_t seed, uint32_t count)
+/* options: name, value, ..., NULL */
+static inline struct several several_with(uint64_t seed, uint32_t count, const char *const *options)
 {
     struct sim_options calm = sim_options_calm();
     struct several nodes = { .world = sim_world_new(seed, &calm), .count = count };
     ASSERT(count >= 2 && count <= SEVERAL_MAX);
     for (uint32_t i = 0; i < count; i++) {
-        nodes.machines[i] = member_start(nodes.world, i + 1);
+        nodes.machines[i] = member_start(nodes.world, i + 1, options);
     }
     wait_ms(&nodes, 20000);
     for (uint32_t i = 0; i < count; i++) { /* a node that asks to join takes no clients */
@@ -82,6 +87,11 @@ static inline struct several several_new(uint64_t seed, uint32_t count)
     ASSERT(nodes.leader != NULL && nodes.first != NULL && (nodes.second != NULL) == (count > 2));
     ASSERT((nodes.outsider != NULL) == (count == SEVERAL_MAX));
     return nodes;
+}
+
+static inline struct several several_new(uint64_t seed, uint32_t count)
+{
+    return several_with(seed, count, (const char *const[]){ NULL });
 }
 
 static inline void several_free(const struct several *nodes)
