@@ -180,6 +180,16 @@ static bool is_joint(const struct replica *replica)
     return raft_config_is_joint(raft_config(replica->raft, &at));
 }
 
+/* One against one: whoever of the two went might take the only good copy along. */
+static bool is_disputed_by_learners(const struct cluster *cluster, const struct replica *replica)
+{
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    return replica->group != GROUP_META && cluster->shard->groups[replica->group].disputed != 0 &&
+           config->members_count > 1 &&
+           raft_config_is_alone(config, cluster->consensus->options.node);
+}
+
 /* ── steps ───────────────────────────────────────────────────────────────────────────────────── */
 
 static void change(struct cluster *cluster, struct replica *replica,
@@ -273,6 +283,9 @@ void rebalance_step(struct cluster *cluster)
             continue; /* a joint configuration the leader leaves by itself */
         }
         migration_next(&migration, &budget, &step);
+        if (UNLIKELY(is_disputed_by_learners(cluster, replica))) {
+            step = (struct migration_step){ .action = MIGRATION_WAIT, .phase = MIGRATION_UNSAFE };
+        }
         cluster->moves->phases[i] = (uint8_t)step.phase;
         carry_out(cluster, replica, &step);
     }

@@ -123,6 +123,7 @@ enum verify_gift_state verify_gift_step(struct verify_gift *gift)
         uint64_t broken = seals_broken;
         bool has_more = snapshot_pick_fill(gift->pick, PIECE_BYTES, &gift->block, &gift->entries);
         if (UNLIKELY(seals_broken != broken) && !MUTANT(MUT_MEND_SENDS_DAMAGE)) {
+            (void)send_part(gift, VERIFY_PART_END, (struct slice){ 0 }); /* it need not wait */
             return VERIFY_GIFT_FAILED; /* the other one would seal it anew */
         }
         if (!has_more && gift->block.size == 0) {

@@ -25,6 +25,7 @@ enum {
 struct verify_group {
     uint64_t suspects;       /* something was different there, or is said to be: looked at next */
     uint64_t unseen;         /* somebody wants to know, and they have not been read since */
+    uint64_t contested;      /* of those that are disputed: another replica has something else */
     uint64_t retry_ms;       /* not before */
     uint64_t read_ms;        /* its keys are read again, not before */
     uint64_t compared_index; /* its sums were the same there */

@@ -16,7 +16,10 @@
 #include "network/peers.h"
 #include "partition/shard.h"
 
-enum { CONFIRM_MS = 1000 }; /* for the patient to say whether it has worked */
+enum {
+    CONFIRM_MS = 1000, /* for the patient to say whether it has worked */
+    AGAIN_MS = 250,    /* when it has not */
+};
 
 static void patient_free(struct verify_mending *mending)
 {
@@ -128,8 +131,9 @@ bool verify_mend_step(struct verify *verify, struct verify_round *round)
     if (!is_lost && !mending->is_ended) {
         is_lost = !(mending->giver == round->self ? give : fetch)(verify, round);
     }
-    if (is_lost) {
-        return verify_mend_next(verify, round); /* the leaf is still suspected: again, later */
+    if (is_lost) { /* the leaf is still suspected */
+        verify->groups[round->look.group].retry_ms = verify->shard->timer_ms + AGAIN_MS;
+        return verify_mend_next(verify, round);
     }
     if (!mending->is_ended || !patient->has_answered) {
         return true;
@@ -155,6 +159,9 @@ void verify_mend_on_wanted(struct verify *verify, uint64_t node, const struct ve
     if (verify->gifts_count < VERIFY_ROUNDS_MAX && reader_let_go(&verify->reader, node, wanted)) {
         verify->gifts[verify->gifts_count++] =
             verify_gift_new(verify->shard, verify->peers, wanted, node);
+    } else {
+        struct verify_piece end = { wanted->id, wanted->group, VERIFY_PART_END, { 0 } };
+        (void)verify_piece_send(verify->peers, node, &end);
     }
 }
 

@@ -418,9 +418,12 @@ static bool see_leaves(struct verify *verify, struct verify_round *round)
     struct verify_group *group = &verify->groups[round->look.group];
     uint64_t found = differing(round, /* by_kept= */ false) | rotten(round);
     const uint64_t *disputed = &verify->shard->groups[round->look.group].disputed;
-    if (is_alone(round) && round->members_count > 1 && !MUTANT(MUT_DISPUTE_ENDS_ALONE)) {
+    if (is_alone(round) && round->members_count > 1) {
         end_dispute_alone(verify, round->look.group);
-        found |= *disputed & round->look.mask; /* the other side is only silent */
+    }
+    group->contested &= *disputed;
+    if (is_alone(round) && round->members_count > 1 && !MUTANT(MUT_DISPUTE_ENDS_ALONE)) {
+        found |= group->contested & round->look.mask; /* the other side is only silent */
     }
     verify->stats.keys_compared += round->members[round->self].seen.entries;
     if (round->look.mask == ALL_LEAVES) {
@@ -557,6 +560,9 @@ static bool act(struct verify *verify, struct verify_round *round, uint32_t unde
     for (uint32_t i = 0; i < mending->findings_count; i++) {
         wrong |= mending->findings[i].wrong;
     }
+    if (undecided > 0 || (wrong >> round->self & 1) != 0) {
+        verify->groups[round->look.group].contested |= UINT64_C(1) << round->leaf;
+    }
     if (undecided > 0) {
         note_disputed(verify, round, undecided);
     }
@@ -611,8 +617,13 @@ static bool see_keys(struct verify *verify, struct verify_round *round)
     }
     struct verify_mending *mending = &round->mending;
     struct repair_finding *findings = mem_alloc(FINDINGS_MAX * sizeof(*findings));
-    struct repair_vote vote = { answers, count, (uint32_t)__builtin_popcount(round->voters),
-                                trusted };
+    struct repair_vote vote = {
+        .answers = answers,
+        .count = count,
+        .voters = (uint32_t)__builtin_popcount(round->voters),
+        .trusted = trusted,
+        .is_contested = (verify->groups[round->look.group].contested >> round->leaf & 1) != 0,
+    };
     uint32_t found = repair_judge(&vote, findings, FINDINGS_MAX);
     found = found < FINDINGS_MAX ? found : FINDINGS_MAX;
     mending->findings = findings;

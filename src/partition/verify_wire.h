@@ -9,8 +9,8 @@
  *            u64 rotten, then pairs of u64
  *   MEND     u64 id, u16 group, u8 part (0 hashes, 1 entries, 2 answers, 3 end), u8 0, then: u64
  *            hashes; bytes of a block (storage/snapshot_block.h); those of the remembered answers
- *            (storage/sessions.h); u32 hashes, u32 entries in all.  Part 4 goes the other way, from
- *            a leader that is to be mended: the u64 hashes that it wants
+ *            (storage/sessions.h); u32 hashes, u32 entries in all, or nothing: it has failed.
+ *            Part 4 goes the other way, from a leader that is to be mended: the hashes it wants
  *   ASK      see verify_ask.c
  *   TOLD     likewise
  *   SUSPECT  u16 group, u64 leaves: to its leader

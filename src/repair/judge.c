@@ -41,7 +41,7 @@ static bool counts(const struct repair_vote *vote, uint32_t at)
     for (uint32_t i = 0; i < vote->count; i++) {
         is_voter_rotten |= !vote->answers[i].is_learner && vote->answers[i].is_rotten;
     }
-    return vote->voters == 1 && (!answer->is_rotten || is_voter_rotten) &&
+    return vote->voters == 1 && (!answer->is_rotten || is_voter_rotten || vote->is_contested) &&
            !MUTANT(MUT_ONE_VOTER_DECIDES);
 }
 

@@ -12,7 +12,8 @@
  *
  * A learner is judged and has no vote: it may be a fresh copy of the one that is wrong.  But where
  * there is one voter, learners are all that can speak against it, and it must not overwrite the
- * only good copy.  There they count, unless they know that their memory is bad and it does not.
+ * only good copy.  There they count, unless they know that their memory is bad, it does not, and
+ * that is all that is wrong.
  *
  * Read next: tree.h, partition/verify.h.
  */
@@ -47,8 +48,9 @@ struct repair_finding {
 struct repair_vote {
     const struct repair_answer *answers;
     uint32_t count;
-    uint32_t voters; /* those that did not answer included */
-    int32_t trusted; /* the answer that counts where there is no majority; -1: none */
+    uint32_t voters;   /* those that did not answer included */
+    int32_t trusted;   /* the answer that counts where there is no majority; -1: none */
+    bool is_contested; /* these replicas were at odds here before, and nothing decided it */
 };
 
 /* Compares the answers.  Writes up to `out_max` findings, ascending by hash; returns how many there

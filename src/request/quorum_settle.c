@@ -112,6 +112,9 @@ static uint64_t node_of(const struct quorum *quorum, const struct inquiry *inqui
 static void doubt(struct quorum *quorum, struct inquiry *inquiry, uint64_t node)
 {
     uint64_t now_ms = quorum->ground.consensus->now_ms;
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) { /* one voter is no majority */
+        node = raft_config_is_alone(&inquiry->config, inquiry->config.members[i].node) ? 0 : node;
+    }
     bool is_another = inquiry->outvoted != 0 && inquiry->outvoted != node;
     inquiry->is_doubted = true;
     inquiry->outvoted = is_another ? 0 : node;

@@ -170,6 +170,67 @@ TEST(a_dispute_does_not_end_because_the_learner_is_gone)
     several_free(&nodes);
 }
 
+TEST(nor_because_the_learner_finds_other_damage_beside_it)
+{
+    struct several nodes = filled(15, 2);
+    char key[24];
+    key_name(&nodes, /* is_beside= */ true, 0, key);
+    CHECK(begins(ASK(nodes.leader, "SET", key, "right"), "+OK"));
+    drop(&nodes, nodes.leader, "k");
+    wait_ms(&nodes, 10000);
+    flip(&nodes, nodes.first, key);
+    wait_ms(&nodes, 10000);
+    CHECK(holds(&nodes, nodes.first, "k"));
+    several_free(&nodes);
+}
+
+TEST(nor_because_the_voter_is_drained)
+{
+    struct several nodes = filled(16, 2);
+    drop(&nodes, nodes.first, "k");
+    wait_ms(&nodes, 10000);
+    CHECK(begins(ASK(nodes.leader, "CLUSTER", "DRAIN", sim_node_name(nodes.leader->node)), "+OK"));
+    wait_ms(&nodes, 20000);
+    CHECK(holds(&nodes, nodes.leader, "k"));
+    CHECK(begins(ASK(nodes.first, "GET", "k", "STRONG"), "-CLUSTERDOWN"));
+    several_free(&nodes);
+}
+
+TEST(a_voter_alone_serves_again_when_its_damage_is_overwritten)
+{
+    struct several nodes = filled(17, 2);
+    cut_off(&nodes, nodes.first);
+    flip(&nodes, nodes.leader, "k");
+    wait_ms(&nodes, 20000);
+    CHECK(begins(ASK(nodes.leader, "GET", "{k}other", "STRONG"), "-CLUSTERDOWN"));
+    (void)ASK(nodes.leader, "SET", "k", "right");
+    wait_ms(&nodes, 20000);
+    CHECK(begins(ASK(nodes.leader, "GET", "k", "STRONG"), RIGHT));
+    several_free(&nodes);
+}
+
+/* The operator trusts a learner that cannot send all that it is asked for. */
+TEST(a_leader_does_not_halt_for_what_does_not_come)
+{
+    struct several nodes = filled(18, 2);
+    char key[24], line[48];
+    key_name(&nodes, /* is_beside= */ true, 0, key);
+    CHECK(begins(ASK(nodes.leader, "SET", key, "right"), "+OK"));
+    wait_ms(&nodes, 1000);
+    flip(&nodes, nodes.leader, "k");
+    flip(&nodes, nodes.first, key);
+    wait_ms(&nodes, 10000);
+    int size = snprintf(line, sizeof(line), "REPAIR %u FROM node2\r\n", nodes.partition);
+    CHECK_EQ(sim_client_send(nodes.first->client, slice_make(line, (size_t)size)), size);
+    uint64_t began_ns = sim_world_now_ns(nodes.world);
+    for (uint32_t i = 0; i < 100; i++) {
+        CHECK(begins(ASK(nodes.leader, "INCR", "{k}n"), ":"));
+        wait_ms(&nodes, 10);
+    }
+    CHECK(sim_world_now_ns(nodes.world) - began_ns < 2 * SECOND);
+    several_free(&nodes);
+}
+
 TEST(a_damaged_voter_is_mended_when_the_learner_is_back)
 {
     struct several nodes = filled(11, 2);

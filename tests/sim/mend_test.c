@@ -265,17 +265,6 @@ TEST(an_operator_decides_one_dispute_and_not_the_next)
     end_all_right(&nodes);
 }
 
-/* The nth key of the partition that lies in the leaf of k, or in another one. */
-static void key_name(const struct several *nodes, bool is_beside, uint32_t nth, char out[24])
-{
-    const struct kv *kv = keys_on(nodes, nodes->leader);
-    uint32_t leaf = repair_child_of(REPAIR_ROOT, kv_hash(kv, slice_from("k")));
-    for (uint32_t i = 0, found = 0; found <= nth; i++) {
-        (void)snprintf(out, 24, "{k}%u", i);
-        found += (repair_child_of(REPAIR_ROOT, kv_hash(kv, slice_from(out))) == leaf) == is_beside;
-    }
-}
-
 /* Nobody is right about everything, so nobody can take the lead over. */
 TEST(each_replica_has_lost_another_key)
 {

@@ -160,6 +160,17 @@ static inline bool holds(const struct several *nodes, const struct machine *mach
     return kv_peek(kv, slice_from(key), kv_hash(kv, slice_from(key))) != NULL;
 }
 
+/* The nth key of the partition that lies in the leaf of k, or in another one. */
+static inline void key_name(const struct several *nodes, bool is_beside, uint32_t nth, char out[24])
+{
+    const struct kv *kv = keys_on(nodes, nodes->leader);
+    uint32_t leaf = repair_child_of(REPAIR_ROOT, kv_hash(kv, slice_from("k")));
+    for (uint32_t i = 0, found = 0; found <= nth; i++) {
+        (void)snprintf(out, 24, "{k}%u", i);
+        found += (repair_child_of(REPAIR_ROOT, kv_hash(kv, slice_from(out))) == leaf) == is_beside;
+    }
+}
+
 static inline struct verify *verify_on(const struct machine *machine)
 {
     return machine->minidb->cluster.verify;

@@ -78,7 +78,7 @@ TEST(the_majority_decides)
         struct repair_finding findings[HASHES];
         model_draw(&model, &prng);
         int32_t trusted = prng_chance(&prng, 1, 4) ? (int32_t)prng_below(&prng, model.count) : -1;
-        struct repair_vote vote = { model.answers, model.count, model.voters, trusted };
+        struct repair_vote vote = { model.answers, model.count, model.voters, trusted, false };
         uint32_t found = repair_judge(&vote, findings, HASHES);
         uint32_t at = 0;
         for (uint32_t hash = 0; hash < HASHES; hash++) {
@@ -106,7 +106,7 @@ TEST(who_knows_that_it_is_wrong_does_not_vote_for_itself)
     struct repair_key bad[] = { { 1, 10 }, { 2, 21 } };
     struct repair_answer answers[] = { { bad, 2, true, 30, false }, { good, 2, false, 30, false } };
     struct repair_finding finding = { 0 };
-    struct repair_vote vote = { answers, 2, 3, -1 };
+    struct repair_vote vote = { answers, 2, 3, -1, false };
     CHECK_EQ(repair_judge(&vote, &finding, 1), 1);
     CHECK(finding.is_decided);
     CHECK_EQ(finding.right, 20);
@@ -135,7 +135,7 @@ TEST(replicas_that_know_of_their_damage_outvote_no_sound_one)
             answers[k] = cases[i / 3][(i + k) % 3];
         }
         struct repair_finding findings[2];
-        struct repair_vote vote = { answers, 3, 3, -1 };
+        struct repair_vote vote = { answers, 3, 3, -1, false };
         uint32_t found = repair_judge(&vote, findings, 2);
         CHECK_EQ(found, 1 + i / 3);
         for (uint32_t k = 0; k < found; k++) {
@@ -152,7 +152,7 @@ static struct repair_finding beside_one_voter(unsigned rotten, uint64_t remember
     struct repair_answer answers[] = { { &keys[0], 1, (rotten & 1) != 0, 30, false },
                                        { &keys[1], 1, (rotten & 2) != 0, remembered, true } };
     struct repair_finding finding = { 0 };
-    CHECK_EQ(repair_judge(&(struct repair_vote){ answers, 2, 1, -1 }, &finding, 1), 1);
+    CHECK_EQ(repair_judge(&(struct repair_vote){ answers, 2, 1, -1, false }, &finding, 1), 1);
     return finding;
 }
 
@@ -180,7 +180,7 @@ TEST(learners_change_no_verdict_of_several_voters)
         for (uint32_t i = model.count; i < count; i++) {
             model.answers[i].is_learner = true;
         }
-        struct repair_vote vote = { model.answers, count, model.voters, -1 };
+        struct repair_vote vote = { model.answers, count, model.voters, -1, false };
         for (uint32_t at = repair_judge(&vote, findings, HASHES); at-- > 0;) {
             uint32_t hash = (uint32_t)findings[at].hash;
             uint64_t right = 0;
@@ -201,7 +201,7 @@ TEST(what_was_deleted_stays_deleted)
                                        { late, 1, false, 99, false },
                                        { NULL, 0, false, 0, false } };
     struct repair_finding finding = { 0 };
-    struct repair_vote vote = { answers, 3, 3, -1 };
+    struct repair_vote vote = { answers, 3, 3, -1, false };
     CHECK_EQ(repair_judge(&vote, &finding, 1), 1);
     CHECK(finding.is_decided);
     CHECK_EQ(finding.right, 0);
