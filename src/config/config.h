@@ -125,6 +125,7 @@ struct config {
     bool chaos; /* FAULT is allowed */
     bool insecure;
     bool force_new_cluster;
+    bool data_moved;
     /* limits */
     uint32_t maxclients;
     uint64_t maxmemory;

@@ -138,6 +138,10 @@ MUST_USE int cluster_meta_write(struct cluster *cluster);
  * another incarnation, which the others have to admit.  False: it votes alone, and there is nobody
  * to ask.  *out_status < 0: the disk failed. */
 MUST_USE bool cluster_renounce(struct cluster *cluster, const char *reason, int *out_status);
+/* The data directory is a copy.  < 0: the node must not start, and `error` says why. */
+MUST_USE int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size);
+/* A member has said HELLO: it may know that this node's data is from a time that is over. */
+void cluster_look_at_epoch(struct cluster *cluster, uint64_t epoch);
 /* The others have let its log in.  What it remembers of them may be old (they may have other logs
  * now, too): it takes over their list and begins again with that.  < 0: the disk failed. */
 MUST_USE int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome);

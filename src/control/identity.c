@@ -20,6 +20,7 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 
+#include <errno.h>
 #include <stdio.h>
 
 enum { ASK_AROUND_MS = 1000 }; /* a member that is there has said HELLO by then */
@@ -45,6 +46,61 @@ bool cluster_renounce(struct cluster *cluster, const char *reason, int *out_stat
     meta->is_outside = true;
     *out_status = data_dir_write(cluster->data_dir, meta);
     return true;
+}
+
+int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size)
+{
+    const struct data_dir_meta *meta = &cluster->meta;
+    const char *path = cluster->config->data_dir;
+    struct members members;
+    int status = 0;
+    if (cluster->config->data_moved) {
+        log_event(cluster->log, LOG_WARN, "data_moved",
+                  LOG_STR("meaning", "this copy counts as the original; start without the option "
+                                     "from now on"));
+        return 0;
+    }
+    /* With fewer than three replicas the others are no majority of any partition that it holds. */
+    if (meta->is_clustered && !meta->is_outside &&
+        members_decode(&members, slice_make(meta->members, meta->members_size)) &&
+        members.count >= MEMBERS_SAFE &&
+        members.settings.values[SETTING_REPLICATION_FACTOR] < MEMBERS_SAFE) {
+        (void)snprintf(error, error_size,
+                       "%s is a copy, and with replication-factor %u its partitions cannot do "
+                       "without the original. If that is gone for good and has not run since, "
+                       "start with --data-moved yes",
+                       path, (unsigned)members.settings.values[SETTING_REPLICATION_FACTOR]);
+        return -EINVAL;
+    }
+    if (cluster_renounce(cluster, "this data directory is a copy", &status) && status < 0) {
+        (void)snprintf(error, error_size, "%s: cannot write: %s", path, strerror(-status));
+    }
+    return status;
+}
+
+/* While this node alone decides who belongs, nobody can know a later list than its log has.  It
+ * cannot renounce then: it has elected itself already, in terms that others have used. */
+void cluster_look_at_epoch(struct cluster *cluster, uint64_t epoch)
+{
+    const struct replica *replica = consensus_replica(cluster->consensus, GROUP_META);
+    uint64_t known = cluster->members.epoch;
+    uint64_t at = 0;
+    if (LIKELY(epoch <= known) || raft_is_suspect(replica->raft) || cluster->meta.is_outside ||
+        !raft_config_is_alone(raft_config(replica->raft, &at), cluster->consensus->options.node)) {
+        return;
+    }
+    for (at = replica->applied + 1; at <= raft_last_index(replica->raft); at++) {
+        uint64_t term = 0;
+        uint8_t kind = 0;
+        known += !raft_entry_at(replica->raft, at, &term, &kind) || kind != ENTRY_NOOP;
+    }
+    if (epoch > known && !cluster->has_given_way) {
+        log_event(cluster->log, LOG_ERROR, "data_outdated",
+                  LOG_STR("meaning", "this data directory is from a time when the node alone "
+                                     "voted, and the cluster has changed since: start the node "
+                                     "with an empty one, and a member as --seed"));
+        cluster->has_given_way = true;
+    }
 }
 
 void cluster_look_at_force(struct cluster *cluster)

@@ -108,6 +108,7 @@ void member_on_peer_events(struct cluster *cluster)
         }
         if (event.kind == PEER_EVENT_UP) {
             coordinator_on_hello(cluster, &event);
+            cluster_look_at_epoch(cluster, event.hello->epoch);
         }
         if (event.channel == PEER_BULK && seek_on_event(cluster, &event)) {
             continue;

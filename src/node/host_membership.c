@@ -65,21 +65,24 @@ static bool half_lives(const struct node *node, const struct raft_config *config
     for (uint32_t i = 0; i < config->members_count; i++) {
         const struct raft_member *member = &config->members[i];
         bool votes = (member->roles & role) != 0;
+        const struct member *listed = members_find(&node->cluster.members, member->node);
+        bool is_replaced = listed == NULL || listed->incarnation != member->incarnation;
         voters += votes;
-        alive += votes && member->node != but &&
+        alive += votes && member->node != but && !is_replaced &&
                  coordinator_state(&node->cluster, member->node) == NODE_ALIVE;
     }
     return voters == 0 || alive > voters / 2;
 }
 
-/* A group that can do nothing without this member: only its return would help. */
+/* A group that can do nothing without this member: only its return would help.  Or one of which
+ * that is not known. */
 static const struct replica *group_that_needs(const struct node *node, uint64_t number)
 {
     for (uint32_t i = 0; i < node->cluster.consensus->count; i++) {
         const struct replica *replica = node->cluster.consensus->replicas[i];
         const struct raft_config *config = rebalance_config(&node->cluster, replica);
         if (config == NULL || config->members_count == 0) {
-            continue; /* not known here */
+            return replica; /* no leader has told of it since this node started */
         }
         bool lives = half_lives(node, config, RAFT_VOTER, number) &&
                      half_lives(node, config, RAFT_OUTGOING, number);

@@ -113,10 +113,7 @@ static int open_data_dir(struct node *node, char *error, size_t error_size)
     int status = check_data_dir(node, error, error_size);
     cluster_look_at_force(&node->cluster);
     if (status == 0 && data_dir_is_copied(node->cluster.data_dir) && !node->cluster.refounds) {
-        bool is_other = cluster_renounce(&node->cluster, "this data directory is a copy", &status);
-        if (is_other && status < 0) {
-            (void)snprintf(error, error_size, "%s: cannot write: %s", path, strerror(-status));
-        }
+        status = cluster_look_at_copy(&node->cluster, error, error_size);
     }
     return status;
 }

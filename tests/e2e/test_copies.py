@@ -144,6 +144,56 @@ class Copies(harness.TestCase):
             load.check(self)
             self.assertEqual(load.errors, {})
 
+    def test_a_copy_from_when_the_node_voted_alone(self):
+        """It would lead everything beside the others."""
+        with cluster.Cluster(2) as nodes:
+            nodes[0].stop()
+            copy = nodes[0].directory + ".old"
+            shutil.copytree(nodes[0].directory, copy)
+            nodes[0].start()
+            nodes.nodes.append(nodes.make_node(3))
+            nodes[2].start()
+            nodes.wait_settled()
+            keys = write(nodes[1], "key", 500)
+            nodes[0].stop()
+            put_back(nodes[0], copy)
+            for _ in range(2):      # a service manager tries again
+                nodes[0].start(wait=False)
+                self.assertEqual(nodes[0].process.wait(30), 1)
+            self.assertIn("event=data_outdated", nodes[0].log())
+            shutil.rmtree(nodes[0].directory)
+            nodes[0].options = ["--seed", f"127.0.0.1:{nodes[1].cluster_port}"]
+            nodes[0].start()
+            nodes.wait_settled()
+            self.assertEqual(missing(nodes[0], keys), [])
+
+    def test_all_directories_move_to_other_disks(self):
+        for factor in ("1", "3"):
+            with self.subTest(factor), cluster.Cluster(3, "--replication-factor", factor) as nodes:
+                keys = write(nodes[0], "key", 500)
+                for node in nodes.nodes:
+                    node.stop()
+                for node in nodes.nodes:
+                    node.directory = shutil.copytree(node.directory, node.directory + ".moved")
+                    node.options = ["--data-moved", "yes"]
+                    node.start()
+                nodes.wait_settled()
+                self.assertEqual(missing(nodes[0], keys), [])
+
+    def test_a_copy_that_nobody_could_let_in_does_not_start(self):
+        with cluster.Cluster(3, "--replication-factor", "2") as nodes:
+            keys = write(nodes[0], "key", 500)
+            nodes[1].stop()
+            nodes[1].directory = shutil.copytree(nodes[1].directory, nodes[1].directory + ".moved")
+            nodes[1].start(wait=False)
+            self.assertEqual(nodes[1].process.wait(30), 1)
+            self.assertIn("--data-moved yes", nodes[1].log())
+            for nodes[1].options in (["--data-moved", "yes"], []):
+                nodes[1].start()
+                nodes.wait_settled()
+                self.assertEqual(missing(nodes[0], keys), [])
+                nodes[1].stop()
+
     def test_a_volume_that_went_back_under_a_member(self):
         """The same, but only the others can notice."""
         with cluster.Cluster(3) as nodes:

@@ -84,14 +84,15 @@ static inline struct several several_with(uint64_t seed, uint32_t count, const c
           : nodes.first == NULL      ? &nodes.first
                                      : &nodes.second) = machine;
     }
-    ASSERT(nodes.leader != NULL && nodes.first != NULL && (nodes.second != NULL) == (count > 2));
-    ASSERT((nodes.outsider != NULL) == (count == SEVERAL_MAX));
     return nodes;
 }
 
 static inline struct several several_new(uint64_t seed, uint32_t count)
 {
-    return several_with(seed, count, (const char *const[]){ NULL });
+    struct several nodes = several_with(seed, count, (const char *const[]){ NULL });
+    ASSERT(nodes.leader != NULL && nodes.first != NULL && (nodes.second != NULL) == (count > 2));
+    ASSERT((nodes.outsider != NULL) == (count == SEVERAL_MAX));
+    return nodes;
 }
 
 static inline void several_free(const struct several *nodes)
