@@ -12,6 +12,7 @@
 #include "command/db_internal.h"
 #include "command/effect.h"
 #include "storage/kv_entry.h"
+#include "storage/kv_seal.h"
 
 static inline const struct kv_entry *look(const struct command_ctx *ctx, struct slice key,
                                           struct db_place place)
@@ -94,8 +95,12 @@ void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint6
 
 void db_replace(struct command_ctx *ctx, struct slice key, struct slice value)
 {
-    if (UNLIKELY(ctx->keyspace->counts_uses)) {
-        (void)db_peek(ctx, key);
+    if (UNLIKELY(ctx->keyspace->counts_uses) && ctx->effects == NULL) {
+        struct db_place place = db_place_of(ctx, key);
+        const struct kv_entry *entry = kv_peek(place.kv, key, place.hash);
+        if (entry != NULL && kv_entry_flaw(entry) == 0) { /* damage is not read, but overwritten */
+            kv_note_use(entry);
+        }
     }
     db_put(ctx, key, value, KV_NO_EXPIRY);
 }

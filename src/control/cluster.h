@@ -138,7 +138,7 @@ MUST_USE int cluster_meta_write(struct cluster *cluster);
  * another incarnation, which the others have to admit.  False: it votes alone, and there is nobody
  * to ask.  *out_status < 0: the disk failed. */
 MUST_USE bool cluster_renounce(struct cluster *cluster, const char *reason, int *out_status);
-/* The data directory is a copy.  < 0: the node must not start, and `error` says why. */
+/* The data directory may be a copy.  < 0: the node must not start, and `error` says why. */
 MUST_USE int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size);
 /* A member has said HELLO: it may know that this node's data is from a time that is over. */
 void cluster_look_at_epoch(struct cluster *cluster, uint64_t epoch);

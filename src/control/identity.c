@@ -56,8 +56,11 @@ int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size
     int status = 0;
     if (cluster->config->data_moved) {
         log_event(cluster->log, LOG_WARN, "data_moved",
-                  LOG_STR("meaning", "this copy counts as the original; start without the option "
-                                     "from now on"));
+                  LOG_STR("meaning", "a copy of this directory is taken for the original: start "
+                                     "without the option from now on"));
+        return 0;
+    }
+    if (!data_dir_is_copied(cluster->data_dir)) {
         return 0;
     }
     /* With fewer than three replicas the others are no majority of any partition that it holds. */
@@ -96,9 +99,11 @@ void cluster_look_at_epoch(struct cluster *cluster, uint64_t epoch)
     }
     if (epoch > known && !cluster->has_given_way) {
         log_event(cluster->log, LOG_ERROR, "data_outdated",
-                  LOG_STR("meaning", "this data directory is from a time when the node alone "
-                                     "voted, and the cluster has changed since: start the node "
-                                     "with an empty one, and a member as --seed"));
+                  LOG_STR("meaning",
+                          "this data directory is from a time when the node alone "
+                          "voted, and the cluster has changed since. Keep it. If other "
+                          "nodes vote now, start with an empty one and --seed; if none "
+                          "does, start the node that has most with --force-new-cluster"));
         cluster->has_given_way = true;
     }
 }

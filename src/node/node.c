@@ -293,7 +293,9 @@ static void evict(struct node *node)
     node->evict.is_on = is_cache; /* without a limit, too: other members may have one */
     node->evict.limit = config->maxmemory;
     node->evict.how = eviction_of(config->maxmemory_policy);
-    if (is_cache && pipeline_lets_log(&node->pipeline) && !relief_is_freeing(&node->relief)) {
+    bool is_member = node->shard.consensus != NULL; /* others write to it, also while it pauses */
+    if (is_cache && (is_member || pipeline_lets_log(&node->pipeline)) &&
+        !relief_is_freeing(&node->relief)) {
         evict_step(&node->evict);
     }
     node->pipeline.is_over_memory =

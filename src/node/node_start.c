@@ -112,7 +112,7 @@ static int open_data_dir(struct node *node, char *error, size_t error_size)
     }
     int status = check_data_dir(node, error, error_size);
     cluster_look_at_force(&node->cluster);
-    if (status == 0 && data_dir_is_copied(node->cluster.data_dir) && !node->cluster.refounds) {
+    if (status == 0 && !node->cluster.refounds) {
         status = cluster_look_at_copy(&node->cluster, error, error_size);
     }
     return status;

@@ -342,8 +342,11 @@ static bool leads(const struct pipeline *pipeline, const struct replica *replica
 static bool is_to_be_kept(const struct pipeline *pipeline, struct replica *replica,
                           const struct routed *routed)
 {
-    return routed->is_write ? replica->has_invited && !MUTANT(MUT_LATE_SUCCESSOR_FORGOTTEN)
-                            : pipeline->shard->consensus->now_ms >= replica_lease_until_ms(replica);
+    if (routed->is_write) {
+        return replica->has_invited && !MUTANT(MUT_LATE_SUCCESSOR_FORGOTTEN);
+    }
+    return pipeline->shard->consensus->now_ms >= replica_lease_until_ms(replica) ||
+           (routed->follows_writes && replica_has_waiting_reads(replica));
 }
 
 /* Reads at QUORUM and ALL ask the replicas; behind such a one, others of its connection do so as

@@ -277,4 +277,17 @@ TEST(a_key_that_is_written_again_and_again_is_in_use)
     machine_free(machine);
 }
 
+TEST(a_damaged_key_of_a_cache_can_be_overwritten)
+{
+    struct machine *machine = lone_new(10);
+    CHECK(begins(ASK(machine, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), "+OK"));
+    CHECK(begins(ASK(machine, "SET", "k", "old"), "+OK"));
+    struct keyspace *keyspace = &machine->minidb->shard.keyspace;
+    struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, slice_from("k"))];
+    CHECK(kv_corrupt(kv, slice_from("k"), kv_hash(kv, slice_from("k")), KV_HARM_FLIP));
+    CHECK(begins(ASK(machine, "SET", "k", "new"), "+OK"));
+    CHECK(begins(ASK(machine, "GET", "k", "ANY"), "$3\r\nnew"));
+    machine_free(machine);
+}
+
 TEST_MAIN

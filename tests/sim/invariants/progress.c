@@ -128,6 +128,10 @@ static bool group_has_converged(const struct sim *sim, uint32_t group, char *out
         say_configuration(leader, group, &probe, out_why, why_size);
         return false;
     }
+    if (group != SIM_GROUP_META && leader->node->shard.groups[group].disputed != 0) {
+        (void)snprintf(out_why, why_size, "group %u is disputed", group);
+        return false;
+    }
     uint64_t digest = probe_digest(leader, group);
     for (uint32_t i = 0; i < sim->count; i++) {
         if ((sim->core >> i & 1) != 0 &&
