@@ -212,7 +212,7 @@ class Cluster:
         copies = 3
         if "--replication-factor" in self.options:
             copies = int(self.options[self.options.index("--replication-factor") + 1])
-        learners = int(len(self.nodes) == 2)
+        learners = int(len(self.nodes) == len(self.running()) == 2)
         copies = 2 if learners else min(copies, len(self.running()))
         deadline = time.monotonic() + timeout_s
         while time.monotonic() < deadline:
