@@ -418,11 +418,12 @@ static bool see_leaves(struct verify *verify, struct verify_round *round)
     struct verify_group *group = &verify->groups[round->look.group];
     uint64_t found = differing(round, /* by_kept= */ false) | rotten(round);
     const uint64_t *disputed = &verify->shard->groups[round->look.group].disputed;
-    if (is_alone(round) && round->members_count > 1) {
+    bool lacks_learners = is_alone(round) && round->members_count > 1;
+    if (lacks_learners) {
         end_dispute_alone(verify, round->look.group);
     }
     group->contested &= *disputed;
-    if (is_alone(round) && round->members_count > 1 && !MUTANT(MUT_DISPUTE_ENDS_ALONE)) {
+    if (lacks_learners && !MUTANT(MUT_DISPUTE_ENDS_ALONE)) {
         found |= group->contested & round->look.mask; /* the other side is only silent */
     }
     verify->stats.keys_compared += round->members[round->self].seen.entries;

@@ -189,16 +189,21 @@ def damage(node, old, new):
     return found
 
 
+def key_to_damage(asked, victim):
+    key, value = f"bad{victim.number}", f"the value of node {victim.number} is right"
+    assert asked.command("SET", key, value) == "OK"
+    for other in range(50):     # so that nothing but the key itself has it
+        asked.command("SET", f"{{{key}}}{other}", other)
+    return key, value
+
+
 class Contradictions(unittest.TestCase):
     """The memory of one replica goes bad."""
 
     def test_what_a_majority_has_is_served(self):
         with cluster.Calm(3) as nodes:
             for victim in nodes.nodes:
-                key, value = f"bad{victim.number}", f"the value of node {victim.number} is right"
-                self.assertEqual(nodes[0].command("SET", key, value), "OK")
-                for other in range(50):     # so that nothing but the key itself has it
-                    nodes[0].command("SET", f"{{{key}}}{other}", other)
+                key, value = key_to_damage(nodes[0], victim)
                 self.assertEqual(nodes[0].command("GET", key, "ALL"), value)
                 self.assertGreater(damage(victim, value.encode(), value.upper().encode()), 0)
                 for node in [victim, *nodes.nodes]:
@@ -220,10 +225,7 @@ class TwoNodes(unittest.TestCase):
     def test_both_are_asked_and_either_is_mended(self):
         with cluster.Calm(2) as nodes:
             for victim in nodes.nodes:
-                key, value = f"bad{victim.number}", f"the value of node {victim.number} is right"
-                self.assertEqual(nodes[0].command("SET", key, value), "OK")
-                for other in range(50):     # so that nothing but the key itself has it
-                    nodes[0].command("SET", f"{{{key}}}{other}", other)
+                key, value = key_to_damage(nodes[0], victim)
                 is_whole = functools.partial(is_all, nodes[1], key, value)
                 cluster.await_true("both have the key", is_whole)
                 self.assertGreater(damage(victim, value.encode(), value.upper().encode()), 0)

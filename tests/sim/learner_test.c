@@ -3,31 +3,10 @@
  *
  * Of two nodes one is a learner for good.  The judge is what the client has written.
  */
-#include "several.h"
+#include "filled.h"
 
 #include "base/prng.h"
 #include "partition/snapshot_transfer.h"
-
-static const char RIGHT[] = "$5\r\nright\r\n";
-
-static struct several filled(uint64_t seed, uint32_t count)
-{
-    struct several nodes = several_new(seed, count);
-    CHECK(begins(ASK(nodes.leader, "MSET", "k", "right", "{k}other", "right"), "+OK"));
-    wait_ms(&nodes, 2000);
-    return nodes;
-}
-
-static void end_all_right(const struct several *nodes)
-{
-    for (uint32_t i = 0; i < nodes->count; i++) {
-        CHECK(holds(nodes, nodes->machines[i], "k"));
-        CHECK(begins(ASK(nodes->machines[i], "GET", "k", "ANY"), RIGHT));
-        CHECK(begins(ASK(nodes->machines[i], "GET", "k", "STRONG"), RIGHT));
-        CHECK(begins(ASK(nodes->machines[i], "GET", "k", "ALL"), RIGHT));
-    }
-    several_free(nodes);
-}
 
 static bool names(const char *answer, const char *error, const struct machine *machine)
 {
@@ -196,13 +175,19 @@ TEST(nor_because_the_voter_is_drained)
     several_free(&nodes);
 }
 
-TEST(a_voter_alone_serves_again_when_its_damage_is_overwritten)
+static struct several damaged_and_alone(uint64_t seed)
 {
-    struct several nodes = filled(17, 2);
+    struct several nodes = filled(seed, 2);
     cut_off(&nodes, nodes.first);
     flip(&nodes, nodes.leader, "k");
     wait_ms(&nodes, 20000);
     CHECK(begins(ASK(nodes.leader, "GET", "{k}other", "STRONG"), "-CLUSTERDOWN"));
+    return nodes;
+}
+
+TEST(a_voter_alone_serves_again_when_its_damage_is_overwritten)
+{
+    struct several nodes = damaged_and_alone(17);
     (void)ASK(nodes.leader, "SET", "k", "right");
     wait_ms(&nodes, 20000);
     CHECK(begins(ASK(nodes.leader, "GET", "k", "STRONG"), RIGHT));
@@ -228,16 +213,17 @@ TEST(a_leader_does_not_halt_for_what_does_not_come)
         wait_ms(&nodes, 10);
     }
     CHECK(sim_world_now_ns(nodes.world) - began_ns < 2 * SECOND);
-    several_free(&nodes);
+
+    stop(nodes.leader); /* its files are right */
+    start(nodes.leader);
+    pass(nodes.first, 20 * SECOND, /* until_answer= */ false); /* it takes the answer to REPAIR */
+    CHECK(begins(ASK(nodes.leader, "GET", key, "ALL"), RIGHT));
+    end_all_right(&nodes);
 }
 
 TEST(a_damaged_voter_is_mended_when_the_learner_is_back)
 {
-    struct several nodes = filled(11, 2);
-    cut_off(&nodes, nodes.first);
-    flip(&nodes, nodes.leader, "k");
-    wait_ms(&nodes, 20000);
-    CHECK(begins(ASK(nodes.leader, "GET", "{k}other", "STRONG"), "-CLUSTERDOWN"));
+    struct several nodes = damaged_and_alone(11);
     sim_net_heal(nodes.world);
     wait_ms(&nodes, 10000);
     end_all_right(&nodes);

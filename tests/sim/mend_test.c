@@ -3,27 +3,7 @@
  *
  * The judge is what the client has written.  mutants.sh breaks each of these rules.
  */
-#include "several.h"
-
-static const char RIGHT[] = "$5\r\nright\r\n";
-
-static struct several filled(uint64_t seed, uint32_t count)
-{
-    struct several nodes = several_new(seed, count);
-    CHECK(begins(ASK(nodes.leader, "MSET", "k", "right", "{k}other", "right"), "+OK"));
-    wait_ms(&nodes, 2000);
-    return nodes;
-}
-
-static void end_all_right(const struct several *nodes)
-{
-    for (uint32_t i = 0; i < nodes->count; i++) {
-        CHECK(begins(ASK(nodes->machines[i], "GET", "k", "ANY"), RIGHT));
-        CHECK(begins(ASK(nodes->machines[i], "GET", "k", "STRONG"), RIGHT));
-        CHECK(begins(ASK(nodes->machines[i], "GET", "k", "ALL"), RIGHT));
-    }
-    several_free(nodes);
-}
+#include "filled.h"
 
 TEST(quorum_outvotes_the_node_that_is_asked)
 {
