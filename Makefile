@@ -11,22 +11,26 @@ deps_storage     := io base
 deps_network     := io base
 deps_cluster     := base
 deps_sharding    := base
-deps_repair      := base
-deps_command     := storage network chaos base
+deps_merkle      := base
+deps_rdb         := storage base
+deps_command     := rdb storage network chaos base
 deps_meta        := sharding cluster base
 deps_config      := storage network io base
 deps_answer      := command storage network io base
 deps_replication := answer meta sharding cluster command storage network io base
-deps_partition   := replication $(deps_replication) repair chaos
-deps_request     := partition config $(deps_partition)
+deps_partition   := replication $(deps_replication) chaos
+deps_repair      := merkle partition $(deps_partition)
+deps_request     := repair config $(deps_repair)
 deps_control     := request $(deps_request)
 deps_node        := control $(deps_control)
 deps_client      := base
 deps_judge       := base
-deps_cli         := client judge command storage base
-LAYERS := cli node control request partition replication answer config meta command repair sharding \
-          cluster network storage io chaos client judge base
-dir_client       := network/client# of src/; the others have a folder of their own name
+deps_cli         := client judge command rdb storage base
+LAYERS := cli node control request repair partition replication answer config meta command rdb \
+          merkle sharding cluster network storage io chaos client judge base
+# A layer is the folder of its name in src/, with all below it; but repair/ holds two.
+dir_merkle       := repair/merkle
+dir_repair       := repair/anti_entropy repair/scrub
 api_client       := -Iinclude
 api_cli          := -Iinclude
 folder         = $(or $(dir_$1),$1)
@@ -96,13 +100,13 @@ $(B)/flags: FORCE
 
 # One include farm per layer: it holds links to the layer itself and to what it may include.
 define layer
-srcs_$(1) := $$(wildcard src/$(call folder,$1)/*.c)
+srcs_$(1) := $$(wildcard $(foreach d,$(call folder,$1),src/$d/*.c src/$d/*/*.c))
 objs_$(1) := $$(srcs_$(1):%.c=$(B)/%.o)
 $(B)/inc/$(1)/.ok: Makefile
 	@rm -rf $$(@D) && mkdir -p $$(@D)
 	@for d in $(foreach d,$(1) $(deps_$(1)),$(call folder,$d)); do \
 	  mkdir -p $$$$(dirname $$(@D)/$$$$d) && ln -sr src/$$$$d $$(@D)/$$$$d; done; touch $$@
-$(B)/src/$(call folder,$1)/%.o: src/$(call folder,$1)/%.c $(B)/flags $(B)/inc/$(1)/.ok
+$$(objs_$(1)): $(B)/%.o: %.c $(B)/flags $(B)/inc/$(1)/.ok
 	@mkdir -p $$(@D)
 	$$(Q)$$(CC) $$(FLAGS) $$(DEFS) -I$(B)/inc/$(1) $(api_$(1)) -ffile-prefix-map=$(B)/inc/$(1)/=src/ -MMD -MP -c $$< -o $$@
 $(B)/lib$(1).a: $$(filter-out %/node/main.o %/cli/cli.o,$$(objs_$(1)))

@@ -9,7 +9,7 @@
  */
 #include "base/mem.h"
 #include "base/prng.h"
-#include "storage/kv_store.h"
+#include "storage/kv/kv_store.h"
 
 #include <inttypes.h>
 #include <stdio.h>

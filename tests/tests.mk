@@ -47,7 +47,7 @@ mutants:                           ## prove that the random Raft test finds know
 
 # Pure layers may reference no libc symbol beyond these (no clock, no I/O, no heap, no rand).  The
 # judge of histories is allowed the heap.
-PURE    := cluster sharding repair chaos judge
+PURE    := cluster sharding merkle chaos judge
 HEAP_OK := mem_alloc|mem_zalloc|mem_realloc|mem_free|qsort|memmem
 LIBC_OK := memcpy|memmove|memset|memcmp|strlen|abort|panic_fail|__stack_chk_fail|__memcpy_chk|__memmove_chk|__memset_chk
 purity: $(PURE:%=$(B)/lib%.a) $(B)/libbase.a      ## prove that the pure layers are pure

@@ -39,7 +39,7 @@ BANNED = [
      ["src"], {"src/base/mem.c"}, "mem_alloc and friends (base/mem.h)"),
     # text.c lays out numbers of known size; io_usage.c reads two numbers that the kernel wrote.
     (r"\b(strcpy|strcat|sprintf|vsprintf|gets|strtok|strncpy|strncat|scanf|sscanf|atoi|atol)\s*\(",
-     ["src"], {"src/base/text.c", "src/io/io_usage.c"},
+     ["src"], {"src/base/text.c", "src/io/linux/io_usage.c"},
      "struct buffer, struct slice, base/text.h"),
     (r"(?<![>.\w])(rand|srand|random|drand48|time|gettimeofday|localtime|gmtime|ctime)\s*\(",
      ["src"], set(), "base/prng.h and the clock of io.h"),

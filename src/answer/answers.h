@@ -12,7 +12,7 @@
 #include "answer/meter.h"
 #include "base/buffer.h"
 #include "base/compiler.h"
-#include "network/server.h"
+#include "network/server/server.h"
 
 struct command;
 struct gather;

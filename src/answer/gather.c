@@ -15,8 +15,8 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "command/command.h"
-#include "command/scan_request.h"
-#include "network/reply_check.h"
+#include "command/keys/scan_request.h"
+#include "network/protocol/reply_check.h"
 
 enum gather_kind {
     GATHER_SCALAR,

@@ -4,7 +4,7 @@
 #include "answer/meter.h"
 
 #include "base/mem.h"
-#include "network/server.h"
+#include "network/server/server.h"
 
 enum { TIMING_EACH_BELOW_US = 1000 };
 

@@ -10,9 +10,9 @@
 
 #include "base/slice.h"
 #include "command/command.h"
-#include "command/latency.h"
-#include "command/slowlog.h"
-#include "command/stats.h"
+#include "command/stats/latency.h"
+#include "command/stats/slowlog.h"
+#include "command/stats/stats.h"
 
 struct conn;
 

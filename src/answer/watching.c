@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "network/transaction.h"
+#include "network/server/transaction.h"
 
 #include <string.h>
 

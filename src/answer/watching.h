@@ -5,7 +5,7 @@
  * compares them (command/calls.h).  A key is read before the OK, so what the client reads behind it
  * is never older than what was noted.
  *
- * Read next: network/transaction.h.
+ * Read next: network/server/transaction.h.
  */
 #pragma once
 

@@ -4,7 +4,7 @@
  * A secret that people gave is never a key itself: the key is HMAC(secret, purpose), so that what
  * is said for one purpose is worth nothing for another.
  *
- * Read next: hmac.c, network/peer_proof.h, gossip_seal.h.
+ * Read next: hmac.c, network/peer/peer_proof.h, gossip_seal.h.
  */
 #pragma once
 

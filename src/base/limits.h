@@ -37,7 +37,7 @@ enum {
     CLIENT_NAME_BYTES_MAX =
         1024, /* a client's name and its library's: CLIENT LIST prints them all */
 
-    /* Long replies (network/gap.h, request/loans.h). */
+    /* Long replies (network/protocol/gap.h, request/forward/loans.h). */
     GAP_ITEMS_MIN = 4096,       /* fewer are written at once: mostly within a millisecond */
     GAP_BYTES_MIN = 1 << 20,    /* likewise */
     GAP_SLICE_BYTES = 64 << 10, /* a slice ends with the item that reaches this */
@@ -74,13 +74,13 @@ enum {
     SCRUB_FETCH_MS = 10000,        /* peers are waited for before a damaged file is replaced ... */
     SCRUB_FETCH_KEYS_PER_MS = 100, /* ... and longer for many keys */
 
-    /* Sessions: exactly-once results of one partition (storage/sessions.h). */
+    /* Sessions: exactly-once results of one partition (storage/sessions/sessions.h). */
     SESSIONS_MAX = 1024,            /* nodes */
     SESSION_RESULTS_MAX = 1024,     /* writes of one sender on their way to one partition */
     SESSION_REPLY_BYTES_MAX = 1024, /* few answers to writes are larger */
     SESSION_BYTES_MAX = 32 << 10,   /* answers of one sender */
     SESSIONS_BYTES_MAX = 3 << 20,   /* all of a partition, encoded: they fit into a snapshot */
-    /* Clients that number their writes (storage/clients.h). */
+    /* Clients that number their writes (storage/sessions/clients.h). */
     SESSION_KEPT_MS = 15 * 60000,            /* ten minutes are promised; leaders' clocks differ */
     SESSION_CLIENTS_KEPT = 1024,             /* remembered for ever */
     SESSION_CLIENTS_MAX = 16384,             /* 1.1 MiB a partition when it is full */
@@ -98,7 +98,7 @@ enum {
     RAFT_LOG_RESERVE = 4,            /* log slots kept for what raft itself appends */
     RAFT_LOG_CAPACITY_MAX = 1 << 24, /* slots of 16 bytes: a log in memory is never longer */
 
-    /* Gossip (src/cluster/membership.h). */
+    /* Gossip (src/cluster/swim/membership.h). */
     MEMBERSHIP_MEMBERS_MAX = RAFT_PEERS_MAX, /* whoever belongs to the cluster */
     MEMBERSHIP_ACCUSERS_MAX = 4, /* who suspects; after 3 more than one nothing gets faster */
     MEMBERSHIP_RELAYS_MAX = 32,  /* pings for others at a time; further ones are not made */
@@ -138,7 +138,7 @@ enum {
     PEER_BULK_QUEUE_BYTES_MAX = 2 << 20, /* enough to keep the wire busy; the rest waits on disk */
     PEER_JOIN_QUEUE_BYTES_MAX = 1 << 20,
 
-    /* The port of metrics (network/http.h): whoever asks there costs the loop little. */
+    /* The port of metrics (network/http/http.h): whoever asks there costs the loop little. */
     HTTP_CONNS_MAX = 8,            /* the most silent one makes way for a new one */
     HTTP_REQUEST_BYTES_MAX = 8192, /* browsers send one or two thousand */
     HTTP_REQUEST_MS = 10000,       /* from its first byte to its last */
@@ -152,13 +152,13 @@ enum {
         REPLY_VALUES_BYTES_MAX + (64 << 20), /* for one node that does not take them: the largest
                                                 reply must pass; then its link is closed */
 
-    /* Reads at QUORUM and ALL (request/quorum.h); what is more goes to the leader. */
+    /* Reads at QUORUM and ALL (request/read/quorum.h); what is more goes to the leader. */
     QUORUM_INQUIRIES_MAX = 1 << 16,   /* under way */
     QUORUM_BYTES_MAX = 64 << 20,      /* of their requests */
     QUORUM_CALL_BYTES_MAX = 64 << 10, /* one request: each replica is sent a copy */
     QUORUM_REPLY_BYTES_MAX = 1 << 20, /* a reply that another replica gives in full */
 
-    /* Admin commands that nodes run for each other (request/ask.h). */
+    /* Admin commands that nodes run for each other (request/forward/ask.h). */
     ASKS_MAX = 64, /* under way at a time: people ask, not programs */
     ASK_BYTES_MAX = KEY_BYTES_MAX + 4096,
     ASK_REPLY_BYTES_MAX = 4 << 20, /* one frame, which others wait behind */
@@ -177,7 +177,7 @@ enum {
     DELTA_KEYS_MAX = 32 << 20,            /* of a partition: a larger one is fetched whole */
     DELTA_OUTLINE_BYTES_MAX = 32 << 20,   /* that its sender holds; a key takes 0.54 */
 
-    /* Backups: partitions that are read out piece by piece (storage/readouts.h). */
+    /* Backups: partitions that are read out piece by piece (storage/snapshot/readouts.h). */
     READOUTS_MAX = 8,                   /* at a time on a node */
     READOUT_LEFT_MS = 1000,             /* then another may take the place: the client has gone */
     READOUT_IDLE_MS = 10000,            /* between two pieces */
@@ -193,6 +193,9 @@ enum {
     TEXT_GLOB_SURE_BYTES = 256,    /* a longer pattern may cost no more than one of this size */
     TEXT_GLOB_STEPS_MIN = 1 << 16, /* but so much always: microseconds */
 };
+
+/* Expiries are 48 bits of milliseconds; later ones are kept as this (the year 10889). */
+#define EXPIRE_MS_MAX ((1ull << 48) - 1)
 
 _Static_assert(ENTRY_BYTES_MAX < AOF_SEGMENT_BYTES, "an entry fits into one segment");
 _Static_assert(AOF_PENDING_BYTES_MAX > 2 * ENTRY_BYTES_MAX, "one entry never blocks the log");

@@ -1,7 +1,7 @@
 /*
  * seal.h — a few bits beside data in memory, which tell whether it is still what was written.
  *
- * Keys have seals (storage/kv_seal.h), and so have the pages of long texts and the items of trees.
+ * Keys have seals (kv_seal.h), and so have the pages of long texts and the items of trees.
  * The code that reads the data checks them, counts those that are broken, and goes on.  Code that
  * lets data out of the node (a reply, a snapshot) compares the count before and after, so no
  * function in between has to report anything.

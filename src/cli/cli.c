@@ -8,8 +8,8 @@
  * status: 0; 1 when the server cannot be reached or answered with an error; 2 for wrong usage.
  */
 #include "cli/cli.h"
-#include "cli/cli_move.h"
-#include "cli/verify.h"
+#include "cli/migrate/cli_move.h"
+#include "cli/verify/verify.h"
 
 #include "base/database.h"
 #include "base/mem.h"

@@ -7,9 +7,9 @@
 #pragma once
 
 #include "cli/cli_conn.h"
-#include "cli/cli_help.h"
-#include "cli/cli_line.h"
-#include "cli/cli_print.h"
+#include "cli/shell/cli_help.h"
+#include "cli/shell/cli_line.h"
+#include "cli/shell/cli_print.h"
 
 struct cli {
     struct cli_conn conn;

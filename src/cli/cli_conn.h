@@ -9,7 +9,7 @@
 #pragma once
 
 #include "base/compiler.h"
-#include "network/client/client.h"
+#include "client/client.h"
 
 #include <stdbool.h>
 #include <stdint.h>

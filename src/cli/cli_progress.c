@@ -3,8 +3,8 @@
  */
 #include "cli/cli_progress.h"
 
-#include "cli/cli_move.h"
 #include "cli/cli_nodes.h"
+#include "cli/migrate/cli_move.h"
 
 #include <stdarg.h>
 #include <stdio.h>

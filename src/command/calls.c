@@ -8,7 +8,7 @@
 #include "base/text.h"
 #include "base/varint.h"
 #include "command/command_table.h"
-#include "network/reply_check.h"
+#include "network/protocol/reply_check.h"
 
 enum { WORDS_FIRST = 64 };
 

@@ -56,7 +56,7 @@ void words_begin(struct words *words, struct arena *arena, const char *name);
 void words_add(struct words *words, struct slice word);      /* borrowed */
 void words_add_copy(struct words *words, struct slice word); /* copied */
 void words_add_number(struct words *words, uint64_t number); /* decimal */
-/* Those in a connection's transaction (network/transaction.h): borrowed. */
+/* Those in a connection's transaction (network/server/transaction.h): borrowed. */
 void words_add_encoded(struct words *words, struct slice encoded);
 void words_add_reply(struct words *words,
                      struct slice resp); /* a call whose answer this is; copied */

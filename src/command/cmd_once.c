@@ -2,7 +2,7 @@
  * cmd_once.c — what ONCE means (once.h), and what it answers when it is not well formed.
  */
 #include "base/text.h"
-#include "command/admin.h"
+#include "command/admin/admin.h"
 #include "command/once.h"
 
 enum once_fault once_parse(uint32_t argc, const struct slice *argv, struct once *out)

@@ -16,9 +16,9 @@
 #include "base/mutant.h"
 #include "base/text.h"
 #include "base/varint.h"
-#include "command/admin.h"
+#include "command/admin/admin.h"
 #include "command/calls.h"
-#include "network/transaction.h"
+#include "network/server/transaction.h"
 
 /* ── the connection ──────────────────────────────────────────────────────────────────────────── */
 

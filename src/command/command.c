@@ -16,7 +16,7 @@
 #include "command/calls.h"
 #include "command/command_store.h"
 #include "command/command_table.h"
-#include "command/stream_keys.h"
+#include "command/types/stream_keys.h"
 
 #include <stdio.h>
 

@@ -19,11 +19,12 @@
 
 #include "base/compiler.h"
 #include "base/database.h"
+#include "base/limits.h"
 #include "base/slice.h"
-#include "command/verify_report.h"
-#include "network/reply.h"
-#include "storage/items.h"
-#include "storage/keyspace.h"
+#include "command/admin/verify_report.h"
+#include "network/protocol/reply.h"
+#include "storage/collections/items.h"
+#include "storage/kv/keyspace.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -59,7 +60,7 @@ enum command_flag {
     COMMAND_FREES = 1 << 19,       /* only removes: allowed when the disk is full to others */
     COMMAND_OTHER_KEYS = 1 << 20,  /* of a request (command_effect), not of a row: it looks at keys
                                       that no argument names (SORT k BY w_*) */
-    COMMAND_FOR_NODES = 1 << 21, /* one node may run it for another (admin_on_nodes, request/ask.h):
+    COMMAND_FOR_NODES = 1 << 21,   /* one node may run it for another (admin_on_nodes, ask.h):
                                     it does without a connection */
     COMMAND_PREPARES_OPTIONS = 1 << 22, /* without optional arguments `prepare` has nothing to do */
 };
@@ -280,9 +281,6 @@ struct command_ctx {
 struct command_stats_delta {
     uint64_t hits, misses;
 };
-
-/* Expiries are 48 bits of milliseconds; later ones are kept as this (the year 10889). */
-#define EXPIRE_MS_MAX ((1ull << 48) - 1)
 
 /* ── data access ─────────────────────────────────────────────────────────────────────────────── */
 

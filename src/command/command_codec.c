@@ -5,7 +5,7 @@
  * bytes come back from disk or from a peer, so decoding trusts nothing: counts are checked against
  * what is really there before any memory is taken for them.
  *
- * Read next: command.h, storage/entry.h.
+ * Read next: command.h, storage/wal/entry.h.
  */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -11,8 +11,8 @@
 #include "command/command.h"
 #include "command/db_internal.h"
 #include "command/effect.h"
-#include "storage/kv_entry.h"
-#include "storage/kv_seal.h"
+#include "storage/kv/kv_entry.h"
+#include "storage/kv/kv_seal.h"
 
 static inline const struct kv_entry *look(const struct command_ctx *ctx, struct slice key,
                                           struct db_place place)

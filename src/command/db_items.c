@@ -4,12 +4,12 @@
  * To change a small one is to put it anew.  A large one is changed where it is; in effects mode it
  * is a copy, which costs nothing until nodes change.
  *
- * Read next: db.c, storage/items.h.
+ * Read next: db.c, storage/collections/items.h.
  */
 #include "command/db_internal.h"
 #include "command/effect.h"
-#include "storage/items_large.h"
-#include "storage/kv_seal.h"
+#include "storage/collections/items_large.h"
+#include "storage/kv/kv_seal.h"
 
 bool db_has_type(struct command_ctx *ctx, const struct kv_entry *entry, enum kv_type type)
 {

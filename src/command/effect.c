@@ -13,10 +13,10 @@
 #include "base/mem.h"
 #include "base/varint.h"
 #include "command/command.h"
-#include "network/reply_check.h"
-#include "storage/items_change.h"
-#include "storage/items_large.h"
-#include "storage/packed.h"
+#include "network/protocol/reply_check.h"
+#include "storage/collections/items_change.h"
+#include "storage/collections/items_large.h"
+#include "storage/collections/packed.h"
 
 /* Stand in the log: never renumber. */
 enum effect_kind {

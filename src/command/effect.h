@@ -4,9 +4,9 @@
  * A list of operations on keys of one partition: u8 kind (PUT, PUT_RAW, DELETE, EXPIRY, CLEAR),
  * varint key size, key, then for puts varint expiry and varint size, value; for EXPIRY the expiry.
  * ITEMS and MORE_ITEMS put a collection: varint expiry, u8 type (128: it is a large one), varint
- * size, packed text (storage/packed.h); a large one takes as many as it needs, one behind the
+ * size, packed text (packed.h); a large one takes as many as it needs, one behind the
  * other.  CHANGE_ITEMS says in the same way what to change of a large one that there is
- * (storage/items_change.h), so that a command costs what it does and not what is there.
+ * (storage/collections/items_change.h), so that a command costs what it does and not what is there.
  * DELETE_VOLATILE spares a key that has no expiry by then.  All others are applied unconditionally.
  * An ANSWER (no key, varint size, a reply in RESP3) stands first, in the one entry that names the
  * request's origin: what the partition's session is to remember.
@@ -24,8 +24,8 @@
 
 #include "base/buffer.h"
 #include "base/compiler.h"
-#include "storage/items.h"
-#include "storage/keyspace.h"
+#include "storage/collections/items.h"
+#include "storage/kv/keyspace.h"
 
 /* Begins with `keyspace` alone. */
 struct effects {

@@ -2,14 +2,14 @@
  * fetch.h — the memory that a batch of commands is going to need.
  *
  * Keys, and behind them members of large collections, wait for memory together instead of one after
- * the other (storage/kv_prefetch.c, storage/tree_prefetch.c).
+ * the other (storage/kv/kv_prefetch.c, storage/btree/tree_prefetch.c).
  */
 #pragma once
 
 #include "base/assert.h"
 #include "base/prefetch.h"
 #include "command/command.h"
-#include "storage/items_prefetch.h"
+#include "storage/collections/items_prefetch.h"
 
 struct fetch {
     uint32_t keys_count, members_count;

@@ -2,7 +2,7 @@
  * once.h — ONCE client seq command [arg ...]: how RESP says what JSON says with "client" and "seq".
  *
  * The pipeline takes the three words off and runs the rest as a numbered request, so that a client
- * may send it again until it is answered (storage/clients.h).
+ * may send it again until it is answered (storage/sessions/clients.h).
  */
 #pragma once
 

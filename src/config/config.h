@@ -21,8 +21,8 @@
 #include "base/buffer.h"
 #include "base/compiler.h"
 #include "io/log.h"
-#include "network/protocol.h"
-#include "storage/aof.h"
+#include "network/protocol/protocol.h"
+#include "storage/wal/aof.h"
 
 #include <stdbool.h>
 #include <stdint.h>

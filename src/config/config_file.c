@@ -14,7 +14,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "config/config_redis.h"
-#include "network/protocol_resp.h"
+#include "network/protocol/protocol_resp.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -17,12 +17,12 @@
 #include "control/trouble.h"
 #include "io/log.h"
 #include "meta/roster.h"
-#include "network/peers.h"
-#include "partition/recovery.h"
-#include "partition/verify.h"
+#include "network/peer/peers.h"
+#include "partition/recovery/recovery.h"
+#include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
-#include "request/leader_hints.h"
+#include "request/forward/leader_hints.h"
 #include "request/wait_replicas.h"
 
 enum {

@@ -16,7 +16,7 @@
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/log.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"

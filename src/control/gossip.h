@@ -1,5 +1,5 @@
 /*
- * gossip.h — drives a membership (cluster/membership.h): sockets, clocks, the code on each packet,
+ * gossip.h — drives a membership (membership.h): sockets, clocks, the code on each packet,
  * the TCP links as its other way, what it says of this node, and what others read from it.
  *
  * Packets go over UDP, from and to the cluster port's number.  Where a member does not answer
@@ -12,7 +12,7 @@
 #pragma once
 
 #include "base/compiler.h"
-#include "cluster/membership.h"
+#include "cluster/swim/membership.h"
 #include "control/coordinator.h"
 
 struct gossip;

@@ -6,17 +6,17 @@
  * or a later one, is renounced: the node goes on with the same files under another incarnation,
  * which stays outside until a majority of the others has put it in the place of the old one.
  *
- * Read next: storage/data_dir.h, network/peer_witness.c, docs/CONSISTENCY.md.
+ * Read next: storage/data_dir.h, network/peer/peer_witness.c, docs/CONSISTENCY.md.
  */
 #include "control/cluster.h"
 
 #include "base/assert.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "config/config.h"
 #include "control/join.h"
 #include "io/io.h"
 #include "io/log.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 

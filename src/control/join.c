@@ -17,7 +17,7 @@
 #include "control/coordinator.h"
 #include "io/io.h"
 #include "io/log.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"

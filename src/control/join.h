@@ -29,7 +29,7 @@
  *
  * A cluster with a password takes only those who know it.
  *
- * Read next: members.h, node_cluster.c, network/peers.h.
+ * Read next: members.h, node_cluster.c, network/peer/peers.h.
  */
 #pragma once
 

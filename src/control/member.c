@@ -17,14 +17,14 @@
 #include "control/removal.h"
 #include "io/io.h"
 #include "io/log.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "partition/shard.h"
-#include "partition/snapshot_transfer.h"
-#include "partition/verify.h"
+#include "partition/snapshot/snapshot_transfer.h"
+#include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
-#include "request/ask.h"
-#include "request/forward.h"
-#include "request/quorum.h"
+#include "request/forward/ask.h"
+#include "request/forward/forward.h"
+#include "request/read/quorum.h"
 
 enum { NS_PER_MS = 1000000 };
 

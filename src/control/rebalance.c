@@ -5,16 +5,16 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
 #include "io/log.h"
 #include "partition/shard.h"
-#include "partition/snapshot_transfer.h"
+#include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
-#include "request/leader_hints.h"
+#include "request/forward/leader_hints.h"
 
 enum {
     SAMPLE_MS = 1000,

@@ -6,18 +6,18 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/removal_wire.h"
 #include "io/io.h"
 #include "io/log.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "partition/shard.h"
-#include "partition/snapshot_transfer.h"
-#include "partition/snapshots.h"
+#include "partition/snapshot/snapshot_transfer.h"
+#include "partition/snapshot/snapshots.h"
 #include "replication/consensus.h"
-#include "storage/snapshot_format.h"
+#include "storage/snapshot/snapshot_format.h"
 
 #include <errno.h>
 #include <limits.h>

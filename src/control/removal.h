@@ -7,7 +7,7 @@
  *   the removed replica                    the group's leader
  *   GONE_ASK  groups       ────────────>   surely no member?  (raft_is_gone)
  *             GONE         <────────────   group, term, index
- *   VACATE (cluster/vacate.c): log, contents, sessions go; it stays a suspect
+ *   VACATE (cluster/raft/vacate.c): log, contents, sessions go; it stays a suspect
  *   the reset is synced -> snapshot files are deleted -> the directory is synced
  *   and not before that a snapshot of the group may be written again, or the log be released
  *
@@ -17,7 +17,7 @@
  * Every step can be repeated: after a crash the log says that the replica is vacated, and files
  * that are left are deleted; without that record it asks again.
  *
- * Read next: src/cluster/vacate.c (why forgetting is safe), leader_hints.h.
+ * Read next: src/cluster/raft/vacate.c (why forgetting is safe), leader_hints.h.
  */
 #pragma once
 

@@ -20,7 +20,7 @@
 
 enum { VACANCY_ASK_BYTES = 2, VACANCY_GONE_BYTES = 2 + 8 + 8 };
 
-/* As of (term, index) the asker is no member of the group (cluster/vacate.c). */
+/* As of (term, index) the asker is no member of the group (cluster/raft/vacate.c). */
 struct removal_gone {
     uint32_t group; /* 16 bits */
     uint64_t term, index;

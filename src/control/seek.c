@@ -7,7 +7,7 @@
 #include "control/cluster.h"
 #include "control/coordinator.h"
 #include "io/log.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "replication/consensus.h"
 
 enum {

@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "chaos/faults.h"
-#include "cluster/progress.h"
+#include "cluster/raft/progress.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
 #include "control/rebalance.h"
@@ -17,8 +17,8 @@
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/log.h"
-#include "network/peers.h"
-#include "partition/snapshot_transfer.h"
+#include "network/peer/peers.h"
+#include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
 
 #include <stdio.h>

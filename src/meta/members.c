@@ -8,7 +8,7 @@
  *   change   u8 format (3), u8 enum member_change, member; MEMBER_REPLACE: u64 predecessor;
  *            MEMBER_SETTING: u8 enum setting, u64 value, once or more often
  *   all      u8 format (3), u64 epoch, u64 index, u64 term, u16 size and the configuration
- *            (cluster/confchange.h), u8 count, members in the order in which they joined,
+ *            (cluster/raft/confchange.h), u8 count, members in the order in which they joined,
  *            u8 count, u64 settings, u8 count, (u64 number, u64 incarnation) of the removed
  *
  * A member's number is not written: it follows from its id.
@@ -19,7 +19,7 @@
 #include "base/endian.h"
 #include "base/hash.h"
 #include "base/limits.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 
 enum {
     MEMBERS_FORMAT = 3,

@@ -26,7 +26,7 @@
 #include "base/buffer.h"
 #include "base/compiler.h"
 #include "base/slice.h"
-#include "cluster/quorum.h"
+#include "cluster/raft/quorum.h"
 #include "meta/settings.h"
 #include "sharding/placement.h"
 

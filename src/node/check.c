@@ -9,7 +9,7 @@
  * snapshot nor in the log.  (A member's log may replace its end, and begin anew behind a snapshot
  * that another node sent: consensus.h.)
  *
- * Read next: storage/aof_reader.h, storage/snapshot.h, storage/data_dir.h, docs/FORMATS.md.
+ * Read next: aof_reader.h, snapshot.h, storage/data_dir.h, docs/FORMATS.md.
  */
 #include "node/check.h"
 
@@ -17,16 +17,16 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/varint.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "command/command.h"
 #include "meta/members.h"
-#include "partition/group_aux.h"
+#include "partition/snapshot/group_aux.h"
 #include "replication/replica.h"
-#include "storage/aof_reader.h"
 #include "storage/data_dir.h"
-#include "storage/entry.h"
-#include "storage/hard_state.h"
-#include "storage/snapshot.h"
+#include "storage/snapshot/snapshot.h"
+#include "storage/wal/aof_reader.h"
+#include "storage/wal/entry.h"
+#include "storage/wal/hard_state.h"
 
 #include <inttypes.h>
 #include <jansson.h>

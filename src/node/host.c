@@ -1,5 +1,5 @@
 /*
- * host.c — the node as admin commands see it (command/host.h).
+ * host.c — the node as admin commands see it (command/admin/host.h).
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -8,14 +8,14 @@
 #include "chaos/faults.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
-#include "io/io_usage.h"
+#include "io/linux/io_usage.h"
 #include "io/log.h"
 #include "node/node.h"
 #include "node/node_load.h"
-#include "partition/snapshot_transfer.h"
-#include "partition/verify.h"
+#include "partition/snapshot/snapshot_transfer.h"
+#include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
-#include "request/forward.h"
+#include "request/forward/forward.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -14,13 +14,13 @@
 #include "control/trouble.h"
 #include "io/io.h"
 #include "io/log.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "node/node.h"
-#include "partition/snapshot_transfer.h"
+#include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
-#include "request/forward.h"
-#include "request/leader_hints.h"
-#include "request/quorum.h"
+#include "request/forward/forward.h"
+#include "request/forward/leader_hints.h"
+#include "request/read/quorum.h"
 
 #include <stdio.h>
 

@@ -10,7 +10,7 @@
 #include "config/config.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
-#include "io/io_usage.h"
+#include "io/linux/io_usage.h"
 #include "io/log.h"
 #include "node/check.h"
 #include "node/node.h"
@@ -60,7 +60,7 @@ static void print_version(void)
 }
 
 /* A huge page that a library's first allocation gets at start stays for good.  So this runs before
- * their constructors; partition/defrag.c allows huge pages when there is something to put there. */
+ * their constructors; defrag.c allows huge pages when there is something to put there. */
 static void begin_small(void)
 {
     io_huge_pages_allow(false);

@@ -4,11 +4,11 @@
 #include "node/monitor.h"
 
 #include "base/buffer.h"
-#include "command/metrics.h"
-#include "command/status.h"
+#include "command/stats/metrics.h"
+#include "command/stats/status.h"
 #include "io/io.h"
 #include "io/log.h"
-#include "network/http.h"
+#include "network/http/http.h"
 #include "node/node.h"
 #include "node/node_load.h"
 

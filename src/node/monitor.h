@@ -2,11 +2,11 @@
  * monitor.h — what a node tells over HTTP on its metrics-port: figures, whether it is well, and a
  * page that shows its cluster.  It reads, and changes nothing.
  *
- *   /metrics       for Prometheus (command/metrics.h)
+ *   /metrics       for Prometheus (command/stats/metrics.h)
  *   /healthz       200: the loop turns
  *   /readyz        200: the node can serve; 503: the body says why not
  *   /              page.html, which reads
- *   /status.json   (command/status.h)
+ *   /status.json   (command/stats/status.h)
  *
  * Everything happens in answer to a question, on the node's own loop.
  */

@@ -17,15 +17,15 @@
 #pragma once
 
 #include "answer/meter.h"
-#include "command/host.h"
+#include "command/admin/host.h"
 #include "config/config.h"
 #include "control/cluster.h"
-#include "partition/defrag.h"
-#include "partition/evict.h"
-#include "partition/relief.h"
-#include "partition/scrub.h"
+#include "partition/memory/defrag.h"
+#include "partition/memory/evict.h"
+#include "partition/memory/relief.h"
 #include "partition/shard.h"
-#include "partition/snapshots.h"
+#include "partition/snapshot/snapshots.h"
+#include "repair/scrub/scrub.h"
 #include "request/pipeline.h"
 
 struct http;

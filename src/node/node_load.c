@@ -5,12 +5,12 @@
 
 #include "base/mem.h"
 #include "io/io.h"
-#include "io/io_lanes.h"
+#include "io/linux/io_lanes.h"
 #include "io/log.h"
-#include "network/http.h"
+#include "network/http/http.h"
 #include "node/monitor.h"
 #include "node/node.h"
-#include "partition/recovery.h"
+#include "partition/recovery/recovery.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /*
  * node_load.h — a node answers while it loads its data.
  *
- * A thread of its own loads (partition/recovery.h) into a shard of its own.  Meanwhile the loop
+ * A thread of its own loads (recovery.h) into a shard of its own.  Meanwhile the loop
  * turns with the node's shard, which is empty and logs nowhere: whoever asks for data gets the
  * error LOADING, as from Redis; INFO and the port of metrics say how far it is.  What is loaded
  * then becomes the node's, between two iterations.
@@ -12,7 +12,7 @@
  * Nothing is written before all is loaded: a stop before that ends the process on the spot.  The
  * simulator has no threads; there a node loads within node_start.
  *
- * Read next: node_start.c, partition/recovery_internal.h (how several threads share the work).
+ * Read next: node_start.c, recovery_internal.h (how several threads share the work).
  */
 #pragma once
 

@@ -21,8 +21,8 @@
 #include "io/log.h"
 #include "node/monitor.h"
 #include "node/node_load.h"
-#include "partition/recovery.h"
-#include "partition/verify.h"
+#include "partition/recovery/recovery.h"
+#include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
 
 #include <errno.h>

@@ -15,7 +15,7 @@
 #include "io/io.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
-#include "storage/snapshot.h"
+#include "storage/snapshot/snapshot.h"
 
 static const uint64_t NS_PER_MS = 1000000;
 

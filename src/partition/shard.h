@@ -16,7 +16,7 @@
  * the queue has drained, then it runs and its effects are logged.
  *
  * A write that carries an origin is applied once however often it is sent: its partition's sessions
- * remember the answer (storage/sessions.h).
+ * remember the answer (storage/sessions/sessions.h).
  *
  * Owned by the data thread.  Knows connections only as the place where an answer goes.
  *
@@ -28,14 +28,14 @@
 #include "answer/meter.h"
 #include "answer/pending.h"
 #include "base/prng.h"
-#include "cluster/quorum.h"
+#include "cluster/raft/quorum.h"
 #include "command/command.h"
 #include "command/effect.h"
 #include "replication/group.h"
-#include "storage/aof.h"
-#include "storage/entry.h"
-#include "storage/keyspace.h"
-#include "storage/sessions.h"
+#include "storage/kv/keyspace.h"
+#include "storage/sessions/sessions.h"
+#include "storage/wal/aof.h"
+#include "storage/wal/entry.h"
 
 struct consensus;
 struct replica;

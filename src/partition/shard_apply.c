@@ -14,7 +14,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/varint.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "command/fetch.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -22,7 +22,7 @@
 #include "partition/settled.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
-#include "storage/snapshot.h"
+#include "storage/snapshot/snapshot.h"
 
 enum {
     APPLY_ROUND_MAX = 4096,  /* entries of one group applied in one iteration */

@@ -8,8 +8,8 @@
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/command_table.h"
-#include "storage/keyspace.h"
-#include "storage/kv_seal.h"
+#include "storage/kv/keyspace.h"
+#include "storage/kv/kv_seal.h"
 
 typedef bool choice_fn(const struct kv_entry *entry);
 

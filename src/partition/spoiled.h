@@ -1,5 +1,5 @@
 /*
- * spoiled.h — a command has met a broken seal (storage/kv_seal.h).
+ * spoiled.h — a command has met a broken seal (storage/kv/kv_seal.h).
  *
  * Its reply is taken back, and its keys are spoiled as far as they may be wrong: nobody reads them
  * on this node until they are mended.

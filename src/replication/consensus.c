@@ -8,15 +8,15 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/members.h"
 #include "replication/group.h"
 #include "replication/refuse.h"
-#include "storage/aof.h"
-#include "storage/entry.h"
-#include "storage/hard_state.h"
+#include "storage/wal/aof.h"
+#include "storage/wal/entry.h"
+#include "storage/wal/hard_state.h"
 
 enum {
     NS_PER_MS = 1000000,

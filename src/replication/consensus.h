@@ -20,7 +20,7 @@
  */
 #pragma once
 
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "replication/outbox.h"
 #include "replication/raft_wire.h"
 #include "replication/replica.h"
@@ -229,7 +229,7 @@ void consensus_read(struct consensus *consensus, struct replica *replica, struct
 /* ── members, leadership, snapshots ──────────────────────────────────────────────────────────── */
 
 /* The answer to a write that surely did not and will not happen.
- * Other nodes know it by these very words, and send the write again (request/forward.h). */
+ * Other nodes know it by these very words, and send the write again (request/forward/forward.h). */
 static const char consensus_not_done[] =
     "NOQUORUM the partition's leader changed before the write was accepted; it was not carried out";
 /* For shard.c: the group has applied up to here .  Forgets entries
@@ -251,7 +251,7 @@ bool consensus_snapshot_done(struct consensus *consensus, struct replica *replic
 /* Another node says who leads the group (0: that the sender does so no more) in this term. */
 void consensus_hint(struct consensus *consensus, struct replica *replica, uint64_t leader,
                     uint64_t term);
-/* A leader said that this replica is no member (cluster/vacate.c).  config: what raft begins with
+/* A leader said that this replica is no member (vacate.c).  config: what raft begins with
  * again.  RAFT_OK: it has forgotten all; the caller sees to the rest.  Else: not now, or the word
  * is old. */
 enum raft_result consensus_vacate(struct consensus *consensus, struct replica *replica,

@@ -25,7 +25,7 @@ struct group {
     bool wants_snapshot;        /* though nothing may have changed: a file has gone bad */
     bool is_damaged;            /* refused to clients: its files did not verify */
     uint64_t disputed; /* ranges of hashes (bits) about which its replicas do not agree, and no
-                          majority does: nothing above ANY is read (partition/verify.h) */
+                          majority does: nothing above ANY is read (repair/anti_entropy/verify.h) */
 };
 
 /* An entry stands in the log at `sequence`: the log is needed from the first such on. */

@@ -3,7 +3,7 @@
  */
 #include "replication/outbox.h"
 
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "replication/raft_wire.h"
 #include "replication/replica.h"
 

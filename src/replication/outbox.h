@@ -9,7 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/limits.h"
-#include "cluster/raft_message.h"
+#include "cluster/raft/raft_message.h"
 
 struct peers;
 struct replica;

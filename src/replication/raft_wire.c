@@ -8,8 +8,8 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/varint.h"
-#include "cluster/raft_log.h"
-#include "storage/entry.h"
+#include "cluster/raft/raft_log.h"
+#include "storage/wal/entry.h"
 
 enum {
     HEAD_BYTES = 5,
@@ -34,7 +34,7 @@ enum {
     FLAGS_KNOWN = (1 << 10) - 1,
 };
 
-/* Indexes have 48 bits (storage/entry.h); terms, one more than any that was seen, never get near.
+/* Indexes have 48 bits (entry.h); terms, one more than any that was seen, never get near.
  */
 
 _Static_assert((int)ENTRY_NOOP == (int)RAFT_ENTRY_NOOP, "raft knows an empty entry");

@@ -8,8 +8,8 @@
  *   head      u8 kind   u16 flags   u16 group   then a varint for each field that is not 0, in this
  *             order: term, index, log_term, commit, hint, sent_ms, read_seq.  The flags say which
  *             ones, and hold the three booleans.
- *   SNAPSHOT  u16 size, the configuration (cluster/confchange.h)
- *   APPEND    u16 entries, then as often: u32 size, the encoded entry (storage/entry.h)
+ *   SNAPSHOT  u16 size, the configuration (cluster/raft/confchange.h)
+ *   APPEND    u16 entries, then as often: u32 size, the encoded entry (storage/wal/entry.h)
  *
  * A field that is 0 costs nothing, so no table says which kind uses which field, and none can be
  * forgotten.  Each message has one encoding only.
@@ -22,14 +22,14 @@
  * Any number of the entries of an APPEND may be CONFIG entries (a follower that was away may have
  * missed nothing else), so there is room to decode each.
  *
- * Read next: cluster/raft_message.h (what the fields mean), storage/entry.h.
+ * Read next: cluster/raft/raft_message.h (what the fields mean), storage/wal/entry.h.
  */
 #pragma once
 
 #include "base/compiler.h"
 #include "base/slice.h"
-#include "cluster/confchange.h"
-#include "cluster/raft_message.h"
+#include "cluster/raft/confchange.h"
+#include "cluster/raft/raft_message.h"
 
 enum {
     RAFT_WIRE_HEAD_BYTES_MAX = 5 + 7 * 10 + 2 + RAFT_CONFIG_BYTES_MAX,

@@ -5,9 +5,9 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "replication/raft_wire.h"
-#include "storage/entry.h"
+#include "storage/wal/entry.h"
 
 enum {
     LOG_CAPACITY_FIRST = 64, /* slots of 16 bytes; doubled when entries come faster than they go */

@@ -15,7 +15,7 @@
 #include "answer/pending.h"
 #include "base/prefetch.h"
 #include "base/slice.h"
-#include "cluster/raft.h"
+#include "cluster/raft/raft.h"
 #include "meta/members.h"
 
 /* An entry's encoded bytes. */
@@ -48,7 +48,7 @@ struct replica {
     uint64_t queued_first; /* first index not yet given to raft; window_last + 1: none */
 
     uint64_t applied, applied_term;
-    uint64_t halt_index; /* nothing behind it is applied for now (partition/verify.h); 0: no halt */
+    uint64_t halt_index;    /* nothing behind it is applied for now (verify.h); 0: no halt */
     uint64_t hinted_commit; /* the commit index last written to the AOF */
 
     struct pending_queue pending; /* by index */

@@ -1,7 +1,7 @@
 /*
  * uphold.h — one question for the read rounds of all groups that this node leads.
  *
- * Raft's rounds (cluster/read_index.c) want to know, after they have begun, whether a majority
+ * Raft's rounds (cluster/raft/read_index.c) want to know, after they have begun, whether a majority
  * still follows.  Instead of a heartbeat for each group and peer, one frame goes to each node:
  *
  *   UPHOLD   u64 read_seq              "do you stand by me?"  Of all rounds up to this number
@@ -23,7 +23,7 @@
  * Lost frames cost nothing but time: heartbeats confirm rounds as well.  Nodes of 0.1.0 are not
  * asked.
  *
- * Read next: cluster/read_index.c, consensus.h.
+ * Read next: cluster/raft/read_index.c, consensus.h.
  */
 #pragma once
 

@@ -13,7 +13,7 @@
 #pragma once
 
 #include "base/arena.h"
-#include "network/server.h"
+#include "network/server/server.h"
 #include "partition/shard.h"
 #include "request/rates.h"
 

@@ -8,10 +8,10 @@
 #include "answer/gather.h"
 #include "base/assert.h"
 #include "base/mem.h"
-#include "command/host.h"
+#include "command/admin/host.h"
 #include "config/config.h"
 #include "meta/members.h"
-#include "request/ask.h"
+#include "request/forward/ask.h"
 
 /* ── others run it for us ────────────────────────────────────────────────────────────────────── */
 

@@ -16,7 +16,7 @@
 
 #include "command/command_table.h"
 #include "replication/consensus.h"
-#include "request/forward.h"
+#include "request/forward/forward.h"
 #include "request/pipeline.h"
 
 /* One request: just read, kept from earlier, or passed on by another node. */

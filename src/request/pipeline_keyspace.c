@@ -11,7 +11,7 @@
  * database is done in one call, and in a large one no partition is asked in vain.  What was found
  * beyond COUNT is not used; the cursor stops behind the last partition that was, or inside it.
  *
- * Read next: gather.h, command/scan_request.h, command/cmd_keyspace.c (a part).
+ * Read next: gather.h, command/keys/scan_request.h, command/keys/cmd_keyspace.c (a part).
  */
 #include "answer/gather.h"
 #include "base/assert.h"
@@ -19,13 +19,13 @@
 #include "base/mutant.h"
 #include "base/text.h"
 #include "command/command_table.h"
-#include "command/scan_request.h"
+#include "command/keys/scan_request.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "meta/members.h"
-#include "partition/snapshots.h"
+#include "partition/snapshot/snapshots.h"
 #include "request/pipeline_internal.h"
-#include "request/seen.h"
+#include "request/read/seen.h"
 
 enum { SCAN_PARTS_MAX = 256 }; /* partitions asked in one call, however few keys they hold */
 

@@ -1,7 +1,7 @@
 /*
  * pipeline_multi.c — MULTI ... EXEC: one request out of several.
  *
- * Between MULTI and EXEC a connection's commands are checked and queued (network/transaction.h).
+ * Between MULTI and EXEC a connection's commands are checked and queued (transaction.h).
  * EXEC then becomes one command that carries them all (command/calls.h) and goes the way of any
  * write: to its partition's leader, into the log as one entry, and exactly once.  A client may also
  * send that one command itself.
@@ -26,8 +26,8 @@
 #include "command/command_table.h"
 #include "config/config.h"
 #include "meta/members.h"
-#include "network/transaction.h"
-#include "partition/snapshots.h"
+#include "network/server/transaction.h"
+#include "partition/snapshot/snapshots.h"
 
 static const char not_allowed[] = "ERR Command not allowed inside a transaction";
 

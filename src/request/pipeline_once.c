@@ -3,7 +3,7 @@
  */
 #include "command/once.h"
 
-#include "network/transaction.h"
+#include "network/server/transaction.h"
 #include "request/pipeline_internal.h"
 
 void once_unwrap(struct staged *staged)

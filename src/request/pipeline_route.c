@@ -28,10 +28,10 @@
 #include "command/command_table.h"
 #include "config/config.h"
 #include "meta/members.h"
-#include "partition/snapshots.h"
-#include "request/leader_hints.h"
-#include "request/quorum.h"
-#include "request/seen.h"
+#include "partition/snapshot/snapshots.h"
+#include "request/forward/leader_hints.h"
+#include "request/read/quorum.h"
+#include "request/read/seen.h"
 
 const char route_crossslot[] = "CROSSSLOT Keys in request don't hash to the same slot";
 

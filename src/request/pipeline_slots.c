@@ -12,7 +12,7 @@
  *   a leader without slot port passed on, as on the plain port
  *   KEYS, SCAN, DBSIZE ...     what this node leads: such clients ask all nodes and add up
  *
- * Read next: command/cmd_slots.c, pipeline_route.c.
+ * Read next: command/admin/cmd_slots.c, pipeline_route.c.
  */
 #include "request/pipeline_internal.h"
 
@@ -22,7 +22,7 @@
 #include "command/command_table.h"
 #include "config/config.h"
 #include "meta/members.h"
-#include "partition/snapshots.h"
+#include "partition/snapshot/snapshots.h"
 #include "replication/consensus.h"
 
 static bool refuse(struct pipeline *pipeline, struct staged *staged, const char *message)

@@ -5,10 +5,10 @@
 
 #include "base/mem.h"
 #include "config/config.h"
-#include "partition/relief.h"
-#include "partition/scrub.h"
-#include "partition/snapshots.h"
-#include "partition/verify.h"
+#include "partition/memory/relief.h"
+#include "partition/snapshot/snapshots.h"
+#include "repair/anti_entropy/verify.h"
+#include "repair/scrub/scrub.h"
 #include "request/wait_replicas.h"
 
 /* SAVE, WAITAOF, WAIT, CLUSTER DRAIN ...: an answer that waits for the disk, or for other nodes. */

@@ -8,8 +8,8 @@
 #include "base/mem.h"
 #include "command/command_table.h"
 #include "config/config.h"
-#include "network/server.h"
-#include "network/transaction.h"
+#include "network/server/server.h"
+#include "network/server/transaction.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -9,10 +9,10 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "meta/members.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
-#include "request/leader_hints.h"
+#include "request/forward/leader_hints.h"
 
 enum {
     WAITS_MAX = 64,     /* of our clients at a time */

@@ -8,7 +8,7 @@
  * A log is trusted because there is one of it, and because it stays written.  So each of the two
  * files says when the very file was made that it stands in: in a copy, a restored backup, that is
  * no longer true (data_dir_is_copied).  Restoring a whole volume leaves it true; that only others
- * can notice (network/peers.h).  A log of which there may be two, or a later one, gets another
+ * can notice (network/peer/peers.h).  A log of which there may be two, or a later one, gets another
  * incarnation: votes and acknowledgements belong to that, not to the node's name.
  *
  * They also hold the snapshot of the meta group: the members of the cluster, as bytes that storage

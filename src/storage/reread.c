@@ -11,8 +11,8 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "storage/aof_format.h"
 #include "storage/data_dir.h"
+#include "storage/wal/aof_format.h"
 
 #include <errno.h>
 #include <stdio.h>

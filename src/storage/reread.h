@@ -6,13 +6,13 @@
  * a record.  Of a segment only the records are looked at that the caller knows to be there, so it
  * may be appended to meanwhile.  Whether the file still matters in the end is the caller's to say.
  *
- * Read next: partition/scrub.h.
+ * Read next: repair/scrub/scrub.h.
  */
 #pragma once
 
 #include "base/buffer.h"
 #include "io/io.h"
-#include "storage/snapshot_format.h"
+#include "storage/snapshot/snapshot_format.h"
 
 enum { REREAD_NAME_BYTES = SNAPSHOT_NAME_BYTES_MAX, REREAD_PATH_BYTES = 4096 + REREAD_NAME_BYTES };
 

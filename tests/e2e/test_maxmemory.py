@@ -11,7 +11,7 @@ import wire
 from cluster import await_true
 
 VALUE = "v" * 20000
-NOT_WORTH_IT = 16 << 20      # WASTED_MIN in partition/defrag.c
+NOT_WORTH_IT = 16 << 20      # WASTED_MIN in partition/memory/defrag.c
 
 
 class Churn(unittest.TestCase):

@@ -5,12 +5,12 @@
  * checksums on everything that looks like a record, so that what lies behind them is reached.  The
  * rest is cut into up to three segments.
  */
-#include "storage/aof_reader.h"
+#include "storage/wal/aof_reader.h"
 
 #include "../unit/storage/fake_disk.h"
 #include "base/assert.h"
-#include "storage/aof_format.h"
-#include "storage/entry.h"
+#include "storage/wal/aof_format.h"
+#include "storage/wal/entry.h"
 
 enum { HELP_HEADER = 1, HELP_RECORDS = 2, HELP_SEQUENCE = 4, SEGMENTS = 3 };
 

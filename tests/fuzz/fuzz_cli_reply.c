@@ -3,9 +3,9 @@
  * same, and every reply can be printed in every style.
  */
 #include "base/assert.h"
-#include "cli/cli_line.h"
-#include "cli/cli_print.h"
-#include "network/client/client_reply.h"
+#include "cli/shell/cli_line.h"
+#include "cli/shell/cli_print.h"
+#include "client/client_reply.h"
 
 #include <stdint.h>
 

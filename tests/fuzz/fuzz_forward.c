@@ -4,11 +4,11 @@
  * The first byte chooses: requests, answers, or one reply.  What is read says the same when it is
  * written and read again; a reply that was measured can be replayed in every protocol.
  */
-#include "request/forward_wire.h"
+#include "request/forward/forward_wire.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "network/reply_check.h"
+#include "network/protocol/reply_check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

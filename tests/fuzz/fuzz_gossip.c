@@ -3,7 +3,7 @@
  * changes nothing, or has exactly these bytes as its encoding; and whatever is believed, what the
  * membership says next is well-formed.
  */
-#include "cluster/membership.h"
+#include "cluster/swim/membership.h"
 
 #include "base/assert.h"
 #include "base/mem.h"

@@ -5,7 +5,7 @@
  * says the same when it is written and read again.
  */
 #include "control/removal_wire.h"
-#include "request/leader_hints_wire.h"
+#include "request/forward/leader_hints_wire.h"
 
 #include "base/assert.h"
 #include "base/mem.h"

@@ -5,7 +5,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
-#include "network/http_request.h"
+#include "network/http/http_request.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,8 +8,8 @@
 #include "base/buffer.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "network/protocol_json.h"
-#include "network/reply.h"
+#include "network/protocol/protocol_json.h"
+#include "network/protocol/reply.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

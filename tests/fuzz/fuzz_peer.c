@@ -6,13 +6,13 @@
  * chooses the pieces.  Fed whole and fed in pieces it must come to the same, and a HELLO that is
  * understood must come out the same when it is sent on.
  */
-#include "network/peers.h"
+#include "network/peer/peers.h"
 
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "base/mem.h"
-#include "io/io_sim.h"
-#include "network/peer_link.h"
+#include "io/sim/io_sim.h"
+#include "network/peer/peer_link.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

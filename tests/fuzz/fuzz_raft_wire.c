@@ -6,8 +6,8 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
-#include "cluster/raft_log.h"
-#include "storage/entry.h"
+#include "cluster/raft/raft_log.h"
+#include "storage/wal/entry.h"
 
 static void entry_check(const struct raft_message *message, uint32_t at)
 {

@@ -5,8 +5,8 @@
  */
 #include "base/assert.h"
 #include "base/endian.h"
-#include "command/rdb_value.h"
-#include "storage/items_large.h"
+#include "rdb/rdb_value.h"
+#include "storage/collections/items_large.h"
 
 enum { BYTES_MAX = 1 << 20 };
 

@@ -8,7 +8,7 @@
 #include "base/buffer.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "network/protocol_resp.h"
+#include "network/protocol/protocol_resp.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,7 +2,7 @@
  * fuzz_sessions.c — sessions made of anything: refused, or these bytes are their one encoding, and
  * they go on working.
  */
-#include "storage/sessions.h"
+#include "storage/sessions/sessions.h"
 
 #include "base/assert.h"
 

@@ -5,14 +5,14 @@
  * checksums as well, so that the decoding of entries is reached; with or without aux.  Without any
  * help the rest is also taken for a block that came from another node, and for parts of a delta.
  */
-#include "storage/snapshot.h"
+#include "storage/snapshot/snapshot.h"
 
 #include "../unit/storage/fake_disk.h"
 #include "base/assert.h"
-#include "storage/kv_store.h"
-#include "storage/snapshot_block.h"
-#include "storage/snapshot_delta.h"
-#include "storage/snapshot_format.h"
+#include "storage/kv/kv_store.h"
+#include "storage/snapshot/snapshot_block.h"
+#include "storage/snapshot/snapshot_delta.h"
+#include "storage/snapshot/snapshot_format.h"
 
 enum { HELP_HEADER = 1, HELP_FRAMES = 2, HELP_AUX = 4, AUX_BYTES = 5 };
 

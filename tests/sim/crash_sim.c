@@ -24,9 +24,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "config/config.h"
-#include "io/io_sim.h"
+#include "io/sim/io_sim.h"
 #include "node/node.h"
-#include "storage/aof_reader.h"
+#include "storage/wal/aof_reader.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #include "filled.h"
 
 #include "base/prng.h"
-#include "partition/snapshot_transfer.h"
+#include "partition/snapshot/snapshot_transfer.h"
 
 static bool names(const char *answer, const char *error, const struct machine *machine)
 {

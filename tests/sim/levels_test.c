@@ -8,8 +8,8 @@
 #include "several.h"
 
 #include "command/command_table.h"
-#include "network/protocol_resp.h"
-#include "request/quorum.h"
+#include "network/protocol/protocol_resp.h"
+#include "request/read/quorum.h"
 
 #include <glob.h>
 

@@ -8,8 +8,8 @@
 #include "chaos/faults.h"
 #include "config/config.h"
 #include "io/io_chaos.h"
-#include "io/io_sim.h"
-#include "network/reply_check.h"
+#include "io/sim/io_sim.h"
+#include "network/protocol/reply_check.h"
 #include "node/node.h"
 
 #include "../unit/test.h"

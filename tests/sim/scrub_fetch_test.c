@@ -6,7 +6,7 @@
 #include "bad_files.h"
 #include "several.h"
 
-#include "storage/aof_format.h"
+#include "storage/wal/aof_format.h"
 
 static struct several filled(uint64_t seed)
 {

@@ -6,8 +6,8 @@
 #include "bad_files.h"
 
 #include "node/check.h"
-#include "storage/aof_format.h"
-#include "storage/kv_digest.h"
+#include "storage/kv/kv_digest.h"
+#include "storage/wal/aof_format.h"
 
 enum { KEYS = 48, VALUE_BYTES = 2000 };
 

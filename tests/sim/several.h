@@ -7,9 +7,9 @@
 
 #include "lone.h"
 
-#include "partition/verify_internal.h"
+#include "repair/anti_entropy/verify_internal.h"
 #include "replication/consensus.h"
-#include "storage/kv_digest.h"
+#include "storage/kv/kv_digest.h"
 
 enum { SEVERAL_MAX = 4 };
 

@@ -27,7 +27,7 @@
 #include "base/buffer.h"
 #include "base/prng.h"
 #include "config/config.h"
-#include "io/io_sim.h"
+#include "io/sim/io_sim.h"
 #include "judge/linearizability.h"
 #include "node/node.h"
 

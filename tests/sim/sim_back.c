@@ -13,7 +13,7 @@
  */
 #include "base/mem.h"
 #include "invariants/checks.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "sim.h"
 
 #include <stdio.h>

@@ -18,7 +18,7 @@
  * other), and must not disturb.
  */
 #include "base/compiler.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "control/coordinator.h"
 #include "invariants/checks.h"
 #include "replication/replica.h"

@@ -3,14 +3,14 @@
  * that was deleted is there again.
  *
  * At most one replica of a partition is harmed at a time, so a majority knows better: the others
- * have to find it, and mend it (partition/verify.h).  What clients read meanwhile must be right.
+ * have to find it, and mend it (verify.h).  What clients read meanwhile must be right.
  * A key that is gone or there again, with counts and sums to match, stands for a mistake of this
  * program.  A leader cannot know of that by itself: while clients read, its bytes alone change.
  */
 #include "base/assert.h"
 #include "invariants/checks.h"
 #include "sim.h"
-#include "storage/kv_internal.h"
+#include "storage/kv/kv_internal.h"
 
 #include <stdio.h>
 

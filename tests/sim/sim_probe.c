@@ -4,10 +4,10 @@
 #include "sim_probe.h"
 
 #include "base/endian.h"
-#include "cluster/confchange.h"
-#include "cluster/raft_internal.h"
+#include "cluster/raft/confchange.h"
+#include "cluster/raft/raft_internal.h"
 #include "replication/consensus.h"
-#include "storage/items.h"
+#include "storage/collections/items.h"
 
 static const struct replica *replica_of(const struct sim_machine *machine, uint32_t group)
 {

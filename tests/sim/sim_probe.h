@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/compiler.h"
-#include "cluster/raft.h"
+#include "cluster/raft/raft.h"
 #include "control/gossip.h"
 #include "meta/members.h"
 #include "sim.h"

@@ -11,7 +11,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "checks.h"
-#include "storage/entry.h"
+#include "storage/wal/entry.h"
 
 #include <inttypes.h>
 

@@ -11,8 +11,8 @@
  */
 #include "base/mem.h"
 #include "checks.h"
-#include "cluster/confchange.h"
-#include "storage/entry.h"
+#include "cluster/raft/confchange.h"
+#include "storage/wal/entry.h"
 
 #include <inttypes.h>
 

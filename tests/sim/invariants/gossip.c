@@ -11,7 +11,7 @@
 #include "checks.h"
 
 #include "base/mem.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 
 #include <inttypes.h>
 #include <stdio.h>

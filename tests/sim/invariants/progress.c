@@ -7,7 +7,7 @@
  * the phases in cluster_sim.c.)
  */
 #include "checks.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "replication/replica.h"
 
 #include <inttypes.h>

@@ -7,7 +7,7 @@
  */
 #include "base/mem.h"
 #include "checks.h"
-#include "cluster/raft.h"
+#include "cluster/raft/raft.h"
 
 #include <inttypes.h>
 

@@ -4,7 +4,7 @@
  *
  * What is found when it does not, cluster_sim.c judges: then all replicas have to be equal again.
  */
-#include "partition/verify.h"
+#include "repair/anti_entropy/verify.h"
 #include "checks.h"
 
 #include <inttypes.h>

@@ -13,7 +13,7 @@
 #include "answer/gather.h"
 #include "answer/pending.h"
 #include "command/command.h"
-#include "network/reply_check.h"
+#include "network/protocol/reply_check.h"
 
 /* ── a desk: answers, and three clients that ask ─────────────────────────────────────────────── */
 

@@ -3,8 +3,8 @@
  */
 #include "base/compiler.h"
 #include "base/prng.h"
-#include "cli/cli_line.h"
-#include "cli/cli_print.h"
+#include "cli/shell/cli_line.h"
+#include "cli/shell/cli_print.h"
 #include "test.h"
 
 #include <jansson.h>

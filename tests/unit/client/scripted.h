@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "network/client/client.h"
+#include "client/client.h"
 
 #include "base/mem.h"
 

@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "base/prng.h"
-#include "cluster/membership.h"
+#include "cluster/swim/membership.h"
 #include "test.h"
 
 enum { WORLD_NODES = 16, WORLD_FLIGHTS = 1 << 14, WORLD_CLUSTER = 77 };

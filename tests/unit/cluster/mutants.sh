@@ -18,13 +18,14 @@ cp -r tests/unit/test.h tests/unit/cluster "$out/unit/"
 
 flags=(-std=gnu17 -O1 -D_GNU_SOURCE -DMINIDB_LIBC_MALLOC -I"$out/src" -I"$out/unit")
 base=("$out"/src/base/{prng,assert,mem}.c)
-all=$(grep -oh 'MUTANT(MUT_[A-Z_]*)' "$out"/src/cluster/*.c | sed 's/MUTANT(\(.*\))/\1/' | sort -u)
+all=$(grep -oh 'MUTANT(MUT_[A-Z_]*)' "$out"/src/cluster/*/*.c |
+    sed 's/MUTANT(\(.*\))/\1/' | sort -u)
 [ $# -gt 0 ] && all="$*"
 
 build() { # name, flags...
     local name=$1
     shift
-    "$CC" "${flags[@]}" "$@" "$out"/src/cluster/*.c "${base[@]}" \
+    "$CC" "${flags[@]}" "$@" "$out"/src/cluster/*/*.c "${base[@]}" \
         "$out/unit/cluster/raft_random_test.c" -o "$out/$name"
 }
 

@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "base/prng.h"
-#include "cluster/raft_log.h"
+#include "cluster/raft/raft_log.h"
 
 enum { ENTRIES = 3000, CAPACITY = 64 };
 

@@ -18,9 +18,9 @@
 
 #include "base/mem.h"
 #include "base/prng.h"
-#include "cluster/confchange.h"
-#include "cluster/raft.h"
-#include "cluster/raft_log.h"
+#include "cluster/raft/confchange.h"
+#include "cluster/raft/raft.h"
+#include "cluster/raft/raft_log.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -10,9 +10,9 @@
 #include "fake_host.h"
 
 #include "base/assert.h"
-#include "command/admin.h"
-#include "network/protocol_resp.h"
-#include "network/reply.h"
+#include "command/admin/admin.h"
+#include "network/protocol/protocol_resp.h"
+#include "network/protocol/reply.h"
 
 enum { NOW_S = 1700000000 };
 static const uint64_t now_ms = NOW_S * 1000ull + 123;

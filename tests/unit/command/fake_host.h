@@ -1,16 +1,16 @@
 /*
  * fake_host.h — a node for admin commands to look at, and connections without a network.
  *
- * Implements host.h over plain data that a test sets and reads, and the part of network/server.h
+ * Implements host.h over plain data that a test sets and reads, and the part of server.h
  * that commands use over a list of struct conn.  A program that includes this links none of the
  * real server.
  */
 #pragma once
 
 #include "base/mem.h"
+#include "command/admin/host.h"
 #include "command/command.h"
-#include "command/host.h"
-#include "network/server.h"
+#include "network/server/server.h"
 
 #include <stdio.h>
 
@@ -65,7 +65,7 @@ struct fake_host {
     uint64_t pause_until_ms, slept_ms;
 };
 
-/* ── network/server.h ────────────────────────────────────────────────────────────────────────── */
+/* ── server.h ────────────────────────────────────────────────────────────────────────── */
 
 struct conn_info *conn_info(struct conn *conn)
 {

@@ -9,7 +9,7 @@
 
 #include "base/prng.h"
 #include "base/text.h"
-#include "storage/snapshot_block.h"
+#include "storage/snapshot/snapshot_block.h"
 #include "test_db.h"
 
 enum { KEYS = 3, FIELDS = 260, WORDS_MAX = FIELDS + 16, STEPS = 6000 };

@@ -5,7 +5,7 @@
 #include "test.h"
 
 #include "base/prng.h"
-#include "command/geo.h"
+#include "command/types/geo.h"
 
 #include <math.h>
 

@@ -3,8 +3,8 @@
  * last byte, and a file that was cut anywhere is never taken for a whole one.
  */
 #include "base/crc64.h"
-#include "command/rdb_file.h"
-#include "command/rdb_value.h"
+#include "rdb/rdb_file.h"
+#include "rdb/rdb_value.h"
 #include "test.h"
 
 static struct rdb_file file_of(struct slice bytes)

@@ -9,9 +9,9 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/text.h"
-#include "command/rdb_payload.h"
-#include "command/rdb_value.h"
-#include "storage/items_large.h"
+#include "rdb/rdb_payload.h"
+#include "rdb/rdb_value.h"
+#include "storage/collections/items_large.h"
 
 #include <math.h>
 

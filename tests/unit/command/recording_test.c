@@ -7,9 +7,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "command/latency.h"
-#include "command/slowlog.h"
-#include "command/stats.h"
+#include "command/stats/latency.h"
+#include "command/stats/slowlog.h"
+#include "command/stats/stats.h"
 
 /* ── histograms ──────────────────────────────────────────────────────────────────────────────── */
 

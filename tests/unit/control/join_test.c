@@ -6,7 +6,7 @@
 #include "control/join.h"
 
 #include "base/prng.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "test.h"
 
 static struct member make_member(struct prng *prng, const char *name)

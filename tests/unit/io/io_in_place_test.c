@@ -1,7 +1,7 @@
 /*
  * io_in_place_test.c — may the loop's thread sync?  Quick, slow, moody and hanging disks.
  */
-#include "io/io_in_place.h"
+#include "io/linux/io_in_place.h"
 
 #include "test.h"
 

@@ -1,7 +1,7 @@
 /*
  * io_lanes_test.c — jobs of a lane run one after another, in order, and all of them.
  */
-#include "io/io_lanes.h"
+#include "io/linux/io_lanes.h"
 
 #include "test.h"
 

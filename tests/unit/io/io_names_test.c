@@ -2,7 +2,7 @@
  * io_names_test.c — names become addresses without waiting.  (Numeric addresses are names to
  * getaddrinfo, too, and ask nobody.)
  */
-#include "io/io_names.h"
+#include "io/linux/io_names.h"
 
 #include "base/limits.h"
 #include "test.h"

@@ -9,7 +9,7 @@
 
 #include "base/endian.h"
 #include "base/prng.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "test.h"
 
 enum { GROUPS = 256, CLUSTERS = 200 };

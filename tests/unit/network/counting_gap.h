@@ -3,7 +3,7 @@
  */
 #pragma once
 
-#include "network/gap.h"
+#include "network/protocol/gap.h"
 
 #include <stdlib.h>
 

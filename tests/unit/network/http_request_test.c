@@ -2,7 +2,7 @@
  * http_request_test.c — heads of HTTP requests: what is understood, what is refused, and that it
  * does not matter how they are cut.
  */
-#include "network/http_request.h"
+#include "network/http/http_request.h"
 
 #include "base/buffer.h"
 #include "base/limits.h"

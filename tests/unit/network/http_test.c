@@ -4,11 +4,11 @@
  *
  * The server answers each request with its path, and "/N" with N bytes.
  */
-#include "network/http.h"
+#include "network/http/http.h"
 
 #include "base/limits.h"
 #include "base/text.h"
-#include "io/io_sim.h"
+#include "io/sim/io_sim.h"
 #include "test.h"
 
 static const uint64_t NS_PER_MS = 1000000;

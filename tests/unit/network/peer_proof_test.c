@@ -1,7 +1,7 @@
 /*
  * peer_proof_test.c — proofs of a greeting, as bytes: what they cover, and which lines are one.
  */
-#include "network/peer_proof.h"
+#include "network/peer/peer_proof.h"
 
 #include "base/mem.h"
 #include "test.h"

@@ -2,9 +2,9 @@
  * peers_secret_test.c — links of nodes that have a cluster-secret: who knows it is linked, and who
  * does not changes nothing, whatever he says and whose name he gives.
  *
- * Read next: peers_world.h, network/peer_proof.h.
+ * Read next: peers_world.h, network/peer/peer_proof.h.
  */
-#include "network/peer_proof.h"
+#include "network/peer/peer_proof.h"
 #include "peers_world.h"
 
 static const char secret[] = "the nodes know it";

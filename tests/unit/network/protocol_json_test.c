@@ -1,7 +1,7 @@
 /*
  * protocol_json_test.c — JSON requests: what is understood, what is refused and in which words.
  */
-#include "network/protocol_json.h"
+#include "network/protocol/protocol_json.h"
 
 #include "base/buffer.h"
 #include "base/limits.h"

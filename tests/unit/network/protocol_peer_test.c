@@ -1,7 +1,7 @@
 /*
  * protocol_peer_test.c — HELLO lines and frames: round trips, every cut, every flipped bit.
  */
-#include "network/protocol_peer.h"
+#include "network/peer/protocol_peer.h"
 
 #include "base/buffer.h"
 #include "base/crc32c.h"

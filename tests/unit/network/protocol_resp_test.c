@@ -2,7 +2,7 @@
  * protocol_resp_test.c — requests whole, byte by byte and cut at random must read the same; hostile
  * ones are refused at once and cost no memory.
  */
-#include "network/protocol_resp.h"
+#include "network/protocol/protocol_resp.h"
 
 #include "base/buffer.h"
 #include "base/limits.h"

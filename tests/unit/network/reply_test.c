@@ -1,7 +1,7 @@
 /*
  * reply_test.c — every word of the vocabulary in every protocol, byte for byte.
  */
-#include "network/reply.h"
+#include "network/protocol/reply.h"
 
 #include "base/prng.h"
 #include "base/text.h"

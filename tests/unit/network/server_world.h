@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "network/conn.h"
+#include "network/server/conn.h"
 
 #include "base/limits.h"
 #include "base/mem.h"

@@ -6,12 +6,12 @@
 #include "../storage/fake_disk.h"
 #include "meta/members.h"
 #include "replication/replica.h"
-#include "storage/aof.h"
 #include "storage/data_dir.h"
-#include "storage/entry.h"
-#include "storage/hard_state.h"
-#include "storage/kv_store.h"
-#include "storage/snapshot.h"
+#include "storage/kv/kv_store.h"
+#include "storage/snapshot/snapshot.h"
+#include "storage/wal/aof.h"
+#include "storage/wal/entry.h"
+#include "storage/wal/hard_state.h"
 #include "test.h"
 
 #include <jansson.h>

@@ -10,8 +10,8 @@
 #include "consensus_world.h"
 
 #include "base/endian.h"
-#include "storage/kv_digest.h"
-#include "storage/snapshot.h"
+#include "storage/kv/kv_digest.h"
+#include "storage/snapshot/snapshot.h"
 
 enum { STATES_MAX = 200, LAGGARD = 2 };
 

@@ -7,18 +7,18 @@
  */
 #pragma once
 
-#include "partition/recovery.h"
+#include "partition/recovery/recovery.h"
 
 #include "../storage/fake_disk.h"
 #include "base/prng.h"
-#include "cluster/confchange.h"
+#include "cluster/raft/confchange.h"
 #include "command/effect.h"
 #include "meta/members.h"
-#include "partition/group_aux.h"
-#include "storage/entry.h"
-#include "storage/hard_state.h"
-#include "storage/snapshot.h"
-#include "storage/snapshot_block.h"
+#include "partition/snapshot/group_aux.h"
+#include "storage/snapshot/snapshot.h"
+#include "storage/snapshot/snapshot_block.h"
+#include "storage/wal/entry.h"
+#include "storage/wal/hard_state.h"
 #include "test.h"
 
 enum {

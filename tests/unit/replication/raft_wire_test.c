@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/varint.h"
-#include "storage/entry.h"
+#include "storage/wal/entry.h"
 #include "test.h"
 
 enum { BODY_MAX = 40, FRAME_MAX = RAFT_WIRE_HEAD_BYTES_MAX + RAFT_APPEND_ENTRIES_MAX * 400 };

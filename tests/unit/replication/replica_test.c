@@ -9,8 +9,8 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "cluster/confchange.h"
-#include "storage/entry.h"
+#include "cluster/raft/confchange.h"
+#include "storage/wal/entry.h"
 #include "test.h"
 
 enum { MODEL_MAX = 1 << 15, SELF = 1, OTHER = 2 };

@@ -2,11 +2,11 @@
  * ask_test.c — two nodes that run admin commands for each other, over a link that loses, fills up
  * and breaks.  What a client is told is taken from its node's answers.
  */
-#include "request/ask.h"
+#include "request/forward/ask.h"
 
 #include "base/limits.h"
 #include "command/command.h"
-#include "network/peers.h"
+#include "network/peer/peers.h"
 #include "test.h"
 
 enum { LINK = 7, ASKER = 1, ASKED = 2, FRAMES_MAX = 4 };

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "command/command.h"
 #include "config/config.h"
-#include "network/conn.h"
+#include "network/server/conn.h"
 #include "test.h"
 
 static const uint64_t SECOND = 1000000000;

@@ -11,13 +11,13 @@
  *   whole      batches are there or not
  *   no alarm   a crash is never mistaken for damage
  */
-#include "storage/aof.h"
+#include "storage/wal/aof.h"
 
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "io/io_sim.h"
-#include "storage/aof_reader.h"
+#include "io/sim/io_sim.h"
+#include "storage/wal/aof_reader.h"
 #include "test.h"
 
 enum { RECORDS_MAX = 60000, BODY_MAX = 6000, LIVES = 8 };

@@ -6,11 +6,11 @@
  * which damage, and where the log ends.  The changes: every bit of a small log, every length, every
  * zeroed tail, sectors lost, records copied over others, garbage, missing files.
  */
-#include "storage/aof_reader.h"
+#include "storage/wal/aof_reader.h"
 
 #include "base/prng.h"
 #include "fake_disk.h"
-#include "storage/aof_format.h"
+#include "storage/wal/aof_format.h"
 #include "test.h"
 
 enum { RECORDS_MAX = 4096, SEGMENTS_MAX = 16, SEGMENT = 64 << 10 };

@@ -4,12 +4,12 @@
  * A model holds what was appended under each sequence number; what is handed back and what a
  * reader finds on the disk is compared with it, byte by byte.
  */
-#include "storage/aof.h"
+#include "storage/wal/aof.h"
 
 #include "base/prng.h"
 #include "fake_disk.h"
-#include "storage/aof_format.h"
-#include "storage/aof_reader.h"
+#include "storage/wal/aof_format.h"
+#include "storage/wal/aof_reader.h"
 #include "test.h"
 
 enum { RECORDS_MAX = 200000, BODY_MAX = 16384 };

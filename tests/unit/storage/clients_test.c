@@ -3,13 +3,13 @@
  *
  * The model is a list in the order of the last writes; it searches from front to back.
  */
-#include "storage/clients.h"
+#include "storage/sessions/clients.h"
 
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "storage/entry.h"
-#include "storage/sessions.h"
+#include "storage/sessions/sessions.h"
+#include "storage/wal/entry.h"
 #include "test.h"
 
 enum { MODEL_MAX = 4000, ANSWER_MAX = 1200, MINUTE_MS = 60000 };

@@ -1,7 +1,7 @@
 /*
  * entry_test.c — log entries: what is written is read, and nothing malformed is.
  */
-#include "storage/entry.h"
+#include "storage/wal/entry.h"
 
 #include "base/prng.h"
 #include "test.h"

@@ -3,7 +3,7 @@
  */
 #include "base/database.h"
 #include "base/prng.h"
-#include "storage/kv_store.h"
+#include "storage/kv/kv_store.h"
 #include "test.h"
 
 #include <stdio.h>

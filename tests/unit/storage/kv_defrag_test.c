@@ -4,7 +4,7 @@
  */
 #include "base/mem.h"
 #include "base/prng.h"
-#include "storage/kv_store.h"
+#include "storage/kv/kv_store.h"
 #include "test.h"
 
 #include <stdio.h>

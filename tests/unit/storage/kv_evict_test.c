@@ -1,7 +1,7 @@
 /*
  * kv_evict_test.c — which entries of a cache go, and which stay.
  */
-#include "storage/kv_store.h"
+#include "storage/kv/kv_store.h"
 #include "test.h"
 
 #include <stdio.h>

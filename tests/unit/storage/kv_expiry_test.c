@@ -5,7 +5,7 @@
  */
 #include "base/prng.h"
 #include "base/text.h"
-#include "storage/kv_internal.h"
+#include "storage/kv/kv_internal.h"
 #include "test.h"
 
 enum { SEED = 12345 };

@@ -3,7 +3,7 @@
  */
 #include "base/mem.h"
 #include "base/text.h"
-#include "storage/kv_internal.h"
+#include "storage/kv/kv_internal.h"
 #include "test.h"
 
 #include <stdlib.h>

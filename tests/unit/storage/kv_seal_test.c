@@ -3,8 +3,8 @@
  * broken seal was counted.
  */
 #include "base/prng.h"
-#include "storage/kv_internal.h"
-#include "storage/tree_leaf.h"
+#include "storage/btree/tree_leaf.h"
+#include "storage/kv/kv_internal.h"
 #include "test.h"
 
 #include <signal.h>

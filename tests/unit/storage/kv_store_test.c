@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/text.h"
-#include "storage/kv_internal.h"
+#include "storage/kv/kv_internal.h"
 #include "test.h"
 
 #include <stdlib.h>

@@ -2,7 +2,7 @@
  * kv_wheel_test.c — the timing wheel against a list of (hash, time), searched from end to end.
  */
 #include "base/prng.h"
-#include "storage/kv_wheel.h"
+#include "storage/kv/kv_wheel.h"
 #include "test.h"
 
 enum { ITEMS_MAX = 3000 };

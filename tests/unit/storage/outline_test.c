@@ -1,7 +1,7 @@
 /*
  * outline_test.c — cells against the hashes that they were made of.
  */
-#include "storage/outline.h"
+#include "storage/snapshot/outline.h"
 
 #include "base/compiler.h"
 #include "base/prng.h"

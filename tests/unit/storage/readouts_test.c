@@ -1,9 +1,9 @@
 /*
  * readouts_test.c — who may read a partition out, and for how long.
  */
-#include "storage/readouts.h"
+#include "storage/snapshot/readouts.h"
 
-#include "storage/kv_store.h"
+#include "storage/kv/kv_store.h"
 #include "test.h"
 
 TEST(one_a_partition_and_so_many_in_all)

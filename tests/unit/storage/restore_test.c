@@ -4,8 +4,8 @@
  */
 #include "base/assert.h"
 #include "base/prng.h"
-#include "storage/kv_internal.h"
-#include "storage/tree_inner.h"
+#include "storage/btree/tree_inner.h"
+#include "storage/kv/kv_internal.h"
 #include "test.h"
 
 enum { KEYS = 1500, ITEMS = 1500 };

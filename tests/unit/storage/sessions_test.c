@@ -4,7 +4,7 @@
  * The model searches everything from front to back and counts everything anew.  It keeps of an
  * answer only the seed and the size from which the bytes are made.
  */
-#include "storage/sessions.h"
+#include "storage/sessions/sessions.h"
 
 #include "base/endian.h"
 #include "base/mem.h"

@@ -1,11 +1,11 @@
 /*
  * snapshot_block_test.c — a view as blocks in memory, and what is wrong with a block.
  */
-#include "storage/snapshot_block.h"
+#include "storage/snapshot/snapshot_block.h"
 
 #include "base/prng.h"
-#include "storage/kv_store.h"
-#include "storage/snapshot_format.h"
+#include "storage/kv/kv_store.h"
+#include "storage/snapshot/snapshot_format.h"
 #include "test.h"
 
 enum { KEYS = 3000, VALUE_MAX = 5000 };

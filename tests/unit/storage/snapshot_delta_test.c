@@ -1,15 +1,15 @@
 /*
  * snapshot_delta_test.c — a delta gives what a replay of the same writes gives, or says that not.
  */
-#include "storage/snapshot_delta.h"
+#include "storage/snapshot/snapshot_delta.h"
 
 #include "base/database.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "storage/items_large.h"
-#include "storage/kv_digest.h"
-#include "storage/snapshot_block.h"
+#include "storage/collections/items_large.h"
+#include "storage/kv/kv_digest.h"
+#include "storage/snapshot/snapshot_block.h"
 #include "test.h"
 
 enum { HASH_SEED = 5, KEYS = 3000, TEXT_MAX = 6000, NAME_BYTES = 40 };

@@ -2,14 +2,14 @@
  * snapshot_test.c — snapshot files: what a view held is what is read, and nothing wrong is
  * accepted.
  */
-#include "storage/snapshot.h"
+#include "storage/snapshot/snapshot.h"
 
 #include "base/crc32c.h"
 #include "base/endian.h"
 #include "base/prng.h"
 #include "fake_disk.h"
-#include "storage/kv_store.h"
-#include "storage/snapshot_format.h"
+#include "storage/kv/kv_store.h"
+#include "storage/snapshot/snapshot_format.h"
 #include "test.h"
 
 enum { KEYS_MAX = 20000, STEPS_MAX = 1000000 };

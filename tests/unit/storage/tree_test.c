@@ -5,7 +5,7 @@
  * with the model's copy later.  Items are pairs of texts from a sorted table, so that the model
  * compares numbers.  The smaller tests pin down what the header promises about memory.
  */
-#include "storage/tree.h"
+#include "storage/btree/tree.h"
 
 #include "base/mem.h"
 #include "base/prng.h"

@@ -1,0 +1,461 @@
+/*
+ * cli_backup.c — a cluster's keys into files, while it serves.
+ *
+ * LANES partitions are read at a time (READOUT), each over a connection of its own, from its first
+ * piece to its last; what goes wrong meanwhile makes that partition begin anew.  A file is written
+ * when its partition is whole: the manifest says so only then.
+ *
+ * Read next: cli_backup_files.h, command/keys/cmd_readout.c.
+ */
+#include "base/crc64.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "cli/cli_nodes.h"
+#include "cli/cli_progress.h"
+#include "cli/migrate/cli_backup_files.h"
+#include "cli/migrate/cli_move.h"
+#include "rdb/rdb_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { LANES = 4, PATH_BYTES = 4096, KEY_BYTES = 24, PAUSE_MS = 200, SYNC_MS = 2000 };
+
+struct lane {
+    struct cli_conn conn;
+    bool is_busy;
+    uint32_t partition;
+    int file;        /* -1: none */
+    uint64_t ticket; /* 0: the partition is still to be begun */
+    uint64_t piece;
+    uint64_t retry_ms; /* not before; 0: a request is on its way */
+    uint64_t bytes, keys, at_ms, crc;
+    struct backup_sums sums;
+};
+
+struct backup {
+    struct cli *cli;
+    const char *dir;
+    int dir_fd;
+    FILE *manifest_file;
+    struct backup_manifest manifest;
+    char keys[PARTITIONS_MAX][KEY_BYTES]; /* one that lies in each partition */
+    struct cli_nodes nodes;
+    struct lane lanes[LANES];
+    uint32_t next, done;      /* partitions */
+    uint64_t all_keys, bytes; /* in this run */
+    uint64_t moved_ms;        /* when something was read the last time */
+    struct buffer lines;      /* of files that are whole, and perhaps not on the disk yet */
+    uint64_t synced_ms;
+    struct cli_progress progress;
+    struct buffer error; /* empty: none */
+};
+
+/* ── ends ────────────────────────────────────────────────────────────────────────────────────── */
+
+static bool fail_file(struct backup *backup, const char *name)
+{
+    return cli_fail(&backup->error, "%s/%s: %s", backup->dir, name, strerror(errno));
+}
+
+/* ── the directory ───────────────────────────────────────────────────────────────────────────── */
+
+/* Opens the manifest of a backup that was begun here, or begins one. */
+static bool manifest_open(struct backup *backup)
+{
+    if (mkdir(backup->dir, 0700) < 0 && errno != EEXIST) {
+        return cli_fail(&backup->error, "%s: %s", backup->dir, strerror(errno));
+    }
+    backup->dir_fd = open(backup->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int file = backup->dir_fd < 0
+                   ? -1
+                   : openat(backup->dir_fd, "manifest", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (file < 0) {
+        return fail_file(backup, "manifest");
+    }
+    backup->manifest_file = fdopen(file, "r+");
+    if (flock(file, LOCK_EX | LOCK_NB) < 0) {
+        return cli_fail(&backup->error, "%s: another backup is being written there", backup->dir);
+    }
+    uint32_t line = backup_manifest_read(backup->manifest_file, &backup->manifest);
+    if (line != 0) {
+        return cli_fail(&backup->error, "%s/manifest: line %u is damaged", backup->dir, line);
+    }
+    return !backup->manifest.is_complete ||
+           cli_fail(&backup->error,
+                    "%s: there is a complete backup already; name another directory", backup->dir);
+}
+
+static bool manifest_add(struct backup *backup, const char *text)
+{
+    FILE *file = backup->manifest_file;
+    if (fseeko(file, 0, SEEK_END) < 0 || fputs(text, file) < 0 || fflush(file) != 0 ||
+        fsync(fileno(file)) < 0) {
+        return fail_file(backup, "manifest");
+    }
+    return true;
+}
+
+/* What the manifest names is on the disk: all files at once, because each sync takes a while. */
+static bool lines_write(struct backup *backup)
+{
+    backup->synced_ms = client_now_ms();
+    if (backup->lines.size == 0) {
+        return true;
+    }
+    if (syncfs(backup->dir_fd) < 0) {
+        return fail_file(backup, "");
+    }
+    buffer_append_byte(&backup->lines, '\0');
+    bool is_good = manifest_add(backup, backup->lines.data);
+    backup->lines.size = 0;
+    return is_good;
+}
+
+/* The end of a line that a crash cut off would spoil the next one. */
+static bool manifest_repair(struct backup *backup)
+{
+    FILE *file = backup->manifest_file;
+    int last = '\n';
+    if (fseeko(file, -1, SEEK_END) == 0) {
+        last = fgetc(file);
+    }
+    return last == '\n' || manifest_add(backup, "\n");
+}
+
+/* Knows how many partitions there are: 0 is the first of any number. */
+static void keys_find(struct backup *backup)
+{
+    uint32_t count = backup->manifest.partitions;
+    uint32_t missing = count;
+    for (uint64_t i = 0; missing > 0; i++) {
+        char text[TEXT_I64_BYTES_MAX];
+        struct slice key = slice_make(text, text_from_u64(i, text));
+        char *place = backup->keys[hash_slot(key) / (HASH_SLOTS / count)];
+        if (place[0] == '\0') {
+            memcpy(place, key.data, key.size);
+            missing -= 1;
+        }
+    }
+}
+
+/* Begins the manifest, or compares it with the cluster. */
+static bool partitions_learn(struct backup *backup)
+{
+    struct cli_conn *conn = &backup->cli->conn;
+    struct slice ask = slice_from("SHARDS");
+    uint32_t partitions = 0;
+    if (cli_conn_command(conn, &ask, 1) < 0) {
+        return cli_fail(&backup->error, "%s", conn->error);
+    }
+    const struct cli_reply *reply = &conn->link.parser.reply;
+    if (reply->nodes[0].kind == CLI_ARRAY) {
+        partitions = reply->nodes[0].count;
+    }
+    if (partitions == 0 || partitions > PARTITIONS_MAX || HASH_SLOTS % partitions != 0) {
+        return cli_fail(&backup->error, "this server is no minidb that can be backed up");
+    }
+    if (backup->manifest.partitions == 0) {
+        char text[64];
+        backup->manifest.partitions = partitions;
+        (void)snprintf(text, sizeof(text), "minidb backup 1\npartitions %u\n", partitions);
+        return ftruncate(fileno(backup->manifest_file), 0) == 0 && manifest_add(backup, text);
+    }
+    if (backup->manifest.partitions != partitions) {
+        return cli_fail(&backup->error, "%s: the backup that was begun there is of another cluster",
+                        backup->dir);
+    }
+    return manifest_repair(backup);
+}
+
+/* ── one partition ───────────────────────────────────────────────────────────────────────────── */
+
+static bool lane_write(struct backup *backup, struct lane *lane, struct slice bytes)
+{
+    lane->crc = crc64(lane->crc, bytes.data, bytes.size);
+    backup_sums_add(&lane->sums, bytes);
+    lane->bytes += bytes.size;
+    while (bytes.size > 0) {
+        ssize_t size = write(lane->file, bytes.data, bytes.size);
+        if (size < 0 && errno != EINTR) {
+            char name[BACKUP_NAME_BYTES];
+            backup_name(lane->partition, name);
+            return fail_file(backup, name);
+        }
+        size = size < 0 ? 0 : size;
+        bytes = slice_make(bytes.data + size, bytes.size - (size_t)size);
+    }
+    return true;
+}
+
+static void lane_close(struct lane *lane)
+{
+    if (lane->file >= 0) {
+        (void)close(lane->file);
+        lane->file = -1;
+    }
+}
+
+/* From the first piece on. */
+static bool partition_begin(struct backup *backup, struct lane *lane)
+{
+    char name[BACKUP_NAME_BYTES];
+    struct buffer head = { 0 };
+    struct timespec now;
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    lane_close(lane);
+    backup_name(lane->partition, name);
+    lane->file = openat(backup->dir_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (lane->file < 0) {
+        return fail_file(backup, name);
+    }
+    lane->ticket = 0;
+    lane->piece = 0;
+    lane->bytes = 0;
+    lane->keys = 0;
+    lane->crc = 0;
+    lane->sums.text.size = 0;
+    lane->sums.crc = 0;
+    lane->sums.filled = 0;
+    lane->at_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    rdb_put_head(&head);
+    bool is_written = lane_write(backup, lane, buffer_slice(&head));
+    buffer_free(&head);
+    return is_written;
+}
+
+static void piece_ask(const struct backup *backup, struct lane *lane)
+{
+    char numbers[2][TEXT_I64_BYTES_MAX];
+    struct slice args[4] = { slice_from("READOUT"), slice_from(backup->keys[lane->partition]) };
+    args[2] = slice_make(numbers[0], text_from_u64(lane->ticket, numbers[0]));
+    args[3] = slice_make(numbers[1], text_from_u64(lane->piece, numbers[1]));
+    cli_request(&lane->conn.output, args, lane->ticket == 0 ? 2 : 4);
+    lane->retry_ms = 0;
+}
+
+static bool partition_end(struct backup *backup, struct lane *lane)
+{
+    char name[BACKUP_NAME_BYTES];
+    struct buffer end = { 0 };
+    char byte = (char)0xff; /* the end's opcode counts */
+    rdb_put_end(&end, crc64(lane->crc, &byte, 1));
+    bool is_good = lane_write(backup, lane, buffer_slice(&end));
+    buffer_free(&end);
+    backup_name(lane->partition, name);
+    lane_close(lane);
+    backup_sums_end(&lane->sums);
+    buffer_printf(&backup->lines, "%s %" PRIu64 " bytes %" PRIu64 " keys at %" PRIu64 " crc32c",
+                  name, lane->bytes, lane->keys, lane->at_ms);
+    buffer_append_slice(&backup->lines, buffer_slice(&lane->sums.text));
+    buffer_append_byte(&backup->lines, '\n');
+    backup->bytes += lane->bytes;
+    backup->done += 1;
+    lane->is_busy = false;
+    return is_good;
+}
+
+static int64_t number_of(const struct cli_reply *reply, const char *name)
+{
+    uint32_t at = cli_map_find(reply, 0, name);
+    return at != 0 ? reply->nodes[at].integer : -1;
+}
+
+/* After an error, which may pass: the partition from its beginning. */
+static bool partition_again(struct backup *backup, struct lane *lane, struct slice error)
+{
+    if (!cli_error_passes(error) || client_now_ms() - backup->moved_ms > CLI_PATIENCE_MS) {
+        return cli_fail_text(&backup->error, error);
+    }
+    backup->all_keys -= lane->keys;
+    lane->retry_ms = client_now_ms() + PAUSE_MS;
+    return partition_begin(backup, lane);
+}
+
+static bool piece_take(struct backup *backup, struct lane *lane)
+{
+    const struct cli_reply *reply = &lane->conn.link.parser.reply;
+    if (reply->nodes[0].kind == CLI_ERROR) {
+        return partition_again(backup, lane, cli_text(reply, 0));
+    }
+    uint32_t data = cli_map_find(reply, 0, "data");
+    int64_t ticket = number_of(reply, "ticket");
+    int64_t keys = number_of(reply, "keys");
+    if (data == 0 || ticket < 0 || keys < 0 || number_of(reply, "partition") != lane->partition) {
+        return cli_fail(&backup->error, "the server does not answer with a piece of the partition");
+    }
+    backup->moved_ms = client_now_ms();
+    lane->ticket = (uint64_t)ticket;
+    lane->piece += 1;
+    lane->keys += (uint64_t)keys;
+    backup->all_keys += (uint64_t)keys;
+    if (!lane_write(backup, lane, cli_text(reply, data))) {
+        return false;
+    }
+    if (ticket == 0) {
+        return partition_end(backup, lane);
+    }
+    piece_ask(backup, lane);
+    return true;
+}
+
+/* ── all of them ─────────────────────────────────────────────────────────────────────────────── */
+
+/* The next partition that is missing, for a lane that has none. */
+static bool lane_fill(struct backup *backup, struct lane *lane)
+{
+    while (backup->next < backup->manifest.partitions &&
+           backup->manifest.parts[backup->next].is_there) {
+        backup->next += 1;
+    }
+    if (lane->is_busy || backup->next == backup->manifest.partitions) {
+        return true;
+    }
+    lane->is_busy = true;
+    lane->partition = backup->next++;
+    if (!partition_begin(backup, lane)) {
+        return false;
+    }
+    piece_ask(backup, lane);
+    return true;
+}
+
+/* A connection that was lost comes back, perhaps to another node. */
+static bool lane_reopen(struct backup *backup, struct lane *lane)
+{
+    if (cli_nodes_open(&backup->nodes, &lane->conn) < 0) {
+        return cli_fail(&backup->error, "%s", lane->conn.error);
+    }
+    if (lane->is_busy) {
+        backup->all_keys -= lane->keys;
+        if (!partition_begin(backup, lane)) {
+            return false;
+        }
+        piece_ask(backup, lane);
+    }
+    return true;
+}
+
+/* Sends and takes what there is.  A connection that breaks is closed then. */
+static bool lane_step(struct backup *backup, struct lane *lane)
+{
+    struct cli_conn *conn = &lane->conn;
+    if (lane->retry_ms != 0 && client_now_ms() >= lane->retry_ms) {
+        piece_ask(backup, lane);
+    }
+    if (cli_conn_flush(conn) < 0 || cli_conn_receive(conn) < 0) {
+        return true;
+    }
+    while (lane->is_busy && cli_conn_next(conn) == CLI_PARSE_DONE) {
+        if (!piece_take(backup, lane)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool step(struct backup *backup)
+{
+    struct pollfd fds[LANES];
+    bool is_good = true;
+    for (uint32_t i = 0; i < LANES && is_good; i++) {
+        struct lane *lane = &backup->lanes[i];
+        bool is_needed = lane->is_busy || backup->next < backup->manifest.partitions;
+        is_good = !is_needed || ((lane->conn.link.fd >= 0 || lane_reopen(backup, lane)) &&
+                                 lane_fill(backup, lane));
+        short out = lane->conn.output.size > 0 ? POLLOUT : 0;
+        fds[i] = (struct pollfd){ .fd = lane->conn.link.fd, .events = (short)(POLLIN | out) };
+    }
+    if (!is_good || (poll(fds, LANES, PAUSE_MS) < 0 && errno != EINTR)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < LANES && is_good; i++) {
+        struct lane *lane = &backup->lanes[i];
+        is_good = (fds[i].revents == 0 && lane->retry_ms == 0) || lane_step(backup, lane);
+    }
+    return is_good;
+}
+
+static bool partitions_read(struct backup *backup)
+{
+    uint32_t partitions = backup->manifest.partitions;
+    for (uint32_t i = 0; i < partitions; i++) {
+        backup->done += backup->manifest.parts[i].is_there;
+    }
+    if (backup->done > 0) {
+        printf("goes on with the backup in %s: %u of %u partitions are there\n", backup->dir,
+               backup->done, partitions);
+        (void)fflush(stdout);
+    }
+    cli_progress_begin(&backup->progress, "backup", (double)backup->done / partitions);
+    backup->moved_ms = client_now_ms();
+    backup->synced_ms = backup->moved_ms;
+    bool is_good = true;
+    while (is_good && backup->done < partitions) {
+        is_good =
+            step(backup) && (client_now_ms() - backup->synced_ms < SYNC_MS || lines_write(backup));
+        cli_progress_show(&backup->progress, (double)backup->done / partitions, backup->all_keys);
+    }
+    cli_progress_clear(&backup->progress);
+    is_good = lines_write(backup) && is_good;
+    return is_good && manifest_add(backup, "complete\n");
+}
+
+static void backup_free(struct backup *backup)
+{
+    for (uint32_t i = 0; i < LANES; i++) {
+        lane_close(&backup->lanes[i]);
+        cli_conn_deinit(&backup->lanes[i].conn);
+        buffer_free(&backup->lanes[i].sums.text);
+    }
+    if (backup->manifest_file != NULL) {
+        (void)fclose(backup->manifest_file);
+    }
+    if (backup->dir_fd >= 0) {
+        (void)close(backup->dir_fd);
+    }
+    backup_manifest_free(&backup->manifest);
+    cli_nodes_deinit(&backup->nodes);
+    buffer_free(&backup->error);
+    buffer_free(&backup->lines);
+    mem_free(backup);
+}
+
+int cli_backup_run(struct cli *cli, const char *dir)
+{
+    struct backup *backup = mem_zalloc(sizeof(*backup));
+    (void)signal(SIGXFSZ, SIG_IGN); /* `ulimit -f` is an error of write like any other */
+    backup->cli = cli;
+    backup->dir = dir;
+    backup->dir_fd = -1;
+    cli_nodes_init(&backup->nodes, &cli->conn);
+    for (uint32_t i = 0; i < LANES; i++) {
+        backup->lanes[i].file = -1;
+        cli_conn_init_like(&backup->lanes[i].conn, &cli->conn);
+    }
+    bool is_good = manifest_open(backup) && partitions_learn(backup);
+    if (is_good) {
+        keys_find(backup);
+        is_good = partitions_read(backup);
+    }
+    if (is_good) {
+        printf("%s: %" PRIu64 " keys, %.1f MB in %.1f s\n", dir, backup->all_keys,
+               (double)backup->bytes / 1e6, cli_progress_seconds(&backup->progress));
+    } else {
+        (void)fprintf(stderr, "minidb-cli: %.*s%s\n", (int)backup->error.size, backup->error.data,
+                      backup->done > 0 && !backup->manifest.is_complete
+                          ? "; the same command goes on from here"
+                          : "");
+    }
+    backup_free(backup);
+    return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
+}

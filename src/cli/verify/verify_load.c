@@ -1,0 +1,292 @@
+/*
+ * verify_load.c — what the clients of `minidb-cli verify` ask (verify.h).  Each waits for its
+ * answer before it asks again.
+ */
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "cli/verify/verify.h"
+
+#include <stdio.h>
+
+enum {
+    OPS_PER_KEY = 400,
+    ENTRIES_PER_LOG = 160, /* a read shows them all */
+    KEY_BYTES = 64,
+    PLAIN_CLIENTS = 4, /* one of so many does not number its writes */
+    TRANSACTIONS = 4,  /* one of so many entries of a log is one */
+    STAY_US = 1000000, /* with one node: at least, and up to three times that */
+    SWEEP_TRIES = 3,
+    SWEEP_PATIENCE_US = 60000000, /* behind the load; then nothing is tried again */
+};
+
+static void key_name(const struct verify *verify, uint32_t key, char *out)
+{
+    (void)snprintf(out, KEY_BYTES, "minidb-verify:%s:%u", verify->run, key);
+}
+
+void verify_load_begin(struct verify *verify)
+{
+    for (uint32_t slot = 0; slot < verify->options.keys; slot++) {
+        verify->slots[slot] = verify_key_add(&verify->history, slot % VERIFY_CLASSES);
+    }
+    for (uint32_t i = 0; i < verify->options.clients; i++) {
+        struct verify_client *client = &verify->clients[i];
+        client->seen = mem_alloc(verify->options.keys * sizeof(*client->seen));
+        for (uint32_t slot = 0; slot < verify->options.keys; slot++) {
+            client->seen[slot] = (struct verify_seen){ .key = VERIFY_NONE };
+        }
+    }
+}
+
+/* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Counters and logs only grow: how far, as this answer says; -1: it says nothing. */
+static int64_t amount_of(const struct verify *verify, const struct verify_op *op)
+{
+    int64_t number = 0;
+    enum verify_class class = verify->history.keys[op->key].class;
+    if (class == VERIFY_REGISTER) {
+        return -1;
+    }
+    if (op->kind != LIN_GET) {
+        return op->number;
+    }
+    struct slice text = slice_make(verify->history.texts.data + op->text, op->text_size);
+    return op->answer != LIN_TEXT                                  ? 0
+           : class == VERIFY_COUNTER && text_to_i64(text, &number) ? number
+                                                                   : (int64_t)text.size;
+}
+
+/* A connection never sees less than it has seen, at any level. */
+static void seen_note(struct verify_client *client, const struct verify_op *op)
+{
+    struct verify *verify = client->verify;
+    struct verify_seen *seen = &client->seen[client->slot];
+    unsigned long connection = minidb_connections(client->db);
+    int64_t amount = amount_of(verify, op);
+    if (amount < 0 || verify->phase != VERIFY_LOADING) {
+        return;
+    }
+    if (seen->key != op->key || seen->connection != connection) {
+        *seen = (struct verify_seen){ op->key, connection, amount };
+    } else if (amount >= seen->amount) {
+        seen->amount = amount;
+    } else if (op->kind == LIN_GET && op->level == MINIDB_ANY) {
+        verify->verdict.went_back++;
+    }
+}
+
+static void answer_note(struct verify_history *history, uint32_t at,
+                        const struct minidb_reply *reply)
+{
+    struct verify_op *op = &history->ops[at];
+    if (reply->type == MINIDB_ARRAY && reply->size > 0) { /* of a transaction */
+        reply = &reply->items[reply->size - 1];
+    }
+    op->number = reply->integer;
+    op->answer = reply->type == MINIDB_INTEGER ? LIN_NUMBER
+                 : reply->type == MINIDB_TEXT  ? LIN_TEXT
+                 : reply->type == MINIDB_NULL  ? LIN_NIL
+                                               : LIN_OK;
+    if (reply->type == MINIDB_TEXT) {
+        verify_op_show(history, at, reply->text, reply->size);
+    }
+}
+
+/* In the end what has failed is tried again: one outage must not spoil the proof. */
+static void op_end(struct verify_client *client, enum minidb_outcome outcome)
+{
+    const struct verify *verify = client->verify;
+    bool is_repeated = outcome != MINIDB_DONE && verify->phase != VERIFY_LOADING &&
+                       client->failures + 1 < SWEEP_TRIES &&
+                       verify_now_us(verify) < verify->end_us + SWEEP_PATIENCE_US;
+    client->failures = is_repeated ? client->failures + 1 : 0;
+    client->op = VERIFY_NONE;
+}
+
+static void answered(void *context, enum minidb_outcome outcome, const struct minidb_reply *reply)
+{
+    struct verify_client *client = context;
+    struct verify *verify = client->verify;
+    struct verify_op *op = &verify->history.ops[client->op];
+    bool is_read = op->kind == LIN_GET || op->kind == LIN_EXISTS;
+    op->returned_us = verify_now_us(verify);
+    if (outcome == MINIDB_DONE) {
+        answer_note(&verify->history, client->op, reply);
+        seen_note(client, op);
+    } else {
+        (void)snprintf(verify->refusal, sizeof(verify->refusal), "%.120s", reply->text);
+        op->kind = outcome == MINIDB_UNKNOWN && !is_read ? op->kind : LIN_KINDS;
+        op->returned_us = op->kind == LIN_KINDS ? op->returned_us : LIN_NEVER;
+    }
+    op_end(client, outcome);
+}
+
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+static enum minidb_level choose_level(struct verify *verify)
+{
+    for (;;) {
+        uint64_t level = 1 + prng_below(&verify->prng, VERIFY_LEVELS - 1);
+        if (verify->options.levels[level]) {
+            return (enum minidb_level)level;
+        }
+    }
+}
+
+static enum lin_kind choose_write(struct verify *verify, enum verify_class class)
+{
+    static const enum lin_kind kinds[] = { LIN_SET, LIN_SET,   LIN_SET,   LIN_GETSET,
+                                           LIN_DEL, LIN_SETNX, LIN_SETNX, LIN_GETSET };
+    return class == VERIFY_COUNTER ? LIN_INCR
+           : class == VERIFY_LOG   ? LIN_APPEND
+                                   : kinds[prng_below(&verify->prng, ARRAY_COUNT(kinds))];
+}
+
+static void write_send(struct verify_client *client, enum lin_kind kind, const char *name,
+                       const char *value)
+{
+    static const struct {
+        const char *name;
+        size_t words; /* of: name key value NX */
+    } commands[] = {
+        [LIN_SET] = { "SET", 3 },       [LIN_SETNX] = { "SET", 4 },     [LIN_DEL] = { "DEL", 2 },
+        [LIN_GETSET] = { "GETSET", 3 }, [LIN_APPEND] = { "APPEND", 3 }, [LIN_INCR] = { "INCR", 2 },
+    };
+    struct verify *verify = client->verify;
+    size_t size = strlen(value);
+    if (kind == LIN_APPEND && !verify->is_redis && prng_chance(&verify->prng, 1, TRANSACTIONS)) {
+        minidb_send(client->db, answered, client, "EXEC 3 APPEND %s v 3 APPEND %s %b 3 APPEND %s ;",
+                    name, name, value + 1, size - 2, name);
+        return;
+    }
+    const char *command = commands[kind].name;
+    ASSERT(command != NULL);
+    struct minidb_text words[] = {
+        { command, strlen(command) }, { name, strlen(name) }, { value, size }, { "NX", 2 }
+    };
+    bool is_plain = (client - verify->clients) % PLAIN_CLIENTS == PLAIN_CLIENTS - 1;
+    struct minidb_request request = {
+        .words = words,
+        .count = commands[kind].words,
+        .way = is_plain ? MINIDB_ASK : MINIDB_RUN,
+        .done = answered,
+        .context = client,
+    };
+    minidb_send_request(client->db, &request);
+}
+
+static void ask(struct verify_client *client, uint32_t key, enum lin_kind kind,
+                enum minidb_level level)
+{
+    struct verify *verify = client->verify;
+    struct verify_op op = { .invoked_us = verify_now_us(verify),
+                            .returned_us = LIN_NEVER,
+                            .client = (uint16_t)(client - verify->clients),
+                            .kind = (uint8_t)kind,
+                            .level = (uint8_t)level };
+    char name[KEY_BYTES];
+    char value[32];
+    key_name(verify, key, name);
+    client->op = verify_op_add(&verify->history, key, &op);
+    value[verify_op_value(&verify->history, client->op, value)] = '\0';
+    if (kind == LIN_GET) {
+        minidb_send_read(client->db, verify->is_redis ? MINIDB_DEFAULT : level, answered, client,
+                         "GET %s", name);
+    } else {
+        write_send(client, kind, name, value);
+    }
+}
+
+/* Left to themselves all clients would stay with the node that was named, or flee to the same one,
+ * and nobody would hear what the others say.  At first they spread evenly. */
+static void wander(struct verify_client *client)
+{
+    struct verify *verify = client->verify;
+    uint64_t now_us = verify_now_us(verify);
+    if (verify->is_redis || now_us < client->move_us || minidb_connections(client->db) == 0) {
+        return;
+    }
+    uint32_t drawn = (uint32_t)prng_below(&verify->prng, UINT32_MAX);
+    client_move(client->db, client->move_us == 0 ? (uint32_t)(client - verify->clients) : drawn);
+    client->move_us = now_us + STAY_US + prng_below(&verify->prng, (uint64_t)STAY_US * 2);
+}
+
+/* One operation of the load.  A key that has had enough is replaced. */
+static void load_one(struct verify_client *client)
+{
+    struct verify *verify = client->verify;
+    uint32_t slot = (uint32_t)prng_below(&verify->prng, verify->options.keys);
+    const struct verify_key *key = &verify->history.keys[verify->slots[slot]];
+    if (key->count >= (key->class == VERIFY_LOG ? ENTRIES_PER_LOG : OPS_PER_KEY)) {
+        verify->slots[slot] = verify_key_add(&verify->history, slot % VERIFY_CLASSES);
+        key = &verify->history.keys[verify->slots[slot]];
+    }
+    client->slot = slot;
+    bool reads = prng_chance(&verify->prng, 1, 2);
+    enum lin_kind kind = reads ? LIN_GET : choose_write(verify, key->class);
+    enum minidb_level level = reads ? choose_level(verify) : MINIDB_DEFAULT;
+    ask(client, verify->slots[slot], kind, level);
+    uint64_t pause_us = 1000000 * verify->options.clients / verify->options.rate;
+    client->next_us =
+        verify_now_us(verify) + pause_us / 2 + prng_below(&verify->prng, pause_us + 1);
+}
+
+/* ── the end ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void deleted(void *context, enum minidb_outcome outcome, const struct minidb_reply *reply)
+{
+    (void)reply;
+    op_end(context, outcome);
+}
+
+/* Each key is read once more, behind everything, and then deleted. */
+static void sweep_one(struct verify_client *client)
+{
+    struct verify *verify = client->verify;
+    uint32_t key = client->failures > 0 ? client->swept : verify->swept++;
+    client->swept = key;
+    if (verify->phase == VERIFY_READING) {
+        ask(client, key, LIN_GET, MINIDB_STRONG);
+        verify->history.keys[key].final = client->op;
+        return;
+    }
+    char name[KEY_BYTES];
+    key_name(verify, key, name);
+    client->op = 0; /* busy */
+    minidb_send(client->db, deleted, client, "DEL %s", name);
+}
+
+uint64_t verify_load_step(struct verify *verify)
+{
+    uint64_t due_us = UINT64_MAX;
+    uint64_t now_us = verify_now_us(verify);
+    for (uint32_t i = 0; i < verify->options.clients; i++) {
+        struct verify_client *client = &verify->clients[i];
+        if (client->op != VERIFY_NONE) {
+            continue;
+        }
+        if (verify->phase != VERIFY_LOADING) {
+            if (client->failures > 0 || verify->swept < verify->history.keys_count) {
+                sweep_one(client);
+            }
+        } else if (now_us >= client->next_us) {
+            wander(client);
+            load_one(client);
+        } else {
+            due_us = client->next_us < due_us ? client->next_us : due_us;
+        }
+    }
+    return due_us;
+}
+
+bool verify_load_is_idle(const struct verify *verify)
+{
+    for (uint32_t i = 0; i < verify->options.clients; i++) {
+        if (verify->clients[i].op != VERIFY_NONE || verify->clients[i].failures > 0) {
+            return false;
+        }
+    }
+    return true;
+}

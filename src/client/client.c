@@ -1,0 +1,223 @@
+/*
+ * client.c — the public functions (minidb/minidb.h).
+ */
+#include "client/client.h"
+
+#include "base/mem.h"
+
+#include <poll.h>
+#include <sys/random.h>
+
+char *client_text_copy(const char *text)
+{
+    size_t size = text == NULL ? 0 : strlen(text) + 1;
+    return size == 0 ? NULL : memcpy(mem_alloc(size), text, size);
+}
+
+/* A name that no other client has, and the node to begin with: clients that were given the same
+ * list spread over it. */
+static void draw_name(struct minidb *db)
+{
+    static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_";
+    unsigned char random[CLIENT_NAME_BYTES + 1];
+    while (getrandom(random, sizeof(random), 0) != (ssize_t)sizeof(random)) {
+    }
+    for (size_t i = 0; i < CLIENT_NAME_BYTES; i++) {
+        db->queue.name[i] = digits[random[i] % 64];
+    }
+    db->nodes.at = random[CLIENT_NAME_BYTES] % db->nodes.count;
+}
+
+struct minidb *minidb_open(const struct minidb_options *options)
+{
+    struct client_nodes nodes = { 0 };
+    const char *given = options->nodes != NULL ? options->nodes : "127.0.0.1";
+    if (!client_nodes_give(&nodes, slice_from(given))) {
+        client_nodes_free(&nodes);
+        return NULL;
+    }
+    struct minidb *db = mem_zalloc(sizeof(*db));
+    uint32_t timeout_ms = options->timeout_ms != 0 ? options->timeout_ms : CLIENT_TIMEOUT_MS;
+    db->nodes = nodes;
+    db->user = client_text_copy(options->user);
+    db->password = client_text_copy(options->password);
+    db->database = options->database;
+    db->timeout_ms = timeout_ms < CLIENT_TIMEOUT_MS_MAX ? timeout_ms : CLIENT_TIMEOUT_MS_MAX;
+    db->patience_ms = CLIENT_PATIENCE_MS;
+    db->queue.has_numbers = true; /* until a node says otherwise */
+    client_link_init(&db->link);
+    draw_name(db);
+    return db;
+}
+
+void minidb_close(struct minidb *db)
+{
+    if (db == NULL) {
+        return;
+    }
+    struct client_endings endings = { 0 };
+    client_queue_expire(&db->queue, UINT64_MAX, &endings);
+    client_tell(db, &endings);
+    client_link_free(&db->link);
+    client_queue_free(&db->queue);
+    client_nodes_free(&db->nodes);
+    client_tree_free(&db->tree);
+    client_words_free(&db->words);
+    buffer_free(&db->greeting.wire);
+    mem_free(db->user);
+    mem_free(db->password);
+    mem_free(db);
+}
+
+const char *minidb_node(const struct minidb *db)
+{
+    return db->state == CLIENT_SERVED || db->trouble[0] == '\0' ? db->node : db->trouble;
+}
+
+unsigned long minidb_connections(const struct minidb *db)
+{
+    return db->connections;
+}
+
+size_t minidb_pending(const struct minidb *db)
+{
+    return db->queue.pending;
+}
+
+/* ── sending ─────────────────────────────────────────────────────────────────────────────────── */
+
+void minidb_send_request(struct minidb *db, const struct minidb_request *request)
+{
+    client_queue_add(&db->queue, request, client_now_ms() + db->timeout_ms);
+}
+
+static void send_format(struct minidb *db, struct minidb_request *request, const char *format,
+                        va_list arguments)
+{
+    client_format(&db->words, format, arguments);
+    request->words = db->words.list;
+    request->count = db->words.count;
+    minidb_send_request(db, request);
+}
+
+void minidb_send(struct minidb *db, minidb_done *done, void *context, const char *format, ...)
+{
+    struct minidb_request request = { .way = MINIDB_RUN, .done = done, .context = context };
+    va_list arguments;
+    va_start(arguments, format);
+    send_format(db, &request, format, arguments);
+    va_end(arguments);
+}
+
+void minidb_send_read(struct minidb *db, enum minidb_level level, minidb_done *done, void *context,
+                      const char *format, ...)
+{
+    struct minidb_request request = {
+        .way = MINIDB_READ, .level = level, .done = done, .context = context
+    };
+    va_list arguments;
+    va_start(arguments, format);
+    send_format(db, &request, format, arguments);
+    va_end(arguments);
+}
+
+/* ── waiting ─────────────────────────────────────────────────────────────────────────────────── */
+
+void minidb_wants(const struct minidb *db, struct minidb_wants *out)
+{
+    uint64_t due_ms = client_due_ms(db);
+    uint64_t now_ms = client_now_ms();
+    uint64_t left_ms = due_ms > now_ms ? due_ms - now_ms : 0;
+    bool sends = (db->state == CLIENT_GREETING && db->greeting_sent < db->greeting.wire.size) ||
+                 (db->state == CLIENT_SERVED && db->queue.ready > db->queue.sent &&
+                  !db->is_leaving && now_ms >= db->send_ms);
+    bool is_connecting = db->state == CLIENT_CONNECTING;
+    *out = (struct minidb_wants){
+        .fd = db->link.fd,
+        .events = (short)((is_connecting ? 0 : POLLIN) | (sends || is_connecting ? POLLOUT : 0)),
+        .timeout_ms = due_ms == UINT64_MAX ? -1 : (int)(left_ms < 60000 ? left_ms : 60000),
+    };
+}
+
+void minidb_step(struct minidb *db)
+{
+    client_step(db, client_now_ms());
+}
+
+static void wait_once(struct minidb *db)
+{
+    struct minidb_wants wants;
+    minidb_wants(db, &wants);
+    struct pollfd ready = { .fd = wants.fd, .events = wants.events };
+    (void)poll(&ready, 1, wants.timeout_ms);
+    minidb_step(db);
+}
+
+void minidb_wait(struct minidb *db)
+{
+    minidb_step(db);
+    while (db->queue.pending > 0) {
+        wait_once(db);
+    }
+}
+
+static void awaited_done(void *context, enum minidb_outcome outcome,
+                         const struct minidb_reply *reply)
+{
+    struct client_awaited *awaited = context;
+    *awaited = (struct client_awaited){ true, outcome, reply };
+}
+
+/* One request of a format, from end to end. */
+static enum minidb_outcome run_format(struct minidb *db, struct minidb_request *request,
+                                      const struct minidb_reply **reply, const char *format,
+                                      va_list arguments)
+{
+    struct client_awaited awaited = { 0 };
+    request->done = awaited_done;
+    request->context = &awaited;
+    db->awaited = &awaited;
+    send_format(db, request, format, arguments);
+    minidb_step(db);
+    while (!awaited.is_over) {
+        wait_once(db);
+    }
+    db->awaited = NULL;
+    if (reply != NULL) {
+        *reply = awaited.reply;
+    }
+    return awaited.outcome;
+}
+
+enum minidb_outcome minidb_run(struct minidb *db, const struct minidb_reply **reply,
+                               const char *format, ...)
+{
+    struct minidb_request request = { .way = MINIDB_RUN };
+    va_list arguments;
+    va_start(arguments, format);
+    enum minidb_outcome outcome = run_format(db, &request, reply, format, arguments);
+    va_end(arguments);
+    return outcome;
+}
+
+enum minidb_outcome minidb_read(struct minidb *db, enum minidb_level level,
+                                const struct minidb_reply **reply, const char *format, ...)
+{
+    struct minidb_request request = { .way = MINIDB_READ, .level = level };
+    va_list arguments;
+    va_start(arguments, format);
+    enum minidb_outcome outcome = run_format(db, &request, reply, format, arguments);
+    va_end(arguments);
+    return outcome;
+}
+
+enum minidb_outcome minidb_ask(struct minidb *db, const struct minidb_reply **reply,
+                               const char *format, ...)
+{
+    struct minidb_request request = { .way = MINIDB_ASK };
+    va_list arguments;
+    va_start(arguments, format);
+    enum minidb_outcome outcome = run_format(db, &request, reply, format, arguments);
+    va_end(arguments);
+    return outcome;
+}

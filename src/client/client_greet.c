@@ -1,0 +1,114 @@
+/*
+ * client_greet.c — see client_greet.h.
+ */
+#include "client/client_greet.h"
+
+#include "base/text.h"
+
+#include <stdio.h>
+
+static void say(struct client_greeting *greeting, enum client_greet_step step,
+                const struct slice *words, uint32_t count)
+{
+    greeting->steps[greeting->count++] = (uint8_t)step;
+    cli_request(&greeting->wire, words, count);
+}
+
+void client_greet_begin(struct client_greeting *greeting, const struct client_greeting_words *words)
+{
+    greeting->wire.size = 0;
+    greeting->count = greeting->answered = 0;
+    greeting->is_resp3 = greeting->has_numbers = greeting->is_hopeless = false;
+    greeting->takes_any = words->takes_any;
+    greeting->refusal[0] = '\0';
+    if (words->password != NULL) {
+        struct slice auth[3] = { slice_from("AUTH") };
+        uint32_t count = 1;
+        if (words->user != NULL) {
+            auth[count++] = slice_from(words->user);
+        }
+        auth[count++] = slice_from(words->password);
+        say(greeting, GREET_AUTH, auth, count);
+    }
+    if (!words->stays_resp2) {
+        say(greeting, GREET_HELLO, (struct slice[]){ slice_from("HELLO"), slice_from("3") }, 2);
+    }
+    if (words->database != 0) {
+        char number[TEXT_I64_BYTES_MAX];
+        struct slice text = slice_make(number, text_from_u64(words->database, number));
+        say(greeting, GREET_SELECT, (struct slice[]){ slice_from("SELECT"), text }, 2);
+    }
+    if (words->takes_any) {
+        return;
+    }
+    say(greeting, GREET_PING, (struct slice[]){ slice_from("PING") }, 1);
+    struct slice info[] = { slice_from("COMMAND"), slice_from("INFO"), slice_from("ONCE") };
+    say(greeting, GREET_ONCE, info, 3);
+    say(greeting, GREET_NODES, (struct slice[]){ slice_from("NODES") }, 1);
+    if (words->level != NULL) {
+        struct slice level[] = { slice_from("CONSISTENCY"), slice_from(words->level) };
+        say(greeting, GREET_LEVEL, level, 2);
+    }
+}
+
+static bool is_error(const struct cli_reply *reply)
+{
+    return reply->nodes[0].kind == CLI_ERROR;
+}
+
+static void refuse(struct client_greeting *greeting, struct slice why)
+{
+    int size = (int)(why.size < 150 ? why.size : 150);
+    (void)snprintf(greeting->refusal, sizeof(greeting->refusal), "%.*s", size, why.data);
+}
+
+static bool begins(struct slice text, const char *word)
+{
+    size_t size = strlen(word);
+    return text.size >= size && memcmp(text.data, word, size) == 0;
+}
+
+/* Redis says here whether it is a replica, which would refuse writes and answer old values. */
+static void take_hello(struct client_greeting *greeting, const struct cli_reply *reply)
+{
+    greeting->is_resp3 = !is_error(reply); /* else it knows no HELLO, or wants AUTH first */
+    uint32_t role = is_error(reply) || greeting->takes_any ? 0 : cli_map_find(reply, 0, "role");
+    if (role != 0 && !slice_equal_nocase(cli_text(reply, role), "master")) {
+        refuse(greeting, slice_from("this is a replica"));
+    }
+}
+
+bool client_greet_take(struct client_greeting *greeting, const struct cli_reply *reply,
+                       struct client_nodes *nodes)
+{
+    enum client_greet_step step = greeting->steps[greeting->answered++];
+    switch (step) {
+    case GREET_AUTH:
+    case GREET_SELECT:
+    case GREET_PING: /* LOADING, NOAUTH ... */
+        if (is_error(reply)) {
+            refuse(greeting, cli_text(reply, 0));
+            greeting->is_hopeless = step != GREET_PING || begins(cli_text(reply, 0), "NOAUTH");
+        }
+        break;
+    case GREET_HELLO:
+        take_hello(greeting, reply);
+        break;
+    case GREET_ONCE:
+        if (is_error(reply) && begins(cli_text(reply, 0), "RATELIMIT")) {
+            refuse(greeting, cli_text(reply, 0)); /* it knows, and does not say it now */
+        }
+        greeting->has_numbers = reply->nodes[0].kind == CLI_ARRAY && reply->count > 1 &&
+                                reply->nodes[1].kind == CLI_ARRAY;
+        break;
+    case GREET_NODES:
+        if (nodes != NULL) {
+            client_nodes_learn_all(nodes, reply);
+        }
+        break;
+    case GREET_LEVEL:
+    case GREET_STEPS:
+        break;
+    }
+    return greeting->refusal[0] == '\0' && greeting->answered < greeting->count;
+}

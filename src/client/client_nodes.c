@@ -1,0 +1,186 @@
+/*
+ * client_nodes.c — see client_nodes.h.
+ */
+#include "client/client_nodes.h"
+
+#include "base/mem.h"
+#include "base/text.h"
+
+#include <stdio.h>
+
+void client_node_name(const char *host, uint16_t port, char *out, size_t size)
+{
+    bool is_v6 = strchr(host, ':') != NULL;
+    (void)snprintf(out, size, is_v6 ? "[%s]:%u" : "%s:%u", host, (unsigned)port);
+}
+
+bool client_node_parse(struct slice text, uint16_t port, struct client_node *out)
+{
+    const char *colon = text.size > 0 ? memrchr(text.data, ':', text.size) : NULL;
+    struct slice host = text;
+    uint64_t number = port;
+    bool is_bracketed = text.size > 0 && text.data[0] == '[';
+    bool has_port = colon != NULL && (!is_bracketed || colon[-1] == ']') &&
+                    (is_bracketed || memchr(text.data, ':', text.size) == colon);
+    if (has_port) { /* a bare IPv6 address has more colons, and no port */
+        host.size = (size_t)(colon - text.data);
+        struct slice digits = slice_make(colon + 1, text.size - host.size - 1);
+        if (!text_to_u64(digits, &number) || number > UINT16_MAX) {
+            return false;
+        }
+    }
+    if (is_bracketed) {
+        if (host.size < 3 || host.data[host.size - 1] != ']') {
+            return false;
+        }
+        host = slice_make(host.data + 1, host.size - 2);
+    }
+    if (number == 0 || host.size == 0 || host.size >= CLIENT_HOST_BYTES_MAX) {
+        return false;
+    }
+    *out = (struct client_node){ .port = (uint16_t)number };
+    memcpy(out->host, host.data, host.size);
+    return true;
+}
+
+/* One that is known already stays as it is. */
+static void node_add(struct client_nodes *nodes, const struct client_node *node)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        struct client_node *known = &nodes->list[i];
+        if (known->port == node->port && strcmp(known->host, node->host) == 0) {
+            return;
+        }
+    }
+    if (nodes->list == NULL) {
+        nodes->list = mem_alloc(CLIENT_NODES_MAX * sizeof(*nodes->list));
+    }
+    if (nodes->count < CLIENT_NODES_MAX) {
+        nodes->list[nodes->count++] = *node;
+    }
+}
+
+bool client_nodes_give(struct client_nodes *nodes, struct slice text)
+{
+    size_t at = 0;
+    while (at < text.size) {
+        size_t end = at;
+        while (end < text.size && text.data[end] != ' ' && text.data[end] != ',') {
+            end++;
+        }
+        struct client_node node;
+        if (end > at) {
+            if (!client_node_parse(slice_make(text.data + at, end - at), CLIENT_PORT_DEFAULT,
+                                   &node)) {
+                return false;
+            }
+            node.is_given = true;
+            node_add(nodes, &node);
+        }
+        at = end + 1;
+    }
+    return nodes->count > 0;
+}
+
+void client_nodes_free(struct client_nodes *nodes)
+{
+    mem_free(nodes->list);
+    *nodes = (struct client_nodes){ 0 };
+}
+
+/* Those that the last list named and this one does not are forgotten; the one in use stays, as it
+ * is the one that answers. */
+static void learned_forget(struct client_nodes *nodes)
+{
+    uint32_t kept = 0;
+    uint32_t at = 0;
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        if (nodes->list[i].is_given || i == nodes->at) {
+            at = i == nodes->at ? kept : at;
+            nodes->list[kept++] = nodes->list[i];
+        }
+    }
+    nodes->count = kept;
+    nodes->at = at;
+}
+
+/* What nodes call themselves that listen on this machine, or on all addresses. */
+static bool means_here(const struct client_node *node)
+{
+    static const char *const names[] = { "localhost", "0.0.0.0", "::", "::1" };
+    bool is_here = strncmp(node->host, "127.", 4) == 0;
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        is_here |= strcmp(node->host, names[i]) == 0;
+    }
+    return is_here;
+}
+
+static bool named_parse(const struct client_nodes *nodes, struct slice address,
+                        struct client_node *out)
+{
+    return client_node_parse(address, CLIENT_PORT_DEFAULT, out) &&
+           (!means_here(out) || means_here(&nodes->list[nodes->at]));
+}
+
+bool client_nodes_believes(const struct client_nodes *nodes, struct slice address)
+{
+    struct client_node node;
+    return named_parse(nodes, address, &node);
+}
+
+void client_nodes_learn(struct client_nodes *nodes, struct slice address)
+{
+    struct client_node node;
+    if (named_parse(nodes, address, &node)) {
+        node_add(nodes, &node);
+    }
+}
+
+/* Also those that are not alive now: the list is next needed when things have changed.  They stand
+ * behind the others. */
+void client_nodes_learn_all(struct client_nodes *nodes, const struct cli_reply *reply)
+{
+    if (reply->nodes[0].kind != CLI_ARRAY || reply->nodes[0].count < 2) {
+        return; /* Redis has no such command, and a lone node knows nobody else */
+    }
+    learned_forget(nodes);
+    for (int round = 0; round < 2; round++) {
+        for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
+            uint32_t address = cli_map_find(reply, at, "address");
+            uint32_t state = cli_map_find(reply, at, "state");
+            bool is_alive = state != 0 && slice_equal_nocase(cli_text(reply, state), "alive");
+            if (address != 0 && (is_alive || round == 1)) {
+                client_nodes_learn(nodes, cli_text(reply, address));
+            }
+        }
+    }
+}
+
+struct client_node *client_nodes_next(struct client_nodes *nodes, uint64_t now_ms,
+                                      uint64_t *out_ready_ms)
+{
+    *out_ready_ms = UINT64_MAX;
+    for (uint32_t i = 1; i <= nodes->count; i++) {
+        uint32_t at = (nodes->at + i) % nodes->count;
+        struct client_node *node = &nodes->list[at];
+        if (node->ready_ms <= now_ms) {
+            nodes->at = at;
+            return node;
+        }
+        *out_ready_ms = node->ready_ms < *out_ready_ms ? node->ready_ms : *out_ready_ms;
+    }
+    return NULL;
+}
+
+void client_nodes_failed(struct client_nodes *nodes, uint64_t now_ms)
+{
+    struct client_node *node = &nodes->list[nodes->at];
+    uint32_t rest_ms = node->rest_ms == 0 ? CLIENT_REST_MS : node->rest_ms * 2;
+    node->rest_ms = rest_ms < CLIENT_REST_MS_MAX ? rest_ms : CLIENT_REST_MS_MAX;
+    node->ready_ms = now_ms + node->rest_ms;
+}
+
+void client_nodes_served(struct client_nodes *nodes)
+{
+    nodes->list[nodes->at].rest_ms = 0;
+}

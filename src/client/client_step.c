@@ -1,0 +1,442 @@
+/*
+ * client_step.c — the way of a connection, and what answers mean.
+ *
+ *   AWAY ──> CONNECTING ──> GREETING ──> SERVED ──> AWAY
+ *
+ * From anywhere a failure leads back to AWAY, and from there to the next node at once; one that
+ * failed rests for a while.  What was under way is sent again in its order.
+ */
+#include "client/client.h"
+
+#include "base/mem.h"
+
+#include <stdio.h>
+#include <time.h>
+
+enum { PAUSE_MS = 10, PAUSE_MS_MAX = 500 };
+
+/* What an answer says of the request. */
+enum meaning {
+    MEANS_RESULT,    /* it ran; an error of the command's is one, too */
+    MEANS_LATER,     /* not done; the same node may do it soon */
+    MEANS_ELSEWHERE, /* not done; another node may do it now */
+    MEANS_CROWDED,   /* not done; without a number it can be */
+    MEANS_REFUSED,   /* not done; to repeat it is of no use */
+    MEANS_DOUBT,     /* the node does not know */
+    MEANS_LOST,      /* nor will it ever */
+};
+
+static const struct {
+    const char *begin;
+    enum meaning meaning;
+} meanings[] = {
+    { "UNKNOWN this write was carried out before", MEANS_LOST }, /* its answer was too large */
+    { "UNKNOWN later numbers were used", MEANS_LOST },
+    { "UNKNOWN ", MEANS_DOUBT },
+    { "NOQUORUM consistency ALL", MEANS_REFUSED }, /* a replica is missing, whoever is asked */
+    { "NOQUORUM ", MEANS_ELSEWHERE },
+    { "CLUSTERDOWN ", MEANS_ELSEWHERE },
+    { "LOADING ", MEANS_ELSEWHERE },
+    { "READONLY ", MEANS_ELSEWHERE },
+    { "MASTERDOWN ", MEANS_ELSEWHERE },
+    { "TRYAGAIN ", MEANS_LATER },
+    { "BUSY too many clients number their writes", MEANS_CROWDED },
+    { "BUSY ", MEANS_LATER },
+    { "RATELIMIT ", MEANS_LATER },
+    { "OOM ", MEANS_REFUSED },
+    { "MISCONF ", MEANS_REFUSED },
+};
+
+static bool begins(struct slice text, const char *with)
+{
+    size_t size = strlen(with);
+    return text.size >= size && memcmp(text.data, with, size) == 0;
+}
+
+static enum meaning meaning_of(const struct cli_reply *reply)
+{
+    if (LIKELY(reply->nodes[0].kind != CLI_ERROR)) {
+        return MEANS_RESULT;
+    }
+    struct slice text = cli_text(reply, 0);
+    for (size_t i = 0; i < ARRAY_COUNT(meanings); i++) {
+        if (begins(text, meanings[i].begin)) {
+            return meanings[i].meaning;
+        }
+    }
+    return MEANS_RESULT;
+}
+
+uint64_t client_now_ms(void)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+/* ── telling ─────────────────────────────────────────────────────────────────────────────────── */
+
+void client_tell(struct minidb *db, struct client_endings *endings)
+{
+    if (endings->count > 0) {
+        char text[sizeof(db->trouble) + 64];
+        (void)snprintf(text, sizeof(text), "NOANSWER %s",
+                       db->trouble[0] != '\0' ? db->trouble : "the request took too long");
+        const struct minidb_reply *reply = client_tree_error(&db->tree, text);
+        for (uint32_t i = 0; i < endings->count; i++) {
+            const struct client_ending *ending = &endings->list[i];
+            if (ending->done != NULL) {
+                ending->done(ending->context, ending->outcome, reply);
+            }
+        }
+    }
+    mem_free(endings->list);
+    *endings = (struct client_endings){ 0 };
+}
+
+/* The one request that a call waits for is answered: it wants its reply, and nothing else. */
+static bool is_answered(const struct minidb *db)
+{
+    return db->awaited != NULL && db->awaited->is_over;
+}
+
+/* ── leaving ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* The connection is of no use any more.  `why` may be NULL: db->trouble says it. */
+static void leave(struct minidb *db, uint64_t now_ms, const char *why)
+{
+    struct client_endings endings = { 0 };
+    if (why != NULL) {
+        (void)snprintf(db->trouble, sizeof(db->trouble), "%s: %s", db->node, why);
+    }
+    client_link_close(&db->link);
+    client_nodes_failed(&db->nodes, now_ms);
+    db->state = CLIENT_AWAY;
+    db->dial_ms = 0;
+    db->is_leaving = db->has_input = false;
+    client_queue_lost(&db->queue, &endings);
+    client_tell(db, &endings);
+}
+
+void client_move(struct minidb *db, uint32_t n)
+{
+    struct client_nodes *nodes = &db->nodes;
+    uint32_t to = n % nodes->count;
+    if (db->state == CLIENT_SERVED && to != nodes->at && client_queue_is_empty(&db->queue)) {
+        leave(db, client_now_ms(), NULL);
+        nodes->at = (to + nodes->count - 1) % nodes->count; /* the one behind it is dialled */
+    }
+}
+
+/* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void trouble_note(struct minidb *db, const struct cli_reply *reply)
+{
+    struct slice text = cli_text(reply, 0);
+    int size = (int)(text.size < 160 ? text.size : 160);
+    (void)snprintf(db->trouble, sizeof(db->trouble), "%s: %.*s", db->node, size, text.data);
+}
+
+/* "... try again in 70 ms"; 0: it does not say. */
+static uint32_t pause_of(const struct cli_reply *reply)
+{
+    static const char words[] = "try again in ";
+    struct slice text = cli_text(reply, 0);
+    const char *at = memmem(text.data, text.size, words, sizeof(words) - 1);
+    uint32_t pause_ms = 0;
+    if (at != NULL) {
+        const char *end = text.data + text.size;
+        for (at += sizeof(words) - 1; at < end && *at >= '0' && *at <= '9'; at++) {
+            pause_ms = pause_ms * 10 + (uint32_t)(*at - '0');
+            if (pause_ms > CLIENT_TIMEOUT_MS_MAX) {
+                return CLIENT_TIMEOUT_MS_MAX;
+            }
+        }
+    }
+    return pause_ms;
+}
+
+/* It will be sent again, and nothing else is under way. */
+static void repeat(struct minidb *db, enum meaning meaning, uint64_t now_ms)
+{
+    if (meaning == MEANS_CROWDED && !client_queue_first(&db->queue)->is_doubtful) {
+        client_queue_again_plain(&db->queue);
+        return;
+    }
+    client_queue_again(&db->queue);
+    if (meaning == MEANS_LATER || meaning == MEANS_CROWDED) {
+        uint32_t pause_ms = db->pause_ms == 0 ? PAUSE_MS : db->pause_ms * 2;
+        uint32_t said_ms = pause_of(&db->link.parser.reply);
+        db->pause_ms = pause_ms < PAUSE_MS_MAX ? pause_ms : PAUSE_MS_MAX;
+        db->send_ms = now_ms + (said_ms > 0 ? said_ms : db->pause_ms);
+    } else {
+        db->is_leaving = true;
+    }
+}
+
+/* Behind a doubt an error is certain only when it is the command's own: then it is what the first
+ * sending got, too.  Whatever else a node says is about this sending. */
+static enum minidb_outcome outcome_of(const struct cli_reply *reply, enum meaning meaning,
+                                      bool is_doubtful)
+{
+    if (reply->nodes[0].kind != CLI_ERROR) {
+        return MINIDB_DONE;
+    }
+    struct slice text = cli_text(reply, 0);
+    bool is_own = meaning == MEANS_RESULT && (begins(text, "ERR ") || begins(text, "WRONGTYPE "));
+    return is_doubtful && !is_own ? MINIDB_UNKNOWN : MINIDB_NOT_DONE;
+}
+
+static void answer_take(struct minidb *db, uint64_t now_ms)
+{
+    struct cli_reply *reply = &db->link.parser.reply;
+    struct client_waiting *first = client_queue_first(&db->queue);
+    enum meaning meaning = meaning_of(reply);
+    if (UNLIKELY(first->is_over)) {
+        client_queue_pop(&db->queue);
+        return;
+    }
+    if (UNLIKELY(meaning != MEANS_RESULT)) {
+        bool is_read = first->kind == CLIENT_READ;
+        first->is_doubtful |= (meaning == MEANS_DOUBT || meaning == MEANS_LOST) && !is_read;
+        bool may_repeat = first->is_doubtful
+                              ? first->kind == CLIENT_NUMBERED && meaning != MEANS_LOST
+                              : meaning != MEANS_REFUSED;
+        db->is_leaving |= meaning == MEANS_ELSEWHERE;
+        trouble_note(db, reply);
+        if (may_repeat && client_queue_is_single(&db->queue)) {
+            repeat(db, meaning, now_ms);
+            return;
+        }
+    } else {
+        db->pause_ms = 0;
+        db->trouble[0] = '\0';
+        db->patience_ms = CLIENT_PATIENCE_MS;
+    }
+    struct client_waiting answered = *first;
+    client_queue_pop(&db->queue);
+    if (answered.done != NULL) {
+        answered.done(answered.context, outcome_of(reply, meaning, answered.is_doubtful),
+                      client_tree_make(&db->tree, reply));
+    }
+}
+
+/* The greeting has ended, one way or the other. */
+static void greeted(struct minidb *db, uint64_t now_ms)
+{
+    struct client_endings endings = { 0 };
+    if (db->greeting.refusal[0] != '\0') {
+        leave(db, now_ms, db->greeting.refusal);
+        if (db->greeting.is_hopeless) {
+            client_queue_expire(&db->queue, UINT64_MAX, &endings);
+            client_tell(db, &endings);
+        }
+        return;
+    }
+    client_nodes_served(&db->nodes);
+    db->state = CLIENT_SERVED;
+    db->connections++;
+    client_queue_set_numbers(&db->queue, db->greeting.has_numbers, &endings);
+    client_tell(db, &endings);
+}
+
+/* The next reply is one to a request.  False: the connection has been left. */
+static bool served(struct minidb *db, uint64_t now_ms)
+{
+    const struct client_queue *queue = &db->queue;
+    if (!client_queue_is_waiting(queue)) {
+        leave(db, now_ms, "an answer to nothing");
+        return false;
+    }
+    /* Who answers before it has heard all is not going to listen to the rest. */
+    bool is_early = queue->sent < queue->front + client_queue_first(queue)->size;
+    answer_take(db, now_ms);
+    if (is_early) {
+        leave(db, now_ms, NULL);
+    }
+    return !is_early;
+}
+
+/* Takes what has come.  False: the connection has been left. */
+static bool replies_take(struct minidb *db, uint64_t now_ms)
+{
+    while (!is_answered(db)) {
+        enum cli_parse parsed = client_link_next(&db->link);
+        if (parsed == CLI_PARSE_MORE) {
+            db->has_input = false;
+            return true;
+        }
+        if (parsed == CLI_PARSE_BAD) {
+            leave(db, now_ms, db->link.error);
+            return false;
+        }
+        if (db->state == CLIENT_SERVED) {
+            if (!served(db, now_ms)) {
+                return false;
+            }
+        } else if (!client_greet_take(&db->greeting, &db->link.parser.reply,
+                                      db->is_pinned ? NULL : &db->nodes)) {
+            greeted(db, now_ms);
+            if (db->state == CLIENT_AWAY) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* ── the way ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void dial(struct minidb *db, uint64_t now_ms)
+{
+    while (db->state == CLIENT_AWAY) {
+        const struct client_node *node = client_nodes_next(&db->nodes, now_ms, &db->dial_ms);
+        if (node == NULL) {
+            return;
+        }
+        client_node_name(node->host, node->port, db->node, sizeof(db->node));
+        if (client_link_open(&db->link, node->host, node->port)) {
+            db->state = CLIENT_CONNECTING;
+            db->heard_ms = now_ms;
+        } else {
+            leave(db, now_ms, db->link.error);
+        }
+    }
+}
+
+static void greet(struct minidb *db, uint64_t now_ms)
+{
+    const char *level = client_queue_level(&db->queue);
+    struct client_greeting_words words = {
+        .user = db->user, .password = db->password, .database = db->database, .level = level
+    };
+    client_greet_begin(&db->greeting, &words);
+    db->greeting_sent = 0;
+    db->heard_ms = now_ms;
+    db->state = CLIENT_GREETING;
+}
+
+/* Sends from a buffer what the socket takes.  False: the connection has been left. */
+static bool send_some(struct minidb *db, const struct buffer *from, size_t *at, size_t end,
+                      uint64_t now_ms)
+{
+    while (*at < end) {
+        int64_t sent = client_link_send(&db->link, slice_make(from->data + *at, end - *at));
+        if (sent < 0) {
+            leave(db, now_ms, db->link.error);
+            return false;
+        }
+        if (sent == 0) {
+            break;
+        }
+        *at += (size_t)sent;
+        db->heard_ms = now_ms;
+    }
+    return true;
+}
+
+static bool receive_all(struct minidb *db, uint64_t now_ms)
+{
+    if (db->has_input && !replies_take(db, now_ms)) {
+        return false;
+    }
+    while (!is_answered(db)) {
+        int64_t size = client_link_receive(&db->link);
+        if (size < 0) {
+            leave(db, now_ms, db->link.error);
+            return false;
+        }
+        if (size == 0) {
+            return true;
+        }
+        db->heard_ms = now_ms;
+        db->has_input = true;
+        if (!replies_take(db, now_ms)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* When a node that says nothing is left.  Only what may be sent again is taken away from it. */
+static uint64_t patience_end_ms(const struct minidb *db)
+{
+    const struct client_queue *queue = &db->queue;
+    bool is_served = db->state == CLIENT_SERVED;
+    if (db->state == CLIENT_AWAY || (is_served && !client_queue_is_waiting(queue))) {
+        return UINT64_MAX;
+    }
+    const struct client_waiting *first = is_served ? client_queue_first(queue) : NULL;
+    bool must_stay = first != NULL && first->kind == CLIENT_SINGLE && !first->is_over;
+    return must_stay ? UINT64_MAX : db->heard_ms + db->patience_ms;
+}
+
+/* Over a connection that stands. */
+static void serve(struct minidb *db, uint64_t now_ms)
+{
+    if (!receive_all(db, now_ms) || is_answered(db)) {
+        return;
+    }
+    if (db->state == CLIENT_GREETING) {
+        size_t end = db->greeting.wire.size;
+        (void)send_some(db, &db->greeting.wire, &db->greeting_sent, end, now_ms);
+        return;
+    }
+    if (db->is_leaving) {
+        if (!client_queue_is_waiting(&db->queue)) {
+            leave(db, now_ms, NULL);
+        }
+        return;
+    }
+    if (now_ms >= db->send_ms) {
+        struct client_queue *queue = &db->queue;
+        (void)send_some(db, &queue->wire, &queue->sent, queue->ready, now_ms);
+    }
+}
+
+void client_step(struct minidb *db, uint64_t now_ms)
+{
+    struct client_endings endings = { 0 };
+    client_queue_expire(&db->queue, now_ms, &endings);
+    client_tell(db, &endings);
+    if (db->state == CLIENT_CONNECTING) {
+        enum client_link_state link = client_link_connected(&db->link);
+        if (link == CLIENT_LINK_UP) {
+            greet(db, now_ms);
+        } else if (link == CLIENT_LINK_FAILED) {
+            leave(db, now_ms, db->link.error);
+        }
+    }
+    if (db->state == CLIENT_GREETING || db->state == CLIENT_SERVED) {
+        serve(db, now_ms);
+    }
+    if (is_answered(db)) {
+        return;
+    }
+    if (now_ms >= patience_end_ms(db)) {
+        leave(db, now_ms, "no answer");
+        db->patience_ms *= 2;
+    }
+    if (db->state == CLIENT_AWAY && db->queue.pending > 0) {
+        dial(db, now_ms);
+    }
+}
+
+static uint64_t earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+uint64_t client_due_ms(const struct minidb *db)
+{
+    uint64_t due_ms = client_queue_deadline_ms(&db->queue);
+    if (db->has_input) {
+        return 0;
+    }
+    if (db->state == CLIENT_AWAY) {
+        return db->queue.pending == 0 ? due_ms : earlier(due_ms, db->dial_ms);
+    }
+    bool sends = db->state == CLIENT_SERVED && db->queue.ready > db->queue.sent;
+    due_ms = sends && db->send_ms > db->heard_ms ? earlier(due_ms, db->send_ms) : due_ms;
+    return earlier(due_ms, patience_end_ms(db));
+}

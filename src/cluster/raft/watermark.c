@@ -1,0 +1,62 @@
+/*
+ * watermark.c — see watermark.h.
+ */
+#include "cluster/raft/watermark.h"
+
+#include "base/mutant.h"
+
+/* Learners receive the log and decide nothing. */
+static bool counts(const struct raft_member *member)
+{
+    return raft_member_votes(member) || MUTANT(MUT_WATERMARK_LEARNER);
+}
+
+enum raft_tally raft_read_tally(const struct raft_config *config,
+                                const enum raft_vote votes[RAFT_PEERS_MAX])
+{
+    struct raft_config asked;
+    raft_config_copy(&asked, config);
+    for (uint32_t i = 0; i < asked.members_count; i++) {
+        if (MUTANT(MUT_WATERMARK_LEARNER) && asked.members[i].roles == RAFT_LEARNER) {
+            asked.members[i].roles = RAFT_VOTER;
+        }
+        if (MUTANT(MUT_WATERMARK_ONE_HALF)) {
+            asked.members[i].roles &= (uint8_t)~RAFT_OUTGOING;
+        }
+    }
+    return quorum_tally(&asked, votes);
+}
+
+bool raft_log_leads(const struct raft_config *config,
+                    const struct raft_log_end ends[RAFT_PEERS_MAX], const struct raft_log_end *log)
+{
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        if (ends[i].is_said && !raft_log_is_behind(&ends[i], log)) {
+            return false;
+        }
+    }
+    return !MUTANT(MUT_WATERMARK_OLD_CONFIG);
+}
+
+bool raft_watermark(const struct raft_config *config,
+                    const struct raft_log_end ends[RAFT_PEERS_MAX], struct raft_log_end *out)
+{
+    enum raft_vote votes[RAFT_PEERS_MAX] = { RAFT_VOTE_MISSING };
+    *out = (struct raft_log_end){ 0 };
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        if (!ends[i].is_said || !counts(&config->members[i])) {
+            continue;
+        }
+        votes[i] = RAFT_VOTE_GRANTED;
+        uint64_t commit = ends[i].commit > out->commit ? ends[i].commit : out->commit;
+        if (raft_log_is_behind(out, &ends[i])) {
+            *out = ends[i];
+        }
+        out->is_said = true;
+        out->commit = commit;
+    }
+    if (MUTANT(MUT_WATERMARK_COMMIT)) {
+        out->index = out->commit;
+    }
+    return out->is_said && raft_read_tally(config, votes) == RAFT_TALLY_WON;
+}

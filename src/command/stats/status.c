@@ -1,0 +1,196 @@
+/*
+ * status.c — see status.h.
+ *
+ *   node, version, trouble, time_ms, uptime_seconds
+ *   nodes      [{id, address, zone, state, membership, version, leads_cluster, weight, led, held,
+ *              uptime_seconds, self}]
+ *   partitions [[leader or -1, state, last index, node, applied index or -1, node, ...]]: short, as
+ *              there may be thousands
+ *   moves      [{partition or -1, from: [node], to: [node], phase, bytes, bytes_left}]; the first
+ *              ones: moving_partitions says how many are on their way, waiting_partitions who waits
+ *   families   [{name, calls, nanoseconds, buckets: [calls that took up to 2^i ns]}]
+ *   slow       [{command, microseconds, time}], newest first
+ *   and figures of their own
+ */
+#include "command/stats/status.h"
+
+#include "command/admin/admin.h"
+#include "command/stats/families.h"
+
+enum { MOVES_SHOWN = 64, SLOW_SHOWN = 16 };
+
+static void nodes_write(struct reply *reply, struct host *host)
+{
+    uint32_t count = host->member_count(host);
+    reply_text(reply, "nodes");
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        struct host_member member = { .is_self = false };
+        host->member(host, i, &member);
+        reply_map(reply, 12);
+        reply_field_text(reply, "id", member.id);
+        reply_field_text(reply, "address", member.address);
+        reply_field_text(reply, "zone", member.zone);
+        reply_field_text(reply, "state", member.state);
+        reply_field_text(reply, "membership", member.membership);
+        reply_field_text(reply, "version", member.version);
+        reply_field_boolean(reply, "leads_cluster", strcmp(member.role, "leader") == 0);
+        reply_field_integer(reply, "weight", member.weight);
+        reply_field_integer(reply, "led", member.partitions_led);
+        reply_field_integer(reply, "held", member.partitions_held);
+        reply_field_integer(reply, "uptime_seconds", member.uptime_s);
+        reply_field_boolean(reply, "self", member.is_self);
+    }
+}
+
+static void partitions_write(struct reply *reply, struct host *host)
+{
+    reply_text(reply, "partitions");
+    reply_array(reply, host->keyspace->count);
+    for (uint32_t i = 0; i < host->keyspace->count; i++) {
+        struct host_partition partition = { .leader = -1 };
+        host->partition(host, i, &partition);
+        reply_array(reply, 3 + 2 * partition.replica_count);
+        reply_integer(reply, partition.leader);
+        reply_text(reply, partition.state);
+        reply_integer(reply, (int64_t)partition.last_index);
+        for (uint32_t r = 0; r < partition.replica_count; r++) {
+            bool is_known = !partition.replicas[r].is_unknown;
+            reply_integer(reply, partition.replicas[r].member);
+            reply_integer(reply, is_known ? (int64_t)partition.replicas[r].applied_index : -1);
+        }
+    }
+}
+
+static void positions_write(struct reply *reply, const char *name, const uint32_t *members,
+                            uint32_t count)
+{
+    reply_text(reply, name);
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        reply_integer(reply, members[i]);
+    }
+}
+
+static void moves_write(struct reply *reply, struct host *host)
+{
+    struct host_move moves[MOVES_SHOWN];
+    uint32_t count = 0;
+    uint32_t at = 0;
+    while (count < MOVES_SHOWN && host->move_next(host, &at, &moves[count])) {
+        count++;
+    }
+    reply_text(reply, "moves");
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct host_move *move = &moves[i];
+        reply_map(reply, 6);
+        reply_text(reply, "partition");
+        reply_integer(reply, move->partition == HOST_META ? -1 : (int64_t)move->partition);
+        positions_write(reply, "from", move->from, move->from_count);
+        positions_write(reply, "to", move->to, move->to_count);
+        reply_field_text(reply, "phase", move->phase);
+        reply_field_integer(reply, "bytes", move->bytes);
+        reply_field_integer(reply, "bytes_left", move->bytes_left);
+    }
+}
+
+static void families_write(struct reply *reply, const struct command_stats *all)
+{
+    struct family families[FAMILIES_MAX];
+    uint32_t count = families_sum(all, families);
+    reply_text(reply, "families");
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        reply_map(reply, 4);
+        reply_field_text(reply, "name", families[i].name);
+        reply_field_integer(reply, "calls", families[i].sum.calls);
+        reply_field_integer(reply, "nanoseconds", families[i].sum.nanoseconds);
+        reply_text(reply, "buckets");
+        reply_array(reply, STATS_BUCKETS);
+        for (uint32_t b = 0; b < STATS_BUCKETS; b++) {
+            reply_integer(reply, (int64_t)families[i].sum.histogram[b]);
+        }
+    }
+}
+
+/* The name as the table has it: what else was typed is nobody's business here. */
+static void slow_write(struct reply *reply, const struct slowlog *log)
+{
+    uint32_t count = log->count < SLOW_SHOWN ? log->count : SLOW_SHOWN;
+    reply_text(reply, "slow");
+    reply_array(reply, count);
+    for (uint32_t age = 0; age < count; age++) {
+        const struct slowlog_entry *entry = slowlog_at(log, age);
+        const struct command *command = command_resolve(entry->args->argc, entry->args->argv);
+        reply_map(reply, 3);
+        reply_field_text(reply, "command", command != NULL ? command->full_name : "");
+        reply_field_integer(reply, "microseconds", entry->usec);
+        reply_field_integer(reply, "time", entry->time_s);
+    }
+}
+
+static void figures_write(struct reply *reply, struct host *host, const struct host_facts *facts)
+{
+    struct host_moves moves = { 0 };
+    struct kv_stats keys = keyspace_stats(host->keyspace);
+    const struct server_stats *server = server_stats(host->server);
+    host->moves(host, &moves);
+    const struct {
+        const char *name;
+        uint64_t value;
+    } figures[] = {
+        { "commands_processed", facts->commands_processed },
+        { "bytes_in", server->bytes_in },
+        { "bytes_out", server->bytes_out },
+        { "clients", server->clients },
+        { "errors", host->error_stats->total },
+        { "hits", facts->hits },
+        { "misses", facts->misses },
+        { "keys", keys.keys },
+        { "dataset_bytes", keys.memory_bytes },
+        { "memory_used", facts->memory_used },
+        { "memory_resident", facts->memory_resident },
+        { "memory_limit", facts->memory_limit },
+        { "memory_of_machine", facts->system_memory },
+        { "log_pending_bytes", facts->aof_pending_bytes },
+        { "log_disk_bytes", facts->aof_disk_bytes },
+        { "log_sync_microseconds", facts->aof_sync_last_us },
+        { "disk_full", facts->disk_full },
+        { "disk_stalled", facts->disk_stalled },
+        { "faults", facts->faults },
+        { "snapshot_running", facts->snapshot_running },
+        { "snapshot_ok", facts->snapshot_last_ok },
+        { "snapshot_time", facts->snapshot_last_ms / 1000 },
+        { "moving_partitions", moves.running },
+        { "waiting_partitions", moves.waiting },
+        { "moving_bytes_left", moves.bytes_left },
+        { "moving_bytes_per_second", moves.bytes_per_second },
+    };
+    reply_text(reply, "figures");
+    reply_map(reply, ARRAY_COUNT(figures));
+    for (uint32_t i = 0; i < ARRAY_COUNT(figures); i++) {
+        reply_field_integer(reply, figures[i].name, figures[i].value);
+    }
+}
+
+void status_write(struct host *host, const char *trouble, struct buffer *out)
+{
+    struct host_facts facts;
+    struct reply reply;
+    host->facts(host, &facts);
+    reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
+    reply_map(&reply, 11);
+    reply_field_text(&reply, "node", facts.node_id);
+    reply_field_text(&reply, "version", facts.version);
+    reply_field_text(&reply, "trouble", trouble);
+    reply_field_integer(&reply, "time_ms", facts.now_ms);
+    reply_field_integer(&reply, "uptime_seconds", (facts.now_ms - facts.started_ms) / 1000);
+    nodes_write(&reply, host);
+    partitions_write(&reply, host);
+    moves_write(&reply, host);
+    families_write(&reply, host->command_stats);
+    slow_write(&reply, host->slowlog);
+    figures_write(&reply, host, &facts);
+    reply_end(&reply);
+}

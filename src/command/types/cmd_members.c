@@ -1,0 +1,369 @@
+/*
+ * cmd_members.c — sets: members under one key (SET the command is in cmd_set.c).
+ *
+ *   SADD SREM SPOP SMOVE SISMEMBER SMISMEMBER SMEMBERS SCARD
+ *   SINTER SINTERSTORE SINTERCARD SUNION SUNIONSTORE SDIFF SDIFFSTORE
+ *
+ * Read next: storage/collections/items.h, cmd_items.c (SSCAN, SRANDMEMBER).
+ */
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "command/args.h"
+#include "command/command_table.h"
+#include "command/types/items_range.h"
+#include "command/types/items_reply.h"
+#include "command/types/ranks.h"
+#include "command/types/slices.h"
+
+static const struct slice no_value = { "", 0 };
+
+/* ── one set ─────────────────────────────────────────────────────────────────────────────────── */
+
+void sadd_command(struct command_ctx *ctx)
+{
+    struct items set;
+    if (!db_items_edit(ctx, ctx->argv[1], KV_SET, &set)) {
+        return;
+    }
+    int64_t added = 0;
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        added += items_set(&set, ctx->argv[i], no_value);
+    }
+    db_items_end(ctx, ctx->argv[1], &set);
+    reply_integer(ctx->reply, added);
+}
+
+void srem_command(struct command_ctx *ctx)
+{
+    struct items set;
+    if (!db_items_edit(ctx, ctx->argv[1], KV_SET, &set)) {
+        return;
+    }
+    int64_t removed = 0;
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        removed += items_remove(&set, ctx->argv[i]);
+    }
+    db_items_end(ctx, ctx->argv[1], &set);
+    reply_integer(ctx->reply, removed);
+}
+
+static bool is_member(const struct items *set, struct slice member)
+{
+    struct item item;
+    return items_find(set, member, &item);
+}
+
+void sismember_command(struct command_ctx *ctx)
+{
+    struct items set;
+    if (db_items(ctx, ctx->argv[1], KV_SET, &set)) {
+        reply_integer(ctx->reply, is_member(&set, ctx->argv[2]));
+    }
+}
+
+void smismember_command(struct command_ctx *ctx)
+{
+    struct items set;
+    if (!db_items(ctx, ctx->argv[1], KV_SET, &set)) {
+        return;
+    }
+    reply_array(ctx->reply, ctx->argc - 2);
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        reply_integer(ctx->reply, is_member(&set, ctx->argv[i]));
+    }
+}
+
+void scard_command(struct command_ctx *ctx)
+{
+    struct items set;
+    if (db_items(ctx, ctx->argv[1], KV_SET, &set)) {
+        reply_integer(ctx->reply, (int64_t)items_count(&set));
+    }
+}
+
+void smove_command(struct command_ctx *ctx)
+{
+    struct slice from = ctx->argv[1];
+    struct slice to = ctx->argv[2];
+    struct slice member = ctx->argv[3];
+    struct items set;
+    if (!db_items(ctx, from, KV_SET, &set)) {
+        return;
+    }
+    bool is_there = is_member(&set, member);
+    if (items_count(&set) > 0 && !db_items(ctx, to, KV_SET, &set)) {
+        return;
+    }
+    if (is_there && !slice_equal(from, to)) {
+        bool is_set = db_items_edit(ctx, from, KV_SET, &set);
+        ASSERT(is_set);
+        (void)items_remove(&set, member);
+        db_items_end(ctx, from, &set);
+        is_set = db_items_edit(ctx, to, KV_SET, &set);
+        ASSERT(is_set);
+        (void)items_set(&set, member, no_value);
+        db_items_end(ctx, to, &set);
+    }
+    reply_integer(ctx->reply, is_there);
+}
+
+/* ── SPOP ────────────────────────────────────────────────────────────────────────────────────── */
+
+static bool spop_count(struct command_ctx *ctx, int64_t *out)
+{
+    if (ctx->argc > 3) {
+        (void)args_syntax_error(ctx);
+        return false;
+    }
+    if (text_to_i64(ctx->argv[2], out) && *out >= 0) {
+        return true;
+    }
+    reply_error(ctx->reply, "ERR value is out of range, must be positive");
+    return false;
+}
+
+int spop_prepare(struct command_ctx *ctx)
+{
+    int64_t count = 0;
+    return ctx->argc == 2 || spop_count(ctx, &count) ? 0 : 1;
+}
+
+/* The entry's seed chooses: every replica removes the same. */
+void spop_command(struct command_ctx *ctx)
+{
+    bool is_many = ctx->argc > 2;
+    int64_t count = 1;
+    struct items set;
+    if ((is_many && !spop_count(ctx, &count)) || !db_items_edit(ctx, ctx->argv[1], KV_SET, &set)) {
+        return;
+    }
+    uint64_t total = items_count(&set);
+    struct prng prng;
+    struct ranks chosen = { 0 };
+    prng_init(&prng, ctx->seed);
+    ranks_choose(&chosen, &prng, total, (uint64_t)count < total ? (uint64_t)count : total);
+    if (items_reply_fits_ranks(ctx, &set, &chosen)) {
+        if (is_many) {
+            reply_set(ctx->reply, (uint32_t)chosen.count);
+        } else if (chosen.count == 0) {
+            reply_null(ctx->reply);
+        }
+        for (uint64_t i = 0; i < chosen.count; i++) {
+            reply_bulk(ctx->reply, items_get(&set, chosen.at[i]).member);
+        }
+        ranks_remove(&chosen, &set);
+    }
+    ranks_free(&chosen);
+    db_items_end(ctx, ctx->argv[1], &set);
+}
+
+/* ── several sets ────────────────────────────────────────────────────────────────────────────── */
+
+enum operation { INTER, UNION, DIFF };
+
+/* The sets to combine.  One that is named twice counts once, but for the first: SDIFF k k. */
+static struct slices sources_of(const struct command_ctx *ctx, const struct slice *keys,
+                                uint32_t count)
+{
+    struct slices sources = { mem_alloc(count * sizeof(*keys)), count };
+    memcpy(sources.at, keys, count * sizeof(*keys));
+    struct slices others = { sources.at + 1, count - 1 };
+    if (count > 2) {
+        slices_once_each(&others, ctx->seed);
+        sources.count = others.count + 1;
+    }
+    return sources;
+}
+
+/* Looks at all sets first: each has to be one, or missing.  Says how many members there can be, and
+ * moves the smallest to the front, from where an intersection begins. */
+static bool sources_measure(struct command_ctx *ctx, enum operation operation,
+                            struct slices *sources, uint64_t *out_members)
+{
+    for (uint64_t i = 0; i < sources->count; i++) {
+        struct items set;
+        if (!db_items(ctx, sources->at[i], KV_SET, &set)) {
+            return false;
+        }
+        uint64_t size = items_count(&set);
+        if (i == 0) {
+            *out_members = size;
+        } else if (operation == UNION) {
+            *out_members += size;
+        } else if (operation == INTER && size < *out_members) {
+            *out_members = size;
+            struct slice smallest = sources->at[i];
+            sources->at[i] = sources->at[0];
+            sources->at[0] = smallest;
+        }
+    }
+    return true;
+}
+
+static void add_all(struct slices *members, const struct items *set)
+{
+    struct items_walk walk;
+    struct item item;
+    items_walk_begin(&walk, set, 0);
+    while (items_next(&walk, &item)) {
+        members->at[members->count++] = item.member;
+    }
+}
+
+/* Keeps those that the set has, or those that it has not. */
+static void keep_if(struct slices *members, const struct items *set, bool has)
+{
+    uint64_t kept = 0;
+    for (uint64_t i = 0; i < members->count; i++) {
+        if (is_member(set, members->at[i]) == has) {
+            members->at[kept++] = members->at[i];
+        }
+    }
+    members->count = kept;
+}
+
+/* What the sets have in common, what they have together, or what only the first has; false when
+ * WRONGTYPE was answered.  out->at is the caller's to free. */
+static bool combine(struct command_ctx *ctx, enum operation operation, const struct slice *keys,
+                    uint32_t count, struct slices *out)
+{
+    struct slices sources = sources_of(ctx, keys, count);
+    uint64_t room = 0;
+    bool are_sets = sources_measure(ctx, operation, &sources, &room);
+    if (are_sets) {
+        *out = (struct slices){ mem_alloc((room + 1) * sizeof(out->at[0])), 0 };
+    }
+    ctx->stats = NULL; /* each was counted */
+    for (uint64_t i = 0; are_sets && i < sources.count; i++) {
+        struct items set;
+        bool is_set = db_items(ctx, sources.at[i], KV_SET, &set);
+        ASSERT(is_set);
+        if (i == 0 || operation == UNION) {
+            add_all(out, &set);
+        } else {
+            keep_if(out, &set, operation == INTER);
+        }
+    }
+    if (are_sets && operation == UNION && sources.count > 1) {
+        slices_once_each(out, ctx->seed);
+    }
+    mem_free(sources.at);
+    return are_sets;
+}
+
+static void reply_combined(struct command_ctx *ctx, enum operation operation)
+{
+    struct slices members;
+    if (!combine(ctx, operation, ctx->argv + 1, ctx->argc - 1, &members)) {
+        return;
+    }
+    uint64_t bytes = 0;
+    for (uint64_t i = 0; i < members.count; i++) {
+        bytes += members.at[i].size;
+    }
+    if (items_reply_fits(ctx, members.count, bytes)) {
+        reply_set(ctx->reply, (uint32_t)members.count);
+        for (uint64_t i = 0; i < members.count; i++) {
+            reply_bulk(ctx->reply, members.at[i]);
+        }
+    }
+    mem_free(members.at);
+}
+
+/* An empty result removes the key. */
+static void store_combined(struct command_ctx *ctx, enum operation operation)
+{
+    struct slices members;
+    if (!combine(ctx, operation, ctx->argv + 2, ctx->argc - 2, &members)) {
+        return;
+    }
+    struct items set;
+    db_items_new(ctx, ctx->argv[1], KV_SET, &set);
+    for (uint64_t i = 0; i < members.count; i++) {
+        (void)items_set(&set, members.at[i], no_value);
+    }
+    db_items_end(ctx, ctx->argv[1], &set);
+    reply_integer(ctx->reply, (int64_t)members.count);
+    mem_free(members.at);
+}
+
+void smembers_command(struct command_ctx *ctx)
+{
+    struct items set;
+    if (db_items(ctx, ctx->argv[1], KV_SET, &set)) {
+        (void)items_range_reply(
+            ctx, &set, (struct items_range){ .form = RANGE_SET, .count = items_count(&set) });
+    }
+}
+
+void sinter_command(struct command_ctx *ctx)
+{
+    reply_combined(ctx, INTER);
+}
+
+void sunion_command(struct command_ctx *ctx)
+{
+    reply_combined(ctx, UNION);
+}
+
+void sdiff_command(struct command_ctx *ctx)
+{
+    reply_combined(ctx, DIFF);
+}
+
+void sinterstore_command(struct command_ctx *ctx)
+{
+    store_combined(ctx, INTER);
+}
+
+void sunionstore_command(struct command_ctx *ctx)
+{
+    store_combined(ctx, UNION);
+}
+
+void sdiffstore_command(struct command_ctx *ctx)
+{
+    store_combined(ctx, DIFF);
+}
+
+/* ── SINTERCARD numkeys key [key ...] [LIMIT limit] ──────────────────────────────────────────── */
+
+/* Reads the number of keys and the limit (0: none); false when an error has been written. */
+static bool intercard_read(struct command_ctx *ctx, int64_t *out_keys, int64_t *out_limit)
+{
+    if (!text_to_i64(ctx->argv[1], out_keys) || *out_keys <= 0) {
+        reply_error(ctx->reply, "ERR numkeys should be greater than 0");
+        return false;
+    }
+    if (*out_keys > ctx->argc - 2) {
+        reply_error(ctx->reply, "ERR Number of keys can't be greater than number of args");
+        return false;
+    }
+    *out_limit = 0;
+    for (uint32_t i = (uint32_t)*out_keys + 2; i < ctx->argc; i += 2) {
+        if (!args_is(ctx, i, "limit") || i + 1 == ctx->argc) {
+            (void)args_syntax_error(ctx);
+            return false;
+        }
+        if (!text_to_i64(ctx->argv[i + 1], out_limit) || *out_limit < 0) {
+            reply_error(ctx->reply, "ERR LIMIT can't be negative");
+            return false;
+        }
+    }
+    return true;
+}
+
+void sintercard_command(struct command_ctx *ctx)
+{
+    int64_t keys = 0;
+    int64_t limit = 0;
+    struct slices members;
+    if (!intercard_read(ctx, &keys, &limit) ||
+        !combine(ctx, INTER, ctx->argv + 2, (uint32_t)keys, &members)) {
+        return;
+    }
+    int64_t count = (int64_t)members.count;
+    reply_integer(ctx->reply, limit > 0 && limit < count ? limit : count);
+    mem_free(members.at);
+}

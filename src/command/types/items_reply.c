@@ -1,0 +1,72 @@
+/*
+ * items_reply.c — see items_reply.h.
+ */
+#include "command/types/items_reply.h"
+
+#include "base/assert.h"
+
+static bool is_small(uint64_t count, uint64_t bytes)
+{
+    return bytes <= REPLY_VALUES_BYTES_MAX &&
+           count <= (REPLY_VALUES_BYTES_MAX - bytes) / ITEM_FRAME_BYTES;
+}
+
+bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes)
+{
+    if (LIKELY(is_small(count, bytes))) {
+        return true;
+    }
+    reply_errorf(ctx->reply, "ERR values exceed maximum allowed size of a reply (%d bytes)",
+                 REPLY_VALUES_BYTES_MAX);
+    return false;
+}
+
+bool items_reply_fits_range(struct command_ctx *ctx, const struct items *items, uint64_t rank,
+                            uint64_t count)
+{
+    if (LIKELY(is_small(2 * count, items_bytes(items)))) {
+        return true;
+    }
+    uint64_t bytes = 0;
+    struct items_walk walk;
+    struct item item;
+    items_walk_begin(&walk, items, rank);
+    for (uint64_t i = 0; i < count && bytes <= REPLY_VALUES_BYTES_MAX && items_next(&walk, &item);
+         i++) {
+        bytes += item.member.size + item.value.size;
+    }
+    return items_reply_fits(ctx, 2 * count, bytes);
+}
+
+bool items_reply_fits_members(struct command_ctx *ctx, const struct items *items,
+                              const struct slice *members, uint32_t count)
+{
+    if (LIKELY(count <= REPLY_VALUES_BYTES_MAX / VALUE_BYTES_MAX)) {
+        return true;
+    }
+    uint64_t bytes = 0;
+    struct item item;
+    for (uint32_t i = 0; i < count && bytes <= REPLY_VALUES_BYTES_MAX; i++) {
+        bytes += items_find(items, members[i], &item) ? item.value.size : 0;
+    }
+    return items_reply_fits(ctx, count, bytes);
+}
+
+struct item items_get(const struct items *items, uint64_t rank)
+{
+    struct item item;
+    bool is_there = items_at(items, rank, &item);
+    ASSERT(is_there);
+    return item;
+}
+
+bool items_reply_fits_ranks(struct command_ctx *ctx, const struct items *items,
+                            const struct ranks *ranks)
+{
+    uint64_t bytes = 0;
+    for (uint64_t i = 0; i < ranks->count && bytes <= REPLY_VALUES_BYTES_MAX; i++) {
+        struct item item = items_get(items, ranks->at[i]);
+        bytes += item.member.size + item.value.size;
+    }
+    return items_reply_fits(ctx, 2 * ranks->count, bytes);
+}

@@ -1,0 +1,29 @@
+/*
+ * items_reply.h — answers made of many items.
+ *
+ * A collection may hold more than one answer may (REPLY_VALUES_BYTES_MAX): what is to be written is
+ * measured first.
+ */
+#pragma once
+
+#include "base/compiler.h"
+#include "command/command.h"
+#include "command/types/ranks.h"
+
+enum { ITEM_FRAME_BYTES = 8 }; /* around an element, about */
+
+/* False, with the error written, when an answer of `count` elements with so many bytes together
+ * would be too large. */
+MUST_USE bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes);
+/* The same for `count` items from this rank on; there are so many. */
+MUST_USE bool items_reply_fits_range(struct command_ctx *ctx, const struct items *items,
+                                     uint64_t rank, uint64_t count);
+/* The same for the items of these ranks. */
+MUST_USE bool items_reply_fits_ranks(struct command_ctx *ctx, const struct items *items,
+                                     const struct ranks *ranks);
+/* The same for the values of these members, as far as they are there: a short request may name a
+ * long value many times. */
+MUST_USE bool items_reply_fits_members(struct command_ctx *ctx, const struct items *items,
+                                       const struct slice *members, uint32_t count);
+/* The item of a rank that there is. */
+struct item items_get(const struct items *items, uint64_t rank);

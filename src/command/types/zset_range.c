@@ -1,0 +1,137 @@
+/*
+ * zset_range.c — see zset_range.h.  Order: reading bounds, finding ranks, answering.
+ */
+#include "command/types/zset_range.h"
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "command/args.h"
+#include "command/types/items_range.h"
+
+#include <math.h>
+
+/* ── bounds ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* 1.5, (1.5, -inf, +inf */
+static bool read_score(struct slice text, struct zset_bound *out)
+{
+    out->is_exclusive = text.size > 0 && text.data[0] == '(';
+    size_t skip = out->is_exclusive ? 1 : 0;
+    return text_to_double_loose(slice_make(text.data + skip, text.size - skip), &out->score);
+}
+
+/* [abc, (abc, -, + */
+static bool read_member(struct slice text, struct zset_bound *out)
+{
+    if (text.size == 0) {
+        return false;
+    }
+    char kind = text.data[0];
+    out->is_exclusive = kind == '(';
+    out->member = slice_make(text.data + 1, text.size - 1);
+    if (text.size == 1 && (kind == '-' || kind == '+')) {
+        out->place = kind == '-' ? ZSET_BEFORE_ALL : ZSET_BEHIND_ALL;
+        return true;
+    }
+    return kind == '(' || kind == '[';
+}
+
+bool zset_range_read(struct command_ctx *ctx, enum zset_by by, uint32_t low, uint32_t high,
+                     struct zset_range *out)
+{
+    *out = (struct zset_range){ .by = by };
+    const struct slice *argv = ctx->argv;
+    switch (by) {
+    case ZSET_BY_RANK:
+        return args_i64(ctx, low, &out->low.rank) && args_i64(ctx, high, &out->high.rank);
+    case ZSET_BY_SCORE:
+        if (read_score(argv[low], &out->low) && read_score(argv[high], &out->high)) {
+            return true;
+        }
+        reply_error(ctx->reply, "ERR min or max is not a float");
+        return false;
+    case ZSET_BY_LEX:
+        if (read_member(argv[low], &out->low) && read_member(argv[high], &out->high)) {
+            return true;
+        }
+        reply_error(ctx->reply, "ERR min or max not valid string range item");
+        return false;
+    }
+    UNREACHABLE();
+}
+
+/* ── ranks ───────────────────────────────────────────────────────────────────────────────────── */
+
+static struct zset_span find_ranks(const struct zset_range *range, uint64_t count)
+{
+    int64_t size = (int64_t)count;
+    int64_t first = range->low.rank < 0 ? range->low.rank + size : range->low.rank;
+    int64_t last = range->high.rank < 0 ? range->high.rank + size : range->high.rank;
+    first = first < 0 ? 0 : first;
+    last = last >= size ? size - 1 : last;
+    return first > last ? (struct zset_span){ 0, 0 }
+                        : (struct zset_span){ (uint64_t)first, (uint64_t)last + 1 };
+}
+
+/* How many have a lower score, or this one at most. */
+static uint64_t rank_of_score(const struct items *items, double score, bool is_behind)
+{
+    if (is_behind && score == (double)INFINITY) {
+        return items_count(items);
+    }
+    double below = is_behind ? nextafter(score, (double)INFINITY) : score;
+    return items_rank(items, below, slice_make("", 0));
+}
+
+/* How many stand before a bound by member, or before what follows it. */
+static uint64_t rank_of_member(const struct items *items, double score,
+                               const struct zset_bound *bound, bool is_behind)
+{
+    if (bound->place != ZSET_INSIDE) {
+        return bound->place == ZSET_BEFORE_ALL ? 0 : items_count(items);
+    }
+    struct item found;
+    bool is_there = is_behind && items_find(items, bound->member, &found) && found.score == score;
+    return items_rank(items, score, bound->member) + (is_there ? 1 : 0);
+}
+
+struct zset_span zset_range_find(const struct zset_range *range, const struct items *items)
+{
+    struct zset_span span = { 0, 0 };
+    struct item first;
+    if (range->by == ZSET_BY_RANK) {
+        return find_ranks(range, items_count(items));
+    }
+    if (range->by == ZSET_BY_SCORE) {
+        span.begin = rank_of_score(items, range->low.score, range->low.is_exclusive);
+        span.end = rank_of_score(items, range->high.score, !range->high.is_exclusive);
+    } else if (items_at(items, 0, &first)) {
+        double score = first.score;
+        span.begin = rank_of_member(items, score, &range->low, range->low.is_exclusive);
+        span.end = rank_of_member(items, score, &range->high, !range->high.is_exclusive);
+    }
+    return span.begin < span.end ? span : (struct zset_span){ 0, 0 };
+}
+
+struct zset_span zset_span_limit(struct zset_span span, bool is_reverse, int64_t offset,
+                                 int64_t count)
+{
+    uint64_t size = zset_span_count(span);
+    if (offset < 0 || (uint64_t)offset >= size) {
+        return (struct zset_span){ 0, 0 };
+    }
+    uint64_t skip = (uint64_t)offset;
+    uint64_t take = count < 0 || (uint64_t)count > size - skip ? size - skip : (uint64_t)count;
+    uint64_t begin = is_reverse ? span.end - skip - take : span.begin + skip;
+    return (struct zset_span){ begin, begin + take };
+}
+
+/* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool zset_span_reply(struct command_ctx *ctx, const struct items *items, struct zset_span span,
+                     bool is_reverse, bool with_scores)
+{
+    enum range_form form = with_scores ? RANGE_SCORED : RANGE_MEMBERS;
+    return items_range_reply(
+        ctx, items, (struct items_range){ form, is_reverse, span.begin, zset_span_count(span) });
+}

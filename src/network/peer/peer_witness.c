@@ -1,0 +1,166 @@
+/*
+ * peer_witness.c — what we remember of the other members' logs, and say when it is missed.
+ *
+ * Raft assumes that what a member has written stays written, and that there is one of each.  A
+ * volume that is restored, or a machine that is cloned, breaks that without knowing it: its files
+ * say that all is well.  Who has talked to the log before it went back knows better:
+ *
+ *   BACK   every frame says how far its sender's log is on disk; a process that begins with less
+ *          than that has lost votes and acknowledgements.  One number covers all groups.
+ *   TWIN   a process says HELLO while another one of the same incarnation is linked.  That one is
+ *          asked, and answers: there are two.  When it does not, it is gone.
+ *
+ * The memory lives as long as this process: where all who knew have died, nobody can tell.
+ *
+ * Read next: peer_greet.c, docs/CONSISTENCY.md.
+ */
+#include "network/peer/peer_link.h"
+
+#include "base/assert.h"
+#include "base/mutant.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { ANSWER_WAIT_MS = 1000 }; /* who does not answer for so long makes way for another process */
+
+static const uint64_t NS_PER_MS = 1000000;
+
+enum peer_verdict peers_verdict_of(const char *refusal)
+{
+    static const struct {
+        const char *code;
+        enum peer_verdict verdict;
+    } verdicts[] = {
+        { "REMOVED: ", PEER_VERDICT_REMOVED },
+        { "BACK: ", PEER_VERDICT_BACK },
+        { "TWIN: ", PEER_VERDICT_TWIN },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(verdicts); i++) {
+        if (strncmp(refusal, verdicts[i].code, strlen(verdicts[i].code)) == 0) {
+            return verdicts[i].verdict;
+        }
+    }
+    return PEER_VERDICT_NONE;
+}
+
+bool peers_is_contested(const char *trouble)
+{
+    return strncmp(trouble, "STALE: ", 7) == 0 || strncmp(trouble, "TWIN: ", 6) == 0;
+}
+
+static struct peer_memory *memory_find(struct peers *peers, uint64_t number)
+{
+    for (uint32_t i = 0; i < PEER_MEMBERS_MAX; i++) {
+        if (peers->memories[i].number == number) {
+            return &peers->memories[i];
+        }
+    }
+    return NULL;
+}
+
+/* A free place, or that of somebody who is no member any more. */
+static struct peer_memory *memory_make(struct peers *peers, uint64_t number)
+{
+    struct peer_memory *memory = memory_find(peers, number);
+    memory = memory != NULL ? memory : memory_find(peers, /* a free one: */ 0);
+    for (uint32_t i = 0; memory == NULL && i < PEER_MEMBERS_MAX; i++) {
+        bool is_member = peers_member_find(peers, peers->memories[i].number) != NULL;
+        memory = is_member ? NULL : &peers->memories[i];
+    }
+    return memory;
+}
+
+static const char *twin_text(struct peers *peers, const struct peer_hello *holder)
+{
+    (void)snprintf(peers->witness_text, sizeof(peers->witness_text),
+                   "node '%s' is there already, at %s port %u, and lives: nobody else can be it",
+                   holder->node, holder->host, holder->cluster_port);
+    return peers->witness_text;
+}
+
+const char *peers_namesake_check(struct peers *peers, const struct peer_hello *hello,
+                                 const char **out_text)
+{
+    const struct peer_hello *self = &peers->options.self;
+    if (hello->start == 0 || hello->start == self->start) {
+        *out_text = "this very node has that id";
+        return "SELF"; /* an address among its seeds is its own */
+    }
+    *out_text = twin_text(peers, self);
+    return "TWIN";
+}
+
+/* Another process of the same log is linked: is it still there? */
+static const char *twin_check(struct peer_link *link, struct peer_memory *memory,
+                              const char **out_text)
+{
+    struct peers *peers = link->peers;
+    const struct peer_hello *hello = &link->hello;
+    bool is_asked = memory->asked_by == hello->start;
+    bool is_pending = false;
+    for (uint32_t i = 0; i < peers->places_used; i++) {
+        struct peer_link *other = peers->links[i];
+        if (other == NULL || other->state != LINK_UP || other->memory != memory ||
+            other->hello.start == hello->start || other->hello.incarnation != hello->incarnation) {
+            continue;
+        }
+        if (!is_asked) {
+            memory->asked_ns = peers->now_ns;
+            memory->asked_by = hello->start;
+            is_asked = true;
+        }
+        if (link_lives(other, memory->asked_ns)) {
+            *out_text = twin_text(peers, &other->hello);
+            return "TWIN";
+        }
+        if (peers->now_ns - memory->asked_ns >= ANSWER_WAIT_MS * NS_PER_MS) {
+            link_down(other, "gives no answer, and another process of that node has come");
+            continue;
+        }
+        is_pending = true;
+    }
+    *out_text = "another process of that node is linked; it is being asked whether it lives";
+    return is_pending ? "STALE" : NULL;
+}
+
+const char *peers_witness_check(struct peer_link *link, const char **out_text)
+{
+    struct peers *peers = link->peers;
+    const struct peer_hello *hello = &link->hello;
+    struct peer_memory *memory = memory_find(peers, hello->number);
+    bool is_known = link->channel != PEER_JOIN && hello->start != 0 && memory != NULL &&
+                    memory->incarnation == hello->incarnation && memory->start != hello->start;
+    if (!is_known) {
+        return NULL;
+    }
+    if (hello->log < memory->synced && !MUTANT(MUT_BACK_UNNOTICED)) {
+        (void)snprintf(peers->witness_text, sizeof(peers->witness_text),
+                       "the log of node '%s' went back: it had %" PRIu64
+                       " records, and has %" PRIu64,
+                       hello->node, memory->synced, hello->log);
+        *out_text = peers->witness_text;
+        return "BACK";
+    }
+    return twin_check(link, memory, out_text);
+}
+
+void peers_witness_admit(struct peer_link *link)
+{
+    const struct peer_hello *hello = &link->hello;
+    struct peer_memory *memory =
+        link->channel != PEER_JOIN ? memory_make(link->peers, hello->number) : NULL;
+    if (memory == NULL) {
+        return;
+    }
+    if (memory->number != hello->number || memory->incarnation != hello->incarnation) {
+        *memory =
+            (struct peer_memory){ .number = hello->number, .incarnation = hello->incarnation };
+    }
+    if (memory->start != hello->start) {
+        memory->start = hello->start;
+        memory->synced = hello->log;
+        memory->asked_by = 0;
+    }
+    link->memory = memory;
+}

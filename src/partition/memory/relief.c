@@ -1,0 +1,76 @@
+/*
+ * relief.c — see relief.h.
+ */
+#include "partition/memory/relief.h"
+
+#include "base/assert.h"
+#include "partition/shard.h"
+
+void relief_look(struct relief *relief)
+{
+    relief->partitions_left = relief->shard->keyspace.count;
+}
+
+/* Frees a bounded number of entries that FLUSHALL left behind, one partition at a time. */
+static void reclaim(struct relief *relief)
+{
+    while (relief->partitions_left > 0) {
+        if (kv_reclaim(relief->shard->keyspace.partitions[relief->partitions_left - 1],
+                       RECLAIM_BATCH)) {
+            relief->has_freed = true;
+            return;
+        }
+        relief->partitions_left--;
+    }
+}
+
+void relief_step(struct relief *relief)
+{
+    reclaim(relief);
+    if (relief->partitions_left > 0 || relief_is_busy(relief)) {
+        return;
+    }
+    if (relief->has_freed) {
+        relief->has_freed = false;
+        relief->wanted = relief->begun + 1;
+    }
+    if (relief->wanted > relief->begun) {
+        relief->begun++;
+        relief->op = (struct io_file_op){ .kind = IO_MEMORY_RELEASE, .owner = relief };
+        io_file_submit(relief->shard->io, &relief->op);
+    }
+}
+
+bool relief_has_work(const struct relief *relief)
+{
+    return relief->partitions_left > 0;
+}
+
+bool relief_is_freeing(const struct relief *relief)
+{
+    return relief->partitions_left > 0 &&
+           kv_has_trash(relief->shard->keyspace.partitions[relief->partitions_left - 1]);
+}
+
+uint64_t relief_ask(struct relief *relief)
+{
+    relief_look(relief);
+    relief->wanted = relief->begun + 1;
+    return relief->wanted;
+}
+
+bool relief_is_done(const struct relief *relief, uint64_t round)
+{
+    return relief->done >= round;
+}
+
+void relief_on_event(struct relief *relief)
+{
+    ASSERT(relief_is_busy(relief));
+    relief->done = relief->begun;
+}
+
+bool relief_is_busy(const struct relief *relief)
+{
+    return relief->done < relief->begun;
+}

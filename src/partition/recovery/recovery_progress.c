@@ -1,0 +1,64 @@
+/*
+ * recovery_progress.c — how much a recovery has to read, and how much it has read (recovery.h).
+ *
+ * Bytes are what a file says without being read.  Those of the log take about as long as those of
+ * snapshots.
+ */
+#include "partition/recovery/recovery.h"
+
+#include "base/buffer.h"
+#include "io/io.h"
+#include "storage/snapshot/snapshot_format.h"
+#include "storage/wal/aof_format.h"
+
+#include <limits.h>
+#include <stdio.h>
+
+static uint64_t file_bytes(struct io *io, const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
+    struct io_file_op op = { .kind = IO_FILE_OPEN, .path = path, .flags = IO_FILE_RDONLY };
+    int64_t file = io_file_run(io, &op);
+    if (file < 0) {
+        return 0; /* who reads it says why */
+    }
+    op = (struct io_file_op){ .kind = IO_FILE_SIZE, .file = (int)file };
+    int64_t size = io_file_run(io, &op);
+    op = (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file };
+    (void)io_file_run(io, &op);
+    return size > 0 ? (uint64_t)size : 0;
+}
+
+void recovery_progress_begin(struct io *io, const char *dir, struct recovery_progress *progress)
+{
+    struct buffer names = { 0 };
+    struct io_file_op op = { .kind = IO_FILE_LIST, .path = dir, .list = &names };
+    int64_t count = io_file_run(io, &op);
+    uint64_t total = 0;
+    uint64_t number = 0;
+    const char *newest = NULL; /* snapshot of the group before: names are sorted */
+    struct snapshot_file last = { .group = UINT32_MAX };
+    const char *name = names.data;
+    for (int64_t i = 0; i < count; i++, name += strlen(name) + 1) {
+        struct snapshot_file file;
+        bool is_temporary = false;
+        if (aof_name_parse(name, &number)) {
+            total += file_bytes(io, dir, name);
+        } else if (snapshot_name_parse(name, &file, &is_temporary) && !is_temporary) {
+            total += newest != NULL && file.group != last.group ? file_bytes(io, dir, newest) : 0;
+            newest = name;
+            last = file;
+        }
+    }
+    total += newest != NULL ? file_bytes(io, dir, newest) : 0;
+    progress->total_bytes = total;
+    buffer_free(&names);
+}
+
+void recovery_progress_add(struct recovery_progress *progress, uint64_t bytes)
+{
+    if (progress != NULL) {
+        progress->done_bytes += bytes;
+    }
+}

@@ -1,0 +1,80 @@
+/*
+ * snapshot_transfer.h — a replica that is too far behind gets a snapshot of the whole group.
+ *
+ * The follower's raft wants a snapshot from the leader; a fetch dials a BULK link to it and asks
+ * for the group.  The leader opens a view at its applied index and streams it in blocks
+ * (snapshot_block.h) with the group's configuration and sessions.  The follower loads them
+ * into a keyspace beside the one it serves, checks counts and digest, writes its own snapshot file
+ * of it (synced), and only then tells raft (consensus_snapshot_done).  If raft adopts it, keyspace,
+ * sessions and positions change hands at once; else it is thrown away.
+ *
+ * A follower that still has an earlier state of the partition gets only what differs, a delta
+ * (snapshot_delta.h).  That is another way to fill the keyspace beside the served one; from
+ * the file on all is the same.  After a delta that failed, for whatever reason, it asks for all.
+ *
+ * Bounded: TRANSFERS_MAX at a time in each direction, and so many bytes a second (migrate-rate); a
+ * sender stops filling when its link's queue is long; a transfer that makes no progress for
+ * TRANSFER_STALL_MS is given up (raft asks again).
+ *
+ * Read next: consensus.h, storage/snapshot/snapshot.h.
+ */
+#pragma once
+
+#include "network/peer/peers.h"
+#include "replication/replica.h"
+
+struct consensus;
+struct io_event;
+struct log;
+struct members;
+struct shard;
+struct snapshot_transfers;
+
+enum { /* kinds 20-29: BULK channel */
+       PEER_FRAME_SNAPSHOT_ASK = 20,
+       PEER_FRAME_SNAPSHOT_BEGIN,
+       PEER_FRAME_SNAPSHOT_BLOCK,
+       PEER_FRAME_SNAPSHOT_END,
+       PEER_FRAME_SNAPSHOT_REFUSED,
+       PEER_FRAME_SNAPSHOT_PIECE,
+       PEER_FRAME_SNAPSHOT_OUTLINE,
+       PEER_FRAME_SNAPSHOT_GONE,
+};
+
+struct delta_stats {
+    uint64_t fetched, sent;
+    uint64_t rejected;    /* all of it came, and the result was not what the sender has */
+    uint64_t bytes;       /* of the fetched ones: the bodies of their frames, both ways */
+    uint64_t whole_bytes; /* the entries of these partitions */
+};
+
+struct transfer_stats {
+    uint64_t fetched, sent, failed, bytes_in, bytes_out;
+    uint32_t fetching, sending;
+    struct delta_stats deltas; /* they count above as well */
+};
+
+/* dir: where snapshot files go; NULL without persistence (then nothing is written).  identity: of
+ * the data directory. */
+struct snapshot_transfers *snapshot_transfers_new(struct shard *shard, struct peers *peers,
+                                                  struct consensus *consensus,
+                                                  struct members *members, struct log *log,
+                                                  const char *dir, uint64_t identity);
+void snapshot_transfers_free(struct snapshot_transfers *transfers);
+/* Events of the BULK links, and of the files it writes. */
+void snapshot_transfers_on_peer_event(struct snapshot_transfers *transfers,
+                                      const struct peer_event *event);
+bool snapshot_transfers_owns(const struct snapshot_transfers *transfers,
+                             const struct io_event *event);
+void snapshot_transfers_on_event(struct snapshot_transfers *transfers,
+                                 const struct io_event *event);
+/* A bounded piece of work, once per iteration. */
+void snapshot_transfers_step(struct snapshot_transfers *transfers);
+bool snapshot_transfers_has_work(const struct snapshot_transfers *transfers);
+uint64_t snapshot_transfers_deadline_ns(const struct snapshot_transfers *transfers);
+struct transfer_stats snapshot_transfers_stats(const struct snapshot_transfers *transfers);
+/* What this node sends, all transfers together; 0: as fast as it goes. */
+void snapshot_transfers_set_rate(struct snapshot_transfers *transfers, uint64_t bytes_per_second);
+/* Of a group's data, to a node that is getting it now. */
+uint64_t snapshot_transfers_sent_bytes(const struct snapshot_transfers *transfers, uint32_t group,
+                                       uint64_t node);

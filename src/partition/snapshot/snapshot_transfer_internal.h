@@ -1,0 +1,152 @@
+/*
+ * snapshot_transfer_internal.h — what the two ends of a transfer share: snapshot_transfer.c
+ * fetches, snapshot_transfer_send.c sends.
+ *
+ * One BULK link per transfer, dialed by the one who wants the snapshot.  Frames, little-endian:
+ *
+ *   ASK      u16 group, u64 lowest index wanted
+ *   BEGIN    u16 group, u64 index, u64 term, u64 time_ms, then the aux part (group_aux.h), of the
+ *            meta group the members (members.h)
+ *   BLOCK    u32 entries, then the entries (storage/snapshot/snapshot_block.h)
+ *   PIECE    the beginning of the next BLOCK, or more of it: a value may be larger than a frame
+ *   END      u64 entries in all, u64 digest over the blocks' checksums
+ *   REFUSED  a text for people
+ *
+ * ASK with FLAG_DELTA offers a delta (snapshot_delta.h), BEGIN with it agrees.  A node that
+ * knows of none does not look at flags, and sets none.  Then, behind BEGIN:
+ *
+ *   OUTLINE  from who asked: u64 index of what he has, more of its outline; FLAG_LAST ends it
+ *   GONE     among the blocks: more of what is gone
+ *   END      has a third number: u64 digest of all that the sender has
+ *
+ * Who reads for long without anything to say sends an OUTLINE or a GONE all the same.
+ */
+#pragma once
+
+#include "base/limits.h"
+#include "chaos/rate_limiter.h"
+#include "io/io.h"
+#include "meta/members.h"
+#include "partition/shard.h"
+#include "partition/snapshot/snapshot_transfer.h"
+#include "storage/snapshot/snapshot.h"
+#include "storage/snapshot/snapshot_delta.h"
+
+enum {
+    BEGIN_HEADER_BYTES = 26,
+    BLOCK_HEADER_BYTES = 4,
+    OUTLINE_HEADER_BYTES = 8,
+    END_BYTES = 16,
+    END_DELTA_BYTES = 24,
+    FLAG_DELTA = 1,
+    FLAG_LAST = 1,
+    NOTES_BYTES = 16 << 10,     /* of an outline, or of what is gone, are worth a frame ... */
+    NOTES_EVERY_MS = 1000,      /* ... and whatever there is after this time */
+    BLOCK_ENTRIES = 512,        /* make a block full: some tens of microseconds */
+    LINK_QUEUE_BYTES = 1 << 20, /* a sender waits while more than this is on its way */
+    BLOCK_WHOLE_BYTES_MAX = PEER_FRAME_BYTES_MAX - BLOCK_HEADER_BYTES, /* larger ones are cut */
+    PIECE_BYTES = 1 << 20,
+    WRITE_STEP_ENTRIES = 256, /* encoded for the snapshot file in one iteration */
+};
+
+static const uint64_t NS_PER_MS = 1000000;
+
+enum fetch_state {
+    FETCH_FREE,
+    FETCH_DIALING,
+    FETCH_RECEIVING,
+    FETCH_COPYING,
+    FETCH_CHECKING,
+    FETCH_WRITING,
+    FETCH_ENDING,
+};
+
+struct fetch {
+    enum fetch_state state;
+    struct replica *replica;
+    uint64_t link;
+    uint64_t wanted_index;
+    struct snapshot_meta meta;
+    struct raft_config config;
+    struct sessions sessions;
+    struct buffer aux;      /* as received: goes into the snapshot file */
+    struct members members; /* of the meta group */
+    bool has_begun;
+    struct kv *kv; /* owned; NULL of the meta group */
+    uint64_t entries, digest;
+    struct buffer pieces;           /* of a block, so far */
+    struct snapshot_writer *writer; /* owned; kept for the next fetch */
+    struct kv_view *view;
+    uint64_t deadline_ns;
+    uint64_t bytes; /* both ways */
+
+    struct delta_taker *taker; /* owned; from the offer until it is declined, or checked */
+    bool is_delta;             /* the sender has agreed */
+    uint64_t since;
+    struct buffer outline; /* not sent yet */
+    uint64_t contents;     /* the sender's digest of them */
+    uint64_t whole_bytes;
+};
+
+struct sending {
+    uint64_t link; /* 0: free */
+    uint64_t to;   /* the node */
+    uint32_t group;
+    struct kv_view *view; /* NULL of the meta group */
+    uint64_t entries, digest, bytes;
+    struct buffer block;    /* being filled, or sent in pieces */
+    size_t block_at;        /* so much of it is sent */
+    uint32_t block_entries; /* in it */
+    bool is_ended;          /* nothing more is sent; the other side closes the link */
+    uint64_t deadline_ns;   /* without any progress */
+
+    struct delta_giver *giver; /* owned; NULL: all is sent */
+    bool awaits_outline;
+    struct buffer gone; /* not sent yet */
+};
+
+struct snapshot_transfers {
+    struct shard *shard;
+    struct peers *peers;
+    struct consensus *consensus;
+    struct members *members;
+    struct log *log;
+    const char *dir;
+    uint64_t identity;
+    struct fetch fetches[TRANSFERS_MAX];
+    struct sending sendings[TRANSFERS_MAX];
+    struct rate_limiter limiter; /* of what is sent */
+    struct transfer_stats stats;
+    struct delta_stats logged;        /* so much the log was told of */
+    bool wants_whole[PARTITIONS_MAX]; /* a delta of it has failed */
+};
+
+static inline uint64_t stall_ns(const struct snapshot_transfers *transfers)
+{
+    return io_clock_ns(transfers->shard->io) + (uint64_t)TRANSFER_STALL_MS * NS_PER_MS;
+}
+
+/* deadline_ns: stall_ns when the last frame was sent. */
+static inline bool notes_are_due(const struct snapshot_transfers *transfers,
+                                 const struct buffer *notes, uint64_t deadline_ns)
+{
+    return notes->size >= NOTES_BYTES ||
+           stall_ns(transfers) >= deadline_ns + NOTES_EVERY_MS * NS_PER_MS;
+}
+
+static inline uint64_t digest_add(uint64_t digest, uint32_t crc)
+{
+    return (digest ^ crc) * UINT64_C(0x9E3779B97F4A7C15);
+}
+
+bool transfers_have_view_left(const struct snapshot_transfers *transfers, uint32_t group);
+
+/* NULL: there is none. */
+struct sending *sending_of(struct snapshot_transfers *transfers, uint64_t link);
+void sending_on_ask(struct snapshot_transfers *transfers, const struct peer_event *event);
+void sending_on_outline(struct snapshot_transfers *transfers, struct sending *sending,
+                        const struct peer_event *event);
+/* It has something to do, and the link has room. */
+bool sending_is_ready(const struct snapshot_transfers *transfers, const struct sending *sending);
+void sending_step(struct snapshot_transfers *transfers, struct sending *sending, uint64_t now_ns);
+void sending_end(struct snapshot_transfers *transfers, struct sending *sending);

@@ -1,0 +1,291 @@
+/*
+ * snapshot_transfer_send.c — the end of a transfer that is asked for a group, and sends it.
+ */
+#include "base/crc32c.h"
+#include "base/endian.h"
+#include "base/mutant.h"
+#include "base/seal.h"
+#include "io/log.h"
+#include "partition/snapshot/group_aux.h"
+#include "partition/snapshot/snapshot_transfer_internal.h"
+#include "replication/consensus.h"
+#include "storage/snapshot/snapshot_block.h"
+
+struct sending *sending_of(struct snapshot_transfers *transfers, uint64_t link)
+{
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        if (transfers->sendings[i].link == link) {
+            return &transfers->sendings[i];
+        }
+    }
+    return NULL;
+}
+
+void sending_end(struct snapshot_transfers *transfers, struct sending *sending)
+{
+    buffer_free(&sending->gone);
+    delta_giver_free(sending->giver);
+    buffer_free(&sending->block);
+    if (sending->view != NULL) {
+        kv_view_end(sending->view);
+    }
+    *sending = (struct sending){ 0 };
+    transfers->stats.sending--;
+}
+
+static void refuse(struct snapshot_transfers *transfers, uint64_t link, const char *reason)
+{
+    size_t size = strlen(reason);
+    char *to = peers_frame_begin(transfers->peers, link, PEER_FRAME_SNAPSHOT_REFUSED, size);
+    if (to != NULL) {
+        memcpy(to, reason, size);
+        peers_frame_end(transfers->peers, link, size);
+    }
+    peers_close_after_flush(transfers->peers, link);
+}
+
+/* The group's views are few: one is for this node's own snapshot and one for a backup, the others
+ * are for peers. */
+bool transfers_have_view_left(const struct snapshot_transfers *transfers, uint32_t group)
+{
+    uint32_t open = 2;
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        open += transfers->sendings[i].link != 0 && transfers->sendings[i].group == group;
+        const struct fetch *fetch = &transfers->fetches[i];
+        open += fetch->taker != NULL && fetch->replica->group == group;
+    }
+    return open < KV_VIEWS_MAX;
+}
+
+static void write_aux(const struct snapshot_transfers *transfers, const struct replica *replica,
+                      struct buffer *out)
+{
+    if (replica->group == GROUP_META) {
+        members_encode(transfers->members, out);
+    } else {
+        group_aux_encode(&replica->applied_config, &transfers->shard->sessions[replica->group],
+                         out);
+    }
+}
+
+static void sending_begin(struct snapshot_transfers *transfers, const struct peer_event *ask,
+                          struct replica *replica)
+{
+    const struct keyspace *keyspace = &transfers->shard->keyspace;
+    uint64_t link = ask->link;
+    bool is_delta = (ask->flags & FLAG_DELTA) != 0 && replica->group != GROUP_META &&
+                    kv_stats(keyspace->partitions[replica->group])->keys > 0;
+    struct buffer aux = { 0 };
+    struct sending *sending = sending_of(transfers, /* a free one: */ 0);
+    write_aux(transfers, replica, &aux);
+    char *to = peers_frame_begin(transfers->peers, link, PEER_FRAME_SNAPSHOT_BEGIN,
+                                 BEGIN_HEADER_BYTES + aux.size);
+    if (to == NULL) {
+        buffer_free(&aux);
+        peers_close(transfers->peers, link);
+        return;
+    }
+    store_u16(to, (uint16_t)replica->group);
+    store_u64(to + 2, replica->applied);
+    store_u64(to + 10, replica->applied_term);
+    store_u64(to + 18,
+              replica->group != GROUP_META ? transfers->shard->groups[replica->group].time_ms : 0);
+    memcpy(to + BEGIN_HEADER_BYTES, aux.data, aux.size);
+    peers_frame_flags(transfers->peers, link, is_delta ? FLAG_DELTA : 0);
+    peers_frame_end(transfers->peers, link, BEGIN_HEADER_BYTES + aux.size);
+    buffer_free(&aux);
+    *sending = (struct sending){
+        .link = link,
+        .to = ask->number,
+        .group = replica->group,
+        .deadline_ns = stall_ns(transfers),
+        .giver = is_delta ? delta_giver_new(keyspace->hash_seed) : NULL,
+        .awaits_outline = is_delta,
+    };
+    transfers->stats.sending++;
+    log_event(transfers->log, LOG_DEBUG, "snapshot_sending", LOG_U64("group", replica->group));
+    if (replica->group != GROUP_META) {
+        sending->view = kv_view_begin(keyspace->partitions[replica->group]);
+    }
+}
+
+/* What it has applied may be incomplete. */
+static bool is_damaged(const struct snapshot_transfers *transfers, const struct replica *replica)
+{
+    return replica->group != GROUP_META && transfers->shard->groups[replica->group].is_damaged;
+}
+
+/* With a copy of it this replica would be a majority, right or wrong. */
+static bool is_disputed(const struct snapshot_transfers *transfers, const struct replica *replica)
+{
+    return replica->group != GROUP_META && transfers->shard->groups[replica->group].disputed != 0 &&
+           !MUTANT(MUT_DISPUTE_COPIED);
+}
+
+void sending_on_ask(struct snapshot_transfers *transfers, const struct peer_event *event)
+{
+    struct replica *replica = NULL;
+    if (event->body.size == 10) {
+        replica = consensus_replica(transfers->consensus, load_u16(event->body.data));
+    }
+    if (replica == NULL || sending_of(transfers, event->link) != NULL) {
+        peers_close(transfers->peers, event->link);
+    } else if (replica->applied < load_u64(event->body.data + 2) ||
+               is_damaged(transfers, replica)) {
+        refuse(transfers, event->link, "this replica is behind as well");
+    } else if (is_disputed(transfers, replica)) {
+        refuse(transfers, event->link, "the replicas differ and no majority agrees: see VERIFY");
+    } else if (sending_of(transfers, /* a free one: */ 0) == NULL ||
+               !transfers_have_view_left(transfers, replica->group)) {
+        refuse(transfers, event->link, "too many transfers are under way");
+    } else {
+        sending_begin(transfers, event, replica);
+    }
+}
+
+static void sending_break(struct snapshot_transfers *transfers, struct sending *sending)
+{
+    peers_close(transfers->peers, sending->link); /* DOWN follows */
+    sending->is_ended = true;
+}
+
+void sending_on_outline(struct snapshot_transfers *transfers, struct sending *sending,
+                        const struct peer_event *event)
+{
+    struct slice body = event->body;
+    if (!sending->awaits_outline || body.size < OUTLINE_HEADER_BYTES ||
+        !delta_giver_outline(
+            sending->giver, load_u64(body.data),
+            slice_make(body.data + OUTLINE_HEADER_BYTES, body.size - OUTLINE_HEADER_BYTES))) {
+        sending_break(transfers, sending);
+        return;
+    }
+    sending->awaits_outline = (event->flags & FLAG_LAST) == 0;
+    sending->deadline_ns = stall_ns(transfers);
+}
+
+static void send_end(struct snapshot_transfers *transfers, struct sending *sending)
+{
+    size_t size = sending->giver != NULL ? END_DELTA_BYTES : END_BYTES;
+    char *to = peers_frame_begin(transfers->peers, sending->link, PEER_FRAME_SNAPSHOT_END, size);
+    if (to == NULL) {
+        return; /* again in the next step */
+    }
+    store_u64(to, sending->entries);
+    store_u64(to + 8, sending->digest);
+    if (sending->giver != NULL) {
+        store_u64(to + END_BYTES, delta_giver_digest(sending->giver));
+        transfers->stats.deltas.sent++;
+    }
+    peers_frame_end(transfers->peers, sending->link, size);
+    sending->is_ended = true;
+    transfers->stats.sent++;
+    log_event(transfers->log, LOG_DEBUG, "snapshot_sent", LOG_U64("group", sending->group));
+}
+
+static void sending_count(struct snapshot_transfers *transfers, struct sending *sending,
+                          size_t size)
+{
+    sending->deadline_ns = stall_ns(transfers);
+    sending->bytes += size;
+    transfers->stats.bytes_out += size;
+    rate_limiter_take(&transfers->limiter, size);
+}
+
+/* Sends the block, or its next piece; the last frame says how many entries it holds. */
+static void block_send(struct snapshot_transfers *transfers, struct sending *sending)
+{
+    size_t left = sending->block.size - sending->block_at;
+    bool is_last = sending->block.size <= BLOCK_WHOLE_BYTES_MAX || left <= PIECE_BYTES;
+    size_t size = is_last ? left : PIECE_BYTES;
+    size_t head = is_last ? BLOCK_HEADER_BYTES : 0;
+    char *to = peers_frame_begin(transfers->peers, sending->link,
+                                 is_last ? PEER_FRAME_SNAPSHOT_BLOCK : PEER_FRAME_SNAPSHOT_PIECE,
+                                 head + size);
+    if (to == NULL) {
+        sending_break(transfers, sending);
+        return;
+    }
+    memcpy(to + head, sending->block.data + sending->block_at, size);
+    sending->block_at += size;
+    if (is_last) {
+        store_u32(to, sending->block_entries);
+        buffer_free(&sending->block);
+        sending->block_at = 0;
+        sending->block_entries = 0;
+    }
+    peers_frame_end(transfers->peers, sending->link, head + size);
+    sending_count(transfers, sending, size);
+}
+
+static void gone_send(struct snapshot_transfers *transfers, struct sending *sending)
+{
+    size_t size = sending->gone.size;
+    char *to = peers_frame_begin(transfers->peers, sending->link, PEER_FRAME_SNAPSHOT_GONE, size);
+    if (to == NULL) {
+        sending_break(transfers, sending);
+        return;
+    }
+    if (size > 0) {
+        memcpy(to, sending->gone.data, size);
+    }
+    peers_frame_end(transfers->peers, sending->link, size);
+    sending->gone.size = 0;
+    sending_count(transfers, sending, size);
+}
+
+/* False: the view is at its end. */
+static bool block_fill(struct snapshot_transfers *transfers, struct sending *sending)
+{
+    if (sending->giver == NULL) {
+        return snapshot_block_fill(sending->view, BLOCK_ENTRIES, SNAPSHOT_BLOCK_BYTES,
+                                   &sending->block, &sending->block_entries);
+    }
+    bool has_more = delta_giver_step(sending->giver, sending->view, &sending->block,
+                                     &sending->block_entries, &sending->gone);
+    if (has_more ? notes_are_due(transfers, &sending->gone, sending->deadline_ns)
+                 : sending->gone.size > 0) {
+        gone_send(transfers, sending);
+    }
+    return has_more;
+}
+
+bool sending_is_ready(const struct snapshot_transfers *transfers, const struct sending *sending)
+{
+    return sending->link != 0 && !sending->is_ended && !sending->awaits_outline &&
+           peers_queued_bytes(transfers->peers, sending->link) <= LINK_QUEUE_BYTES;
+}
+
+/* Reads some more, and sends a block when it is full; or the end. */
+void sending_step(struct snapshot_transfers *transfers, struct sending *sending, uint64_t now_ns)
+{
+    if (sending->is_ended || !rate_limiter_allows(&transfers->limiter, now_ns) ||
+        !sending_is_ready(transfers, sending)) {
+        return;
+    }
+    if (UNLIKELY(sending->block_at > 0)) {
+        block_send(transfers, sending);
+        return;
+    }
+    if (sending->view == NULL) {
+        send_end(transfers, sending);
+        return;
+    }
+    uint64_t broken = seals_broken;
+    bool has_more = block_fill(transfers, sending);
+    if (UNLIKELY(seals_broken != broken)) { /* two wrong replicas would be a majority */
+        sending_break(transfers, sending);
+        return;
+    }
+    struct slice block = buffer_slice(&sending->block);
+    bool is_full = sending->block_entries >= BLOCK_ENTRIES || block.size >= SNAPSHOT_BLOCK_BYTES;
+    if (is_full || (!has_more && block.size > 0)) {
+        sending->entries += sending->block_entries;
+        sending->digest = digest_add(sending->digest, crc32c(0, block.data, block.size));
+        block_send(transfers, sending);
+    }
+    if (!has_more) {
+        kv_view_end(sending->view);
+        sending->view = NULL;
+    }
+}

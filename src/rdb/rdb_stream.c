@@ -1,0 +1,470 @@
+/*
+ * rdb_stream.c — see rdb_stream.h.
+ */
+#include "rdb/rdb_stream.h"
+
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "rdb/rdb_listpack.h"
+#include "rdb/rdb_packed.h"
+#include "rdb/rdb_value.h"
+#include "storage/collections/stream_lag.h"
+
+enum {
+    ID_BYTES = 16,
+    FLAG_DELETED = 1,
+    FLAG_SAME_NAMES = 2,
+    NODE_ENTRIES = 100,                /* as Redis has them; below 128 */
+    FIELDS_MAX = REQUEST_ARGS_MAX / 2, /* as many as XADD can bring */
+};
+
+/* ── reading entries ─────────────────────────────────────────────────────────────────────────── */
+
+/* Names and values of an entry; those that are numbers in the listpack need room. */
+struct words {
+    struct slice *at;
+    char (*numbers)[TEXT_I64_BYTES_MAX];
+    uint32_t capacity;
+};
+
+struct reading {
+    struct rdb_reader *reader;
+    struct items_large *stream;
+    struct rdb_packed packed; /* the node that is being read */
+    struct stream_id first;   /* its id */
+    struct words names, words;
+    uint32_t fields; /* of `names`, which entries may share */
+    struct buffer room[2];
+};
+
+static void words_reserve(struct words *words, uint32_t count)
+{
+    if (words->capacity < count) {
+        words->capacity = count;
+        words->at = mem_realloc(words->at, count * sizeof(words->at[0]));
+        words->numbers = mem_realloc(words->numbers, count * sizeof(words->numbers[0]));
+    }
+}
+
+static bool take_word(struct reading *reading, struct words *words, uint32_t at)
+{
+    return rdb_packed_next(&reading->packed, words->numbers[at], &words->at[at]);
+}
+
+static bool take_packed_number(struct reading *reading, int64_t *out)
+{
+    char number[TEXT_I64_BYTES_MAX];
+    struct slice text;
+    return rdb_packed_next(&reading->packed, number, &text) && text_to_i64(text, out);
+}
+
+static bool take_fields(struct reading *reading, uint32_t *out)
+{
+    int64_t count = 0;
+    bool is_good = take_packed_number(reading, &count) && count > 0 && count <= FIELDS_MAX &&
+                   (uint64_t)count <= reading->packed.rest.size;
+    *out = (uint32_t)count;
+    return is_good;
+}
+
+/* What a collection costs when it is restored (rdb_value.h). */
+static bool charge(struct rdb_reader *reader, uint64_t bytes)
+{
+    if (bytes + RDB_ITEM_BYTES > reader->bytes_left) {
+        reader->is_too_large = true;
+        return false;
+    }
+    reader->bytes_left -= bytes + RDB_ITEM_BYTES;
+    return true;
+}
+
+static bool append(struct reading *reading, struct stream_id id, uint32_t fields)
+{
+    const struct slice *words = reading->words.at;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < 2 * fields; i++) {
+        bytes += words[i].size + 1;
+    }
+    if (stream_id_compare(id, stream_head(reading->stream).last) <= 0 ||
+        !charge(reading->reader, bytes)) {
+        return false;
+    }
+    stream_append(reading->stream, id, words, fields);
+    return true;
+}
+
+/* flags, id, [fields], [name] value ..., how many words that were */
+static bool take_entry(struct reading *reading)
+{
+    int64_t flags = 0;
+    int64_t ms = 0;
+    int64_t seq = 0;
+    int64_t size = 0;
+    uint32_t fields = reading->fields;
+    if (!take_packed_number(reading, &flags) || !take_packed_number(reading, &ms) ||
+        !take_packed_number(reading, &seq)) {
+        return false;
+    }
+    bool has_names = (flags & FLAG_SAME_NAMES) == 0;
+    if (has_names && !take_fields(reading, &fields)) {
+        return false;
+    }
+    words_reserve(&reading->words, 2 * fields);
+    for (uint32_t i = 0; i < fields; i++) {
+        if (has_names && !take_word(reading, &reading->words, 2 * i)) {
+            return false;
+        }
+        if (!has_names) {
+            reading->words.at[2 * i] = reading->names.at[i];
+        }
+        if (!take_word(reading, &reading->words, 2 * i + 1)) {
+            return false;
+        }
+    }
+    struct stream_id id = { reading->first.ms + (uint64_t)ms, reading->first.seq + (uint64_t)seq };
+    return take_packed_number(reading, &size) &&
+           ((flags & FLAG_DELETED) != 0 || append(reading, id, fields));
+}
+
+static struct stream_id id_from_bytes(const char *bytes)
+{
+    return (struct stream_id){ __builtin_bswap64(load_u64(bytes)),
+                               __builtin_bswap64(load_u64(bytes + 8)) };
+}
+
+/* entries, deleted ones, fields, their names, 0, and the entries */
+static bool take_node(struct reading *reading)
+{
+    struct slice key;
+    struct slice listpack;
+    int64_t entries = 0;
+    int64_t deleted = 0;
+    int64_t end = 0;
+    if (!rdb_take_string(reading->reader, &reading->room[0], &key) || key.size != ID_BYTES ||
+        !rdb_take_string(reading->reader, &reading->room[1], &listpack) ||
+        !rdb_packed_begin(&reading->packed, RDB_LISTPACK, listpack) ||
+        !take_packed_number(reading, &entries) || !take_packed_number(reading, &deleted) ||
+        !take_fields(reading, &reading->fields)) {
+        return false;
+    }
+    reading->first = id_from_bytes(key.data);
+    words_reserve(&reading->names, reading->fields);
+    for (uint32_t i = 0; i < reading->fields; i++) {
+        if (!take_word(reading, &reading->names, i)) {
+            return false;
+        }
+    }
+    if (!take_packed_number(reading, &end) || end != 0 || entries < 0 || deleted < 0) {
+        return false;
+    }
+    uint64_t left = (uint64_t)entries + (uint64_t)deleted;
+    while (left > 0 && take_entry(reading)) {
+        left -= 1;
+    }
+    return left == 0 && reading->packed.rest.size == 0;
+}
+
+static bool take_nodes(struct reading *reading)
+{
+    uint64_t nodes = 0;
+    bool is_good = rdb_take_length(&reading->reader->rest, &nodes);
+    for (; is_good && nodes > 0; nodes--) {
+        is_good = take_node(reading);
+    }
+    struct words *words[] = { &reading->names, &reading->words };
+    for (uint32_t i = 0; i < ARRAY_COUNT(words); i++) {
+        mem_free(words[i]->at);
+        mem_free(words[i]->numbers);
+    }
+    return is_good;
+}
+
+/* ── reading the rest ────────────────────────────────────────────────────────────────────────── */
+
+static bool take_id(struct slice *rest, struct stream_id *out)
+{
+    return rdb_take_length(rest, &out->ms) && rdb_take_length(rest, &out->seq);
+}
+
+static bool take_head(struct reading *reading, enum rdb_stream_form form)
+{
+    struct slice *rest = &reading->reader->rest;
+    struct stream_head head = stream_head(reading->stream);
+    struct stream_id top = head.last;
+    struct stream_id first;
+    uint64_t length = 0;
+    if (!rdb_take_length(rest, &length) || !take_id(rest, &head.last)) {
+        return false;
+    }
+    if (form != RDB_STREAM_5_0 && (!take_id(rest, &first) || !take_id(rest, &head.max_deleted) ||
+                                   !rdb_take_length(rest, &head.added))) {
+        return false;
+    }
+    stream_set_head(reading->stream, &head);
+    return length == stream_length(reading->stream) && stream_id_compare(head.last, top) >= 0;
+}
+
+/* Nobody's yet: the consumers tell what is theirs. */
+static bool take_pending(struct reading *reading, const struct stream_group *group, uint64_t nobody)
+{
+    struct slice *rest = &reading->reader->rest;
+    uint64_t count = 0;
+    if (!rdb_take_length(rest, &count)) {
+        return false;
+    }
+    for (; count > 0; count--) {
+        struct stream_pending pending = { .owner = nobody };
+        struct stream_pending other;
+        struct slice id;
+        if (!rdb_take(rest, ID_BYTES, &id) || !rdb_take_integer(rest, 8, &pending.delivered_ms) ||
+            !rdb_take_length(rest, &pending.times) || !charge(reading->reader, ID_BYTES)) {
+            return false;
+        }
+        pending.id = id_from_bytes(id.data);
+        if (stream_pending_find(reading->stream, group, pending.id, &other)) {
+            return false;
+        }
+        stream_pending_put(reading->stream, group, &pending);
+    }
+    return true;
+}
+
+static bool take_consumer(struct reading *reading, enum rdb_stream_form form,
+                          const struct stream_group *group, uint64_t nobody)
+{
+    struct rdb_reader *reader = reading->reader;
+    struct slice name;
+    struct stream_consumer consumer = { 0 };
+    uint64_t count = 0;
+    if (!rdb_take_string(reader, &reading->room[0], &name) ||
+        stream_consumer_find(reading->stream, group, name, &consumer) ||
+        !rdb_take_integer(&reader->rest, 8, &consumer.seen_ms)) {
+        return false;
+    }
+    consumer.active_ms = consumer.seen_ms;
+    if ((form == RDB_STREAM_7_2 && !rdb_take_integer(&reader->rest, 8, &consumer.active_ms)) ||
+        !rdb_take_length(&reader->rest, &count) || !charge(reader, 2 * name.size)) {
+        return false;
+    }
+    stream_consumer_put(reading->stream, group, name, &consumer);
+    for (; count > 0; count--) {
+        struct stream_pending pending;
+        struct slice id;
+        if (!rdb_take(&reader->rest, ID_BYTES, &id) ||
+            !stream_pending_find(reading->stream, group, id_from_bytes(id.data), &pending) ||
+            pending.owner != nobody) {
+            return false;
+        }
+        pending.owner = consumer.number;
+        stream_pending_put(reading->stream, group, &pending);
+    }
+    return true;
+}
+
+static bool take_group(struct reading *reading, enum rdb_stream_form form)
+{
+    struct rdb_reader *reader = reading->reader;
+    struct items_large *stream = reading->stream;
+    struct stream_lag lag = stream_lag_of(stream);
+    struct stream_group group = { 0 };
+    struct slice name;
+    uint64_t read = 0;
+    uint64_t consumers = 0;
+    if (!rdb_take_string(reader, &reading->room[0], &name) ||
+        stream_group_find(stream, name, &group) || !take_id(&reader->rest, &group.last) ||
+        (form != RDB_STREAM_5_0 && !rdb_take_length(&reader->rest, &read)) ||
+        !charge(reader, name.size)) {
+        return false;
+    }
+    group.read = form == RDB_STREAM_5_0 ? stream_lag_read(&lag, group.last) : (int64_t)read;
+    stream_group_put(stream, name, &group);
+    uint64_t nobody = stream_new_number(stream);
+    if (!take_pending(reading, &group, nobody) || !rdb_take_length(&reader->rest, &consumers)) {
+        return false;
+    }
+    for (; consumers > 0; consumers--) {
+        if (!take_consumer(reading, form, &group, nobody)) {
+            return false;
+        }
+    }
+    return stream_pending_count(stream, &group, nobody, (struct stream_id){ 0 }) == 0;
+}
+
+bool rdb_take_stream(struct rdb_reader *reader, enum rdb_stream_form form,
+                     struct items_large *stream)
+{
+    struct reading reading = { .reader = reader, .stream = stream };
+    uint64_t groups = 0;
+    bool is_good = take_nodes(&reading) && take_head(&reading, form) &&
+                   rdb_take_length(&reader->rest, &groups);
+    for (; is_good && groups > 0; groups--) {
+        is_good = take_group(&reading, form);
+    }
+    buffer_free(&reading.room[0]);
+    buffer_free(&reading.room[1]);
+    return is_good;
+}
+
+/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void put_id(struct buffer *out, struct stream_id id)
+{
+    rdb_put_length(out, id.ms);
+    rdb_put_length(out, id.seq);
+}
+
+static void put_id_bytes(struct buffer *out, struct stream_id id)
+{
+    const uint64_t words[] = { __builtin_bswap64(id.ms), __builtin_bswap64(id.seq) };
+    buffer_append(out, words, sizeof(words));
+}
+
+/* Returns how many entries of the listpack it makes. */
+static uint32_t put_entry(struct buffer *out, struct stream_id first, struct stream_entry entry,
+                          bool has_names)
+{
+    uint32_t words = 3 + entry.fields + (has_names ? entry.fields + 1 : 0);
+    rdb_listpack_put_number(out, has_names ? 0 : FLAG_SAME_NAMES);
+    rdb_listpack_put_number(out, (int64_t)(entry.id.ms - first.ms));
+    rdb_listpack_put_number(out, (int64_t)(entry.id.seq - first.seq));
+    if (has_names) {
+        rdb_listpack_put_number(out, entry.fields);
+    }
+    for (uint32_t i = entry.fields; i > 0; i--) {
+        struct slice name;
+        struct slice value;
+        stream_entry_next(&entry, &name, &value);
+        if (has_names) {
+            rdb_listpack_put(out, name);
+        }
+        rdb_listpack_put(out, value);
+    }
+    rdb_listpack_put_number(out, words);
+    return words + 1;
+}
+
+/* Its fields' names, between the counts of entries and a zero. */
+static uint32_t put_names(struct buffer *out, struct stream_entry entry)
+{
+    uint32_t fields = entry.fields;
+    rdb_listpack_put_number(out, fields);
+    for (uint32_t i = 0; i < fields; i++) {
+        struct slice name;
+        struct slice value;
+        stream_entry_next(&entry, &name, &value);
+        rdb_listpack_put(out, name);
+    }
+    rdb_listpack_put_number(out, 0);
+    return fields + 2;
+}
+
+/* A node of the entries from this rank on. */
+static void put_node(struct buffer *out, const struct items_large *stream, uint64_t rank)
+{
+    struct buffer node = { 0 };
+    struct stream_walk walk;
+    struct stream_entry first;
+    struct stream_entry entry;
+    stream_walk_begin(&walk, stream, rank);
+    bool is_there = stream_next(&walk, &entry);
+    ASSERT(is_there);
+    first = entry;
+    size_t begin = rdb_listpack_begin(&node);
+    size_t count_at = node.size;
+    uint32_t entries = 0;
+    rdb_listpack_put_number(&node, 0); /* a byte, for what is below 128 */
+    rdb_listpack_put_number(&node, 0);
+    uint32_t words = 2 + put_names(&node, first);
+    do {
+        bool is_same = entries == 0 || (!entry.has_names && slice_equal(entry.names, first.names));
+        words += put_entry(&node, first.id, entry, !is_same);
+        entries += 1;
+    } while (entries < NODE_ENTRIES && stream_next(&walk, &entry));
+    node.data[count_at] = (char)entries;
+    rdb_listpack_end(&node, begin, words);
+    rdb_put_length(out, ID_BYTES);
+    put_id_bytes(out, first.id);
+    rdb_put_length(out, node.size);
+    buffer_append_slice(out, buffer_slice(&node));
+    buffer_free(&node);
+}
+
+static void put_consumers(struct buffer *out, const struct items_large *stream,
+                          const struct stream_group *group)
+{
+    struct stream_names names;
+    struct stream_consumer consumer;
+    struct slice name;
+    stream_consumers(stream, group, &names);
+    rdb_put_length(out, names.left);
+    while (stream_consumers_next(&names, &name, &consumer)) {
+        struct stream_pending pending = { 0 };
+        uint64_t count = stream_pending_count(stream, group, consumer.number, pending.id);
+        rdb_put_string(out, name);
+        buffer_append(out, &consumer.seen_ms, sizeof(consumer.seen_ms));
+        rdb_put_length(out, count);
+        for (; count > 0; count--) {
+            (void)stream_pending_from(stream, group, consumer.number, pending.id, &pending);
+            put_id_bytes(out, pending.id);
+            (void)stream_id_next(&pending.id);
+        }
+    }
+}
+
+static void put_group(struct buffer *out, const struct items_large *stream, struct slice name,
+                      const struct stream_group *group)
+{
+    struct stream_pending pending = { 0 };
+    uint64_t count = stream_pending_count(stream, group, 0, pending.id);
+    rdb_put_string(out, name);
+    put_id(out, group->last);
+    rdb_put_length(out, (uint64_t)group->read);
+    rdb_put_length(out, count);
+    for (; count > 0; count--) {
+        (void)stream_pending_from(stream, group, 0, pending.id, &pending);
+        put_id_bytes(out, pending.id);
+        buffer_append(out, &pending.delivered_ms, sizeof(pending.delivered_ms));
+        rdb_put_length(out, pending.times);
+        (void)stream_id_next(&pending.id);
+    }
+    put_consumers(out, stream, group);
+}
+
+static void put_rest(struct buffer *out, const struct items_large *stream)
+{
+    struct stream_head head = stream_head(stream);
+    struct stream_names groups;
+    struct stream_group group;
+    struct slice name;
+    rdb_put_length(out, stream_length(stream));
+    put_id(out, head.last);
+    put_id(out, stream_first(stream));
+    put_id(out, head.max_deleted);
+    rdb_put_length(out, head.added);
+    stream_groups(stream, &groups);
+    rdb_put_length(out, groups.left);
+    while (stream_groups_next(&groups, &name, &group)) {
+        put_group(out, stream, name, &group);
+    }
+}
+
+uint64_t rdb_stream_nodes(const struct items_large *stream)
+{
+    return (stream_length(stream) + NODE_ENTRIES - 1) / NODE_ENTRIES;
+}
+
+uint64_t rdb_put_stream(struct buffer *out, const struct items_large *stream, uint64_t rank,
+                        size_t bytes)
+{
+    size_t before = out->size;
+    for (; rank < stream_length(stream); rank += NODE_ENTRIES) {
+        if (out->size - before >= bytes) {
+            return rank;
+        }
+        put_node(out, stream, rank);
+    }
+    put_rest(out, stream);
+    return items_large_count(stream);
+}

@@ -1,0 +1,366 @@
+/*
+ * verify.c — what is compared, when and how fast (verify.h); frames, and the loop.
+ */
+#include "repair/anti_entropy/verify.h"
+
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "io/log.h"
+#include "network/peer/peers.h"
+#include "partition/shard.h"
+#include "repair/anti_entropy/verify_internal.h"
+#include "replication/consensus.h"
+#include "storage/kv/kv_seal.h"
+
+enum {
+    TICK_MS = 100,
+    ROUND_TICKS = 10,        /* in so many each partition has its turn once */
+    READ_MS = 5000,          /* between two times that all its keys are read */
+    VERIFY_RATE = 15000,     /* keys a second that a leader has read for that */
+    TURN_ENTRIES = 20000,    /* of one partition at a time */
+    ANSWERS_AS_ENTRY = 1024, /* bytes of them take as long to read as an entry does */
+};
+
+static const uint64_t ALL_LEAVES = UINT64_MAX;
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+static void on_own_answer(void *owner, const struct verify_seen *seen)
+{
+    struct verify *verify = owner;
+    struct slice pairs =
+        slice_make((const char *)seen->pairs, seen->count * sizeof(struct repair_key));
+    verify_round_answer(verify, verify_self(verify), seen, pairs);
+}
+
+struct verify *verify_new(struct shard *shard, struct log *log)
+{
+    struct verify *verify = mem_zalloc(sizeof(*verify));
+    verify->shard = shard;
+    verify->log = log;
+    verify->reader =
+        (struct reader){ .shard = shard, .log = log, .answer = on_own_answer, .owner = verify };
+    verify->groups = mem_zalloc(shard->keyspace.count * sizeof(*verify->groups));
+    verify->limiter = (struct rate_limiter){ .per_second = VERIFY_RATE };
+    verify->asks = verify_asks_new();
+    return verify;
+}
+
+void verify_join(struct verify *verify, struct peers *peers)
+{
+    verify->peers = peers;
+    verify->reader.peers = peers;
+    verify->last_id = verify->shard->consensus->options.start << 32; /* of this process alone */
+}
+
+void verify_free(struct verify *verify)
+{
+    if (verify == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < verify->rounds_count; i++) {
+        verify_round_free(verify, verify->rounds[i]);
+    }
+    for (uint32_t i = 0; i < verify->gifts_count; i++) {
+        verify_gift_free(verify->gifts[i]);
+    }
+    reader_deinit(&verify->reader);
+    verify_asks_free(verify->asks);
+    mem_free(verify->groups);
+    mem_free(verify);
+}
+
+uint64_t verify_self(const struct verify *verify)
+{
+    const struct consensus *consensus = verify->shard->consensus;
+    return consensus != NULL ? consensus->options.node : 0;
+}
+
+bool verify_leads(const struct verify *verify, uint32_t group)
+{
+    const struct consensus *consensus = verify->shard->consensus;
+    if (verify->shard->groups[group].is_damaged) {
+        return false;
+    }
+    const struct replica *replica = consensus != NULL ? consensus_replica(consensus, group) : NULL;
+    return replica == NULL || (replica_is_leader(replica) && !replica->has_transfer);
+}
+
+void verify_note(struct verify *verify, const struct verify_finding *finding)
+{
+    verify->findings[verify->findings_count++ % VERIFY_FINDINGS_MAX] = *finding;
+}
+
+struct verify_stats verify_stats(const struct verify *verify)
+{
+    if (verify == NULL) {
+        return (struct verify_stats){ 0 };
+    }
+    struct verify_stats stats = verify->stats;
+    stats.keys_read = verify->reader.entries_read;
+    stats.keys_fetched = verify->reader.keys_mended;
+    stats.disputed = verify->shard->disputed_count;
+    return stats;
+}
+
+/* ── what is compared, and when ──────────────────────────────────────────────────────────────── */
+
+/* How many leaves of the partition can be read in one turn. */
+static uint32_t turn_leaves(const struct verify *verify, uint32_t partition)
+{
+    uint64_t keys = kv_stats(verify->shard->keyspace.partitions[partition])->keys;
+    uint64_t leaves = TURN_ENTRIES / (keys / REPAIR_CHILDREN + 1);
+    return leaves > REPAIR_CHILDREN ? REPAIR_CHILDREN : (uint32_t)leaves + (leaves == 0);
+}
+
+/* The lowest bits of `leaves`: as many as that. */
+static uint64_t some_of(const struct verify *verify, uint32_t partition, uint64_t leaves)
+{
+    uint64_t some = 0;
+    for (uint32_t count = turn_leaves(verify, partition); leaves != 0 && count > 0; count--) {
+        some |= leaves & -leaves;
+        leaves &= leaves - 1;
+    }
+    return some;
+}
+
+/* Something is wrong, or somebody waits: at once. */
+static void look_at_wanted(struct verify *verify)
+{
+    uint64_t now_ms = verify->shard->timer_ms;
+    bool has_disputes = verify->shard->consensus != NULL && verify->shard->disputed_count > 0;
+    for (uint32_t i = 0; i < verify->shard->keyspace.count; i++) {
+        struct verify_group *group = &verify->groups[i];
+        uint64_t disputed = has_disputes ? verify->shard->groups[i].disputed : 0; /* may be over */
+        uint64_t wanted = group->suspects | group->unseen | disputed;
+        if (LIKELY(wanted == 0) || group->is_busy || now_ms < group->retry_ms ||
+            !verify_leads(verify, i) || verify->rounds_count == VERIFY_ROUNDS_MAX) {
+            continue;
+        }
+        bool is_tree = verify_asks_want_tree(verify, i);
+        uint64_t news = group->unseen | (group->suspects & ~disputed); /* disputes may last */
+        wanted = news != 0 ? news : wanted;
+        verify_round_begin(verify, i, is_tree ? ALL_LEAVES : some_of(verify, i, wanted));
+    }
+}
+
+/* Has the next leaves of the partition read, in their order. */
+static void read_leaves(struct verify *verify, uint32_t partition)
+{
+    const struct shard *shard = verify->shard;
+    struct verify_group *group = &verify->groups[partition];
+    uint64_t leaves = some_of(verify, partition, ALL_LEAVES << group->next_leaf);
+    uint32_t count = (uint32_t)__builtin_popcountll(leaves);
+    uint64_t cost = kv_stats(shard->keyspace.partitions[partition])->keys * count / REPAIR_CHILDREN;
+    if (group->next_leaf == 0) {
+        cost += sessions_memory(&shard->sessions[partition]) / ANSWERS_AS_ENTRY;
+    }
+    rate_limiter_take(&verify->limiter, cost + 1);
+    group->next_leaf = (uint8_t)((group->next_leaf + count) % REPAIR_CHILDREN);
+    group->read_ms = group->next_leaf == 0 ? shard->timer_ms + READ_MS : 0;
+    verify_round_begin(verify, partition, leaves);
+}
+
+/* So many in each tick, so that all have had their turn after a second. */
+static uint32_t tick_partitions(const struct verify *verify)
+{
+    return (verify->shard->keyspace.count + ROUND_TICKS - 1) / ROUND_TICKS;
+}
+
+/* One partition after the other, as fast as the rate allows: none is read twice while another one
+ * waits. */
+static void read_on(struct verify *verify)
+{
+    const struct shard *shard = verify->shard;
+    for (uint32_t i = tick_partitions(verify); i > 0; i--) {
+        uint32_t at = verify->next_read;
+        const struct verify_group *group = &verify->groups[at];
+        if (verify_leads(verify, at) && shard->timer_ms >= group->read_ms &&
+            !MUTANT(MUT_COMPARE_SUMS_ALONE)) {
+            if (group->is_busy || verify->rounds_count == VERIFY_ROUNDS_MAX ||
+                !rate_limiter_allows(&verify->limiter, shard->now_sampled_ns)) {
+                return;
+            }
+            read_leaves(verify, at);
+            if (group->next_leaf != 0) {
+                return;
+            }
+        }
+        verify->next_read = at + 1 < shard->keyspace.count ? at + 1 : 0;
+    }
+}
+
+/* The kept sums of partitions that were written. */
+static void look_around(struct verify *verify)
+{
+    for (uint32_t i = tick_partitions(verify); i > 0; i--) {
+        uint32_t at = verify->next_group;
+        const struct verify_group *group = &verify->groups[at];
+        verify->next_group = at + 1 < verify->shard->keyspace.count ? at + 1 : 0;
+        if (!group->is_busy && verify_leads(verify, at) &&
+            verify->rounds_count < VERIFY_ROUNDS_MAX &&
+            verify->shard->groups[at].applied != group->compared_index) {
+            verify_round_begin(verify, at, /* leaves= */ 0);
+        }
+    }
+}
+
+/* What a node that led has seen its successor has to know. */
+static void tell_suspects(struct verify *verify)
+{
+    const struct consensus *consensus = verify->shard->consensus;
+    for (uint32_t i = 0; consensus != NULL && i < verify->shard->keyspace.count; i++) {
+        struct verify_group *group = &verify->groups[i];
+        uint64_t leader = group->suspects != 0 ? consensus_replica(consensus, i)->leader : 0;
+        if (LIKELY(leader == 0) || leader == verify_self(verify)) {
+            continue;
+        }
+        uint64_t link = 0;
+        char *to = verify_frame_begin(verify->peers, leader, PEER_FRAME_VERIFY_SUSPECT,
+                                      VERIFY_SUSPECT_BYTES, &link);
+        if (to != NULL) {
+            store_u16(to, (uint16_t)i);
+            store_u64(to + 2, group->suspects);
+            peers_frame_end(verify->peers, link, VERIFY_SUSPECT_BYTES);
+            group->suspects = 0;
+        }
+    }
+}
+
+void verify_suspect(struct verify *verify, uint32_t partition)
+{
+    verify->groups[partition].suspects =
+        ALL_LEAVES; /* told to the leader, unless this node is it */
+    verify->is_hurried = true;
+}
+
+/* Where a command or a snapshot has met damage. */
+static void suspect_spoiled(struct verify *verify)
+{
+    const struct keyspace *keyspace = &verify->shard->keyspace;
+    verify->seals_broken = seals_broken;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        uint64_t leaves = kv_take_spoiled(keyspace->partitions[i]);
+        verify->groups[i].suspects |= leaves;
+        verify->is_hurried |= leaves != 0;
+    }
+}
+
+static void tell_restored(struct verify *verify)
+{
+    if (seals_restored > 0) {
+        log_event(verify->log, LOG_WARN, "memory_restored", LOG_U64("places", seals_restored),
+                  LOG_STR("meaning", "memory of this node has changed by itself; nothing is lost"));
+        seals_restored = 0;
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+static void rounds_step(struct verify *verify)
+{
+    for (uint32_t i = 0; i < verify->rounds_count;) {
+        struct verify_round *round = verify->rounds[i];
+        if (verify_round_step(verify, round)) {
+            i++;
+            continue;
+        }
+        const struct verify_group *group = &verify->groups[round->look.group];
+        verify->is_hurried |= (group->suspects | group->unseen) != 0 && group->retry_ms == 0;
+        verify->stats.rounds++;
+        verify_round_free(verify, round);
+        verify->rounds[i] = verify->rounds[--verify->rounds_count];
+    }
+}
+
+void verify_step(struct verify *verify)
+{
+    if (UNLIKELY(verify->seals_broken != seals_broken)) {
+        suspect_spoiled(verify);
+    }
+    if (verify->reader.count > 0) {
+        reader_step(&verify->reader);
+    }
+    if (verify->rounds_count > 0) {
+        rounds_step(verify);
+    }
+    if (UNLIKELY(verify->gifts_count > 0)) {
+        verify_mend_send_gifts(verify);
+    }
+    verify_asks_step(verify);
+    if (verify->shard->timer_ms < verify->next_ms && !verify->is_hurried) {
+        return;
+    }
+    verify->is_hurried = false;
+    look_at_wanted(verify);
+    tell_suspects(verify);
+    if (verify->shard->timer_ms >= verify->next_ms) {
+        verify->next_ms = verify->shard->timer_ms + TICK_MS;
+        tell_restored(verify);
+        read_on(verify);
+        look_around(verify);
+    }
+}
+
+bool verify_has_work(const struct verify *verify)
+{
+    for (uint32_t i = 0; i < verify->rounds_count; i++) {
+        if (verify_mend_has_work(verify->rounds[i])) {
+            return true;
+        }
+    }
+    for (uint32_t i = 0; i < verify->gifts_count; i++) {
+        if (verify_gift_has_work(verify->gifts[i])) {
+            return true;
+        }
+    }
+    return verify->is_hurried || reader_has_work(&verify->reader);
+}
+
+static void on_mend(struct verify *verify, const struct peer_event *event)
+{
+    struct verify_piece piece;
+    if (event->number == 0 || !verify_piece_read(event->body, &piece)) {
+        peers_close(verify->peers, event->link);
+    } else if (piece.part == VERIFY_PART_WANTED) {
+        verify_mend_on_wanted(verify, event->number, &piece);
+    } else {
+        reader_on_mend(&verify->reader, event->number, &piece);
+    }
+}
+
+bool verify_on_frame(struct verify *verify, const struct peer_event *event)
+{
+    struct verify_seen seen;
+    struct slice pairs;
+    switch (event->frame_kind) {
+    case PEER_FRAME_VERIFY_LOOK:
+        reader_on_look(&verify->reader, event);
+        return true;
+    case PEER_FRAME_VERIFY_SEEN:
+        if (event->number != 0 && verify_seen_read(event->body, &seen, &pairs)) {
+            verify_round_answer(verify, event->number, &seen, pairs);
+        }
+        return true;
+    case PEER_FRAME_VERIFY_MEND:
+        on_mend(verify, event);
+        return true;
+    case PEER_FRAME_VERIFY_ASK:
+        verify_asks_on_ask(verify, event);
+        return true;
+    case PEER_FRAME_VERIFY_TOLD:
+        verify_asks_on_told(verify, event);
+        return true;
+    case PEER_FRAME_VERIFY_SUSPECT:
+        if (event->body.size == VERIFY_SUSPECT_BYTES &&
+            load_u16(event->body.data) < verify->shard->keyspace.count) {
+            verify->groups[load_u16(event->body.data)].suspects |= load_u64(event->body.data + 2);
+            verify->is_hurried = true;
+        }
+        return true;
+    default:
+        return false;
+    }
+}

@@ -1,0 +1,135 @@
+/*
+ * judge.c — see judge.h: the answers are merged by hash, and each key is put to the vote.
+ */
+#include "repair/merkle/judge.h"
+
+#include "base/assert.h"
+#include "base/mutant.h"
+
+/* Takes the next keys with this hash out of an answer; 0: it has none. */
+static uint64_t take(const struct repair_answer *answer, uint32_t *at, uint64_t hash)
+{
+    uint64_t digest = 0;
+    for (; *at < answer->count && answer->keys[*at].hash == hash; *at += 1) {
+        digest += answer->keys[*at].digest;
+    }
+    return digest;
+}
+
+/* The lowest hash that has not been taken; false: there is none. */
+static bool next_hash(const struct repair_answer *answers, const uint32_t *at, uint32_t count,
+                      uint64_t *out_hash)
+{
+    bool has_any = false;
+    for (uint32_t i = 0; i < count; i++) {
+        if (at[i] < answers[i].count) {
+            uint64_t hash = answers[i].keys[at[i]].hash;
+            *out_hash = has_any && *out_hash < hash ? *out_hash : hash;
+            has_any = true;
+        }
+    }
+    return has_any;
+}
+
+static bool counts(const struct repair_vote *vote, uint32_t at)
+{
+    const struct repair_answer *answer = &vote->answers[at];
+    if (!answer->is_learner || MUTANT(MUT_LEARNER_JUDGES)) {
+        return true;
+    }
+    bool is_voter_rotten = false;
+    for (uint32_t i = 0; i < vote->count; i++) {
+        is_voter_rotten |= !vote->answers[i].is_learner && vote->answers[i].is_rotten;
+    }
+    return vote->voters == 1 && (!answer->is_rotten || is_voter_rotten || vote->is_contested) &&
+           !MUTANT(MUT_ONE_VOTER_DECIDES);
+}
+
+struct support {
+    uint32_t votes;
+    uint32_t holders; /* of them: those that hold the same */
+};
+
+/* A replica stands for what `candidate` holds when it holds the same, and when it knows that its
+ * own memory is bad and remembers what the candidate does. */
+static struct support support_for(const struct repair_vote *vote, const uint64_t *held,
+                                  uint32_t candidate)
+{
+    const struct repair_answer *answers = vote->answers;
+    struct support support = { 0 };
+    for (uint32_t i = 0; i < vote->count; i++) {
+        if (!counts(vote, i)) {
+            continue;
+        }
+        bool remembers = answers[i].is_rotten && !answers[candidate].is_rotten &&
+                         answers[i].remembered == answers[candidate].remembered;
+        support.votes += held[i] == held[candidate] || remembers;
+        support.holders += held[i] == held[candidate];
+    }
+    return support;
+}
+
+static bool is_same(const uint64_t *held, uint32_t count)
+{
+    for (uint32_t i = 1; i < count; i++) {
+        if (held[i] != held[0]) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static struct repair_finding decide(const struct repair_vote *vote, const uint64_t *held,
+                                    uint64_t hash)
+{
+    struct repair_finding finding = { .hash = hash };
+    struct support best = { 0 }; /* with bad memory among them, two values may have a majority */
+    uint32_t voters = vote->voters;
+    for (uint32_t i = 0; i < vote->count; i++) {
+        if (!counts(vote, i)) {
+            continue;
+        }
+        struct support support = support_for(vote, held, i);
+        voters += vote->voters == 1 && vote->answers[i].is_learner;
+        if (support.votes > best.votes ||
+            (support.votes == best.votes && support.holders > best.holders)) {
+            best = support;
+            finding.right = held[i];
+        }
+    }
+    finding.is_decided = best.votes > voters / 2 || MUTANT(MUT_MINORITY_DECIDES);
+    for (uint32_t i = 0; MUTANT(MUT_MEND_REVIVES) && i < vote->count; i++) {
+        finding.right = finding.right == 0 ? held[i] : finding.right; /* who has a key is right */
+    }
+    if (!finding.is_decided && vote->trusted >= 0) {
+        finding.is_decided = true;
+        finding.right = held[vote->trusted];
+    }
+    for (uint32_t i = 0; i < vote->count && finding.is_decided; i++) {
+        finding.wrong |= (uint32_t)(held[i] != finding.right) << i;
+    }
+    finding.right = finding.is_decided ? finding.right : 0;
+    return finding;
+}
+
+uint32_t repair_judge(const struct repair_vote *vote, struct repair_finding *out, uint32_t out_max)
+{
+    ASSERT(vote->count <= REPAIR_REPLICAS_MAX && vote->voters > 0);
+    uint32_t at[REPAIR_REPLICAS_MAX] = { 0 };
+    uint64_t held[REPAIR_REPLICAS_MAX];
+    uint32_t found = 0;
+    uint64_t hash = 0;
+    while (next_hash(vote->answers, at, vote->count, &hash)) {
+        for (uint32_t i = 0; i < vote->count; i++) {
+            held[i] = take(&vote->answers[i], &at[i], hash);
+        }
+        if (is_same(held, vote->count)) {
+            continue;
+        }
+        if (found < out_max) {
+            out[found] = decide(vote, held, hash);
+        }
+        found++;
+    }
+    return found;
+}

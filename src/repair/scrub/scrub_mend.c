@@ -1,0 +1,227 @@
+/*
+ * scrub_mend.c — see scrub_mend.h.
+ *
+ * What a flaw needs next follows from the state of log and snapshots, whoever has changed that.
+ */
+#include "repair/scrub/scrub_mend.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "io/log.h"
+#include "partition/recovery/recovery.h"
+#include "partition/snapshot/snapshots.h"
+
+enum {
+    ATTEMPTS_AT_ONCE = 6, /* a segment takes up to three rounds */
+    PAUSE_FIRST_MS = 1000,
+    PAUSE_DOUBLINGS_MAX = 10,
+};
+
+struct scrub_flaw {
+    struct reread_file file;
+    bool is_missing;
+    bool is_over; /* but for a sync of the directory, or a power loss could bring the file back */
+};
+
+enum need { NEED_NOTHING, NEED_TIME, NEED_META, NEED_NAME, NEED_ROUND, NEEDS };
+
+void scrub_mend_add(struct scrub_mend *mend, const struct reread_file *file, bool is_missing)
+{
+    mend->flaws = mem_realloc(mend->flaws, (mend->count + 1) * sizeof(*mend->flaws));
+    mend->flaws[mend->count++] = (struct scrub_flaw){ .file = *file, .is_missing = is_missing };
+    if (file->kind == REREAD_META) {
+        data_dir_copy_distrust(mend->data_dir, (unsigned)file->number);
+    } else if (file->kind == REREAD_SNAPSHOT) {
+        mend->snapshots->shard->groups[file->group].wants_snapshot = !MUTANT(MUT_SCRUB_NO_SNAPSHOT);
+        scrub_fetch_want(&mend->fetch, file->group);
+    } else {
+        scrub_fetch_want(&mend->fetch, VERIFY_ALL); /* whose records it held is not known */
+    }
+    scrub_mend_hurry(mend);
+}
+
+bool scrub_mend_has(const struct scrub_mend *mend, const struct reread_file *file)
+{
+    for (uint32_t i = 0; i < mend->count; i++) {
+        const struct reread_file *has = &mend->flaws[i].file;
+        if (has->kind == file->kind && has->group == file->group && has->number == file->number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void scrub_mend_hurry(struct scrub_mend *mend)
+{
+    mend->attempts = 0;
+    mend->retry_at_ms = 0;
+    mend->obstacle = NULL;
+}
+
+void scrub_mend_deinit(struct scrub_mend *mend)
+{
+    ASSERT(!mend->is_busy);
+    mem_free(mend->flaws);
+}
+
+static void submit(struct scrub_mend *mend, enum io_file_kind kind, const char *path)
+{
+    mend->op =
+        (struct io_file_op){ .kind = kind, .flags = IO_FILE_BULK, .path = path, .owner = mend };
+    mend->is_busy = true;
+    io_file_submit(mend->snapshots->io, &mend->op);
+}
+
+/* A log without its first file looks like one that was released.  An empty file in its place tells
+ * a start that comes too early what is lost.  It is made on the spot: a moment later the segment
+ * may have been released. */
+static enum need name_again(struct scrub_mend *mend, struct scrub_flaw *flaw)
+{
+    reread_path(mend->dir, &flaw->file, mend->path);
+    struct io_file_op op = { .kind = IO_FILE_OPEN,
+                             .path = mend->path,
+                             .flags = IO_FILE_RDWR | IO_FILE_CREATE };
+    if (io_file_run(mend->snapshots->io, &op) < 0) {
+        return NEED_NAME;
+    }
+    op = (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)op.result };
+    (void)io_file_run(mend->snapshots->io, &op);
+    flaw->is_missing = false;
+    submit(mend, IO_FILE_SYNC_DIR, mend->dir);
+    return NEED_TIME;
+}
+
+static enum need mend_segment(struct scrub_mend *mend, struct scrub_flaw *flaw)
+{
+    struct aof *aof = mend->snapshots->shard->aof;
+    struct aof_extent extent;
+    if (!aof_extent_from(aof, flaw->file.number, &extent) || extent.number != flaw->file.number) {
+        return NEED_NOTHING;
+    }
+    if (extent.is_released) {
+        return NEED_TIME;
+    }
+    if (flaw->is_missing && !MUTANT(MUT_SCRUB_HIDES_LOSS)) {
+        return name_again(mend, flaw);
+    }
+    aof_distrust(aof, extent.number);
+    bool is_rolling = aof_stats(aof).segment_number == extent.number && !aof_is_full(aof);
+    return is_rolling ? NEED_TIME : NEED_ROUND;
+}
+
+static enum need mend_snapshot(struct scrub_mend *mend, struct scrub_flaw *flaw)
+{
+    struct shard *shard = mend->snapshots->shard;
+    struct group *group = &shard->groups[flaw->file.group];
+    uint64_t index = flaw->file.number;
+    bool is_lone = shard->consensus == NULL;
+    if (!is_lone && consensus_replica(shard->consensus, flaw->file.group)->is_vacated) {
+        return NEED_NOTHING; /* its files go anyway */
+    }
+    /* A member does without the older generation: what it might lack its peers have. */
+    group->wants_snapshot |=
+        index > group->snapshot_index || (is_lone && index == group->snapshot_index_before);
+    if (group->wants_snapshot) {
+        return NEED_ROUND;
+    }
+    if (index == group->snapshot_index_before) {
+        group->snapshot_index_before = 0;
+    }
+    if (index == group->snapshot_index || flaw->is_missing) {
+        return NEED_NOTHING; /* the new one has taken its name, or it is gone */
+    }
+    flaw->is_missing = true; /* else the next pass finds it again */
+    reread_path(mend->dir, &flaw->file, mend->path);
+    submit(mend, IO_FILE_UNLINK, mend->path);
+    return NEED_TIME;
+}
+
+static enum need mend_flaw(struct scrub_mend *mend, struct scrub_flaw *flaw)
+{
+    switch (flaw->file.kind) {
+    case REREAD_META:
+        return data_dir_copy_generation(mend->data_dir, (unsigned)flaw->file.number) == 0
+                   ? NEED_META
+                   : NEED_NOTHING;
+    case REREAD_LOG:
+        return mend_segment(mend, flaw);
+    case REREAD_SNAPSHOT:
+        return mend_snapshot(mend, flaw);
+    }
+    UNREACHABLE();
+}
+
+/* Why no snapshots should be made now; NULL: they may. */
+static const char *round_obstacle(const struct shard *shard)
+{
+    if (shard->damaged_count > 0 || !recovery_is_settled(shard->consensus)) {
+        return "a partition lacks something";
+    }
+    if (shard->disputed_count > 0) {
+        return "what a partition holds in memory is disputed";
+    }
+    return aof_is_full(shard->aof) ? "the disk is full" : NULL;
+}
+
+/* Returns what stands in the way, if anything. */
+static const char *attempt(struct scrub_mend *mend, const bool needs[NEEDS])
+{
+    struct snapshots *snapshots = mend->snapshots;
+    uint64_t now_ms = snapshots->shard->timer_ms;
+    const char *obstacle = needs[NEED_ROUND] ? round_obstacle(snapshots->shard) : NULL;
+    bool is_fetching = scrub_fetch_step(&mend->fetch, needs[NEED_ROUND] && obstacle == NULL);
+    obstacle = is_fetching ? NULL : obstacle; /* it may pass by that */
+    bool begins_round = needs[NEED_ROUND] && obstacle == NULL && !is_fetching &&
+                        !snapshots->is_running && snapshots->release != RELEASE_SYNC;
+    if ((begins_round || needs[NEED_META] || needs[NEED_NAME]) && now_ms >= mend->retry_at_ms) {
+        mend->wants_meta = needs[NEED_META];
+        if (begins_round) {
+            (void)snapshots_start(snapshots);
+        }
+        if (++mend->attempts >= ATTEMPTS_AT_ONCE) {
+            uint32_t doublings = mend->attempts - ATTEMPTS_AT_ONCE;
+            doublings = doublings < PAUSE_DOUBLINGS_MAX ? doublings : PAUSE_DOUBLINGS_MAX;
+            mend->retry_at_ms = now_ms + ((uint64_t)PAUSE_FIRST_MS << doublings);
+        }
+    }
+    if (obstacle == NULL && mend->attempts > ATTEMPTS_AT_ONCE) {
+        return "new files cannot be written, or entries wait for a majority";
+    }
+    return obstacle;
+}
+
+void scrub_mend_step(struct scrub_mend *mend)
+{
+    struct log *log = mend->snapshots->log;
+    bool needs[NEEDS] = { false };
+    for (uint32_t i = mend->count; i > 0 && !mend->is_busy; i--) {
+        struct scrub_flaw *flaw = &mend->flaws[i - 1];
+        if (flaw->is_over) {
+            char name[REREAD_NAME_BYTES];
+            reread_name(&flaw->file, name);
+            log_event(log, LOG_INFO, "file_mended", LOG_STR("file", name));
+            mend->mended++;
+            *flaw = mend->flaws[--mend->count];
+            continue;
+        }
+        enum need need = mend_flaw(mend, flaw);
+        needs[need] = true;
+        if (need == NEED_NOTHING) {
+            flaw->is_over = true;
+            submit(mend, IO_FILE_SYNC_DIR, mend->dir);
+        }
+    }
+    if (mend->is_busy) {
+        return;
+    }
+    if (mend->count == 0) {
+        scrub_fetch_cancel(&mend->fetch);
+    }
+    const char *obstacle = mend->count > 0 ? attempt(mend, needs) : NULL;
+    if (obstacle != NULL && obstacle != mend->obstacle) {
+        log_event(log, LOG_WARN, "mending_waits", LOG_U64("files", mend->count),
+                  LOG_STR("reason", obstacle));
+    }
+    mend->obstacle = obstacle;
+}

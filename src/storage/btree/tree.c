@@ -1,0 +1,666 @@
+/*
+ * tree.c — the operations on trees (tree.h): the way down, and what comes back up.
+ *
+ * A way (struct tree_walk) tells which branch to take at each level.  A change follows it, and each
+ * node on it hands what stands in its place to the one above.
+ */
+#include "storage/btree/tree.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "storage/btree/tree_inner.h"
+#include "storage/btree/tree_leaf.h"
+
+/* A node that nobody points to any more. */
+struct tree_trash {
+    struct tree_node node;
+    struct tree_node *next;
+};
+
+/* ── nodes ───────────────────────────────────────────────────────────────────────────────────── */
+
+struct tree_node *tree_node_new(struct tree_heap *heap, size_t size, unsigned level)
+{
+    ASSERT(level < TREE_DEPTH_MAX && size >= sizeof(struct tree_trash));
+    struct tree_node *node = mem_alloc(size);
+    *node = (struct tree_node){ .refs = 1, .size = (uint32_t)size, .level = (uint8_t)level };
+    *heap->memory_bytes += size;
+    return node;
+}
+
+void tree_node_free(struct tree_heap *heap, struct tree_node *node)
+{
+    *heap->memory_bytes -= node->size;
+    mem_free_sized(node, node->size);
+}
+
+void tree_node_drop(struct tree_heap *heap, struct tree_node *node)
+{
+    ASSERT(node->refs > 0);
+    node->refs -= 1;
+    if (node->refs == 0) {
+        ((struct tree_trash *)node)->next = heap->trash;
+        heap->trash = node;
+    }
+}
+
+struct tree_sums tree_node_sums(const struct tree_node *node)
+{
+    if (node->level == 0) {
+        const struct tree_leaf *leaf = tree_leaf_of(node);
+        return (struct tree_sums){ node->count, leaf->bytes - node->count * TREE_SEAL_BYTES,
+                                   node->size, tree_leaf_weight(leaf) };
+    }
+    const struct tree_inner *inner = tree_inner_of(node);
+    return (struct tree_sums){ inner->items, inner->bytes, inner->memory + node->size,
+                               node->count };
+}
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+static struct tree_sums tree_sums(const struct tree *tree)
+{
+    return tree->root == NULL ? (struct tree_sums){ 0 } : tree_node_sums(tree->root);
+}
+
+uint64_t tree_count(const struct tree *tree)
+{
+    return tree_sums(tree).items;
+}
+
+uint64_t tree_bytes(const struct tree *tree)
+{
+    return tree_sums(tree).bytes;
+}
+
+uint64_t tree_memory(const struct tree *tree)
+{
+    return tree_sums(tree).memory;
+}
+
+static void way_add(struct tree_walk *way, const struct tree_node *node, uint32_t at)
+{
+    way->nodes[way->depth] = node;
+    way->at[way->depth] = at;
+    way->depth += 1;
+}
+
+/* The way to the item of this rank; with `before` = 1 to the place behind the item before it. */
+static void way_to_rank(struct tree_walk *way, const struct tree *tree, uint64_t rank,
+                        uint32_t before)
+{
+    const struct tree_node *node = tree->root;
+    way->depth = 0;
+    while (node->level > 0) {
+        const struct tree_inner *inner = tree_inner_of(node);
+        uint32_t at = tree_inner_seek(inner, &rank, before);
+        way_add(way, node, at);
+        node = inner->branches[at].node;
+    }
+    way_add(way, node, (uint32_t)rank);
+}
+
+/* A damaged order leads a search to the edge of a leaf.  True: that has happened, and is over. */
+static bool way_was_astray(const struct tree_walk *way)
+{
+    uint32_t depth = way->depth - 1;
+    uint32_t is_at_end = way->at[depth] == way->nodes[depth]->count;
+    if (LIKELY(way->at[depth] > 0 && !is_at_end)) {
+        return false;
+    }
+    while (depth-- > 0) { /* up to the branch that begins at this edge */
+        uint32_t at = way->at[depth] + is_at_end;
+        if (at > 0 && at < way->nodes[depth]->count) {
+            return tree_branch_restore_order(&tree_inner_of(way->nodes[depth])->branches[at]);
+        }
+    }
+    return false;
+}
+
+/* The way to where (order, key) stands or would stand; true: it is there. */
+static bool way_to_key(struct tree_walk *way, const struct tree *tree, uint64_t order,
+                       struct slice key)
+{
+    ASSERT(tree->kind == TREE_SORTED);
+    const struct tree_node *node = tree->root;
+    uint64_t end_order = UINT64_MAX;
+    uint32_t guess = node->count / 2;
+    way->depth = 0;
+    while (node->level > 0) {
+        const struct tree_inner *inner = tree_inner_of(node);
+        uint32_t at = tree_inner_find(inner, order, key, &end_order);
+        way_add(way, node, at);
+        if (node->level == 1) {
+            guess = tree_branch_fetch(&inner->branches[at], /* level= */ 0, order, end_order);
+        }
+        node = inner->branches[at].node;
+    }
+    uint32_t at;
+    bool is_there = tree_leaf_find(tree_leaf_of(node), order, key, guess, &at, &way->offset);
+    way_add(way, node, at);
+    return is_there || (way_was_astray(way) && way_to_key(way, tree, order, key));
+}
+
+static uint32_t way_item(const struct tree_walk *way, struct tree_item *out_item)
+{
+    uint32_t last = way->depth - 1;
+    uint32_t size =
+        tree_leaf_item(tree_leaf_of(way->nodes[last]), way->at[last], way->offset, out_item);
+    tree_leaf_check(out_item);
+    return size;
+}
+
+bool tree_find(const struct tree *tree, uint64_t order, struct slice key,
+               struct tree_item *out_item)
+{
+    struct tree_walk way;
+    if (tree->root == NULL || !way_to_key(&way, tree, order, key)) {
+        return false;
+    }
+    (void)way_item(&way, out_item);
+    return true;
+}
+
+uint64_t tree_rank(const struct tree *tree, uint64_t order, struct slice key)
+{
+    if (tree->root == NULL) {
+        return 0;
+    }
+    struct tree_walk way;
+    (void)way_to_key(&way, tree, order, key);
+    uint64_t rank = way.at[way.depth - 1];
+    for (uint32_t depth = 0; depth + 1 < way.depth; depth++) {
+        const struct tree_inner *inner = tree_inner_of(way.nodes[depth]);
+        for (uint32_t at = 0; at < way.at[depth]; at++) {
+            rank += tree_branch_items(&inner->branches[at]);
+        }
+    }
+    return rank;
+}
+
+bool tree_at(const struct tree *tree, uint64_t rank, struct tree_item *out_item)
+{
+    struct tree_walk walk;
+    tree_walk_begin(&walk, tree, rank);
+    if (walk.depth == 0) {
+        return false;
+    }
+    (void)way_item(&walk, out_item);
+    return true;
+}
+
+/* ── walking ─────────────────────────────────────────────────────────────────────────────────── */
+
+void tree_walk_begin(struct tree_walk *walk, const struct tree *tree, uint64_t rank)
+{
+    walk->depth = 0;
+    if (rank < tree_count(tree)) {
+        way_to_rank(walk, tree, rank, /* before= */ 0);
+        uint32_t last = walk->depth - 1;
+        walk->offset = tree_leaf_offset(tree_leaf_of(walk->nodes[last]), walk->at[last]);
+    }
+}
+
+/* Leaves the node at this depth for the next leaf in this direction; depth 0 when there is none. */
+static void walk_leave(struct tree_walk *walk, uint32_t depth, bool is_forward)
+{
+    walk->depth -= 1;
+    while (depth > 0) {
+        uint32_t at = walk->at[depth - 1];
+        if (is_forward ? at + 1 < walk->nodes[depth - 1]->count : at > 0) {
+            break;
+        }
+        depth -= 1;
+    }
+    if (depth == 0) {
+        walk->depth = 0;
+        return;
+    }
+    uint32_t leaf_depth = walk->depth;
+    walk->at[depth - 1] += is_forward ? 1 : UINT32_MAX;
+    for (; depth <= leaf_depth; depth++) {
+        const struct tree_inner *above = tree_inner_of(walk->nodes[depth - 1]);
+        const struct tree_node *node = above->branches[walk->at[depth - 1]].node;
+        walk->nodes[depth] = node;
+        walk->at[depth] = is_forward ? 0 : node->count - 1;
+    }
+    walk->depth = leaf_depth + 1;
+}
+
+static void walk_turn(struct tree_walk *walk, bool is_forward)
+{
+    walk_leave(walk, walk->depth - 1, is_forward);
+}
+
+/* Past `count` items of the leaf, which are so large together. */
+static void walk_pass(struct tree_walk *walk, uint32_t count, uint32_t size)
+{
+    uint32_t last = walk->depth - 1;
+    walk->offset += size;
+    walk->at[last] += count;
+    if (walk->at[last] == walk->nodes[last]->count) {
+        walk_turn(walk, /* is_forward= */ true);
+        walk->offset = 0;
+    }
+}
+
+bool tree_next(struct tree_walk *walk, struct tree_item *out_item)
+{
+    if (walk->depth == 0) {
+        return false;
+    }
+    walk_pass(walk, 1, way_item(walk, out_item));
+    return true;
+}
+
+uint32_t tree_next_keys(struct tree_walk *walk, uint32_t max, struct slice *out_keys)
+{
+    if (walk->depth == 0) {
+        return 0;
+    }
+    const struct tree_leaf *leaf = tree_leaf_of(walk->nodes[walk->depth - 1]);
+    uint32_t at = walk->at[walk->depth - 1];
+    uint32_t count = leaf->node.count - at < max ? leaf->node.count - at : max;
+    walk_pass(walk, count, tree_leaf_keys(leaf, at, walk->offset, count, out_keys));
+    return count;
+}
+
+bool tree_previous(struct tree_walk *walk, struct tree_item *out_item)
+{
+    if (walk->depth == 0) {
+        return false;
+    }
+    (void)way_item(walk, out_item);
+    uint32_t last = walk->depth - 1;
+    if (walk->at[last] > 0) {
+        walk->at[last] -= 1;
+        walk->offset -= tree_leaf_item_size(tree_leaf_of(walk->nodes[last]), walk->at[last]);
+        return true;
+    }
+    walk_turn(walk, /* is_forward= */ false);
+    if (walk->depth != 0) {
+        last = walk->depth - 1;
+        walk->offset = tree_leaf_offset(tree_leaf_of(walk->nodes[last]), walk->at[last]);
+    }
+    return true;
+}
+
+/* ── comparing ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Of how many nodes the walk stands at the beginning, from the leaf up. */
+static uint32_t walk_edge(const struct tree_walk *walk)
+{
+    uint32_t levels = 0;
+    while (levels < walk->depth && walk->at[walk->depth - 1 - levels] == 0) {
+        levels += 1;
+    }
+    return levels;
+}
+
+/* Past the node of this level; the leaf's is 0. */
+static void walk_skip(struct tree_walk *walk, uint32_t level)
+{
+    walk_leave(walk, walk->depth - 1 - level, /* is_forward= */ true);
+    walk->offset = 0;
+}
+
+static const struct tree_node *walk_node(const struct tree_walk *walk, uint32_t level)
+{
+    return walk->depth == 0 ? NULL : walk->nodes[walk->depth - 1 - level];
+}
+
+uint64_t tree_skip_shared(struct tree_walk *a, struct tree_walk *b)
+{
+    uint32_t edge_a = walk_edge(a);
+    uint32_t edge_b = walk_edge(b);
+    for (uint32_t level = edge_a < edge_b ? edge_a : edge_b; level-- > 0;) {
+        const struct tree_node *node = walk_node(a, level);
+        if (node != NULL && node == walk_node(b, level)) {
+            walk_skip(a, level);
+            walk_skip(b, level);
+            return tree_node_sums(node).items;
+        }
+    }
+    return 0;
+}
+
+/* A walk at the beginnings of some leaves, one behind the other. */
+enum { NEAR_LEAVES = 8 };
+struct near {
+    struct tree_walk walks[NEAR_LEAVES];
+    uint64_t items[NEAR_LEAVES]; /* before each */
+};
+
+static void near_look(struct near *near, const struct tree_walk *from)
+{
+    near->walks[0] = *from;
+    near->items[0] = 0;
+    for (uint32_t i = 1; i < NEAR_LEAVES; i++) {
+        const struct tree_node *leaf = walk_node(&near->walks[i - 1], 0);
+        near->walks[i] = near->walks[i - 1];
+        near->items[i] = near->items[i - 1] + (leaf == NULL ? 0 : leaf->count);
+        if (leaf != NULL) {
+            walk_skip(&near->walks[i], 0);
+        }
+    }
+}
+
+bool tree_find_shared(struct tree_walk *a, struct tree_walk *b, uint64_t *out_a, uint64_t *out_b)
+{
+    struct near nears[2];
+    near_look(&nears[0], a);
+    near_look(&nears[1], b);
+    for (uint32_t sum = 0; sum <= 2 * (NEAR_LEAVES - 1); sum++) {
+        for (uint32_t i = sum < NEAR_LEAVES ? 0 : sum - NEAR_LEAVES + 1;
+             i <= sum && i < NEAR_LEAVES; i++) {
+            const struct tree_walk *found = &nears[0].walks[i];
+            const struct tree_walk *other = &nears[1].walks[sum - i];
+            if (walk_node(found, 0) == walk_node(other, 0)) {
+                *a = *found;
+                *b = *other;
+                *out_a = nears[0].items[i];
+                *out_b = nears[1].items[sum - i];
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* ── changing ────────────────────────────────────────────────────────────────────────────────── */
+
+/* One item at the end of a way is put, replaced or removed. */
+struct change {
+    struct tree_heap *heap;
+    const struct tree_walk *way;
+    uint32_t removed;             /* 0 or 1 */
+    const struct tree_item *item; /* comes in its place, or NULL */
+};
+
+static void node_change(const struct change *change, struct tree_node *node, uint32_t depth,
+                        struct tree_row *out)
+{
+    struct tree_heap *heap = change->heap;
+    ASSERT(depth < change->way->depth);
+    uint32_t at = change->way->at[depth];
+    if (node->level == 0) {
+        tree_leaf_splice(heap, node, at, change->removed, change->item, out);
+        return;
+    }
+    struct tree_inner *inner = tree_inner_own(heap, node);
+    struct tree_node *child = inner->branches[at].node;
+    struct tree_sums gone = tree_node_sums(child);
+    struct tree_row row;
+    node_change(change, child, depth + 1, &row);
+    tree_inner_splice(heap, inner, at, 1, &gone, &row, out);
+}
+
+/* What takes the root's place becomes the root; one with a single branch is not needed. */
+static void tree_set_root(struct tree_heap *heap, struct tree *tree, const struct tree_row *row)
+{
+    struct tree_node *root = row->count == 0 ? NULL : row->nodes[0];
+    if (row->count > 1) {
+        root = tree_inner_new(heap, row);
+    }
+    while (root != NULL && root->level > 0 && root->count == 1) {
+        root = tree_inner_only(heap, root);
+    }
+    tree->root = root;
+}
+
+/* The usual insertion: no node on the way is shared, the leaf has room, and its first order stays.
+ * Then only sums change above it.  False: nothing was done. */
+static bool insert_in_place(const struct tree *tree, const struct change *change)
+{
+    const struct tree_walk *way = change->way;
+    uint32_t last = way->depth - 1;
+    bool may = change->item != NULL && change->removed == 0 &&
+               (way->at[last] > 0 || tree->kind == TREE_LIST);
+    for (uint32_t depth = 0; depth <= last; depth++) {
+        may &= way->nodes[depth]->refs == 1;
+    }
+    if (!may || !tree_leaf_change((struct tree_leaf *)(uintptr_t)way->nodes[last], way->at[last], 0,
+                                  change->item)) {
+        return false;
+    }
+    for (uint32_t depth = 0; depth < last; depth++) {
+        struct tree_inner *inner = (struct tree_inner *)(uintptr_t)way->nodes[depth];
+        inner->branches[way->at[depth]].tally += TREE_TALLY_ITEM;
+        inner->items += 1;
+        inner->bytes += change->item->key.size + change->item->value.size;
+    }
+    return true;
+}
+
+static void tree_change(struct tree *tree, const struct change *change)
+{
+    if (insert_in_place(tree, change)) {
+        return;
+    }
+    struct tree_row row;
+    node_change(change, tree->root, 0, &row);
+    tree_set_root(change->heap, tree, &row);
+}
+
+bool tree_put(struct tree_heap *heap, struct tree *tree, const struct tree_item *item)
+{
+    ASSERT(tree->kind == TREE_SORTED);
+    if (tree->root == NULL) {
+        tree->root = tree_leaf_new(heap, tree->kind, item);
+        return true;
+    }
+    struct tree_walk way;
+    bool is_there = way_to_key(&way, tree, item->order, item->key);
+    if (is_there && item->value.size == 0) { /* a member of a set: nothing may have to change */
+        struct tree_item old;
+        (void)way_item(&way, &old);
+        if (old.value.size == 0) {
+            return false;
+        }
+    }
+    struct change change = { heap, &way, is_there ? 1 : 0, item };
+    tree_change(tree, &change);
+    return !is_there;
+}
+
+bool tree_delete(struct tree_heap *heap, struct tree *tree, uint64_t order, struct slice key)
+{
+    struct tree_walk way;
+    if (tree->root == NULL || !way_to_key(&way, tree, order, key)) {
+        return false;
+    }
+    struct change change = { heap, &way, 1, NULL };
+    tree_change(tree, &change);
+    return true;
+}
+
+void tree_insert(struct tree_heap *heap, struct tree *tree, uint64_t rank, struct slice element)
+{
+    ASSERT(tree->kind == TREE_LIST && rank <= tree_count(tree));
+    struct tree_item item = { .key = element };
+    if (tree->root == NULL) {
+        tree->root = tree_leaf_new(heap, tree->kind, &item);
+        return;
+    }
+    struct tree_walk way;
+    way_to_rank(&way, tree, rank, /* before= */ 1);
+    struct change change = { heap, &way, 0, &item };
+    tree_change(tree, &change);
+}
+
+void tree_replace(struct tree_heap *heap, struct tree *tree, uint64_t rank, struct slice element)
+{
+    ASSERT(tree->kind == TREE_LIST && rank < tree_count(tree));
+    struct tree_item item = { .key = element };
+    struct tree_walk way;
+    way_to_rank(&way, tree, rank, /* before= */ 0);
+    struct change change = { heap, &way, 1, &item };
+    tree_change(tree, &change);
+}
+
+static void node_append(struct tree_heap *heap, struct tree_node *node, struct tree_node *leaf,
+                        struct tree_row *out)
+{
+    if (node->level == 0) {
+        bool are_few = tree_node_is_sparse(node) && tree_node_is_sparse(leaf);
+        *out = are_few ? (struct tree_row){ { tree_leaf_join(heap, node, leaf) }, 1 }
+                       : (struct tree_row){ { node, leaf }, 2 };
+        return;
+    }
+    struct tree_inner *inner = tree_inner_own(heap, node);
+    uint32_t last = inner->node.count - 1;
+    struct tree_sums gone = tree_node_sums(inner->branches[last].node);
+    struct tree_row row;
+    node_append(heap, inner->branches[last].node, leaf, &row);
+    tree_inner_splice(heap, inner, last, 1, &gone, &row, out);
+}
+
+uint32_t tree_append(struct tree_heap *heap, struct tree *tree, const struct tree_item *items,
+                     uint32_t count)
+{
+    struct tree_node *leaf = tree_leaf_fill(heap, tree->kind, items, count);
+    uint32_t taken = leaf->count;
+    struct tree_row row = { { leaf }, 1 };
+    if (tree->root != NULL) {
+        node_append(heap, tree->root, leaf, &row);
+    }
+    tree_set_root(heap, tree, &row);
+    return taken;
+}
+
+/* ── removing a range ────────────────────────────────────────────────────────────────────────── */
+
+/* Removes the items [begin, end) below the node: at most two branches a level are cut, and those
+ * between them go as a whole. */
+static void node_remove(struct tree_heap *heap, struct tree_node *node, uint64_t begin,
+                        uint64_t end, struct tree_row *out)
+{
+    *out = (struct tree_row){ .count = 0 };
+    if (begin == 0 && end == tree_node_sums(node).items) {
+        tree_node_drop(heap, node);
+        return;
+    }
+    if (node->level == 0) {
+        tree_leaf_splice(heap, node, (uint32_t)begin, (uint32_t)(end - begin), NULL, out);
+        return;
+    }
+    struct tree_inner *inner = tree_inner_own(heap, node);
+    uint32_t first = tree_inner_seek(inner, &begin, /* before= */ 0);
+    uint32_t last = tree_inner_seek(inner, &end, /* before= */ 1);
+    struct tree_sums gone = { 0 };
+    struct tree_row rest = { .count = 0 };
+    for (uint32_t at = first; at <= last; at++) {
+        struct tree_node *child = inner->branches[at].node;
+        struct tree_sums sums = tree_node_sums(child);
+        gone.items += sums.items;
+        gone.bytes += sums.bytes;
+        gone.memory += sums.memory;
+        gone.weight += sums.weight;
+        struct tree_row row;
+        node_remove(heap, child, at == first ? begin : 0, at == last ? end : sums.items, &row);
+        if (row.count != 0) {
+            rest.nodes[rest.count++] = row.nodes[0];
+        }
+    }
+    tree_inner_splice(heap, inner, first, last - first + 1, &gone, &rest, out);
+}
+
+void tree_remove(struct tree_heap *heap, struct tree *tree, uint64_t rank, uint64_t count)
+{
+    ASSERT(rank <= tree_count(tree) && count <= tree_count(tree) - rank);
+    if (count == 0) {
+        return;
+    }
+    struct tree_row row;
+    node_remove(heap, tree->root, rank, rank + count, &row);
+    tree_set_root(heap, tree, &row);
+}
+
+/* ── sharing and freeing ─────────────────────────────────────────────────────────────────────── */
+
+struct tree tree_share(const struct tree *tree)
+{
+    if (tree->root != NULL) {
+        tree_node_ref(tree->root);
+    }
+    return *tree;
+}
+
+struct tree tree_share_range(struct tree_heap *heap, const struct tree *tree, uint64_t rank,
+                             uint64_t count)
+{
+    struct tree range = tree_share(tree);
+    tree_remove(heap, &range, rank + count, tree_count(tree) - rank - count);
+    tree_remove(heap, &range, 0, rank);
+    return range;
+}
+
+void tree_free(struct tree_heap *heap, struct tree *tree)
+{
+    if (tree->root != NULL) {
+        tree_node_drop(heap, tree->root);
+        tree->root = NULL;
+    }
+}
+
+bool tree_reclaim(struct tree_heap *heap, uint32_t budget)
+{
+    for (; budget > 0 && heap->trash != NULL; budget--) {
+        struct tree_node *node = heap->trash;
+        heap->trash = ((struct tree_trash *)node)->next;
+        /* `next` stands where an inner node keeps its sums; its branches are intact. */
+        for (uint32_t at = 0; node->level > 0 && at < node->count; at++) {
+            tree_node_drop(heap, tree_inner_of(node)->branches[at].node);
+        }
+        tree_node_free(heap, node);
+    }
+    return heap->trash != NULL;
+}
+
+/* ── checking ────────────────────────────────────────────────────────────────────────────────── */
+
+static void node_verify(const struct tree_node *node, enum tree_kind kind)
+{
+    ASSERT(node->refs > 0);
+    if (node->level == 0) {
+        ASSERT(node->widths[0] == (kind == TREE_SORTED ? 8 : 0));
+        tree_leaf_verify(tree_leaf_of(node));
+        return;
+    }
+    const struct tree_inner *inner = tree_inner_of(node);
+    ASSERT(node->count > 0 && node->count <= TREE_BRANCHES);
+    struct tree_sums all = { 0 };
+    for (uint32_t at = 0; at < node->count; at++) {
+        const struct tree_branch *branch = &inner->branches[at];
+        ASSERT(branch->node->level + 1 == node->level);
+        node_verify(branch->node, kind);
+        struct tree_sums sums = tree_node_sums(branch->node);
+        ASSERT(branch->tally == sums.items * TREE_TALLY_ITEM);
+        ASSERT(branch->order == tree_node_order(branch->node));
+        ASSERT(at == 0 || !tree_node_is_sparse(branch[-1].node) ||
+               !tree_node_is_sparse(branch->node));
+        all.items += sums.items;
+        all.bytes += sums.bytes;
+        all.memory += sums.memory;
+    }
+    ASSERT(all.items == inner->items && all.bytes == inner->bytes && all.memory == inner->memory);
+}
+
+void tree_verify(const struct tree *tree)
+{
+    if (tree->root == NULL) {
+        return;
+    }
+    ASSERT(tree->root->level == 0 || tree->root->count > 1);
+    node_verify(tree->root, tree->kind);
+    struct tree_walk walk;
+    struct tree_item before = { 0 };
+    struct tree_item item;
+    tree_walk_begin(&walk, tree, 0);
+    bool is_first = true;
+    for (; tree_next(&walk, &item); is_first = false) {
+        ASSERT(is_first || tree->kind == TREE_LIST || before.order < item.order ||
+               (before.order == item.order && tree_key_compare(before.key, item.key) < 0));
+        before = item;
+    }
+}

@@ -1,0 +1,345 @@
+/*
+ * items_change.c — see items_change.h.
+ */
+#include "storage/collections/items_change.h"
+
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/varint.h"
+#include "storage/btree/tree_leaf.h"
+#include "storage/collections/fields.h"
+#include "storage/collections/stream_text.h"
+
+#include <math.h>
+
+enum { ROW_IS_MEMBER = 1, ROW_GOES = 2, ROW_FLAGS = 4 };
+
+/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void put_number(struct buffer *out, uint64_t number)
+{
+    char *to = buffer_reserve(out, VARINT_BYTES_MAX);
+    out->size += (size_t)(varint_write(to, number) - to);
+}
+
+static void put_slice(struct buffer *out, struct slice slice)
+{
+    put_number(out, slice.size);
+    buffer_append_slice(out, slice);
+}
+
+/* One of the two trees that are compared, with the item that was read and not yet used. */
+struct side {
+    struct tree_walk walk;
+    struct tree_item item;
+    bool has_item;
+};
+
+static void side_read(struct side *side)
+{
+    side->has_item = side->has_item || tree_next(&side->walk, &side->item);
+}
+
+/* < 0: the first one's item comes first, or the other one has none. */
+static int side_compare(const struct side *a, const struct side *b)
+{
+    if (!a->has_item || !b->has_item) {
+        return b->has_item - a->has_item;
+    }
+    uint64_t left = a->item.order;
+    uint64_t right = b->item.order;
+    return left != right ? (left > right) - (left < right)
+                         : tree_key_compare(a->item.key, b->item.key);
+}
+
+struct writing {
+    enum kv_type type;
+    struct buffer *out;
+    size_t size_max;
+    const struct items_large *to;
+};
+
+static void put_row(const struct writing *writing, unsigned flags, const struct tree_item *item)
+{
+    bool has_order = writing->type == KV_STREAM;
+    if (writing->type == KV_HASH && (flags & ROW_IS_MEMBER) != 0 && item->order < FIELDS_BY_NAME) {
+        return; /* the same once more, by time */
+    }
+    buffer_append_byte(writing->out, (char)flags);
+    put_number(writing->out, has_order ? item->order : 0);
+    put_slice(writing->out, item->key);
+    if ((flags & ROW_GOES) == 0) {
+        put_slice(writing->out, item->value);
+    }
+}
+
+/* Sorted sets are compared by score, where nothing is stale (stale.h), and written by name. */
+static void put_difference(const struct writing *writing, unsigned flags,
+                           const struct tree_item *item)
+{
+    struct item now;
+    if (writing->type != KV_ZSET) {
+        put_row(writing, flags, item);
+    } else if ((flags & ROW_GOES) == 0 || !items_large_find(writing->to, item->key, &now)) {
+        double score = items_large_item(writing->to, item).score;
+        struct tree_item row = { .key = item->key, .value = slice_make(&score, sizeof(score)) };
+        put_row(writing, flags | ROW_IS_MEMBER, &row);
+    }
+}
+
+static void write_sorted(const struct writing *writing, unsigned flags, const struct tree *from,
+                         const struct tree *to)
+{
+    struct side old = { .has_item = false };
+    struct side new = { .has_item = false };
+    tree_walk_begin(&old.walk, from, 0);
+    tree_walk_begin(&new.walk, to, 0);
+    while (writing->out->size <= writing->size_max) {
+        while (!old.has_item && !new.has_item && tree_skip_shared(&old.walk, &new.walk) > 0) {
+        }
+        side_read(&old);
+        side_read(&new);
+        if (!old.has_item && !new.has_item) {
+            return;
+        }
+        int order = side_compare(&old, &new);
+        if (order < 0) {
+            put_difference(writing, flags | ROW_GOES, &old.item);
+        } else if (order > 0 || !slice_equal(old.item.value, new.item.value)) {
+            put_difference(writing, flags, &new.item);
+        }
+        old.has_item = old.has_item && order > 0;
+        new.has_item = new.has_item &&order < 0;
+    }
+}
+
+/* How many elements from these ranks on are the same, or before them. */
+static uint64_t count_same(const struct tree *from, uint64_t old_rank, const struct tree *to,
+                           uint64_t new_rank, uint64_t most, bool is_forward)
+{
+    struct tree_walk old;
+    struct tree_walk new;
+    struct tree_item items[2];
+    uint64_t same = 0;
+    tree_walk_begin(&old, from, old_rank - !is_forward);
+    tree_walk_begin(&new, to, new_rank - !is_forward);
+    while (same < most) {
+        bool are_there = is_forward
+                             ? tree_next(&old, &items[0]) && tree_next(&new, &items[1])
+                             : tree_previous(&old, &items[0]) && tree_previous(&new, &items[1]);
+        if (!are_there || !slice_equal(items[0].key, items[1].key)) {
+            break;
+        }
+        same += 1;
+    }
+    return same;
+}
+
+/* Elements that go, and those that come in their place. */
+struct hunk {
+    uint64_t old_rank, new_rank;
+    uint64_t gone, come;
+    uint64_t kept; /* elements before it, from the last one on */
+};
+
+/* Afterwards it stands behind them. */
+static void write_hunk(const struct writing *writing, const struct tree *from,
+                       const struct tree *to, struct hunk *hunk)
+{
+    uint64_t least = hunk->gone < hunk->come ? hunk->gone : hunk->come;
+    uint64_t old_end = hunk->old_rank + hunk->gone;
+    uint64_t new_end = hunk->new_rank + hunk->come;
+    uint64_t before = count_same(from, hunk->old_rank, to, hunk->new_rank, least, true);
+    uint64_t behind = count_same(from, old_end, to, new_end, least - before, false);
+    uint64_t come = hunk->come - before - behind;
+    struct tree_walk walk;
+    struct tree_item item;
+    put_number(writing->out, hunk->kept + before);
+    put_number(writing->out, hunk->gone - before - behind);
+    put_number(writing->out, come);
+    tree_walk_begin(&walk, to, hunk->new_rank + before);
+    while (come-- > 0 && tree_next(&walk, &item)) {
+        put_slice(writing->out, item.key);
+    }
+    *hunk = (struct hunk){ .old_rank = old_end, .new_rank = new_end, .kept = behind };
+}
+
+/* False: they are too different. */
+static bool write_list(const struct writing *writing, const struct tree *from,
+                       const struct tree *to)
+{
+    struct tree_walk old;
+    struct tree_walk new;
+    struct hunk hunk = { .kept = 0 };
+    tree_walk_begin(&old, from, 0);
+    tree_walk_begin(&new, to, 0);
+    while (old.depth != 0 || new.depth != 0) {
+        uint64_t shared = tree_skip_shared(&old, &new);
+        hunk.old_rank += shared;
+        hunk.new_rank += shared;
+        hunk.kept += shared;
+        if (shared > 0) {
+            continue;
+        }
+        if (writing->out->size > writing->size_max ||
+            !tree_find_shared(&old, &new, &hunk.gone, &hunk.come)) {
+            return false;
+        }
+        write_hunk(writing, from, to, &hunk);
+    }
+    return true;
+}
+
+bool items_change_write(const struct items_large *from, const struct items_large *to,
+                        size_t size_max, struct buffer *out)
+{
+    const struct writing writing = { from->type, out, size_max, to };
+    ASSERT(from->type == to->type);
+    if (from->type == KV_LIST) {
+        return write_list(&writing, &from->ranked, &to->ranked) && out->size <= size_max;
+    }
+    write_sorted(&writing, 0, &from->ranked, &to->ranked);
+    if (from->type == KV_STREAM || fields_expire(from) || fields_expire(to)) {
+        write_sorted(&writing, ROW_IS_MEMBER, &from->members, &to->members);
+    }
+    return out->size <= size_max;
+}
+
+/* ── applying ────────────────────────────────────────────────────────────────────────────────── */
+
+static const char *read_slice(const char *from, const char *end, struct slice *out)
+{
+    uint64_t size = 0;
+    from = varint_read_only(from, end, &size);
+    if (from == NULL || size > (size_t)(end - from)) {
+        return NULL;
+    }
+    *out = slice_make(from, size);
+    return from + size;
+}
+
+static const char *apply_hunk(struct items_large *list, const char *at, const char *end,
+                              uint64_t *rank)
+{
+    uint64_t kept = 0;
+    uint64_t gone = 0;
+    uint64_t come = 0;
+    uint64_t left = tree_count(&list->ranked) - *rank;
+    at = varint_read_only(at, end, &kept);
+    at = varint_read_only(at, end, &gone);
+    at = varint_read_only(at, end, &come);
+    if (at == NULL || kept > left || gone > left - kept) {
+        return NULL;
+    }
+    *rank += kept;
+    tree_remove(list->heap, &list->ranked, *rank, gone);
+    for (; at != NULL && come > 0; come--) {
+        struct slice element;
+        at = read_slice(at, end, &element);
+        if (at != NULL) {
+            tree_insert(list->heap, &list->ranked, (*rank)++, element);
+        }
+    }
+    return at;
+}
+
+static bool apply_list(struct items_large *list, struct slice text)
+{
+    const char *at = text.data;
+    const char *end = text.data + text.size;
+    uint64_t rank = 0;
+    while (at != NULL && at != end) {
+        at = apply_hunk(list, at, end, &rank);
+    }
+    return at != NULL;
+}
+
+static bool apply_stream_row(struct items_large *stream, unsigned flags,
+                             const struct tree_item *row)
+{
+    bool is_entry = (flags & ROW_IS_MEMBER) == 0;
+    struct tree *tree = is_entry ? &stream->ranked : &stream->members;
+    if ((flags & ROW_GOES) != 0) {
+        return tree_delete(stream->heap, tree, row->order, row->key);
+    }
+    if (!stream_row_is_good(is_entry, row)) {
+        return false;
+    }
+    (void)tree_put(stream->heap, tree, row);
+    return true;
+}
+
+/* When a field that is there expires, or that it does not any more. */
+static bool apply_expiry(struct items_large *hash, unsigned flags, const struct tree_item *row)
+{
+    struct item field;
+    bool goes = (flags & ROW_GOES) != 0;
+    uint64_t expire_ms = KV_NO_EXPIRY;
+    if (row->order != 0 || (!goes && row->value.size != sizeof(expire_ms))) {
+        return false;
+    }
+    if (!goes) {
+        expire_ms = load_u64(row->value.data);
+        if (expire_ms > KV_U48_MAX || !items_large_find(hash, row->key, &field)) {
+            return false;
+        }
+    }
+    fields_set_deadline(hash, row->key, expire_ms);
+    return true;
+}
+
+/* Of a hash, a set, a sorted set. */
+static bool apply_member(struct items_large *large, unsigned flags, const struct tree_item *row)
+{
+    struct item item = { .member = row->key, .value = row->value };
+    bool is_scored = large->type == KV_ZSET;
+    if (large->type == KV_HASH && (flags & ROW_IS_MEMBER) != 0) {
+        return apply_expiry(large, flags, row);
+    }
+    if (is_scored != ((flags & ROW_IS_MEMBER) != 0) || row->order != 0) {
+        return false;
+    }
+    if ((flags & ROW_GOES) != 0) {
+        return items_large_remove(large, item.member);
+    }
+    if (is_scored) {
+        if (row->value.size != sizeof(item.score)) {
+            return false;
+        }
+        memcpy(&item.score, row->value.data, sizeof(item.score));
+        item.value = (struct slice){ "", 0 };
+    } else {
+        item.expire_ms = fields_deadline(large, item.member); /* a row of its own says more */
+    }
+    if (isnan(item.score) || (large->type == KV_SET && row->value.size > 0)) {
+        return false;
+    }
+    (void)items_large_put(large, &item);
+    return true;
+}
+
+static bool apply_rows(struct items_large *large, struct slice text)
+{
+    const char *at = text.data;
+    const char *end = text.data + text.size;
+    while (at != end) {
+        struct tree_item row = { .value = { "", 0 } };
+        unsigned flags = (unsigned char)*at++;
+        at = varint_read_only(at, end, &row.order);
+        at = read_slice(at, end, &row.key);
+        if (at != NULL && (flags & ROW_GOES) == 0) {
+            at = read_slice(at, end, &row.value);
+        }
+        if (at == NULL || flags >= ROW_FLAGS ||
+            !(large->type == KV_STREAM ? apply_stream_row : apply_member)(large, flags, &row)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool items_change_apply(struct items_large *large, struct slice text)
+{
+    bool is_good = large->type == KV_LIST ? apply_list(large, text) : apply_rows(large, text);
+    return is_good && items_large_count(large) > 0;
+}

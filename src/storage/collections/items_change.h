@@ -1,0 +1,28 @@
+/*
+ * items_change.h — what makes one large collection of another, as text.
+ *
+ * The other one began as a copy of the first, so most of their nodes are the same (tree.h): finding
+ * and writing the difference costs as much as was changed.
+ *
+ *   list     for each place that changes: varint elements before it, from the last one on, varint
+ *            elements that go, varint elements that come, and these: varint size, bytes
+ *   others   for each row: u8 (1: of `members`, 2: it goes), varint order, varint size and key,
+ *            and unless it goes varint size and value
+ *
+ * A row of a hash or set is its member, of a sorted set the member with its score, without an order
+ * of their own; of a stream those of stream_rows.h.  Rows of `members` of a hash are fields with
+ * their expiry (u64).
+ */
+#pragma once
+
+#include "base/buffer.h"
+#include "base/compiler.h"
+#include "storage/collections/items_large.h"
+
+/* Both have the same type.  False: they are too different, or `out` became longer than size_max;
+ * then the text is good for nothing. */
+MUST_USE bool items_change_write(const struct items_large *from, const struct items_large *to,
+                                 size_t size_max, struct buffer *out);
+/* Untrusted bytes: false when they are no such text, or leave nothing; the collection is good for
+ * nothing but freeing then. */
+MUST_USE bool items_change_apply(struct items_large *large, struct slice text);

@@ -1,0 +1,66 @@
+/*
+ * keyspace.c — making, freeing and summing up the partitions.
+ */
+#include "storage/kv/keyspace.h"
+
+#include "base/assert.h"
+
+void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed)
+{
+    ASSERT(count >= PARTITIONS_MIN && count <= PARTITIONS_MAX);
+    ASSERT((count & (count - 1)) == 0);
+    *keyspace = (struct keyspace){
+        .count = count,
+        .slot_shift = 14 - (uint32_t)__builtin_ctz(count),
+        .hash_seed = hash_seed,
+        .encodings = { /* the defaults of Redis 7.2 */
+            .hash_entries = 512,
+            .hash_bytes = 64,
+            .intset_entries = 512,
+            .set_entries = 128,
+            .set_bytes = 64,
+            .zset_entries = 128,
+            .zset_bytes = 64,
+            .list_size = -2,
+        },
+    };
+    for (uint32_t i = 0; i < count; i++) {
+        keyspace->partitions[i] = kv_new(hash_seed);
+    }
+}
+
+void keyspace_deinit(struct keyspace *keyspace)
+{
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        kv_free(keyspace->partitions[i]);
+    }
+    keyspace->count = 0;
+}
+
+struct kv_stats keyspace_stats(const struct keyspace *keyspace)
+{
+    struct kv_stats sum = { 0 };
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        const struct kv_stats *one = kv_stats(keyspace->partitions[i]);
+        sum.keys += one->keys;
+        sum.volatile_keys += one->volatile_keys;
+        sum.expire_ms_sum += one->expire_ms_sum;
+        sum.key_bytes += one->key_bytes;
+        sum.value_bytes += one->value_bytes;
+        sum.memory_bytes += one->memory_bytes;
+        sum.expired += one->expired;
+    }
+    return sum;
+}
+
+struct kv_database keyspace_database(const struct keyspace *keyspace, uint32_t database)
+{
+    struct kv_database sum = { 0 };
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        struct kv_database one = kv_database(keyspace->partitions[i], database);
+        sum.keys += one.keys;
+        sum.volatile_keys += one.volatile_keys;
+        sum.expire_ms_sum += one.expire_ms_sum;
+    }
+    return sum;
+}

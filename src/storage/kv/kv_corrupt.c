@@ -1,0 +1,52 @@
+/*
+ * kv_corrupt.c — damage on purpose: what bad memory does to a key (DEBUG CORRUPT, FAULT CORRUPT).
+ */
+#include "storage/collections/items.h"
+#include "storage/kv/kv_internal.h"
+
+/* Bytes of the value that can be any; size 0: it has none. */
+static struct slice loose_bytes(const struct kv_entry *entry, struct kv_scratch *scratch)
+{
+    if (kv_entry_type(entry) == KV_STRING) {
+        struct slice text = kv_entry_value_unchecked(entry, scratch);
+        bool is_integer = text.data == scratch->bytes;
+        struct slice key = kv_entry_key_slice(entry);
+        return is_integer ? slice_make(key.data + key.size, sizeof(uint64_t)) : text;
+    }
+    struct items items;
+    struct item item;
+    if (kv_entry_type(entry) == KV_STREAM) {
+        return slice_make(NULL, 0); /* its rows are read with trust in their form */
+    }
+    items_of(&items, entry);
+    if (!items_at(&items, items_count(&items) / 2, &item)) {
+        return slice_make(NULL, 0);
+    }
+    return item.value.size > 0 ? item.value : item.member;
+}
+
+bool kv_corrupt(struct kv *kv, struct slice key, uint64_t hash, enum kv_harm harm)
+{
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    if (place.bucket == NULL) {
+        return false;
+    }
+    if (harm == KV_HARM_LOSE) {
+        *place.bucket = (struct kv_bucket){ 0 };
+        return true;
+    }
+    struct kv_entry *entry = kv_place_entry(place);
+    struct kv_scratch scratch;
+    struct slice bytes = loose_bytes(entry, &scratch);
+    if (bytes.size == 0) {
+        entry->word ^= 1; /* its version */
+        return true;
+    }
+    char *middle = (char *)(uintptr_t)bytes.data + bytes.size / 2;
+    if (harm == KV_HARM_ZERO) {
+        memset(middle, 0, bytes.size - bytes.size / 2);
+    } else {
+        *middle = (char)(*middle ^ 1);
+    }
+    return true;
+}

@@ -1,0 +1,76 @@
+/*
+ * kv_database.c — what a partition holds of each database.
+ *
+ * All databases share one table; their keys differ (base/database.h).  Those of other databases
+ * than 0 are counted one by one, and the rest is database 0's: who uses only that pays nothing.
+ */
+#include "storage/kv/kv_internal.h"
+
+#include "base/assert.h"
+#include "base/database.h"
+#include "base/mem.h"
+
+enum { CLEAR_STEP = 256 };
+
+/* [0] counts keys with a mark that are database 0's all the same. */
+void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int add)
+{
+    if (kv->databases == NULL) {
+        kv->databases = mem_zalloc(DATABASES * sizeof(*kv->databases));
+    }
+    struct kv_database *counts = &kv->databases[database_of(key)];
+    ASSERT(add > 0 || counts->keys > 0);
+    counts->keys += (uint64_t)(int64_t)add;
+    if (expire_ms != KV_NO_EXPIRY) {
+        counts->volatile_keys += (uint64_t)(int64_t)add;
+        counts->expire_ms_sum += add > 0 ? expire_ms : -(unsigned __int128)expire_ms;
+    }
+}
+
+void kv_databases_clear(struct kv *kv)
+{
+    if (kv->databases != NULL) {
+        memset(kv->databases, 0, DATABASES * sizeof(*kv->databases));
+    }
+}
+
+struct kv_database kv_database(const struct kv *kv, uint32_t database)
+{
+    ASSERT(database < DATABASES);
+    if (database != 0) {
+        return kv->databases == NULL ? (struct kv_database){ 0 } : kv->databases[database];
+    }
+    struct kv_database rest = { kv->stats.keys, kv->stats.volatile_keys, kv->stats.expire_ms_sum };
+    for (uint32_t i = 1; kv->databases != NULL && i < DATABASES; i++) {
+        rest.keys -= kv->databases[i].keys;
+        rest.volatile_keys -= kv->databases[i].volatile_keys;
+        rest.expire_ms_sum -= kv->databases[i].expire_ms_sum;
+    }
+    return rest;
+}
+
+void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t bits)
+{
+    ASSERT(bits < 32 && part >> bits == 0);
+    uint64_t keys = kv_database(kv, database).keys;
+    if (keys == kv->stats.keys) {
+        kv_clear(kv);
+        return;
+    }
+    const struct kv_entry *entries[CLEAR_STEP + KV_SCAN_SLACK];
+    uint64_t position = bits == 0 ? 0 : (uint64_t)part << (64 - bits);
+    bool is_inside = keys > 0;
+    while (is_inside) {
+        uint32_t count = kv_scan(kv, &position, CLEAR_STEP, entries, ARRAY_COUNT(entries));
+        is_inside = position != 0;
+        for (uint32_t i = 0; i < count; i++) {
+            struct slice key = kv_entry_key(entries[i]);
+            uint64_t hash = kv_hash(kv, key);
+            if (bits > 0 && hash >> (64 - bits) != part) {
+                is_inside = false;
+            } else if (database_of(key) == database) {
+                kv_remove_place(kv, kv_table_find(&kv->table, key, hash), hash);
+            }
+        }
+    }
+}

@@ -1,0 +1,37 @@
+/*
+ * kv_idle.c — for how long an entry has not been used; kv_entry.h shows where that is kept.
+ */
+#include "storage/kv/kv_internal.h"
+
+enum {
+    CYCLE_S = 1 << KV_STAMP_BITS, /* 194 days, as in Redis */
+    AHEAD_S = 24 * 3600,          /* a stamp may be by another node's clock */
+};
+
+void kv_set_time(struct kv *kv, uint64_t now_ms)
+{
+    kv->now_s = now_ms / 1000;
+    if (UNLIKELY(kv->first_s == 0)) {
+        kv->first_s = kv->now_s;
+    }
+}
+
+uint64_t kv_idle_s(const struct kv *kv, const struct kv_entry *entry, uint64_t now_ms)
+{
+    uint64_t now_s = now_ms / 1000;
+    if ((kv_entry_flags(entry) & KV_ENTRY_STAMPED) == 0) {
+        bool is_known = kv->first_s != 0 && kv->first_s < now_s &&
+                        kv_stamp_scale(kv_word_version(entry->word)) < KV_STAMP_SCALES;
+        return is_known ? now_s - kv->first_s : 0;
+    }
+    /* What the version has taken counts as ones: the latest second that it can have been. */
+    uint64_t used_s = (entry->word | kv_word_version_mask(entry->word)) >> KV_STAMP_SHIFT;
+    uint64_t idle_s = (now_s - used_s) % CYCLE_S;
+    return idle_s < CYCLE_S - AHEAD_S ? idle_s : 0;
+}
+
+void kv_set_idle(const struct kv_entry *entry, uint64_t now_ms, uint64_t idle_s)
+{
+    uint64_t most_s = CYCLE_S - 2 * AHEAD_S;
+    kv_entry_stamp(entry, now_ms / 1000 - (idle_s < most_s ? idle_s : most_s));
+}

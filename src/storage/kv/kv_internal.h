@@ -1,0 +1,98 @@
+/*
+ * kv_internal.h — struct kv and what the files that make it up owe each other.
+ *
+ *   kv_store.c    finding, putting, deleting, clearing, scanning
+ *   kv_items.c    collections
+ *   kv_defrag.c   moving entries to other memory
+ *   kv_evict.c    which entries of a cache go
+ *   kv_idle.c     for how long they were not used
+ *   kv_database.c what belongs to which database
+ *   kv_digest.c   digests of ranges, for comparing replicas
+ *   kv_seal.c     entries whose memory has changed
+ *   kv_view.c     views: what they keep, how they walk
+ *   kv_expiry.c   which keys are due
+ *   kv_fields.c   hashes whose fields expire
+ *
+ * Whoever changes an entry calls, in this order: kv_views_keep (while the old entry is still
+ * there), then makes the change, then kv_expiry_entry_set or kv_expiry_entry_gone.  And it takes
+ * the old entry's digest out of the sums, and puts the new one's in (kv_digest_add).
+ */
+#pragma once
+
+#include "storage/btree/tree.h"
+#include "storage/kv/kv_digest.h"
+#include "storage/kv/kv_walk.h"
+#include "storage/kv/kv_wheel.h"
+
+struct kv {
+    uint64_t expiring_hashes; /* entries that kv_entry_has_expiring_fields; each lookup reads it */
+    struct kv_table table;
+    uint64_t changes;        /* counts whatever may make a walk's group stale */
+    uint64_t now_s, first_s; /* of kv_set_time: the latest and the first; 0: none */
+    uint32_t views_count;
+    struct kv_view *views[KV_VIEWS_MAX]; /* [0, views_count) */
+    struct kv_table *detached;           /* tables that nobody reads any more, for kv_reclaim */
+    struct tree_heap heap;               /* of large collections */
+
+    /* kv_expiry.c */
+    struct kv_wheel *wheel;     /* NULL until a key with an expiry comes */
+    struct kv_wheel *wheel_old; /* being swept into `wheel`, or NULL */
+    uint64_t expiry_now_ms;     /* the latest time kv_expiry_collect has seen */
+    bool is_wheel_ahead;        /* the clock was set back: `wheel` finds what is due too late */
+    unsigned generation;        /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
+
+    uint64_t spoiled;        /* for kv_take_spoiled */
+    struct kv_entry *edited; /* between kv_edit_begin and kv_edit_end ... */
+    uint64_t edited_due_ms;  /* ... and its kv_entry_due_ms before */
+
+    struct kv_stats stats;
+    struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
+    uint64_t digests[KV_DIGESTS];  /* sums, by the top bits of the hash */
+};
+
+/* Adds to the sum of the hash's range; to take something out, its negative. */
+static inline void kv_digest_add(struct kv *kv, uint64_t hash, uint64_t digest)
+{
+    kv->digests[hash >> (64 - KV_DIGEST_BITS)] += digest;
+}
+
+/* Puts a table nobody reads any more on the list for kv_reclaim; takes over its contents. */
+void kv_table_detach(struct kv *kv, struct kv_table *table);
+/* Inserts or replaces what the plan says. */
+void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash);
+/* Removes an entry that kv_table_find found. */
+void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash);
+
+/* ── databases ───────────────────────────────────────────────────────────────────────────────── */
+
+/* An entry whose key has a mark was added (`add` 1) or taken away (-1). */
+void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int add);
+/* All were. */
+void kv_databases_clear(struct kv *kv);
+
+/* ── views ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* To be called before the key's entry changes; old == NULL: the key does not exist yet.  True when
+ * a view has taken `old` over: then it must be neither changed nor freed. */
+MUST_USE bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_entry *old);
+/* All views that read the live table go on with `table`, which has taken over its contents;
+ * returns how many. */
+uint32_t kv_views_move(struct kv *kv, struct kv_table *table);
+
+/* ── expiry ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* When the entry has to be looked at: its expiry or that of its first field, KV_NO_EXPIRY when it
+ * has neither. */
+uint64_t kv_entry_due_ms(const struct kv_entry *entry);
+bool kv_entry_has_expiring_fields(const struct kv_entry *entry);
+
+/* The entry has an expiry; old_expire_ms and old_marks are those of the entry it replaces
+ * (KV_NO_EXPIRY and 0 when there was none).  Expiries are those of kv_entry_due_ms.  Sets the
+ * entry's marks. */
+void kv_expiry_entry_set(struct kv *kv, uint64_t hash, struct kv_entry *entry,
+                         uint64_t old_expire_ms, unsigned old_marks);
+/* An entry with an expiry was removed, or lost its expiry. */
+void kv_expiry_entry_gone(struct kv *kv);
+/* Looks at up to `budget` items for superfluous ones; true while it is worth going on. */
+bool kv_expiry_reclaim(struct kv *kv, uint32_t budget);
+void kv_expiry_deinit(struct kv *kv);

@@ -1,0 +1,116 @@
+/*
+ * kv_items.c — collections in the keyspace, and long texts that change in part.
+ *
+ * A small one is put anew whenever it changes, like a text.  A large one is changed where it is:
+ * before that, views keep their own entry of it, whose trees share their nodes with the one that
+ * changes (tree.h).
+ *
+ * Read next: items.h, items_large.h.
+ */
+#include "base/assert.h"
+#include "storage/collections/items_large.h"
+#include "storage/kv/kv_internal.h"
+
+struct tree_heap *kv_heap(struct kv *kv)
+{
+    return &kv->heap;
+}
+
+void kv_put_packed(struct kv *kv, struct slice key, uint64_t hash, enum kv_type type,
+                   struct slice text, uint64_t expire_ms, uint64_t version)
+{
+    ASSERT(type != KV_STRING && text.size > 0);
+    struct kv_entry_plan plan;
+    kv_entry_plan(&plan, key, text, expire_ms, version, (unsigned)type << KV_ENTRY_TYPE_SHIFT);
+    kv_put_plan(kv, &plan, hash);
+}
+
+void kv_put_large(struct kv *kv, struct slice key, uint64_t hash, struct items_large *large,
+                  uint64_t expire_ms, uint64_t version)
+{
+    ASSERT(large->heap == &kv->heap);
+    struct kv_entry_plan plan;
+    large->key_hash = hash;
+    kv_entry_plan_large(&plan, key, large, expire_ms, version);
+    kv_put_plan(kv, &plan, hash);
+    items_large_unref(large);
+}
+
+/* The entry under this key once more, if a view has taken over the one there was. */
+static struct kv_entry *entry_to_change(struct kv *kv, struct slice key, uint64_t hash)
+{
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    ASSERT(place.bucket != NULL);
+    struct kv_entry *entry = kv_place_entry(place);
+    if (LIKELY(kv->views_count == 0) || !kv_views_keep(kv, key, hash, entry)) {
+        return entry;
+    }
+    struct kv_entry_plan plan;
+    kv_entry_plan_from(&plan, entry, kv_entry_expiry(entry), kv_entry_version(entry));
+    struct kv_entry *copy = kv_entry_new(&plan);
+    kv_entry_set_marks(copy, kv_entry_flags(entry) & KV_ENTRY_MARKS);
+    kv_table_replace(&kv->table, place, hash, copy);
+    kv->stats.memory_bytes += kv_entry_memory(copy) - kv_entry_memory(entry);
+    return copy;
+}
+
+struct items_large *kv_edit_begin(struct kv *kv, struct slice key, uint64_t hash)
+{
+    kv->changes += 1;
+    struct kv_entry *entry = entry_to_change(kv, key, hash);
+    kv_digest_add(kv, hash, -kv_entry_digest(entry, hash));
+    struct items_large *large = kv_entry_large(entry);
+    ASSERT(large != NULL);
+    if (large->shared.refs > 1) {
+        large = items_large_copy(large, &kv->heap);
+        kv_entry_set_large(entry, large);
+    }
+    kv->stats.value_bytes -= items_large_bytes(large);
+    kv->edited = entry;
+    kv->edited_due_ms = kv_entry_due_ms(entry);
+    kv->expiring_hashes -= kv_entry_has_expiring_fields(entry);
+    return large;
+}
+
+void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t version)
+{
+    ASSERT(version <= KV_U48_MAX);
+    struct kv_entry *entry = kv->edited;
+    ASSERT(entry != NULL && kv_entry_has_key(entry, key));
+    kv->edited = NULL;
+    if (version != 0) {
+        kv_entry_set_version(entry, version);
+    }
+    kv_entry_stamp(entry, kv->now_s);
+    kv->stats.value_bytes += items_large_bytes(kv_entry_large(entry));
+    kv_digest_add(kv, hash, kv_entry_digest(entry, hash));
+    kv->expiring_hashes += kv_entry_has_expiring_fields(entry);
+    uint64_t due_ms = kv_entry_due_ms(entry);
+    if (LIKELY(due_ms == kv->edited_due_ms)) {
+        return;
+    }
+    if (due_ms != KV_NO_EXPIRY) {
+        unsigned marks = kv_entry_flags(entry) & KV_ENTRY_MARKS;
+        kv_expiry_entry_set(kv, hash, entry, kv->edited_due_ms, marks);
+    } else {
+        kv_expiry_entry_gone(kv);
+    }
+}
+
+bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset, struct slice part,
+                  uint64_t version)
+{
+    ASSERT(version <= KV_U48_MAX);
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    if (place.bucket == NULL || !kv_entry_has_room(kv_place_entry(place), offset + part.size)) {
+        return false;
+    }
+    kv->changes += 1;
+    struct kv_entry *entry = entry_to_change(kv, key, hash);
+    uint64_t old_digest = kv_entry_digest(entry, hash);
+    kv->stats.value_bytes += kv_entry_write(entry, offset, part);
+    kv_entry_set_version(entry, version);
+    kv_entry_stamp(entry, kv->now_s);
+    kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
+    return true;
+}

@@ -1,0 +1,410 @@
+/*
+ * kv_store.c — the keyspace of a partition: finding, putting, deleting, clearing, scanning.
+ *
+ * The pieces: kv_entry (one key with its value), kv_items (collections), kv_table (hash table in
+ * hash order), kv_walk (ordered iteration), kv_view (frozen pictures), kv_wheel and kv_expiry (what
+ * is due when).
+ *
+ * A SET on an existing key whose new value rounds to the same size overwrites the entry where it
+ * is: no allocation, no change of the table.  While views are open the old entry goes to the view
+ * that has not passed it, and a new one takes its place.
+ */
+#include "storage/kv/kv_store.h"
+
+#include "base/assert.h"
+#include "base/database.h"
+#include "base/mem.h"
+#include "storage/collections/stale.h"
+#include "storage/kv/kv_internal.h"
+
+enum { DRAIN_BATCH = 64 }; /* entries taken from a detached table at a time */
+
+static void kv_insert(struct kv *kv, const struct kv_entry_plan *plan, uint64_t hash);
+static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_entry_plan *plan,
+                       uint64_t hash);
+static void stats_add(struct kv *kv, const struct kv_entry *entry);
+static void stats_drop(struct kv *kv, const struct kv_entry *entry);
+static uint64_t clamp_expiry(uint64_t expire_ms);
+
+struct kv *kv_new(uint64_t hash_seed)
+{
+    struct kv *kv = mem_zalloc(sizeof(*kv));
+    kv->stats.memory_bytes = sizeof(*kv);
+    kv->heap.memory_bytes = &kv->stats.memory_bytes;
+    kv_table_init(&kv->table, hash_seed, &kv->stats.memory_bytes);
+    return kv;
+}
+
+void kv_free(struct kv *kv)
+{
+    if (kv == NULL) {
+        return;
+    }
+    ASSERT(!kv_is_shown(kv));
+    kv_clear(kv);
+    while (kv_reclaim(kv, UINT32_MAX)) {
+    }
+    kv_expiry_deinit(kv);
+    mem_free(kv->databases);
+    kv_table_deinit(&kv->table);
+    ASSERT(kv->stats.memory_bytes == sizeof(*kv));
+    mem_free_sized(kv, sizeof(*kv));
+}
+
+bool kv_is_shown(const struct kv *kv)
+{
+    return kv->views_count > 0 || kv->heap.frozen > 0;
+}
+
+uint64_t kv_hash(const struct kv *kv, struct slice key)
+{
+    return hash_key(key, kv->table.seed);
+}
+
+const struct kv_stats *kv_stats(const struct kv *kv)
+{
+    return &kv->stats;
+}
+
+void kv_reserve(struct kv *kv, uint64_t keys)
+{
+    kv->changes += 1;
+    kv_table_reserve(&kv->table, keys);
+}
+
+/* ── finding ─────────────────────────────────────────────────────────────────────────────────── */
+
+const struct kv_entry *kv_peek(const struct kv *kv, struct slice key, uint64_t hash)
+{
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    return place.bucket == NULL ? NULL : kv_place_entry(place);
+}
+
+const struct kv_entry *kv_find(const struct kv *kv, struct slice key, uint64_t hash,
+                               uint64_t now_ms)
+{
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    if (place.bucket == NULL || !kv_entry_check(kv_place_entry(place))) {
+        return NULL;
+    }
+    const struct kv_entry *entry = kv_place_entry(place);
+    if (UNLIKELY(kv->expiring_hashes > 0) && kv_entry_is_gone(entry, now_ms)) {
+        return NULL;
+    }
+    return kv_entry_is_expired(entry, now_ms) ? NULL : entry;
+}
+
+/* ── putting ─────────────────────────────────────────────────────────────────────────────────── */
+
+void kv_put(struct kv *kv, struct slice key, uint64_t hash, struct slice value, uint64_t expire_ms,
+            uint64_t version)
+{
+    struct kv_entry_plan plan;
+    kv_entry_plan(&plan, key, value, clamp_expiry(expire_ms), version, /* flags= */ 0);
+    kv_put_plan(kv, &plan, hash);
+}
+
+void kv_put_raw(struct kv *kv, struct slice key, uint64_t hash, struct slice value,
+                uint64_t expire_ms, uint64_t version)
+{
+    struct kv_entry_plan plan;
+    kv_entry_plan(&plan, key, value, clamp_expiry(expire_ms), version, KV_ENTRY_RAW);
+    kv_put_plan(kv, &plan, hash);
+}
+
+void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash)
+{
+    kv->changes += 1;
+    struct kv_place place = kv_table_find(&kv->table, plan->key, hash);
+    if (place.bucket != NULL) {
+        plan->flags |= kv_entry_flags(kv_place_entry(place)) & KV_ENTRY_USES;
+        kv_replace(kv, place, plan, hash);
+    } else {
+        kv_insert(kv, plan, hash);
+    }
+}
+
+static void kv_insert(struct kv *kv, const struct kv_entry_plan *plan, uint64_t hash)
+{
+    bool is_taken = kv_views_keep(kv, plan->key, hash, NULL);
+    ASSERT(!is_taken);
+    struct kv_entry *entry = kv_entry_new(plan);
+    kv_table_insert(&kv->table, hash, entry);
+    stats_add(kv, entry);
+    kv_digest_add(kv, hash, kv_entry_digest(entry, hash));
+    kv_entry_stamp(entry, kv->now_s);
+    if (kv_entry_due_ms(entry) != KV_NO_EXPIRY) {
+        kv_expiry_entry_set(kv, hash, entry, KV_NO_EXPIRY, /* old_marks= */ 0);
+    }
+}
+
+static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_entry_plan *plan,
+                       uint64_t hash)
+{
+    struct kv_entry *old = kv_place_entry(place);
+    uint64_t old_expire_ms = kv_entry_expiry(old);
+    unsigned old_marks = kv_entry_flags(old) & KV_ENTRY_MARKS;
+    uint64_t old_digest = kv_entry_digest(old, hash);
+    struct kv_entry *entry = old;
+    if (LIKELY(kv->views_count == 0) && kv_entry_patch(old, plan, &kv->stats.value_bytes)) {
+        kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
+        kv_entry_stamp(entry, kv->now_s);
+        if (plan->expire_ms != KV_NO_EXPIRY) {
+            kv->stats.expire_ms_sum += plan->expire_ms;
+            kv->stats.expire_ms_sum -= old_expire_ms;
+            if (UNLIKELY(database_is_marked(plan->key))) {
+                kv_database_count(kv, plan->key, old_expire_ms, -1);
+                kv_database_count(kv, plan->key, plan->expire_ms, 1);
+            }
+            kv_expiry_entry_set(kv, hash, entry, old_expire_ms, old_marks);
+        }
+        return;
+    }
+    stats_drop(kv, old);
+    uint64_t old_due_ms = kv_entry_due_ms(old);
+    bool is_taken = kv_views_keep(kv, plan->key, hash, old);
+    if (is_taken || !kv_entry_overwrite(old, plan)) {
+        entry = kv_entry_new(plan);
+        kv_table_replace(&kv->table, place, hash, entry);
+        if (!is_taken) {
+            kv_entry_free(old);
+        }
+    }
+    stats_add(kv, entry);
+    kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
+    kv_entry_stamp(entry, kv->now_s);
+    if (kv_entry_due_ms(entry) != KV_NO_EXPIRY) {
+        kv_expiry_entry_set(kv, hash, entry, old_due_ms, old_marks);
+    } else if (old_due_ms != KV_NO_EXPIRY) {
+        kv_expiry_entry_gone(kv);
+    }
+}
+
+bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expire_ms,
+                   uint64_t version)
+{
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    if (place.bucket == NULL) {
+        return false;
+    }
+    kv->changes += 1;
+    struct kv_entry_plan plan;
+    kv_entry_plan_from(&plan, kv_place_entry(place), clamp_expiry(expire_ms), version);
+    kv_replace(kv, place, &plan, hash);
+    return true;
+}
+
+/* Expiries have 48 bits; what lies beyond the year 10889 is as good as that. */
+static uint64_t clamp_expiry(uint64_t expire_ms)
+{
+    return expire_ms > KV_U48_MAX ? KV_U48_MAX : expire_ms;
+}
+
+/* ── removing ────────────────────────────────────────────────────────────────────────────────── */
+
+bool kv_delete(struct kv *kv, struct slice key, uint64_t hash)
+{
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    if (place.bucket == NULL) {
+        return false;
+    }
+    kv_remove_place(kv, place, hash);
+    return true;
+}
+
+void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash)
+{
+    struct kv_entry *entry = kv_place_entry(place);
+    bool had_expiry = kv_entry_due_ms(entry) != KV_NO_EXPIRY;
+    kv->changes += 1;
+    stats_drop(kv, entry);
+    kv_digest_add(kv, hash, -kv_entry_digest(entry, hash));
+    bool is_taken = kv_views_keep(kv, kv_entry_key_slice(entry), hash, entry);
+    kv_table_remove(&kv->table, place, hash);
+    if (!is_taken) {
+        kv_entry_free(entry);
+    }
+    if (had_expiry) {
+        kv_expiry_entry_gone(kv);
+    }
+}
+
+void kv_clear(struct kv *kv)
+{
+    kv->changes += 1;
+    if (kv->table.count == 0) {
+        return; /* views of an empty table lose nothing */
+    }
+    struct kv_table *table = mem_alloc(sizeof(*table));
+    *table = kv->table;
+    kv->stats.memory_bytes += sizeof(*table);
+    table->refs = kv_views_move(kv, table);
+    if (table->refs == 0) {
+        kv_table_detach(kv, table);
+    }
+    kv_table_init(&kv->table, table->seed, &kv->stats.memory_bytes);
+    kv->stats.keys = 0;
+    kv->stats.volatile_keys = 0;
+    kv->expiring_hashes = 0;
+    kv->stats.expire_ms_sum = 0;
+    kv->stats.key_bytes = 0;
+    kv->stats.value_bytes = 0;
+    memset(kv->digests, 0, sizeof(kv->digests));
+    kv_databases_clear(kv);
+}
+
+void kv_table_detach(struct kv *kv, struct kv_table *table)
+{
+    ASSERT(table != &kv->table);
+    ASSERT(table->refs == 0);
+    table->next = kv->detached;
+    kv->detached = table;
+}
+
+bool kv_reclaim(struct kv *kv, uint32_t budget)
+{
+    while (kv->detached != NULL && budget > 0) {
+        struct kv_table *table = kv->detached;
+        struct kv_entry *entries[DRAIN_BATCH];
+        uint32_t max = budget < DRAIN_BATCH ? budget : DRAIN_BATCH;
+        uint32_t count = kv_table_drain(table, entries, max);
+        for (uint32_t i = 0; i < count; i++) {
+            kv->stats.memory_bytes -= kv_entry_memory(entries[i]);
+            kv_entry_free(entries[i]);
+        }
+        budget -= count;
+        if (table->count == 0) {
+            kv->detached = table->next;
+            kv_table_deinit(table);
+            mem_free_sized(table, sizeof(*table));
+            kv->stats.memory_bytes -= sizeof(*table);
+        }
+    }
+    bool has_items = kv_expiry_reclaim(kv, budget);
+    bool has_stale = stale_sweep_any(&kv->heap, budget);
+    bool has_trash = tree_reclaim(&kv->heap, budget);
+    return has_items || has_stale || has_trash || kv->detached != NULL;
+}
+
+bool kv_has_trash(const struct kv *kv)
+{
+    return kv->detached != NULL || kv->heap.trash != NULL;
+}
+
+/* Removes what has this hash and had expired at this time. */
+static uint32_t drop_hash(struct kv *kv, uint64_t hash, bool only_expired, uint64_t time_ms)
+{
+    struct kv_walk walk;
+    kv_walk_begin(&walk, &kv->table, hash);
+    uint32_t count = kv_walk_range(&walk, hash, hash);
+    uint32_t dropped = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct kv_entry *entry = walk.items[i].entry;
+        if (!only_expired || (kv_entry_is_expired(entry, time_ms) && kv_entry_check(entry))) {
+            kv_remove_place(kv, kv_table_find(&kv->table, kv_entry_key_slice(entry), hash), hash);
+            dropped += 1;
+        }
+    }
+    kv_walk_end(&walk);
+    return dropped;
+}
+
+uint32_t kv_delete_hash(struct kv *kv, uint64_t hash)
+{
+    return drop_hash(kv, hash, /* only_expired= */ false, /* time_ms= */ 0);
+}
+
+uint32_t kv_expire_hash(struct kv *kv, uint64_t hash, uint64_t time_ms)
+{
+    uint32_t dropped = drop_hash(kv, hash, /* only_expired= */ true, time_ms);
+    kv->stats.expired += dropped;
+    return dropped;
+}
+
+/* ── walking ─────────────────────────────────────────────────────────────────────────────────── */
+
+enum { POSITION_SHIFT = 64 - KV_POSITION_BITS };
+
+uint32_t kv_scan(const struct kv *kv, uint64_t *position, uint32_t count,
+                 const struct kv_entry **out, uint32_t out_max)
+{
+    ASSERT(count > 0);
+    ASSERT(out_max >= count);
+    ASSERT(out_max - count >= KV_SCAN_SLACK);
+    struct kv_walk walk;
+    kv_walk_begin(&walk, &kv->table, *position >> POSITION_SHIFT << POSITION_SHIFT);
+    uint32_t found = 0;
+    uint64_t last = 0; /* position of the last entry returned */
+    const struct kv_walk_item *item = kv_walk_peek(&walk);
+    for (; item != NULL; item = kv_walk_peek(&walk)) {
+        uint64_t at = item->hash >> POSITION_SHIFT;
+        if ((found >= count && at != last) || found == out_max) {
+            break;
+        }
+        out[found++] = item->entry;
+        last = at;
+        kv_walk_advance(&walk);
+    }
+    /* More than KV_SCAN_SLACK equal positions cannot all be returned; the walk goes on behind. */
+    *position = item == NULL ? 0 : (last + 1) << POSITION_SHIFT;
+    kv_walk_end(&walk);
+    return found;
+}
+
+const struct kv_entry *kv_successor(const struct kv *kv, uint64_t hash, uint32_t database,
+                                    uint64_t now_ms)
+{
+    struct kv_walk walk;
+    kv_walk_begin(&walk, &kv->table, hash);
+    const struct kv_entry *found = NULL;
+    bool has_wrapped = false;
+    while (found == NULL) {
+        const struct kv_walk_item *item = kv_walk_peek(&walk);
+        if (item == NULL && !has_wrapped && hash != 0) {
+            has_wrapped = true;
+            kv_walk_seek(&walk, &kv->table, 0);
+            continue;
+        }
+        if (item == NULL || (has_wrapped && item->hash >= hash)) {
+            break;
+        }
+        if (!kv_entry_is_gone(item->entry, now_ms) &&
+            database_of(kv_entry_key_slice(item->entry)) == database) {
+            found = item->entry;
+        }
+        kv_walk_advance(&walk);
+    }
+    kv_walk_end(&walk);
+    return found;
+}
+
+/* ── statistics ──────────────────────────────────────────────────────────────────────────────── */
+
+static void stats_add(struct kv *kv, const struct kv_entry *entry)
+{
+    kv->stats.keys += 1;
+    kv->stats.volatile_keys += kv_entry_expiry(entry) != KV_NO_EXPIRY;
+    kv->expiring_hashes += kv_entry_has_expiring_fields(entry);
+    kv->stats.expire_ms_sum += kv_entry_expiry(entry); /* KV_NO_EXPIRY is 0 */
+    kv->stats.key_bytes += kv_entry_key_slice(entry).size;
+    kv->stats.value_bytes += kv_entry_value_size(entry);
+    kv->stats.memory_bytes += kv_entry_memory(entry);
+    if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
+        kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), 1);
+    }
+}
+
+static void stats_drop(struct kv *kv, const struct kv_entry *entry)
+{
+    ASSERT(kv->stats.keys > 0);
+    kv->stats.keys -= 1;
+    kv->stats.volatile_keys -= kv_entry_expiry(entry) != KV_NO_EXPIRY;
+    kv->expiring_hashes -= kv_entry_has_expiring_fields(entry);
+    kv->stats.expire_ms_sum -= kv_entry_expiry(entry);
+    kv->stats.key_bytes -= kv_entry_key_slice(entry).size;
+    kv->stats.value_bytes -= kv_entry_value_size(entry);
+    kv->stats.memory_bytes -= kv_entry_memory(entry);
+    if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
+        kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), -1);
+    }
+}

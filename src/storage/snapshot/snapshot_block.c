@@ -1,0 +1,236 @@
+/*
+ * snapshot_block.c — filling blocks from a view, and loading them into a keyspace.
+ *
+ * Read next: snapshot_block.h.
+ */
+#include "storage/snapshot/snapshot_block.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "storage/collections/items_large.h"
+#include "storage/collections/packed.h"
+#include "storage/kv/kv_digest.h"
+#include "storage/kv/kv_seal.h"
+#include "storage/snapshot/snapshot_format.h"
+
+enum { PART_BYTES = 64 << 10 }; /* of a large collection, about, in one entry */
+
+static void write_entry(const struct kv_entry *entry, struct slice value, bool goes_on,
+                        struct buffer *out)
+{
+    size_t room = SNAPSHOT_ENTRY_HEADER_BYTES_MAX + kv_entry_key(entry).size + value.size;
+    size_t size = snapshot_entry_write(entry, value, goes_on, buffer_reserve(out, room));
+    ASSERT(size <= room);
+    (void)kv_entry_check(entry);
+    out->size += size;
+}
+
+/* Writes more of a large collection, from *rank on; false: there was nothing left. */
+static bool write_items(const struct kv_entry *entry, uint64_t *rank, struct buffer *out)
+{
+    struct buffer text = { 0 };
+    uint32_t count = items_large_write(kv_entry_large(entry), *rank, PART_BYTES, &text);
+    if (count > 0) {
+        write_entry(entry, buffer_slice(&text), *rank > 0, out);
+        *rank += count;
+    }
+    buffer_free(&text);
+    return count > 0;
+}
+
+/* Writes more of the collection that is open, and closes it at its end.  False: none is open, or
+ * there was nothing left. */
+static bool write_part(struct kv_view *view, struct buffer *out)
+{
+    uint64_t *rank = NULL;
+    const struct kv_entry *entry = kv_view_part(view, &rank);
+    if (LIKELY(entry == NULL)) {
+        return false;
+    }
+    uint64_t broken = seals_broken;
+    bool has_written = write_items(entry, rank, out);
+    if (UNLIKELY(seals_broken != broken)) {
+        kv_view_spoil(view, kv_entry_key(entry));
+    }
+    if (!has_written) {
+        kv_view_part_end(view);
+    }
+    return has_written;
+}
+
+bool snapshot_block_fill(struct kv_view *view, uint32_t budget_entries, size_t bytes_target,
+                         struct buffer *out, uint32_t *out_entries)
+{
+    size_t before = out->size;
+    for (uint32_t i = 0; i < budget_entries && out->size - before < bytes_target; i++) {
+        if (UNLIKELY(write_part(view, out))) {
+            *out_entries += 1;
+            continue;
+        }
+        const struct kv_entry *entry = kv_view_next(view);
+        if (entry == NULL) {
+            return false;
+        }
+        if (UNLIKELY(kv_entry_large(entry) != NULL)) {
+            kv_view_part_begin(view, entry);
+            bool has_any = write_part(view, out);
+            ASSERT(has_any);
+        } else {
+            struct kv_scratch scratch;
+            uint64_t broken = seals_broken;
+            write_entry(entry, kv_entry_value(entry, &scratch), /* goes_on= */ false, out);
+            if (UNLIKELY(seals_broken != broken)) {
+                kv_view_spoil(view, kv_entry_key(entry));
+            }
+        }
+        *out_entries += 1;
+    }
+    return true;
+}
+
+/* ── picked entries ──────────────────────────────────────────────────────────────────────────── */
+
+struct snapshot_pick {
+    struct kv_entry **entries; /* owned copies, which share what is large */
+    uint32_t count, capacity;
+    uint32_t at;   /* the next to be written ... */
+    uint64_t rank; /* ... of a large collection, from this item on */
+};
+
+struct snapshot_pick *snapshot_pick_new(void)
+{
+    return mem_zalloc(sizeof(struct snapshot_pick));
+}
+
+void snapshot_pick_free(struct snapshot_pick *pick)
+{
+    for (uint32_t i = 0; pick != NULL && i < pick->count; i++) {
+        kv_entry_free(pick->entries[i]);
+    }
+    if (pick != NULL) {
+        mem_free(pick->entries);
+        mem_free(pick);
+    }
+}
+
+static void pick_entry(void *context, uint64_t hash, const struct kv_entry *entry)
+{
+    struct snapshot_pick *pick = context;
+    struct kv_entry_plan plan;
+    (void)hash;
+    if (pick->count == pick->capacity) {
+        pick->capacity = pick->capacity == 0 ? 16 : 2 * pick->capacity;
+        pick->entries = mem_realloc(pick->entries, pick->capacity * sizeof(struct kv_entry *));
+    }
+    kv_entry_plan_from(&plan, entry, kv_entry_expiry(entry), kv_entry_version(entry));
+    pick->entries[pick->count++] = kv_entry_new(&plan);
+}
+
+void snapshot_pick_add(struct snapshot_pick *pick, const struct kv *kv, uint64_t hash)
+{
+    uint64_t from = hash;
+    bool has_more = kv_range(kv, &from, hash, UINT32_MAX, pick_entry, pick);
+    ASSERT(!has_more);
+}
+
+bool snapshot_pick_fill(struct snapshot_pick *pick, size_t bytes_target, struct buffer *out,
+                        uint32_t *out_entries)
+{
+    size_t before = out->size;
+    while (pick->at < pick->count && out->size - before < bytes_target) {
+        const struct kv_entry *entry = pick->entries[pick->at];
+        if (kv_entry_large(entry) == NULL) {
+            struct kv_scratch scratch;
+            write_entry(entry, kv_entry_value(entry, &scratch), /* goes_on= */ false, out);
+        } else if (!write_items(entry, &pick->rank, out)) {
+            pick->rank = 0;
+            pick->at += 1;
+            continue;
+        }
+        pick->at += kv_entry_large(entry) == NULL;
+        *out_entries += 1;
+    }
+    return pick->at < pick->count;
+}
+
+/* ── loading ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool snapshot_block_load(struct kv *kv, struct slice body, uint32_t entries)
+{
+    const char *detail = NULL;
+    uint64_t parts = 0;
+    return snapshot_block_check_load(kv, body, entries, &parts, &detail) == SNAPSHOT_GOOD;
+}
+
+/* Puts a collection, or more of the one there is; false: it cannot be one. */
+static bool load_items(struct kv *kv, const struct snapshot_entry *entry)
+{
+    uint64_t hash = kv_hash(kv, entry->key);
+    enum kv_type type = (enum kv_type)entry->type;
+    bool is_small = !entry->is_raw;
+    if (!packed_is_good(type, entry->value) ||
+        (is_small &&
+         (entry->goes_on || type == KV_STREAM || entry->value.size > ITEMS_SMALL_BYTES_MAX ||
+          packed_has_expiries(entry->value)))) {
+        return false;
+    }
+    if (is_small) {
+        kv_put_packed(kv, entry->key, hash, type, entry->value, entry->expire_ms, entry->version);
+        return true;
+    }
+    if (!entry->goes_on) {
+        struct items_large *large = items_large_new(type, kv_heap(kv));
+        items_large_read(large, entry->value);
+        kv_put_large(kv, entry->key, hash, large, entry->expire_ms, entry->version);
+        return true;
+    }
+    const struct kv_entry *begun = kv_find(kv, entry->key, hash, /* now_ms= */ 0);
+    if (begun == NULL || kv_entry_large(begun) == NULL || kv_entry_type(begun) != type ||
+        kv_entry_version(begun) != entry->version) {
+        return false;
+    }
+    items_large_read(kv_edit_begin(kv, entry->key, hash), entry->value);
+    kv_edit_end(kv, entry->key, hash, entry->version);
+    return true;
+}
+
+static void load_string(struct kv *kv, const struct snapshot_entry *entry)
+{
+    uint64_t hash = kv_hash(kv, entry->key);
+    if (entry->is_raw) {
+        kv_put_raw(kv, entry->key, hash, entry->value, entry->expire_ms, entry->version);
+    } else {
+        kv_put(kv, entry->key, hash, entry->value, entry->expire_ms, entry->version);
+    }
+}
+
+enum snapshot_check snapshot_block_check_load(struct kv *kv, struct slice body, uint32_t entries,
+                                              uint64_t *parts, const char **out_detail)
+{
+    const char *at = body.data;
+    const char *end = body.data + body.size;
+    for (uint32_t i = 0; i < entries; i++) {
+        struct snapshot_entry entry;
+        at = snapshot_entry_read(at, end, &entry);
+        if (at == NULL) {
+            *out_detail = "a block holds a malformed entry";
+            return SNAPSHOT_DAMAGED;
+        }
+        if (entry.type > KV_TYPE_LAST) {
+            *out_detail = "holds a type of value that is not known";
+            return SNAPSHOT_TOO_NEW;
+        }
+        if (entry.type == KV_STRING && !entry.goes_on) {
+            load_string(kv, &entry);
+        } else if (entry.type == KV_STRING || !load_items(kv, &entry)) {
+            *out_detail = "a block holds a malformed collection";
+            return SNAPSHOT_DAMAGED;
+        }
+        *parts += entry.goes_on;
+    }
+    if (at != end) {
+        *out_detail = "something follows a block's entries";
+        return SNAPSHOT_DAMAGED;
+    }
+    return SNAPSHOT_GOOD;
+}
