@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""run.py - runs every test of the project and ends with one line: "N passed, N failed".
+"""run.py - runs every test of the project and ends with one line: "N passed, N failed", with
+", N skipped" behind it when some could not run.  Those are named.  A test that several stages run,
+with and without a sanitizer, counts once.
 
 STAGES below is the whole plan: what runs, in which order, for how long at most.  After FIRST, two
 tracks run side by side: tests of real nodes, which mostly wait for time to pass; and all that only
@@ -9,7 +11,7 @@ A stage first runs its build command, then one of three kinds of tests:
 
   check     a command that succeeds or not: one test
   programs  unit test programs, listed by a command; each ends with "name: N passed, N failed"
-  suites    Python files matching a pattern; each ends with "N passed, N failed"
+  suites    Python files matching a pattern; each ends as e2e/summary.py says
 
 Tests of one stage run side by side, each in a lane of its own: as many as the stage says, those of
 LONGEST first.
@@ -36,6 +38,10 @@ import threading
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path.insert(0, os.path.join(ROOT, "tests", "e2e"))
+
+import summary                                                     # noqa: E402
+
 PYTHON = "/usr/bin/python3"
 IS_SOAK = bool(os.environ.get("SOAK"))
 FUZZ_RUNS = 10_000 if IS_SOAK else 1500
@@ -130,17 +136,27 @@ STAGES = [
 
 CHECK = ("lint", "purity", "unit", "spec")      # for the work between commits: three minutes
 
-SUMMARY = re.compile(r"(?:^|: )(\d+) passed, (\d+) failed$")
 IS_TERMINAL = sys.stdout.isatty()
 
 
 @dataclasses.dataclass
 class Result:
     name: str
-    passed: int
-    failed: int
-    seconds: float
+    seconds: float = 0.0
+    runs: dict = dataclasses.field(default_factory=dict)    # label -> what summary.read gives
     tests: list = dataclasses.field(default_factory=list)   # of (seconds, what)
+
+    def add_check(self, label, is_good):
+        self.runs[label] = (int(is_good), int(not is_good), {})
+
+
+def total(results):
+    """(passed, failed, skipped).  A simulation's first seeds are the same in each stage."""
+    programs = collections.defaultdict(list)
+    for result in results:
+        for label, counts in result.runs.items():
+            programs[re.sub(r"( \d+)+$", "", label)].append(counts)
+    return [sum(column) for column in zip((0, 0, 0), *map(summary.distinct, programs.values()))]
 
 
 def progress(text):
@@ -212,20 +228,8 @@ def show_failure(label, status, output):
     sys.stdout.flush()
 
 
-def counts(status, output):
-    """(passed, failed) of a program that ends with the summary line."""
-    lines = output.rstrip().splitlines()
-    match = SUMMARY.search(lines[-1].strip()) if lines else None
-    if match is None:
-        return 0, 1
-    passed, failed = int(match.group(1)), int(match.group(2))
-    if failed == 0 and (status != 0 or passed == 0):
-        failed = 1
-    return passed, failed
-
-
 def run_test(stage, lanes, label, command):
-    """Runs it as soon as a lane is free; returns (passed, failed, seconds, status, output)."""
+    """Runs it as soon as a lane is free; returns (seconds, status, output)."""
     lane = lanes.get()
     start = time.monotonic()
     try:
@@ -233,7 +237,7 @@ def run_test(stage, lanes, label, command):
                              f"{stage.name}-{label}")
     finally:
         lanes.put(lane)
-    return (*counts(status, output), time.monotonic() - start, status, output)
+    return time.monotonic() - start, status, output
 
 
 def run_tests(stage, commands, result):
@@ -249,9 +253,8 @@ def run_tests(stage, commands, result):
         for number, future in enumerate(concurrent.futures.as_completed(futures), 1):
             label = futures[future]
             progress(f"{stage.name} [{number}/{len(commands)}] after {label}")
-            passed, failed, seconds, status, output = future.result()
-            result.passed += passed
-            result.failed += failed
+            seconds, status, output = future.result()
+            _, failed, _ = result.runs[label] = summary.read(status, output)
             result.tests.append((seconds, f"{stage.name}: {label}"))
             if failed:
                 show_failure(f"{stage.name}: {label}", status, output)
@@ -262,7 +265,7 @@ def programs(stage, result):
     paths = [path for path in output.split() if path.startswith("build/")]
     if status != 0 or not paths:
         show_failure(stage.name, status, output)
-        result.failed += 1
+        result.add_check(stage.name, False)
         return
     run_tests(stage, [(" ".join([path.split("/", 2)[2], *words]), [path, *words],
                        os.path.basename(path))
@@ -281,16 +284,14 @@ def suites(stage, result):
 def check(stage, result):
     progress(stage.name)
     status, output = run(stage.command, stage.timeout_s, stage.env, stage.name)
-    if status == 0:
-        result.passed += 1
-    else:
-        result.failed += 1
+    result.add_check(stage.name, status == 0)
+    if status != 0:
         show_failure(stage.name, status, output)
 
 
 def run_stage(stage):
     start = time.monotonic()
-    result = Result(stage.name, 0, 0, 0.0)
+    result = Result(stage.name)
     if stage.build:
         progress(f"{stage.name}: building")
         with BUILDS[" ".join(stage.build)]:
@@ -298,12 +299,13 @@ def run_stage(stage):
         result.tests.append((time.monotonic() - start, f"{stage.name}: build"))
         if status != 0:
             show_failure(f"{stage.name}: build", status, output)
-            result.failed += 1
-    if not result.failed:
+            result.add_check(f"{stage.name}: build", False)
+    if not result.runs:
         {"check": check, "programs": programs, "suites": suites}[stage.kind](stage, result)
     result.seconds = time.monotonic() - start
-    say(f"{'ok    ' if not result.failed else 'FAILED'} {stage.name:<12} {result.passed:>6} passed "
-        f"{result.failed:>4} failed {result.seconds:>7.1f} s")
+    passed, failed, skipped = total([result])
+    say(f"{'FAILED' if failed else 'ok    '} {stage.name:<12} {passed:>6} passed "
+        f"{failed:>4} failed {skipped:>4} skipped {result.seconds:>7.1f} s")
     return result
 
 
@@ -332,6 +334,14 @@ def show_slowest(results):
         print(f"{seconds:>9.1f}  {what}")
 
 
+def show_skipped(results):
+    lines = [f"  {result.name}: {label}: {name}: {why}" for result in results
+             for label, (_, _, skipped) in sorted(result.runs.items())
+             for name, why in skipped.items()]
+    if lines:
+        print("\nskipped", *lines, sep="\n")
+
+
 def main():
     words = sys.argv[1:]
     stages = [s for s in STAGES if not words or any(word in s.name for word in words)
@@ -340,13 +350,14 @@ def main():
         sys.exit(f"no such stage; there are: {', '.join(s.name for s in STAGES)}")
     os.chdir(ROOT)
     results = [run_stage(FIRST), *run_stages(stages)]
-    passed = sum(result.passed for result in results)
-    failed = sum(result.failed for result in results)
     show_slowest(results)
-    print(f"\n{'stage':<14}{'passed':>8}{'failed':>8}{'seconds':>9}")
+    show_skipped(results)
+    print(f"\n{'stage':<14}{'passed':>8}{'failed':>8}{'skipped':>8}{'seconds':>9}")
     for result in results:
-        print(f"{result.name:<14}{result.passed:>8}{result.failed:>8}{result.seconds:>9.1f}")
-    print(f"{passed} passed, {failed} failed", flush=True)
+        counts = "".join(f"{count:>8}" for count in total([result]))
+        print(f"{result.name:<14}{counts}{result.seconds:>9.1f}")
+    passed, failed, skipped = total(results)
+    print(summary.line(passed, failed, skipped), flush=True)
     return 1 if failed or not passed else 0
 
 

@@ -25,6 +25,8 @@ import tempfile
 import time
 import unittest
 
+import summary
+
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 MINIDB = os.path.join(ROOT, os.environ.get("MINIDB", "build/minidb"))
 MINIDB_CLI = os.path.join(ROOT, os.environ.get("MINIDB_CLI", "build/minidb-cli"))
@@ -185,12 +187,50 @@ class TestCase(unittest.TestCase):
     longMessage = True
 
 
-def main():
-    """Runs the tests of the calling module; the last line is "N passed, N failed"."""
-    verbosity = int(os.environ.get("VERBOSE", "1"))
-    program = unittest.main(module="__main__", exit=False, verbosity=verbosity)
-    result = program.result
-    bad = len(result.failures) + len(result.errors) + len(result.unexpectedSuccesses)
+def needs(*programs):
+    """Decorates a test or a class: skipped when one of the programs is not installed."""
+    missing = [name for name in programs if not shutil.which(name)]
+    return unittest.skipIf(missing, f"not installed: {', '.join(missing)}")
+
+
+def tests_of(suite):
+    for one in suite:
+        yield from tests_of(one) if isinstance(one, unittest.TestSuite) else [one]
+
+
+def name_of(test):
+    """Class.test, also of one of its subtests; "setUpClass (Class)" of what ran for a class."""
+    return getattr(test, "test_case", test).id().replace("__main__.", "")
+
+
+class Result(unittest.TextTestResult):
+    def __init__(self, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self.passed = set()
+
+    def addSuccess(self, test):
+        super().addSuccess(test)
+        self.passed.add(name_of(test))
+
+
+class Program(unittest.TestProgram):
+    def runTests(self):
+        """main() does."""
+
+
+def main(skip=None):
+    """Runs the tests of the calling module, and ends as summary.py says.  skip: why none can."""
+    program = Program(module="__main__", verbosity=int(os.environ.get("VERBOSE", "1")))
+    names = [name_of(test) for test in tests_of(program.test)]
+    if skip:
+        sys.exit(summary.end(0, 0, dict.fromkeys(names, skip)))
+    result = unittest.TextTestRunner(verbosity=program.verbosity, failfast=program.failfast,
+                                     resultclass=Result, warnings="default").run(program.test)
+    failed = {name_of(test) for test, _ in result.failures + result.errors}
+    failed |= {name_of(test) for test in result.unexpectedSuccesses}
+    reasons = {name_of(test): why for test, why in result.skipped}
+    skipped = {name: reasons.get(name) or reasons.get(f"setUpClass ({name.split('.')[0]})")
+               or reasons.get("setUpModule (__main__)", "a failure came before it")
+               for name in names if name not in result.passed | failed}
     sys.stderr.flush()
-    print(f"{result.testsRun - bad - len(result.skipped)} passed, {bad} failed", flush=True)
-    sys.exit(1 if bad or result.testsRun == 0 else 0)
+    sys.exit(summary.end(len(result.passed - failed), len(failed), skipped))

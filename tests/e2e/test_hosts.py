@@ -8,7 +8,6 @@ wants the median of how long writes stood still within four election timeouts (`
 """
 import os
 import statistics
-import sys
 import time
 import unittest
 
@@ -219,6 +218,5 @@ if __name__ == "__main__":
     try:
         hosts.enter()
     except unittest.SkipTest as why:
-        print(f"SKIPPED: {why}\n1 passed, 0 failed")    # nothing passed would be a failure
-        sys.exit(0)
+        harness.main(skip=why)
     harness.main()

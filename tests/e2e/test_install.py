@@ -56,10 +56,6 @@ def make(*words):
     return result.stdout
 
 
-def needs(program):
-    return unittest.skipUnless(shutil.which(program), f"{program} is not installed")
-
-
 def files_below(root):
     return {os.path.relpath(os.path.join(folder, name), root)
             for folder, _, names in os.walk(root) for name in names}
@@ -112,7 +108,7 @@ class Files(Installed):
             with open(conf, encoding="utf-8") as file:
                 self.assertTrue(file.read().endswith("port 7002\n"))
 
-    @needs("man")
+    @harness.needs("man")
     def test_the_manual_has_every_option(self):
         for program in ("minidb", "minidb-cli"):
             page = self.path(f"{SHARE}man/man1/{program}.1")
@@ -122,7 +118,7 @@ class Files(Installed):
             for option in self.options(program):
                 self.assertRegex(result.stdout, rf"(?m)^ +(--?[^ ]+.*, )?{option}\b")
 
-    @needs("pkg-config")
+    @harness.needs("pkg-config")
     def test_a_program_finds_the_library(self):
         """As its documentation says, and from the folder where it was installed."""
         with tempfile.TemporaryDirectory() as home:
@@ -138,7 +134,7 @@ class Files(Installed):
             env["LD_LIBRARY_PATH"] = os.path.join(root, "usr/local/lib")
             self.assertIn("usage: counter", run(program, env=env).stderr)
 
-    @needs("systemd-analyze")
+    @harness.needs("systemd-analyze")
     def test_the_unit_is_valid(self):
         text = self.read("usr/local/lib/systemd/system/minidb.service")
         with tempfile.TemporaryDirectory() as home:
@@ -251,8 +247,8 @@ class Service(Installed):
         self.assertNotIn("STOPPING", "".join(messages))
 
 
-@needs("dpkg-deb")
-@needs("dh")
+@harness.needs("dpkg-deb")
+@harness.needs("dh")
 class Packages(harness.TestCase):
     def test_contents(self):
         packages = [path for path in make("deb").split() if path.endswith(".deb")]

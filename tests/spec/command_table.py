@@ -15,6 +15,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "..", "e2e")]
 
 import harness                                                     # noqa: E402
+import summary                                                     # noqa: E402
 import wire                                                        # noqa: E402
 
 NAME, ARITY, FLAGS, FIRST, LAST, STEP, _, TIPS, SPECS, SUBCOMMANDS = range(10)
@@ -69,8 +70,7 @@ def keys_found(connection, name):
 
 def main():
     if not shutil.which("redis-server"):
-        print("no redis-server to compare with: 1 passed, 0 failed")
-        return 0
+        return summary.end(0, 0, {"COMMAND": "redis-server is not installed"})
     passed = failed = 0
     with harness.Server("--appendonly", "no", kind="redis") as redis, harness.Server() as minidb:
         ours = wire.Tcp(minidb.port, "minidb").connect("resp2")
@@ -85,8 +85,7 @@ def main():
                 else:
                     failed += 1
                     print(f"{name.decode()}, {question}\n  minidb {here}\n  redis  {there}")
-    print(f"{passed} passed, {failed} failed", flush=True)
-    return 0 if failed == 0 and passed > 100 else 1
+    return summary.end(passed, failed) or int(passed <= 100)
 
 
 if __name__ == "__main__":

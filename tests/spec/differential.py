@@ -26,6 +26,7 @@ import random_items                                                # noqa: E402
 import random_streams                                              # noqa: E402
 import random_zsets                                                # noqa: E402
 import run_spec                                                    # noqa: E402
+import summary                                                     # noqa: E402
 import wire                                                        # noqa: E402
 
 ROUND_COMMANDS = 500
@@ -466,14 +467,15 @@ def main():
     parser.add_argument("--on", default="all")
     options = parser.parse_args()
     if not shutil.which("redis-server"):
-        print("no redis-server to compare with: 1 passed, 0 failed")
-        return 0
+        return summary.end(0, 0, {"random commands": "redis-server is not installed"})
     protocols = ("resp2", "resp3") if options.protocol == "all" else (options.protocol,)
-    results = []
+    results, skipped = [], {}
     with harness.Server("--appendonly", "no", kind="redis") as server:
         redis = wire.Tcp(server.port, "redis", run_spec.redis_version())
         program = run_spec.in_process_program()
-        if options.on in ("all", "in-process") and os.path.exists(program):
+        if options.on in ("all", "in-process") and not os.path.exists(program):
+            skipped["in-process"] = f"{os.path.relpath(program)} is not built"
+        elif options.on in ("all", "in-process"):
             for effects in (False, True):
                 target = wire.InProcess(program, effects=effects)
                 label = "in-process by effects" if effects else "in-process"
@@ -485,8 +487,7 @@ def main():
                 target = wire.Tcp(minidb.port, "minidb")
                 results += [attempt("minidb", target, redis, p, options.seed, options.commands)
                             for p in protocols]
-    print(f"{sum(results)} passed, {len(results) - sum(results)} failed", flush=True)
-    return 0 if all(results) and results else 1
+    return summary.end(sum(results), len(results) - sum(results), skipped)
 
 
 if __name__ == "__main__":

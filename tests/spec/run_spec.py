@@ -22,6 +22,7 @@ sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "..", "e2e")]
 
 import cluster                                                     # noqa: E402
 import harness                                                     # noqa: E402
+import summary                                                     # noqa: E402
 import table                                                       # noqa: E402
 import wire                                                        # noqa: E402
 
@@ -30,18 +31,37 @@ FAILURES_SHOWN_MAX = 40
 
 
 class Tally:
-    def __init__(self):
-        self.passed = 0
-        self.failed = 0
-        self.skipped = 0     # rows that a cluster refuses, with the rest of their scenes
+    """A row is one test: it has passed when it was right wherever it ran."""
 
-    def add(self, ok, what):
-        if ok:
-            self.passed += 1
-            return
-        self.failed += 1
-        if self.failed <= FAILURES_SHOWN_MAX:
-            print(what, flush=True)
+    def __init__(self):
+        self.ran = set()
+        self.failed = set()
+        self.skipped = {}    # name -> why
+        self.shown = 0
+
+    def add(self, name, ok, what):
+        self.ran.add(name)
+        if not ok:
+            self.failed.add(name)
+            self.shown += 1
+            if self.shown <= FAILURES_SHOWN_MAX:
+                print(what, flush=True)
+
+    def skip_the_rest(self, paths):
+        for row in rows_of(paths):
+            if row.argv and name_of(row) not in self.ran:
+                self.skipped[name_of(row)] = f"it is for no server that was asked: {row.text[:60]}"
+
+    def end(self):
+        return summary.end(len(self.ran - self.failed), len(self.failed), self.skipped)
+
+
+def name_of(row):
+    return f"{os.path.relpath(row.path)}:{row.line}"
+
+
+def rows_of(paths):
+    return (row for path in paths for scene in table.read_table(path) for row in scene.rows)
 
 
 def in_process_program():
@@ -68,7 +88,7 @@ def run_scene(scene, target, protocol, tally, label):
     try:
         connection = target.connect(protocol)
         connection.call([b"FLUSHALL"])
-        for number, row in enumerate(scene.rows):
+        for row in scene.rows:
             if not table.applies(row, target, protocol):
                 continue
             if row.advance_ms is not None:
@@ -78,12 +98,12 @@ def run_scene(scene, target, protocol, tally, label):
                 continue
             reply, ok = ask(connection, row, target, protocol)
             if not ok and target.is_crossslot(row.argv, reply):
-                tally.skipped += len(scene.rows) - number
                 break
-            tally.add(ok, f"{os.path.relpath(row.path)}:{row.line}: {label} {protocol}: "
-                          f"{row.text}\n    got {reply!r}"[:1000])
+            tally.add(name_of(row), ok,
+                      f"{name_of(row)}: {label} {protocol}: {row.text}\n    got {reply!r}"[:1000])
     except (wire.ProtocolError, OSError, ValueError) as error:
-        tally.add(False, f"{scene.rows[0].path}:{scene.rows[0].line}: {label} {protocol}: {error}")
+        first = name_of(scene.rows[0])
+        tally.add(first, False, f"{first}: {label} {protocol}: {error}")
     finally:
         if connection is not None:
             connection.close()
@@ -117,7 +137,7 @@ def run_in_process(paths, protocols, tally):
         target = wire.InProcess(in_process_program(), effects=is_effects)
         run_tables(paths, target, protocols, tally,
                    "in-process by effects" if is_effects else "in-process")
-        tally.add(target.stop() == 0, "the in-process server failed")
+        tally.add("in-process", target.stop() == 0, "the in-process server failed")
 
 
 def run_minidb(paths, protocols, tally):
@@ -180,15 +200,13 @@ def table_commands():
 def check_coverage(paths, tally):
     """Every command and subcommand has a row."""
     seen = set()
-    for path in paths:
-        for scene in table.read_table(path):
-            for row in scene.rows:
-                words = [word.decode("utf-8", "replace").lower() for word in row.argv[:2]]
-                seen.add("".join(words[:1]))
-                seen.add("|".join(words))
+    for row in rows_of(paths):
+        words = [word.decode("utf-8", "replace").lower() for word in row.argv[:2]]
+        seen.add("".join(words[:1]))
+        seen.add("|".join(words))
     names, subcommands = table_commands()
     for name in names + [s.replace("_", "-") if s not in seen else s for s in subcommands]:
-        tally.add(name in seen, f"no row in tests/spec/commands for {name}")
+        tally.add("coverage", name in seen, f"no row in tests/spec/commands for {name}")
 
 
 def main():
@@ -205,15 +223,17 @@ def main():
         run_in_process([p for p in paths if is_data(p)], protocols, tally)
     if options.on in ("all", "redis") and shutil.which("redis-server"):
         run_redis(paths, protocols, tally)
+    elif options.on in ("all", "redis"):
+        tally.skipped["the tables over redis-server"] = "it is not installed"
     if options.on in ("all", "minidb"):
         run_minidb(paths, protocols, tally)
     if options.on in ("all", "cluster"):
         run_cluster(paths, protocols, tally)
-        print(f"{tally.skipped} rows lie behind keys of several partitions", flush=True)
     if options.on == "all" and not options.tables:
         check_coverage(everything, tally)
-    print(f"{tally.passed} passed, {tally.failed} failed", flush=True)
-    return 1 if tally.failed or not tally.passed else 0
+    if options.on == "all" and options.protocol == "all":
+        tally.skip_the_rest(paths)
+    return tally.end()
 
 
 def is_data(path):
