@@ -22,6 +22,10 @@ to_files = $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/minidb.conf
 to_conf  = $(DESTDIR)$(CONFDIR)/minidb.conf
 to_lib   = $(DESTDIR)$(LIBDIR)
 to_api   = $(DESTDIR)$(PREFIX)/include/minidb/minidb.h
+to_doc   = $(DESTDIR)$(PREFIX)/share/doc/minidb
+
+manual = README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
+         $(wildcard docs/*.* examples/*.* examples/*/*.*)
 
 with_paths = sed 's|@BINDIR@|$(PREFIX)/bin|g; s|@CONFDIR@|$(CONFDIR)|g; s|@STATEDIR@|$(STATEDIR)|g'
 write      = install -D -m 644 /dev/stdin
@@ -48,6 +52,7 @@ install: programs                  ## install programs, client library, manual, 
 	  install -D -m 644 dist/completion.sh '$(to_words)'/$$name; \
 	done; \
 	echo "installed the $$what: $(to_bin)/minidb, $(to_bin)/minidb-cli"
+	@for file in $(manual); do install -D -m 644 $$file '$(to_doc)'/$$file; done
 	@install -D -m 644 include/minidb/minidb.h '$(to_api)'
 	@install -D -m 644 build/release/libminidb.so '$(to_lib)'/libminidb.so.0
 	@install -m 644 build/release/libminidb.a '$(to_lib)'
@@ -66,6 +71,7 @@ uninstall:                         ## remove what was installed, but for the dat
 	@rm -f '$(to_bin)'/minidb{,-cli} '$(to_man)'/minidb{,-cli}.1 '$(to_words)'/minidb{,-cli} \
 	  '$(to_unit)' '$(to_users)' '$(to_files)' '$(to_api)' '$(to_lib)'/libminidb.{so,so.0,a} \
 	  '$(to_lib)'/pkgconfig/libminidb.pc
+	@rm -rf '$(to_doc)'
 
 # ── Debian packages ─────────────────────────────────────────────────────────────────────────────
 # The version grows with the date of the commit, so that a newer package is an upgrade.

@@ -22,6 +22,9 @@ FILES = {
     "usr/local/include/minidb/minidb.h", "usr/local/lib/libminidb.a", "usr/local/lib/libminidb.so",
     "usr/local/lib/libminidb.so.0", "usr/local/lib/pkgconfig/libminidb.pc",
 }
+DOC = "usr/local/share/doc/minidb/"
+MANUAL = {"README.md", "CHANGELOG.md", "examples/monitoring/alerts.yml",
+          *("docs/" + name for name in os.listdir(os.path.join(harness.ROOT, "docs")))}
 SERVER_FILES = {
     "etc/minidb/minidb.conf", "lib/systemd/system/minidb.service", "usr/bin/minidb",
     "usr/lib/sysusers.d/minidb.conf", "usr/lib/tmpfiles.d/minidb.conf",
@@ -84,7 +87,9 @@ class Installed(harness.TestCase):
 
 class Files(Installed):
     def test_everything_is_in_its_place(self):
-        self.assertEqual(files_below(self.root), FILES)
+        manual = {DOC + name for name in files_below(self.path(DOC))}
+        self.assertEqual(files_below(self.root) - manual, FILES)
+        self.assertLessEqual({DOC + name for name in MANUAL}, manual)
         self.assertIn("release build", self.said)
 
     def test_the_configuration_is_valid_and_names_the_data(self):
@@ -261,6 +266,8 @@ class Packages(harness.TestCase):
                      for line in listed.splitlines() if line[0] != "d" and "/doc/" not in line}
             self.assertEqual(names, files)
             self.assertEqual(set(re.findall(r"(?m)^\S+ (\S+)", listed)), {"root/root"})
+        shipped = re.findall(r"(?m)/share/doc/minidb/(.*)$", run("dpkg-deb", "-c", server).stdout)
+        self.assertLessEqual(MANUAL, set(shipped))
         with tempfile.TemporaryDirectory() as control:
             run("dpkg-deb", "-e", server, control)
             with open(os.path.join(control, "conffiles"), encoding="utf-8") as file:

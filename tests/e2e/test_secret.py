@@ -33,7 +33,7 @@ def log_has(node, *words):
 
 
 class Stranger:
-    """Somebody at a node's cluster port; knows how nodes talk, by PROTOCOL.md."""
+    """Somebody at a node's cluster port; knows how nodes talk, by FORMAT-WIRE.md."""
 
     def __init__(self, node, hello):
         self.socket = socket.create_connection((node.host, node.cluster_port), 10)

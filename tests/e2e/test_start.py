@@ -244,7 +244,7 @@ class End(harness.TestCase):
 
 
 class Disk(harness.TestCase):
-    """What OPERATIONS.md says that a node takes at most."""
+    """What DISK.md says that a node takes at most."""
 
     KEYS, VALUE, BATCH, LOG_SIZE, SEGMENT = 4000, b"v" * 1000, 500, 4 << 20, 1 << 20
 
@@ -326,7 +326,7 @@ class Clients:
 
 
 class Secrets(harness.TestCase):
-    """The procedure of OPERATIONS.md."""
+    """The procedure of SECURITY.md."""
 
     def ask(self, node, password, *words):
         with cluster.Connection(node) as connection:
