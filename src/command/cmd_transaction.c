@@ -102,6 +102,7 @@ static struct command_ctx call_ctx(const struct command_ctx *ctx, const struct c
         .partition = ctx->partition,
         .now_ms = ctx->now_ms,
         .version = ctx->version,
+        .logged_under = ctx->logged_under,
         .seed = ctx->seed + number * UINT64_C(0x9E3779B97F4A7C15),
         .effects = ctx->effects,
         .stats = ctx->stats,

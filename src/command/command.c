@@ -417,6 +417,23 @@ void command_reply_fault(struct reply *reply, const struct command *command,
     UNREACHABLE();
 }
 
+bool command_lacks(struct command_ctx *ctx, enum feature feature)
+{
+    ASSERT(feature < FEATURES_COUNT); /* every opcode has its row */
+    if (command_has(ctx, feature)) {
+        return false;
+    }
+    const struct feature_row *row = &feature_rows[feature];
+    const char *advice = ctx->keyspace->upgrade_advice;
+    ctx->is_too_new = true;
+    reply_errorf(ctx->reply,
+                 "ERR %s needs cluster version " VERSION_FORMAT
+                 ", and the cluster is at " VERSION_FORMAT ": %s",
+                 row->what, row->version, ctx->keyspace->cluster_version,
+                 advice != NULL ? advice : "run CLUSTER UPGRADE");
+    return true;
+}
+
 void command_reply_arity(struct reply *reply, const struct command *command)
 {
     reply_errorf(reply, "ERR wrong number of arguments for '%s' command", command->full_name);

@@ -237,7 +237,9 @@ struct command_ctx {
     uint64_t first_key_hash;      /* hash_key of the first key when has_first_key_hash */
     uint32_t first_key_partition;
     bool has_first_key_hash;
-    struct effects *effects;           /* effects mode: collects instead of changing */
+    uint8_t logged_under;    /* the cluster version of the entry that runs; 0: none does */
+    bool is_too_new;         /* command_lacks has answered */
+    struct effects *effects; /* effects mode: collects instead of changing */
     struct command_stats_delta *stats; /* hits and misses are counted here */
     /* prepare: the rewritten arguments (args.h) */
     struct {
@@ -281,6 +283,18 @@ struct command_ctx {
 struct command_stats_delta {
     uint64_t hits, misses;
 };
+
+/* ── the cluster version (base/features.h) ───────────────────────────────────────────────────── */
+
+/* Whether the command is to behave in the new way.  From the log it does what it did when it was
+ * logged. */
+static inline bool command_has(const struct command_ctx *ctx, enum feature feature)
+{
+    uint8_t version = ctx->logged_under != 0 ? ctx->logged_under : ctx->keyspace->cluster_version;
+    return feature_is_on(version, feature);
+}
+/* For `prepare`, of reads too.  True: the feature is not on, and the error was answered. */
+MUST_USE bool command_lacks(struct command_ctx *ctx, enum feature feature);
 
 /* ── data access ─────────────────────────────────────────────────────────────────────────────── */
 

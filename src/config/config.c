@@ -6,6 +6,7 @@
 #include "config/config.h"
 
 #include "base/assert.h"
+#include "base/features.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -27,6 +28,9 @@ static const struct config_word appendfsync_words[] = { { "always", AOF_SYNC_ALW
 static const struct config_word recover_words[] = { { "strict", RECOVER_STRICT },
                                                     { "salvage", RECOVER_SALVAGE },
                                                     { NULL, 0 } };
+static const struct config_word cluster_version_words[] = { { "0.2", VERSION_0_2 },
+                                                            { "0.3", VERSION_0_3 },
+                                                            { NULL, 0 } };
 static const struct config_word strong_reads_words[] = { { "lease", STRONG_READS_LEASE },
                                                          { "readindex", STRONG_READS_READINDEX },
                                                          { NULL, 0 } };

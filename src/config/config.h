@@ -125,6 +125,8 @@ struct config {
     bool chaos; /* FAULT is allowed */
     bool insecure;
     bool force_new_cluster;
+    bool auto_upgrade;
+    uint32_t initial_cluster_version;
     bool data_moved;
     /* limits */
     uint32_t maxclients;

@@ -36,6 +36,7 @@ static void make_identity(struct node *node, bool is_newcomer)
         .identity = io_random(node->io) | 1,
         .hash_seed = is_newcomer ? 0 : io_random(node->io),
         .partitions = node->config->partitions,
+        .cluster_version = (uint8_t)node->config->initial_cluster_version,
     };
     meta->incarnation = meta->identity;
     (void)snprintf(meta->node_id, sizeof(meta->node_id), "%s", node->config->node_id);
@@ -366,6 +367,7 @@ int node_serve(struct node *node, char *error, size_t error_size)
     shard_init(&node->shard, node->io, node->cluster.meta.partitions, node->cluster.meta.hash_seed,
                &node->meter);
     node_tell_keyspace(config, &node->shard.keyspace);
+    node->shard.keyspace.cluster_version = node->cluster.meta.cluster_version;
     node->has_shard = true;
     node_tell(node, "STATUS=loading the data");
     if (node->cluster.meta.is_clustered) {

@@ -205,6 +205,15 @@ void shard_seal_origin(struct request_origin *origin, const struct command *comm
     origin->digest = digest | 1ull << 63; /* never 0 */
 }
 
+static struct entry entry_new(struct shard *shard, enum entry_kind kind)
+{
+    return (struct entry){
+        .kind = kind,
+        .cluster_version = shard->keyspace.cluster_version,
+        .seed = (uint32_t)prng_next(&shard->prng),
+    };
+}
+
 static void set_origin(struct entry *entry, const struct request_origin *origin)
 {
     if (origin == NULL || origin->node == 0) {
@@ -264,7 +273,7 @@ static void lone_await(struct shard *shard, const struct proposal *proposal)
 static void lone_command(struct shard *shard, uint32_t partition, const struct proposal *proposal,
                          bool more)
 {
-    struct entry entry = { .kind = ENTRY_COMMAND, .seed = (uint32_t)prng_next(&shard->prng) };
+    struct entry entry = entry_new(shard, ENTRY_COMMAND);
     set_origin(&entry, proposal->origin);
     size_t body_max = command_encode_max(proposal->argc, proposal->argv);
     char *to = lone_begin(shard, partition, &entry, body_max);
@@ -309,7 +318,7 @@ static void propose_effects_batch(struct shard *shard, uint32_t home,
     struct effects *effects = &shard->effects;
     for (uint32_t i = 0; i < effects->count; i++) {
         const struct effects_part *part = &effects->parts[i];
-        struct entry entry = { .kind = ENTRY_EFFECT, .seed = (uint32_t)prng_next(&shard->prng) };
+        struct entry entry = entry_new(shard, ENTRY_EFFECT);
         if (part->partition == home) {
             set_origin(&entry, origin);
         }
@@ -435,7 +444,7 @@ static enum propose_result member_command(struct shard *shard, uint32_t partitio
 {
     struct consensus *consensus = shard->consensus;
     struct replica *replica = consensus_replica(consensus, partition);
-    struct entry entry = { .kind = ENTRY_COMMAND, .seed = (uint32_t)prng_next(&shard->prng) };
+    struct entry entry = entry_new(shard, ENTRY_COMMAND);
     set_origin(&entry, proposal->origin);
     size_t body_max = command_encode_max(proposal->argc, proposal->argv);
     enum raft_result result = RAFT_OK;
@@ -480,7 +489,7 @@ enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
 {
     struct consensus *consensus = shard->consensus;
     struct slice body = clear_body(shard, partition, proposal);
-    struct entry entry = { .kind = ENTRY_EFFECT, .seed = (uint32_t)prng_next(&shard->prng) };
+    struct entry entry = entry_new(shard, ENTRY_EFFECT);
     set_origin(&entry, proposal->origin);
     if (consensus == NULL) {
         memcpy(lone_begin(shard, partition, &entry, body.size), body.data, body.size);
@@ -505,7 +514,7 @@ enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
 bool shard_propose_entry(struct shard *shard, uint32_t group, enum entry_kind kind,
                          struct slice body)
 {
-    struct entry entry = { .kind = kind, .seed = (uint32_t)prng_next(&shard->prng) };
+    struct entry entry = entry_new(shard, kind);
     if (shard->consensus == NULL) {
         char *to = lone_begin(shard, group, &entry, body.size);
         if (body.size > 0) {

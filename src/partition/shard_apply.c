@@ -199,6 +199,7 @@ static void run_command(struct shard *shard, const struct shard_stage *stage, st
     ctx->now_ms = MUTANT(MUT_LOCAL_TIME) ? shard->now_ms : stage->entry.time_ms;
     ctx->version = stage->entry.index;
     ctx->seed = stage->entry.seed;
+    ctx->logged_under = stage->entry.cluster_version;
     ctx->first_key_hash = stage->hash;
     ctx->first_key_partition = stage->entry.group;
     ctx->has_first_key_hash = stage->has_key;

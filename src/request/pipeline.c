@@ -355,6 +355,9 @@ void pipeline_run(struct pipeline *pipeline, struct staged *staged)
     if (UNLIKELY(staged->by_slots) && !slots_admit(pipeline, staged)) {
         return;
     }
+    if (version_is_behind(pipeline) && version_refuses(pipeline, staged)) {
+        return;
+    }
     bool is_plain_data = (command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
                          (command->flags & COMMAND_TRANSACTION) == 0;
     uint32_t effect = LIKELY(is_plain_data) ? command->flags

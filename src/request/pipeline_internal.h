@@ -200,3 +200,12 @@ void route_keyspace(struct pipeline *pipeline, struct staged *staged, const bool
 
 /* A request that came by the slot port: false when it has been answered, as it may not run here. */
 MUST_USE bool slots_admit(struct pipeline *pipeline, struct staged *staged);
+
+/* ── pipeline_version.c ──────────────────────────────────────────────────────────────────────── */
+
+static inline bool version_is_behind(const struct pipeline *pipeline)
+{
+    return UNLIKELY(pipeline->shard->keyspace.cluster_version < VERSION_NEWEST);
+}
+/* Answers and returns true when a checked request needs a later version. */
+bool version_refuses(struct pipeline *pipeline, struct staged *staged);

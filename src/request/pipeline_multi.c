@@ -92,6 +92,10 @@ static void queue(struct pipeline *pipeline, struct staged *staged)
         pipeline_run_admin(pipeline, staged);
         return;
     }
+    if (version_is_behind(pipeline) && version_refuses(pipeline, staged)) {
+        transaction->is_broken = true;
+        return;
+    }
     const char *trouble = queue_trouble(pipeline, staged);
     if (trouble == NULL && staged->by_slots && has_keys(staged) && !slots_admit(pipeline, staged)) {
         transaction->is_broken = true;

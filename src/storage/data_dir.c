@@ -11,11 +11,12 @@
  *    56 u64 newest AOF segment   64 16 bytes cluster id   80 64 bytes node id, NUL-padded
  *   144 u64 clustered sequence   152 40 bytes machine boot, NUL-padded   192 u64 incarnation
  *   200 u64 refounded sequence   208 u64 birth of this very file (IO_FILE_BIRTH; 0: unknown)
- *   216 zeros   240 u32 milliseconds promised
+ *   216 u8 cluster version, zeros   240 u32 milliseconds promised
  *   244 u32 size and 248 u32 CRC-32C of the members   252 u32 CRC-32C of bytes 0..251
  *   256 the members
  *
- * Format 3, that of the first release, has zeros from 192 on.
+ * Format 3, that of the first release, has zeros from 192 on; its incarnation is the identity.
+ * Format 4 has no cluster version: it is what a directory at version 0.2 is written in.
  *
  * Invariant: after data_dir_write has returned 0 both copies are valid (the first time, and after
  * one was found damaged, both are written).
@@ -28,6 +29,7 @@
 #include "base/buffer.h"
 #include "base/crc32c.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "io/io.h"
@@ -37,6 +39,8 @@
 #include <string.h>
 
 enum {
+    FORMAT_FIRST = 3,
+    FORMAT_WITH_VERSION = 5,
     HEAD_BYTES = 256,
     HEAD_CRC_AT = HEAD_BYTES - 4,
     COPY_BYTES_MAX = HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX,
@@ -263,8 +267,11 @@ static struct copy copy_decode(const char *from, int64_t size)
     }
     copy.generation = load_u64(from + 16);
     uint32_t format = load_u32(from + 8);
-    if (format < DATA_DIR_FORMAT_FIRST || format > DATA_DIR_FORMAT) {
+    uint8_t version = format >= FORMAT_WITH_VERSION ? (uint8_t)from[216] : VERSION_0_2;
+    if (format < FORMAT_FIRST || format > version_format(VERSION_NEWEST, KIND_DIRECTORY) ||
+        version < VERSION_OLDEST || version > VERSION_NEWEST) {
         copy.check = COPY_TOO_NEW;
+        copy.meta.cluster_version = version;
         return copy;
     }
     if (from[80 + DATA_DIR_ID_MAX - 1] != '\0') {
@@ -274,6 +281,8 @@ static struct copy copy_decode(const char *from, int64_t size)
         .identity = load_u64(from + 24),
         .hash_seed = load_u64(from + 32),
         .partitions = load_u32(from + 40),
+        .cluster_version = version,
+        .format = format,
         .clean = (load_u32(from + 44) & COPY_CLEAN) != 0,
         .boots = load_u64(from + 48),
         .aof_segment = load_u64(from + 56),
@@ -359,6 +368,13 @@ static enum data_dir_result judge(struct data_dir *dir, struct data_dir_meta *me
     const struct copy *best = NULL;
     for (unsigned i = 0; i < COPIES; i++) {
         const struct copy *copy = &dir->copies[i];
+        if (copy->check == COPY_TOO_NEW && copy->meta.cluster_version > VERSION_NEWEST) {
+            (void)snprintf(detail, detail_size,
+                           "%s was written in a later format, at cluster version " VERSION_FORMAT
+                           "; this program goes up to " VERSION_FORMAT ": start a newer one",
+                           COPY_NAMES[i], copy->meta.cluster_version, VERSION_NEWEST);
+            return DATA_DIR_TOO_NEW;
+        }
         if (copy->check == COPY_TOO_NEW) {
             (void)snprintf(detail, detail_size,
                            "%s was written in a later format, or before the first release",
@@ -431,7 +447,8 @@ static size_t copy_encode(const struct copy *copy, uint64_t birth, char to[COPY_
                      (meta->has_refounded ? COPY_REFOUNDED : 0u);
     memset(to, 0, HEAD_BYTES);
     store_u64(to, COPY_MAGIC);
-    store_u32(to + 8, DATA_DIR_FORMAT);
+    uint32_t format = version_format(meta->cluster_version, KIND_DIRECTORY);
+    store_u32(to + 8, format);
     store_u32(to + 12, HEAD_BYTES + meta->members_size);
     store_u64(to + 16, copy->generation);
     store_u64(to + 24, meta->identity);
@@ -447,6 +464,7 @@ static size_t copy_encode(const struct copy *copy, uint64_t birth, char to[COPY_
     store_u64(to + 192, meta->incarnation);
     store_u64(to + 200, meta->refounded_sequence);
     store_u64(to + 208, birth);
+    to[216] = (char)(format >= FORMAT_WITH_VERSION ? meta->cluster_version : 0);
     store_u32(to + 240, meta->promised_ms);
     store_u32(to + 244, meta->members_size);
     store_u32(to + 248, crc32c(0, meta->members, meta->members_size));
@@ -519,6 +537,7 @@ static int copy_write(struct data_dir *dir, unsigned i, const struct copy *copy)
 int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
 {
     ASSERT(!dir->read_only);
+    ASSERT(meta->cluster_version >= VERSION_OLDEST && meta->cluster_version <= VERSION_NEWEST);
     ASSERT(memchr(meta->node_id, '\0', DATA_DIR_ID_MAX) != NULL);
     ASSERT(memchr(meta->machine_boot, '\0', DATA_DIR_BOOT_MAX) != NULL);
     ASSERT(meta->members_size <= DATA_DIR_MEMBERS_BYTES_MAX);
@@ -531,8 +550,11 @@ int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
     struct copy copy = { .check = COPY_GOOD, .generation = newest + 1, .meta = *meta };
     unsigned older =
         is_good[1] && is_good[0] ? copies[0].generation > copies[1].generation : is_good[0];
+    /* Should one copy be lost, the other must not name an earlier version than the log has. */
+    bool is_other_fit = is_good[0] && is_good[1] &&
+                        copies[older ^ 1u].meta.cluster_version == meta->cluster_version;
     int result = copy_write(dir, older, &copy);
-    if (result < 0 || (is_good[0] && is_good[1])) {
+    if (result < 0 || is_other_fit) {
         return result;
     }
     copy.generation += 1;

@@ -28,8 +28,6 @@ struct io;
 enum {
     DATA_DIR_ID_MAX = 64,
     DATA_DIR_COPIES = 2,
-    DATA_DIR_FORMAT = 4,
-    DATA_DIR_FORMAT_FIRST = 3, /* of the first release; its incarnation is the identity */
     DATA_DIR_BOOT_MAX = 40,
     DATA_DIR_MEMBERS_BYTES_MAX = 4096,
 };
@@ -40,11 +38,13 @@ struct data_dir_meta {
     uint64_t identity;  /* random, made with the directory: ties its files together */
     uint64_t hash_seed; /* of the keyspace */
     uint32_t partitions;
-    uint64_t boots;       /* times opened for serving */
-    bool clean;           /* the last process stopped cleanly */
-    uint64_t aof_segment; /* newest segment number that may exist (a later file is
+    uint8_t cluster_version; /* base/features.h; it decides the format */
+    uint32_t format;         /* in which it was found */
+    uint64_t boots;          /* times opened for serving */
+    bool clean;              /* the last process stopped cleanly */
+    uint64_t aof_segment;    /* newest segment number that may exist (a later file is
                              missing if the AOF ends before it) */
-    uint64_t incarnation; /* of its log, as other nodes know it; at first the identity */
+    uint64_t incarnation;    /* of its log, as other nodes know it; at first the identity */
     /* Of a member of a cluster. */
     bool is_outside;             /* the list of members does not name its incarnation yet */
     bool was_lax;                /* appendfsync was not `always` at some time since the last clean

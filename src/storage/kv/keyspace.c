@@ -13,6 +13,7 @@ void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed
         .count = count,
         .slot_shift = 14 - (uint32_t)__builtin_ctz(count),
         .hash_seed = hash_seed,
+        .cluster_version = VERSION_NEWEST,
         .encodings = { /* the defaults of Redis 7.2 */
             .hash_entries = 512,
             .hash_bytes = 64,

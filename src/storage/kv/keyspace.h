@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "base/features.h"
 #include "base/hash.h"
 #include "base/limits.h"
 #include "storage/kv/kv_store.h"
@@ -24,8 +25,10 @@ struct keyspace {
     uint32_t count;                        /* power of two, PARTITIONS_MIN..PARTITIONS_MAX */
     uint32_t slot_shift;                   /* 14 - log2 count */
     uint64_t hash_seed;
-    bool counts_uses; /* of entries: it is a cache */
-    bool is_lfu;      /* and its policy is one by frequency: OBJECT FREQ may tell them */
+    uint8_t cluster_version;    /* base/features.h */
+    const char *upgrade_advice; /* borrowed: what has to happen for it to rise; NULL: not known */
+    bool counts_uses;           /* of entries: it is a cache */
+    bool is_lfu;                /* and its policy is one by frequency: OBJECT FREQ may tell them */
     struct keyspace_encodings encodings;
     struct readouts readouts;
 };

@@ -7,8 +7,11 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/features.h"
 
 static const uint64_t ENTRY_INDEX_LIMIT = UINT64_C(1) << 48;
+
+enum { VERSION_SHIFT = 1 }; /* in the byte of the flags */
 
 void entry_header_write(const struct entry *entry, char *to)
 {
@@ -16,11 +19,13 @@ void entry_header_write(const struct entry *entry, char *to)
     ASSERT(entry->kind <= ENTRY_META);
     ASSERT((entry->flags & ~ENTRY_HAS_ORIGIN) == 0);
     ASSERT((entry->flags & ENTRY_HAS_ORIGIN) == 0 || entry->origin_floor <= entry->origin_seq);
+    ASSERT(entry->cluster_version <= VERSION_NEWEST);
+    unsigned named = entry->cluster_version > VERSION_0_2 ? entry->cluster_version : 0;
     store_u64(to, entry->index);
     store_u64(to + 8, entry->term);
     store_u64(to + 16, entry->time_ms);
     to[24] = (char)entry->kind;
-    to[25] = (char)entry->flags;
+    to[25] = (char)(entry->flags | named << VERSION_SHIFT);
     store_u16(to + 26, entry->group);
     store_u32(to + 28, entry->seed);
     if ((entry->flags & ENTRY_HAS_ORIGIN) != 0) {
@@ -38,9 +43,10 @@ bool entry_decode(struct slice bytes, struct entry *out_entry)
     }
     const char *from = bytes.data;
     uint8_t kind = (uint8_t)from[24];
-    uint8_t flags = (uint8_t)from[25];
+    uint8_t flags = (uint8_t)from[25] & ENTRY_HAS_ORIGIN;
+    uint8_t named = (uint8_t)from[25] >> VERSION_SHIFT;
     uint64_t index = load_u64(from);
-    if (kind > ENTRY_META || (flags & ~ENTRY_HAS_ORIGIN) != 0) {
+    if (kind > ENTRY_META || named > VERSION_NEWEST || (named != 0 && named <= VERSION_0_2)) {
         return false;
     }
     if (index == 0 || index >= ENTRY_INDEX_LIMIT) {
@@ -52,6 +58,7 @@ bool entry_decode(struct slice bytes, struct entry *out_entry)
         .time_ms = load_u64(from + 16),
         .kind = (enum entry_kind)kind,
         .flags = flags,
+        .cluster_version = named != 0 ? named : VERSION_0_2,
         .group = load_u16(from + 26),
         .seed = load_u32(from + 28),
     };

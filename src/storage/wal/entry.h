@@ -7,6 +7,8 @@
  *    0 u64 index     8 u64 term     16 u64 time_ms     24 u8 kind   25 u8 flags   26 u16 group
  *   28 u32 seed     [32 u64 node, u64 boot, u64 seq, u64 floor: ENTRY_HAS_ORIGIN]     body ...
  *
+ * The upper seven bits of the flags are the cluster version (base/features.h); 0: 0.2 or before.
+ *
  * time_ms is stamped by the leader and never goes back within a group.  seed is what apply may
  * use as randomness; of a write that its client numbered it tells the request (clients.h).  The
  * origin says who wants the write and which of its writes it is, so that one sent twice runs once
@@ -40,7 +42,8 @@ struct entry {
     uint64_t time_ms; /* wall clock of the leader, monotonic within the group */
     enum entry_kind kind;
     uint8_t flags;
-    uint16_t group; /* partition number */
+    uint8_t cluster_version; /* under which it was written; to the writer 0 is as good as 0.2 */
+    uint16_t group;          /* partition number */
     uint32_t seed;
     uint64_t origin_node, origin_boot, origin_seq, origin_floor; /* valid with ENTRY_HAS_ORIGIN */
     struct slice body; /* borrowed from the encoded bytes */
@@ -53,6 +56,6 @@ static inline size_t entry_header_size(const struct entry *entry)
 
 /* Writes the header (entry_header_size bytes); the body follows it. */
 void entry_header_write(const struct entry *entry, char *to);
-/* Decodes untrusted bytes; false when they are no entry (too short, unknown flags or kind).
+/* Decodes untrusted bytes; false when they are no entry (too short, unknown version or kind).
  * Unknown kinds are an error and never skipped. */
 MUST_USE bool entry_decode(struct slice bytes, struct entry *out_entry);

@@ -78,9 +78,11 @@ static struct disk *dir_make(uint64_t first_index)
     char detail[128];
     CHECK_EQ(data_dir_open(&disk->io, "d", false, &meta, &dir, detail, sizeof(detail)),
              DATA_DIR_NEW);
-    meta = (struct data_dir_meta){
-        .node_id = "node1", .identity = IDENTITY, .partitions = 256, .aof_segment = 1
-    };
+    meta = (struct data_dir_meta){ .cluster_version = VERSION_NEWEST,
+                                   .node_id = "node1",
+                                   .identity = IDENTITY,
+                                   .partitions = 256,
+                                   .aof_segment = 1 };
     CHECK_EQ(data_dir_write(dir, &meta), 0);
     data_dir_close(dir);
     snapshot_make(disk, 3, 7);
@@ -178,7 +180,8 @@ static struct disk *member_make(const char *id, uint64_t index, const struct har
     members.index = index;
     CHECK_EQ(data_dir_open(&disk->io, "d", false, &meta, &dir, detail, sizeof(detail)),
              DATA_DIR_NEW);
-    meta = (struct data_dir_meta){ .node_id = "node1",
+    meta = (struct data_dir_meta){ .cluster_version = VERSION_NEWEST,
+                                   .node_id = "node1",
                                    .identity = IDENTITY,
                                    .partitions = 256,
                                    .aof_segment = 1,

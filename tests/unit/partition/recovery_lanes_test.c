@@ -130,7 +130,8 @@ static bool check_threads(uint64_t seed, bool is_damaged)
     struct life lives[2] = { { .disk = disk_new() }, { .disk = disk_new() } };
     for (unsigned i = 0; i < ARRAY_COUNT(lives); i++) {
         struct life *life = &lives[i];
-        life->meta = (struct data_dir_meta){ .identity = IDENTITY,
+        life->meta = (struct data_dir_meta){ .cluster_version = VERSION_NEWEST,
+                                             .identity = IDENTITY,
                                              .partitions = PARTITIONS,
                                              .node_id = "node1" };
         write_files(life, seed);

@@ -87,9 +87,11 @@ static inline struct world *world_new(uint64_t seed)
     world->disk = disk_new();
     prng_init(&world->prng, seed);
     members_found(&members, &self);
-    world->meta = (struct data_dir_meta){
-        .identity = IDENTITY, .partitions = PARTITIONS, .node_id = "node1", .clean = true
-    };
+    world->meta = (struct data_dir_meta){ .cluster_version = VERSION_NEWEST,
+                                          .identity = IDENTITY,
+                                          .partitions = PARTITIONS,
+                                          .node_id = "node1",
+                                          .clean = true };
     meta_set_members(&world->meta, &members);
     for (uint32_t i = 0; i < GROUPS; i++) {
         world->groups[i].number = i < USED ? i : GROUP_META;

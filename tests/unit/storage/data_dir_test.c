@@ -5,6 +5,7 @@
 
 #include "base/crc32c.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "fake_disk.h"
 #include "test.h"
 
@@ -19,6 +20,7 @@ static enum data_dir_result open_dir(struct disk *disk, bool read_only, struct d
 static struct data_dir_meta meta_make(uint64_t boots)
 {
     struct data_dir_meta meta = {
+        .cluster_version = VERSION_NEWEST,
         .node_id = "node1",
         .cluster_id = { 1, 2, 3, 255 },
         .identity = UINT64_C(0xfedcba9876543210),
@@ -129,7 +131,7 @@ TEST(every_other_size)
 /* Refused, and not taken for damage. */
 TEST(formats_of_no_release)
 {
-    static const uint32_t formats[] = { 1, 2, DATA_DIR_FORMAT + 1 };
+    static const uint32_t formats[] = { 1, 2, 6 };
     for (unsigned i = 0; i < 3; i++) {
         struct disk *disk = disk_new();
         char bytes[256] = "MinMETA\n";

@@ -3,6 +3,7 @@
  */
 #include "storage/wal/entry.h"
 
+#include "base/features.h"
 #include "base/prng.h"
 #include "test.h"
 
@@ -76,7 +77,10 @@ TEST(unknown_kinds_flags_and_indexes_are_refused)
     entry_header_write(&entry, bytes);
     for (unsigned flags = 0; flags < 256; flags++) {
         bytes[25] = (char)flags;
-        CHECK_EQ(entry_decode(whole, &decoded), flags <= ENTRY_HAS_ORIGIN);
+        unsigned named = flags >> 1;
+        bool is_known = named == 0 || (named > VERSION_0_2 && named <= VERSION_NEWEST);
+        CHECK_EQ(entry_decode(whole, &decoded), is_known);
+        CHECK(!is_known || decoded.cluster_version == (named == 0 ? VERSION_0_2 : named));
     }
     entry_header_write(&entry, bytes);
     bytes[6] = 1; /* over 48 bits */

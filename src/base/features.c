@@ -1,0 +1,36 @@
+/*
+ * features.c — see features.h.
+ */
+#include "base/features.h"
+
+#include "base/assert.h"
+
+enum feature feature_of(enum feature_kind kind, uint32_t number)
+{
+    for (uint32_t i = 0; i < FEATURES_COUNT; i++) {
+        const struct feature_row *row = &feature_rows[i];
+        if (row->kind == kind && row->first <= number && number <= row->last) {
+            return (enum feature)i;
+        }
+    }
+    return FEATURES_COUNT;
+}
+
+bool version_allows(uint32_t cluster_version, enum feature_kind kind, uint32_t number)
+{
+    enum feature feature = feature_of(kind, number);
+    return feature != FEATURES_COUNT && feature_is_on(cluster_version, feature);
+}
+
+uint32_t version_format(uint32_t cluster_version, enum feature_kind kind)
+{
+    uint32_t format = 0;
+    for (uint32_t i = 0; i < FEATURES_COUNT; i++) {
+        const struct feature_row *row = &feature_rows[i];
+        if (row->kind == kind && row->version <= cluster_version && row->last > format) {
+            format = row->last;
+        }
+    }
+    ASSERT(format != 0);
+    return format;
+}
