@@ -8,10 +8,13 @@
  * status: 0; 1 when the server cannot be reached or answered with an error; 2 for wrong usage.
  */
 #include "cli/cli.h"
+#include "cli/cli_login.h"
+#include "cli/cli_nodes.h"
 #include "cli/migrate/cli_move.h"
 #include "cli/verify/verify.h"
 
 #include "base/database.h"
+#include "base/duration.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/version.h"
@@ -22,27 +25,44 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { EXIT_USAGE = 2, WRITE_PIECE_BYTES = 16 << 10, STDIN_BYTES_MAX = 512 << 20 };
+enum { SCAN_COUNT_DEFAULT = 1000, SCAN_COUNT_MAX = 100000 };
 
 static const char usage[] =
     "usage: minidb-cli [options] [host] [port] [command ...]\n\n"
     "With a command: runs it.  Without: a shell, or commands from standard input, one a line.\n\n"
     "  verify [options]      prove the promises of a live cluster while things go wrong;\n"
-    "                        see minidb-cli verify --help (VERIFY is a command of the server's)\n\n"
+    "                        see minidb-cli verify --help (VERIFY is a command of the server's)\n"
+    "  help [command]        syntax and summary of a command; needs no server\n\n"
     "  -h, --host host       server [127.0.0.1]\n"
     "  -p, --port port       its port [7001]\n"
+    "  -u url                redis://[[user]:password@]host[:port][/database]\n"
     "  -a, --pass password   password; better in MINIDB_PASSWORD (or REDISCLI_AUTH)\n"
+    "  --askpass             read the password from the keyboard or standard input\n"
     "  --user name           user name\n"
     "  -n number             database [0]\n"
+    "  -t time               give up connecting after so long; 0: never [5s]\n"
+    "  -c                    follow MOVED and ASK, for the slot port\n"
+    "  -e                    stop at the first error of commands from standard input\n"
     "  -x                    take the last argument from standard input\n"
-    "  -r times, -i seconds  run the command several times, and wait between\n"
+    "  -r times              run the command several times; -1: until Ctrl-C\n"
+    "  -i time               pause between repetitions, pages of a scan, or lines of figures;\n"
+    "                        a time is seconds, or has a unit: 500ms, 1.5s, 1m, 2h\n"
     "  --json                replies as JSON, one a line\n"
+    "  --csv                 replies as comma-separated values, one a line\n"
     "  --raw, --no-raw       bare values (the default in a pipe), or as on a terminal\n"
     "  --resp2, --resp3      protocol to speak [resp3]\n"
+    "  --pipe                bulk load: send RESP or lines from standard input, count the replies\n"
+    "  --scan                list the keys\n"
+    "  --bigkeys             the key with the most elements, of each type\n"
+    "  --memkeys             the key that takes the most memory, of each type\n"
+    "  --hotkeys             the keys that are used most\n"
+    "  --pattern glob        only keys that match, for these four [*]\n"
+    "  --count number        keys to ask for at a time [1000]\n"
     "  --latency             measure round trips\n"
+    "  --latency-history     the same, with a line every 15 seconds\n"
     "  --stat                figures of the server, every second\n"
     "  --help                this text\n"
     "  --version, -v         version\n\n"
@@ -59,15 +79,28 @@ static const char usage[] =
     "  --source-pass word    password of the Redis; better in MINIDB_SOURCE_PASSWORD\n"
     "  --source-user name    its user name\n";
 
-enum mode { MODE_COMMANDS, MODE_LATENCY, MODE_STAT, MODE_BACKUP, MODE_RESTORE, MODE_IMPORT };
+enum mode {
+    MODE_COMMANDS,
+    MODE_PIPE,
+    MODE_KEYS,
+    MODE_LATENCY,
+    MODE_LATENCY_HISTORY,
+    MODE_STAT,
+    MODE_BACKUP,
+    MODE_RESTORE,
+    MODE_IMPORT,
+};
 
 struct options {
     struct slice host; /* size 0: none */
     uint16_t port;
     char *password, *user; /* borrowed */
     bool is_json, is_raw, is_tty, is_resp2, last_from_stdin;
+    bool is_csv, asks_password, follows_redirects, stops_at_error, has_timeout;
     uint64_t database, repeat;
-    double interval_s;
+    uint32_t interval_ms, timeout_ms;
+    struct cli_url url; /* owned; host, user and password may point into it */
+    struct cli_keys_options keys;
     enum mode mode;
     int command; /* place of the command in argv; argc: none */
     struct cli_move_options move;
@@ -96,23 +129,69 @@ static bool port_parse(const char *text, uint16_t *out)
     return ok;
 }
 
+/* Seconds in any form that redis-cli takes, or a duration with its unit. */
+static bool time_parse(const char *text, uint32_t *out_ms)
+{
+    uint64_t us = 0;
+    double seconds = 0;
+    if (duration_parse(slice_from(text), DURATION_S, DURATION_US, &us)) {
+        seconds = (double)us / 1e6;
+    } else if (!text_to_double(slice_from(text), &seconds)) {
+        return false;
+    }
+    if (seconds < 0 || seconds >= 1e6) {
+        return false;
+    }
+    *out_ms = (uint32_t)(seconds * 1000 + 0.999);
+    return true;
+}
+
+/* Options that say what to do.  False: it is none of them. */
+static bool mode_option(struct options *options, const char *name)
+{
+    static const struct {
+        const char *name;
+        enum mode mode;
+        enum cli_keys_task task;
+    } modes[] = {
+        { .name = "--pipe", .mode = MODE_PIPE },
+        { .name = "--latency", .mode = MODE_LATENCY },
+        { .name = "--latency-history", .mode = MODE_LATENCY_HISTORY },
+        { .name = "--stat", .mode = MODE_STAT },
+        { "--scan", MODE_KEYS, CLI_KEYS_LIST },
+        { "--bigkeys", MODE_KEYS, CLI_KEYS_BIG },
+        { "--memkeys", MODE_KEYS, CLI_KEYS_MEMORY },
+        { "--hotkeys", MODE_KEYS, CLI_KEYS_HOT },
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(modes); i++) {
+        if (strcmp(name, modes[i].name) == 0) {
+            options->mode = modes[i].mode;
+            options->keys.task = modes[i].task;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Options without a value.  False: it is none of them. */
 static bool plain_option(struct options *options, const char *name)
 {
-    bool *flag = is_one_of(name, "--json", NULL)     ? &options->is_json
-                 : is_one_of(name, "--raw", NULL)    ? &options->is_raw
-                 : is_one_of(name, "--no-raw", NULL) ? &options->is_tty
-                 : is_one_of(name, "--resp2", "-2")  ? &options->is_resp2
-                 : is_one_of(name, "-x", NULL)       ? &options->last_from_stdin
-                                                     : NULL;
+    bool *flag = is_one_of(name, "--json", NULL)      ? &options->is_json
+                 : is_one_of(name, "--raw", NULL)     ? &options->is_raw
+                 : is_one_of(name, "--no-raw", NULL)  ? &options->is_tty
+                 : is_one_of(name, "--resp2", "-2")   ? &options->is_resp2
+                 : is_one_of(name, "--csv", NULL)     ? &options->is_csv
+                 : is_one_of(name, "--askpass", NULL) ? &options->asks_password
+                 : is_one_of(name, "-c", NULL)        ? &options->follows_redirects
+                 : is_one_of(name, "-e", NULL)        ? &options->stops_at_error
+                 : is_one_of(name, "-x", NULL)        ? &options->last_from_stdin
+                                                      : NULL;
     if (flag != NULL) {
         *flag = true;
     } else if (is_one_of(name, "--resp3", "-3")) {
         options->is_resp2 = false;
-    } else if (is_one_of(name, "--latency", NULL)) {
-        options->mode = MODE_LATENCY;
-    } else if (is_one_of(name, "--stat", NULL)) {
-        options->mode = MODE_STAT;
+    } else if (is_one_of(name, "--no-auth-warning", NULL)) {
+        return true; /* scripts for redis-cli pass it; this client has no such warning */
     } else if (is_one_of(name, "--replace", NULL)) {
         options->move.existing = CLI_EXISTING_REPLACE;
     } else if (is_one_of(name, "--keep", NULL)) {
@@ -122,7 +201,7 @@ static bool plain_option(struct options *options, const char *name)
     } else if (is_one_of(name, "--no-compare", NULL)) {
         options->move.skips_compare = true;
     } else {
-        return false;
+        return mode_option(options, name);
     }
     return true;
 }
@@ -143,6 +222,25 @@ static bool databases_parse(const char *text, uint32_t *out)
     return true;
 }
 
+/* 0: taken; else the exit status. */
+static int url_option(struct options *options, char *text)
+{
+    struct cli_url *url = &options->url;
+    if (url->host != NULL) {
+        return usage_error("more than one ", "-u");
+    }
+    const char *wrong = cli_url_parse(text, url);
+    memset(text, '*', strlen(text)); /* a password is not for the eyes of `ps` */
+    if (wrong != NULL) {
+        return usage_error("not a valid URL: ", wrong);
+    }
+    options->host = slice_from(url->host);
+    options->port = url->port;
+    options->user = url->user != NULL ? url->user : options->user;
+    options->database = url->has_database ? url->database : options->database;
+    return 0;
+}
+
 /* Options with a value.  0: taken; -1: unknown; else the exit status. */
 static int value_option(struct options *options, const char *name, char *value)
 {
@@ -159,10 +257,21 @@ static int value_option(struct options *options, const char *name, char *value)
     } else if (is_one_of(name, "-n", NULL)) {
         ok = text_to_u64(slice_from(value), &options->database) && options->database < DATABASES;
     } else if (is_one_of(name, "-r", NULL)) {
-        ok = text_to_u64(slice_from(value), &options->repeat) && options->repeat > 0;
+        options->repeat = UINT64_MAX;
+        ok = strcmp(value, "-1") == 0 ||
+             (text_to_u64(slice_from(value), &options->repeat) && options->repeat > 0);
     } else if (is_one_of(name, "-i", NULL)) {
-        ok = text_to_double(slice_from(value), &options->interval_s) && options->interval_s >= 0 &&
-             options->interval_s < 1e6;
+        ok = time_parse(value, &options->interval_ms);
+        options->keys.pause_ms = options->interval_ms;
+    } else if (is_one_of(name, "-t", NULL)) {
+        ok = options->has_timeout = time_parse(value, &options->timeout_ms);
+    } else if (is_one_of(name, "-u", NULL)) {
+        return url_option(options, value);
+    } else if (is_one_of(name, "--pattern", NULL)) {
+        options->keys.pattern = value;
+    } else if (is_one_of(name, "--count", NULL)) {
+        ok = text_to_u64(slice_from(value), &options->keys.count) && options->keys.count > 0 &&
+             options->keys.count <= SCAN_COUNT_MAX;
     } else if (is_one_of(name, "--databases", NULL)) {
         ok = databases_parse(value, &options->move.databases);
     } else if (is_one_of(name, "--source-pass", NULL)) {
@@ -266,7 +375,7 @@ static int options_parse(struct options *options, int argc, char **argv)
                 return status > 0 ? status : usage_error("unknown or unfinished option ", word);
             }
             host_given = host_given || is_one_of(word, "-h", "--host");
-            port_given = port_given || is_one_of(word, "-p", "--port");
+            port_given = port_given || is_one_of(word, "-p", "--port") || options->url.host != NULL;
             at++;
         } else if (!host_given && !port_given && is_host(argc, argv, at)) {
             options->host = slice_from(word);
@@ -282,6 +391,9 @@ static int options_parse(struct options *options, int argc, char **argv)
     if (mode != MODE_COMMANDS) {
         options->mode = mode;
         return move_parse(options, argc, argv);
+    }
+    if (at < argc && (options->mode == MODE_KEYS || options->mode == MODE_PIPE)) {
+        return usage_error("a scan or --pipe takes no command: ", argv[at]);
     }
     return -1;
 }
@@ -329,7 +441,7 @@ static int command_run(struct cli *cli, const struct slice *args, uint32_t count
         (void)fprintf(stderr, "minidb-cli: %s\n", refusal);
         return EXIT_FAILURE;
     }
-    int result = cli_conn_command(&cli->conn, args, count);
+    int result = cli_conn_send(&cli->conn, args, count);
     if (result < 0 && slice_equal_nocase(args[0], "shutdown")) {
         return EXIT_SUCCESS; /* a server that stops has no last word */
     }
@@ -343,20 +455,13 @@ static int command_run(struct cli *cli, const struct slice *args, uint32_t count
     return is_error ? EXIT_FAILURE : EXIT_SUCCESS;
 }
 
-static void interval_wait(double seconds)
-{
-    struct timespec time = { .tv_sec = (time_t)seconds };
-    time.tv_nsec = (long)((seconds - (double)time.tv_sec) * 1e9);
-    (void)nanosleep(&time, NULL);
-}
-
 static int command_repeat(struct cli *cli, const struct options *options, const struct slice *args,
                           uint32_t count)
 {
     int status = EXIT_SUCCESS;
     for (uint64_t i = 0; i < options->repeat && status == EXIT_SUCCESS; i++) {
-        if (i > 0) {
-            interval_wait(options->interval_s);
+        if (i > 0 && options->interval_ms > 0) {
+            cli_sleep_ms(options->interval_ms);
         }
         status = command_run(cli, args, count);
     }
@@ -396,14 +501,35 @@ static int command_from_args(struct cli *cli, const struct options *options, int
 
 /* ── all of it ───────────────────────────────────────────────────────────────────────────────── */
 
-static void cli_setup(struct cli *cli, const struct options *options)
+/* `help zadd`: from the table that this program was built with. */
+static int help_run(struct cli *cli, int argc, char **argv)
+{
+    struct slice words[2] = { slice_from(argc > 0 ? argv[0] : ""),
+                              slice_from(argc > 1 ? argv[1] : "") };
+    struct buffer out = { 0 };
+    cli_help_load(&cli->help, &cli->conn);
+    bool is_known = cli_help_print(&cli->help, words, argc < 2 ? (uint32_t)argc : 2, &out);
+    (void)fwrite(out.data, 1, out.size, is_known ? stdout : stderr);
+    buffer_free(&out);
+    return is_known ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
+/* `typed`: the password of --askpass, or NULL. */
+static void cli_setup(struct cli *cli, const struct options *options, const char *typed)
 {
     cli_conn_init(&cli->conn);
     struct slice host = options->host.size > 0 ? options->host : slice_from("127.0.0.1");
     cli_conn_target(&cli->conn, host, options->port);
     cli->conn.database = (uint32_t)options->database;
     cli->conn.wants_resp3 = !options->is_resp2;
-    const char *password = options->password;
+    cli->conn.follows_redirects = options->follows_redirects;
+    cli->stops_at_error = options->stops_at_error;
+    if (options->has_timeout) {
+        cli->conn.connect_ms = options->timeout_ms > 0 ? (int)options->timeout_ms : -1;
+        cli->conn.greeting_ms = cli->conn.connect_ms;
+    }
+    const char *password = typed != NULL ? typed : options->password;
+    password = password != NULL ? password : options->url.password;
     password = password != NULL ? password : getenv("MINIDB_PASSWORD");
     password = password != NULL ? password : getenv("REDISCLI_AUTH");
     cli_conn_login(&cli->conn, options->user,
@@ -416,7 +542,10 @@ static void cli_setup(struct cli *cli, const struct options *options)
     }
     cli->is_terminal = isatty(STDOUT_FILENO) == 1;
     bool for_people = options->is_tty || (cli->is_terminal && !options->is_raw);
-    cli->style = options->is_json ? CLI_STYLE_JSON : for_people ? CLI_STYLE_TTY : CLI_STYLE_RAW;
+    cli->style = options->is_json  ? CLI_STYLE_JSON
+                 : options->is_csv ? CLI_STYLE_CSV
+                 : for_people      ? CLI_STYLE_TTY
+                                   : CLI_STYLE_RAW;
 }
 
 static int cli_run(struct cli *cli, const struct options *options, int argc, char **argv)
@@ -424,6 +553,9 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     bool is_command = options->command < argc;
     if (is_command && strcmp(argv[options->command], "verify") == 0) { /* VERIFY is the server's */
         return verify_run(cli, argc - options->command, argv + options->command);
+    }
+    if (is_command && slice_equal_nocase(slice_from(argv[options->command]), "help")) {
+        return help_run(cli, argc - options->command - 1, argv + options->command + 1);
     }
     bool is_shell = !is_command && options->mode == MODE_COMMANDS && isatty(STDIN_FILENO) == 1;
     if (is_shell) {
@@ -435,9 +567,15 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     }
     switch (options->mode) {
     case MODE_LATENCY:
-        return cli_latency_run(cli);
+        return cli_latency_run(cli, options->interval_ms);
+    case MODE_LATENCY_HISTORY:
+        return cli_latency_history_run(cli, options->interval_ms);
+    case MODE_KEYS:
+        return cli_keys_run(cli, &options->keys);
+    case MODE_PIPE:
+        return cli_pipe_run(cli, /* is_bulk= */ true);
     case MODE_STAT:
-        return cli_stat_run(cli);
+        return cli_stat_run(cli, options->interval_ms);
     case MODE_BACKUP:
         return cli_backup_run(cli, options->operand);
     case MODE_RESTORE:
@@ -445,7 +583,8 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     case MODE_IMPORT:
         return cli_import_run(cli, &options->move, options->operand);
     case MODE_COMMANDS:
-        return is_command ? command_from_args(cli, options, argc, argv) : cli_pipe_run(cli);
+        return is_command ? command_from_args(cli, options, argc, argv)
+                          : cli_pipe_run(cli, /* is_bulk= */ false);
     }
     return EXIT_FAILURE;
 }
@@ -468,18 +607,27 @@ int main(int argc, char **argv)
     struct options options = {
         .port = CLIENT_PORT_DEFAULT,
         .repeat = 1,
+        .keys = { .pattern = "*", .count = SCAN_COUNT_DEFAULT },
         .move = { .databases = UINT32_MAX },
     };
     int status = options_parse(&options, argc, argv);
+    char *typed = status < 0 && options.asks_password ? cli_password_ask() : NULL;
+    if (status < 0 && options.asks_password && typed == NULL) {
+        (void)fputs("minidb-cli: no password was given\n", stderr);
+        status = EXIT_FAILURE;
+    }
     if (status >= 0) {
+        cli_url_free(&options.url);
         return status;
     }
     char *source_password = source_password_copy(&options);
     struct cli cli = { 0 };
-    cli_setup(&cli, &options);
+    cli_setup(&cli, &options, typed);
     status = cli_run(&cli, &options, argc, argv);
     cli_conn_deinit(&cli.conn);
     cli_help_free(&cli.help);
     mem_free(source_password);
+    mem_free(typed);
+    cli_url_free(&options.url);
     return status;
 }

@@ -2,7 +2,7 @@
  * cli.h — what the parts of minidb-cli share.
  *
  * Read next: cli.c (options, one command), cli_shell.c (interactive), cli_pipe.c (commands from a
- * pipe), cli_watch.c (--latency, --stat, progress).
+ * pipe), cli_watch.c (--latency, --stat, progress), cli_keys.c (--scan, --bigkeys ...).
  */
 #pragma once
 
@@ -15,14 +15,28 @@ struct cli {
     struct cli_conn conn;
     struct cli_help help;
     enum cli_style style;
-    bool is_terminal; /* standard output */
+    bool is_terminal;    /* standard output */
+    bool stops_at_error; /* of commands from standard input */
+};
+
+enum cli_keys_task { CLI_KEYS_LIST, CLI_KEYS_BIG, CLI_KEYS_MEMORY, CLI_KEYS_HOT };
+
+struct cli_keys_options {
+    enum cli_keys_task task;
+    const char *pattern; /* borrowed */
+    uint64_t count;      /* keys asked for in one SCAN */
+    uint32_t pause_ms;   /* between two of them */
 };
 
 /* Each returns the program's exit status. */
 int cli_shell_run(struct cli *cli);
-int cli_pipe_run(struct cli *cli);
-int cli_latency_run(struct cli *cli);
-int cli_stat_run(struct cli *cli);
+/* is_bulk (--pipe): the input may be RESP, and replies are counted instead of printed. */
+int cli_pipe_run(struct cli *cli, bool is_bulk);
+int cli_keys_run(struct cli *cli, const struct cli_keys_options *options);
+/* interval_ms 0: the default. */
+int cli_latency_run(struct cli *cli, uint32_t interval_ms);
+int cli_latency_history_run(struct cli *cli, uint32_t interval_ms);
+int cli_stat_run(struct cli *cli, uint32_t interval_ms);
 
 /* After a command that goes on in the background (BGSAVE, SNAPSHOT): shows how far it is, on a
  * terminal, until it has ended or Ctrl-C. */

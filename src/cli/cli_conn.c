@@ -10,9 +10,13 @@
 #include <poll.h>
 #include <stdio.h>
 
+static int answer_within(struct cli_conn *conn, int timeout_ms);
+
 void cli_conn_init(struct cli_conn *conn)
 {
-    *conn = (struct cli_conn){ .cancel_fd = -1, .wants_resp3 = true };
+    *conn = (struct cli_conn){
+        .cancel_fd = -1, .wants_resp3 = true, .connect_ms = CLI_CONNECT_MS, .greeting_ms = -1
+    };
     client_link_init(&conn->link);
     cli_conn_target(conn, slice_from("127.0.0.1"), CLIENT_PORT_DEFAULT);
 }
@@ -24,6 +28,8 @@ void cli_conn_init_like(struct cli_conn *conn, const struct cli_conn *other)
     cli_conn_login(conn, other->user, other->password);
     conn->wants_resp3 = other->wants_resp3;
     conn->cancel_fd = other->cancel_fd;
+    conn->connect_ms = other->connect_ms;
+    conn->greeting_ms = other->greeting_ms;
 }
 
 void cli_conn_deinit(struct cli_conn *conn)
@@ -100,7 +106,7 @@ static int connect_wait(struct cli_conn *conn)
     struct client_link *link = &conn->link;
     bool is_trying = client_link_open(link, conn->host, conn->port);
     while (is_trying) {
-        int result = socket_wait(conn, POLLOUT, CLI_CONNECT_MS);
+        int result = socket_wait(conn, POLLOUT, conn->connect_ms);
         if (result == -EINTR) {
             return broken(conn, result, strerror(EINTR));
         }
@@ -131,7 +137,7 @@ static int greet(struct cli_conn *conn)
     buffer_free(&conn->output);
     conn->output = greeting.wire; /* the connection's now */
     for (bool goes_on = greeting.count > 0; goes_on;) {
-        int result = cli_conn_answer(conn);
+        int result = answer_within(conn, conn->greeting_ms);
         if (result < 0) {
             return result;
         }
@@ -141,7 +147,8 @@ static int greet(struct cli_conn *conn)
     return greeting.is_hopeless ? broken(conn, -EACCES, greeting.refusal) : 0;
 }
 
-void cli_conn_follow(struct cli_conn *conn, const struct slice *args, uint32_t count)
+/* Notes what the command and its reply have changed about the connection. */
+static void state_follow(struct cli_conn *conn, const struct slice *args, uint32_t count)
 {
     const struct cli_node *node = &conn->link.parser.reply.nodes[0];
     struct slice text = cli_text(&conn->link.parser.reply, 0);
@@ -161,12 +168,21 @@ void cli_conn_follow(struct cli_conn *conn, const struct slice *args, uint32_t c
         conn->queued = 0;
         conn->database = 0;
     }
+    bool is_ok = node->kind == CLI_STATUS;
+    bool ends = slice_equal_nocase(args[0], "exec") || slice_equal_nocase(args[0], "discard");
+    if (slice_equal_nocase(args[0], "reset") || (ends && conn->is_in_multi) ||
+        (slice_equal_nocase(args[0], "unwatch") && !conn->is_in_multi)) {
+        conn->is_in_multi = conn->is_watching = false;
+    }
+    conn->is_in_multi |= is_ok && slice_equal_nocase(args[0], "multi");
+    conn->is_watching |= is_ok && slice_equal_nocase(args[0], "watch");
 }
 
 int cli_conn_open(struct cli_conn *conn)
 {
     cli_conn_close(conn);
     conn->queued = 0;
+    conn->is_in_multi = conn->is_watching = false;
     int result = connect_wait(conn);
     return result < 0 ? result : greet(conn);
 }
@@ -215,14 +231,14 @@ static int output_send(struct cli_conn *conn)
     return 0;
 }
 
-static int reply_receive(struct cli_conn *conn)
+static int reply_receive(struct cli_conn *conn, int timeout_ms)
 {
     for (;;) {
         enum cli_parse parsed = cli_conn_next(conn);
         if (parsed != CLI_PARSE_MORE) {
             return parsed == CLI_PARSE_DONE ? 0 : -EPROTO;
         }
-        int result = socket_wait(conn, POLLIN, -1);
+        int result = socket_wait(conn, POLLIN, timeout_ms);
         if (result < 0) {
             return broken(conn, result, result == -EINTR ? "cancelled" : strerror(-result));
         }
@@ -241,8 +257,77 @@ int cli_conn_command(struct cli_conn *conn, const struct slice *args, uint32_t c
     return cli_conn_answer(conn);
 }
 
-int cli_conn_answer(struct cli_conn *conn)
+static int answer_within(struct cli_conn *conn, int timeout_ms)
 {
     int result = conn->link.fd < 0 ? -ENOTCONN : output_send(conn);
-    return result < 0 ? result : reply_receive(conn);
+    return result < 0 ? result : reply_receive(conn, timeout_ms);
+}
+
+int cli_conn_answer(struct cli_conn *conn)
+{
+    return answer_within(conn, -1);
+}
+
+/* ── redirects ───────────────────────────────────────────────────────────────────────────────── */
+
+bool cli_address_split(struct slice text, struct slice *out_host, uint16_t *out_port)
+{
+    size_t colon = text.size;
+    while (colon > 0 && text.data[colon - 1] != ':' && text.data[colon - 1] != ']') {
+        colon--;
+    }
+    struct slice host = text;
+    if (colon > 0 && text.data[colon - 1] == ':') {
+        uint64_t port = 0;
+        if (!text_to_u64(slice_make(text.data + colon, text.size - colon), &port) || port == 0 ||
+            port > UINT16_MAX) {
+            return false;
+        }
+        *out_port = (uint16_t)port;
+        host.size = colon - 1;
+    }
+    bool has_brackets = host.size > 2 && host.data[0] == '[' && host.data[host.size - 1] == ']';
+    *out_host = has_brackets ? slice_make(host.data + 1, host.size - 2) : host;
+    return true;
+}
+
+/* Where the last reply, "MOVED slot host:port" or "ASK ...", says to go becomes the target. */
+static bool redirect_take(struct cli_conn *conn, bool *out_is_ask)
+{
+    const struct cli_reply *reply = &conn->link.parser.reply;
+    struct slice text = cli_text(reply, 0);
+    if (reply->nodes[0].kind != CLI_ERROR) {
+        return false;
+    }
+    *out_is_ask = text_glob(slice_from("ASK * *:*"), text, false);
+    if (!*out_is_ask && !text_glob(slice_from("MOVED * *:*"), text, false)) {
+        return false;
+    }
+    const char *address = (const char *)memrchr(text.data, ' ', text.size) + 1;
+    struct slice host = { NULL, 0 };
+    uint16_t port = conn->port;
+    if (!cli_address_split(slice_make(address, (size_t)(text.data + text.size - address)), &host,
+                           &port)) {
+        return false;
+    }
+    cli_conn_target(conn, host.size > 0 ? host : slice_from(conn->host), port);
+    return true;
+}
+
+int cli_conn_send(struct cli_conn *conn, const struct slice *args, uint32_t count)
+{
+    bool may_go = conn->follows_redirects && !conn->is_in_multi && !conn->is_watching;
+    bool is_ask = false;
+    int result = cli_conn_command(conn, args, count);
+    for (uint32_t hop = 0;
+         may_go && result == 0 && hop < CLI_REDIRECTS_MAX && redirect_take(conn, &is_ask); hop++) {
+        struct slice asking = slice_from("ASKING");
+        result = cli_conn_open(conn);
+        result = result == 0 && is_ask ? cli_conn_command(conn, &asking, 1) : result;
+        result = result == 0 ? cli_conn_command(conn, args, count) : result;
+    }
+    if (result == 0) {
+        state_follow(conn, args, count);
+    }
+    return result;
 }

@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { CLI_CONNECT_MS = 5000 };
+enum { CLI_CONNECT_MS = 5000, CLI_REDIRECTS_MAX = 16 };
 
 struct cli_conn {
     char *host; /* owned */
@@ -22,6 +22,9 @@ struct cli_conn {
     char *user, *password; /* owned; NULL: none */
     uint32_t database;     /* selected, and again whenever the connection is opened */
     uint32_t queued; /* what a SELECT behind MULTI will make of it, plus one; 0: there is none */
+    bool is_in_multi, is_watching; /* the server holds a transaction of this connection */
+    bool follows_redirects;        /* cli_conn_send goes where MOVED and ASK say */
+    int connect_ms, greeting_ms;   /* how long to wait for either; -1: without limit */
     bool wants_resp3;
     bool is_resp3;
     int cancel_fd; /* borrowed; -1: none */
@@ -53,7 +56,11 @@ enum cli_parse cli_conn_next(struct cli_conn *conn);
 int64_t cli_conn_receive(struct cli_conn *conn);
 /* Sends what the socket takes of conn->output, without waiting.  < 0: closed. */
 int64_t cli_conn_flush(struct cli_conn *conn);
-/* To be called with each command a person gave and its reply: follows SELECT. */
-void cli_conn_follow(struct cli_conn *conn, const struct slice *args, uint32_t count);
+/* cli_conn_command for a command that a person gave: it follows SELECT, and redirects if asked to.
+ * A transaction is never redirected: the other node would run its commands one by one. */
+MUST_USE int cli_conn_send(struct cli_conn *conn, const struct slice *args, uint32_t count);
+/* Splits "host", "host:port" or "[::1]:port".  The host may be empty; without a port, *out_port
+ * stays as it is. */
+MUST_USE bool cli_address_split(struct slice text, struct slice *out_host, uint16_t *out_port);
 /* "127.0.0.1:7001" or "[::1]:7001". */
 void cli_conn_name(const struct cli_conn *conn, char *out, size_t size);

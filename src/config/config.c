@@ -6,6 +6,7 @@
 #include "config/config.h"
 
 #include "base/assert.h"
+#include "base/duration.h"
 #include "base/features.h"
 #include "base/limits.h"
 #include "base/mem.h"
@@ -280,11 +281,27 @@ static bool fail(struct buffer *error, const char *text)
     return false;
 }
 
+/* An option that counts time also takes a number with a unit. */
+static bool duration_read(const struct config_option *option, struct slice value, int64_t *out)
+{
+    struct slice hint = slice_from(option->hint);
+    bool is_seconds = slice_equal_nocase(hint, "s") || slice_equal_nocase(hint, "seconds");
+    bool is_ms = slice_equal_nocase(hint, "ms");
+    enum duration_unit unit = is_seconds ? DURATION_S : is_ms ? DURATION_MS : DURATION_US;
+    uint64_t count = 0;
+    if ((!is_seconds && !is_ms && !slice_equal_nocase(hint, "us")) ||
+        !duration_parse(value, unit, unit, &count)) {
+        return false;
+    }
+    *out = (int64_t)count;
+    return true;
+}
+
 static bool integer_set(const struct config_option *option, void *field, struct slice value,
                         struct buffer *error)
 {
     int64_t number = 0;
-    if (!text_to_i64(value, &number)) {
+    if (!text_to_i64(value, &number) && !duration_read(option, value, &number)) {
         return fail(error, "argument couldn't be parsed into an integer");
     }
     if ((option->flags & CONFIG_CLAMPED) != 0 && number >= 0) {

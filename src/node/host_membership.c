@@ -9,6 +9,7 @@
  * Read next: members.h, roster.h.
  */
 #include "base/assert.h"
+#include "base/duration.h"
 #include "base/text.h"
 #include "control/coordinator.h"
 #include "control/rebalance.h"
@@ -269,7 +270,10 @@ static bool setting_parse(const struct slice *pair, struct roster_change *change
         }
     }
     setting_range(set.setting, &least, &most);
-    if (!text_to_u64(pair[1], &set.value) || !setting_takes(set.setting, set.value)) {
+    bool is_number = set.setting == SETTING_DOWN_REPLACE_AFTER
+                         ? duration_parse(pair[1], DURATION_S, DURATION_S, &set.value)
+                         : text_to_u64(pair[1], &set.value);
+    if (!is_number || !setting_takes(set.setting, set.value)) {
         buffer_printf(error,
                       "ERR CONFIG SET failed (possibly related to argument '%s') - argument must "
                       "be between %" PRIu64 " and %" PRIu64 " inclusive",

@@ -414,7 +414,7 @@ class Shell(CliCase):
 class HostileServer(harness.TestCase):
     """Whatever a server answers, the client ends with an error and not otherwise."""
 
-    def answer(self, *pieces):
+    def answer(self, *pieces, command=("GET", "k")):
         listener = socket.create_server(("127.0.0.1", 0))
         port = listener.getsockname()[1]
 
@@ -430,7 +430,7 @@ class HostileServer(harness.TestCase):
 
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
-        result = subprocess.run([harness.MINIDB_CLI, "-p", str(port), "--no-raw", "GET", "k"],
+        result = subprocess.run([harness.MINIDB_CLI, "-p", str(port), "--no-raw", *command],
                                 capture_output=True, timeout=60, check=False)
         listener.close()
         thread.join(WAIT_S)
@@ -458,6 +458,13 @@ class HostileServer(harness.TestCase):
                 b"%2\r\n$2\r\nid\r\n$6\r\nnode12\r\n$4\r\nkeys\r\n:123\r\n")
         result = self.answer(b"-ERR no\r\n", rows)
         self.assertEqual(result.stdout, b"id      keys\nnode1      7\nnode12   123\n")
+
+    def test_nodes_with_long_names_fits_a_terminal(self):
+        node = (b"*1\r\n%2\r\n+id\r\n+minidb-production-0\r\n"
+                b"+address\r\n+minidb-0.minidb.production-databases.svc.cluster.test:7001\r\n")
+        lines = self.answer(b"-ERR no\r\n", node, command=["NODES"]).stdout.decode().splitlines()
+        self.assertLessEqual(max(map(len, lines)), 100, lines)
+        self.assertRegex(lines[1], r"^minidb-production-0  \.\.\.\S+cluster.test:7001 ")
 
 
 if __name__ == "__main__":

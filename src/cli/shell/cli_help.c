@@ -365,12 +365,12 @@ static void groups_print(const struct cli_help *help, struct buffer *out)
     buffer_append_text(out, "\n\n");
 }
 
-void cli_help_print(const struct cli_help *help, const struct slice *args, uint32_t count,
+bool cli_help_print(const struct cli_help *help, const struct slice *args, uint32_t count,
                     struct buffer *out)
 {
     if (count == 0) {
         groups_print(help, out);
-        return;
+        return true;
     }
     size_t before = out->size;
     bool is_group = args[0].size > 1 && args[0].data[0] == '@';
@@ -390,10 +390,12 @@ void cli_help_print(const struct cli_help *help, const struct slice *args, uint3
             command_print(out, command);
         }
     }
-    if (out->size == before) {
+    bool is_known = out->size > before;
+    if (!is_known) {
         buffer_append_text(out, "no help for ");
         buffer_append_slice(out, args[0]);
         buffer_append_text(out, "; help alone says what there is");
     }
     buffer_append_text(out, "\n");
+    return is_known;
 }

@@ -33,8 +33,9 @@ void cli_help_free(struct cli_help *help);
 /* The command that a line's words begin with, subcommand included; NULL when unknown. */
 const struct cli_command *cli_help_find(const struct cli_help *help, const struct slice *args,
                                         uint32_t count);
-/* The text of `help`, `help set`, `help config get`, `help @string`. */
-void cli_help_print(const struct cli_help *help, const struct slice *args, uint32_t count,
+/* The text of `help`, `help set`, `help config get`, `help @string`.  False: it says that
+ * there is no such command. */
+bool cli_help_print(const struct cli_help *help, const struct slice *args, uint32_t count,
                     struct buffer *out);
 /* The at'th name that continues `typed` (a beginning of one or two words), or NULL: names without
  * subcommand while the first word is being typed. */

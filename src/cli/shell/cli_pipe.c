@@ -4,8 +4,14 @@
  * Up to PIPE_WINDOW commands are under way at a time; results go to standard output in order,
  * errors to standard error with the number of their line.  Memory is bounded: input is not read
  * while the window is full or the server takes no more.
+ *
+ * With --pipe a command may also be written in RESP.  It is parsed here and not just passed on, so
+ * that input which ends in the middle of a command is noticed.  With -c or -e each command waits
+ * for the one before, because its reply decides where the next goes, and whether.
  */
 #include "cli/cli.h"
+
+#include "base/mem.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -27,6 +33,9 @@ struct pipe_run {
     struct buffer input; /* read, not yet split into lines */
     size_t input_at;     /* of it, already used */
     bool input_ended;
+    bool is_bulk, is_serial;
+    struct cli_parser request; /* one in RESP, as far as it has come */
+    bool is_in_request;
     uint64_t line;                 /* lines taken so far */
     uint64_t lines[PIPE_WINDOW];   /* of the commands under way: a ring */
     uint64_t begun, ended, errors; /* commands */
@@ -35,6 +44,8 @@ struct pipe_run {
     uint64_t started_ms, shown_ms;
     bool shows_progress;
 };
+
+static void reply_take(struct pipe_run *run);
 
 static void progress_clear(struct pipe_run *run)
 {
@@ -60,28 +71,85 @@ static void progress_show(struct pipe_run *run)
 static void error_print(struct pipe_run *run, uint64_t line, struct slice text)
 {
     progress_clear(run);
-    (void)fprintf(stderr, "line %llu: %.*s\n", (unsigned long long)line, (int)text.size, text.data);
+    (void)fprintf(stderr, "%s %llu: %.*s\n", run->is_bulk ? "command" : "line",
+                  (unsigned long long)line, (int)text.size, text.data);
     run->errors++;
+}
+
+/* Nothing more is sent. */
+static void input_drop(struct pipe_run *run)
+{
+    run->input_ended = true;
+    run->input_at = run->input.size;
+    run->is_in_request = false;
 }
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
 
-static void line_run(struct pipe_run *run, struct slice line)
+static void request_run(struct pipe_run *run, const struct slice *args, uint32_t count)
 {
-    run->line++;
-    if (!cli_args_split(&run->args, line)) {
-        error_print(run, run->line, slice_from("unbalanced quotes"));
-        return;
-    }
-    const char *refusal = cli_refusal(run->args.items, run->args.count);
+    struct cli_conn *conn = &run->cli->conn;
+    const char *refusal = cli_refusal(args, count);
     if (refusal != NULL) {
         error_print(run, run->line, slice_from(refusal));
         return;
     }
-    if (run->args.count > 0) {
-        cli_request(&run->cli->conn.output, run->args.items, run->args.count);
-        run->lines[run->begun++ % PIPE_WINDOW] = run->line;
+    if (count == 0) {
+        return;
     }
+    run->lines[run->begun++ % PIPE_WINDOW] = run->line;
+    if (!run->is_serial) {
+        cli_request(&conn->output, args, count);
+    } else if (cli_conn_send(conn, args, count) == 0) {
+        reply_take(run);
+    }
+}
+
+/* False: the line is not complete yet. */
+static bool line_take(struct pipe_run *run, struct slice input)
+{
+    const char *newline = memchr(input.data, '\n', input.size);
+    if (newline == NULL && !run->input_ended) {
+        return false;
+    }
+    size_t size = newline != NULL ? (size_t)(newline - input.data) : input.size;
+    run->input_at += newline != NULL ? size + 1 : size;
+    run->line++;
+    if (cli_args_split(&run->args, slice_make(input.data, size))) {
+        request_run(run, run->args.items, run->args.count);
+    } else {
+        error_print(run, run->line, slice_from("unbalanced quotes"));
+    }
+    return true;
+}
+
+static void resp_take(struct pipe_run *run, struct slice input)
+{
+    enum cli_parse parsed = cli_parse(&run->request, &input);
+    run->input_at = run->input.size - input.size;
+    run->is_in_request = parsed == CLI_PARSE_MORE;
+    if (run->is_in_request) {
+        return;
+    }
+    run->line++;
+    const struct cli_reply *words = &run->request.reply;
+    bool is_command = parsed == CLI_PARSE_DONE;
+    for (uint32_t at = 1; is_command && at < words->count; at++) {
+        is_command = words->nodes[at].kind == CLI_BULK;
+    }
+    if (!is_command) {
+        error_print(run, run->line,
+                    slice_from("not an array of bulk strings; the rest is not sent"));
+        input_drop(run);
+        return;
+    }
+    struct slice *args = mem_alloc(words->count * sizeof(*args));
+    for (uint32_t at = 1; at < words->count; at++) {
+        args[at - 1] = cli_text(words, at);
+    }
+    request_run(run, args, words->count - 1);
+    mem_free(args);
+    cli_parser_next(&run->request);
 }
 
 static bool has_room(const struct pipe_run *run)
@@ -90,19 +158,24 @@ static bool has_room(const struct pipe_run *run)
            run->cli->conn.output.size < PIPE_OUTPUT_BYTES_MAX;
 }
 
-/* Turns complete lines into requests, as far as the window allows. */
+/* Turns complete commands into requests, as far as the window allows. */
 static void lines_run(struct pipe_run *run)
 {
-    while (has_room(run) && run->input_at < run->input.size) {
-        const char *start = run->input.data + run->input_at;
-        size_t left = run->input.size - run->input_at;
-        const char *newline = memchr(start, '\n', left);
-        if (newline == NULL && !run->input_ended) {
+    while (has_room(run) && run->input_at < run->input.size && run->cli->conn.link.fd >= 0) {
+        struct slice input =
+            slice_make(run->input.data + run->input_at, run->input.size - run->input_at);
+        if (run->is_in_request || (run->is_bulk && input.data[0] == '*')) {
+            resp_take(run, input);
+        } else if (!line_take(run, input)) {
             break;
         }
-        size_t size = newline != NULL ? (size_t)(newline - start) : left;
-        line_run(run, slice_make(start, size));
-        run->input_at += newline != NULL ? size + 1 : size;
+        if (run->errors > 0 && run->cli->stops_at_error) {
+            input_drop(run);
+        }
+    }
+    if (run->is_in_request && run->input_ended && run->input_at == run->input.size) {
+        error_print(run, run->line + 1, slice_from("the input ends in the middle of it"));
+        input_drop(run);
     }
 }
 
@@ -150,7 +223,9 @@ static void reply_take(struct pipe_run *run)
         error_print(run, line, cli_text(reply, 0));
         return;
     }
-    cli_print(&run->out, run->cli->style, reply, NULL, 0);
+    if (!run->is_bulk) {
+        cli_print(&run->out, run->cli->style, reply, NULL, 0);
+    }
     if (run->out.size >= PIPE_READ_BYTES) {
         out_write(run);
     }
@@ -183,6 +258,9 @@ static bool step(struct pipe_run *run)
         return false;
     }
     lines_run(run);
+    if (conn->link.fd < 0) {
+        return false;
+    }
     if ((fds[0].revents & POLLOUT) != 0 && cli_conn_flush(conn) < 0) {
         return false;
     }
@@ -197,9 +275,10 @@ static bool step(struct pipe_run *run)
     return true;
 }
 
-int cli_pipe_run(struct cli *cli)
+int cli_pipe_run(struct cli *cli, bool is_bulk)
 {
-    struct pipe_run run = { .cli = cli, .started_ms = client_now_ms() };
+    struct pipe_run run = { .cli = cli, .started_ms = client_now_ms(), .is_bulk = is_bulk };
+    run.is_serial = cli->conn.follows_redirects || cli->stops_at_error;
     run.shows_progress = isatty(STDERR_FILENO) == 1;
     bool is_open = true;
     while (is_open) {
@@ -219,6 +298,11 @@ int cli_pipe_run(struct cli *cli)
                       (unsigned long long)unanswered);
         run.errors++;
     }
+    if (is_bulk) {
+        printf("errors: %llu, replies: %llu\n", (unsigned long long)run.errors,
+               (unsigned long long)run.ended);
+    }
+    cli_parser_deinit(&run.request);
     buffer_free(&run.input);
     buffer_free(&run.out);
     cli_args_free(&run.args);

@@ -164,6 +164,33 @@ static void print_raw(struct buffer *out, const struct cli_reply *reply)
     }
 }
 
+static void scalar_csv(struct buffer *out, const struct cli_reply *reply, uint32_t at)
+{
+    enum cli_kind kind = reply->nodes[at].kind;
+    if (kind == CLI_NULL) {
+        buffer_append_text(out, "NULL");
+    } else if (kind == CLI_STATUS || kind == CLI_BULK || kind == CLI_VERBATIM ||
+               kind == CLI_ERROR) {
+        buffer_append_text(out, kind == CLI_ERROR ? "ERROR," : "");
+        cli_quote(out, cli_text(reply, at));
+    } else {
+        scalar_raw(out, reply, at);
+    }
+}
+
+static void print_csv(struct buffer *out, const struct cli_reply *reply)
+{
+    const char *comma = "";
+    for (uint32_t at = 0; at < reply->count; at++) {
+        if (reply->nodes[at].count == 0) {
+            buffer_append_text(out, comma);
+            scalar_csv(out, reply, at);
+            comma = ",";
+        }
+    }
+    buffer_append_byte(out, '\n');
+}
+
 /* ── JSON ────────────────────────────────────────────────────────────────────────────────────── */
 
 static void json_escape(struct buffer *out, unsigned char byte)
@@ -324,12 +351,27 @@ void cli_print_cell(struct buffer *out, const struct cli_reply *reply, uint32_t 
     }
 }
 
+void cli_print_text(struct buffer *out, enum cli_style style, struct slice text)
+{
+    if (style == CLI_STYLE_JSON) {
+        json_bytes(out, text, /* is_key= */ false);
+    } else if (style == CLI_STYLE_RAW) {
+        buffer_append_slice(out, text);
+    } else {
+        cli_quote(out, text);
+    }
+    buffer_append_byte(out, '\n');
+}
+
 void cli_print(struct buffer *out, enum cli_style style, const struct cli_reply *reply,
                const struct slice *args, uint32_t count)
 {
     switch (style) {
     case CLI_STYLE_JSON:
         print_json(out, reply);
+        return;
+    case CLI_STYLE_CSV:
+        print_csv(out, reply);
         return;
     case CLI_STYLE_RAW:
         print_raw(out, reply);

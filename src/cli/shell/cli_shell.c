@@ -255,9 +255,8 @@ static void command_send(struct shell *shell)
     if (!connection_ready(shell)) {
         return;
     }
-    int result = cli_conn_command(conn, shell->args.items, shell->args.count);
+    int result = cli_conn_send(conn, shell->args.items, shell->args.count);
     if (result == 0) {
-        cli_conn_follow(conn, shell->args.items, shell->args.count);
         reply_show(shell);
     } else if (is_command(shell, "shutdown")) {
         printf("the server has stopped\n");
@@ -284,7 +283,7 @@ static void connect_run(struct shell *shell)
 static void help_run(struct shell *shell)
 {
     struct buffer out = { 0 };
-    cli_help_print(&shell->cli->help, shell->args.items + 1, shell->args.count - 1, &out);
+    (void)cli_help_print(&shell->cli->help, shell->args.items + 1, shell->args.count - 1, &out);
     cli_write(shell->cli, buffer_slice(&out));
     buffer_free(&out);
 }

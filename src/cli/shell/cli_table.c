@@ -2,6 +2,7 @@
  * cli_table.c — replies that are tables, with aligned columns.
  *
  *   a list of maps with the same keys      a row each, the keys as heading
+ *   NODES                                  the columns that matter; what is unusual stands below
  *   SLOWLOG GET, LATENCY LATEST            a row an entry, headings known here
  *   a map that a command of ours returned  two columns; a map inside is a section, a map of alike
  *                                          maps is a table of its own below
@@ -13,9 +14,10 @@
 #include "base/mem.h"
 #include "cli/shell/cli_print.h"
 
+#include <stdio.h>
 #include <time.h>
 
-enum { COLUMNS_MAX = 32, CELL_COLUMNS_MAX = 60, ROWS_MAX = 100000 };
+enum { COLUMNS_MAX = 32, CELL_COLUMNS_MAX = 60, ROWS_MAX = 100000, NODES_WIDTH = 100 };
 
 struct cell {
     uint32_t at, size; /* in table.text */
@@ -196,6 +198,128 @@ static void list_of_maps_print(struct buffer *out, const struct cli_reply *reply
     table_free(&table);
 }
 
+/* ── NODES ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Empty when the server does not say it. */
+static struct slice field_text(const struct cli_reply *reply, uint32_t map, const char *name)
+{
+    uint32_t at = cli_map_find(reply, map, name);
+    return at != 0 ? cli_text(reply, at) : slice_from("");
+}
+
+static int64_t field_number(const struct cli_reply *reply, uint32_t map, const char *name)
+{
+    uint32_t at = cli_map_find(reply, map, name);
+    return at != 0 ? reply->nodes[at].integer : 0;
+}
+
+static void amount_add(struct table *table, int64_t number, const char *unit)
+{
+    char text[32] = "-";
+    if (number > 0) {
+        (void)snprintf(text, sizeof(text), "%lld%s", (long long)number, unit);
+    }
+    cell_add(table, slice_from(text), /* is_number= */ true);
+}
+
+static void node_row_add(struct table *table, const struct cli_reply *reply, uint32_t map)
+{
+    struct buffer name = { 0 };
+    buffer_append_slice(&name, field_text(reply, map, "id"));
+    buffer_append_text(&name, field_number(reply, map, "self") != 0 ? "*" : "");
+    cell_add(table, buffer_slice(&name), /* is_number= */ false);
+    buffer_free(&name);
+    cell_add(table, field_text(reply, map, "address"), /* is_number= */ false);
+    cell_add(table, field_text(reply, map, "state"), /* is_number= */ false);
+    cell_add(table, field_text(reply, map, "role"), /* is_number= */ false);
+    cell_add(table, field_text(reply, map, "partitions_led"), /* is_number= */ true);
+    cell_add(table, field_text(reply, map, "partitions_held"), /* is_number= */ true);
+    amount_add(table, field_number(reply, map, "maxmemory_percent"), "%");
+    struct slice program = field_text(reply, map, "program");
+    cell_add(table, program.size > 0 ? program : field_text(reply, map, "version"), false);
+    int64_t up = field_number(reply, map, "uptime_seconds");
+    int64_t unit = up >= 86400 ? 86400 : up >= 3600 ? 3600 : up >= 60 ? 60 : 1;
+    amount_add(table, up / unit, unit == 86400 ? "d" : unit == 3600 ? "h" : unit == 60 ? "m" : "s");
+}
+
+/* Where long names make the table too wide, addresses lose their beginning. */
+static void addresses_fit(struct table *table)
+{
+    enum { ADDRESS = 1, ADDRESS_WIDTH_MIN = 12 };
+    uint32_t others = 0;
+    for (uint32_t column = 0; column < table->columns; column++) {
+        uint32_t width = 0;
+        for (uint32_t i = column; i < table->count && column != ADDRESS; i += table->columns) {
+            width = table->cells[i].width + 2 > width ? table->cells[i].width + 2 : width;
+        }
+        others += width;
+    }
+    uint32_t room =
+        others + ADDRESS_WIDTH_MIN < NODES_WIDTH ? NODES_WIDTH - others : ADDRESS_WIDTH_MIN;
+    for (uint32_t i = ADDRESS; i < table->count; i += table->columns) {
+        struct cell *cell = &table->cells[i];
+        if (cell->width > room) {
+            cell->at += cell->size - room;
+            cell->size = cell->width = room;
+            memset(table->text.data + cell->at, '.', 3);
+        }
+    }
+}
+
+/* A line with the fields of the node that do not have their usual value, if there are any. */
+static void node_notes_print(struct buffer *out, const struct cli_reply *reply, uint32_t map)
+{
+    static const char *const usual[][2] = {
+        { "membership", "ACTIVE" }, { "disk", "OK" },      { "no_majority_since", "" },
+        { "replicas_stuck", "0" },  { "faults", "false" }, { "zone", "" },
+        { "weight", "1" },
+    };
+    struct buffer value = { 0 };
+    size_t line = out->size;
+    for (size_t i = 0; i < ARRAY_COUNT(usual); i++) {
+        uint32_t at = cli_map_find(reply, map, usual[i][0]);
+        value.size = 0;
+        if (at != 0) {
+            cli_print_cell(&value, reply, at);
+        }
+        if (value.size == 0 || slice_equal_nocase(buffer_slice(&value), usual[i][1])) {
+            continue;
+        }
+        if (out->size > line &&
+            out->size - line + strlen(usual[i][0]) + value.size + 2 > NODES_WIDTH) {
+            buffer_append_byte(out, '\n');
+            line = out->size;
+        }
+        if (out->size == line) {
+            (void)text_copy(out, field_text(reply, map, "id"));
+            buffer_append_byte(out, ':');
+        }
+        buffer_printf(out, " %s=", usual[i][0]);
+        (void)text_copy(out, buffer_slice(&value));
+    }
+    buffer_append_text(out, out->size > line ? "\n" : "");
+    buffer_free(&value);
+}
+
+static void nodes_print(struct buffer *out, const struct cli_reply *reply)
+{
+    static const char *const headings[] = { "id",    "address", "state",   "role", "leads",
+                                            "holds", "memory",  "version", "up" };
+    struct table table = { .columns = ARRAY_COUNT(headings) };
+    for (uint32_t i = 0; i < table.columns; i++) {
+        heading_add(&table, headings[i]);
+    }
+    for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
+        node_row_add(&table, reply, at);
+    }
+    addresses_fit(&table);
+    table_print(out, &table);
+    table_free(&table);
+    for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
+        node_notes_print(out, reply, at);
+    }
+}
+
 /* ── lists of lists whose columns are known ──────────────────────────────────────────────────── */
 
 struct known_list {
@@ -364,6 +488,10 @@ bool cli_table_print(struct buffer *out, const struct cli_reply *reply, const st
     const struct known_list *list = known_list_find(reply, args, count);
     if (list != NULL) {
         known_list_print(out, reply, list);
+        return true;
+    }
+    if (count == 1 && slice_equal_nocase(args[0], "nodes") && is_list_of_maps(reply)) {
+        nodes_print(out, reply);
         return true;
     }
     if (is_list_of_maps(reply)) {

@@ -13,6 +13,7 @@
 enum {
     LATENCY_PAUSE_MS = 10,  /* between two PINGs */
     LATENCY_ONCE_MS = 1000, /* how long to measure when nobody looks */
+    LATENCY_HISTORY_MS = 15000,
     PROGRESS_PAUSE_MS = 200,
     STAT_PAUSE_MS = 1000,
     STAT_HEADING_EVERY = 20,
@@ -63,43 +64,62 @@ static double info_number(const struct cli *cli, const char *name)
 
 static int failed(const struct cli *cli)
 {
-    (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);
+    struct slice why = cli->conn.link.fd >= 0 ? cli_text(&cli->conn.link.parser.reply, 0)
+                                              : slice_from(cli->conn.error);
+    (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)why.size, why.data);
     return EXIT_FAILURE;
 }
 
-int cli_latency_run(struct cli *cli)
+/* Pings for so long, and prints a line.  False: the server does not answer. */
+static bool latency_measure(struct cli *cli, uint64_t for_us)
 {
     uint64_t count = 0;
     uint64_t total_us = 0;
     uint64_t least_us = UINT64_MAX;
     uint64_t most_us = 0;
     uint64_t started_us = now_us();
-    while (cli->is_terminal || now_us() - started_us < LATENCY_ONCE_MS * 1000) {
+    for (bool is_last = false; !is_last;) {
         uint64_t before_us = now_us();
         if (!ask(cli, "PING", "")) {
-            return failed(cli);
+            return false;
         }
         uint64_t took_us = now_us() - before_us;
         count++;
         total_us += took_us;
         least_us = took_us < least_us ? took_us : least_us;
         most_us = took_us > most_us ? took_us : most_us;
-        if (cli->is_terminal) {
-            printf("\r\033[Kmin: %.3f ms, max: %.3f ms, avg: %.3f ms (%llu samples)",
-                   (double)least_us / 1000, (double)most_us / 1000,
-                   (double)total_us / (double)count / 1000, (unsigned long long)count);
+        is_last = now_us() - started_us >= for_us;
+        if (cli->is_terminal || is_last) {
+            printf("%smin %.3f ms, max %.3f ms, avg %.3f ms, %llu samples%s",
+                   cli->is_terminal ? "\r\033[K" : "", (double)least_us / 1000,
+                   (double)most_us / 1000, (double)total_us / (double)count / 1000,
+                   (unsigned long long)count, is_last ? "\n" : "");
             (void)fflush(stdout);
         }
         (void)pause_ms(cli, LATENCY_PAUSE_MS);
     }
-    printf("min %.3f ms, max %.3f ms, avg %.3f ms, %llu samples\n", (double)least_us / 1000,
-           (double)most_us / 1000, (double)total_us / (double)count / 1000,
-           (unsigned long long)count);
-    return EXIT_SUCCESS;
+    return true;
 }
 
-int cli_stat_run(struct cli *cli)
+int cli_latency_run(struct cli *cli, uint32_t interval_ms)
 {
+    uint64_t for_ms = interval_ms > 0 ? interval_ms : LATENCY_ONCE_MS;
+    return latency_measure(cli, cli->is_terminal ? UINT64_MAX : for_ms * 1000) ? EXIT_SUCCESS
+                                                                               : failed(cli);
+}
+
+int cli_latency_history_run(struct cli *cli, uint32_t interval_ms)
+{
+    uint64_t for_ms = interval_ms > 0 ? interval_ms : LATENCY_HISTORY_MS;
+    while (latency_measure(cli, for_ms * 1000)) {
+        /* until Ctrl-C */
+    }
+    return failed(cli);
+}
+
+int cli_stat_run(struct cli *cli, uint32_t interval_ms)
+{
+    int every_ms = interval_ms > 0 ? (int)interval_ms : STAT_PAUSE_MS;
     double before = -1;
     for (uint32_t line = 0;; line++) {
         struct slice dbsize = slice_from("DBSIZE");
@@ -119,10 +139,11 @@ int cli_stat_run(struct cli *cli)
         }
         printf("%12lld %10.1f %8.0f %12.0f %9.1f%%\n", (long long)keys,
                info_number(cli, "used_memory") / (1 << 20), info_number(cli, "connected_clients"),
-               before < 0 ? 0 : commands - before, lookups > 0 ? 100 * hits / lookups : 0);
+               before < 0 ? 0 : (commands - before) * 1000 / every_ms,
+               lookups > 0 ? 100 * hits / lookups : 0);
         (void)fflush(stdout);
         before = commands;
-        (void)pause_ms(cli, STAT_PAUSE_MS);
+        (void)pause_ms(cli, every_ms);
     }
 }
 

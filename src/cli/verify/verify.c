@@ -3,6 +3,7 @@
  */
 #include "cli/verify/verify.h"
 
+#include "base/duration.h"
 #include "base/mem.h"
 #include "base/text.h"
 
@@ -24,7 +25,7 @@ static const char usage[] =
     "acknowledged writes lost, was one carried out twice, is every read explained?\n"
     "It works in keys of its own, which it deletes.  Exit status: 0 when all promises were "
     "kept.\n\n"
-    "  --duration seconds    [30]\n"
+    "  --duration time       seconds, or with a unit: 90s, 5m [30]\n"
     "  --clients number      [12]\n"
     "  --keys number         in use at a time [12]\n"
     "  --rate number         operations a second, of all clients together [1000]\n"
@@ -66,7 +67,8 @@ static bool levels_read(const char *text, bool *levels)
 static bool option_read(struct verify_options *options, const char *name, const char *value)
 {
     if (strcmp(name, "--duration") == 0) {
-        return number_read(value, 1, VERIFY_SECONDS_MAX, &options->seconds);
+        return duration_parse(slice_from(value), DURATION_S, DURATION_S, &options->seconds) &&
+               options->seconds >= 1 && options->seconds <= VERIFY_SECONDS_MAX;
     }
     if (strcmp(name, "--clients") == 0) {
         return number_read(value, 1, VERIFY_CLIENTS_MAX, &options->clients);

@@ -5,6 +5,7 @@
  * with `chaos yes`.  Every fault ends by itself: one that nobody remembers would be an accident.
  */
 #include "base/assert.h"
+#include "base/duration.h"
 #include "base/text.h"
 #include "chaos/faults.h"
 #include "command/admin/admin.h"
@@ -55,30 +56,6 @@ static bool fault_begin(struct command_ctx *ctx)
     return true;
 }
 
-/* "30s", "500ms", "5m", "1h", "30". */
-static bool duration_read(struct slice text, uint64_t *out_ns)
-{
-    static const struct {
-        const char *unit;
-        uint64_t ns;
-    } units[] = { { "ms", 1000000 },
-                  { "s", 1000000000 },
-                  { "m", 60000000000 },
-                  { "h", 3600000000000 },
-                  { "", 1000000000 } };
-    for (uint32_t i = 0; i < ARRAY_COUNT(units); i++) {
-        uint64_t count = 0;
-        size_t size = strlen(units[i].unit);
-        if (text.size > size &&
-            slice_equal_nocase(slice_make(text.data + text.size - size, size), units[i].unit) &&
-            text_to_u64(slice_make(text.data, text.size - size), &count)) {
-            *out_ns = count * units[i].ns;
-            return count > 0 && count <= FOR_MAX_S * NS_PER_S / units[i].ns;
-        }
-    }
-    return false;
-}
-
 /* Takes FOR off the end.  False: an error was written. */
 static bool duration_take(struct command_ctx *ctx, uint64_t *out_ns)
 {
@@ -86,10 +63,13 @@ static bool duration_take(struct command_ctx *ctx, uint64_t *out_ns)
     if (ctx->argc < 3 + ENDING_WORDS || !admin_word(ctx, ctx->argc - 2, "for")) {
         return true;
     }
-    if (!duration_read(ctx->argv[ctx->argc - 1], out_ns)) {
+    uint64_t ms = 0;
+    if (!duration_parse(ctx->argv[ctx->argc - 1], DURATION_S, DURATION_MS, &ms) || ms == 0 ||
+        ms > FOR_MAX_S * UINT64_C(1000)) {
         reply_error(ctx->reply, "ERR FOR takes a duration up to 24h: 30s, 500ms, 5m, 1h");
         return false;
     }
+    *out_ns = ms * (NS_PER_S / 1000);
     ctx->argc -= ENDING_WORDS;
     return true;
 }
@@ -109,6 +89,16 @@ static void fault_add(struct command_ctx *ctx, const struct fault *fault, uint32
 }
 
 /* An integer in this range; false: an error was written. */
+static bool is_in_range(struct command_ctx *ctx, int64_t number, int64_t min, int64_t max)
+{
+    if (number < min || number > max) {
+        reply_errorf(ctx->reply, "ERR value is out of range, must be between %lld and %lld",
+                     (long long)min, (long long)max);
+        return false;
+    }
+    return true;
+}
+
 static bool number_read(struct command_ctx *ctx, uint32_t at, int64_t min, int64_t max,
                         int64_t *out)
 {
@@ -116,15 +106,21 @@ static bool number_read(struct command_ctx *ctx, uint32_t at, int64_t min, int64
         reply_syntax_error(ctx->reply);
         return false;
     }
-    if (!admin_integer(ctx, at, out)) {
-        return false;
+    return admin_integer(ctx, at, out) && is_in_range(ctx, *out, min, max);
+}
+
+/* Milliseconds, or a duration with its unit; either may have a minus sign. */
+static bool ms_read(struct command_ctx *ctx, uint32_t at, int64_t min, int64_t max, int64_t *out)
+{
+    struct slice text = at < ctx->argc ? ctx->argv[at] : slice_from("");
+    size_t sign = text.size > 0 && text.data[0] == '-';
+    uint64_t ms = 0;
+    if (text.size == 0 || !duration_parse(slice_make(text.data + sign, text.size - sign),
+                                          DURATION_MS, DURATION_MS, &ms)) {
+        return number_read(ctx, at, min, max, out);
     }
-    if (*out < min || *out > max) {
-        reply_errorf(ctx->reply, "ERR value is out of range, must be between %lld and %lld",
-                     (long long)min, (long long)max);
-        return false;
-    }
-    return true;
+    *out = sign > 0 ? -(int64_t)ms : (int64_t)ms;
+    return is_in_range(ctx, *out, min, max);
 }
 
 /* ── the plan as a whole ─────────────────────────────────────────────────────────────────────── */
@@ -248,8 +244,8 @@ void fault_delay_command(struct command_ctx *ctx)
     int64_t jitter_ms = 0;
     uint64_t duration_ns = 0;
     if (!fault_begin(ctx) || !duration_take(ctx, &duration_ns) ||
-        !number_read(ctx, 2, 0, DELAY_MS_MAX, &delay_ms) ||
-        (ctx->argc > 3 && !number_read(ctx, 3, 0, DELAY_MS_MAX, &jitter_ms))) {
+        !ms_read(ctx, 2, 0, DELAY_MS_MAX, &delay_ms) ||
+        (ctx->argc > 3 && !ms_read(ctx, 3, 0, DELAY_MS_MAX, &jitter_ms))) {
         return;
     }
     struct fault fault = { .kind = FAULT_DELAY,
@@ -323,7 +319,7 @@ void fault_disk_command(struct command_ctx *ctx)
         return;
     }
     if (admin_word(ctx, 2, "delay")) {
-        if (number_read(ctx, 3, 0, DELAY_MS_MAX, &delay_ms)) {
+        if (ms_read(ctx, 3, 0, DELAY_MS_MAX, &delay_ms)) {
             struct fault fault = { .kind = FAULT_DISK_DELAY, .delay_ms = (uint32_t)delay_ms };
             fault_add(ctx, &fault, 4, duration_ns);
         }
@@ -341,7 +337,7 @@ void fault_clock_command(struct command_ctx *ctx)
     const int64_t most_ms = (int64_t)CLOCK_MS_MAX * 1000;
     uint64_t duration_ns = 0;
     if (fault_begin(ctx) && duration_take(ctx, &duration_ns) &&
-        number_read(ctx, 2, -most_ms, most_ms, &fault.clock_ms)) {
+        ms_read(ctx, 2, -most_ms, most_ms, &fault.clock_ms)) {
         fault_add(ctx, &fault, 3, duration_ns);
     }
 }

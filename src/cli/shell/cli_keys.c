@@ -1,0 +1,269 @@
+/*
+ * cli_keys.c — walks over all keys: --scan lists them, --bigkeys and its like rank them.
+ *
+ * A page of SCAN is measured with pipelined commands, so a walk costs three round trips a page.  A
+ * key that is deleted or changes its type meanwhile is left out.
+ */
+#include "base/mem.h"
+#include "base/text.h"
+#include "cli/cli.h"
+#include "cli/cli_nodes.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static const struct type {
+    const char *name, *length_command, *unit;
+} types[] = {
+    { "string", "STRLEN", "bytes" }, { "list", "LLEN", "items" },  { "set", "SCARD", "members" },
+    { "zset", "ZCARD", "members" },  { "hash", "HLEN", "fields" }, { "stream", "XLEN", "entries" },
+};
+enum { TYPES = ARRAY_COUNT(types), HOT_KEYS_SHOWN = 16 };
+
+struct ranked {
+    struct buffer key;
+    uint64_t score;
+};
+
+struct walk {
+    struct cli *cli;
+    const struct cli_keys_options *options;
+    struct buffer cursor;
+    struct buffer names; /* of the page's keys, one after the other */
+    struct page_key {
+        struct slice name;
+        uint32_t type; /* TYPES: it is gone, or of a type that is not known here */
+    } * keys;          /* owned */
+    uint32_t count;
+    uint64_t seen;
+    struct {
+        uint64_t keys, total;
+        struct ranked largest;
+    } of_type[TYPES];
+    struct ranked hot[HOT_KEYS_SHOWN]; /* the hottest first */
+};
+
+/* Takes the next reply of a pipeline.  False: the connection is gone. */
+static bool answer(struct walk *walk)
+{
+    if (cli_conn_answer(&walk->cli->conn) < 0) {
+        (void)fprintf(stderr, "minidb-cli: %s\n", walk->cli->conn.error);
+        return false;
+    }
+    return true;
+}
+
+/* True, and says so, when the last reply is an error that ends the walk. */
+static bool is_refused(const struct walk *walk)
+{
+    struct slice text = cli_text(&walk->cli->conn.link.parser.reply, 0);
+    if (!cli_reply_is_error(walk->cli) || text_glob(slice_from("WRONGTYPE *"), text, false)) {
+        return false;
+    }
+    (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)text.size, text.data);
+    return true;
+}
+
+static bool page_fetch(struct walk *walk)
+{
+    char count[TEXT_I64_BYTES_MAX];
+    const struct slice scan[] = {
+        slice_from("SCAN"),  buffer_slice(&walk->cursor),
+        slice_from("COUNT"), slice_make(count, text_from_u64(walk->options->count, count)),
+        slice_from("MATCH"), slice_from(walk->options->pattern),
+    };
+    cli_request(&walk->cli->conn.output, scan, ARRAY_COUNT(scan));
+    if (!answer(walk) || is_refused(walk)) {
+        return false;
+    }
+    const struct cli_reply *reply = &walk->cli->conn.link.parser.reply;
+    if (reply->nodes[0].count != 2 || reply->nodes[1].kind != CLI_BULK ||
+        reply->nodes[2].kind != CLI_ARRAY) {
+        (void)fputs("minidb-cli: the server's reply to SCAN is not a cursor and keys\n", stderr);
+        return false;
+    }
+    walk->cursor.size = 0;
+    buffer_append_slice(&walk->cursor, cli_text(reply, 1));
+    walk->names.size = 0;
+    buffer_append_slice(&walk->names, buffer_slice(&reply->text));
+    buffer_append_byte(&walk->names, '\0'); /* so that an empty key points somewhere */
+    walk->count = reply->nodes[2].count;
+    walk->keys = mem_realloc(walk->keys, (walk->count + 1) * sizeof(*walk->keys));
+    for (uint32_t i = 0, at = 3; i < walk->count; i++, at = reply->nodes[at].end) {
+        size_t size = reply->nodes[at].size;
+        const char *name = walk->names.data + (size > 0 ? reply->nodes[at].text : 0);
+        walk->keys[i] = (struct page_key){ .name = slice_make(name, size), .type = 0 };
+    }
+    walk->seen += walk->count;
+    return true;
+}
+
+static bool page_list(struct walk *walk)
+{
+    struct buffer out = { 0 };
+    for (uint32_t i = 0; i < walk->count; i++) {
+        cli_print_text(&out, walk->cli->style, walk->keys[i].name);
+    }
+    cli_write(walk->cli, buffer_slice(&out));
+    buffer_free(&out);
+    return ferror(stdout) == 0;
+}
+
+static bool page_types(struct walk *walk)
+{
+    for (uint32_t i = 0; i < walk->count; i++) {
+        const struct slice ask[] = { slice_from("TYPE"), walk->keys[i].name };
+        cli_request(&walk->cli->conn.output, ask, 2);
+    }
+    for (uint32_t i = 0; i < walk->count; i++) {
+        if (!answer(walk) || is_refused(walk)) {
+            return false;
+        }
+        struct slice name = cli_text(&walk->cli->conn.link.parser.reply, 0);
+        uint32_t type = 0;
+        while (type < TYPES && !slice_equal_nocase(name, types[type].name)) {
+            type++;
+        }
+        walk->keys[i].type = type;
+    }
+    return true;
+}
+
+static void ranked_set(struct ranked *ranked, struct slice key, uint64_t score)
+{
+    ranked->key.size = 0;
+    buffer_append_slice(&ranked->key, key);
+    ranked->score = score;
+}
+
+static void hot_note(struct ranked hot[HOT_KEYS_SHOWN], struct slice key, uint64_t score)
+{
+    uint32_t at = HOT_KEYS_SHOWN - 1;
+    if (score <= hot[at].score) {
+        return;
+    }
+    struct ranked entry = hot[at];
+    ranked_set(&entry, key, score);
+    for (; at > 0 && hot[at - 1].score < score; at--) {
+        hot[at] = hot[at - 1];
+    }
+    hot[at] = entry;
+}
+
+static void key_note(struct walk *walk, const struct page_key *key, uint64_t score)
+{
+    if (walk->options->task == CLI_KEYS_HOT) {
+        hot_note(walk->hot, key->name, score);
+        return;
+    }
+    walk->of_type[key->type].total += score;
+    if (walk->of_type[key->type].keys++ == 0 || score > walk->of_type[key->type].largest.score) {
+        ranked_set(&walk->of_type[key->type].largest, key->name, score);
+    }
+}
+
+static void measure_ask(struct walk *walk, const struct page_key *key)
+{
+    enum cli_keys_task task = walk->options->task;
+    const struct slice length[] = { slice_from(types[key->type].length_command), key->name };
+    const struct slice memory[] = { slice_from("MEMORY"), slice_from("USAGE"), key->name };
+    const struct slice uses[] = { slice_from("OBJECT"), slice_from("FREQ"), key->name };
+    if (task == CLI_KEYS_BIG) {
+        cli_request(&walk->cli->conn.output, length, ARRAY_COUNT(length));
+    } else {
+        cli_request(&walk->cli->conn.output, task == CLI_KEYS_MEMORY ? memory : uses, 3);
+    }
+}
+
+static bool page_measure(struct walk *walk)
+{
+    if (walk->options->task != CLI_KEYS_HOT && !page_types(walk)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < walk->count; i++) {
+        if (walk->keys[i].type < TYPES) {
+            measure_ask(walk, &walk->keys[i]);
+        }
+    }
+    for (uint32_t i = 0; i < walk->count; i++) {
+        if (walk->keys[i].type == TYPES) {
+            continue;
+        }
+        if (!answer(walk) || is_refused(walk)) {
+            return false;
+        }
+        const struct cli_node *node = &walk->cli->conn.link.parser.reply.nodes[0];
+        if (node->kind == CLI_INTEGER && node->integer >= 0) {
+            key_note(walk, &walk->keys[i], (uint64_t)node->integer);
+        }
+    }
+    return true;
+}
+
+static void sizes_print(const struct walk *walk, struct buffer *out)
+{
+    buffer_printf(out, "%-6s  %10s  %14s  %12s  %12s  %-7s  %s\n", "type", "keys", "total",
+                  "average", "largest", "unit", "largest key");
+    for (uint32_t i = 0; i < TYPES; i++) {
+        uint64_t keys = walk->of_type[i].keys;
+        if (keys > 0) {
+            buffer_printf(out, "%-6s  %10" PRIu64 "  %14" PRIu64 "  %12.1f  %12" PRIu64 "  %-7s  ",
+                          types[i].name, keys, walk->of_type[i].total,
+                          (double)walk->of_type[i].total / (double)keys,
+                          walk->of_type[i].largest.score,
+                          walk->options->task == CLI_KEYS_BIG ? types[i].unit : "bytes");
+            cli_print_text(out, CLI_STYLE_TTY, buffer_slice(&walk->of_type[i].largest.key));
+        }
+    }
+}
+
+static void hot_print(const struct ranked hot[HOT_KEYS_SHOWN], const char *unit, struct buffer *out)
+{
+    buffer_printf(out, "%12s  key\n", unit);
+    for (uint32_t i = 0; i < HOT_KEYS_SHOWN && hot[i].score > 0; i++) {
+        buffer_printf(out, "%12" PRIu64 "  ", hot[i].score);
+        cli_print_text(out, CLI_STYLE_TTY, buffer_slice(&hot[i].key));
+    }
+}
+
+static void walk_free(struct walk *walk)
+{
+    for (uint32_t i = 0; i < TYPES; i++) {
+        buffer_free(&walk->of_type[i].largest.key);
+    }
+    for (uint32_t i = 0; i < HOT_KEYS_SHOWN; i++) {
+        buffer_free(&walk->hot[i].key);
+    }
+    buffer_free(&walk->cursor);
+    buffer_free(&walk->names);
+    mem_free(walk->keys);
+}
+
+int cli_keys_run(struct cli *cli, const struct cli_keys_options *options)
+{
+    struct walk walk = { .cli = cli, .options = options };
+    bool is_listing = options->task == CLI_KEYS_LIST;
+    bool is_ok = true;
+    buffer_append_text(&walk.cursor, "0");
+    for (bool goes_on = true; goes_on;) {
+        is_ok = page_fetch(&walk) && (is_listing ? page_list(&walk) : page_measure(&walk));
+        goes_on = is_ok && !slice_equal(buffer_slice(&walk.cursor), slice_from("0"));
+        if (goes_on && options->pause_ms > 0) {
+            cli_sleep_ms(options->pause_ms);
+        }
+    }
+    if (is_ok && !is_listing) {
+        struct buffer out = { 0 };
+        if (options->task == CLI_KEYS_HOT) {
+            hot_print(walk.hot, "counter", &out);
+        } else {
+            sizes_print(&walk, &out);
+        }
+        buffer_printf(&out, "\n%" PRIu64 " keys scanned\n", walk.seen);
+        cli_write(cli, buffer_slice(&out));
+        buffer_free(&out);
+    }
+    walk_free(&walk);
+    return is_ok ? EXIT_SUCCESS : EXIT_FAILURE;
+}
