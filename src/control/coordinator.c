@@ -18,11 +18,13 @@
 #include "io/log.h"
 #include "meta/roster.h"
 #include "network/peer/peers.h"
+#include "partition/memory/evict.h"
 #include "partition/recovery/recovery.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
 #include "request/forward/leader_hints.h"
+#include "request/pipeline.h"
 #include "request/wait_replicas.h"
 
 enum {
@@ -179,7 +181,9 @@ bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event 
         return leader_hints_on_peer_event(cluster->hints, event) ||
                (event->kind == PEER_EVENT_FRAME &&
                 (wait_replicas_on_frame(cluster->acks, event) || removal_on_frame(cluster, event) ||
-                 trouble_on_frame(cluster, event) || verify_on_frame(cluster->verify, event)));
+                 trouble_on_frame(cluster, event) ||
+                 budget_on_frame(&cluster->pipeline->evict->budget, event) ||
+                 verify_on_frame(cluster->verify, event)));
     }
     if (event->body.size == STAY_BYTES && watch != NULL) {
         uint32_t ms = load_u32(event->body.data);

@@ -66,6 +66,8 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->defrag_moved = node->defrag.moved;
     out->is_defragmenting = node->defrag.is_running;
     out->memory_peak = node->memory_peak > out->memory_used ? node->memory_peak : out->memory_used;
+    out->memory_counted =
+        node->evict.budget.overhead + keyspace_stats(&node->shard.keyspace).data_bytes;
     out->memory_limit = node->config->maxmemory;
 }
 
@@ -316,8 +318,9 @@ static void follow_changes(struct node *node, const struct config_changes *chang
         cluster_change_secret(&node->cluster);
     }
     if (changes->changed[CONFIG_ID_maxmemory] && config->maxmemory != 0 &&
-        node->memory_used > config->maxmemory) {
-        log_event(node->log, LOG_WARN, "maxmemory_exceeded", LOG_U64("used", node->memory_used),
+        budget_used(&node->evict.budget) > config->maxmemory) {
+        log_event(node->log, LOG_WARN, "maxmemory_exceeded",
+                  LOG_U64("used", budget_used(&node->evict.budget)),
                   LOG_U64("maxmemory", config->maxmemory),
                   LOG_STR("meaning", config->maxmemory_policy == MAXMEMORY_NOEVICTION
                                          ? "writes that need memory are refused"

@@ -41,7 +41,8 @@ enum {
 static uint32_t handle_events(struct node *node);
 static bool must_linger(struct node *node, uint32_t events);
 static uint64_t next_deadline_ns(const struct node *node);
-static void evict(struct node *node);
+static void evict(struct node *node, uint64_t now_ns);
+static bool may_evict(const struct node *node);
 static void housekeeping(struct node *node, uint64_t now_ns);
 static bool stop_is_complete(struct node *node);
 
@@ -111,7 +112,7 @@ int node_run_once(struct node *node)
     }
     relief_step(&node->relief);
     defrag_step(&node->defrag);
-    evict(node);
+    evict(node, now_ns);
     scrub_step(&node->scrub, now_ns);
     snapshots_step(&node->snapshots);
     verify_step(node->cluster.verify);
@@ -221,6 +222,9 @@ static uint64_t next_deadline_ns(const struct node *node)
     deadline_ns = earlier(deadline_ns, member_deadline_ns(&node->cluster));
     deadline_ns = earlier(deadline_ns, defrag_deadline_ns(&node->defrag));
     deadline_ns = earlier(deadline_ns, scrub_deadline_ns(&node->scrub));
+    if (may_evict(node)) {
+        deadline_ns = earlier(deadline_ns, evict_deadline_ns(&node->evict));
+    }
     uint64_t resume_ms = pipeline_deadline_ms(&node->pipeline);
     if (resume_ms != UINT64_MAX) {
         uint64_t now_ms = node->shard.timer_ms;
@@ -285,48 +289,54 @@ static struct kv_evict eviction_of(enum config_maxmemory_policy policy)
     UNREACHABLE();
 }
 
-/* Lets keys go if this is a cache, and says whether writes still have room. */
-static void evict(struct node *node)
+/* What waits to be freed does not count against maxmemory.  So that it does not pile up, as much of
+ * it is freed as is newly allocated. */
+static void free_in_step(struct node *node)
+{
+    const struct budget *budget = &node->evict.budget;
+    uint64_t bytes = budget->held.memory_bytes;
+    if (bytes > node->keys_bytes && budget->overhead + bytes > budget->limit) {
+        relief_free(&node->relief, bytes - node->keys_bytes);
+    }
+    node->keys_bytes = bytes;
+}
+
+static bool configure_eviction(struct node *node)
 {
     const struct config *config = node->config;
-    bool is_cache = config->maxmemory_policy != MAXMEMORY_NOEVICTION;
-    node->evict.is_on = is_cache; /* without a limit, too: other members may have one */
-    node->evict.limit = config->maxmemory;
-    node->evict.how = eviction_of(config->maxmemory_policy);
-    bool is_member = node->shard.consensus != NULL; /* others write to it, also while it pauses */
-    if (is_cache && (is_member || pipeline_lets_log(&node->pipeline)) &&
-        !relief_is_freeing(&node->relief)) {
-        evict_step(&node->evict);
+    return evict_configure(&node->evict, config->maxmemory,
+                           config->maxmemory_policy != MAXMEMORY_NOEVICTION,
+                           eviction_of(config->maxmemory_policy));
+}
+
+/* Others write to a member also while it pauses its clients. */
+static bool may_evict(const struct node *node)
+{
+    return node->evict.is_on &&
+           (node->shard.consensus != NULL || pipeline_lets_log(&node->pipeline));
+}
+
+/* Lets keys go if this is a cache.  It is one without a limit, too: other members may have one. */
+static void evict(struct node *node, uint64_t now_ns)
+{
+    if (UNLIKELY(configure_eviction(node))) {
+        node_sample_memory(node); /* the other leaders begin when this one does */
     }
-    node->pipeline.is_over_memory =
-        config->maxmemory != 0 &&
-        (is_cache ? evict_is_full(&node->evict) : node->memory_used > config->maxmemory);
+    if (may_evict(node)) {
+        evict_step(&node->evict, now_ns);
+    }
+    if (node->evict.budget.limit != 0) {
+        budget_update(&node->evict.budget);
+        free_in_step(node);
+    }
 }
 
 /* A cache is full only when nothing gives way: a little above its limit it goes on. */
-static uint8_t memory_percent(const struct node *node)
+static uint8_t memory_percent(struct node *node)
 {
-    uint64_t used = node->evict.is_on ? node->evict.allocated : node->memory_used;
-    uint8_t percent = leader_hints_percent(used, node->config->maxmemory);
-    bool is_full = !node->evict.is_on || evict_is_full(&node->evict);
-    return percent > MEMORY_AT_LIMIT && !is_full ? MEMORY_AT_LIMIT : percent;
-}
-
-/* Keys go from all partitions of a node that is at its limit, whoever leads them. */
-static void press_partitions(struct node *node)
-{
-    const struct consensus *consensus = node->cluster.consensus;
-    if (consensus == NULL || !node->evict.is_on) {
-        return;
-    }
-    for (uint32_t p = 0; p < node->shard.keyspace.count; p++) {
-        uint64_t index = 0;
-        const struct replica *replica = consensus_replica(consensus, p);
-        const struct raft_config *members = raft_config(replica->raft, &index);
-        node->evict.pressed_by[p] =
-            replica_is_leader(replica) ? leader_hints_at_limit(node->cluster.hints, members) : 0;
-    }
-    evict_press(&node->evict);
+    const struct budget *budget = &node->evict.budget;
+    uint8_t percent = leader_hints_percent(budget_used(budget), budget->limit);
+    return percent > MEMORY_AT_LIMIT && !evict_is_full(&node->evict) ? MEMORY_AT_LIMIT : percent;
 }
 
 void node_sample_memory(struct node *node)
@@ -336,7 +346,8 @@ void node_sample_memory(struct node *node)
     if (node->memory_used > node->memory_peak) {
         node->memory_peak = node->memory_used;
     }
-    evict_sample(&node->evict, node->memory_used);
+    (void)configure_eviction(node);
+    budget_sample(&node->evict.budget, node->memory_used);
     node->defrag.is_allowed = node->config->activedefrag;
     defrag_look(&node->defrag, node->memory_used, mem_active_bytes());
     node->memory_percent = memory_percent(node);
@@ -443,7 +454,6 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     }
     sample_rates(node, now_ns);
     node_sample_memory(node);
-    press_partitions(node);
     note_disk_full(node);
     note_faults(node);
     tend_files(node);

@@ -79,6 +79,7 @@ struct node {
     uint64_t next_tick_ns;
     uint64_t started_ms;
     uint64_t memory_used, memory_peak;
+    uint64_t keys_bytes;       /* what the partitions had allocated in the last iteration */
     uint8_t memory_percent;    /* of maxmemory (leader_hints_percent) */
     uint32_t lingered;         /* iterations that the log's write has waited for more */
     uint64_t segment_recorded; /* newest AOF segment that the meta file names */

@@ -297,6 +297,7 @@ void node_open_pipeline(struct node *node)
             .server = node->server,
             .snapshots = &node->snapshots,
             .relief = &node->relief,
+            .evict = &node->evict,
             .scrub = &node->scrub,
             .config = node->config,
             .members = &node->cluster.members,
@@ -470,7 +471,7 @@ int node_start(struct node *node, struct config *config, struct io *io, struct l
     };
     node->relief.shard = &node->shard;
     defrag_init(&node->defrag, &node->shard, &node->relief);
-    node->evict.shard = &node->shard;
+    node->evict.budget.shard = &node->shard;
     node->started_ms = io_wall_ms(io);
     node->cluster.start = io_random(io) | 1;
     node->cluster.started_ns = io_clock_ns(io);

@@ -12,6 +12,7 @@
 #include "config/config.h"
 #include "io/io.h"
 #include "meta/members.h"
+#include "partition/memory/evict.h"
 #include "partition/settled.h"
 
 /* What an argument may take in the log beyond its bytes.  The records' own headers, at most one a
@@ -534,7 +535,7 @@ const char *pipeline_refusal(const struct pipeline *pipeline, const struct stage
         return "MISCONF the disk is full: writes are refused until there is space again "
                "(nothing was written)";
     }
-    if (UNLIKELY(pipeline->is_over_memory) && pipeline_needs_memory(staged)) {
+    if (UNLIKELY(evict_is_full(pipeline->evict)) && pipeline_needs_memory(staged)) {
         return "OOM command not allowed when used memory > 'maxmemory'.";
     }
     return NULL;
@@ -712,6 +713,10 @@ static bool follows_own_writes(const struct pipeline *pipeline, const struct sta
     if (multi_must_wait(staged) || conn_is_selecting(staged->conn) ||
         flush_holds(pipeline, staged->conn)) {
         return true;
+    }
+    if (staged->command != NULL && (staged->command->flags & COMMAND_DENYOOM) != 0 &&
+        UNLIKELY(evict_is_full(pipeline->evict))) {
+        return true; /* they may make room for it */
     }
     uint32_t others = COMMAND_READ | COMMAND_WRITE | COMMAND_KEYSPACE | COMMAND_CONNECTION;
     if (staged->command == NULL || (staged->command->flags & others) != 0) {

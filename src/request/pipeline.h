@@ -20,6 +20,7 @@
 struct asks;
 struct wait_replicas;
 struct config;
+struct evict;
 struct forward;
 struct host;
 struct leader_hints;
@@ -54,6 +55,7 @@ struct pipeline {
     struct server *server;
     struct snapshots *snapshots;
     struct relief *relief;
+    struct evict *evict;
     struct scrub *scrub;
     const struct config *config;
     const struct members *members;
@@ -66,7 +68,6 @@ struct pipeline {
     struct verify *verify;
     struct large_writes large;
     bool is_loading;              /* the data is not there yet: only what needs none runs */
-    bool is_over_memory;          /* writes that need more are refused */
     uint32_t holds;               /* enum pipeline_hold */
     struct late_request *barrier; /* owned: the conditional write that waits for the log to drain */
     struct request_origin barrier_origin;

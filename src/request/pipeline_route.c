@@ -28,6 +28,7 @@
 #include "command/command_table.h"
 #include "config/config.h"
 #include "meta/members.h"
+#include "partition/memory/evict.h"
 #include "partition/snapshot/snapshots.h"
 #include "request/forward/leader_hints.h"
 #include "request/read/quorum.h"
@@ -248,6 +249,11 @@ static bool refuse_over_memory(struct pipeline *pipeline, const struct replica *
     const struct member *member = full != 0 ? members_find(pipeline->members, full) : NULL;
     if (LIKELY(member == NULL) || !pipeline_needs_memory(staged)) {
         return false;
+    }
+    bool is_self = full == pipeline->shard->consensus->options.node;
+    if (is_self ? !evict_is_full(pipeline->evict)
+                : budget_has_room(&pipeline->evict->budget, full)) {
+        return false; /* enough was deleted since it said so */
     }
     pipeline->writes_refused++;
     pipeline_note_rejected(pipeline, staged);

@@ -6,6 +6,7 @@ same policy.
 """
 import bisect
 import collections
+import contextlib
 import itertools
 import random
 import re
@@ -31,8 +32,27 @@ def skewed_reads(seed):
     return [names[bisect.bisect_left(sums, draw.random() * sums[-1])] for _ in range(READS)]
 
 
+def figure(client, name):
+    return int(re.search(name.encode() + rb"[:=](\d+)", client.call("INFO"))[1])
+
+
+def fill(client, prefix, count, *options):
+    """Values of 1000 bytes.  What a cache refuses while it catches up is sent again."""
+    for start in range(0, count, 500):
+        writes = [("SET", f"{prefix}{i}", VALUE * 5, *options) for i in range(start, start + 500)]
+        harness.await_true("room", lambda w=writes: set(client.pipeline(w)) == {b"OK"})
+
+
+def await_limit(clients):
+    for client in clients:
+        harness.await_true("keys go", lambda c=client: (
+            figure(c, "maxmemory_used") <= figure(c, "maxmemory")))
+
+
 def limit_to(client, room):
-    empty = int(re.search(rb"used_memory:(\d+)", client.call("INFO", "memory"))[1])
+    """Beyond what is used now; redis-server has one figure for that."""
+    info = client.call("INFO", "memory")
+    empty = figure(client, "maxmemory_used" if b"maxmemory_used" in info else "used_memory")
     assert client.call("CONFIG", "SET", "maxmemory", empty + room) == b"OK"
 
 
@@ -114,19 +134,125 @@ class Cache(harness.TestCase):
             harness.await_true("all nodes hold the same", lambda: len(
                 {node.command("DEBUG", "DIGEST") for node in nodes.nodes}) == 1)
 
-    def test_it_is_not_emptied_for_a_member_that_stands_still(self):
+    def test_a_member_that_stands_still_is_made_room_for_once(self):
         with cluster.Calm(3, "--partitions", "32") as nodes, wire.Client(nodes[0].port) as client:
-            for start in range(0, 20_000, 1000):
-                client.pipeline([("SET", f"k{i}", VALUE) for i in range(start, start + 1000)])
-            self.assertEqual(nodes[2].command("CONFIG", "SET", "maxmemory", 1), "OK")
+            fill(client, "k", 20_000)
+            with wire.Client(nodes[2].port) as small:
+                harness.await_true("n3 has them", lambda: b"keys=20000," in small.call("INFO"))
+                limit_to(small, -(2 << 20))
             harness.await_true("n3 is full",
                                lambda: b"full_nodes:n3" in client.call("INFO", "memory"))
             nodes[2].signal(signal.SIGSTOP)
-            self.assertEqual(client.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), b"OK")
+            for node in nodes.nodes[:2]:
+                self.assertEqual(node.command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"),
+                                 "OK")
             harness.await_true("n3 is given up",
                                lambda: b"full_nodes:n3" not in client.call("INFO", "memory"))
-            evicted = int(re.search(rb"evicted_keys:(\d+)", client.call("INFO", "stats"))[1])
-            self.assertLess(evicted, 1000)
+            self.assertLess(figure(client, "evicted_keys"), 2500)
+
+    def test_large_values_go_one_by_one(self):
+        with harness.Server("--maxmemory-policy", "allkeys-random") as server, \
+                wire.Client(server.port) as client:
+            for i in range(60):
+                client.call("SET", f"{{one}}{i}", b"v" * 400_000)
+            limit_to(client, -(2 << 20))
+            await_limit([client])
+            self.assertIn(client.call("DBSIZE"), range(45, 60))
+
+    def test_copies_count_as_after_a_restart(self):
+        with harness.Server("--maxmemory", "50mb") as server:
+            with wire.Client(server.port) as client:
+                for start in range(0, 10_000, 1000):
+                    client.pipeline([("HSET", "{h}", i, VALUE * 5)
+                                     for i in range(start, start + 1000)])
+                answers = [client.call("COPY", "{h}", f"{{h}}{i}") for i in range(20)]
+                self.assertIn(answers.count(1), range(2, 5), answers)
+                self.assertTrue(str(answers[-1]).startswith("-OOM"))
+                self.assertEqual(client.call("DEL", "{h}0"), 1)
+                self.assertEqual(client.call("SET", "a", 1), b"OK")
+                self.assertEqual(client.call("SAVE"), b"OK")
+            server.stop()
+            server.start()
+            harness.await_true("it fits again", lambda: server.command("SET", "a", "2") == b"OK")
+
+    def test_more_nodes_than_replicas_keep_what_fits(self):
+        with cluster.Calm(4, "--partitions", "32") as nodes:
+            keep_half(self, nodes.nodes)
+
+
+@contextlib.contextmanager
+def emptied(servers, policy):
+    """A client of each server; they have no keys and no limit."""
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(wire.Client(server.port)) for server in servers]
+        for client in clients:
+            client.call("CONFIG", "SET", "maxmemory", 0, "maxmemory-policy", policy)
+        clients[0].call("FLUSHALL")
+        for client in clients:
+            harness.await_true("it is empty", lambda c=client: (
+                figure(c, "used_memory_dataset") < 2 << 20))
+        yield clients
+
+
+def keep_half(test, servers):
+    with emptied(servers, "allkeys-lru") as clients:
+        fill(clients[0], "k", 40_000)
+        harness.await_true("all have them", lambda: (
+            sum(figure(client, "db0:keys") for client in clients) == min(len(servers), 3) * 40_000))
+        for client in clients:
+            limit_to(client, -figure(client, "used_memory_dataset") // 2)
+        await_limit(clients)
+        kept = clients[0].call("DBSIZE")
+        print(f"{len(servers)} nodes keep {kept} of 40000", flush=True)
+        test.assertIn(kept, range(16_000, 28_000))
+
+
+@unittest.skipUnless(HAS_ALLOCATOR, "the sanitizers' allocators do not count")
+class AloneAndInACluster(harness.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.kinds = ([cls.enterClassContext(harness.Server())],
+                     cls.enterClassContext(cluster.Calm(3, "--partitions", "32")).nodes)
+
+    def test_what_fits_is_kept(self):
+        for servers in self.kinds:
+            with self.subTest(len(servers)):
+                keep_half(self, servers)
+
+    def test_the_policy_chooses_among_all_keys(self):
+        """Those that expire last are in two partitions."""
+        for servers in self.kinds:
+            with self.subTest(len(servers)), emptied(servers, "volatile-ttl") as clients:
+                for client in clients:
+                    limit_to(client, 20 << 20)
+                fill(clients[0], "{t}", 2000, "EX", 100_000)
+                fill(clients[0], "{u}", 2000, "EX", 2000)
+                fill(clients[0], "k", 40_000, "EX", 1000)
+                await_limit(clients)
+                for tag in ("{t}", "{u}"):
+                    self.assertEqual(
+                        clients[0].call("EXISTS", *[f"{tag}{i}" for i in range(2000)]), 2000)
+
+    def test_what_is_deleted_makes_room_at_once(self):
+        write = ("SET", "{big}a", 1)
+        for servers, deletion, is_pipelined in itertools.product(
+                self.kinds, (("FLUSHALL",), ("UNLINK", "big")), (False, True)):
+            with self.subTest((len(servers), deletion, is_pipelined)), \
+                    emptied(servers, "noeviction") as clients:
+                for _ in range(20):
+                    clients[0].call("RPUSH", "big", *[VALUE * 5] * 1000)
+                for client in clients:
+                    harness.await_true("it is there", lambda c=client: (
+                        figure(c, "used_memory_dataset") > 20_000_000))
+                    limit_to(client, -(10 << 20))
+                harness.await_true("it is full", lambda c=clients[0]: (
+                    str(c.call(*write)).startswith("-OOM")))
+                if is_pipelined:
+                    answer = clients[0].pipeline([deletion, write])[1]
+                else:
+                    clients[0].call(*deletion)
+                    answer = clients[0].call(*write)
+                self.assertEqual(answer, b"OK")
 
 
 if __name__ == "__main__":

@@ -78,6 +78,7 @@ struct host_facts {
     uint64_t commands_processed, ops_per_second, bytes_in_per_second, bytes_out_per_second;
     uint64_t hits, misses, evicted, expired_per_second_x100;
     uint64_t memory_used, memory_resident, memory_peak, memory_limit, system_memory;
+    uint64_t memory_counted;              /* against memory_limit */
     uint64_t memory_active, defrag_moved; /* bytes of pages in use; entries moved together */
     bool is_defragmenting;
     const char *maxmemory_policy;

@@ -257,6 +257,7 @@ static void info_memory(struct info *info)
     line_number(info, "used_memory_lua", 0);
     line_number(info, "number_of_cached_scripts", 0);
     line_bytes(info, "maxmemory", facts->memory_limit);
+    line_number(info, "maxmemory_used", facts->memory_counted);
     line_text(info, "maxmemory_policy", facts->maxmemory_policy);
     info_full_nodes(info);
     line_ratio(info, "mem_fragmentation_ratio", facts->memory_resident, facts->memory_used);

@@ -1,5 +1,5 @@
 /*
- * evict.c — see evict.h.
+ * evict.c — see evict.h.  Order: the hand, volatile-ttl, rounds, being full.
  */
 #include "partition/memory/evict.h"
 
@@ -8,13 +8,66 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 
+#include <stdlib.h>
+
 enum {
-    LOOKS_MAX = 64,       /* calls of kv_evict_next an iteration */
-    PRESSED_SHARE = 1024, /* of the pressed partitions' memory between two samples, at least ... */
-    PRESSURE_MAX = 7,     /* ... and an eighth at most */
-    ALLOWANCE_SHARE = 8,  /* of the limit: so much more while deletions are under way */
+    LOOKS_MAX = 64,      /* calls of kv_evict_next an iteration */
+    ROUND_TURNS = 5,     /* the most used key goes in the fourth */
+    PAUSE_NS = 10000000, /* between rounds that other leaders have a part in */
+    HASTE_MAX = 6,       /* such a round takes at most all data; without haste a 64th of it */
+    SAMPLES_MAX = 1024,  /* keys that volatile-ttl finds its cutoff by ... */
+    CUTOFF_LOOKS = 1024, /* ... anew after so many looks, or a quarter of a turn */
+    SOONEST_SHARE = 16,  /* of the keys, at least, lie before the cutoff */
+    ALLOWANCE_SHARE = 8, /* of the limit: so much more while deletions are under way */
     ALLOWANCE_MIN = 24 << 20,
+    POSITION_SHIFT = 64 - KV_POSITION_BITS,
 };
+
+static const uint64_t TURN = UINT64_C(1) << KV_POSITION_BITS;
+
+bool evict_configure(struct evict *evict, uint64_t limit, bool is_on, struct kv_evict how)
+{
+    if (LIKELY(limit == evict->budget.limit && is_on == evict->is_on &&
+               how.order == evict->how.order && how.only_volatile == evict->how.only_volatile)) {
+        return false;
+    }
+    evict->budget.limit = limit;
+    evict->is_on = is_on;
+    evict->how = how;
+    evict->inherited_bytes = UINT64_MAX;
+    evict->owed_bytes = 0;
+    evict->wants_round = false;
+    evict->cutoff_looks = 0;
+    return true;
+}
+
+/* ── the hand ────────────────────────────────────────────────────────────────────────────────── */
+
+/* Places wrap around. */
+static bool is_before(uint64_t place, uint64_t other)
+{
+    return (int64_t)(place - other) < 0;
+}
+
+/* A partition that took no part in the last rounds goes on where the others are. */
+static uint64_t place_of(const struct evict *evict, uint32_t partition)
+{
+    uint64_t place = evict->partitions[partition].place;
+    return place - evict->hand <= TURN ? place : evict->hand;
+}
+
+/* The partition of the round in which the hand has come least far. */
+static uint32_t hindmost(const struct evict *evict)
+{
+    uint32_t found = UINT32_MAX;
+    for (uint32_t i = 0; i < evict->budget.shard->keyspace.count; i++) {
+        if (evict->partitions[i].is_in_round &&
+            (found == UINT32_MAX || is_before(place_of(evict, i), place_of(evict, found)))) {
+            found = i;
+        }
+    }
+    return found;
+}
 
 static uint64_t last_index(const struct shard *shard, uint32_t partition)
 {
@@ -22,136 +75,270 @@ static uint64_t last_index(const struct shard *shard, uint32_t partition)
                                     : shard->groups[partition].last_index;
 }
 
-static bool is_under_way(const struct shard *shard, struct evict_place place)
+static void let_go(struct evict *evict, uint32_t partition, const struct kv_entry **entries,
+                   uint32_t count)
 {
-    return shard->groups[place.partition].applied < place.index &&
-           place.index <= last_index(shard, place.partition) &&
-           shard_may_remove(shard, place.partition);
-}
-
-void evict_sample(struct evict *evict, uint64_t allocated)
-{
-    const struct consensus *consensus = evict->shard->consensus;
-    uint64_t for_others = consensus != NULL ? consensus->window_bytes : 0;
-    evict->allocated = allocated > for_others ? allocated - for_others : 0;
-    evict->keys_bytes = keyspace_stats(&evict->shard->keyspace).memory_bytes;
-    if (!is_under_way(evict->shard, evict->first)) { /* else a slow disk would multiply them */
-        evict->logged_bytes = 0;
-    }
-}
-
-/* Memory in use by now, as far as keys have changed it since the last sample. */
-static uint64_t in_use(const struct evict *evict)
-{
-    uint64_t keys_bytes = keyspace_stats(&evict->shard->keyspace).memory_bytes;
-    uint64_t sum = evict->allocated + keys_bytes;
-    uint64_t less = evict->keys_bytes + evict->logged_bytes;
-    return sum > less ? sum - less : 0;
-}
-
-/* Logs that these keys go; what has been freed by then is counted at once. */
-static uint64_t let_go(struct evict *evict, uint32_t partition, const struct kv_entry **entries,
-                       uint32_t count)
-{
+    struct shard *shard = evict->budget.shard;
     struct buffer body = { 0 };
-    uint64_t bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
         if (evict->how.only_volatile) { /* a write that is under way may take its expiry away */
             effect_append_delete_volatile(&body, kv_entry_key(entries[i]));
         } else {
             effect_append_delete(&body, kv_entry_key(entries[i]));
         }
-        bytes += kv_entry_memory_with_trees(entries[i]);
     }
-    if (shard_propose_entry(evict->shard, partition, ENTRY_EFFECT, buffer_slice(&body))) {
+    if (shard_propose_entry(shard, partition, ENTRY_EFFECT, buffer_slice(&body))) {
         evict->evicted += count;
-        evict->newest = (struct evict_place){ partition, last_index(evict->shard, partition) };
-        evict->first = evict->logged_bytes == 0 ? evict->newest : evict->first;
-        evict->logged_bytes += bytes;
+        evict->partitions[partition].last_index = last_index(shard, partition);
     }
     buffer_free(&body);
-    return bytes;
 }
 
-static uint64_t allowance(const struct evict *evict)
+/* ── volatile-ttl ────────────────────────────────────────────────────────────────────────────── */
+
+struct sample {
+    uint64_t expire_ms;
+    double bytes; /* of the keys that it stands for */
+};
+
+static int sample_compare(const void *one, const void *other)
 {
-    uint64_t share = evict->limit / ALLOWANCE_SHARE;
-    return share > ALLOWANCE_MIN ? share : ALLOWANCE_MIN;
+    uint64_t a = ((const struct sample *)one)->expire_ms;
+    uint64_t b = ((const struct sample *)other)->expire_ms;
+    return (a > b) - (a < b);
 }
 
-/* What has to go for this node's own sake. */
-static uint64_t excess(const struct evict *evict)
+/* Keys with an expiry that lie just ahead of the hand, of each partition by its size. */
+static uint32_t samples_take(const struct evict *evict, struct sample *samples)
 {
-    if (evict->limit == 0 || evict->allocated < evict->limit / 8 * 7) {
-        return 0;
-    }
-    uint64_t most = evict->limit + (evict->shard->consensus != NULL ? allowance(evict) / 2 : 0);
-    uint64_t used = in_use(evict);
-    return used > most ? used - most : 0;
-}
-
-void evict_step(struct evict *evict)
-{
-    const struct keyspace *keyspace = &evict->shard->keyspace;
+    const struct keyspace *keyspace = &evict->budget.shard->keyspace;
     const struct kv_entry *entries[KV_EVICT_LOOKS + KV_SCAN_SLACK];
-    uint64_t own_bytes = excess(evict);
-    for (uint32_t i = 0; i < LOOKS_MAX && own_bytes + evict->owed_bytes > 0; i++) {
-        uint32_t count = 0;
-        struct kv *kv = keyspace->partitions[evict->partition];
-        if ((own_bytes > 0 || evict->pressed_by[evict->partition] != 0) &&
-            (!evict->how.only_volatile || kv_stats(kv)->volatile_keys > 0) &&
-            shard_may_remove(evict->shard, evict->partition)) {
-            count = kv_evict_next(kv, &evict->how, &evict->position, entries, ARRAY_COUNT(entries));
-        } else {
-            evict->position = 0;
+    uint64_t step = evict->budget.held.volatile_keys / SAMPLES_MAX + 1;
+    uint64_t passed = evict->cutoff_place / (TURN / SAMPLES_MAX) % step;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        const struct kv_stats *stats = kv_stats(keyspace->partitions[i]);
+        passed += evict->partitions[i].is_in_round ? stats->volatile_keys : 0;
+        uint64_t share = passed / step;
+        passed %= step;
+        if (share == 0) {
+            continue;
         }
-        uint64_t bytes = count > 0 ? let_go(evict, evict->partition, entries, count) : 0;
-        own_bytes -= bytes < own_bytes ? bytes : own_bytes;
-        evict->owed_bytes -= bytes < evict->owed_bytes ? bytes : evict->owed_bytes;
-        if (evict->position == 0) {
-            evict->partition = (evict->partition + 1) % keyspace->count;
+        uint64_t looks = share * stats->keys / stats->volatile_keys;
+        uint64_t position = place_of(evict, i) << POSITION_SHIFT;
+        uint32_t seen = kv_scan(keyspace->partitions[i], &position,
+                                looks < KV_EVICT_LOOKS ? (uint32_t)looks : KV_EVICT_LOOKS, entries,
+                                ARRAY_COUNT(entries));
+        uint32_t first = count;
+        for (uint32_t e = 0; e < seen && count - first < share && count < SAMPLES_MAX; e++) {
+            if (kv_entry_expire_ms(entries[e]) != KV_NO_EXPIRY) {
+                samples[count++] = (struct sample){ kv_entry_expire_ms(entries[e]),
+                                                    (double)kv_entry_data_bytes(entries[e]) };
+            }
+        }
+        for (uint32_t s = first; s < count; s++) {
+            samples[s].bytes *= (double)(share * step) / (count - first);
         }
     }
+    return count;
 }
 
-/* A node that stands still stays at its limit, however much goes for it. */
-static bool is_in_vain(const struct evict *evict)
+/* Where too few keys expire for a sample to have any: some expire no later than on average. */
+static uint64_t mean_expiry_ms(const struct evict *evict)
 {
-    const struct consensus *consensus = evict->shard->consensus;
-    const struct replica *replica = consensus_replica(consensus, evict->awaited.partition);
-    uint64_t node = evict->pressed_by[evict->awaited.partition];
-    struct raft_peer_view view;
-    return node != 0 && evict->awaited.index <= replica->window_last &&
-           raft_peer(replica->raft, node, &view) && view.match < evict->awaited.index;
+    const struct keyspace *keyspace = &evict->budget.shard->keyspace;
+    unsigned __int128 sum = 0;
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        if (evict->partitions[i].is_in_round) {
+            sum += kv_stats(keyspace->partitions[i])->expire_ms_sum;
+            keys += kv_stats(keyspace->partitions[i])->volatile_keys;
+        }
+    }
+    return keys > 0 ? (uint64_t)(sum / keys) : 0;
 }
 
-void evict_press(struct evict *evict)
+/* The time by which half of what the round still needs expires. */
+static uint64_t cutoff_ms(const struct evict *evict)
 {
-    if (is_in_vain(evict)) {
+    struct sample samples[SAMPLES_MAX];
+    uint32_t count = samples_take(evict, samples);
+    if (count == 0) {
+        return mean_expiry_ms(evict);
+    }
+    qsort(samples, count, sizeof(samples[0]), sample_compare);
+    uint32_t at = 0;
+    double bytes = samples[0].bytes;
+    while (at + 1 < count &&
+           (at < count / SOONEST_SHARE || bytes < (double)evict->owed_bytes / 2)) {
+        bytes += samples[++at].bytes;
+    }
+    return samples[at].expire_ms;
+}
+
+static void cutoff_follow(struct evict *evict)
+{
+    if (evict->cutoff_looks == 0 || !is_before(evict->hand, evict->cutoff_place)) {
+        evict->how.latest_ms = cutoff_ms(evict);
+        evict->cutoff_looks = CUTOFF_LOOKS;
+        evict->cutoff_place = evict->hand + TURN / 4;
+    }
+    evict->cutoff_looks--;
+}
+
+/* ── rounds ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_under_way(struct evict *evict)
+{
+    const struct shard *shard = evict->budget.shard;
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        uint64_t index = evict->partitions[i].last_index;
+        if (index != 0 && shard->groups[i].applied < index && index <= last_index(shard, i) &&
+            shard_may_remove(shard, i)) {
+            return true;
+        }
+        evict->partitions[i].last_index = 0;
+    }
+    return false;
+}
+
+static uint64_t excess_of(const struct evict *evict, const struct quota *quota)
+{
+    return quota != NULL ? budget_excess_of(&evict->budget, quota) : budget_excess(&evict->budget);
+}
+
+/* Finds who has most too much, and returns how much. */
+static uint64_t fullest_find(struct evict *evict)
+{
+    const struct budget *budget = &evict->budget;
+    uint64_t most = budget_excess(budget);
+    evict->quota = NULL;
+    for (uint32_t i = 0; budget->shard->consensus != NULL && i < RAFT_PEERS_MAX; i++) {
+        uint64_t excess = budget_excess_of(budget, &budget->quotas[i]);
+        if (excess > most) {
+            most = excess;
+            evict->quota = &budget->quotas[i];
+        }
+    }
+    return most;
+}
+
+static bool is_led_by_other(const struct shard *shard, uint32_t partition)
+{
+    if (shard->consensus == NULL) {
+        return false;
+    }
+    const struct replica *replica = consensus_replica(shard->consensus, partition);
+    return replica->leader != 0 && !replica_is_leader(replica);
+}
+
+/* Other leaders may be some rounds behind, so these are small as long as that is enough. */
+static uint64_t shared_round_bytes(struct evict *evict, uint64_t excess)
+{
+    bool has_grown = evict->last_excess != 0 && excess >= evict->last_excess;
+    evict->haste = has_grown ? evict->haste + (evict->haste < HASTE_MAX) : evict->haste / 2;
+    uint64_t most = (evict->budget.held.data_bytes >> (HASTE_MAX - evict->haste)) + 1;
+    return excess / 2 < most ? excess / 2 + 1 : most;
+}
+
+static void round_begin(struct evict *evict, uint64_t now_ns)
+{
+    const struct shard *shard = evict->budget.shard;
+    uint64_t excess = fullest_find(evict);
+    evict->wants_round = false;
+    if (LIKELY(excess == 0)) {
+        evict->last_excess = 0;
+        return;
+    }
+    if (is_under_way(evict)) {
+        return;
+    }
+    bool has_own = false;
+    bool has_others = false;
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        const struct kv_stats *stats = kv_stats(shard->keyspace.partitions[i]);
+        bool helps =
+            (evict->how.only_volatile ? stats->volatile_keys : stats->keys) > 0 &&
+            (evict->quota == NULL || budget_is_shared(&evict->budget, i, evict->quota->node));
+        bool is_own = helps && shard_may_remove(shard, i);
+        bool is_others = helps && is_led_by_other(shard, i);
+        evict->partitions[i].is_in_round = is_own || is_others;
+        has_own = has_own || is_own;
+        has_others = has_others || is_others;
+    }
+    evict->owed_bytes = !has_own ? 0 : has_others ? shared_round_bytes(evict, excess) : excess;
+    evict->last_excess = excess;
+    evict->end_place = evict->hand + ROUND_TURNS * TURN;
+    evict->next_round_ns = has_others || !has_own ? now_ns + PAUSE_NS : 0;
+    evict->wants_round = has_own && has_others;
+}
+
+/* Moves the hand over some dozens of keys.  A round ends before it comes to a key again whose
+ * deletion is under way. */
+static void look(struct evict *evict)
+{
+    const struct shard *shard = evict->budget.shard;
+    const struct kv_entry *entries[KV_EVICT_LOOKS + KV_SCAN_SLACK];
+    uint32_t partition = hindmost(evict);
+    evict->hand = place_of(evict, partition);
+    if (!is_before(evict->hand, evict->end_place)) {
         evict->owed_bytes = 0;
         return;
     }
-    evict->awaited = evict->newest;
-    const struct keyspace *keyspace = &evict->shard->keyspace;
-    uint64_t bytes = 0;
-    for (uint32_t i = 0; i < keyspace->count; i++) {
-        bytes += evict->pressed_by[i] != 0 ? kv_stats(keyspace->partitions[i])->memory_bytes : 0;
+    if (evict->how.order == KV_EVICT_SOONEST) {
+        cutoff_follow(evict);
     }
-    evict->owed_bytes = (bytes << evict->pressure) / PRESSED_SHARE;
-    if (bytes > 0 && evict->pressure < PRESSURE_MAX) {
-        evict->pressure++;
-    } else if (bytes == 0 && evict->pressure > 0) {
-        evict->pressure--;
+    uint64_t position = evict->hand << POSITION_SHIFT;
+    uint32_t count = kv_evict_next(shard->keyspace.partitions[partition], &evict->how, &position,
+                                   &evict->owed_bytes, entries, ARRAY_COUNT(entries));
+    evict->partitions[partition].place =
+        evict->hand / TURN * TURN + (position == 0 ? TURN : position >> POSITION_SHIFT);
+    if (count > 0 && is_before(evict->hand + TURN, evict->end_place)) {
+        evict->end_place = evict->hand + TURN;
+    }
+    if (count > 0 && shard_may_remove(shard, partition)) {
+        let_go(evict, partition, entries, count);
     }
 }
 
-bool evict_is_full(const struct evict *evict)
+void evict_step(struct evict *evict, uint64_t now_ns)
 {
-    uint64_t used = evict->limit != 0 ? in_use(evict) : 0;
-    if (used <= evict->limit) {
+    if (LIKELY(evict->budget.limit == 0 && !evict->budget.has_taken)) {
+        return;
+    }
+    budget_update(&evict->budget);
+    if (evict->owed_bytes > 0 && excess_of(evict, evict->quota) == 0) {
+        evict->owed_bytes = 0; /* something else has made room */
+    }
+    if (evict->owed_bytes == 0 && now_ns >= evict->next_round_ns) {
+        round_begin(evict, now_ns);
+    }
+    for (uint32_t i = 0; i < LOOKS_MAX && evict->owed_bytes > 0; i++) {
+        look(evict);
+    }
+}
+
+uint64_t evict_deadline_ns(const struct evict *evict)
+{
+    return evict->owed_bytes > 0 ? 0 : evict->wants_round ? evict->next_round_ns : UINT64_MAX;
+}
+
+/* ── being full ──────────────────────────────────────────────────────────────────────────────── */
+
+bool evict_is_full(struct evict *evict)
+{
+    struct budget *budget = &evict->budget;
+    if (LIKELY(budget->limit == 0)) {
         return false;
     }
-    struct kv_stats held = keyspace_stats(&evict->shard->keyspace);
-    bool has_nothing = (evict->how.only_volatile ? held.volatile_keys : held.keys) == 0;
-    return has_nothing || used > evict->limit + allowance(evict);
+    budget_update(budget);
+    uint64_t excess = budget_excess(budget);
+    evict->inherited_bytes = excess < evict->inherited_bytes ? excess : evict->inherited_bytes;
+    if (excess == 0 || !evict->is_on) {
+        return excess > 0;
+    }
+    uint64_t share = budget->limit / ALLOWANCE_SHARE;
+    uint64_t allowance = share > ALLOWANCE_MIN ? share : ALLOWANCE_MIN;
+    uint64_t keys = evict->how.only_volatile ? budget->held.volatile_keys : budget->held.keys;
+    return keys == 0 || excess > evict->inherited_bytes + allowance;
 }

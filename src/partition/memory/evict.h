@@ -1,53 +1,53 @@
 /*
- * evict.h — a node whose memory is full, and that is a cache, lets keys go.
+ * evict.h — a node whose memory is full refuses writes, or, as a cache, lets keys go.
  *
- * The leader of a partition chooses (storage/kv/kv_evict.c) and logs the deletions, so that all
- * replicas stay equal, and a restart brings nothing back.  What has been logged and is not applied
- * yet counts as gone.
+ * The leader of a partition logs the deletions, so that all replicas stay equal, and a restart
+ * brings nothing back.  Keys go in rounds: one takes what is too much here, or for another member
+ * (budget.h), and the next begins when its deletions are applied.
  *
- * A member can only let go of what it leads.  If it did so whenever it is at its limit, the fullest
- * node would empty its own partitions and all others would keep theirs.  So the partitions of such
- * a node are "pressed": each of their leaders lets the same share go, a larger one as long as that
- * is not enough.  Only far beyond its limit does a member help itself.
+ * The policy chooses among all keys that the full node holds (storage/kv/kv_evict.c): one hand goes
+ * through all of its partitions side by side.  Where other nodes lead some of them, each does the
+ * same, and of the keys that it comes to deletes those that it leads.  They do not begin at the
+ * same moment, so such a round takes only a part of what is too much, and a pause follows.
  *
- * Read next: evict.c.
+ * Read next: budget.h, evict.c.
  */
 #pragma once
 
-#include "base/limits.h"
-#include "storage/kv/kv_store.h"
+#include "partition/memory/budget.h"
 
-struct shard;
-
-struct evict_place {
-    uint32_t partition;
-    uint64_t index;
+struct evict_partition {
+    uint64_t place;      /* how far the hand has come in it */
+    uint64_t last_index; /* of its newest deletion; 0: applied */
+    bool is_in_round;
 };
 
 struct evict {
-    struct shard *shard; /* borrowed */
-    bool is_on;          /* maxmemory-policy is not noeviction */
+    struct budget budget;
+    bool is_on; /* maxmemory-policy is not noeviction */
     struct kv_evict how;
-    uint64_t limit, allocated; /* bytes: maxmemory, and what was in use when last asked */
-    uint64_t keys_bytes;       /* what the keys took then */
-    uint64_t logged_bytes;     /* of deletions since then, or not applied then */
-    uint32_t partition;        /* where the hand is */
-    uint64_t position;
-    uint64_t pressed_by[PARTITIONS_MAX]; /* of one led here: a holder at its limit; 0: none */
-    struct evict_place first;            /* of the deletions in logged_bytes */
-    struct evict_place newest, awaited;  /* the last deletion: so far, and before the last share */
-    uint32_t pressure;                   /* each step doubles the share */
-    uint64_t owed_bytes;                 /* of pressed partitions, until the next sample */
+    uint64_t inherited_bytes; /* too many since the limit was set: writes do not wait for them */
     uint64_t evicted;
+
+    const struct quota *quota; /* that the round is for; NULL: this node's limit */
+    uint64_t owed_bytes;       /* the rest of the round */
+    uint64_t end_place;        /* where it is given up */
+    uint64_t next_round_ns;    /* not before */
+    uint64_t last_excess;      /* when the last one began */
+    uint32_t haste;            /* each step doubles what a round beside other leaders may take */
+    bool wants_round;          /* something was too much when the last one began */
+    uint64_t hand;             /* a place: turns, and below them a position among hashes */
+    uint64_t cutoff_place;     /* volatile-ttl: how.latest_ms is good up to here ... */
+    uint32_t cutoff_looks;     /* ... and for so many looks */
+    struct evict_partition partitions[PARTITIONS_MAX];
 };
 
-/* A few times a second: the allocator's count.  Entries that are kept for other nodes are left out
- * of it: deletions would only make them more. */
-void evict_sample(struct evict *evict, uint64_t allocated);
-/* Each iteration: lets as much go as is too much now, or a part of it. */
-void evict_step(struct evict *evict);
-/* A member, after each sample, when pressed_by has been set. */
-void evict_press(struct evict *evict);
-/* Whether writes that need memory must be refused: there is nothing left that may go, or it goes
- * too slowly. */
-bool evict_is_full(const struct evict *evict);
+/* What the options say.  True: that is news. */
+bool evict_configure(struct evict *evict, uint64_t limit, bool is_on, struct kv_evict how);
+/* Each iteration of a cache: a bounded part of a round. */
+void evict_step(struct evict *evict, uint64_t now_ns);
+/* When evict_step has something to do that no event announces; UINT64_MAX: never. */
+uint64_t evict_deadline_ns(const struct evict *evict);
+/* Whether writes that need memory must be refused right now.  A cache refuses them when there is
+ * nothing left that may go, or it goes too slowly. */
+bool evict_is_full(struct evict *evict);

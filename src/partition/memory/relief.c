@@ -46,10 +46,19 @@ bool relief_has_work(const struct relief *relief)
     return relief->partitions_left > 0;
 }
 
-bool relief_is_freeing(const struct relief *relief)
+void relief_free(struct relief *relief, uint64_t bytes)
 {
-    return relief->partitions_left > 0 &&
-           kv_has_trash(relief->shard->keyspace.partitions[relief->partitions_left - 1]);
+    const struct keyspace *keyspace = &relief->shard->keyspace;
+    uint64_t freed = 0;
+    for (uint32_t i = 0; i < keyspace->count && freed < bytes; i++) {
+        struct kv *kv = keyspace->partitions[i];
+        while (freed < bytes && kv_has_trash(kv)) {
+            uint64_t before = kv_allocated_data_bytes(kv);
+            (void)kv_reclaim(kv, RECLAIM_BATCH);
+            uint64_t after = kv_allocated_data_bytes(kv);
+            freed += before > after ? before - after : 1;
+        }
+    }
 }
 
 uint64_t relief_ask(struct relief *relief)

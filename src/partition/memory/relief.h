@@ -27,8 +27,8 @@ void relief_look(struct relief *relief);
 /* A bounded piece of work; each iteration. */
 void relief_step(struct relief *relief);
 bool relief_has_work(const struct relief *relief);
-/* Memory in use is about to fall. */
-bool relief_is_freeing(const struct relief *relief);
+/* Frees about so much at once, if so much waits for it. */
+void relief_free(struct relief *relief, uint64_t bytes);
 /* The number of a round that gives back all that is flushed or freed now. */
 uint64_t relief_ask(struct relief *relief);
 bool relief_is_done(const struct relief *relief, uint64_t round);

@@ -132,22 +132,6 @@ void leader_hints_set_moving(struct leader_hints *hints, const struct replica *r
     hints->moving[replica->slot] = (struct moving){ replica->term, flags, bytes_left };
 }
 
-/* A member whose memory is filled to so many percent, or more; 0: none. */
-static uint64_t member_filled(const struct leader_hints *hints, const struct raft_config *members,
-                              uint8_t least)
-{
-    uint64_t self = hints->consensus->options.node;
-    for (uint32_t i = 0; i < members->members_count; i++) {
-        uint64_t node = members->members[i].node;
-        uint8_t percent =
-            node == self ? hints->memory_percent : leader_hints_held(hints, node).memory_percent;
-        if (percent >= least) {
-            return node;
-        }
-    }
-    return 0;
-}
-
 uint64_t leader_hints_full_member(const struct leader_hints *hints,
                                   const struct raft_config *members)
 {
@@ -155,12 +139,15 @@ uint64_t leader_hints_full_member(const struct leader_hints *hints,
                (hints->full_count == 0 && !leader_hints_is_full(hints->memory_percent)))) {
         return 0;
     }
-    return member_filled(hints, members, MEMORY_AT_LIMIT + 1);
-}
-
-uint64_t leader_hints_at_limit(const struct leader_hints *hints, const struct raft_config *members)
-{
-    return hints != NULL ? member_filled(hints, members, MEMORY_AT_LIMIT) : 0;
+    uint64_t self = hints->consensus->options.node;
+    for (uint32_t i = 0; i < members->members_count; i++) {
+        uint64_t node = members->members[i].node;
+        if (leader_hints_is_full(node == self ? hints->memory_percent
+                                              : leader_hints_held(hints, node).memory_percent)) {
+            return node;
+        }
+    }
+    return 0;
 }
 
 /* ── what we tell ────────────────────────────────────────────────────────────────────────────── */

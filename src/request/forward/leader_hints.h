@@ -73,8 +73,6 @@ struct leader_hints_held leader_hints_held(const struct leader_hints *hints, uin
 /* A member of the group that has no room for more; 0: none, as far as this node knows. */
 uint64_t leader_hints_full_member(const struct leader_hints *hints,
                                   const struct raft_config *members);
-/* A member of the group that is at its limit, or beyond; 0: none. */
-uint64_t leader_hints_at_limit(const struct leader_hints *hints, const struct raft_config *members);
 /* It has said of just this list of members that no partition counts on it.  What others know of
  * configurations may be old, and a leader that is behind the times may still put it into one: only
  * its own word counts, and only of the list by which it is to leave. */

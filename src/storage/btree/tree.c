@@ -25,12 +25,14 @@ struct tree_node *tree_node_new(struct tree_heap *heap, size_t size, unsigned le
     struct tree_node *node = mem_alloc(size);
     *node = (struct tree_node){ .refs = 1, .size = (uint32_t)size, .level = (uint8_t)level };
     *heap->memory_bytes += size;
+    heap->nodes_bytes += size;
     return node;
 }
 
 void tree_node_free(struct tree_heap *heap, struct tree_node *node)
 {
     *heap->memory_bytes -= node->size;
+    heap->nodes_bytes -= node->size;
     mem_free_sized(node, node->size);
 }
 

@@ -32,6 +32,7 @@ struct stale;     /* stale.c */
 /* Where nodes are allocated and counted.  Zeroed but for the pointer: ready. */
 struct tree_heap {
     uint64_t *memory_bytes;  /* what all nodes take is kept here; not owned */
+    uint64_t nodes_bytes;    /* the same by itself: that count may have more in it */
     struct tree_node *trash; /* nodes that nobody points to any more */
     struct stale *stale;     /* what sorted sets have yet to sweep */
     uint64_t frozen; /* collections that replies still read (items_large_freeze): it has to stay */

@@ -115,6 +115,16 @@ uint64_t items_large_memory(const struct items_large *large)
     return sizeof(*large) + tree_memory(&large->ranked) + tree_memory(&large->members);
 }
 
+void items_large_measure(struct items_large *large)
+{
+    uint64_t members_bytes = tree_memory(&large->members);
+    uint64_t names = large->stale != NULL ? tree_count(&large->members) : 0;
+    if (names > tree_count(&large->ranked)) {
+        members_bytes = members_bytes / names * tree_count(&large->ranked);
+    }
+    large->trees_bytes = tree_memory(&large->ranked) + members_bytes;
+}
+
 struct item items_large_item(const struct items_large *large, const struct tree_item *from)
 {
     struct item item = {

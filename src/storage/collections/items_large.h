@@ -26,7 +26,8 @@ struct items_large {
     struct tree_heap *heap; /* of the keyspace that it belongs to */
     uint64_t key_hash;      /* of its key there */
     struct tree ranked, members;
-    struct stale *stale; /* sorted sets: owned; NULL when `members` has only members (stale.h) */
+    struct stale *stale;  /* sorted sets: owned; NULL when `members` has only members (stale.h) */
+    uint64_t trees_bytes; /* as items_large_measure found them last */
 };
 
 /* With one reference, the caller's. */
@@ -42,6 +43,8 @@ void items_large_thaw(struct items_large *frozen);
 uint64_t items_large_count(const struct items_large *large);
 uint64_t items_large_bytes(const struct items_large *large);  /* of members and values */
 uint64_t items_large_memory(const struct items_large *large); /* with its trees */
+/* Sets trees_bytes.  Names that are yet to be swept are left out. */
+void items_large_measure(struct items_large *large);
 
 bool items_large_find(const struct items_large *large, struct slice member, struct item *out_item);
 /* What items_large_find looks for, to fetch it ahead (tree_prefetch). */

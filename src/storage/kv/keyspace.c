@@ -49,6 +49,7 @@ struct kv_stats keyspace_stats(const struct keyspace *keyspace)
         sum.key_bytes += one->key_bytes;
         sum.value_bytes += one->value_bytes;
         sum.memory_bytes += one->memory_bytes;
+        sum.data_bytes += one->data_bytes;
         sum.expired += one->expired;
     }
     return sum;

@@ -496,3 +496,9 @@ size_t kv_entry_memory_with_trees(const struct kv_entry *entry)
     return kv_entry_memory(entry) +
            (large == NULL ? 0 : items_large_memory(large) - sizeof(*large));
 }
+
+size_t kv_entry_data_bytes(const struct kv_entry *entry)
+{
+    const struct items_large *large = kv_entry_large(entry);
+    return kv_entry_memory(entry) + (large == NULL ? 0 : large->trees_bytes);
+}

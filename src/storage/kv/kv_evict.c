@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "storage/kv/kv_internal.h"
 
-enum { USES_MAX = 3, SOONEST_SHARE = 8 };
+enum { USES_MAX = 3 };
 
 void kv_note_use(const struct kv_entry *entry)
 {
@@ -25,26 +25,13 @@ void kv_set_uses(const struct kv_entry *entry, uint64_t uses)
                       uses < USES_MAX ? (unsigned)uses : USES_MAX);
 }
 
-/* Keeps the entries that expire first: an eighth of them, at least one. */
-static uint32_t keep_soonest(const struct kv_entry **entries, uint32_t count)
-{
-    uint32_t wanted = count / SOONEST_SHARE + (count > 0);
-    for (uint32_t i = 0; i < wanted; i++) {
-        for (uint32_t j = i + 1; j < count; j++) {
-            if (kv_entry_expiry(entries[j]) < kv_entry_expiry(entries[i])) {
-                const struct kv_entry *sooner = entries[j];
-                entries[j] = entries[i];
-                entries[i] = sooner;
-            }
-        }
-    }
-    return wanted;
-}
-
 static bool may_go(const struct kv_evict *how, const struct kv_entry *entry)
 {
     if (how->only_volatile && kv_entry_expiry(entry) == KV_NO_EXPIRY) {
         return false;
+    }
+    if (how->order == KV_EVICT_SOONEST) {
+        return kv_entry_expiry(entry) <= how->latest_ms;
     }
     unsigned uses = kv_entry_uses(entry);
     if (how->order != KV_EVICT_UNUSED || uses == 0) {
@@ -55,14 +42,21 @@ static bool may_go(const struct kv_evict *how, const struct kv_entry *entry)
 }
 
 uint32_t kv_evict_next(struct kv *kv, const struct kv_evict *how, uint64_t *position,
-                       const struct kv_entry **out, uint32_t out_max)
+                       uint64_t *wanted_bytes, const struct kv_entry **out, uint32_t out_max)
 {
+    const unsigned shift = 64 - KV_POSITION_BITS;
     uint32_t seen = kv_scan(kv, position, KV_EVICT_LOOKS, out, out_max);
     uint32_t count = 0;
-    for (uint32_t i = 0; i < seen; i++) {
-        if (may_go(how, out[i])) {
-            out[count++] = out[i];
+    uint32_t at = 0;
+    for (; *wanted_bytes != 0 && at != seen; at++) {
+        if (may_go(how, out[at])) {
+            uint64_t bytes = kv_entry_data_bytes(out[at]);
+            *wanted_bytes -= bytes < *wanted_bytes ? bytes : *wanted_bytes;
+            out[count++] = out[at];
         }
     }
-    return how->order == KV_EVICT_SOONEST ? keep_soonest(out, count) : count;
+    if (at < seen) {
+        *position = kv_hash(kv, kv_entry_key_slice(out[at])) >> shift << shift;
+    }
+    return count;
 }

@@ -46,6 +46,7 @@ struct kv {
     uint64_t edited_due_ms;  /* ... and its kv_entry_due_ms before */
 
     struct kv_stats stats;
+    uint64_t entries_bytes;        /* the part of stats.memory_bytes that entries take */
     struct kv_database *databases; /* owned; NULL until a key of another one than 0 comes */
     uint64_t digests[KV_DIGESTS];  /* sums, by the top bits of the hash */
 };
@@ -54,6 +55,13 @@ struct kv {
 static inline void kv_digest_add(struct kv *kv, uint64_t hash, uint64_t digest)
 {
     kv->digests[hash >> (64 - KV_DIGEST_BITS)] += digest;
+}
+
+/* An entry takes so many bytes; to take it out, their negative. */
+static inline void kv_count_entry(struct kv *kv, uint64_t bytes)
+{
+    kv->stats.memory_bytes += bytes;
+    kv->entries_bytes += bytes;
 }
 
 /* Puts a table nobody reads any more on the list for kv_reclaim; takes over its contents. */

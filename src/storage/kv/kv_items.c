@@ -31,6 +31,9 @@ void kv_put_large(struct kv *kv, struct slice key, uint64_t hash, struct items_l
     ASSERT(large->heap == &kv->heap);
     struct kv_entry_plan plan;
     large->key_hash = hash;
+    if (large->shared.refs == 1) { /* else an entry counts it as it is */
+        items_large_measure(large);
+    }
     kv_entry_plan_large(&plan, key, large, expire_ms, version);
     kv_put_plan(kv, &plan, hash);
     items_large_unref(large);
@@ -50,7 +53,8 @@ static struct kv_entry *entry_to_change(struct kv *kv, struct slice key, uint64_
     struct kv_entry *copy = kv_entry_new(&plan);
     kv_entry_set_marks(copy, kv_entry_flags(entry) & KV_ENTRY_MARKS);
     kv_table_replace(&kv->table, place, hash, copy);
-    kv->stats.memory_bytes += kv_entry_memory(copy) - kv_entry_memory(entry);
+    kv_count_entry(kv, kv_entry_memory(copy) - kv_entry_memory(entry));
+    kv->stats.data_bytes += kv_entry_memory(copy) - kv_entry_memory(entry);
     return copy;
 }
 
@@ -61,6 +65,7 @@ struct items_large *kv_edit_begin(struct kv *kv, struct slice key, uint64_t hash
     kv_digest_add(kv, hash, -kv_entry_digest(entry, hash));
     struct items_large *large = kv_entry_large(entry);
     ASSERT(large != NULL);
+    kv->stats.data_bytes -= large->trees_bytes;
     if (large->shared.refs > 1) {
         large = items_large_copy(large, &kv->heap);
         kv_entry_set_large(entry, large);
@@ -82,7 +87,10 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
         kv_entry_set_version(entry, version);
     }
     kv_entry_stamp(entry, kv->now_s);
-    kv->stats.value_bytes += items_large_bytes(kv_entry_large(entry));
+    struct items_large *large = kv_entry_large(entry);
+    items_large_measure(large);
+    kv->stats.data_bytes += large->trees_bytes;
+    kv->stats.value_bytes += items_large_bytes(large);
     kv_digest_add(kv, hash, kv_entry_digest(entry, hash));
     kv->expiring_hashes += kv_entry_has_expiring_fields(entry);
     uint64_t due_ms = kv_entry_due_ms(entry);

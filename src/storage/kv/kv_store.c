@@ -48,6 +48,7 @@ void kv_free(struct kv *kv)
     mem_free(kv->databases);
     kv_table_deinit(&kv->table);
     ASSERT(kv->stats.memory_bytes == sizeof(*kv));
+    ASSERT(kv_allocated_data_bytes(kv) == 0);
     mem_free_sized(kv, sizeof(*kv));
 }
 
@@ -64,6 +65,11 @@ uint64_t kv_hash(const struct kv *kv, struct slice key)
 const struct kv_stats *kv_stats(const struct kv *kv)
 {
     return &kv->stats;
+}
+
+uint64_t kv_allocated_data_bytes(const struct kv *kv)
+{
+    return kv->entries_bytes + kv->heap.nodes_bytes;
 }
 
 void kv_reserve(struct kv *kv, uint64_t keys)
@@ -249,6 +255,7 @@ void kv_clear(struct kv *kv)
     kv->stats.expire_ms_sum = 0;
     kv->stats.key_bytes = 0;
     kv->stats.value_bytes = 0;
+    kv->stats.data_bytes = 0;
     memset(kv->digests, 0, sizeof(kv->digests));
     kv_databases_clear(kv);
 }
@@ -269,7 +276,7 @@ bool kv_reclaim(struct kv *kv, uint32_t budget)
         uint32_t max = budget < DRAIN_BATCH ? budget : DRAIN_BATCH;
         uint32_t count = kv_table_drain(table, entries, max);
         for (uint32_t i = 0; i < count; i++) {
-            kv->stats.memory_bytes -= kv_entry_memory(entries[i]);
+            kv_count_entry(kv, -kv_entry_memory(entries[i]));
             kv_entry_free(entries[i]);
         }
         budget -= count;
@@ -380,6 +387,12 @@ const struct kv_entry *kv_successor(const struct kv *kv, uint64_t hash, uint32_t
 
 /* ── statistics ──────────────────────────────────────────────────────────────────────────────── */
 
+static uint64_t data_bytes_of(const struct kv_entry *entry, uint64_t own_bytes)
+{
+    return LIKELY((kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0) ? own_bytes
+                                                                  : kv_entry_data_bytes(entry);
+}
+
 static void stats_add(struct kv *kv, const struct kv_entry *entry)
 {
     kv->stats.keys += 1;
@@ -388,7 +401,9 @@ static void stats_add(struct kv *kv, const struct kv_entry *entry)
     kv->stats.expire_ms_sum += kv_entry_expiry(entry); /* KV_NO_EXPIRY is 0 */
     kv->stats.key_bytes += kv_entry_key_slice(entry).size;
     kv->stats.value_bytes += kv_entry_value_size(entry);
-    kv->stats.memory_bytes += kv_entry_memory(entry);
+    uint64_t bytes = kv_entry_memory(entry);
+    kv_count_entry(kv, bytes);
+    kv->stats.data_bytes += data_bytes_of(entry, bytes);
     if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
         kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), 1);
     }
@@ -403,7 +418,9 @@ static void stats_drop(struct kv *kv, const struct kv_entry *entry)
     kv->stats.expire_ms_sum -= kv_entry_expiry(entry);
     kv->stats.key_bytes -= kv_entry_key_slice(entry).size;
     kv->stats.value_bytes -= kv_entry_value_size(entry);
-    kv->stats.memory_bytes -= kv_entry_memory(entry);
+    uint64_t bytes = kv_entry_memory(entry);
+    kv_count_entry(kv, -bytes);
+    kv->stats.data_bytes -= data_bytes_of(entry, bytes);
     if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
         kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), -1);
     }

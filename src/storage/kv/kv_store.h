@@ -45,6 +45,7 @@ struct kv_stats {
     uint64_t key_bytes;
     uint64_t value_bytes;
     uint64_t memory_bytes; /* entries, tables, expiry wheel: what was asked of the allocator */
+    uint64_t data_bytes;   /* kv_entry_data_bytes of the keys */
     uint64_t expired;      /* removed because they had expired, since kv_new */
 };
 
@@ -60,6 +61,9 @@ void kv_free(struct kv *kv); /* NULL is allowed */
 bool kv_is_shown(const struct kv *kv);
 uint64_t kv_hash(const struct kv *kv, struct slice key);
 const struct kv_stats *kv_stats(const struct kv *kv);
+/* The part of memory_bytes that entries and trees take, also those that wait to be freed or that
+ * only views and replies hold. */
+uint64_t kv_allocated_data_bytes(const struct kv *kv);
 struct kv_database kv_database(const struct kv *kv, uint32_t database);
 
 /* Fetches the memory that finding these keys is going to need.  The keys of a batch wait for memory
@@ -137,6 +141,7 @@ uint32_t kv_defrag(struct kv *kv, uint64_t *position, uint32_t count);
 struct kv_evict {
     enum { KV_EVICT_UNUSED, KV_EVICT_ANY, KV_EVICT_SOONEST } order;
     bool only_volatile;
+    uint64_t latest_ms; /* KV_EVICT_SOONEST: what expires later stays */
 };
 /* The entry was used; a hint, no contents: replicas differ in it. */
 void kv_note_use(const struct kv_entry *entry);
@@ -149,10 +154,11 @@ void kv_set_idle(const struct kv_entry *entry, uint64_t now_ms, uint64_t idle_s)
 void kv_set_uses(const struct kv_entry *entry, uint64_t uses);
 /* Looks at the next entries with hash >= *position, some dozens, and moves *position on (0: all
  * were seen).  Returns how many of them are to go, in out[]; out_max >= KV_SCAN_SLACK +
- * KV_EVICT_LOOKS. Each use of an entry since the last time saves it once. */
+ * KV_EVICT_LOOKS.  Their bytes are taken from *wanted_bytes, and it stops when none are left.  Each
+ * use of an entry since the last time saves it once. */
 enum { KV_EVICT_LOOKS = 64 };
 uint32_t kv_evict_next(struct kv *kv, const struct kv_evict *how, uint64_t *position,
-                       const struct kv_entry **out, uint32_t out_max);
+                       uint64_t *wanted_bytes, const struct kv_entry **out, uint32_t out_max);
 
 /* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -184,6 +190,9 @@ enum kv_encoding kv_entry_encoding(const struct kv_entry *entry);
  * collections for themselves. */
 size_t kv_entry_memory(const struct kv_entry *entry);
 size_t kv_entry_memory_with_trees(const struct kv_entry *entry);
+/* The same as if it shared nothing, and nothing of it waited to be freed.  It changes only when the
+ * key is written. */
+size_t kv_entry_data_bytes(const struct kv_entry *entry);
 
 /* ── walking in hash order ───────────────────────────────────────────────────────────────────── */
 

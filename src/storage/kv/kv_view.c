@@ -199,7 +199,7 @@ static void view_keep(struct kv_view *view, uint64_t hash, struct kv_entry *entr
 {
     kv_table_insert(&view->kept, hash, entry);
     view->kept_bytes += kv_entry_memory(entry);
-    view->kv->stats.memory_bytes += kv_entry_memory(entry);
+    kv_count_entry(view->kv, kv_entry_memory(entry));
 }
 
 static struct kv_entry *entry_copy(const struct kv_entry *entry)
@@ -295,7 +295,7 @@ static void view_trim(struct kv_view *view)
         struct kv_place place = kv_table_find(&view->kept, kv_entry_key_slice(entry), item->hash);
         kv_table_remove(&view->kept, place, item->hash);
         view->kept_bytes -= kv_entry_memory(entry);
-        view->kv->stats.memory_bytes -= kv_entry_memory(entry);
+        kv_count_entry(view->kv, -kv_entry_memory(entry));
         kv_entry_free(entry);
         kv_walk_advance(&walk);
         item = kv_walk_peek(&walk);

@@ -240,6 +240,7 @@ static void host_start(struct machine *host)
         .io = host->io,
         .shard = &node->shard,
         .snapshots = &node->snapshots,
+        .evict = &node->evict,
         .config = &host->config,
         .members = &node->cluster.members,
         .forward = node->cluster.forward,

@@ -40,7 +40,8 @@ static uint32_t round_of(struct kv *kv, const struct kv_evict *how)
     uint32_t gone = 0;
     do {
         const struct kv_entry *entries[OUT_MAX];
-        uint32_t count = kv_evict_next(kv, how, &position, entries, OUT_MAX);
+        uint64_t wanted = UINT64_MAX;
+        uint32_t count = kv_evict_next(kv, how, &position, &wanted, entries, OUT_MAX);
         uint32_t numbers[OUT_MAX];
         for (uint32_t i = 0; i < count; i++) {
             numbers[i] = (uint32_t)kv_entry_version(entries[i]) - 1;
@@ -89,14 +90,27 @@ TEST(only_what_expires)
 TEST(what_expires_first)
 {
     struct kv *kv = filled();
-    struct kv_evict how = { .order = KV_EVICT_SOONEST, .only_volatile = true };
-    uint32_t gone = round_of(kv, &how);
-    CHECK(gone > KEYS / 20 && gone < KEYS / 8);
-    uint32_t early = 0;
-    for (uint32_t i = 1; i < KEYS / 4; i += 2) {
-        early += find(kv, i) == NULL;
+    struct kv_evict how = { KV_EVICT_SOONEST, .only_volatile = true, .latest_ms = 1000 + KEYS / 4 };
+    CHECK_EQ(round_of(kv, &how), KEYS / 8);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        CHECK_EQ(find(kv, i) == NULL, i % 2 == 1 && i <= KEYS / 4);
     }
-    CHECK(early > gone * 9 / 10);
+    kv_free(kv);
+}
+
+TEST(no_more_than_is_wanted_and_none_is_passed_over)
+{
+    struct kv *kv = filled();
+    struct kv_evict how = { .order = KV_EVICT_ANY };
+    uint64_t position = 0;
+    uint32_t named = 0;
+    do {
+        const struct kv_entry *entries[OUT_MAX];
+        uint64_t wanted = 1;
+        CHECK_EQ(kv_evict_next(kv, &how, &position, &wanted, entries, OUT_MAX), 1);
+        CHECK_EQ(wanted, 0);
+    } while (++named <= KEYS && position != 0);
+    CHECK_EQ(named, KEYS);
     kv_free(kv);
 }
 

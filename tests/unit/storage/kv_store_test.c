@@ -604,6 +604,9 @@ static void check_stats(const struct model *model)
         sum.expire_ms_sum += state->exists ? state->expire_ms : 0;
         sum.key_bytes += state->exists ? model->keys[i].size : 0;
         sum.value_bytes += state->size;
+        struct slice key = slice_make(model->keys[i].data, model->keys[i].size);
+        const struct kv_entry *entry = kv_peek(model->kv, key, kv_hash(model->kv, key));
+        sum.data_bytes += entry != NULL ? kv_entry_memory(entry) : 0;
     }
     const struct kv_stats *stats = kv_stats(model->kv);
     CHECK_EQ(stats->keys, sum.keys);
@@ -611,6 +614,7 @@ static void check_stats(const struct model *model)
     CHECK(stats->expire_ms_sum == sum.expire_ms_sum);
     CHECK_EQ(stats->key_bytes, sum.key_bytes);
     CHECK_EQ(stats->value_bytes, sum.value_bytes);
+    CHECK_EQ(stats->data_bytes, sum.data_bytes);
     CHECK_EQ(stats->expired, sum.expired);
     CHECK(stats->memory_bytes >= sum.key_bytes);
     kv_table_verify(&model->kv->table);

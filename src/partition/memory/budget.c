@@ -1,0 +1,185 @@
+/*
+ * budget.c — see budget.h.
+ */
+#include "partition/memory/budget.h"
+
+#include "base/endian.h"
+#include "base/features.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+enum {
+    QUOTA_BYTES = 8,
+    QUOTA_MS = 3000,     /* three samples at the lowest `hz` */
+    KEY_EXTRA_BYTES = 8, /* less than any key takes beside its name and value */
+};
+
+static const uint64_t NO_QUOTA = UINT64_MAX;
+
+/* ── this node ───────────────────────────────────────────────────────────────────────────────── */
+
+static void count(struct budget *budget)
+{
+    budget->held = keyspace_stats(&budget->shard->keyspace);
+    budget->entries_applied = budget->shard->entries_applied;
+}
+
+void budget_update(struct budget *budget)
+{
+    if (budget->entries_applied != budget->shard->entries_applied) {
+        count(budget);
+    }
+}
+
+uint64_t budget_excess(const struct budget *budget)
+{
+    uint64_t used = budget_used(budget);
+    return budget->limit != 0 && used > budget->limit ? used - budget->limit : 0;
+}
+
+/* Entries of the log that are kept for other nodes are left out: deletions would only make them
+ * more. */
+static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
+{
+    uint64_t bytes = shard->consensus != NULL ? shard->consensus->window_bytes : 0;
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        bytes += kv_allocated_data_bytes(shard->keyspace.partitions[i]);
+    }
+    for (uint32_t i = 0; i < shard->discarded_count; i++) {
+        bytes += kv_stats(shard->discarded[i])->memory_bytes;
+    }
+    return allocated > bytes ? allocated - bytes : 0;
+}
+
+/* ── quotas ──────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t quota_bytes_of(const struct kv_stats *stats)
+{
+    return stats->key_bytes + stats->value_bytes + stats->keys * KEY_EXTRA_BYTES;
+}
+
+bool budget_is_shared(const struct budget *budget, uint32_t partition, uint64_t node)
+{
+    const struct replica *replica = consensus_replica(budget->shard->consensus, partition);
+    uint64_t at = 0;
+    return !replica->is_vacant && raft_config_find(raft_config(replica->raft, &at), node) >= 0;
+}
+
+struct shared {
+    uint64_t quota_bytes, data_bytes;
+};
+
+static struct shared shared_with(const struct budget *budget, uint64_t node)
+{
+    const struct keyspace *keyspace = &budget->shard->keyspace;
+    struct shared sum = { 0, 0 };
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        if (budget_is_shared(budget, i, node)) {
+            sum.quota_bytes += quota_bytes_of(kv_stats(keyspace->partitions[i]));
+            sum.data_bytes += kv_stats(keyspace->partitions[i])->data_bytes;
+        }
+    }
+    return sum;
+}
+
+/* part <= whole; 0 < whole. */
+static uint64_t scale(uint64_t bytes, uint64_t part, uint64_t whole)
+{
+    return (uint64_t)((unsigned __int128)bytes * part / whole);
+}
+
+/* Each member may fill all the room that is left, so that none removes anything too early.  What is
+ * too much is taken from all partitions alike. */
+static uint64_t quota_for(const struct budget *budget, uint64_t node)
+{
+    if (budget->limit == 0) {
+        return NO_QUOTA;
+    }
+    uint64_t bytes = shared_with(budget, node).quota_bytes;
+    uint64_t excess = budget_excess(budget);
+    uint64_t data_bytes = budget->held.data_bytes;
+    if (excess == 0) {
+        return bytes + (budget->limit - budget_used(budget));
+    }
+    return excess < data_bytes ? scale(bytes, data_bytes - excess, data_bytes) : 0;
+}
+
+static void quotas_give(const struct budget *budget)
+{
+    const struct consensus *consensus = budget->shard->consensus;
+    for (uint32_t i = 0; i < consensus->members->count; i++) {
+        uint64_t node = consensus->members->items[i].number;
+        uint64_t link = peers_link(consensus->peers, node, PEER_RAFT);
+        char *to = link != 0
+                       ? peers_frame_begin(consensus->peers, link, PEER_FRAME_QUOTA, QUOTA_BYTES)
+                       : NULL;
+        if (to != NULL) {
+            store_u64(to, quota_for(budget, node));
+            peers_frame_end(consensus->peers, link, QUOTA_BYTES);
+        }
+    }
+}
+
+void budget_sample(struct budget *budget, uint64_t allocated)
+{
+    const struct shard *shard = budget->shard;
+    count(budget);
+    budget->overhead = overhead_of(shard, allocated);
+    budget->has_given = budget->has_given || budget->limit != 0;
+    if (budget->has_given && shard->consensus != NULL &&
+        feature_is_on(shard->keyspace.cluster_version, FEATURE_QUOTA_FRAME)) {
+        quotas_give(budget);
+    }
+}
+
+static bool is_in_force(const struct budget *budget, const struct quota *quota)
+{
+    return quota->node != 0 && budget->shard->consensus->now_ms < quota->until_ms;
+}
+
+bool budget_on_frame(struct budget *budget, const struct peer_event *event)
+{
+    if (event->frame_kind != PEER_FRAME_QUOTA) {
+        return false;
+    }
+    const struct consensus *consensus = budget->shard->consensus;
+    if (event->body.size != QUOTA_BYTES) {
+        peers_close(consensus->peers, event->link);
+        return true;
+    }
+    struct quota *place = NULL;
+    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
+        struct quota *quota = &budget->quotas[i];
+        if (quota->node == event->number || (place == NULL && !is_in_force(budget, quota))) {
+            place = quota;
+        }
+    }
+    if (place != NULL) {
+        budget->has_taken = true;
+        *place = (struct quota){ event->number, load_u64(event->body.data),
+                                 consensus->now_ms + QUOTA_MS };
+    }
+    return true;
+}
+
+uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota)
+{
+    if (!is_in_force(budget, quota) || quota_bytes_of(&budget->held) <= quota->bytes) {
+        return 0;
+    }
+    struct shared shared = shared_with(budget, quota->node);
+    return shared.quota_bytes > quota->bytes
+               ? scale(shared.data_bytes, shared.quota_bytes - quota->bytes, shared.quota_bytes)
+               : 0;
+}
+
+bool budget_has_room(const struct budget *budget, uint64_t node)
+{
+    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
+        const struct quota *quota = &budget->quotas[i];
+        if (quota->node == node && is_in_force(budget, quota)) {
+            return shared_with(budget, node).quota_bytes < quota->bytes;
+        }
+    }
+    return false;
+}

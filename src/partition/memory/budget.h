@@ -1,0 +1,60 @@
+/*
+ * budget.h — what counts against maxmemory, on this node and on the other members.
+ *
+ * The data counts as it would after a restart: each key for itself, whatever it shares with others,
+ * and nothing that only waits to be freed.  That is known exactly at any moment.  All else that the
+ * process has allocated is overhead, which is sampled a few times a second.
+ *
+ * Only leaders can keep data away from a member or take it from there.  So a member with a limit
+ * gives each other one a quota for the partitions that both hold.  A quota is a level, not an
+ * amount to be removed: it stays right while deletions are on their way, and when the member stands
+ * still.  It is in bytes of keys and values, which all replicas count alike.
+ *
+ * Read next: evict.h.
+ */
+#pragma once
+
+#include "base/limits.h"
+#include "storage/kv/kv_store.h"
+
+struct peer_event;
+struct shard;
+
+enum { PEER_FRAME_QUOTA = 50 }; /* RAFT channel; body: u64 */
+
+struct quota {
+    uint64_t node; /* who gave it; 0: free */
+    uint64_t bytes;
+    uint64_t until_ms; /* of raft's clock: who cannot be reached stands in nobody's way */
+};
+
+struct budget {
+    struct shard *shard; /* borrowed */
+    uint64_t limit;      /* maxmemory; 0: none */
+    uint64_t overhead;
+    struct kv_stats held;     /* of all partitions ... */
+    uint64_t entries_applied; /* ... when the shard had applied so many */
+    bool has_given;           /* quotas: then the others also hear that there is none any more */
+    bool has_taken;           /* some member's */
+    struct quota quotas[RAFT_PEERS_MAX];
+};
+
+/* A few times a second, with the allocator's count.  Gives the other members their quotas. */
+void budget_sample(struct budget *budget, uint64_t allocated);
+/* Brings `held` up to date; cheap when nothing was written. */
+void budget_update(struct budget *budget);
+static inline uint64_t budget_used(const struct budget *budget)
+{
+    return budget->overhead + budget->held.data_bytes;
+}
+/* Bytes of data that this node has too many. */
+uint64_t budget_excess(const struct budget *budget);
+
+/* Events of the RAFT links.  True: the frame was for us. */
+bool budget_on_frame(struct budget *budget, const struct peer_event *event);
+/* Whether this node and the other one both hold the partition. */
+bool budget_is_shared(const struct budget *budget, uint32_t partition, uint64_t node);
+/* Bytes of data that would have to go here for that quota to be kept. */
+uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota);
+/* True when the member has given a quota, and something of it is left. */
+bool budget_has_room(const struct budget *budget, uint64_t node);
