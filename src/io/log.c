@@ -12,6 +12,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "io/log_repeats.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,7 +25,8 @@
 #include <unistd.h>
 
 enum {
-    LOG_PIECE_BYTES = 4096,   /* one write; a pipe takes that much whole (PIPE_BUF) */
+    LOG_PIECE_BYTES = 4096, /* one write; a pipe takes that much whole (PIPE_BUF) */
+    LOG_SELDOM_FIELDS = 16,
     LOG_CLOSE_WAIT_MS = 1000, /* for a reader that stands still at the end */
 };
 
@@ -44,6 +46,7 @@ struct log {
     uint64_t dropped;          /* since the start */
     uint64_t dropped_unlogged; /* of those, not yet told about */
     bool stopping, abandoned;  /* abandoned: the writer frees it all, if it ever ends */
+    struct log_repeats repeats;
     bool reopen_wanted;
     uint64_t reopen_at; /* what stands before it belongs into the old file */
     /* the writer's: */
@@ -229,6 +232,33 @@ static bool flush_locked(struct log *log, uint32_t timeout_ms)
     return log->tail >= goal;
 }
 
+/* The fields of a line that has LOG_SELDOM, with its count; NULL: it is left out. */
+static const struct log_field *fields_of_seldom(struct log *log, const char *event,
+                                                const struct log_field *fields,
+                                                struct log_field room[LOG_SELDOM_FIELDS])
+{
+    uint64_t left_out = 0;
+    uint64_t now_ms = clock_now_ms(log);
+    (void)pthread_mutex_lock(&log->mutex);
+    bool passes = log_repeats_pass(&log->repeats, event, fields, now_ms, &left_out);
+    (void)pthread_mutex_unlock(&log->mutex);
+    uint32_t count = 0;
+    for (; fields[count].kind != LOG_FIELD_END && count + 2 < LOG_SELDOM_FIELDS; count++) {
+        room[count] = fields[count];
+    }
+    room[count] = left_out > 0 ? LOG_U64("repeated", left_out) : LOG_SKIP;
+    room[count + 1] = LOG_END;
+    return passes ? room : NULL;
+}
+
+static bool is_seldom(const struct log_field *fields)
+{
+    while (fields->kind == LOG_FIELD_SKIP && fields->number == 0) {
+        fields++;
+    }
+    return fields->kind == LOG_FIELD_SKIP;
+}
+
 void log_write(struct log *log, enum log_level level, const char *event,
                const struct log_field *fields)
 {
@@ -236,6 +266,11 @@ void log_write(struct log *log, enum log_level level, const char *event,
         log->options.tap(log->options.tap_owner, event, fields);
     }
     if (!log_enabled(log, level)) {
+        return;
+    }
+    struct log_field room[LOG_SELDOM_FIELDS];
+    fields = is_seldom(fields) ? fields_of_seldom(log, event, fields, room) : fields;
+    if (fields == NULL) {
         return;
     }
     struct buffer line = { 0 };

@@ -57,6 +57,9 @@ struct log_field {
 #define LOG_ERRNO(key, value)                                                                      \
     ((struct log_field){ (key), LOG_FIELD_ERRNO, { NULL, 0 }, (uint64_t)(int64_t)(value) })
 #define LOG_SKIP ((struct log_field){ NULL, LOG_FIELD_SKIP, { NULL, 0 }, 0 })
+/* As the first field, of a failure that may repeat without end: the same line is written less and
+ * less often, at least once a minute, and `repeated` counts those that were left out. */
+#define LOG_SELDOM ((struct log_field){ NULL, LOG_FIELD_SKIP, { NULL, 0 }, 1 })
 #define LOG_END ((struct log_field){ NULL, LOG_FIELD_END, { NULL, 0 }, 0 })
 
 struct log_options {

@@ -88,6 +88,34 @@ TEST(logfmt_lines)
     buffer_free(&text);
 }
 
+/* Once a second for two minutes, beside one with another reason; then after a long rest. */
+TEST(a_failure_that_repeats_is_written_seldom)
+{
+    struct sink sink;
+    struct buffer out = { 0 };
+    sink_open(&sink, LOG_LOGFMT, 0);
+    for (uint32_t second = 0; second < 120; second++) {
+        log_event(sink.log, LOG_WARN, "failed", LOG_SELDOM, LOG_STR("why", "a"),
+                  LOG_U64("at", second));
+        if (second == 2) {
+            log_event(sink.log, LOG_WARN, "failed", LOG_SELDOM, LOG_STR("why", "b"));
+        }
+        sink.now_ms += 1000;
+    }
+    sink.now_ms += 480000;
+    log_event(sink.log, LOG_WARN, "failed", LOG_SELDOM, LOG_STR("why", "a"));
+    sink_close(&sink, &out);
+    check_text(&out, "time=2026-01-31T12:00:00.123Z level=warn event=failed why=a at=0\n"
+                     "time=2026-01-31T12:00:02.123Z level=warn event=failed why=b\n"
+                     "time=2026-01-31T12:00:04.123Z level=warn event=failed why=a at=4 repeated=3\n"
+                     "time=2026-01-31T12:00:20.123Z level=warn event=failed why=a at=20 "
+                     "repeated=15\n"
+                     "time=2026-01-31T12:01:20.123Z level=warn event=failed why=a at=80 "
+                     "repeated=59\n"
+                     "time=2026-01-31T12:10:00.123Z level=warn event=failed why=a repeated=39\n");
+    buffer_free(&out);
+}
+
 TEST(last_words)
 {
     static const char *const expected[] = {
