@@ -5,6 +5,15 @@
 
 #include "base/assert.h"
 
+#include <stdio.h>
+
+struct version_name version_name(uint8_t cluster_version)
+{
+    struct version_name name;
+    (void)snprintf(name.text, sizeof(name.text), VERSION_FORMAT, cluster_version);
+    return name;
+}
+
 enum feature feature_of(enum feature_kind kind, uint32_t number)
 {
     for (uint32_t i = 0; i < FEATURES_COUNT; i++) {

@@ -30,6 +30,10 @@ enum {
 };
 
 #define VERSION_FORMAT "0.%u"
+struct version_name {
+    char text[8];
+};
+struct version_name version_name(uint8_t cluster_version);
 
 enum feature_kind {
     KIND_COMMAND,

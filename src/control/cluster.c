@@ -16,6 +16,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/mem.h"
 #include "base/version.h"
 #include "cluster/raft/confchange.h"
@@ -99,6 +100,9 @@ static void hello_make(const struct cluster *cluster, struct peer_hello *out)
         .weight = self.weight,
         .heartbeat_ms = (uint16_t)cluster->config->heartbeat_ms,
         .election_timeout_ms = (uint16_t)cluster->config->election_timeout_ms,
+        .cluster_version = has_cluster_id(&cluster->meta) ? cluster->meta.cluster_version : 0,
+        .version_min = VERSION_OLDEST,
+        .version_max = VERSION_NEWEST,
     };
     memcpy(out->node, self.id, sizeof(out->node));
     memcpy(out->host, self.host, sizeof(out->host));
@@ -366,11 +370,21 @@ int cluster_meta_write(struct cluster *cluster)
     int written = data_dir_write(cluster->data_dir, &cluster->meta);
     log_event(cluster->log, LOG_DEBUG, "meta_written", LOG_U64("epoch", cluster->members.epoch));
     if (written < 0) {
-        log_event(cluster->log, LOG_ERROR, "meta_write_failed", LOG_ERRNO("error", written));
+        log_event(cluster->log, LOG_ERROR, "meta_write_failed", LOG_SELDOM,
+                  LOG_ERRNO("error", written));
     } else if (cluster->snapshots != NULL) {
         snapshots_members_written(cluster->snapshots, cluster->members.index);
     }
     return written;
+}
+
+bool cluster_decides_here(const struct cluster *cluster)
+{
+    if (cluster->consensus == NULL) {
+        return true;
+    }
+    const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
+    return replica_is_leader(meta) && !meta->has_transfer && meta->applied == meta->window_last;
 }
 
 const struct targets *cluster_targets(struct cluster *cluster)

@@ -11,6 +11,7 @@
  *   disk_watch     whether its disk lets a node lead
  *   seek           where the others are now, when nobody knows
  *   trouble        what needs a person: replicas that stand still, groups without a majority
+ *   upgrade        how the cluster version rises
  *
  * A lone node has a list of one, and no consensus; perhaps `peers`, which listens for a second.
  *
@@ -21,6 +22,7 @@
 #include "base/compiler.h"
 #include "control/disk_watch.h"
 #include "control/seek.h"
+#include "control/upgrade.h"
 #include "meta/members.h"
 #include "meta/roster.h"
 #include "meta/targets.h"
@@ -84,6 +86,7 @@ struct cluster {
     struct trouble *trouble;
     struct seek seek;
     struct disk_watch disk;
+    struct upgrade upgrade;
     uint64_t promised_until_ns; /* meta.promised_ms may fall to what the options say */
     uint64_t members_seen;      /* the epoch that peers and meta file know */
     bool is_stopping;           /* a clean stop has begun */
@@ -121,6 +124,9 @@ void cluster_dial(struct cluster *cluster);
 /* A lone node becomes the first member of a cluster; requires !shard_is_busy and a data directory.
  * < 0: the disk failed, nothing has changed. */
 MUST_USE int cluster_begin(struct cluster *cluster);
+/* Changes of the cluster are decided here and now: this node leads the meta group and has applied
+ * all of its log, or is alone. */
+bool cluster_decides_here(const struct cluster *cluster);
 /* Where the list of members puts partitions, now. */
 const struct targets *cluster_targets(struct cluster *cluster);
 /* Why this node, which has been a member, is none any more; NULL: it is one. */

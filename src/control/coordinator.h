@@ -52,8 +52,8 @@ enum node_state coordinator_state(const struct cluster *cluster, uint64_t number
 const char *coordinator_state_name(enum node_state state);
 /* Since when it has been alive without a break, as far as this node knows; 0: it is not. */
 uint64_t coordinator_alive_ms(const struct cluster *cluster, uint64_t number);
-/* How long its process runs, by its own word; as coordinator_alive_ms where it says nothing
- * (0.1.0). 0: it is not alive. */
+/* How long its process runs, by its own word; as coordinator_alive_ms before it has said any.
+ * 0: it is not alive. */
 uint64_t coordinator_uptime_ms(const struct cluster *cluster, uint64_t number);
 /* What a member said of itself in its last HELLO; "" when it has said nothing yet. */
 const char *coordinator_version(const struct cluster *cluster, uint64_t number);

@@ -135,6 +135,7 @@ int cluster_refound(struct cluster *cluster)
     members_found(&cluster->members, &self);
     cluster->members.epoch = before.epoch + 1;
     cluster->members.settings = before.settings;
+    cluster->members.upgraded_to = before.upgraded_to;
     cluster->members.index = before.index;
     cluster->members.term = before.term;
     for (size_t i = 0; i < sizeof(meta->cluster_id); i += sizeof(uint64_t)) {
@@ -153,8 +154,9 @@ int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome
 {
     struct members before = cluster->members;
     cluster->members = welcome->members;
+    cluster->members.upgraded_to = welcome->cluster_version;
     cluster->meta.is_outside = false;
-    int status = cluster_meta_write(cluster);
+    int status = upgrade_follow(cluster) ? cluster_meta_write(cluster) : -EIO;
     if (status < 0) {
         cluster->members = before;
         cluster->meta.is_outside = true;

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/mem.h"
 #include "config/config.h"
 #include "control/cluster.h"
@@ -161,7 +162,7 @@ static void answer_text(struct cluster *cluster, uint64_t link, uint8_t kind, co
 
 static bool refuse(struct cluster *cluster, const struct join_ask *ask, const char *text)
 {
-    log_event(cluster->log, LOG_WARN, "join_refused", LOG_STR("node", ask->member.id),
+    log_event(cluster->log, LOG_WARN, "join_refused", LOG_SELDOM, LOG_STR("node", ask->member.id),
               LOG_STR("reason", text));
     answer_text(cluster, ask->link, PEER_FRAME_JOIN_REFUSED, text);
     return true;
@@ -373,7 +374,7 @@ static bool taken(struct cluster *cluster, const struct join_ask *ask, const str
     (void)snprintf(text, sizeof(text),
                    "node '%s' is there already, at %s port %u, and lives: nobody else can be it",
                    known->id, known->host, known->cluster_port);
-    log_event(cluster->log, LOG_WARN, "join_refused", LOG_STR("node", ask->member.id),
+    log_event(cluster->log, LOG_WARN, "join_refused", LOG_SELDOM, LOG_STR("node", ask->member.id),
               LOG_STR("reason", text));
     answer_text(cluster, ask->link, PEER_FRAME_JOIN_TAKEN, text);
     return true;
@@ -428,7 +429,9 @@ static bool ask_step(struct cluster *cluster, struct join_ask *ask)
         return is_late ? later(cluster, ask, "it is not certain that the node of that id is gone")
                        : false;
     }
-    if (ask->proposed_term != meta->term) {
+    const struct peer_hello *hello = peers_hello(cluster->peers, ask->link);
+    if (ask->proposed_term != meta->term && hello != NULL &&
+        upgrade_admits(cluster, hello->version_max)) {
         ask->proposed_term = ask_propose(cluster, ask, known, meta->term);
     }
     return is_late ? later(cluster, ask, "no majority has answered in time") : false;
@@ -639,7 +642,10 @@ static void welcomed(struct cluster *cluster, struct slice body)
     join->is_welcomed = join_welcome_decode(body, &join->welcome);
     const struct member *listed =
         join->is_welcomed ? members_find(&join->welcome.members, self.number) : NULL;
-    if (listed == NULL || listed->incarnation != self.incarnation) {
+    const struct peer_hello *hello = peers_hello(cluster->peers, join->link);
+    join->welcome.cluster_version = hello != NULL ? (uint8_t)hello->cluster_version : 0;
+    if (listed == NULL || listed->incarnation != self.incarnation ||
+        join->welcome.cluster_version < VERSION_OLDEST) {
         join->is_welcomed = false;
         waits(cluster, "a welcome that makes no sense: another version?");
     } else if (cluster->consensus != NULL && cluster_admitted(cluster, &join->welcome) < 0) {

@@ -62,7 +62,8 @@ struct join_welcome {
     uint8_t cluster_id[16];
     uint64_t hash_seed;
     uint32_t partitions;
-    struct members members; /* with the newcomer in it */
+    uint8_t cluster_version; /* not among its bytes: the link has said it */
+    struct members members;  /* with the newcomer in it */
 };
 
 struct join *join_new(void);

@@ -60,7 +60,7 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
         }
         if (event->frame_kind != PEER_FRAME_RAFT ||
             !consensus_on_frame(cluster->consensus, event->link, event->body)) {
-            log_event(cluster->log, LOG_WARN, "bad_raft_frame",
+            log_event(cluster->log, LOG_WARN, "bad_raft_frame", LOG_SELDOM,
                       LOG_STR("node", members_id(&cluster->members, event->number)));
             peers_close(cluster->peers, event->link);
         }
@@ -98,6 +98,10 @@ void member_on_peer_events(struct cluster *cluster)
 {
     struct peer_event event;
     while (peers_next(cluster->peers, &event)) {
+        if (UNLIKELY(!upgrade_follow(cluster)) && event.kind == PEER_EVENT_FRAME) {
+            peers_close(cluster->peers, event.link); /* it may need the new version */
+            continue;
+        }
         if (event.channel == PEER_JOIN) {
             join_on_peer_event(cluster, &event);
             continue;
@@ -127,7 +131,7 @@ void member_on_peer_events(struct cluster *cluster)
     }
     const char *complaint = peers_complaint(cluster->peers);
     if (complaint != NULL) {
-        log_event(cluster->log, LOG_WARN, "peer_refused", LOG_STR("reason", complaint));
+        log_event(cluster->log, LOG_WARN, "peer_refused", LOG_SELDOM, LOG_STR("reason", complaint));
     }
 }
 
@@ -157,6 +161,7 @@ void member_step(struct cluster *cluster)
     compare_doubted(cluster);
     consensus_flush(consensus);
     shard_apply_committed(cluster->shard);
+    (void)upgrade_follow(cluster);
     if (cluster->members.epoch != cluster->members_seen) {
         cluster_members_changed(cluster);
     }
@@ -177,6 +182,7 @@ void member_send(struct cluster *cluster, uint64_t now_ns)
     if (cluster->consensus != NULL) {
         peers_set_synced(cluster->peers, aof_synced(cluster->shard->aof));
         shard_apply_committed(cluster->shard);
+        (void)upgrade_follow(cluster); /* before CLUSTER UPGRADE is answered */
         struct replica *changed = NULL;
         while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
             forward_leader_changed(cluster->forward, changed->group);

@@ -423,7 +423,7 @@ void removal_on_event(struct cluster *cluster, const struct io_event *event)
     removal->is_busy = false;
     if (removal->op.result < 0 && removal->op.result != -ENOENT) {
         removal->has_failed = true;
-        log_event(cluster->log, LOG_WARN, "files_not_deleted",
+        log_event(cluster->log, LOG_WARN, "files_not_deleted", LOG_SELDOM,
                   LOG_ERRNO("error", (int)removal->op.result));
     }
     if (removal->state == PURGE_SYNC_DIR || removal->has_failed) {

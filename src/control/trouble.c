@@ -252,15 +252,11 @@ struct trouble_quorum trouble_quorum(const struct cluster *cluster, uint64_t nod
 
 /* ── what is told and heard ──────────────────────────────────────────────────────────────────── */
 
-/* A node of 0.1.0 would close the link at a frame that it does not know: it says no `start`. */
 static void tell(const struct cluster *cluster, uint64_t node)
 {
     const struct trouble *trouble = cluster->trouble;
     uint64_t link = peers_link(cluster->peers, node, PEER_RAFT);
-    const struct peer_hello *hello = peers_hello(cluster->peers, link);
-    char *to = hello != NULL && hello->start != 0
-                   ? peers_frame_begin(cluster->peers, link, PEER_FRAME_TROUBLE, trouble->told_size)
-                   : NULL;
+    char *to = peers_frame_begin(cluster->peers, link, PEER_FRAME_TROUBLE, trouble->told_size);
     if (to != NULL) {
         memcpy(to, trouble->told, trouble->told_size);
         peers_frame_end(cluster->peers, link, trouble->told_size);

@@ -24,7 +24,7 @@ struct peer_event;
 struct replica;
 struct trouble;
 
-enum { PEER_FRAME_TROUBLE = 8 }; /* RAFT channel; 0.1.0 does not know it and is not told */
+enum { PEER_FRAME_TROUBLE = 8 }; /* RAFT channel */
 
 struct trouble *trouble_new(uint32_t replicas);
 void trouble_free(struct trouble *trouble); /* NULL is allowed */

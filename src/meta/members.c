@@ -17,6 +17,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/hash.h"
 #include "base/limits.h"
 #include "cluster/raft/confchange.h"
@@ -27,6 +28,7 @@ enum {
     MEMBER_BYTES_MAX = 3 * (1 + MEMBER_TEXT_MAX) + MEMBER_FIXED_BYTES,
     SETTINGS_CHANGE_HEADER_BYTES = 1 + 1,
     SETTING_VALUE_BYTES = 1 + 8,
+    SETTING_UPGRADE = 255, /* the form of a setting, which release 0.2.0 passes over */
     MEMBERS_HEADER_BYTES = 1 + 3 * 8 + 2,
     MEMBERS_TAIL_BYTES_MAX = 1 + SETTINGS_COUNT * 8 + 1 + MEMBERS_GONE_MAX * 16,
 };
@@ -178,6 +180,14 @@ void members_settings_encode(const struct setting_value *values, uint32_t count,
     }
 }
 
+void members_upgrade_encode(uint8_t version, struct buffer *out)
+{
+    char bytes[SETTINGS_CHANGE_HEADER_BYTES + SETTING_VALUE_BYTES] = {
+        MEMBERS_FORMAT, MEMBER_SETTING, (char)SETTING_UPGRADE, (char)version
+    };
+    buffer_append(out, bytes, sizeof(bytes));
+}
+
 static bool is_settings_change(struct slice body)
 {
     return body.size > SETTINGS_CHANGE_HEADER_BYTES && body.data[0] == MEMBERS_FORMAT &&
@@ -194,6 +204,9 @@ static void settings_change(struct members *members, struct slice body)
         uint64_t value = load_u64(body.data + at + 1);
         if (setting < SETTINGS_COUNT && setting_takes((enum setting)setting, value)) {
             members->settings.values[setting] = value;
+        } else if (setting == SETTING_UPGRADE && value > members->upgraded_to &&
+                   value <= VERSION_NEWEST) {
+            members->upgraded_to = (uint8_t)value;
         }
     }
     bool is_news = memcmp(&before, &members->settings, sizeof(before)) != 0;

@@ -76,6 +76,8 @@ struct members {
     struct settings settings;
     uint32_t gone_count;
     struct member_gone gone[MEMBERS_GONE_MAX]; /* the latest last */
+    uint8_t upgraded_to; /* the cluster version that an entry has decided; 0: none has.  It is no
+                            part of the list's bytes: the meta file keeps it (control/upgrade.h) */
     /* Where in the meta group's log this stands. */
     uint64_t index, term;
     struct raft_config config; /* of the meta group, as applied */
@@ -116,6 +118,8 @@ MUST_USE bool members_change_decode(struct slice body, enum member_change *out_c
 /* The body of a META entry that changes settings: one or more, together. */
 void members_settings_encode(const struct setting_value *values, uint32_t count,
                              struct buffer *out);
+/* The body of a META entry that raises the cluster version. */
+void members_upgrade_encode(uint8_t version, struct buffer *out);
 /* Applies one; false when malformed (fatal).  A change that makes no sense any more (a node id that
  * is taken by another incarnation, a full list, a state it cannot come to) changes nothing. */
 MUST_USE bool members_apply(struct members *members, struct slice body, uint64_t index,

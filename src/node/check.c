@@ -154,6 +154,8 @@ static void identity_report(struct check *check)
     (void)snprintf(text, sizeof(text), "%016" PRIx64, meta->identity);
     (void)json_object_set_new(check->report, "identity", json_string(text));
     (void)json_object_set_new(check->report, "partitions", number(meta->partitions));
+    (void)json_object_set_new(check->report, "cluster_version",
+                              json_string(version_name(meta->cluster_version).text));
     (void)json_object_set_new(check->report, "boots", number(meta->boots));
     (void)json_object_set_new(check->report, "clean_stop", json_boolean(meta->clean));
     (void)json_object_set_new(check->report, "clustered", json_boolean(meta->is_clustered));
@@ -868,6 +870,7 @@ static void print_text(struct check *check)
             out, "node %s, identity %s, %" PRIu64 " partitions, %" PRIu64 " starts, last stop %s\n",
             get_text(report, "node"), get_text(report, "identity"), get(report, "partitions"),
             get(report, "boots"), check->meta.clean ? "clean" : "not clean");
+        buffer_printf(out, "cluster version %s\n", get_text(report, "cluster_version"));
     }
     print_members(check);
     print_snapshots(check);

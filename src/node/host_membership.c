@@ -34,12 +34,7 @@ static struct node *node_of(struct host *host)
 
 static bool host_leads_cluster(struct host *host)
 {
-    const struct node *node = node_of(host);
-    if (node->cluster.consensus == NULL) {
-        return true;
-    }
-    const struct replica *meta = consensus_replica(node->cluster.consensus, GROUP_META);
-    return replica_is_leader(meta) && !meta->has_transfer && meta->applied == meta->window_last;
+    return cluster_decides_here(&node_of(host)->cluster);
 }
 
 static enum host_change refused(struct buffer *error, const char *text)
@@ -178,6 +173,33 @@ static enum host_change host_meet(struct host *host, const char *seed, struct bu
     return HOST_CHANGE_OK;
 }
 
+/* ── CLUSTER UPGRADE ─────────────────────────────────────────────────────────────────────────── */
+
+/* Whoever is asked names the nodes that run the release before: one of them may lead. */
+static enum host_change host_upgrade(struct host *host, struct buffer *error)
+{
+    struct cluster *cluster = &node_of(host)->cluster;
+    if (cluster->meta.cluster_version == VERSION_NEWEST) {
+        return HOST_CHANGE_DONE;
+    }
+    buffer_printf(error, "ERR the cluster stays at version " VERSION_FORMAT ": ",
+                  cluster->meta.cluster_version);
+    enum upgrade_readiness readiness = upgrade_readiness(cluster, error);
+    if (readiness != UPGRADE_TOO_OLD && !cluster_decides_here(cluster)) {
+        return HOST_CHANGE_ELSEWHERE;
+    }
+    if (readiness != UPGRADE_READY) {
+        return HOST_CHANGE_REFUSED;
+    }
+    if (cluster->consensus != NULL) {
+        return upgrade_propose(cluster) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+    }
+    error->size = 0;
+    return upgrade_propose(cluster)
+               ? HOST_CHANGE_DONE
+               : refused(error, "ERR the meta files cannot be written; see the log");
+}
+
 /* ── moves ───────────────────────────────────────────────────────────────────────────────────── */
 
 /* Positions of nodes in the list; those who have gone from it are left out. */
@@ -294,6 +316,14 @@ static enum host_change host_settings_set(struct host *host, const struct slice 
             return HOST_CHANGE_REFUSED;
         }
     }
+    for (uint32_t i = 0; i < change.settings_count; i++) {
+        enum setting setting = change.settings[i].setting;
+        if (!version_allows(node->cluster.meta.cluster_version, KIND_SETTING, setting)) {
+            buffer_printf(error, "ERR %s needs a later cluster version: %s", setting_name(setting),
+                          node->cluster.upgrade.advice);
+            return HOST_CHANGE_REFUSED;
+        }
+    }
     if (node->cluster.consensus == NULL) {
         return refused(error, "ERR this node is alone: the options of a cluster are set when it "
                               "has become one");
@@ -307,6 +337,7 @@ void host_membership_init(struct host *host)
     host->forget = host_forget;
     host->drain = host_drain;
     host->meet = host_meet;
+    host->upgrade = host_upgrade;
     host->move_next = host_move_next;
     host->moves = host_moves;
     host->rebalance = host_rebalance;

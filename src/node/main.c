@@ -55,8 +55,10 @@ static void print_lines(const struct buffer *text)
 
 static void print_version(void)
 {
-    printf("minidb %s (%s), Redis %s commands, allocator %s, compiler %s\n", MINIDB_VERSION,
-           MINIDB_REVISION, REDIS_COMPAT_VERSION, mem_allocator_name(), __VERSION__);
+    printf("minidb %s (%s), cluster versions " VERSION_FORMAT " to " VERSION_FORMAT
+           ", Redis %s commands, allocator %s, compiler %s\n",
+           MINIDB_VERSION, MINIDB_REVISION, VERSION_OLDEST, VERSION_NEWEST, REDIS_COMPAT_VERSION,
+           mem_allocator_name(), __VERSION__);
 }
 
 /* A huge page that a library's first allocation gets at start stays for good.  So this runs before

@@ -58,7 +58,8 @@ static void forget_boot(struct node *node)
     memset(node->cluster.meta.machine_boot, 0, sizeof(node->cluster.meta.machine_boot));
     int written = data_dir_write(node->cluster.data_dir, &node->cluster.meta);
     if (written < 0) {
-        log_event(node->log, LOG_ERROR, "meta_write_failed", LOG_ERRNO("error", written));
+        log_event(node->log, LOG_ERROR, "meta_write_failed", LOG_SELDOM,
+                  LOG_ERRNO("error", written));
     }
 }
 
@@ -420,7 +421,8 @@ static void note_segment(struct node *node)
     if (written == 0) {
         node->segment_recorded = segment;
     } else {
-        log_event(node->log, LOG_WARN, "meta_write_failed", LOG_ERRNO("error", written));
+        log_event(node->log, LOG_WARN, "meta_write_failed", LOG_SELDOM,
+                  LOG_ERRNO("error", written));
     }
 }
 
@@ -456,6 +458,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     node_sample_memory(node);
     note_disk_full(node);
     note_faults(node);
+    upgrade_step(&node->cluster);
     tend_files(node);
 }
 
@@ -467,7 +470,7 @@ void node_tell(struct node *node, const char *state)
     int status = io_notify(node->io, state);
     node->is_supervised = status != 0;
     if (status < 0) {
-        log_event(node->log, LOG_WARN, "notify_failed", LOG_STR("state", state),
+        log_event(node->log, LOG_WARN, "notify_failed", LOG_SELDOM, LOG_STR("state", state),
                   LOG_ERRNO("error", status));
     }
 }

@@ -36,7 +36,8 @@ static void make_identity(struct node *node, bool is_newcomer)
         .identity = io_random(node->io) | 1,
         .hash_seed = is_newcomer ? 0 : io_random(node->io),
         .partitions = node->config->partitions,
-        .cluster_version = (uint8_t)node->config->initial_cluster_version,
+        .cluster_version =
+            is_newcomer ? VERSION_OLDEST : (uint8_t)node->config->initial_cluster_version,
     };
     meta->incarnation = meta->identity;
     (void)snprintf(meta->node_id, sizeof(meta->node_id), "%s", node->config->node_id);
@@ -112,6 +113,11 @@ static int open_data_dir(struct node *node, char *error, size_t error_size)
         return -EINVAL;
     }
     int status = check_data_dir(node, error, error_size);
+    if (status == 0 && node->cluster.meta.format < version_format(VERSION_OLDEST, KIND_DIRECTORY)) {
+        log_event(node->log, LOG_WARN, "directory_converted",
+                  LOG_STR("meaning", "release 0.1.0 wrote this data directory, and cannot open it "
+                                     "after this start; 0.2.0 can"));
+    }
     cluster_look_at_force(&node->cluster);
     if (status == 0 && !node->cluster.refounds) {
         status = cluster_look_at_copy(&node->cluster, error, error_size);
@@ -349,6 +355,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
                config->data_dir);
     node_tell_scrub(config, &node->scrub);
     snapshots_members_written(&node->snapshots, node->cluster.members.index);
+    upgrade_start(&node->cluster);
     node_open_pipeline(node);
     node_sample_memory(node);
     node->is_serving = true;
@@ -416,6 +423,7 @@ int node_joined(struct node *node, const struct join_welcome *welcome)
     memcpy(cluster->meta.cluster_id, welcome->cluster_id, sizeof(cluster->meta.cluster_id));
     cluster->meta.hash_seed = welcome->hash_seed;
     cluster->meta.partitions = welcome->partitions;
+    cluster->meta.cluster_version = welcome->cluster_version;
     cluster->meta.is_clustered = true;
     cluster->meta.clustered_sequence = 0; /* never was alone */
     cluster->members = welcome->members;

@@ -560,8 +560,8 @@ static void pace_note(struct consensus *consensus, const struct peer_hello *hell
     pace_follow(consensus);
     if (now.heartbeat_ms != consensus->options.heartbeat_ms ||
         now.election_timeout_ms != consensus->options.election_timeout_ms) {
-        log_event(consensus->log, LOG_WARN, "timing_differs", LOG_STR("node", hello->node),
-                  LOG_U64("heartbeat_ms", now.heartbeat_ms),
+        log_event(consensus->log, LOG_WARN, "timing_differs", LOG_SELDOM,
+                  LOG_STR("node", hello->node), LOG_U64("heartbeat_ms", now.heartbeat_ms),
                   LOG_U64("election_timeout_ms", now.election_timeout_ms),
                   LOG_STR("meaning", "the smaller values count until all nodes have the same"));
     }
@@ -580,7 +580,6 @@ void consensus_on_up(struct consensus *consensus, uint64_t link, const struct pe
         .node = hello->number,
         .incarnation = hello->incarnation,
         .boot = hello->boot,
-        .knows_uphold = hello->start != 0,
     };
 }
 

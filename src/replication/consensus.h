@@ -45,7 +45,6 @@ struct persist_mark {
 struct raft_source {
     uint64_t link; /* 0: free */
     uint64_t node, incarnation, boot;
-    bool knows_uphold;
     uint64_t word;      /* the latest it has said (uphold.h); 0: none */
     uint64_t asked_seq; /* it waits for our word; 0: it does not */
 };

@@ -68,7 +68,7 @@ void uphold_send(struct consensus *consensus)
     }
     for (uint32_t i = 0; i < 2 * RAFT_PEERS_MAX; i++) {
         struct raft_source *source = &consensus->sources[i];
-        if (source->link == 0 || !source->knows_uphold) {
+        if (source->link == 0) {
             continue;
         }
         if (asks) {

@@ -20,8 +20,7 @@
  * One question is under way at a time, unless answers are late: what is read meanwhile shares the
  * next one.  So the more is read, the less a read costs.
  *
- * Lost frames cost nothing but time: heartbeats confirm rounds as well.  Nodes of 0.1.0 are not
- * asked.
+ * Lost frames cost nothing but time: heartbeats confirm rounds as well.
  *
  * Read next: cluster/raft/read_index.c, consensus.h.
  */

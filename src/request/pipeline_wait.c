@@ -101,7 +101,10 @@ static bool waiting_is_late(const struct pipeline *pipeline, const struct waitin
     if (waiting->until_ms == 0) {
         return waiting->wait == COMMAND_WAIT_REPLICAS && conn_is_gone(waiting->asker.client.conn);
     }
-    return pipeline->shard->timer_ms >= waiting->until_ms;
+    return pipeline->shard->timer_ms >= waiting->until_ms ||
+           (waiting->wait == COMMAND_WAIT_VERIFY &&
+            verify_ask_unserved_ms(pipeline->verify, waiting->compares) >=
+                pipeline->config->request_timeout);
 }
 
 static bool waiting_is_done(const struct pipeline *pipeline, const struct waiting_answer *waiting)

@@ -157,6 +157,18 @@ bool data_dir_is_copied(const struct data_dir *dir)
     return dir->is_copied;
 }
 
+uint8_t data_dir_cluster_version(const struct data_dir *dir)
+{
+    uint8_t lowest = VERSION_MAX;
+    for (unsigned i = 0; i < COPIES; i++) {
+        const struct copy *copy = &dir->copies[i];
+        if (copy->check == COPY_GOOD && copy->meta.cluster_version < lowest) {
+            lowest = copy->meta.cluster_version;
+        }
+    }
+    return lowest;
+}
+
 void data_dir_close(struct data_dir *dir)
 {
     if (dir != NULL) {

@@ -84,6 +84,8 @@ MUST_USE int data_dir_write(struct data_dir *dir, const struct data_dir_meta *me
 /* As it was opened: it is a copy of the directory that was written last.  False where the file
  * system does not say when files were made. */
 bool data_dir_is_copied(const struct data_dir *dir);
+/* The lowest that a valid copy on the disk names. */
+uint8_t data_dir_cluster_version(const struct data_dir *dir);
 void data_dir_close(struct data_dir *dir);
 
 /* For who reads the copies again while the directory is in use; i < DATA_DIR_COPIES. */

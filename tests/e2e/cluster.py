@@ -48,10 +48,11 @@ class Node:
         self.slot_port = harness.free_port() if cluster.has_slot_ports else 0
         self.directory = os.path.join(cluster.directory, f"n{number}")
         self.options = []       # of this node alone
+        self.program = harness.MINIDB
         self.process = None
 
     def command_line(self):
-        line = [harness.MINIDB, "--node-id", f"n{self.number}", "--port", str(self.port),
+        line = [self.program, "--node-id", f"n{self.number}", "--port", str(self.port),
                 "--cluster-port", str(self.cluster_port), "--data-dir", self.directory,
                 *self.cluster.options, *self.options]
         if self.slot_port:

@@ -91,7 +91,8 @@ def read_log(process, path):
 class Server:
     """One server process.  kind "minidb" or "redis" (Debian's redis-server, to compare with)."""
 
-    def __init__(self, *options, kind="minidb", directory=None, env=None):
+    def __init__(self, *options, kind="minidb", directory=None, env=None, program=None):
+        self.program = program or MINIDB
         self.kind = kind
         self.options = list(options)
         self.port = free_port()
@@ -104,7 +105,7 @@ class Server:
         if self.kind == "redis":
             return ["redis-server", "--port", str(self.port), "--bind", "127.0.0.1", "--save", "",
                     "--dir", self.directory, *self.options]
-        return [MINIDB, "--port", str(self.port), "--data-dir",
+        return [self.program, "--port", str(self.port), "--data-dir",
                 os.path.join(self.directory, "data"), *self.options]
 
     def launch(self):

@@ -41,7 +41,7 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
     nodes = [{"id": name, "address": f"10.0.{i // 9}.{i + 1}:7001",
               "zone": f"eu-{'abc'[i % 3]}" if count > 3 else "",
               "state": "DEAD" if i == dead else "ALIVE", "membership": "ACTIVE",
-              "version": "0.1.0", "leads_cluster": i == 0, "weight": 1,
+              "version": "0.3.0", "leads_cluster": i == 0, "weight": 1,
               "led": sum(row[0] == i for row in placed),
               "held": sum(i in row[3::2] for row in placed),
               "uptime_seconds": 0 if i == dead else 4000 * (i + 1), "self": i == 0}
@@ -54,7 +54,8 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
                "generic": {10: 3, 11: 6, 13: 2, 22: 1}, "server": {17: 2, 18: 1}}
     now_ms = 1_700_000_000_000 + 2000 * asked
     return {
-        "node": names[0], "version": "0.1.0", "trouble": "", "time_ms": now_ms,
+        "node": names[0], "version": "0.3.0", "cluster_version": "0.3", "upgrade": "",
+        "trouble": "", "time_ms": now_ms,
         "uptime_seconds": 400_000, "nodes": nodes, "partitions": placed,
         "moves": moves if trouble else [],
         "families": [{"name": name, "calls": calls, "nanoseconds": calls * 900,

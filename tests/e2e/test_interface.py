@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What programs could rely on in the released build goes on working: options, commands, replies,
+"""What programs could rely on in a released build goes on working: options, commands, replies,
 errors, exit statuses.  tests/released/interface.py has the list, and says how to read it."""
 
 import copy
@@ -15,15 +15,15 @@ import released                                                    # noqa: E402
 import interface                                                   # noqa: E402
 
 
-# What was wrong in the release and is right now: no loss.
+# What was wrong in a release and is right now: no loss.
 CORRECTED = {
-    "commands": {
+    ("0.1.0", "commands"): {
         "/object/keys was 2 2 1, is 0 0 0": "as in Redis, its subcommands have the key",
         "/memory/keys was 2 2 1, is 0 0 0": "likewise",
         "/debug/subcommands/debug|object/keys was 0 0 0, is 2 2 1": "it names a key",
         "/debug/subcommands/debug|digest-value/keys was 0 0 0, is 2 -1 1": "likewise",
     },
-    "replies": {
+    ("0.1.0", "replies"): {
         "/SELECT 7 was ERR, is {'data': 'str', 'success': 'bool'}": "there are sixteen databases",
     },
 }
@@ -32,15 +32,19 @@ CORRECTED = {
 class Interface(harness.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
-        with open(released.INTERFACE, encoding="ascii") as file:
-            cls.was = json.load(file)
+        cls.releases = {}
+        for release in released.RELEASES:
+            with open(released.path(release, released.INTERFACE), encoding="ascii") as file:
+                cls.releases[release] = json.load(file)
+        cls.was = cls.releases[released.RELEASES[-1]]
 
     def test_nothing_is_lost(self) -> None:
         now = interface.take()
-        for part, was in self.was.items():
-            with self.subTest(part):
-                self.assertEqual(set(interface.losses(was, now[part])),
-                                 set(CORRECTED.get(part, {})))
+        for release, parts in self.releases.items():
+            for part, was in parts.items():
+                with self.subTest(release=release, part=part):
+                    self.assertEqual(set(interface.losses(was, now[part])),
+                                     set(CORRECTED.get((release, part), {})))
 
     def test_losses_are_found(self) -> None:
         """Takes something away from each part: each is noticed, and nothing else."""

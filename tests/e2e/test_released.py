@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What the released build promised: its data directories open, whole, in the build under test.
+"""What released builds promised: their data directories open, whole, in the build under test.
 tests/released has them, and says how they came about."""
 
 import json
@@ -23,15 +23,17 @@ LOSSES = ("log_damaged", "snapshot_rejected", "partition_damaged", "replicas_sus
 
 
 class DirectoryCase(harness.TestCase):
+    release = "0.1.0"
+
     def setUp(self) -> None:
-        with open(released.CONTENTS, encoding="ascii") as file:
+        with open(released.path(self.release, released.CONTENTS), encoding="ascii") as file:
             self.contents = json.load(file)
         folder = tempfile.TemporaryDirectory(prefix="minidb-released-")
         self.addCleanup(folder.cleanup)
         self.folder = folder.name
 
     def unpack(self, name: str) -> str:
-        with tarfile.open(released.ARCHIVE) as archive:
+        with tarfile.open(released.path(self.release, released.ARCHIVE)) as archive:
             members = [one for one in archive if one.name.split("/")[0] == name]
             archive.extractall(self.folder, members)
         return os.path.join(self.folder, name)
@@ -58,7 +60,9 @@ class Lone(DirectoryCase):
         self.check(os.path.join(directory, "data"))
         server = harness.Server("--config", os.path.join(directory, "minidb.conf"),
                                 *was["options"], directory=directory)
-        for _ in range(2):                    # what this build writes it opens as well
+        # The log is replayed as it is found, and again behind the upgrade.  What this build writes
+        # it opens as well.
+        for last in (("CLUSTER", "UPGRADE"), ("SAVE",), ("PING",)):
             with server, wire.Client(server.port) as client:
                 self.assertEqual(released.read_keys(client), was["keys"])
                 settings = client.call("CONFIG", "GET", *was["settings"])
@@ -67,7 +71,7 @@ class Lone(DirectoryCase):
                 self.repeat(server.port, was["sessions"])
                 self.assertEqual(released.read_keys(client), was["keys"])
                 self.assertEqual(client.call("SET", "new", "value"), b"OK")
-                client.call("SAVE")
+                self.assertNotIsInstance(client.call(*last), wire.Error)
             was["keys"]["new"] = ["value", -1]
             self.check_log(server.log())
 
@@ -89,7 +93,8 @@ class Cluster(DirectoryCase):
         for node in nodes.nodes:
             node.directory = os.path.join(directory, f"n{node.number}")
             self.check(node.directory)
-        for _ in range(2):
+        for options in (["--data-moved", "yes"], []):      # what is unpacked is a copy
+            nodes.options = [*was["options"], *options]
             for node in nodes.nodes:
                 node.start(wait=False)
             for node in nodes.nodes:
@@ -98,6 +103,7 @@ class Cluster(DirectoryCase):
             self.is_whole(nodes, was)
             self.assertEqual(nodes[2].command("SET", "new", "value"), "OK")
             was["keys"]["new"] = ["value", -1]
+            self.assertEqual(cluster.ask_until(nodes, "CLUSTER", "UPGRADE"), "OK")
             for node in nodes.nodes:
                 self.assertEqual(node.stop(), 0, node.log()[-3000:])
                 self.check_log(node.log())
@@ -119,6 +125,14 @@ class Cluster(DirectoryCase):
                 self.assertEqual(client.call("CONSISTENCY", "ANY"), b"OK")
                 cluster.await_true(f"the replicas of n{node.number} are whole", lambda:
                                    released.read_keys(client) == was["keys"])
+
+
+class LoneOfTheSecond(Lone):
+    release = "0.2.0"
+
+
+class ClusterOfTheSecond(Cluster):
+    release = "0.2.0"
 
 
 if __name__ == "__main__":

@@ -99,7 +99,7 @@ def nonce():
 def identity(node, with_nonce=True):
     """All that a node says of itself to whoever asks: HELLO of channel "join"."""
     hello = {"type": "HELLO", "protocol": 1, "channel": "join", "node": "nobody", "number": 4711,
-             "incarnation": 1, "boot": 1}
+             "incarnation": 1, "boot": 1, "version_min": 2, "version_max": 3}
     if with_nonce:
         hello["nonce"] = nonce()
     with Stranger(node, hello) as stranger:
@@ -171,7 +171,7 @@ class Secret(harness.TestCase):
         nodes = cluster.Cluster(2, "--cluster-secret", SECRET, "--requirepass", "our password")
         self.addCleanup(nodes.__exit__)
         hello = {"type": "HELLO", "protocol": 1, "channel": "join", "node": "n1", "number": 4711,
-                 "incarnation": 1, "boot": 1, "cluster": 16 * "ab"}
+                 "incarnation": 1, "boot": 1, "start": 1, "cluster": 16 * "ab"}
         removed = {"success": False, "error": "go", "code": "REMOVED"}
         with socket.create_server((nodes[0].host, nodes[0].cluster_port)) as listener:
             listener.settimeout(30)

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """interface.py - what programs can rely on, as data: taken from a build, and held against one.
 
-    MINIDB=... MINIDB_CLI=... tests/released/interface.py      # writes interface.json
+    MINIDB=... MINIDB_CLI=... tests/released/interface.py RELEASE    # its interface.json
 
-The file was taken from the build that counts as released.  test_interface.py takes the same from
-the build under test: what is there more is fine, what is missing or different is a loss.
+It is taken once from each release.  test_interface.py takes the same from the build under test:
+what is there more is fine, what is missing or different is a loss.
 
     options    each name with values it takes: as a flag, a variable and a line of the file;
                whether CONFIG SET takes them; its default
@@ -18,6 +18,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterable
 
@@ -38,11 +39,19 @@ VALUES: dict[str, list[str]] = {
     "appendfsync": ["always", "everysec", "no"], "aof-segment-size": ["1mb", "65536"],
     "snapshot-log-size": ["0", "64k"], "recover": ["strict", "salvage"],
     "requirepass": ["a password"], "insecure": ["yes", "no"], "maxclients": ["100"],
-    "maxmemory": ["1gb", "100m"], "maxmemory-policy": ["noeviction"], "timeout": ["60"],
+    "maxmemory": ["1gb", "100m"], "timeout": ["60"],
+    "maxmemory-policy": ["noeviction", "allkeys-lru", "allkeys-lfu", "allkeys-random",
+                         "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"],
     "client-output-buffer-limit": ["normal 1mb 0 0"],
     "log-level": ["debug", "info", "warn", "error"], "log-format": ["logfmt", "json"],
     "log-file": ["log"], "slowlog-log-slower-than": ["-1", "5"], "slowlog-max-len": ["9"],
     "latency-monitor-threshold": ["7"], "hz": ["25"],
+    # since 0.2.0
+    "cluster-secret-also": ["another secret"], "requirepass-also": ["another password"],
+    "force-new-cluster": ["yes", "no"], "data-moved": ["yes", "no"], "chaos": ["yes", "no"],
+    "scrub-interval": ["0", "60"], "scrub-rate": ["1mb"], "metrics-port": ["12004"],
+    "enable-debug-command": ["no", "local", "yes"], "activedefrag": ["yes", "no"],
+    "maxmemory-clients": ["100mb"], "hash-max-listpack-entries": ["7"],
     "bind": ["127.0.0.1"], "dir": ["data"], "loglevel": ["debug"], "logfile": ["log"],
 }
 ALIASES = ("bind", "dir", "loglevel", "logfile")       # of the file and of CONFIG alone
@@ -57,6 +66,12 @@ REQUESTS = [
     "CONFIG GET hz", "COMMAND COUNT", "COMMAND GETKEYS SET k v", "COMMAND DOCS get", "CLIENT ID",
     "CLIENT INFO", "CLIENT LIST", "SLOWLOG GET", "SLOWLOG LEN", "LATENCY LATEST", "TIME",
     "LASTSAVE", "ACL WHOAMI", "HELLO", "WAIT 0 10", "WAITAOF 0 0 10",
+    # since 0.2.0
+    "GETV k", "SETV v 1", "DIGEST k", "HSET h f v", "HGETALL h", "HTTL h FIELDS 1 f", "RPUSH l a",
+    "LRANGE l 0 -1", "SADD set a", "SMEMBERS set", "ZADD z 1 a", "ZRANGE z 0 -1 WITHSCORES",
+    "XADD x 1-1 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >", "XINFO STREAM x",
+    "XINFO GROUPS x", "XPENDING x g", "GEOADD geo 1 2 p", "GEOPOS geo p", "VERIFY", "MERKLE ROOT 0",
+    "SCRUB", "RATELIMIT", "FAULT LIST", "GET h",
     # errors
     "NOSUCH", "GET", "SET k v NX XX", "INCR k", "SETEX k 0 v", "RESTORE r 0 x", "RENAME none other",
     "RESTORE k 0 x", "SELECT 7", "CONFIG SET port 1", "CONFIG SET nosuch 1", "AUTH wrong",
@@ -95,6 +110,9 @@ EXITS = [
     ["minidb-cli", "PORT", "--no-raw", "--resp3", "-x", "ECHO"],
     ["minidb-cli", "PORT", "--user", "default", "-a", "wrong", "PING"],
     ["minidb-cli", "1", "PING"],
+    # since 0.2.0
+    ["minidb-cli", "backup", "--help"], ["minidb-cli", "restore", "--help"],
+    ["minidb-cli", "import", "--help"], ["minidb-cli", "verify", "--help"],
 ]
 
 
@@ -188,7 +206,7 @@ def options(client: wire.Client) -> dict:
             "default": default[1].decode() if default and name not in OWN else None,
             "set": [value for value in values
                     if client.call("CONFIG", "SET", name, value) == b"OK"]}
-        if found[name]["set"]:
+        if found[name]["set"] and default:
             client.call("CONFIG", "SET", name, default[1])
     return found
 
@@ -335,7 +353,7 @@ def take() -> dict:
 
 
 def main() -> None:
-    released.write_json(released.INTERFACE, take())
+    released.write_json(released.path(sys.argv[1], released.INTERFACE), take())
 
 
 if __name__ == "__main__":

@@ -1,9 +1,9 @@
-"""released.py - data directories that the released build wrote, and what they have to contain.
+"""released.py - data directories that released builds wrote, and what they have to contain.
 
-data.tar.xz has one folder a directory: lone nodes with each appendfsync policy, some stopped and
-some killed, and the members of a cluster that a fourth node joined, and a fifth joined and left.
-contents.json says for each what a client read before the end.  write.py made both; test_released.py
-opens copies with the build under test.
+Each release has a folder here.  Its data.tar.xz has one folder a directory: lone nodes with each
+appendfsync policy, some stopped and some killed, and the members of a cluster that a fourth node
+joined, and a fifth joined and left.  contents.json says for each what a client read before the end.
+write.py made both; test_released.py opens copies with the build under test.
 
 Members know each other by address.  So those of the fixture have fixed ones, and the tests run in
 a network of their own where they may (own_network): nobody else can have the ports there.
@@ -25,14 +25,17 @@ sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
 import cluster                                                     # noqa: E402
 import wire                                                        # noqa: E402
 
-ARCHIVE = os.path.join(HERE, "data.tar.xz")
-CONTENTS = os.path.join(HERE, "contents.json")
-INTERFACE = os.path.join(HERE, "interface.json")
+RELEASES = ("0.1.0", "0.2.0")
+ARCHIVE, CONTENTS, INTERFACE = "data.tar.xz", "contents.json", "interface.json"
 
 FIRST_PORT = 11000           # of the members: below those that harness.py gives away
 SHOWN_BYTES = 64             # of a value; a longer one is told by its size and digest
 POLICIES = ("always", "everysec", "no")
 MEMBERS = 4                  # that are left at the end
+
+
+def path(release: str, name: str) -> str:
+    return os.path.join(HERE, release, name)
 
 
 def own_network():
@@ -67,13 +70,51 @@ def shown(value: bytes) -> str:
     return f"{len(value)} bytes, SHA-256 {hashlib.sha256(value).hexdigest()}"
 
 
-def read_keys(client: wire.Client) -> dict[str, list]:
-    """key -> [value, when it expires in ms or -1], of everything that this node finds."""
+def read_stream(client: wire.Client, key: bytes) -> list:
+    found = [client.call("XRANGE", key, "-", "+")]
+    for row in client.call("XINFO", "GROUPS", key):
+        group = dict(zip(row[::2], row[1::2]))
+        pending = client.call("XPENDING", key, group[b"name"], "-", "+", 1000)
+        found.append([[group[name] for name in (b"name", b"consumers", b"last-delivered-id",
+                                                b"entries-read")],
+                      [[entry, consumer, count] for entry, consumer, _, count in pending]])
+    return found
+
+
+def read_collection(client: wire.Client, key: bytes, kind: bytes) -> list:
+    """In an order, and with numbers, that no later answer changes."""
+    if kind == b"hash":
+        words = client.call("HGETALL", key)
+        expiries = client.call("HPEXPIRETIME", key, "FIELDS", len(words) // 2, *words[::2])
+        return sorted(zip(words[::2], words[1::2], expiries))
+    if kind == b"zset":
+        words = client.call("ZRANGE", key, 0, -1, "WITHSCORES")
+        return list(zip(words[::2], map(float, words[1::2])))
+    if kind == b"set":
+        return sorted(client.call("SMEMBERS", key))
+    return client.call("LRANGE", key, 0, -1) if kind == b"list" else read_stream(client, key)
+
+
+def read_database(client: wire.Client, prefix: str) -> dict[str, list]:
     keys = sorted(client.call("KEYS", "*"))
+    kinds = client.pipeline([("TYPE", key) for key in keys])
     values = client.pipeline([("GET", key) for key in keys])
     expiries = client.pipeline([("PEXPIRETIME", key) for key in keys])
-    return {key.decode("latin-1"): [shown(value), expiry]
+    values = [value if kind == b"string" else
+              kind + b" " + repr(read_collection(client, key, kind)).encode()
+              for key, kind, value in zip(keys, kinds, values)]
+    return {prefix + key.decode("latin-1"): [shown(value), expiry]
             for key, value, expiry in zip(keys, values, expiries)}
+
+
+def read_keys(client: wire.Client) -> dict[str, list]:
+    """key -> [value, when it expires in ms or -1], of everything that this node finds.  "db3 " and
+    the like stand before keys of other databases than 0."""
+    found = {}
+    for database in range(15, -1, -1):
+        if client.call("SELECT", database) == b"OK":
+            found.update(read_database(client, f"db{database} " if database else ""))
+    return found
 
 
 def ask_json(port: int, request: dict) -> dict:

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """write.py - lets a build write the data directories of this folder, and notes what they contain.
 
-    MINIDB=/path/to/minidb tests/released/write.py          # a minute
+    MINIDB=/path/to/minidb tests/released/write.py RELEASE          # a minute
 
-It was run once, with the build that counts as released, and is kept to show what the directories
-have been through.  A release whose formats differ gets an archive of its own beside this one.
+It is run once for each release, with that build.  The directories of 0.1.0 have been through the
+same, but for loads.py.
 """
 
 import hashlib
@@ -20,12 +20,12 @@ from collections.abc import Callable, Iterator
 import released                                                    # first: it finds the others
 import cluster
 import harness
+import loads
 import wire
+from loads import FAR_S, LIFETIME_S
 
-FAR_S = 4_102_444_800                  # the year 2100
 # What redis-server 7.0 answers to DUMP of a key that holds "restored".
 RESTORED = b"\0\x08restored\n\0\xb5e\xb8\xd8\xd2o\n\xf4"
-LIFETIME_S = 2_000_000_000             # from now: some sixty years
 OPTIONS = ["--partitions", "16", "--aof-segment-size", "1mb"]
 SETTINGS = {"maxclients": "321", "slowlog-max-len": "9", "snapshot-log-size": "10485760",
             "consistency": "ANY", "client-output-buffer-limit": "normal 134217728 0 0"}
@@ -111,8 +111,9 @@ def run(client: wire.Client, commands: list[tuple]) -> None:
 def is_complete(client: wire.Client) -> None:
     """The load has every command that writes, so that the log has every opcode."""
     every = {row[0].decode() for row in client.call("COMMAND") if b"write" in row[2]}
-    loads = [*strings("x"), *keys("x"), ("FLUSHALL",), ("FLUSHDB",)]
-    missing = every - {words[0].lower() for words in loads}
+    sent = [*strings("x"), *keys("x"), *loads.collections("x"), ("FLUSHALL",), ("FLUSHDB",),
+            ("SWAPDB",)]
+    missing = every - {words[0].lower() for words in sent}
     if missing:
         raise RuntimeError(f"not in the load: {missing}")
 
@@ -138,9 +139,9 @@ class Writer:
 
     def load(self, p: str) -> None:
         with wire.Client(self.port) as client:
-            run(client, [*strings(p), *keys(p)])
+            run(client, [*strings(p), *keys(p), *loads.collections(p)])
             for earlier in self.loads:
-                run(client, list(again(earlier)))
+                run(client, [*again(earlier), *loads.again(earlier)])
             self.number(p)
             harness.await_true("short-lived keys are dropped by the log",
                                lambda: is_dropped(client, p))
@@ -176,6 +177,7 @@ def lone(directory: str, policy: str, how: signal.Signals, is_flushed: bool) -> 
             writer.load("b")
             client.call("SAVE")
             writer.load("c")
+            run(client, [("SWAPDB", 7, 8)])
             words = [word for pair in SETTINGS.items() for word in pair]
             if client.call("CONFIG", "SET", *words) != b"OK" or \
                     client.call("CONFIG", "REWRITE") != b"OK":
@@ -245,10 +247,11 @@ def main() -> None:
         for name, make in DIRECTORIES.items():
             contents[name] = make(os.path.join(folder, name))
             print(f"{name}: {len(contents[name]['keys'])} keys", file=sys.stderr)
-        with tarfile.open(released.ARCHIVE, "w:xz", preset=9) as archive:
+        with tarfile.open(released.path(sys.argv[1], released.ARCHIVE), "w:xz",
+                          preset=9) as archive:
             for name in DIRECTORIES:
                 archive.add(os.path.join(folder, name), name, filter=is_data)
-    released.write_json(released.CONTENTS, contents)
+    released.write_json(released.path(sys.argv[1], released.CONTENTS), contents)
 
 
 def is_data(member: tarfile.TarInfo) -> tarfile.TarInfo | None:

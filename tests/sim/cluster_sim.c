@@ -55,6 +55,7 @@
  *   I37  files that go bad under running nodes are mended: then all may lose their power at once
  *   I38  a delta from a sound replica to a sound one is never rejected
  *   I39  writes of one connection take effect in their order within a partition
+ *   I40  the meta file names a cluster version before the log holds anything of it
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
@@ -252,7 +253,14 @@ static void safety(struct sim *sim)
     sim->clients_may_ask = true;
     *sim_world_options(sim->world) = sim->plan.machine;
     sim->next_fault_ns = sim_now(sim) + sim_draw_ns(sim, sim->plan.fault_mean_ms * SIM_MS);
-    (void)run_until(sim, sim_now(sim) + sim->plan.safety_ms * SIM_MS, NULL);
+    uint64_t end_ns = sim_now(sim) + sim->plan.safety_ms * SIM_MS;
+    if (sim->plan.upgrade_ms != 0) {
+        (void)run_until(sim, sim_now(sim) + sim->plan.upgrade_ms * SIM_MS, NULL);
+        for (uint32_t i = 0; i < sim->count; i++) {
+            sim->machines[i].config.auto_upgrade = true;
+        }
+    }
+    (void)run_until(sim, end_ns, NULL);
 }
 
 /* Each key that is in use now is read once more. */
@@ -526,6 +534,7 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     plan->has_chaos = may && seed % 4 == 1;
     plan->weights[FAULT_CHAOS] = plan->has_chaos ? 8 : 0;
     plan->has_items = may && seed % 4 < 2;
+    plan->upgrade_ms = may && seed % 5 == 2 ? 1 + (uint32_t)(seed * 997 % plan->safety_ms) : 0;
     plan->has_scrub = may && seed % 9 == 3;
     if ((may && seed % 3 == 0) || (to_kill != NULL && sim_point_is_of_delta(to_kill->point))) {
         plan->lag_entries = 4u << seed / 12 % 2;

@@ -56,6 +56,10 @@ void sim_machine_configure(const struct sim *sim, struct sim_machine *machine, c
     option_set_number(config, "aof-segment-size", sim->plan.segment_bytes);
     option_set_number(config, "snapshot-log-size", sim->plan.snapshot_log_bytes);
     option_set_number(config, "scrub-interval", sim->plan.has_scrub ? 1 : 0);
+    if (sim->plan.upgrade_ms != 0) {
+        option_set(config, "initial-cluster-version", version_name(VERSION_OLDEST).text);
+        config->auto_upgrade = sim->machines[0].config.auto_upgrade;
+    }
     if (sim->plan.nodes > 1) {
         option_set_number(config, "cluster-port", SIM_CLUSTER_PORT);
         option_set_number(config, "replication-factor", sim->plan.replication);

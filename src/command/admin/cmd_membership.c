@@ -1,6 +1,6 @@
 /*
  * cmd_membership.c — who belongs to the cluster, and what all its nodes agree on: CLUSTER FORGET,
- * CLUSTER DRAIN, CLUSTER MEET, CONFIG GET CLUSTER, CONFIG SET CLUSTER.
+ * CLUSTER DRAIN, CLUSTER MEET, CLUSTER UPGRADE, CONFIG GET CLUSTER, CONFIG SET CLUSTER.
  *
  * All of it is decided by the leader of the cluster, who finds the nodes by their names: any other
  * node passes the command on (COMMAND_WAIT_LEADER) without looking at it.  One thing the node that
@@ -20,6 +20,12 @@ static void change_reply(struct command_ctx *ctx, enum host_change change, struc
     case HOST_CHANGE_OK:
         reply_ok(ctx->reply);
         ctx->wait = COMMAND_WAIT_CLUSTER;
+        break;
+    case HOST_CHANGE_DONE:
+        reply_ok(ctx->reply);
+        break;
+    case HOST_CHANGE_ELSEWHERE:
+        ctx->wait = COMMAND_WAIT_LEADER;
         break;
     case HOST_CHANGE_BUSY:
         reply_error(ctx->reply, "TRYAGAIN the cluster is busy");
@@ -140,6 +146,13 @@ void cluster_meet_command(struct command_ctx *ctx)
         reply_error(ctx->reply, error.data);
     }
     buffer_free(&error);
+}
+
+/* CLUSTER UPGRADE */
+void cluster_upgrade_command(struct command_ctx *ctx)
+{
+    struct buffer error = { 0 };
+    change_reply(ctx, ctx->host->upgrade(ctx->host, &error), &error);
 }
 
 /* ── what all nodes agree on ─────────────────────────────────────────────────────────────────── */

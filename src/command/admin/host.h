@@ -185,9 +185,11 @@ enum host_failover {
 };
 /* What became of a change of the members or of the cluster's settings. */
 enum host_change {
-    HOST_CHANGE_OK,      /* will be done in a moment */
-    HOST_CHANGE_BUSY,    /* nothing was done: try again */
-    HOST_CHANGE_REFUSED, /* `error` holds the reply's text */
+    HOST_CHANGE_OK,        /* will be done in a moment */
+    HOST_CHANGE_DONE,      /* is done */
+    HOST_CHANGE_ELSEWHERE, /* the leader of the cluster has to decide */
+    HOST_CHANGE_BUSY,      /* nothing was done: try again */
+    HOST_CHANGE_REFUSED,   /* `error` holds the reply's text */
 };
 
 enum { HOST_MOVERS_MAX = 16 }; /* nodes that go or come in one move */
@@ -280,6 +282,8 @@ struct host {
     /* A lone, empty node begins anew as one that joins the cluster of this member ("host:port").
      */
     enum host_change (*meet)(struct host *host, const char *seed, struct buffer *error);
+    /* Raises the cluster version to this program's. */
+    enum host_change (*upgrade)(struct host *host, struct buffer *error);
     /* Partitions on their way, one after the other (*at is 0 to begin), and all together. */
     bool (*move_next)(struct host *host, uint32_t *at, struct host_move *out);
     void (*moves)(struct host *host, struct host_moves *out);

@@ -164,6 +164,23 @@ static uint64_t since(uint64_t now, uint64_t then)
 
 /* ── sections ────────────────────────────────────────────────────────────────────────────────── */
 
+static void info_versions(struct info *info)
+{
+    struct host *host = info->ctx->host;
+    const char *advice = host->keyspace->upgrade_advice;
+    line_text(info, "minidb_version", info->facts.version);
+    line_text(info, "minidb_cluster_version", version_name(host->keyspace->cluster_version).text);
+    line_text(info, "minidb_upgrade", advice != NULL && advice[0] != '\0' ? advice : "none");
+    buffer_append_text(&info->text, "minidb_node_versions:");
+    for (uint32_t i = 0; i < host->member_count(host); i++) {
+        struct host_member member = { .is_self = false };
+        host->member(host, i, &member);
+        buffer_printf(&info->text, "%s%s=%s", i > 0 ? "," : "", member.id,
+                      member.version[0] != '\0' ? member.version : "unknown");
+    }
+    buffer_append_text(&info->text, "\r\n");
+}
+
 static void info_server(struct info *info)
 {
     const struct host_facts *facts = &info->facts;
@@ -175,7 +192,7 @@ static void info_server(struct info *info)
     bool by_slots = conn_info(info->ctx->conn)->by_slots;
     line_text(info, "redis_mode", by_slots ? "cluster" : "standalone");
     line_text(info, "server_name", "minidb");
-    line_text(info, "minidb_version", facts->version);
+    info_versions(info);
     line_text(info, "minidb_node_id", facts->node_id);
     line_text(info, "os", facts->os);
     line_number(info, "arch_bits", 64);

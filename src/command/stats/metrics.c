@@ -253,6 +253,22 @@ static void durations(struct buffer *out, const struct command_stats *all)
     }
 }
 
+static void versions(struct buffer *out, struct host *host)
+{
+    uint8_t version = host->keyspace->cluster_version;
+    heading(out, "cluster_version_info", "gauge", "Always 1: the cluster version.");
+    sample(out, "cluster_version_info", "version", version_name(version).text, 1);
+    heading(out, "upgrade_pending", "gauge", "1: this program has a later cluster version.");
+    buffer_printf(out, "minidb_upgrade_pending %d\n", version < VERSION_NEWEST);
+    heading(out, "member_info", "gauge", "Always 1: the program that each member last ran.");
+    for (uint32_t i = 0; i < host->member_count(host); i++) {
+        struct host_member member = { .is_self = false };
+        host->member(host, i, &member);
+        buffer_printf(out, "minidb_member_info{member=\"%s\",version=\"%.*s\"} 1\n", member.id,
+                      (int)strcspn(member.version, "\"\\\n"), member.version);
+    }
+}
+
 static void members(struct buffer *out, struct host *host)
 {
     static const char *const states[] = { "ALIVE", "SUSPECT", "DEAD", "LEFT" };
@@ -310,6 +326,7 @@ void metrics_write(struct host *host, struct buffer *out)
     calls(out, host->command_stats);
     errors(out, host->error_stats);
     durations(out, host->command_stats);
+    versions(out, host);
     members(out, host);
     moves(out, host);
     slow(out, host);

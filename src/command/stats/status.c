@@ -1,7 +1,7 @@
 /*
  * status.c — see status.h.
  *
- *   node, version, trouble, time_ms, uptime_seconds
+ *   node, version, cluster_version, upgrade, trouble, time_ms, uptime_seconds
  *   nodes      [{id, address, zone, state, membership, version, leads_cluster, weight, led, held,
  *              uptime_seconds, self}]
  *   partitions [[leader or -1, state, last index, node, applied index or -1, node, ...]]: short, as
@@ -180,9 +180,12 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     struct reply reply;
     host->facts(host, &facts);
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 11);
+    reply_map(&reply, 13);
     reply_field_text(&reply, "node", facts.node_id);
     reply_field_text(&reply, "version", facts.version);
+    reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
+    const char *advice = host->keyspace->upgrade_advice;
+    reply_field_text(&reply, "upgrade", advice != NULL ? advice : "");
     reply_field_text(&reply, "trouble", trouble);
     reply_field_integer(&reply, "time_ms", facts.now_ms);
     reply_field_integer(&reply, "uptime_seconds", (facts.now_ms - facts.started_ms) / 1000);

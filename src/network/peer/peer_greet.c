@@ -197,6 +197,7 @@ static const char *hello_check(struct peer_link *link, const char **out_text)
     const struct peer_hello *hello = &link->hello;
     const struct peer_link *predecessor = predecessor_find(link);
     const char *code = stranger_check(link->peers, hello, out_text);
+    code = code != NULL ? code : peers_version_check(link->peers, hello, out_text);
     if (code != NULL) {
         return code;
     }
@@ -321,6 +322,7 @@ static void answer_admit(struct peer_link *link)
         text = "another node answered there";
     } else {
         is_good = stranger_check(link->peers, hello, &text) == NULL &&
+                  peers_version_check(link->peers, hello, &text) == NULL &&
                   peers_witness_check(link, &text) == NULL;
     }
     if (!is_good) {

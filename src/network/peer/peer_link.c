@@ -7,15 +7,13 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/mem.h"
 
 #include <errno.h>
 #include <stdio.h>
 
 enum {
-    KIND_PING = PEER_KIND_INTERNAL, /* body: 8 bytes, the sender's clock */
-    KIND_PONG,                      /* the same 8 bytes */
-    PING_BYTES = 8,
     BUFFER_KEEP_BYTES = 256 << 10, /* an empty buffer larger than this is given back */
 };
 
@@ -103,6 +101,7 @@ const char *link_error_text(int64_t result)
 void link_say_hello(struct peer_link *link)
 {
     struct peer_hello hello = link->peers->options.self;
+    link->told_version = hello.cluster_version;
     hello.channel = (uint8_t)link->channel;
     hello.uptime_ms = (io_clock_ns(link->peers->io) - link->peers->options.started_ns) / NS_PER_MS;
     if (link->peers->key != NULL) {
@@ -125,6 +124,7 @@ void link_up(struct peer_link *link)
     link->route_in = (struct peer_route){ cluster, link->hello.incarnation, self->incarnation, 0 };
     link->route_out = (struct peer_route){ cluster, self->incarnation, link->hello.incarnation, 0 };
     link->state = LINK_UP;
+    (void)link_hear_version(link, link->hello.cluster_version); /* the greeting has checked it */
     link->up_ns = peers->now_ns;
     link->spoke_ns = peers->now_ns;
     peers_wake_at(peers, peers->now_ns + peers->options.ping_interval_ms * NS_PER_MS);
@@ -278,8 +278,13 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
     if (LIKELY(frame->kind < PEER_KIND_INTERNAL)) {
         return LINK_RECEIVED_FRAME;
     }
-    if (frame->kind > KIND_PONG || frame->body.size != PING_BYTES) {
+    if (frame->kind > KIND_VERSION || frame->body.size != INTERNAL_BYTES) {
         return frame_bad(link, "a frame of a kind that is unknown here");
+    }
+    if (frame->kind == KIND_VERSION) {
+        return link_hear_version(link, load_u64(frame->body.data))
+                   ? LINK_RECEIVED_OTHER
+                   : frame_bad(link, "the cluster version has risen above this program's");
     }
     uint64_t sent_ns = load_u64(frame->body.data);
     if (frame->kind == KIND_PONG) {
@@ -320,6 +325,11 @@ char *link_frame_begin(struct peer_link *link, uint8_t kind, size_t body_max)
         peers->stats.queue_full += 1;
         return NULL;
     }
+    uint16_t version = peers->options.self.cluster_version;
+    ASSERT_SLOW(version == 0 || version_allows(version, KIND_FRAME, kind));
+    if (UNLIKELY(link->told_version < version)) {
+        link_tell_version(link);
+    }
     if (link->output_at > output->size / 2) { /* moves less than was sent since the last time */
         buffer_consume(output, link->output_at);
         link->output_at = 0;
@@ -339,7 +349,7 @@ void link_frame_end(struct peer_link *link, size_t body_size)
     struct buffer *output = &link->output;
     ASSERT(peers->framing == link);
     ASSERT(body_size <= link->frame_max);
-    link->route_out.synced = link->hello.start != 0 ? peers->synced : 0; /* it knows what that is */
+    link->route_out.synced = peers->synced;
     peer_frame_seal(output->data + output->size, &link->route_out, link->frame_kind,
                     link->frame_flags, body_size);
     output->size += PEER_FRAME_HEADER_BYTES + body_size;
@@ -352,10 +362,10 @@ void link_frame_end(struct peer_link *link, size_t body_size)
 
 static void ping_send(struct peer_link *link, uint8_t kind, uint64_t sent_ns)
 {
-    char *body = link_frame_begin(link, kind, PING_BYTES);
+    char *body = link_frame_begin(link, kind, INTERNAL_BYTES);
     if (body != NULL) {
         store_u64(body, sent_ns);
-        link_frame_end(link, PING_BYTES);
+        link_frame_end(link, INTERNAL_BYTES);
     }
 }
 

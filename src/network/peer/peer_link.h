@@ -17,7 +17,7 @@
  * size + place.  What the io knows as a socket's owner is the address of the place; so an event's
  * owner is ours exactly if it points into the table.
  *
- * Private to peers.c, peer_link.c and peer_greet.c.  Read next: peer_link.c.
+ * Private to this folder.  Read next: peer_link.c.
  */
 #pragma once
 
@@ -33,6 +33,14 @@ enum {
     PEER_LISTENERS_MAX = 4,
     MEMBER_DIALS = 2, /* channels dialed to every member: PEER_RAFT and PEER_CLIENT */
     LINK_WORDS = PEER_LINKS_MAX / 64,
+};
+
+/* The links' own frames.  The body of each is a u64. */
+enum {
+    KIND_PING = PEER_KIND_INTERNAL, /* the sender's clock */
+    KIND_PONG,                      /* the same */
+    KIND_VERSION,                   /* the cluster version */
+    INTERNAL_BYTES = 8,
 };
 
 _Static_assert(PEER_RAFT == 0 && (int)PEER_CLIENT == MEMBER_DIALS - 1, "they index member.dials");
@@ -56,7 +64,8 @@ struct peer_link {
     bool is_announced; /* UP was handed out */
     bool is_down_owed; /* somebody knows the id */
     bool is_send_blocked;
-    uint64_t number; /* who is there, or has to be; 0: unknown */
+    uint16_t told_version; /* the cluster version that the other side has from us */
+    uint64_t number;       /* who is there, or has to be; 0: unknown */
     struct io_socket *socket;
     char host[64]; /* CONNECTING, while its name is looked up; with `port` */
     uint16_t port;
@@ -132,6 +141,7 @@ struct peers {
     char verdict_text[LINK_REASON_MAX];
     struct peer_memory memories[PEER_MEMBERS_MAX];
     char witness_text[LINK_REASON_MAX - 64]; /* scratch */
+    uint16_t heard_version;                  /* the highest that a member has said */
     uint64_t synced;                         /* our own log is on our disk up to here */
 
     struct peer_link *current; /* has received `fresh`, not yet parsed */
@@ -145,7 +155,7 @@ struct peers {
     struct peers_stats stats;
     char complaint[LINK_REASON_MAX + 200];
     uint64_t complaint_ns; /* when one was given */
-    uint32_t complaints;   /* since then */
+    bool has_complaint;    /* since then */
 };
 
 /* ── peer_link.c ─────────────────────────────────────────────────────────────────────────────── */
@@ -216,6 +226,18 @@ const char *peers_namesake_check(struct peers *peers, const struct peer_hello *h
 void peers_witness_admit(struct peer_link *link);
 /* The code of a refusal that says what becomes of this node. */
 enum peer_verdict peers_verdict_of(const char *refusal);
+
+/* ── peer_version.c ──────────────────────────────────────────────────────────────────────────── */
+
+/* Whether both programs can run at the cluster's version; as peers_witness_check. */
+const char *peers_version_check(struct peers *peers, const struct peer_hello *hello,
+                                const char **out_text);
+/* Ours is higher than before: links are told, or end. */
+void peers_version_risen(struct peers *peers);
+/* Queues the frame that says ours, if there is room. */
+void link_tell_version(struct peer_link *link);
+/* False: this program cannot run at it. */
+bool link_hear_version(struct peer_link *link, uint64_t version);
 
 /* ── peer_greet.c ────────────────────────────────────────────────────────────────────────────── */
 

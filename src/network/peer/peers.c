@@ -143,7 +143,11 @@ void peers_set_self(struct peers *peers, const struct peer_hello *self)
     now_update(peers);
     bool is_same = old->number == self->number && old->incarnation == self->incarnation &&
                    strcmp(old->cluster, self->cluster) == 0;
+    bool has_risen = self->cluster_version > old->cluster_version;
     peers->options.self = *self;
+    if (has_risen) {
+        peers_version_risen(peers);
+    }
     for (uint32_t i = 0; !is_same && i < peers->places_used; i++) {
         struct peer_link *link = peers->links[i];
         bool is_told = link != NULL &&
@@ -878,24 +882,23 @@ void peers_complain(struct peer_link *link, const char *text)
     struct peers *peers = link->peers;
     char address[64];
     address_print(link, address, sizeof(address));
+    char *port = strrchr(address, ':');
+    if (!link->is_outgoing && port != NULL) {
+        *port = '\0'; /* another one each time */
+    }
     (void)snprintf(peers->complaint, sizeof(peers->complaint), "%s link %s %s \"%s\": %s",
                    peer_channel_name(link->channel), link->is_outgoing ? "to" : "from", address,
                    link->hello.node, text);
-    peers->complaints += 1;
+    peers->has_complaint = true;
 }
 
 const char *peers_complaint(struct peers *peers)
 {
     bool is_soon = peers->complaint_ns != 0 && peers->now_ns - peers->complaint_ns < NS_PER_S;
-    if (peers->complaints == 0 || is_soon) {
+    if (!peers->has_complaint || is_soon) {
         return NULL;
     }
-    if (peers->complaints > 1) {
-        size_t size = strlen(peers->complaint);
-        (void)snprintf(peers->complaint + size, sizeof(peers->complaint) - size, " (and %u more)",
-                       peers->complaints - 1);
-    }
     peers->complaint_ns = peers->now_ns;
-    peers->complaints = 0;
+    peers->has_complaint = false;
     return peers->complaint;
 }

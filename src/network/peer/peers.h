@@ -26,6 +26,7 @@
  *     said HELLO and to ours.  On all channels but PEER_JOIN that is a member's.
  *   - A frame that was queued is delivered once or, when the link breaks, perhaps not at all;
  *     frames of one link are delivered in order.
+ *   - Both programs can run at the cluster's version; when it rises, other links end.
  *   - A peer that says nothing for 3 s (options) is DOWN.  Each side says something every second.
  *   - With a secret no link is UP, none is replaced and nobody is taken for a member, and no word
  *     of our removal counts, before the other side has proved that it knows the secret.
@@ -124,6 +125,8 @@ enum peer_verdict {
 };
 /* The gravest so far; *out_text (may be NULL): in whose words. */
 enum peer_verdict peers_verdict(const struct peers *peers, const char **out_text);
+/* The highest cluster version that a member has said, before any frame that needs it; 0: none. */
+uint32_t peers_heard_version(const struct peers *peers);
 /* Every record of our log below this one is on our disk: frames say so from now on. */
 void peers_set_synced(struct peers *peers, uint64_t sequence);
 
@@ -230,5 +233,5 @@ const char *peers_trouble(const struct peers *peers, uint64_t number, enum peer_
 /* That trouble is another process of this node: it lives, or is being asked whether it does. */
 bool peers_is_contested(const char *trouble);
 /* The latest refusal or bad frame as one line for the log, or NULL: none, or one was given less
- * than a second ago.  Counts those left out.  Valid until the next peers_ call. */
+ * than a second ago.  Valid until the next peers_ call. */
 const char *peers_complaint(struct peers *peers);

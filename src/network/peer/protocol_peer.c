@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/crc32c.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/text.h"
 
 #include <jansson.h>
@@ -60,6 +61,9 @@ static const struct hello_member hello_shorts[] = {
     { "weight", offsetof(struct peer_hello, weight), sizeof(uint16_t) },
     { "heartbeat", offsetof(struct peer_hello, heartbeat_ms), sizeof(uint16_t) },
     { "election_timeout", offsetof(struct peer_hello, election_timeout_ms), sizeof(uint16_t) },
+    { "cluster_version", offsetof(struct peer_hello, cluster_version), sizeof(uint16_t) },
+    { "version_min", offsetof(struct peer_hello, version_min), sizeof(uint16_t) },
+    { "version_max", offsetof(struct peer_hello, version_max), sizeof(uint16_t) },
 };
 
 enum {
@@ -293,6 +297,17 @@ static bool is_hex_or_empty(const char *text)
     return text[digits] == '\0' && (digits == 0 || digits == 32);
 }
 
+/* The first two releases know no cluster version, and both call themselves 0.1.0.  The second says
+ * a `start`. */
+static void early_release_name(struct peer_hello *hello)
+{
+    uint16_t version = hello->start != 0 ? VERSION_0_2 : VERSION_0_1;
+    hello->version_min = VERSION_0_1;
+    hello->version_max = version;
+    hello->cluster_version = hello->cluster[0] != '\0' ? version : 0;
+    (void)snprintf(hello->version, sizeof(hello->version), VERSION_FORMAT ".0", version);
+}
+
 static bool members_decode(const json_t *root, struct peer_hello *hello,
                            const struct complaint *complaint)
 {
@@ -311,6 +326,9 @@ static bool members_decode(const json_t *root, struct peer_hello *hello,
     }
     if (is_good && (hello->node[0] == '\0' || hello->number == 0)) {
         return fail(complaint, "\"node\" and \"number\" must not be empty");
+    }
+    if (json_object_get(root, "version_max") == NULL) {
+        early_release_name(hello);
     }
     return is_good;
 }

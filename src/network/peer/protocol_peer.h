@@ -75,8 +75,10 @@ struct peer_hello {
     uint16_t weight;              /* how much it takes, beside others; 0: not said */
     uint16_t heartbeat_ms;        /* as its options say; 0: not said */
     uint16_t election_timeout_ms; /* likewise */
-    char version[32];             /* of the program: for people */
-    char zone[64];                /* "": none */
+    uint16_t cluster_version;     /* base/features.h; 0: it belongs to no cluster yet */
+    uint16_t version_min, version_max; /* the cluster versions that its program can run at */
+    char version[32];                  /* of the program: for people */
+    char zone[64];                     /* "": none */
     char nonce[PEER_NONCE_TEXT_BYTES]; /* of this one link; "": without cluster-secret */
 };
 

@@ -119,14 +119,36 @@ static uint32_t wanted_next(const struct snapshot_transfers *transfers)
     return at;
 }
 
+static struct backoff *backoff_of(struct snapshot_transfers *transfers,
+                                  const struct replica *replica)
+{
+    return &transfers->backoffs[replica->group == GROUP_META ? PARTITIONS_MAX : replica->group];
+}
+
+static void backoff_grow(struct snapshot_transfers *transfers, const struct fetch *fetch)
+{
+    struct backoff *backoff = backoff_of(transfers, fetch->replica);
+    uint32_t pause_ms = backoff->from == fetch->from ? 2 * backoff->pause_ms : BACKOFF_FIRST_MS;
+    backoff->from = fetch->from;
+    backoff->pause_ms = pause_ms < BACKOFF_MAX_MS ? pause_ms : BACKOFF_MAX_MS;
+    backoff->until_ns = io_clock_ns(transfers->shard->io) + backoff->pause_ms * NS_PER_MS;
+}
+
 static void fetch_begin(struct snapshot_transfers *transfers, struct fetch *fetch)
 {
     uint32_t at = wanted_next(transfers);
     struct snapshot_wanted wanted = consensus_take_wanted(transfers->consensus, at);
+    const struct backoff *backoff = backoff_of(transfers, wanted.replica);
+    if (backoff->from == wanted.from && io_clock_ns(transfers->shard->io) < backoff->until_ns) {
+        /* Declined, not kept: the next offer may come from another leader. */
+        (void)consensus_snapshot_done(transfers->consensus, wanted.replica, NULL);
+        return;
+    }
     struct snapshot_writer *writer = fetch->writer;
     *fetch = (struct fetch){
         .state = FETCH_DIALING,
         .replica = wanted.replica,
+        .from = wanted.from,
         .wanted_index = wanted.index,
         .writer = writer,
     };
@@ -385,7 +407,7 @@ static void fetch_check(struct snapshot_transfers *transfers, struct fetch *fetc
         break;
     case DELTA_DIFFERS:
         transfers->stats.deltas.rejected++;
-        log_event(transfers->log, LOG_WARN, "delta_rejected",
+        log_event(transfers->log, LOG_WARN, "delta_rejected", LOG_SELDOM,
                   LOG_U64("group", fetch->replica->group), LOG_U64("since", fetch->since),
                   LOG_STR("meaning", "keys that nobody has written since differ from the leader's: "
                                      "the whole partition is fetched"));
@@ -442,6 +464,7 @@ static void fetch_write(struct snapshot_transfers *transfers, struct fetch *fetc
 static void adopt_members(struct snapshot_transfers *transfers, struct fetch *fetch)
 {
     struct replica *replica = fetch->replica;
+    fetch->members.upgraded_to = transfers->members->upgraded_to;
     *transfers->members = fetch->members;
     replica->applied = fetch->meta.index;
     replica->applied_term = fetch->meta.term;
@@ -480,6 +503,7 @@ static void fetch_hand_over(struct snapshot_transfers *transfers, struct fetch *
     log_event(transfers->log, LOG_DEBUG, "snapshot_received",
               LOG_U64("group", fetch->replica->group), LOG_U64("index", snapshot.index),
               LOG_U64("entries", fetch->entries), LOG_BOOL("adopted", is_adopted));
+    backoff_of(transfers, fetch->replica)->from = 0;
     transfers->stats.fetched++;
     if (fetch->is_delta) {
         transfers->stats.deltas.fetched++;
@@ -519,8 +543,11 @@ static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch,
 static void fetch_fail(struct snapshot_transfers *transfers, struct fetch *fetch,
                        const char *reason)
 {
-    log_event(transfers->log, LOG_WARN, "snapshot_not_received",
-              LOG_U64("group", fetch->replica->group), LOG_STR("reason", reason));
+    log_event(transfers->log, LOG_WARN, "snapshot_not_received", LOG_SELDOM,
+              LOG_U64("group", fetch->replica->group),
+              LOG_STR("from", members_id(transfers->members, fetch->from)),
+              LOG_STR("reason", reason));
+    backoff_grow(transfers, fetch);
     if (fetch->state == FETCH_WRITING && fetch->view != NULL) {
         drain_writer(transfers, fetch->writer);
         snapshot_writer_free(fetch->writer);

@@ -12,8 +12,7 @@
  *   END      u64 entries in all, u64 digest over the blocks' checksums
  *   REFUSED  a text for people
  *
- * ASK with FLAG_DELTA offers a delta (snapshot_delta.h), BEGIN with it agrees.  A node that
- * knows of none does not look at flags, and sets none.  Then, behind BEGIN:
+ * ASK with FLAG_DELTA offers a delta (snapshot_delta.h), BEGIN with it agrees.  Then, behind BEGIN:
  *
  *   OUTLINE  from who asked: u64 index of what he has, more of its outline; FLAG_LAST ends it
  *   GONE     among the blocks: more of what is gone
@@ -46,6 +45,8 @@ enum {
     LINK_QUEUE_BYTES = 1 << 20, /* a sender waits while more than this is on its way */
     BLOCK_WHOLE_BYTES_MAX = PEER_FRAME_BYTES_MAX - BLOCK_HEADER_BYTES, /* larger ones are cut */
     PIECE_BYTES = 1 << 20,
+    BACKOFF_FIRST_MS = 50,
+    BACKOFF_MAX_MS = 5000,
     WRITE_STEP_ENTRIES = 256, /* encoded for the snapshot file in one iteration */
 };
 
@@ -65,6 +66,7 @@ struct fetch {
     enum fetch_state state;
     struct replica *replica;
     uint64_t link;
+    uint64_t from; /* the node */
     uint64_t wanted_index;
     struct snapshot_meta meta;
     struct raft_config config;
@@ -105,6 +107,13 @@ struct sending {
     struct buffer gone; /* not sent yet */
 };
 
+/* Fetches of one group from one node have failed in a row. */
+struct backoff {
+    uint64_t from; /* 0: the last one has not */
+    uint64_t until_ns;
+    uint32_t pause_ms;
+};
+
 struct snapshot_transfers {
     struct shard *shard;
     struct peers *peers;
@@ -117,8 +126,9 @@ struct snapshot_transfers {
     struct sending sendings[TRANSFERS_MAX];
     struct rate_limiter limiter; /* of what is sent */
     struct transfer_stats stats;
-    struct delta_stats logged;        /* so much the log was told of */
-    bool wants_whole[PARTITIONS_MAX]; /* a delta of it has failed */
+    struct delta_stats logged;                   /* so much the log was told of */
+    bool wants_whole[PARTITIONS_MAX];            /* a delta of it has failed */
+    struct backoff backoffs[PARTITIONS_MAX + 1]; /* the last: of the meta group */
 };
 
 static inline uint64_t stall_ns(const struct snapshot_transfers *transfers)

@@ -66,6 +66,8 @@ struct verify_stats verify_stats(const struct verify *verify);
  * with verify_ask_answer or verify_ask_end. */
 uint64_t verify_ask(struct verify *verify, const struct verify_request *request);
 bool verify_ask_is_done(const struct verify *verify, uint64_t id);
+/* For so long nobody has worked on it: what is missing has no leader that this node reaches. */
+uint64_t verify_ask_unserved_ms(const struct verify *verify, uint64_t id);
 /* Answers with what is known by now. */
 void verify_ask_answer(struct verify *verify, uint64_t id, struct host *host, struct reply *reply);
 /* Returns how many of its partitions have not been compared to the end. */

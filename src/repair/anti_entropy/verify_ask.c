@@ -43,6 +43,7 @@ struct wait {
     uint64_t id; /* 0: free */
     struct verify_request request;
     uint64_t ask_again_ms;
+    uint64_t served_ms; /* when a partition that is missing last had a leader within reach */
     uint8_t covered[BITS_BYTES];  /* partitions that were reported */
     struct verify_report *report; /* owned */
 };
@@ -411,10 +412,30 @@ void verify_asks_on_told(struct verify *verify, const struct peer_event *event)
     mem_free(told);
 }
 
+static bool has_leader_in_reach(const struct verify *verify, const struct wait *wait)
+{
+    const struct consensus *consensus = verify->shard->consensus;
+    for (uint32_t i = 0; i < verify->shard->keyspace.count; i++) {
+        if (has_bit(wait->covered, i) ||
+            (wait->request.partition != VERIFY_ALL && wait->request.partition != i)) {
+            continue;
+        }
+        if (verify_leads(verify, i) ||
+            (consensus != NULL &&
+             peers_link(verify->peers, consensus_replica(consensus, i)->leader, PEER_RAFT) != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void ask_everybody(struct verify *verify, struct wait *wait)
 {
     const struct consensus *consensus = verify->shard->consensus;
     wait->ask_again_ms = verify->shard->timer_ms + ASK_AGAIN_MS;
+    if (wait->served_ms == 0 || has_leader_in_reach(verify, wait)) {
+        wait->served_ms = verify->shard->timer_ms;
+    }
     on_ask(verify, /* asker= */ 0, wait->id, &wait->request);
     for (uint32_t i = 0; consensus != NULL && i < consensus->members->count; i++) {
         uint64_t node = consensus->members->items[i].number;
@@ -461,6 +482,13 @@ bool verify_ask_is_done(const struct verify *verify, uint64_t id)
 {
     const struct wait *wait = wait_find(verify, id);
     return wait == NULL || wait->report->partitions >= wanted_of(verify, wait);
+}
+
+uint64_t verify_ask_unserved_ms(const struct verify *verify, uint64_t id)
+{
+    const struct wait *wait = wait_find(verify, id);
+    uint64_t looked_ms = wait != NULL ? wait->ask_again_ms - ASK_AGAIN_MS : 0;
+    return wait != NULL ? looked_ms - wait->served_ms : 0;
 }
 
 void verify_ask_answer(struct verify *verify, uint64_t id, struct host *host, struct reply *reply)

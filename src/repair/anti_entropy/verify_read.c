@@ -198,9 +198,7 @@ char *verify_frame_begin(struct peers *peers, uint64_t node, uint8_t kind, size_
                          uint64_t *out_link)
 {
     *out_link = peers_link(peers, node, PEER_RAFT);
-    const struct peer_hello *hello = peers_hello(peers, *out_link);
-    return hello != NULL && hello->start != 0 ? peers_frame_begin(peers, *out_link, kind, size)
-                                              : NULL;
+    return peers_frame_begin(peers, *out_link, kind, size);
 }
 
 static void answer(const struct reader *reader, const struct reading *reading,

@@ -15,8 +15,7 @@
  *   TOLD     likewise
  *   SUSPECT  u16 group, u64 leaves: to its leader
  *
- * The path, bits and masks are of the tree (tree.h).  A node of 0.1.0 knows none of these
- * kinds and is not sent any: it says no `start` in its HELLO.
+ * The path, bits and masks are of the tree (tree.h).
  */
 #pragma once
 

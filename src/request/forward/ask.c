@@ -115,19 +115,8 @@ static void question_fail(struct asks *asks, struct question *question, const ch
 static void question_send(struct asks *asks, struct question *question)
 {
     uint64_t link = peers_link(asks->peers, question->node, PEER_CLIENT);
-    const struct peer_hello *hello = link != 0 ? peers_hello(asks->peers, link) : NULL;
-    if (hello == NULL) {
-        return;
-    }
-    if (hello->start == 0) { /* trouble.c */
-        question_fail(
-            asks, question, "ERR",
-            "is of a version that runs nothing for other nodes: ask it itself (nothing was "
-            "done there)");
-        return;
-    }
     size_t size = ID_BYTES + question->call.size;
-    char *to = peers_frame_begin(asks->peers, link, PEER_FRAME_ASK, size);
+    char *to = link != 0 ? peers_frame_begin(asks->peers, link, PEER_FRAME_ASK, size) : NULL;
     if (to == NULL) {
         return;
     }
@@ -254,8 +243,9 @@ bool asks_on_frame(struct asks *asks, struct pipeline *pipeline, const struct pe
     bool is_good = is_question != event->is_outgoing &&
                    (is_question ? question_take(asks, pipeline, event) : answer_take(asks, event));
     if (!is_good) {
-        log_event(asks->log, LOG_ERROR, "ask_frame_malformed", LOG_U64("node", event->number),
-                  LOG_U64("kind", event->frame_kind), LOG_U64("bytes", event->body.size));
+        log_event(asks->log, LOG_ERROR, "ask_frame_malformed", LOG_SELDOM,
+                  LOG_U64("node", event->number), LOG_U64("kind", event->frame_kind),
+                  LOG_U64("bytes", event->body.size));
         peers_close(asks->peers, event->link);
     }
     return true;

@@ -9,8 +9,7 @@
  *
  * The asker is answered exactly once, with the reply or with an error that says whether the command
  * may have run: NOQUORUM, it surely did not; UNKNOWN, it was sent, and nothing was heard of it in
- * time.  A node of 0.1.0 would close the link at such a frame: it is not asked, and the error says
- * so.  Nothing is sent twice.
+ * time.  Nothing is sent twice.
  *
  * Bounds: ASKS_MAX questions at a time, replies of ASK_REPLY_BYTES_MAX.
  *

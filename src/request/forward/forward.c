@@ -875,7 +875,7 @@ void forward_on_frame(struct forward *forward, struct pipeline *pipeline,
         is_good = loans_on_frame(&forward->loans, event);
     }
     if (!is_good) {
-        log_event(forward->log, LOG_ERROR, "forward_frame_malformed",
+        log_event(forward->log, LOG_ERROR, "forward_frame_malformed", LOG_SELDOM,
                   LOG_STR("node", members_id(forward->consensus->members, event->number)),
                   LOG_U64("kind", event->frame_kind), LOG_U64("bytes", event->body.size));
         peers_close(forward->peers, event->link);

@@ -131,7 +131,7 @@ void forward_answer(struct forward *forward, uint64_t link, uint64_t request, st
     }
     if (link != 0 && asking->bytes + resp.size > FORWARD_ANSWERS_BYTES_MAX) {
         const struct peer_hello *hello = peers_hello(forward->peers, link);
-        log_event(forward->log, LOG_WARN, "forward_answers_not_taken",
+        log_event(forward->log, LOG_WARN, "forward_answers_not_taken", LOG_SELDOM,
                   LOG_STR("node", hello != NULL ? hello->node : "?"),
                   LOG_U64("bytes", asking->bytes));
         frames_free(asking);

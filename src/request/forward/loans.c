@@ -223,7 +223,7 @@ static enum gap_result borrowed_fill(struct gap *gap, struct buffer *out)
     loan->is_wanted = true;
     loan->loans->has_work = true;
     if (loan->end == SLICE_UNKNOWN) {
-        log_event(loan->loans->log, LOG_WARN, "reply_cut_short",
+        log_event(loan->loans->log, LOG_WARN, "reply_cut_short", LOG_SELDOM,
                   LOG_STR("meaning", "the node that had the rest of a long reply is out of reach; "
                                      "the client's connection is closed"));
         return GAP_LOST;

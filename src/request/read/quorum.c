@@ -194,8 +194,7 @@ static bool has_voters(struct quorum *quorum, uint32_t partition)
 {
     const struct replica *replica = consensus_replica(quorum->ground.consensus, partition);
     quorum_peers_refresh(quorum);
-    return !quorum->has_old &&
-           (!replica->is_vacant || leader_hints_of(quorum->ground.hints, partition) != NULL);
+    return !replica->is_vacant || leader_hints_of(quorum->ground.hints, partition) != NULL;
 }
 
 bool quorum_ask(struct quorum *quorum, const struct quorum_request *request)
@@ -255,7 +254,6 @@ static void peer_refresh(struct quorum *quorum, struct level_peer *peer, uint64_
     peer->node = node;
     peer->link = link;
     peer->incarnation = hello != NULL ? hello->incarnation : 0;
-    peer->is_old = hello != NULL && hello->start == 0;
     peer->out.size = 0;
 }
 
@@ -267,13 +265,11 @@ void quorum_peers_refresh(struct quorum *quorum)
         return;
     }
     quorum->peers_ms = now_ms;
-    quorum->has_old = false;
     while (quorum->peers_count < members->count) {
         quorum->peers[quorum->peers_count++] = (struct level_peer){ 0 };
     }
     for (uint32_t i = 0; i < quorum->peers_count; i++) {
         peer_refresh(quorum, &quorum->peers[i], i < members->count ? members->items[i].number : 0);
-        quorum->has_old |= quorum->peers[i].is_old;
     }
 }
 
@@ -430,7 +426,7 @@ static void inquiry_ask(struct quorum *quorum, struct inquiry *inquiry, struct r
         bool is_asked = is_counted(member) || inquiry_awaits(quorum, inquiry, i);
         for (uint32_t p = 0; p < quorum->peers_count && is_asked; p++) {
             struct level_peer *peer = &quorum->peers[p];
-            if (peer->node == member->node && peer->link != 0 && !peer->is_old) {
+            if (peer->node == member->node && peer->link != 0) {
                 question_put(quorum, peer, inquiry, digest);
             }
         }
@@ -619,7 +615,7 @@ bool quorum_on_frame(struct quorum *quorum, const struct peer_event *event, bool
                        ? quorum_answer(quorum, event->link, event->body)
                        : words_take(quorum, quorum_peer(quorum, event->number), event->body);
     if (!is_good) {
-        log_event(quorum->ground.log, LOG_ERROR, "quorum_frame_malformed",
+        log_event(quorum->ground.log, LOG_ERROR, "quorum_frame_malformed", LOG_SELDOM,
                   LOG_U64("node", event->number), LOG_U64("kind", event->frame_kind));
         peers_close(quorum->ground.peers, event->link);
     }

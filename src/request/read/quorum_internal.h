@@ -86,7 +86,6 @@ struct asked_group {
 struct level_peer {
     uint64_t node, link;
     uint64_t incarnation;
-    bool is_old; /* does not know the question */
     struct buffer out;
 };
 
@@ -109,7 +108,6 @@ struct quorum {
     struct level_peer peers[MEMBERS_MAX];
     uint32_t peers_count;
     uint64_t peers_ms; /* when they were looked up */
-    bool has_old;
     bool may_count;
     uint64_t look_ms; /* all inquiries are to be looked at then */
 

@@ -123,7 +123,7 @@ static void doubt(struct quorum *quorum, struct inquiry *inquiry, uint64_t node)
     quorum->doubted[inquiry->group] = node + 1;
     if (quorum->logged_ms == 0 || now_ms >= quorum->logged_ms + LOG_MS) {
         quorum->logged_ms = now_ms;
-        log_event(quorum->ground.log, LOG_ERROR, "replicas_contradict",
+        log_event(quorum->ground.log, LOG_ERROR, "replicas_contradict", LOG_SELDOM,
                   LOG_U64("partition", inquiry->group), LOG_STR("wrong", name_of(quorum, node)),
                   LOG_U64("reads", quorum->stats.contradictions),
                   LOG_STR("meaning", "replicas have different values of a key; what a majority has "

@@ -54,6 +54,7 @@ void checks_after_turn(struct sim_machine *machine)
             check_leaders_turn(checks->leaders, checks->chain, machine, group, &probe);
             check_promises_turn(checks->promises, machine, group, &probe);
             check_gossip_group(checks->gossip, machine, group, &probe);
+            check_versions_group(machine, group, &probe);
             check_hosting_turn(checks->hosting, checks->chain, machine, group, &probe);
         }
         check_digests_turn(checks->digests, machine, group, &probe);

@@ -15,6 +15,7 @@
  *   levels      I36      replicas that are sound never contradict each other
  *   verify      I20      replicas that are equal are not taken for different
  *   deltas      I38      what differs is enough to catch up
+ *   versions    I40      the meta file names a cluster version before the log has anything of it
  *   resources   I25, I26 no busy loop, bounded disk
  *   progress    I27-I30, I32  after healing: a leader everywhere, equal replicas, where the
  *                        configuration says and nowhere else, then quiet
@@ -158,3 +159,7 @@ struct checks_seen {
 struct checks_seen checks_seen(const struct sim *sim);
 /* The end of a life: what can only be said then. */
 void checks_end(struct sim *sim);
+
+/* versions.c */
+void check_versions_group(const struct sim_machine *machine, uint32_t group,
+                          const struct probe *probe);

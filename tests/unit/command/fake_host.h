@@ -354,6 +354,7 @@ static inline void fake_host_functions(struct host *host)
     host->forget = fake_forget;
     host->drain = fake_drain;
     host->meet = fake_meet;
+    host->upgrade = fake_change;
     host->move_next = fake_move_next;
     host->moves = fake_moves;
     host->rebalance = fake_rebalance;

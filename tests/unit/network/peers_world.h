@@ -281,7 +281,7 @@ static void host_stop(struct host *host)
     host->io = NULL;
 }
 
-static void host_crash(struct host *host, bool power_loss)
+static inline void host_crash(struct host *host, bool power_loss)
 {
     sim_node_crash(host->node, power_loss);
     host_stop(host);

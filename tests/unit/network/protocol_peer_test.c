@@ -79,7 +79,7 @@ TEST(hello_line_is_as_documented)
         "\"0.2\",\"zone\":\"west\",\"number\":\"18364758544493064720\",\"incarnation\":77,"
         "\"boot\":3,\"epoch\":9,\"cluster_port\":17001,\"port\":7001,\"slot_port\":9001,\"weight\":"
         "2,\"heartbeat\":50,\"election_timeout\":250,"
-        "\"features\":[]";
+        "\"cluster_version\":0,\"version_min\":0,\"version_max\":0,\"features\":[]";
     CHECK(size > sizeof(expected));
     CHECK(memcmp(line, expected, sizeof(expected) - 1) == 0);
     CHECK(memcmp(line + sizeof(expected) - 1, ",\"crc\":\"", 8) == 0);

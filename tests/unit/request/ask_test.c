@@ -15,7 +15,6 @@ struct peers {
     unsigned number;
     bool is_up, is_full, is_old;
     unsigned closed;
-    struct peer_hello hello;
     uint8_t kinds[FRAMES_MAX];
     struct buffer frames[FRAMES_MAX]; /* sent */
     unsigned count;
@@ -41,11 +40,6 @@ uint64_t peers_link(const struct peers *peers, uint64_t number, enum peer_channe
 {
     CHECK_EQ(channel, PEER_CLIENT);
     return peers->is_up && number == ASKED ? LINK : 0;
-}
-
-const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link)
-{
-    return peers->is_up && link == LINK ? &peers->hello : NULL;
 }
 
 char *peers_frame_begin(struct peers *peers, uint64_t link, uint8_t kind, size_t body_max)
@@ -97,7 +91,7 @@ void pipeline_run_asked(struct pipeline *pipeline, const struct asker *asker, ui
 
 static void node_init(struct node *node, unsigned number)
 {
-    *node = (struct node){ .peers = { .number = number, .is_up = true, .hello = { .start = 5 } } };
+    *node = (struct node){ .peers = { .number = number, .is_up = true } };
     answers_init(&node->answers, NULL);
     node->asks = asks_new(&node->peers, &node->answers, NULL);
     node->pipeline = (struct pipeline){ .answers = &node->answers, .resp = "+OK\r\n" };
@@ -240,17 +234,6 @@ TEST(what_was_not_sent_was_surely_not_done)
     asks_step(a.asks, 3020);
     deliver(&a, &b);
     CHECK(strcmp(b.pipeline.seen, "latency reset a b") == 0);
-    END;
-}
-
-TEST(an_old_node_is_not_asked)
-{
-    WORLD;
-    a.peers.hello.start = 0;
-    ask(&a, 1000);
-    CHECK_EQ(a.peers.count, 0);
-    CHECK_EQ(answers_move(&a, told, sizeof(told)), 1);
-    CHECK(begins(told, "-ERR node n2 is of a version"));
     END;
 }
 

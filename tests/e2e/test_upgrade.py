@@ -1,0 +1,182 @@
+#!/usr/bin/python3
+"""The cluster version as an operator meets it: what is shown, who is refused, and the way back.
+tests/spec/mixed.py has the rolling upgrade under load."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import unittest
+import urllib.request
+
+import cluster
+import harness
+
+sys.path.insert(0, os.path.join(harness.ROOT, "tests", "released"))
+
+import builds                                                      # noqa: E402
+
+SMALL = ("--partitions", "16")
+BEHIND = ("--initial-cluster-version", "0.2")
+
+
+def needs_release(release):
+    why = builds.missing(release)
+    return unittest.skipIf(why, why)
+
+
+def info(node, name):
+    text = node.command("INFO", "server")
+    return re.search(f"minidb_{name}:(.*)\r", text if isinstance(text, str) else text.decode())[1]
+
+
+def lines(node, text):
+    return [line for line in node.log().splitlines() if text in line]
+
+
+def await_version(nodes, version):
+    cluster.await_true(f"all are at {version}", lambda: all(
+        info(node, "cluster_version") == version for node in nodes))
+
+
+class Lone(harness.TestCase):
+    def test_a_new_directory_is_at_the_newest_version(self):
+        with harness.Server() as server:
+            self.assertEqual((info(server, "cluster_version"), info(server, "upgrade")),
+                             ("0.3", "none"))
+            self.assertEqual(server.command("CLUSTER", "UPGRADE"), b"OK")
+            self.assertEqual(lines(server, "event=upgrade"), [])
+
+    @needs_release(builds.BEFORE)
+    def test_it_goes_back_until_it_is_upgraded(self):
+        with harness.Server(*SMALL, program=builds.server()) as server:
+            for number, program in enumerate([harness.MINIDB, builds.server()] * 2 +
+                                             [harness.MINIDB]):
+                self.assertEqual(server.command("HINCRBY", "h", "f", 1), number + 1)
+                if number == 1:
+                    self.assertEqual(server.command("SAVE"), b"OK")
+                    server.stop()
+                else:
+                    server.kill()
+                server.program = program
+                server.start()
+            self.assertEqual((info(server, "cluster_version"), info(server, "upgrade")),
+                             ("0.2", "run CLUSTER UPGRADE"))
+            self.assertIn("CLUSTER UPGRADE", lines(server, "event=upgrade_pending")[-1])
+            self.assertEqual(server.command("CLUSTER", "UPGRADE"), b"OK")
+            server.kill()
+            data = os.path.join(server.directory, "data")
+            for lost in ("meta-a", "meta-b"):         # each copy says so by itself
+                os.rename(os.path.join(data, lost), os.path.join(server.directory, "aside"))
+                server.program = builds.server()
+                self.assertRaisesRegex(RuntimeError, "later format", server.start)
+                os.rename(os.path.join(server.directory, "aside"), os.path.join(data, lost))
+            server.program = harness.MINIDB
+            server.start()
+            self.assertEqual((info(server, "cluster_version"), server.command("HGET", "h", "f")),
+                             ("0.3", b"5"))
+
+    def test_metrics_page_and_check_show_the_version(self):
+        port = harness.free_port()
+
+        def get(path):
+            with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=30) as answer:
+                return answer.read().decode()
+        with harness.Server(*BEHIND, "--metrics-port", str(port)) as server:
+            for version, is_pending in (("0.2", 1), ("0.3", 0)):
+                await_version([server], version)
+                for line in (f'minidb_cluster_version_info{{version="{version}"}} 1',
+                             f"minidb_upgrade_pending {is_pending}",
+                             'minidb_member_info{member="node1",version="0.3.0"} 1'):
+                    self.assertIn(line + "\n", get("/metrics"))
+                status = json.loads(get("/status.json"))["data"]
+                self.assertEqual((status["cluster_version"], bool(status["upgrade"])),
+                                 (version, bool(is_pending)))
+                self.assertEqual(server.command("CONFIG", "SET", "auto-upgrade", "yes"), b"OK")
+            server.stop()
+            checked = subprocess.run([harness.MINIDB, "--check", server.directory + "/data"],
+                                     capture_output=True, text=True, check=True)
+            self.assertIn("cluster version 0.3\n", checked.stdout)
+
+
+class Members(harness.TestCase):
+    def test_all_members_have_to_be_there(self):
+        with cluster.Cluster(3, *SMALL) as nodes:
+            await_version(nodes.nodes, "0.3")
+        nodes = cluster.Cluster(3, *SMALL)
+        nodes[0].options += BEHIND
+        with nodes:
+            await_version(nodes.nodes, "0.2")         # who joins takes the cluster's
+            cluster.await_true("the log says so", lambda: bool(lines(nodes[1], "upgrade_ready")))
+            nodes[2].kill()
+            advice = "start n3 (no answer) with minidb 0.3.0, then run CLUSTER UPGRADE"
+            cluster.await_true("INFO names it", lambda: all(
+                info(node, "upgrade") == advice for node in nodes.nodes[:2]))
+            for node in nodes.nodes[:2]:
+                cluster.await_true("it is refused", lambda: node.command("CLUSTER", "UPGRADE") ==
+                                   "ERR the cluster stays at version 0.2: " + advice)
+                node.command("CONFIG", "SET", "auto-upgrade", "yes")
+            nodes[2].options += ["--auto-upgrade", "yes"]
+            self.assertEqual(cluster.ask_until(nodes, "SET", "k", "v"), "OK")
+            await_version(nodes.nodes[:2], "0.2")
+            nodes[2].start()
+            await_version(nodes.nodes, "0.3")
+
+    @needs_release(builds.BEFORE)
+    def test_the_release_before_joins_only_until_the_upgrade(self):
+        nodes = cluster.Cluster(3, *SMALL, spare=1)
+        nodes[0].options += BEHIND
+        nodes[2].program = nodes[3].program = builds.server()
+        with nodes:
+            cluster.await_true("INFO has all programs", lambda: info(
+                nodes[0], "node_versions") == "n1=0.3.0,n2=0.3.0,n3=0.2.0")
+            self.assertEqual(nodes[2].stop(), 0)
+            nodes[2].program = harness.MINIDB
+            nodes[2].start()
+            cluster.await_true("it is upgraded",
+                               lambda: nodes[2].command("CLUSTER", "UPGRADE") == "OK")
+            self.assertEqual(info(nodes[2], "cluster_version"), "0.3")
+            await_version(nodes.nodes[:3], "0.3")
+            nodes[3].start(wait=False)
+            told = "node 'n4' runs minidb 0.2.0, too old for cluster version 0.3: start that node"
+            cluster.await_true("both say why", lambda: bool(lines(nodes[3], told) and
+                                                            lines(nodes[0], told)))
+            self.assertEqual(len(nodes[0].json({"type": "CLUSTER", "command": "NODES"})["data"]), 3)
+            nodes[3].kill()
+            nodes[3].program = harness.MINIDB
+            nodes[3].start()
+            self.assertEqual(info(nodes[3], "cluster_version"), "0.3")
+
+    @needs_release("0.1.0")
+    def test_the_first_release_is_kept_apart_and_unharmed(self):
+        nodes = cluster.Cluster(3, *SMALL)
+        for node in nodes.nodes:
+            node.program = builds.server("0.1.0")
+        with nodes:
+            self.assertEqual(cluster.ask_until(nodes, "SET", "k", "before"), "OK")
+            self.assertEqual(nodes[2].stop(), 0)
+            nodes[2].program = harness.MINIDB
+            nodes[2].options = ["--request-timeout", "300"]
+            nodes[2].start()
+            self.assertEqual(len(lines(nodes[2], "event=directory_converted")), 1)
+            told = "runs minidb 0.3.0, too new for cluster version 0.1"
+            cluster.await_true("all say why", lambda: all(
+                lines(node, "runs minidb 0.1.0, too old") or lines(node, told)
+                for node in nodes.nodes))
+            self.assertRegex(nodes[2].command("HSET", "h", "f", "v"), "^NOQUORUM")
+            verified = nodes[2].json({"type": "CLIENT", "command": "VERIFY"}, timeout_s=50)
+            self.assertEqual(verified["data"]["missing"], 16)
+            self.assertEqual(cluster.ask_until_node(nodes[0], "SET", "k", "after"), "OK")
+            for node in nodes.nodes[:2]:
+                self.assertEqual(node.stop(), 0)
+            for node in nodes.nodes[:2]:
+                node.program = harness.MINIDB
+                node.start()
+            self.assertEqual(cluster.ask_until_node(nodes[2], "GET", "k", "ALL"), "after")
+            self.assertEqual(cluster.ask_until_node(nodes[2], "HSET", "h", "f", "v"), 1)
+            await_version(nodes.nodes, "0.2")
+
+
+if __name__ == "__main__":
+    harness.main()
