@@ -8,6 +8,7 @@
 
 #include "answer/gather.h"
 #include "answer/selecting.h"
+#include "answer/trace.h"
 #include "answer/watching.h"
 #include "base/assert.h"
 #include "command/command.h"
@@ -28,11 +29,13 @@ void answers_deinit(struct answers *answers)
     }
     buffer_free(&answers->captured);
     buffer_free(&answers->passed);
+    tracer_free(answers->tracer);
 }
 
 struct reply *answer_begin(struct answers *answers, const struct asker *asker)
 {
     ASSERT(answers->reply == NULL);
+    trace_enter(answers->tracer, asker, PART_RUN);
     if (LIKELY(asker->kind == ASKER_CLIENT)) {
         answers->reply = conn_deferred_begin(asker->client.conn, asker->client.ticket);
         return answers->reply;
@@ -94,6 +97,9 @@ static void answer_close(struct answers *answers, const struct asker *asker,
 {
     struct reply *reply = answers->reply;
     answers->reply = NULL;
+    if (trace_may_be(answers->tracer, asker)) {
+        trace_answered(answers->tracer, asker);
+    }
     if (LIKELY(asker->kind == ASKER_CLIENT)) {
         if (UNLIKELY(reply->is_error)) {
             meter_error(answers->meter, command, reply);

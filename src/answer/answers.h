@@ -18,6 +18,7 @@ struct command;
 struct gather;
 struct peers;
 struct selecting;
+struct tracer;
 struct watching;
 
 enum asker_kind {
@@ -69,6 +70,7 @@ struct passed_answer {
 
 struct answers {
     struct meter *meter;    /* borrowed */
+    struct tracer *tracer;  /* owned; NULL where no clients are served */
     struct buffer passed;   /* answers of ASKER_REMOTE, until somebody takes them */
     size_t passed_open;     /* where the one that is open begins */
     struct buffer captured; /* an answer in RESP3 that is not for a client of ours */

@@ -143,6 +143,11 @@ int io_socket_descriptor(struct io *io, struct io_socket *socket)
     return io->backend->socket_descriptor(io, socket);
 }
 
+uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket)
+{
+    return io->backend->socket_silent_ms == NULL ? 0 : io->backend->socket_silent_ms(io, socket);
+}
+
 uint32_t io_connections_limit(struct io *io, uint32_t wanted)
 {
     return io->backend->connections_limit(io, wanted);

@@ -109,6 +109,8 @@ void io_socket_name(struct io *io, struct io_socket *socket, bool remote, char *
 uint16_t io_socket_port(struct io *io, struct io_socket *socket);
 /* The OS descriptor, or a number that stands for it. */
 int io_socket_descriptor(struct io *io, struct io_socket *socket);
+/* For at least so long no data has arrived, whether it was read or not; 0 when that is unknown. */
+uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket);
 /* How many of the connections wanted the machine's limit of open files allows, after raising that
  * as far as it goes.  0: not even one, beside what the node itself has open. */
 uint32_t io_connections_limit(struct io *io, uint32_t wanted);

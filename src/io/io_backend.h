@@ -41,6 +41,7 @@ struct io_backend {
                         size_t size);
     uint16_t (*socket_port)(struct io *io, struct io_socket *socket);
     int (*socket_descriptor)(struct io *io, struct io_socket *socket);
+    uint32_t (*socket_silent_ms)(struct io *io, struct io_socket *socket); /* NULL: 0 */
     uint32_t (*connections_limit)(struct io *io, uint32_t wanted);
     int64_t (*file_run)(struct io *io, struct io_file_op *op);
     void (*file_submit)(struct io *io, struct io_file_op *op);

@@ -649,6 +649,11 @@ static int chaos_socket_descriptor(struct io *io, struct io_socket *socket)
     return io_socket_descriptor(chaos_of(io)->inner, socket);
 }
 
+static uint32_t chaos_socket_silent_ms(struct io *io, struct io_socket *socket)
+{
+    return io_socket_silent_ms(chaos_of(io)->inner, socket);
+}
+
 static uint32_t chaos_connections_limit(struct io *io, uint32_t wanted)
 {
     return io_connections_limit(chaos_of(io)->inner, wanted);
@@ -680,6 +685,7 @@ static const struct io_backend chaos_backend = {
     .socket_name = chaos_socket_name,
     .socket_port = chaos_socket_port,
     .socket_descriptor = chaos_socket_descriptor,
+    .socket_silent_ms = chaos_socket_silent_ms,
     .connections_limit = chaos_connections_limit,
     .file_run = chaos_file_run,
     .file_submit = chaos_file_submit,

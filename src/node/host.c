@@ -1,6 +1,7 @@
 /*
  * host.c — the node as admin commands see it (command/admin/host.h).
  */
+#include "answer/trace.h"
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -418,6 +419,7 @@ void host_init(struct node *node)
         .command_stats = node->meter.commands,
         .error_stats = &node->meter.errors,
         .slowlog = &node->meter.slowlog,
+        .samples = &node->shard.answers.tracer->samples,
         .latency = &node->meter.latency,
         .password = node->config->requirepass,
         .password_also = node->config->requirepass_also,

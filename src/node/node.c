@@ -3,6 +3,7 @@
  */
 #include "node/node.h"
 
+#include "answer/trace.h"
 #include "base/assert.h"
 #include "base/mem.h"
 #include "chaos/faults.h"
@@ -119,6 +120,7 @@ int node_run_once(struct node *node)
     verify_step(node->cluster.verify);
     if (shard->consensus != NULL) {
         consensus_flush(shard->consensus);
+        trace_logged(shard->answers.tracer, aof_stats(shard->aof).next_sequence - 1);
     }
     bool is_lingering = must_linger(node, events);
     if (!is_lingering) {
@@ -128,6 +130,7 @@ int node_run_once(struct node *node)
     member_send(&node->cluster, now_ns);
     pipeline_answer_waiting(&node->pipeline);
     server_flush(node->server);
+    trace_sent(shard->answers.tracer, shard->now_ms);
     if (aof_failure(shard->aof) != 0) {
         log_event(node->log, LOG_ERROR, "log_failed", LOG_STR("what", aof_failure_what(shard->aof)),
                   LOG_ERRNO("error", aof_failure(shard->aof)));
@@ -455,6 +458,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
         http_tick(node->http, now_ns);
     }
     sample_rates(node, now_ns);
+    trace_tick(shard->answers.tracer, now_ns);
     node_sample_memory(node);
     note_disk_full(node);
     note_faults(node);

@@ -3,6 +3,7 @@
  */
 #include "node/node_load.h"
 
+#include "answer/trace.h"
 #include "base/mem.h"
 #include "io/io.h"
 #include "io/linux/io_lanes.h"
@@ -222,6 +223,7 @@ int node_load_run_once(struct node *node)
     }
     tick(node);
     server_flush(node->server);
+    trace_sent(node->shard.answers.tracer, node->shard.now_ms);
     if (node->cluster.is_stopping) {
         return 0;
     }

@@ -6,6 +6,7 @@
 #include "partition/shard.h"
 
 #include "answer/gather.h"
+#include "answer/trace.h"
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/mem.h"
@@ -53,6 +54,7 @@ void shard_init(struct shard *shard, struct io *io, uint32_t partitions, uint64_
         sessions_init(&shard->sessions[i]);
     }
     answers_init(&shard->answers, meter);
+    shard->answers.tracer = tracer_new(io, meter);
     prng_init(&shard->prng, io_random(io));
     shard->stage = shard_stage_new();
     clocks_read(io, &shard->now_sampled_ns, &shard->now_ms);
@@ -267,6 +269,7 @@ static void lone_await(struct shard *shard, const struct proposal *proposal)
         .asker = proposal->asker,
         .command = proposal->asked,
     };
+    trace_enter(shard->answers.tracer, &proposal->asker, PART_DISK);
     pending_push(&shard->pending, &pending);
 }
 
@@ -413,6 +416,7 @@ void shard_propose_effects(struct shard *shard, const struct command *command, u
         .command = command,
         .answer = answer,
     };
+    trace_enter(shard->answers.tracer, asker, PART_DISK);
     pending_push(&shard->pending, &pending);
 }
 
@@ -436,6 +440,7 @@ static void await(struct shard *shard, struct replica *replica, const struct pro
         .asker = proposal->asker,
         .command = proposal->asked,
     };
+    trace_enter(shard->answers.tracer, &proposal->asker, PART_DISK);
     pending_push(&replica->pending, &pending);
 }
 

@@ -10,6 +10,7 @@
  */
 #include "partition/shard.h"
 
+#include "answer/trace.h"
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
@@ -89,6 +90,7 @@ void shard_apply_durable(struct shard *shard)
     }
     uint64_t sequence = aof_durable_take(shard->aof);
     if (sequence != 0) {
+        trace_durable(shard->answers.tracer, sequence);
         consensus_on_durable(shard->consensus, sequence);
     }
 }
@@ -283,6 +285,7 @@ static bool apply_write(struct shard *shard, const struct shard_stage *stage,
     const struct command *command = stage->entry.kind == ENTRY_COMMAND ? stage->asked : NULL;
     bool has_origin = (stage->entry.flags & ENTRY_HAS_ORIGIN) != 0;
     if (UNLIKELY(has_origin && !MUTANT(MUT_RETRY_TWICE))) {
+        trace_enter(shard->answers.tracer, asker, PART_RUN);
         return apply_once(shard, stage, asker, command);
     }
     struct reply *reply = answer_begin(&shard->answers, asker);

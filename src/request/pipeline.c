@@ -166,6 +166,7 @@ COLD static bool refuse_hasty(struct pipeline *pipeline, struct staged *staged, 
 void pipeline_read(struct pipeline *pipeline, struct conn *conn)
 {
     struct staged batch[PIPELINE_BATCH];
+    struct tracer *tracer = pipeline->shard->answers.tracer;
     uint32_t count = 0;
     while ((count = take_batch(pipeline, conn, batch)) > 0) {
         uint64_t start_ns = io_clock_ns(pipeline->io);
@@ -174,6 +175,7 @@ void pipeline_read(struct pipeline *pipeline, struct conn *conn)
             consensus_set_clock(pipeline->shard->consensus, start_ns);
         }
         fetch_keys(pipeline, batch, count);
+        uint32_t traced = trace_pick(tracer, &tracer->clients, count);
         for (uint32_t i = 0; i < count; i++) {
             /* Large answers, or reads that must not find it: the rest when they are through. */
             if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]))) {
@@ -184,12 +186,18 @@ void pipeline_read(struct pipeline *pipeline, struct conn *conn)
             if (UNLIKELY(pipeline->rates.is_on) && refuse_hasty(pipeline, &batch[i], start_ns)) {
                 continue;
             }
+            struct trace *trace =
+                UNLIKELY(i == traced) ? pipeline_trace(pipeline, &batch[i], count) : NULL;
             if (UNLIKELY(must_hold(pipeline, &batch[i]))) {
                 hold(pipeline, &batch[i]);
             } else {
                 dispatch(pipeline, &batch[i]);
             }
+            if (UNLIKELY(trace != NULL)) {
+                trace_dispatched(tracer, trace);
+            }
         }
+        tracer->clients.requests += count;
         meter_batch(pipeline, batch, count, start_ns);
         arena_reset(&pipeline->arena); /* what was prepared is in the log, or copied */
         if (aof_stats(pipeline->shard->aof).pending_bytes > AOF_PENDING_BYTES_MAX) {

@@ -14,6 +14,7 @@
  */
 #pragma once
 
+#include "answer/trace.h"
 #include "command/command_table.h"
 #include "replication/consensus.h"
 #include "request/forward/forward.h"
@@ -90,6 +91,22 @@ static inline struct request_origin pipeline_origin(const struct staged *staged)
 {
     return (struct request_origin){ staged->origin_node, SESSION_CLIENT_BOOT, staged->origin_seq,
                                     staged->origin_seq, 0 };
+}
+
+/* Begins the trace of a request that was picked from a batch; NULL: it gets none. */
+static inline struct trace *pipeline_trace(const struct pipeline *pipeline,
+                                           const struct staged *staged, uint32_t batch)
+{
+    struct traced_request request = {
+        .asker = staged->has_asker ? staged->asker
+                                   : asker_client(staged->conn, conn_tickets(staged->conn)),
+        .command = staged->command,
+        .argc = staged->argc,
+        .argv = staged->argv,
+        .batch = batch,
+        .turn_ns = pipeline->shard->now_sampled_ns,
+    };
+    return trace_begin(pipeline->shard->answers.tracer, &request);
 }
 
 /* ── pipeline_multi.c ────────────────────────────────────────────────────────────────────────── */

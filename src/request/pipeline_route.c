@@ -96,6 +96,13 @@ static void send_on(struct pipeline *pipeline, const struct routed *routed)
         .origin = routed->origin,
         .asker = routed->staged.asker,
     };
+    struct tracer *tracer = pipeline->shard->answers.tracer;
+    if (trace_may_be(tracer, &request.asker)) {
+        bool is_here =
+            replica_is_leader(consensus_replica(pipeline->shard->consensus, request.group));
+        enum request_part here = routed->is_write ? PART_QUEUE : PART_MAJORITY;
+        trace_enter_found(tracer, &request.asker, is_here ? here : PART_FORWARD);
+    }
     forward_send(pipeline->forward, &request, pipeline->shard->consensus->now_ms);
 }
 
@@ -181,6 +188,7 @@ static void read_here(struct pipeline *pipeline, struct replica *replica, struct
     if (!has_lease || (routed->follows_writes && replica_has_waiting_reads(replica))) {
         uint64_t behind = routed->follows_writes ? replica->window_last : 0;
         consensus_read(shard->consensus, replica, pipeline_late(pipeline, staged), behind);
+        trace_enter(shard->answers.tracer, &staged->asker, PART_MAJORITY);
     } else if ((replica->window_last > replica->applied &&
                 (routed->follows_writes || pipeline_meets_due(pipeline, staged))) ||
                replica->commit_index > replica->applied) {
@@ -375,6 +383,7 @@ static bool ask_replicas(struct pipeline *pipeline, const struct routed *routed)
         .is_all = routed->level == CONSISTENCY_ALL,
         .asker = staged->asker,
     };
+    trace_enter(pipeline->shard->answers.tracer, &staged->asker, PART_MAJORITY);
     return quorum_ask(pipeline->quorum, &request);
 }
 
@@ -698,6 +707,11 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
         wait_for_room(pipeline, &routed);
         return;
     }
+    struct tracer *tracer = shard->answers.tracer;
+    if (request->link != 0 && UNLIKELY(trace_pick(tracer, &tracer->peers, 1) == 0)) {
+        (void)pipeline_trace(pipeline, &routed.staged, 1);
+    }
+    tracer->peers.requests += request->link != 0;
     run_here(pipeline, replica, &routed);
     arena_reset(&pipeline->arena); /* as behind a batch */
 }

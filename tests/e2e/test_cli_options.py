@@ -209,6 +209,12 @@ class ThreeNodes(harness.TestCase):
         result = cli("-p", self.nodes[0].slot_port, "-c", stdin=f"MULTI\nSET {key} v\nDISCARD\n")
         self.assertIsNone(self.nodes[0].command("GET", key), result)
 
+    def test_hotkeys_adds_up_the_nodes(self):
+        for node, key, times in zip(self.nodes.nodes, ("one", "both", "both"), (30, 20, 20)):
+            cli("-p", node.port, "-n", 5, "-r", times, "-i", "2ms", "GET", key)
+        self.assertRegex(cli("-p", self.nodes[0].port, "-n", 5, "--hotkeys").stdout,
+                         r'key\n +40  "both"\n +30  "one"\n\n.* 3 nodes')
+
     def test_nodes_fits_a_terminal(self):
         port = self.nodes[0].port
         self.assertEqual(cli("-p", port, "FAULT", "DELAY", 0, "FOR", "1h").stdout, "OK\n")

@@ -3,6 +3,9 @@
  *
  * A page of SCAN is measured with pipelined commands, so a walk costs three round trips a page.  A
  * key that is deleted or changes its type meanwhile is left out.
+ *
+ * Hot keys need no walk where nodes sample them (TOPKEYS): each node is asked for those of its own
+ * clients.  Other servers have only the counters of their eviction policy.
  */
 #include "base/mem.h"
 #include "base/text.h"
@@ -240,9 +243,104 @@ static void walk_free(struct walk *walk)
     mem_free(walk->keys);
 }
 
+/* ── hot keys that nodes have sampled ────────────────────────────────────────────────────────── */
+
+struct sampled {
+    struct ranked *keys; /* owned */
+    uint32_t count;
+};
+
+/* Adds the node's keys.  False: it does not tell any. */
+static bool sampled_add(struct sampled *all, struct cli_conn *conn, const struct walk *walk)
+{
+    const struct slice ask[] = { slice_from("TOPKEYS"), slice_from("128") };
+    const struct cli_reply *reply = &conn->link.parser.reply;
+    if (cli_conn_command(conn, ask, 2) < 0 || reply->nodes[0].kind != CLI_ARRAY) {
+        return false;
+    }
+    for (uint32_t row = 1; row < reply->nodes[0].end; row = reply->nodes[row].end) {
+        uint32_t key = cli_map_find(reply, row, "key");
+        uint32_t db = cli_map_find(reply, row, "db");
+        uint32_t requests = cli_map_find(reply, row, "requests");
+        struct slice name = cli_text(reply, key);
+        if (key == 0 || db == 0 || requests == 0 ||
+            reply->nodes[db].integer != walk->cli->conn.database ||
+            !text_glob(slice_from(walk->options->pattern), name, false)) {
+            continue;
+        }
+        uint32_t at = 0;
+        while (at < all->count && !slice_equal(buffer_slice(&all->keys[at].key), name)) {
+            at++;
+        }
+        if (at == all->count) {
+            all->keys = mem_realloc(all->keys, ++all->count * sizeof(*all->keys));
+            all->keys[at] = (struct ranked){ .score = 0 };
+        }
+        ranked_set(&all->keys[at], name,
+                   all->keys[at].score + (uint64_t)reply->nodes[requests].integer);
+    }
+    return true;
+}
+
+/* Asks the nodes other than the first; returns how many have answered. */
+static uint32_t sampled_add_others(struct sampled *all, const struct walk *walk)
+{
+    struct cli_conn *first = &walk->cli->conn;
+    const struct cli_reply *nodes = &first->link.parser.reply;
+    struct slice ask = slice_from("NODES");
+    uint32_t answered = 0;
+    uint32_t end = cli_conn_command(first, &ask, 1) == 0 ? nodes->nodes[0].end : 0;
+    for (uint32_t row = 1; row < end; row = nodes->nodes[row].end) {
+        struct slice address = cli_text(nodes, cli_map_find(nodes, row, "address"));
+        struct slice host = { NULL, 0 };
+        uint16_t port = 0;
+        if (nodes->nodes[cli_map_find(nodes, row, "self")].integer != 0 ||
+            !cli_address_split(address, &host, &port) || port == 0) {
+            continue;
+        }
+        struct cli_conn other;
+        cli_conn_init_like(&other, first);
+        cli_conn_target(&other, host, port);
+        other.greeting_ms = other.connect_ms;
+        if (cli_conn_open(&other) == 0 && sampled_add(all, &other, walk)) {
+            answered++;
+        } else {
+            (void)fprintf(stderr, "minidb-cli: the clients of %.*s are not counted\n",
+                          (int)address.size, address.data);
+        }
+        cli_conn_deinit(&other);
+    }
+    return answered;
+}
+
+/* False: the server does not sample its keys. */
+static bool sampled_print(struct walk *walk)
+{
+    struct sampled all = { .count = 0 };
+    if (!sampled_add(&all, &walk->cli->conn, walk)) {
+        return false;
+    }
+    uint32_t nodes = 1 + sampled_add_others(&all, walk);
+    for (uint32_t i = 0; i < all.count; i++) {
+        hot_note(walk->hot, buffer_slice(&all.keys[i].key), all.keys[i].score);
+        buffer_free(&all.keys[i].key);
+    }
+    mem_free(all.keys);
+    struct buffer out = { 0 };
+    hot_print(walk->hot, "requests", &out);
+    buffer_printf(&out, "\nrecent requests, sampled on %u node%s\n", nodes, nodes > 1 ? "s" : "");
+    cli_write(walk->cli, buffer_slice(&out));
+    buffer_free(&out);
+    return true;
+}
+
 int cli_keys_run(struct cli *cli, const struct cli_keys_options *options)
 {
     struct walk walk = { .cli = cli, .options = options };
+    if (options->task == CLI_KEYS_HOT && sampled_print(&walk)) {
+        walk_free(&walk);
+        return EXIT_SUCCESS;
+    }
     bool is_listing = options->task == CLI_KEYS_LIST;
     bool is_ok = true;
     buffer_append_text(&walk.cursor, "0");

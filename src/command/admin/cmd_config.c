@@ -75,6 +75,7 @@ void config_resetstat_command(struct command_ctx *ctx)
     struct host *host = ctx->host;
     memset(host->command_stats, 0, command_rows() * sizeof(*host->command_stats));
     *host->error_stats = (struct error_stats){ .total = 0 };
+    memset(host->samples, 0, sizeof(*host->samples));
     host->auth_failures = 0;
     host->stats_reset(host);
     reply_ok(ctx->reply);

@@ -222,6 +222,7 @@ struct host {
     struct command_stats *command_stats; /* command_rows() of them */
     struct error_stats *error_stats;
     struct slowlog *slowlog;
+    struct samples *samples;
     struct latency *latency;
     const char *version;       /* of minidb: HELLO shows it without asking for all facts */
     const char *password;      /* requirepass; NULL or "" when none */

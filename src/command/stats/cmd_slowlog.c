@@ -5,9 +5,11 @@
 #include "command/admin/admin.h"
 
 static void entry_reply(struct reply *reply, const struct slowlog_entry *entry);
+static void parts_reply(struct reply *reply, const struct slowlog_entry *entry);
 
-/* SLOWLOG GET [count]: the newest first; -1 for all. */
-void slowlog_get_command(struct command_ctx *ctx)
+/* [count]: the newest first; -1 for all. */
+static void entries_reply(struct command_ctx *ctx,
+                          void (*one)(struct reply *reply, const struct slowlog_entry *entry))
 {
     const struct slowlog *log = ctx->host->slowlog;
     int64_t wanted = 10;
@@ -22,8 +24,19 @@ void slowlog_get_command(struct command_ctx *ctx)
     uint32_t count = wanted == -1 || wanted > log->count ? log->count : (uint32_t)wanted;
     reply_array(ctx->reply, count);
     for (uint32_t age = 0; age < count; age++) {
-        entry_reply(ctx->reply, slowlog_at(log, age));
+        one(ctx->reply, slowlog_at(log, age));
     }
+}
+
+void slowlog_get_command(struct command_ctx *ctx)
+{
+    entries_reply(ctx, entry_reply);
+}
+
+/* Clients count the fields of an entry of SLOWLOG GET, so its parts have a subcommand. */
+void slowlog_parts_command(struct command_ctx *ctx)
+{
+    entries_reply(ctx, parts_reply);
 }
 
 void slowlog_len_command(struct command_ctx *ctx)
@@ -49,4 +62,22 @@ static void entry_reply(struct reply *reply, const struct slowlog_entry *entry)
     }
     reply_text(reply, entry->address);
     reply_text(reply, entry->client_name);
+}
+
+/* What was not measured is null. */
+static void parts_reply(struct reply *reply, const struct slowlog_entry *entry)
+{
+    reply_map(reply, 3 + REQUEST_PARTS);
+    reply_field_integer(reply, "id", entry->id);
+    reply_text(reply, "command");
+    reply_bulk(reply, entry->args->argv[0]);
+    reply_field_integer(reply, "usec", entry->usec);
+    for (enum request_part part = 0; part < REQUEST_PARTS; part++) {
+        reply_text(reply, request_part_name(part));
+        if (entry->is_traced || part == PART_RUN) {
+            reply_integer(reply, (int64_t)entry->parts_us[part]);
+        } else {
+            reply_null(reply);
+        }
+    }
 }

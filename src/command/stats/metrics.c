@@ -223,22 +223,23 @@ static void errors(struct buffer *out, const struct error_stats *stats)
 /* Buckets are powers of two: from one microsecond to seventeen seconds they are shown. */
 enum { BUCKET_FIRST = 10, BUCKET_LAST = 34 };
 
-static void histogram(struct buffer *out, const struct family *family)
+static void histogram(struct buffer *out, const char *name, const char *label, const char *value,
+                      const struct command_stats *stats)
 {
-    static const char name[] = "minidb_command_duration_seconds";
     uint64_t below = 0;
     for (uint32_t i = 0; i <= BUCKET_LAST; i++) {
-        below += family->sum.histogram[i];
+        below += stats->histogram[i];
         if (i >= BUCKET_FIRST) {
-            buffer_printf(out, "%s_bucket{family=\"%s\",le=\"%.9g\"} %" PRIu64 "\n", name,
-                          family->name, (double)(1ull << i) / 1e9, below);
+            buffer_printf(out, "minidb_%s_bucket{%s=\"%s\",le=\"%.9g\"} %" PRIu64 "\n", name, label,
+                          value, (double)(1ull << i) / 1e9, below);
         }
     }
-    buffer_printf(out,
-                  "%s_bucket{family=\"%s\",le=\"+Inf\"} %" PRIu64 "\n"
-                  "%s_sum{family=\"%s\"} %.9f\n%s_count{family=\"%s\"} %" PRIu64 "\n",
-                  name, family->name, family->sum.calls, name, family->name,
-                  (double)family->sum.nanoseconds / 1e9, name, family->name, family->sum.calls);
+    buffer_printf(out, "minidb_%s_bucket{%s=\"%s\",le=\"+Inf\"} %" PRIu64 "\n", name, label, value,
+                  stats->calls);
+    buffer_printf(out, "minidb_%s_sum{%s=\"%s\"} %.9f\n", name, label, value,
+                  (double)stats->nanoseconds / 1e9);
+    buffer_printf(out, "minidb_%s_count{%s=\"%s\"} %" PRIu64 "\n", name, label, value,
+                  stats->calls);
 }
 
 static void durations(struct buffer *out, const struct command_stats *all)
@@ -249,7 +250,21 @@ static void durations(struct buffer *out, const struct command_stats *all)
         out, "command_duration_seconds", "histogram",
         "What commands took to run, by their group; waiting for disk and majority is not in it.");
     for (uint32_t i = 0; i < count; i++) {
-        histogram(out, &families[i]);
+        histogram(out, "command_duration_seconds", "family", families[i].name, &families[i].sum);
+    }
+}
+
+static void requests(struct buffer *out, const struct samples *samples)
+{
+    heading(out, "request_duration_seconds", "histogram",
+            "From a client's request to its reply; estimated from samples.");
+    histogram(out, "request_duration_seconds", "kind", "read", &samples->reads);
+    histogram(out, "request_duration_seconds", "kind", "write", &samples->writes);
+    heading(out, "request_part_seconds", "histogram",
+            "What requests waited for here, also those of other nodes; estimated from samples.");
+    for (enum request_part part = 0; part < REQUEST_PARTS; part++) {
+        histogram(out, "request_part_seconds", "part", request_part_name(part),
+                  &samples->parts[part]);
     }
 }
 
@@ -327,6 +342,7 @@ void metrics_write(struct host *host, struct buffer *out)
     errors(out, host->error_stats);
     durations(out, host->command_stats);
     versions(out, host);
+    requests(out, host->samples);
     members(out, host);
     moves(out, host);
     slow(out, host);

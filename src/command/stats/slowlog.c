@@ -36,11 +36,11 @@ void slowlog_deinit(struct slowlog *log)
     log->capacity = 0;
 }
 
-void slowlog_add(struct slowlog *log, const struct slowlog_record *record)
+void slowlog_put(struct slowlog *log, const struct slowlog_entry *entry)
 {
-    ASSERT(record->args->argc >= 1);
+    ASSERT(entry->args->argc >= 1);
     if (log->length_max == 0) {
-        mem_free(record->args);
+        mem_free(entry->args);
         return;
     }
     if (log->count == log->length_max) {
@@ -49,20 +49,56 @@ void slowlog_add(struct slowlog *log, const struct slowlog_record *record)
         ring_grow(log);
     }
     ASSERT(log->count < log->capacity);
-    struct slowlog_entry *entry = &log->ring[(log->first + log->count) % log->capacity];
-    *entry = (struct slowlog_entry){
-        .id = log->next_id++,
+    struct slowlog_entry *place = &log->ring[(log->first + log->count++) % log->capacity];
+    *place = *entry;
+    place->id = log->next_id++;
+}
+
+void slowlog_entry_name(struct slowlog_entry *entry, const char *address, struct slice client_name)
+{
+    (void)snprintf(entry->address, sizeof(entry->address), "%s", address);
+    size_t size = client_name.size < SLOWLOG_TEXT_MAX ? client_name.size : SLOWLOG_TEXT_MAX - 1;
+    if (size > 0) {
+        memcpy(entry->client_name, client_name.data, size);
+    }
+    entry->client_name[size] = '\0';
+}
+
+void slowlog_add(struct slowlog *log, const struct slowlog_record *record)
+{
+    struct slowlog_entry entry = {
         .time_s = record->time_s,
         .usec = record->usec,
+        .parts_us[PART_RUN] = record->usec,
         .args = record->args,
     };
-    (void)snprintf(entry->address, sizeof(entry->address), "%s", record->address);
-    size_t name_size = record->client_name.size;
-    name_size = name_size < sizeof(entry->client_name) ? name_size : sizeof(entry->client_name) - 1;
-    if (name_size > 0) {
-        memcpy(entry->client_name, record->client_name.data, name_size);
+    slowlog_entry_name(&entry, record->address, record->client_name);
+    slowlog_put(log, &entry);
+}
+
+static bool args_equal(const struct slowlog_args *a, const struct slowlog_args *b)
+{
+    bool is_equal = a->argc == b->argc;
+    for (uint32_t i = 0; is_equal && i < a->argc; i++) {
+        is_equal = slice_equal(a->argv[i], b->argv[i]);
     }
-    log->count++;
+    return is_equal;
+}
+
+struct slowlog_entry *slowlog_find(struct slowlog *log, const struct slowlog_entry *like,
+                                   uint64_t first_id, uint32_t searched)
+{
+    uint64_t newer = log->next_id - first_id;
+    uint32_t count = log->count < searched ? log->count : searched;
+    for (uint32_t age = newer < count ? (uint32_t)newer : count; age-- > 0;) {
+        struct slowlog_entry *entry =
+            &log->ring[(log->first + log->count - 1 - age) % log->capacity];
+        bool is_its = entry->address[0] == '\0' || strcmp(entry->address, like->address) == 0;
+        if (!entry->is_traced && is_its && args_equal(entry->args, like->args)) {
+            return entry;
+        }
+    }
+    return NULL;
 }
 
 void slowlog_reset(struct slowlog *log)

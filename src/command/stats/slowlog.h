@@ -1,5 +1,5 @@
 /*
- * slowlog.h — the commands that took longest to run, kept in a ring.
+ * slowlog.h — the commands that took longest, kept in a ring: to run, or from request to reply.
  *
  * An entry holds a trimmed copy of the command as Redis keeps it: at most 32 arguments of at most
  * 128 bytes, the last one saying how much was left out; what looks like a password is replaced.
@@ -7,6 +7,7 @@
 #pragma once
 
 #include "base/slice.h"
+#include "command/stats/samples.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -24,6 +25,8 @@ struct slowlog_args {
 
 struct slowlog_entry {
     uint64_t id, time_s, usec;
+    bool is_traced; /* usec is from request to reply, and has these parts; else it is the run */
+    uint64_t parts_us[REQUEST_PARTS];
     struct slowlog_args *args; /* owned */
     char address[64];
     char client_name[SLOWLOG_TEXT_MAX];
@@ -55,6 +58,13 @@ static inline bool slowlog_wants(const struct slowlog *log, uint64_t usec)
 struct slowlog_args *slowlog_args_new(const struct slice *argv, uint32_t argc);
 /* Puts it in, dropping the oldest entry when the log is full. */
 void slowlog_add(struct slowlog *log, const struct slowlog_record *record);
+/* The same for a whole entry, which gets its id; its arguments are taken over. */
+void slowlog_put(struct slowlog *log, const struct slowlog_entry *entry);
+void slowlog_entry_name(struct slowlog_entry *entry, const char *address, struct slice client_name);
+/* The oldest entry from `first_id` on that is not traced and has the same client and arguments,
+ * among the newest `searched`; NULL: there is none. */
+struct slowlog_entry *slowlog_find(struct slowlog *log, const struct slowlog_entry *like,
+                                   uint64_t first_id, uint32_t searched);
 void slowlog_reset(struct slowlog *log);
 /* CONFIG SET slowlog-max-len; drops the oldest that no longer fit. */
 void slowlog_resize(struct slowlog *log, uint32_t length_max);

@@ -826,6 +826,16 @@ static int epoll_socket_descriptor(struct io *io, struct io_socket *socket)
     return socket->fd;
 }
 
+static uint32_t epoll_socket_silent_ms(struct io *io, struct io_socket *socket)
+{
+    enum { JIFFY_MS_MAX = 10 }; /* the kernel counts in these */
+    struct tcp_info info = { .tcpi_last_data_recv = 0 };
+    socklen_t size = sizeof(info);
+    (void)io;
+    (void)getsockopt(socket->fd, IPPROTO_TCP, TCP_INFO, &info, &size);
+    return info.tcpi_last_data_recv > JIFFY_MS_MAX ? info.tcpi_last_data_recv - JIFFY_MS_MAX : 0;
+}
+
 static uint32_t epoll_connections_limit(struct io *io, uint32_t wanted)
 {
     (void)io;
@@ -933,6 +943,7 @@ static const struct io_backend epoll_backend = {
     .socket_name = epoll_socket_name,
     .socket_port = epoll_socket_port,
     .socket_descriptor = epoll_socket_descriptor,
+    .socket_silent_ms = epoll_socket_silent_ms,
     .connections_limit = epoll_connections_limit,
     .file_run = epoll_file_run,
     .file_submit = epoll_file_submit,

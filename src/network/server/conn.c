@@ -656,6 +656,11 @@ static uint32_t saturate_u32(size_t value)
     return value < UINT32_MAX ? (uint32_t)value : UINT32_MAX;
 }
 
+uint32_t conn_input_waited_ms(const struct conn *conn)
+{
+    return conn->socket != NULL ? io_socket_silent_ms(conn->server->io, conn->socket) : 0;
+}
+
 struct conn_info *conn_info(struct conn *conn)
 {
     conn->info.queued_input_bytes = saturate_u32(input_waiting(conn) + conn->fresh.size);

@@ -115,6 +115,8 @@ bool conn_is_full(const struct conn *conn);
 void conn_untake(struct conn *conn, uint32_t count);
 /* No further request is handed out before all that is owed by now has been answered. */
 void conn_await_answers(struct conn *conn);
+/* How long ago the last of its input arrived, at least. */
+uint32_t conn_input_waited_ms(const struct conn *conn);
 /* Call after the last conn_next_request of a pass. */
 void conn_input_end(struct conn *conn);
 

@@ -40,6 +40,7 @@ struct fake_host {
     uint32_t ring_count;
     struct error_stats errors;
     struct slowlog slowlog;
+    struct samples samples;
     struct latency latency;
     struct {
         const char *name;
@@ -440,6 +441,7 @@ static inline void fake_host_init(struct fake_host *fake, uint64_t now_ms)
         .command_stats = mem_zalloc(command_rows() * sizeof(struct command_stats)),
         .error_stats = &fake->errors,
         .slowlog = &fake->slowlog,
+        .samples = &fake->samples,
         .latency = &fake->latency,
         .version = "0.1.0",
         .consistency_default = CONSISTENCY_STRONG,

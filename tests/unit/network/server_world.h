@@ -103,6 +103,18 @@ int io_socket_descriptor(struct io *io, struct io_socket *socket)
     return 9;
 }
 
+uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket)
+{
+    (void)io, (void)socket;
+    return 0;
+}
+
+uint64_t io_clock_ns(struct io *io)
+{
+    (void)io;
+    return 0;
+}
+
 /* ── the world of one test ───────────────────────────────────────────────────────────────────── */
 
 enum { SOCKETS_MAX = 4096, LATERS_MAX = 1 << 16 };

@@ -1,0 +1,294 @@
+/*
+ * trace.c — see trace.h.  Order: sampling, a trace's way, its end.
+ */
+#include "answer/trace.h"
+
+#include "answer/gather.h"
+#include "base/mem.h"
+#include "command/command_table.h"
+#include "io/io.h"
+
+enum {
+    STRIDE_MAX = 1 << 16,
+    BURST_SAMPLES = 256, /* between two ticks: then the stride doubles at once */
+    KEYS_HALF_LIFE_S = 30,
+    SLOWLOG_SEARCHED = 64,
+    ABANDON_MS = 60000,
+};
+
+static const uint64_t NS_PER_MS = 1000000;
+
+struct tracer *tracer_new(struct io *io, struct meter *meter)
+{
+    struct tracer *tracer = mem_zalloc(sizeof(*tracer));
+    tracer->io = io;
+    tracer->meter = meter;
+    tracer->clients.stride = tracer->peers.stride = 1;
+    return tracer;
+}
+
+void tracer_free(struct tracer *tracer)
+{
+    for (uint32_t i = 0; tracer != NULL && i < tracer->count; i++) {
+        mem_free(tracer->traces[i].entry.args);
+    }
+    mem_free(tracer);
+}
+
+/* ── sampling ────────────────────────────────────────────────────────────────────────────────── */
+
+/* A generator of its own: the node's decides what is logged, and sampling must not change that. */
+static uint32_t random_below(struct tracer *tracer, uint32_t bound)
+{
+    tracer->random = tracer->random * UINT64_C(6364136223846793005) + 1;
+    return (uint32_t)((tracer->random >> 32) * bound >> 32);
+}
+
+static void sampler_tick(struct sampler *sampler, uint64_t passed_ms)
+{
+    uint64_t stride = (sampler->requests - sampler->ticked) * 1000 / passed_ms / TRACES_PER_SECOND;
+    sampler->stride = stride < 1 ? 1 : stride > STRIDE_MAX ? STRIDE_MAX : (uint32_t)stride;
+    sampler->ticked = sampler->requests;
+    sampler->recent = 0;
+    if (sampler->due > sampler->requests + 2 * (uint64_t)sampler->stride) {
+        sampler->due = sampler->requests + sampler->stride;
+        sampler->sampled =
+            sampler->requests; /* one request does not stand for a load that is over */
+    }
+}
+
+void trace_tick(struct tracer *tracer, uint64_t now_ns)
+{
+    uint64_t passed_ms = (now_ns - tracer->ticked_ns) / NS_PER_MS;
+    if (passed_ms > 0) {
+        tracer->ticked_ns = now_ns;
+        sampler_tick(&tracer->clients, passed_ms);
+        sampler_tick(&tracer->peers, passed_ms);
+    }
+    if (now_ns - tracer->aged_ns >= NS_PER_MS * 1000 * KEYS_HALF_LIFE_S) {
+        tracer->aged_ns = now_ns;
+        samples_age_keys(&tracer->samples);
+    }
+}
+
+uint32_t trace_pick_due(struct tracer *tracer, uint32_t count)
+{
+    return tracer->count < TRACES_MAX ? random_below(tracer, count) : UINT32_MAX;
+}
+
+/* Returns how many requests the sample stands for. */
+static uint32_t sampler_take(struct tracer *tracer, struct sampler *sampler, uint32_t batch)
+{
+    uint64_t end = sampler->requests + batch;
+    uint64_t weight = end > sampler->sampled ? end - sampler->sampled : 1;
+    if (++sampler->recent == BURST_SAMPLES && sampler->stride < STRIDE_MAX) {
+        sampler->stride *= 2;
+        sampler->recent = 0;
+    }
+    sampler->sampled = end;
+    sampler->due = end + 1 + random_below(tracer, 2 * sampler->stride - 1);
+    return weight < UINT32_MAX ? (uint32_t)weight : UINT32_MAX;
+}
+
+/* ── a trace's way ───────────────────────────────────────────────────────────────────────────── */
+
+static void part_enter(struct trace *trace, enum request_part part, uint64_t now_ns)
+{
+    trace->parts_ns[trace->part] += now_ns > trace->since_ns ? now_ns - trace->since_ns : 0;
+    trace->since_ns = now_ns;
+    trace->part = part;
+    trace->sequence = 0;
+}
+
+static void client_note(struct tracer *tracer, struct trace *trace,
+                        const struct traced_request *request, uint64_t now_ns)
+{
+    struct conn *conn = request->asker.client.conn;
+    uint64_t waited_ns = conn_input_waited_ms(conn) * NS_PER_MS;
+    if (waited_ns < now_ns && now_ns - waited_ns < trace->since_ns) {
+        trace->since_ns = now_ns - waited_ns; /* the loop was busy, or did not read */
+    }
+    const struct conn_info *info = conn_info(conn);
+    slowlog_entry_name(&trace->entry, info->address, buffer_slice(&info->name));
+    if (request->command->first_key == 1 && request->argc > 1 && conn_is_authenticated(conn)) {
+        samples_count_key(&tracer->samples, request->argv[1], trace->weight);
+    }
+}
+
+struct trace *trace_begin(struct tracer *tracer, const struct traced_request *request)
+{
+    const struct command *command = request->command;
+    bool is_client = request->asker.kind == ASKER_CLIENT;
+    uint32_t weight =
+        sampler_take(tracer, is_client ? &tracer->clients : &tracer->peers, request->batch);
+    if (command == NULL || tracer->count == TRACES_MAX ||
+        ((command->flags & (COMMAND_READ | COMMAND_WRITE)) == 0 &&
+         command->id != COMMAND_ID_exec)) {
+        return NULL;
+    }
+    const struct slowlog *slowlog = &tracer->meter->slowlog;
+    bool may_be_slow =
+        slowlog->slower_than_us >= 0 &&
+        ((command->flags & COMMAND_SKIP_SLOWLOG) == 0 || command->id == COMMAND_ID_exec);
+    struct trace *trace = &tracer->traces[tracer->count++];
+    *trace = (struct trace){
+        .asker = request->asker,
+        .is_write = (command->flags & COMMAND_WRITE) != 0 || command->id == COMMAND_ID_exec,
+        .since_ns = request->turn_ns,
+        .weight = weight,
+        .slowlog_id = slowlog->next_id,
+        .entry.args = may_be_slow ? slowlog_args_new(request->argv, request->argc) : NULL,
+    };
+    if (is_client) {
+        client_note(tracer, trace, request, io_clock_ns(tracer->io));
+    }
+    part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
+    tracer->filter |= trace_bit(&trace->asker);
+    return trace;
+}
+
+void trace_dispatched(struct tracer *tracer, struct trace *trace)
+{
+    struct conn *conn = trace->asker.client.conn;
+    trace->tickets = conn_tickets(conn);
+    if (trace->tickets == trace->asker.client.ticket) { /* it ran on the spot */
+        trace->part = PART_RUN;
+        part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
+        trace->is_answered = true;
+    }
+    trace->is_free = conn_owed(conn) == 0;
+}
+
+static bool is_same(const struct asker *a, const struct asker *b)
+{
+    if (a->kind != b->kind) {
+        return false;
+    }
+    return a->kind == ASKER_CLIENT
+               ? a->client.conn == b->client.conn && a->client.ticket == b->client.ticket
+               : a->remote.link == b->remote.link && a->remote.request == b->remote.request;
+}
+
+void trace_enter_found(struct tracer *tracer, const struct asker *asker, enum request_part part)
+{
+    struct asker whole = *asker;
+    if (asker->kind == ASKER_PART) {
+        (void)gather_asker(asker->gather, &whole);
+    }
+    for (uint32_t i = 0; i < tracer->count; i++) {
+        struct trace *trace = &tracer->traces[i];
+        bool is_away =
+            trace->part == PART_FORWARD; /* what runs here is only its reply, or a part */
+        if (!trace->is_answered && is_same(&trace->asker, &whole) && trace->part != part &&
+            (!is_away || part == PART_QUEUE) && (part != PART_RUN || asker->kind != ASKER_PART)) {
+            part_enter(trace, part, io_clock_ns(tracer->io));
+        }
+    }
+}
+
+void trace_answered(struct tracer *tracer, const struct asker *asker)
+{
+    bool is_last = asker->kind == ASKER_CLIENT && conn_owed(asker->client.conn) == 1;
+    for (uint32_t i = 0; i < tracer->count; i++) {
+        struct trace *trace = &tracer->traces[i];
+        if (!trace->is_answered && is_same(&trace->asker, asker)) {
+            part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
+            trace->is_answered = true;
+            trace->is_free = asker->kind == ASKER_REMOTE;
+        }
+        trace->is_free |= is_last && trace->asker.kind == ASKER_CLIENT &&
+                          trace->asker.client.conn == asker->client.conn;
+    }
+}
+
+void trace_logged(struct tracer *tracer, uint64_t sequence)
+{
+    for (uint32_t i = 0; i < tracer->count; i++) {
+        struct trace *trace = &tracer->traces[i];
+        if (trace->part == PART_DISK && trace->sequence == 0) {
+            trace->sequence = sequence;
+        }
+    }
+}
+
+void trace_durable(struct tracer *tracer, uint64_t sequence)
+{
+    for (uint32_t i = 0; tracer != NULL && i < tracer->count; i++) {
+        struct trace *trace = &tracer->traces[i];
+        if (trace->sequence != 0 && trace->sequence <= sequence) {
+            part_enter(trace, PART_MAJORITY, io_clock_ns(tracer->io));
+        }
+    }
+}
+
+/* ── its end ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* The entry that the request got for its time to run becomes that of its whole way.  With a
+ * threshold of 0 the log is a list of what ran here, and gets nothing more. */
+static void slowlog_tell(struct slowlog *log, struct trace *trace)
+{
+    struct slowlog_entry *entry = &trace->entry;
+    if (entry->args == NULL || !slowlog_wants(log, entry->usec)) {
+        return;
+    }
+    struct slowlog_entry *same = slowlog_find(log, entry, trace->slowlog_id, SLOWLOG_SEARCHED);
+    if (same != NULL) {
+        same->usec = entry->usec;
+        same->is_traced = true;
+        memcpy(same->parts_us, entry->parts_us, sizeof(same->parts_us));
+    } else if (log->slower_than_us > 0) {
+        slowlog_put(log, entry);
+        entry->args = NULL;
+    }
+}
+
+static void trace_end(struct tracer *tracer, struct trace *trace, uint64_t wall_ms)
+{
+    struct samples *samples = &tracer->samples;
+    uint64_t total_ns = 0;
+    part_enter(trace, PART_QUEUE, io_clock_ns(tracer->io));
+    for (uint32_t part = 0; part < REQUEST_PARTS; part++) {
+        uint64_t ns = trace->parts_ns[part];
+        total_ns += ns;
+        trace->entry.parts_us[part] = ns / 1000;
+        if (ns > 0) {
+            command_stats_add(&samples->parts[part], ns * trace->weight, trace->weight);
+        }
+    }
+    if (trace->asker.kind == ASKER_CLIENT) {
+        command_stats_add(trace->is_write ? &samples->writes : &samples->reads,
+                          total_ns * trace->weight, trace->weight);
+    }
+    trace->entry.usec = total_ns / 1000;
+    trace->entry.time_s = wall_ms / 1000;
+    trace->entry.is_traced = true;
+    slowlog_tell(&tracer->meter->slowlog, trace);
+}
+
+/* Another node's request may be handed back to it, and is then never answered here. */
+static bool is_abandoned(const struct tracer *tracer, const struct trace *trace)
+{
+    return trace->asker.kind == ASKER_REMOTE && !trace->is_answered &&
+           (trace->part == PART_QUEUE ||
+            tracer->ticked_ns > trace->since_ns + ABANDON_MS * NS_PER_MS);
+}
+
+void trace_sent(struct tracer *tracer, uint64_t wall_ms)
+{
+    tracer->filter = 0;
+    for (uint32_t i = 0; i < tracer->count;) {
+        struct trace *trace = &tracer->traces[i];
+        bool is_sent = trace->is_answered &&
+                       (trace->is_free || !conn_awaits(trace->asker.client.conn, trace->tickets));
+        if (is_sent) {
+            trace_end(tracer, trace, wall_ms);
+        }
+        if (is_sent || is_abandoned(tracer, trace)) {
+            mem_free(trace->entry.args);
+            *trace = tracer->traces[--tracer->count];
+        } else {
+            tracer->filter |= trace_bit(&trace->asker);
+            i++;
+        }
+    }
+}
