@@ -36,6 +36,12 @@ struct node {
 
 /* ── what is made up ─────────────────────────────────────────────────────────────────────────── */
 
+const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link)
+{
+    static const struct peer_hello hello;
+    return peers->is_up && link == LINK ? &hello : NULL;
+}
+
 uint64_t peers_link(const struct peers *peers, uint64_t number, enum peer_channel channel)
 {
     CHECK_EQ(channel, PEER_CLIENT);
