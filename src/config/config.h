@@ -66,6 +66,7 @@ enum config_flag {
     CONFIG_MUTABLE = 1 << 0, /* CONFIG SET may change it */
     CONFIG_LATER = 1 << 1,   /* of a later version: any value but the default is refused */
     CONFIG_CLAMPED = 1 << 2, /* a number outside the range means the nearest inside, as in Redis */
+    CONFIG_IGNORED = 1 << 3, /* it tunes Redis: CONFIG SET and GET take it, and nothing reads it */
 };
 
 /* An id per row, in the order of the table: CONFIG_ID_port. */
@@ -151,6 +152,12 @@ struct config {
     uint32_t set_max_intset_entries, set_max_listpack_entries, set_max_listpack_value;
     uint32_t zset_max_listpack_entries, zset_max_listpack_value;
     int64_t list_max_listpack_size;
+    /* without effect (CONFIG_IGNORED) */
+    uint32_t list_compress_depth, stream_node_max_entries, maxmemory_samples,
+        maxmemory_eviction_tenacity, lfu_log_factor, lfu_decay_time, active_expire_effort;
+    uint64_t stream_node_max_bytes, hll_sparse_max_bytes;
+    bool activerehashing, dynamic_hz, rdbcompression, lazyfree_lazy_eviction, lazyfree_lazy_expire,
+        lazyfree_lazy_server_del, lazyfree_lazy_user_del, lazyfree_lazy_user_flush;
     /* of later versions */
     bool daemonize;
 

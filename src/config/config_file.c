@@ -151,9 +151,13 @@ static bool value_assign(struct reading *reading, int id, struct slice name, str
     } else if (config_name_equal(name, "unixsocket")) {
         reading->has_socket = value.size > 0;
     }
-    return (id >= 0 &&
-            config_assign(reading->config, (enum config_id)id, SOURCE_FILE, value, why)) ||
-           redis_take(reading, name, value, why);
+    if (id < 0 || !config_assign(reading->config, (enum config_id)id, SOURCE_FILE, value, why)) {
+        return redis_take(reading, name, value, why);
+    }
+    const struct config_option *option = config_option_at((enum config_id)id);
+    bool is_in_vain =
+        (option->flags & CONFIG_IGNORED) != 0 && !slice_equal_nocase(value, option->initial);
+    return !is_in_vain || redis_take(reading, name, value, why);
 }
 
 static bool words_assign(struct reading *reading, struct slice *words, int64_t count,

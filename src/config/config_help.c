@@ -13,7 +13,8 @@ enum { HELP_COLUMN = sizeof(help_margin) - 1 };
 /* Not those that only answer clients, nor those of later versions. */
 static bool is_shown(const struct config_option *option)
 {
-    return option->kind != CONFIG_CONSTANT && (option->flags & CONFIG_LATER) == 0;
+    return option->kind != CONFIG_CONSTANT &&
+           (option->flags & (CONFIG_LATER | CONFIG_IGNORED)) == 0;
 }
 
 /* Appends the text, broken between words at HELP_WIDTH and continued behind `margin`.  `column` is

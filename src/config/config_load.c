@@ -236,7 +236,7 @@ static bool environment_load(struct config *config, char **environment, struct b
 {
     for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
         const struct config_option *option = config_option_at(id);
-        if (option->kind == CONFIG_CONSTANT) {
+        if (option->kind == CONFIG_CONSTANT || (option->flags & CONFIG_IGNORED) != 0) {
             continue;
         }
         char name[ENV_NAME_MAX];
