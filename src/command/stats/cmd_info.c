@@ -8,6 +8,7 @@
  * Read next: host.h (host_facts), cmd_stats.c (the same as a map).
  */
 #include "command/admin/admin.h"
+#include "network/server/transaction.h"
 
 #include <inttypes.h>
 
@@ -131,6 +132,16 @@ static void line_number(struct info *info, const char *name, uint64_t value)
     buffer_printf(&info->text, "%s:%" PRIu64 "\r\n", name, value);
 }
 
+/* Counters of things that do not happen here, separated by spaces: monitors ask for them. */
+static void line_zeros(struct info *info, const char *names)
+{
+    while (*names != '\0') {
+        size_t size = strcspn(names, " ");
+        buffer_printf(&info->text, "%.*s:0\r\n", (int)size, names);
+        names += size + (names[size] == ' ');
+    }
+}
+
 static void line_bytes(struct info *info, const char *name, uint64_t bytes)
 {
     char human[32];
@@ -222,20 +233,30 @@ static void info_clients(struct info *info)
     struct server *server = info->ctx->host->server;
     const struct server_stats *stats = server_stats(server);
     uint32_t blocked = 0;
+    uint32_t input_max = 0;
+    uint32_t output_max = 0;
+    uint32_t watching = 0;
     struct conn *conn = server_next_conn(server, NULL);
     for (; conn != NULL; conn = server_next_conn(server, conn)) {
-        blocked += conn_info(conn)->is_blocked;
+        const struct conn_info *one = conn_info(conn);
+        blocked += one->is_blocked;
+        watching += one->transaction != NULL && one->transaction->keys > 0;
+        input_max = one->queued_input_bytes > input_max ? one->queued_input_bytes : input_max;
+        output_max = one->queued_output_bytes > output_max ? one->queued_output_bytes : output_max;
     }
     line_number(info, "connected_clients", stats->clients);
     line_number(info, "cluster_connections", 0);
     line_number(info, "maxclients", server_options(server)->clients_max);
+    line_number(info, "client_recent_max_input_buffer", input_max);
+    line_number(info, "client_recent_max_output_buffer", output_max);
     line_number(info, "clients_input_buffer_bytes", stats->input_buffer_bytes);
     line_number(info, "clients_output_buffer_bytes", stats->output_buffer_bytes);
     line_number(info, "clients_held_back", stats->paused);
     line_number(info, "blocked_clients", blocked);
+    line_number(info, "watching_clients", watching);
     line_number(info, "tracking_clients", 0);
     line_number(info, "clients_in_timeout_table", 0);
-    line_number(info, "total_blocking_keys", 0);
+    line_zeros(info, "total_blocking_keys total_blocking_keys_on_nokey pubsub_clients");
 }
 
 /* Those that are over their maxmemory: partitions that they hold take no more. */
@@ -271,23 +292,27 @@ static void info_memory(struct info *info)
     line_number(info, "allocator_active", facts->memory_active);
     line_number(info, "allocator_resident", facts->memory_resident);
     line_bytes(info, "total_system_memory", facts->system_memory);
-    line_number(info, "used_memory_lua", 0);
-    line_number(info, "number_of_cached_scripts", 0);
+    line_bytes(info, "used_memory_lua", 0);
+    line_bytes(info, "used_memory_scripts", 0);
+    line_zeros(info, "number_of_cached_scripts number_of_functions number_of_libraries");
     line_bytes(info, "maxmemory", facts->memory_limit);
     line_number(info, "maxmemory_used", facts->memory_counted);
     line_text(info, "maxmemory_policy", facts->maxmemory_policy);
     info_full_nodes(info);
     line_ratio(info, "mem_fragmentation_ratio", facts->memory_resident, facts->memory_used);
     line_number(info, "mem_fragmentation_bytes", since(facts->memory_resident, facts->memory_used));
-    line_number(info, "mem_not_counted_for_evict", 0);
-    line_number(info, "mem_clients_slaves", 0);
+    line_zeros(info, "mem_not_counted_for_evict mem_replication_backlog mem_clients_slaves");
     line_number(info, "mem_clients_normal", stats->input_buffer_bytes + stats->output_buffer_bytes);
     line_number(info, "mem_aof_buffer", facts->aof_pending_bytes);
     line_number(info, "mem_snapshot_kept", facts->snapshot_kept_bytes);
     line_text(info, "mem_allocator", facts->allocator);
     line_ratio(info, "allocator_frag_ratio", facts->memory_active, facts->memory_used);
+    line_number(info, "allocator_frag_bytes", since(facts->memory_active, facts->memory_used));
+    line_ratio(info, "allocator_rss_ratio", facts->memory_resident, facts->memory_active);
+    line_number(info, "allocator_rss_bytes", since(facts->memory_resident, facts->memory_active));
     line_number(info, "active_defrag_running", facts->is_defragmenting);
     line_number(info, "active_defrag_hits", facts->defrag_moved);
+    line_number(info, "active_defrag_key_hits", facts->defrag_moved);
     line_number(info, "lazyfree_pending_objects", 0);
 }
 
@@ -328,6 +353,9 @@ static void info_persistence(struct info *info)
     line_number(info, "aof_last_rewrite_time_sec", facts->snapshot_last_duration_ms / 1000);
     buffer_printf(&info->text, "aof_current_rewrite_time_sec:%" PRId64 "\r\n", current_s);
     line_text(info, "aof_last_bgrewrite_status", last);
+    line_number(info, "aof_rewrites", facts->snapshot_count);
+    line_number(info, "aof_last_cow_size", facts->snapshot_kept_bytes);
+    line_zeros(info, "module_fork_in_progress module_fork_last_cow_size");
     line_text(info, "aof_last_write_status", facts->disk_full ? "err" : "ok");
     line_number(info, "aof_current_size", facts->aof_log_bytes);
     line_number(info, "aof_buffer_length", facts->aof_pending_bytes);
@@ -363,6 +391,8 @@ static void info_stats(struct info *info)
     line_number(info, "instantaneous_ops_per_sec", facts->ops_per_second);
     line_number(info, "total_net_input_bytes", stats->bytes_in);
     line_number(info, "total_net_output_bytes", stats->bytes_out);
+    line_number(info, "total_net_repl_input_bytes", facts->cluster_bytes_in);
+    line_number(info, "total_net_repl_output_bytes", facts->cluster_bytes_out);
     line_ratio(info, "instantaneous_input_kbps", facts->bytes_in_per_second, 1024);
     line_ratio(info, "instantaneous_output_kbps", facts->bytes_out_per_second, 1024);
     line_number(info, "rejected_connections", stats->connections_rejected);
@@ -376,14 +406,14 @@ static void info_stats(struct info *info)
     line_number(info, "evicted_clients", stats->evicted);
     line_number(info, "keyspace_hits", facts->hits);
     line_number(info, "keyspace_misses", facts->misses);
-    line_number(info, "pubsub_channels", 0);
-    line_number(info, "pubsub_patterns", 0);
-    line_number(info, "pubsubshard_channels", 0);
-    line_number(info, "latest_fork_usec", 0);
-    line_number(info, "total_forks", 0);
-    line_number(info, "migrate_cached_sockets", 0);
+    line_zeros(info, "pubsub_channels pubsub_patterns pubsubshard_channels latest_fork_usec "
+                     "total_forks migrate_cached_sockets slave_expires_tracked_keys "
+                     "tracking_total_keys tracking_total_items tracking_total_prefixes "
+                     "unexpected_error_replies io_threaded_reads_processed "
+                     "io_threaded_writes_processed");
     line_number(info, "total_error_replies", host->error_stats->total);
     line_number(info, "acl_access_denied_auth", host->auth_failures);
+    line_zeros(info, "acl_access_denied_cmd acl_access_denied_key acl_access_denied_channel");
     line_number(info, "client_output_buffer_limit_disconnections", stats->output_closed);
     line_number(info, "protocol_errors", stats->protocol_errors);
 }
