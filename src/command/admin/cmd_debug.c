@@ -1,6 +1,7 @@
 /*
  * cmd_debug.c — DEBUG: for tests and for looking closely; guarded by enable-debug-command.
  */
+#include "base/arena.h"
 #include "base/endian.h"
 #include "base/hash.h"
 #include "base/mem.h"
@@ -29,6 +30,25 @@ static struct digest entry_digest(const struct kv_entry *entry, uint64_t now_ms)
 static void digest_add_partition(struct digest *sum, const struct kv *kv, uint64_t now_ms);
 static void digest_reply(struct reply *reply, struct digest digest);
 
+/* The row of DEBUG names no keys, so those of its subcommands get their database here. */
+static void run_in_database(struct command_ctx *ctx, uint32_t database)
+{
+    const struct command *row = command_subcommand_lookup(ctx->command, ctx->argv[1]);
+    const struct slice *given = ctx->argv;
+    struct arena arena = { 0 };
+    struct slice *argv = arena_alloc(&arena, ctx->argc * sizeof(*argv));
+    memcpy(argv, given, ctx->argc * sizeof(*argv));
+    for (struct key_walk walk = { 0 };
+         row != NULL && command_key_next(row, ctx->argc, given, &walk);) {
+        char *room = arena_alloc(&arena, given[walk.at].size + DATABASE_MARK_BYTES);
+        argv[walk.at] = database_key(room, database, given[walk.at]);
+    }
+    ctx->argv = argv;
+    subcommand_command(ctx);
+    ctx->argv = given;
+    arena_free(&arena);
+}
+
 void debug_command(struct command_ctx *ctx)
 {
     const struct conn_info *info = conn_info(ctx->conn);
@@ -43,7 +63,7 @@ void debug_command(struct command_ctx *ctx)
                     "this option in the configuration file, and then restart the server.");
         return;
     }
-    subcommand_command(ctx);
+    run_in_database(ctx, info->database);
 }
 
 /* DEBUG SLEEP seconds */
