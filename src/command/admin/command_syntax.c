@@ -102,7 +102,9 @@ static void word_add(struct parser *parser)
     struct slice word = slice_make(begin, (size_t)(parser->at - begin));
     ASSERT(word.size > 0);
     int16_t last = last_child(syntax, parser->block);
-    if (!is_token && last != NONE && syntax->nodes[last].kind == SYNTAX_TOKEN) {
+    bool is_announced = last != NONE && syntax->nodes[last].kind == SYNTAX_TOKEN &&
+                        !syntax->nodes[last].is_optional; /* not by [INCR] */
+    if (!is_token && is_announced) {
         syntax->nodes[last].kind = SYNTAX_ARGUMENT;
         syntax->nodes[last].name = word;
         return;

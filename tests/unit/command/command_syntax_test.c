@@ -47,6 +47,7 @@ static const struct {
     { "[EX seconds | KEEPTTL]", "(o)? .EX=seconds .KEEPTTL " },
     { "[LIMIT offset count]", "(b)? .LIMIT=offset .count " },
     { "<host port | NO ONE>", "(o) .(b) ..host ..port .(b) ..NO ..ONE " },
+    { "[INCR] score <EX> seconds", "INCR? score EX=seconds " },
     { "a [DB b] [REPLACE]", "a DB=b? REPLACE? " },
     { "[protover [AUTH username password] [SETNAME name]]",
       "(b)? .protover .(b)? ..AUTH=username ..password .SETNAME=name? " },
