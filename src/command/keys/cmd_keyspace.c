@@ -20,6 +20,7 @@
 #include "command/command_table.h"
 #include "command/keys/encoding.h"
 #include "command/keys/scan_request.h"
+#include "storage/kv/kv_random.h"
 
 enum {
     WALK_STEP = 1024,    /* entries taken from a partition at once */
@@ -204,7 +205,6 @@ static uint32_t random_partition(const struct command_ctx *ctx, uint32_t databas
     return at;
 }
 
-/* The next key from a random point of a partition's order. */
 static const struct kv_entry *random_entry(const struct command_ctx *ctx, uint32_t database,
                                            uint64_t total)
 {
@@ -218,10 +218,7 @@ static const struct kv_entry *random_entry(const struct command_ctx *ctx, uint32
     /* What was counted may have expired: then the next partition that has a key answers. */
     for (uint32_t i = 0; total > 0 && i < count && entry == NULL; i++) {
         uint32_t at = begin + (start + i) % count;
-        uint64_t from = prng_next(&prng);
-        if (keys_in(ctx, database, at) > 0) {
-            entry = kv_successor(ctx->keyspace->partitions[at], from, database, ctx->now_ms);
-        }
+        entry = kv_random(ctx->keyspace->partitions[at], &prng, database, ctx->now_ms);
     }
     return entry;
 }
