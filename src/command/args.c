@@ -3,6 +3,7 @@
  */
 #include "command/args.h"
 
+#include "base/arena.h"
 #include "base/assert.h"
 #include "base/text.h"
 
@@ -84,7 +85,19 @@ void args_add_word(struct command_ctx *ctx, const char *word)
 
 void args_add_u64(struct command_ctx *ctx, uint64_t value)
 {
+    args_add(ctx, args_number(ctx, value));
+}
+
+struct slice *args_copy(struct command_ctx *ctx)
+{
+    struct slice *argv = arena_alloc(ctx->arena, ctx->argc * sizeof(*argv));
+    memcpy(argv, ctx->argv, ctx->argc * sizeof(*argv));
+    ctx->argv = argv;
+    return argv;
+}
+
+struct slice args_number(struct command_ctx *ctx, uint64_t value)
+{
     _Static_assert(sizeof(ctx->prepared.text) >= TEXT_I64_BYTES_MAX, "a number fits");
-    size_t size = text_from_u64(value, ctx->prepared.text);
-    args_add(ctx, (struct slice){ ctx->prepared.text, size });
+    return slice_make(ctx->prepared.text, text_from_u64(value, ctx->prepared.text));
 }

@@ -33,3 +33,8 @@ void args_add(struct command_ctx *ctx, struct slice arg);
 void args_add_word(struct command_ctx *ctx, const char *word);
 /* One number a command: it is kept in prepared.text. */
 void args_add_u64(struct command_ctx *ctx, uint64_t value);
+/* For a long command instead: the same arguments, which may be changed and cut short.  They lie in
+ * ctx->arena. */
+struct slice *args_copy(struct command_ctx *ctx);
+/* That one number as an argument. */
+struct slice args_number(struct command_ctx *ctx, uint64_t value);

@@ -267,12 +267,19 @@ static bool fixed_key_run(const struct command *command, uint32_t argc, struct k
     return true;
 }
 
+/* From one counted key to the next: those of MSETEX have values. */
+static uint32_t counted_step(const struct command *command)
+{
+    return command->id == COMMAND_ID_msetex ? 2 : 1;
+}
+
 uint32_t command_counted_keys(const struct command *command, uint32_t argc,
                               const struct slice *argv)
 {
     uint32_t at = command_count_at(command);
     uint64_t count = 0;
-    bool is_count = at < argc && text_to_u64(argv[at], &count) && count < argc - at;
+    bool is_count = at < argc && text_to_u64(argv[at], &count) &&
+                    count <= (argc - at - 1) / counted_step(command);
     return is_count ? (uint32_t)count : 0;
 }
 
@@ -291,8 +298,8 @@ static bool counted_key_run(const struct command *command, uint32_t argc, const 
     }
     uint32_t count = command_counted_keys(command, argc, argv);
     walk->at = first;
-    walk->last = count == 0 ? first : first + count - 1;
-    walk->step = 1;
+    walk->step = counted_step(command);
+    walk->last = count == 0 ? first : first + (count - 1) * walk->step;
     walk->position = END;
     return true;
 }

@@ -40,7 +40,7 @@ enum {
 /* Prepare functions: by hand, since most rows have none. */
 command_prepare_fn zadd_prepare, zpop_prepare, zmpop_prepare, zstore_prepare;
 command_prepare_fn zrangestore_prepare, zremrange_prepare;
-command_prepare_fn sort_prepare, geoadd_prepare, geosearch_prepare;
+command_prepare_fn sort_prepare, geoadd_prepare, geosearch_prepare, polygon_prepare;
 command_prepare_fn get_prepare, set_prepare, setv_prepare, setex_prepare, psetex_prepare;
 command_prepare_fn getex_prepare, delex_prepare;
 command_prepare_fn incrby_prepare, decrby_prepare, incrbyfloat_prepare;
@@ -55,5 +55,6 @@ command_prepare_fn hfields_prepare, hgetex_prepare, hsetex_prepare;
 command_prepare_fn pop_prepare, lmpop_prepare, linsert_prepare, lrem_prepare, ltrim_prepare;
 command_prepare_fn lmove_prepare;
 command_prepare_fn xadd_prepare, xtrim_prepare, xsetid_prepare, xreadgroup_prepare;
-command_prepare_fn xautoclaim_prepare;
-command_prepare_fn setbit_prepare, bitop_prepare, bitfield_prepare;
+command_prepare_fn xautoclaim_prepare, xread_prepare;
+command_prepare_fn setbit_prepare, bitop_prepare, bitfield_prepare, bitcount_prepare;
+command_prepare_fn msetex_prepare, increx_prepare, scan_items_prepare, zcombine_prepare;

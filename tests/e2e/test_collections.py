@@ -13,6 +13,7 @@ import harness
 sys.path.insert(0, os.path.join(harness.ROOT, "tests", "spec"))
 import differential                                                # noqa: E402
 import random_items                                                # noqa: E402
+import random_newer                                                # noqa: E402
 from differential import wire                                      # noqa: E402
 
 COMMANDS = int(os.environ.get("COMMANDS", "4000"))
@@ -101,7 +102,7 @@ def connect(node):
 class Collections(harness.TestCase):
     def test_a_restart_keeps_them(self):
         """From the log alone, then from a snapshot with a log behind it."""
-        generator = differential.Generator(1)
+        generator = differential.Generator(1, random_newer.Everything())
         with harness.Server("--aof-segment-size", "1mb") as server:
             for is_saved in (False, True):
                 connection = connect(server)
@@ -160,7 +161,8 @@ class Collections(harness.TestCase):
         """Whichever node is lost, the others lead its partitions and answer the same."""
         with cluster.Cluster(3) as nodes:
             connections = [connect(node) for node in nodes]
-            run_random(connections, differential.Generator(2), COMMANDS)
+            generator = differential.Generator(2, random_newer.Everything())
+            run_random(connections, generator, COMMANDS)
             outgrow(connections[1])
             expire(connections[2])
             before = contents(connections[0])

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""differential.py - the same random commands to minidb and to Debian's redis-server.
+"""differential.py - the same random commands to minidb and to the redis-server of $PATH.
 
     differential.py [--seed n] [--commands n] [--protocol resp2|resp3] [--on in-process|minidb]
 
@@ -23,6 +23,7 @@ sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "..", "e2e"), HERE
 import harness                                                     # noqa: E402
 import random_bits                                                 # noqa: E402
 import random_items                                                # noqa: E402
+import random_newer                                                # noqa: E402
 import random_streams                                              # noqa: E402
 import random_zsets                                                # noqa: E402
 import run_spec                                                    # noqa: E402
@@ -46,10 +47,12 @@ COLLECTION_ENCODINGS = [b"listpack", b"quicklist", b"hashtable", b"intset", b"sk
 # ── commands ────────────────────────────────────────────────────────────────────────────────────
 
 class Generator(random_items.ItemCommands, random_bits.BitCommands,
-                random_streams.StreamCommands, random_zsets.ZsetCommands):
-    def __init__(self, seed):
+                random_streams.StreamCommands, random_zsets.ZsetCommands,
+                random_newer.NewerCommands):
+    def __init__(self, seed, witness=None):
         self.rng = random.Random(seed)
         self.makers = [getattr(self, name) for name in sorted(dir(self)) if name.startswith("cmd_")]
+        self.makers += self.newer_makers(witness) if witness else []
 
     def key(self):
         """Of a string, most of the time."""
@@ -295,7 +298,8 @@ class Difference(Exception):
 class Pair:
     """The two servers, asked together."""
 
-    def __init__(self, ours, theirs):
+    def __init__(self, ours, theirs, witness):
+        self.witness = witness
         self.ours = ours
         self.theirs = theirs
         self.history = []
@@ -334,7 +338,7 @@ class Pair:
             self.compare_scans(argv, ours, theirs)
         elif name == b"DUMP" and isinstance(ours, bytes) and isinstance(theirs, bytes):
             self.exchange_dumps(argv, ours, theirs)
-        elif not is_same(argv, ours, theirs):
+        elif not is_same(argv, *random_newer.comparable(self.witness, argv, ours, theirs)):
             self.fail(argv, ours, theirs)
         return ours, theirs
 
@@ -425,12 +429,14 @@ def between_databases(generator):
 
 
 def run(pair, seed, commands, has_databases):
-    generator = Generator(seed)
+    generator = Generator(seed, pair.witness)
     pair.ask([b"FLUSHALL"])
     counts = {}
     for number in range(1, commands + 1):
         is_between = has_databases and generator.rng.random() < 0.02
         argv = between_databases(generator) if is_between else generator.next()
+        if random_newer.is_left_out(pair.witness, argv):
+            argv = [b"DBSIZE"]
         ours, _ = pair.compare(argv)
         kind = (argv[0].upper(), "error" if isinstance(ours, wire.Error) else "ok")
         counts[kind] = counts.get(kind, 0) + 1
@@ -447,7 +453,7 @@ def attempt(label, target, redis, protocol, seed, commands):
     connections = []
     try:
         connections += [target.connect(protocol), redis.connect(protocol)]
-        counts = run(Pair(*connections), seed, commands, label == "minidb")
+        counts = run(Pair(*connections, redis), seed, commands, label == "minidb")
     except (Difference, wire.ProtocolError, OSError) as error:
         print(f"{label} {protocol} seed {seed}: {error}", flush=True)
         return False
@@ -471,7 +477,7 @@ def main():
     protocols = ("resp2", "resp3") if options.protocol == "all" else (options.protocol,)
     results, skipped = [], {}
     with harness.Server("--appendonly", "no", kind="redis") as server:
-        redis = wire.Tcp(server.port, "redis", run_spec.redis_version())
+        redis = run_spec.witness(server.port)
         program = run_spec.in_process_program()
         if options.on in ("all", "in-process") and not os.path.exists(program):
             skipped["in-process"] = f"{os.path.relpath(program)} is not built"

@@ -73,10 +73,13 @@ def in_process_program():
                           os.path.join(folder, "tests", "command", "spec_stdio_test"))
 
 
-def redis_version():
+def witness(port):
+    """The redis-server of $PATH on this port.  Valkey comes under that name, too."""
     text = os.popen("redis-server --version").read()
-    match = re.search(r"v=(\d+)\.(\d+)\.(\d+)", text)
-    return tuple(int(part) for part in match.groups()) if match else None
+    version = tuple(int(part) for part in re.search(r"v=(\d+)\.(\d+)\.(\d+)", text).groups())
+    if text.startswith("Valkey"):
+        return wire.Tcp(port, "redis", {"redis": (7, 2, 4), "valkey": version})
+    return wire.Tcp(port, "redis", {"redis": version})
 
 
 # ── running rows ────────────────────────────────────────────────────────────────────────────────
@@ -114,7 +117,7 @@ def ask(connection, row, target, protocol):
     until = time.monotonic() + target.patience_s(row.argv)
     while True:
         reply = connection.call(row.argv)
-        ok = table.matches(row.expected, reply, protocol)
+        ok = table.matches(row.expected, reply, protocol) or table.may_differ(row, target)
         if ok or time.monotonic() >= until:
             return reply, ok
         time.sleep(0.01)
@@ -181,7 +184,7 @@ def run_cluster(paths, protocols, tally):
 
 def run_redis(paths, protocols, tally):
     with harness.Server("--appendonly", "no", kind="redis") as server:
-        target = wire.Tcp(server.port, "redis", redis_version())
+        target = witness(server.port)
         run_tables(paths, target, protocols, tally, "redis")
 
 

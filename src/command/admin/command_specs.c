@@ -50,13 +50,13 @@ static const struct key_use key_uses[] = {
     { .names = " set setv bitfield ", .first = { "RW", "access", "update", "variable_flags" } },
     { .names = " getset getex incr decr incrby decrby incrbyfloat hincrby hincrbyfloat setbit ",
       .first = { "RW", "access", "update" } },
-    { .names = " getdel delex delifeq spop lpop rpop lmpop ",
+    { .names = " getdel hgetdel delex delifeq spop lpop rpop lmpop ",
       .first = { "RW", "access", "delete" } },
     { .names = " append pfadd hsetnx sadd lpush rpush lpushx rpushx linsert ",
       .first = { "RW", "insert" } },
     { .names = " hdel srem lrem ltrim ", .first = { "RW", "delete" } },
     { .names = " setnx msetnx ", .first = { "OW", "insert" } },
-    { .names = " setex psetex mset restore ", .first = { "OW", "update" } },
+    { .names = " setex psetex mset msetex restore ", .first = { "OW", "update" } },
     { .names = " del unlink ", .first = { "RM", "delete" } },
     { .names = " copy ", .first = { "RO", "access" }, .second = { "OW", "update" } },
     { .names = " pfcount ", .first = { "RW", "access" } },
@@ -69,7 +69,7 @@ static const struct key_use key_uses[] = {
       .first = { "RW", "access", "delete" },
       .second = { "RW", "insert" } },
     { .names = " zcard ", .first = { "RO" } },
-    { .names = " zincrby move ", .first = { "RW", "access", "update" } },
+    { .names = " zincrby move increx hgetex ", .first = { "RW", "access", "update" } },
     { .names = " zrem zremrangebyrank zremrangebyscore zremrangebylex ",
       .first = { "RW", "delete" } },
     { .names = " zpopmin zpopmax zmpop ", .first = { "RW", "access", "delete" } },
@@ -81,8 +81,9 @@ static const struct key_use key_uses[] = {
       .second = { "OW", "update" } },
     { .names = " xlen ", .first = { "RO" } },
     { .names = " xreadgroup ", .first = { "RO", "access" } },
-    { .names = " xdel xtrim xautoclaim xgroup|delconsumer xgroup|destroy ",
+    { .names = " xdel xdelex xtrim xautoclaim xgroup|delconsumer xgroup|destroy ",
       .first = { "RW", "delete" } },
+    { .names = " xackdel ", .first = { "RW", "update", "delete" } },
     { .names = " xgroup|create xgroup|createconsumer ", .first = { "RW", "insert" } },
     { .names = " rename ", .first = { "RW", "access", "delete" }, .second = { "OW", "update" } },
     { .names = " renamenx ", .first = { "RW", "access", "delete" }, .second = { "OW", "insert" } },
@@ -172,12 +173,13 @@ static void range_spec_reply(struct reply *reply, const char *const flags[WORDS_
 }
 
 /* Keys that the argument `at` counts. */
-static void count_spec_reply(struct reply *reply, const char *const flags[WORDS_MAX], uint32_t at)
+static void count_spec_reply(struct reply *reply, const char *const flags[WORDS_MAX], uint32_t at,
+                             uint32_t step)
 {
     key_spec_begin(reply, flags, at, "keynum");
     reply_field_integer(reply, "keynumidx", 0);
     reply_field_integer(reply, "firstkey", 1);
-    reply_field_integer(reply, "keystep", 1);
+    reply_field_integer(reply, "keystep", step);
 }
 
 /* Keys behind a word that stands somewhere from the argument `from` on: the first `last` + 1 of
@@ -252,7 +254,8 @@ void command_key_specs_reply(struct reply *reply, const struct command_view *vie
         range_spec_reply(reply, use->first, first, has_second ? 0 : rest, view->key_step);
     }
     if (is_counted) {
-        count_spec_reply(reply, has_second ? use->second : use->first, (uint32_t)last + 1);
+        count_spec_reply(reply, has_second ? use->second : use->first, (uint32_t)last + 1,
+                         strcmp(view->name, "msetex") == 0 ? 2 : 1);
     } else if (has_second) {
         range_spec_reply(reply, use->second, first + 1, last < 0 ? last : 0, view->key_step);
     }
@@ -278,7 +281,7 @@ void command_tips_reply(struct reply *reply, const struct command_view *view)
         { " mget ", { "request_policy:multi_shard" } },
         { " del unlink exists touch ",
           { "request_policy:multi_shard", "response_policy:agg_sum" } },
-        { " mset ", { "request_policy:multi_shard", "response_policy:all_succeeded" } },
+        { " mset msetex ", { "request_policy:multi_shard", "response_policy:all_succeeded" } },
         { " msetnx ", { "request_policy:multi_shard", "response_policy:agg_min" } },
         { " dbsize ", { "request_policy:all_shards", "response_policy:agg_sum" } },
         { " wait ", { "request_policy:all_shards", "response_policy:agg_min" } },

@@ -11,13 +11,14 @@
 #include "base/arena.h"
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/sort.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/types/items_reply.h"
+#include "command/types/members.h"
 
 #include <math.h>
-#include <stdlib.h>
 
 struct sort_request {
     bool is_alpha, is_descending;
@@ -223,6 +224,14 @@ static void load(struct sort *sort, const struct items *items)
     sort->begin = (uint32_t)(request->keeps_order ? 0 : skip);
     sort->end = sort->begin + (uint32_t)take;
     sort->elements = mem_zalloc((sort->count + 1) * sizeof(sort->elements[0]));
+    struct slices integers;
+    if (members_in_order(sort->ctx, items, &integers)) {
+        for (uint32_t i = 0; i < sort->count; i++) {
+            sort->elements[i] = (struct element){ .value = integers.at[first + i], .place = i };
+        }
+        mem_free(integers.at);
+        return;
+    }
     struct items_walk walk;
     struct item item;
     items_walk_begin(&walk, items, is_back ? size - first : first);
@@ -265,7 +274,7 @@ static bool sort_run(struct sort *sort)
         reply_error(ctx->reply, "ERR One or more scores can't be converted into double");
         return false;
     }
-    qsort_r(sort->elements, sort->count, sizeof(sort->elements[0]), compare, request);
+    sort_first(sort->elements, sort->count, sizeof(sort->elements[0]), sort->end, compare, request);
     return true;
 }
 

@@ -40,7 +40,7 @@ static const char *option_read(struct slice name, struct slice value, bool is_ke
 
 /* argv[at] is the cursor, options follow. */
 static const char *request_read(uint32_t argc, const struct slice *argv, uint32_t at,
-                                struct scan_request *out)
+                                const char *only_names, struct scan_request *out)
 {
     bool is_keys = at == 1;
     *out = (struct scan_request){ .count = SCAN_COUNT_DEFAULT };
@@ -48,6 +48,13 @@ static const char *request_read(uint32_t argc, const struct slice *argv, uint32_
         return scan_bad_cursor;
     }
     for (uint32_t i = at + 1; i < argc; i += 2) {
+        while (only_names != NULL && i < argc && slice_equal_nocase(argv[i], only_names)) {
+            out->only_names = true;
+            i++;
+        }
+        if (i == argc) {
+            break;
+        }
         const char *wrong = i + 1 < argc ? option_read(argv[i], argv[i + 1], is_keys, out) : syntax;
         if (wrong != NULL) {
             return wrong;
@@ -60,13 +67,13 @@ const char *scan_request_read(uint32_t argc, const struct slice *argv, struct sc
 {
     uint32_t database = 0;
     argc = command_scope(argc, argv, &database);
-    const char *wrong = request_read(argc, argv, 1, out);
+    const char *wrong = request_read(argc, argv, 1, NULL, out);
     out->database = database;
     return wrong;
 }
 
-const char *scan_items_request_read(uint32_t argc, const struct slice *argv,
+const char *scan_items_request_read(uint32_t argc, const struct slice *argv, const char *only_names,
                                     struct scan_request *out)
 {
-    return request_read(argc, argv, 2, out);
+    return request_read(argc, argv, 2, only_names, out);
 }

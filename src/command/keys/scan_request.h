@@ -22,12 +22,14 @@ struct scan_request {
     bool has_pattern;
     struct slice type; /* its name, in any case; data NULL: any */
     uint32_t database;
+    bool only_names; /* NOVALUES, NOSCORES */
 };
 
 /* Reads the arguments (argv[0] is the command's name).  NULL, or the text of an error. */
 const char *scan_request_read(uint32_t argc, const struct slice *argv, struct scan_request *out);
-/* The same of HSCAN, SSCAN, ZSCAN: a key stands before the cursor, and there is no TYPE. */
-const char *scan_items_request_read(uint32_t argc, const struct slice *argv,
+/* The same of HSCAN, SSCAN, ZSCAN: a key stands before the cursor, and there is no TYPE.
+ * `only_names`: the word that asks for those alone; NULL: there is none. */
+const char *scan_items_request_read(uint32_t argc, const struct slice *argv, const char *only_names,
                                     struct scan_request *out);
 
 /* What both return for a cursor that is none. */

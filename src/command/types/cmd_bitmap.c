@@ -159,12 +159,17 @@ static uint64_t ones_between(struct slice text, uint64_t first, uint64_t last)
            (uint64_t)__builtin_popcount(behind);
 }
 
+int bitcount_prepare(struct command_ctx *ctx)
+{
+    return ctx->argc == 3 && command_lacks(ctx, FEATURE_BITCOUNT_START) ? 1 : 0;
+}
+
 void bitcount_command(struct command_ctx *ctx)
 {
     struct range range;
     struct kv_scratch scratch;
     struct slice text;
-    if (ctx->argc == 3) {
+    if (ctx->argc == 3 && !command_has(ctx, FEATURE_BITCOUNT_START)) {
         (void)args_syntax_error(ctx);
         return;
     }
@@ -234,19 +239,38 @@ void bitpos_command(struct command_ctx *ctx)
     reply_integer(ctx->reply, found);
 }
 
-/* ── BITOP <AND | OR | XOR | NOT> destination key [key ...] ──────────────────────────────────── */
+/* ── BITOP operation destination key [key ...] ───────────────────────────────────────────────── */
 
-enum operation { BITS_AND, BITS_OR, BITS_XOR, BITS_NOT };
+enum operation {
+    BITS_AND,
+    BITS_OR,
+    BITS_XOR,
+    BITS_NOT,
+    BITS_DIFF,  /* in the first source and in no other */
+    BITS_DIFF1, /* in another and not in the first */
+    BITS_ANDOR, /* in the first and in another */
+    BITS_ONE,   /* in exactly one */
+};
 
 static bool operation_read(struct command_ctx *ctx, enum operation *out)
 {
-    static const char *const names[] = { "and", "or", "xor", "not" };
-    for (enum operation at = BITS_AND; at <= BITS_NOT; at++) {
+    static const char *const names[] = {
+        "AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE"
+    };
+    for (enum operation at = BITS_AND; at <= BITS_ONE; at++) {
         if (!args_is(ctx, 1, names[at])) {
             continue;
         }
+        if (at > BITS_NOT && command_lacks(ctx, FEATURE_BITOP_MORE)) {
+            return false;
+        }
         if (at == BITS_NOT && ctx->argc != 4) {
             reply_error(ctx->reply, "ERR BITOP NOT must be called with a single source key.");
+            return false;
+        }
+        if (at > BITS_NOT && at < BITS_ONE && ctx->argc == 4) {
+            reply_errorf(ctx->reply, "ERR BITOP %s must be called with at least two source keys.",
+                         names[at]);
             return false;
         }
         *out = at;
@@ -283,11 +307,22 @@ static bool sources_measure(struct command_ctx *ctx, size_t *out_longest)
     return true;
 }
 
-/* Shorter sources end with zeros. */
+/* A source, which has been measured. */
+static struct slice source_at(struct command_ctx *ctx, uint32_t at, struct kv_scratch *scratch)
+{
+    struct slice text;
+    bool is_text = db_text(ctx, db_peek(ctx, ctx->argv[at]), scratch, &text);
+    ASSERT(is_text);
+    return text;
+}
+
+/* Takes a source into the result; a shorter one ends with zeros.  ONE keeps behind the result
+ * which bits any source had. */
 static void combine(enum operation operation, char *to, size_t size, struct slice text)
 {
     switch (operation) {
     case BITS_AND:
+    case BITS_ANDOR:
         for (size_t i = 0; i < text.size; i++) {
             to[i] = (char)(to[i] & text.data[i]);
         }
@@ -304,8 +339,21 @@ static void combine(enum operation operation, char *to, size_t size, struct slic
         }
         return;
     case BITS_NOT:
-        for (size_t i = 0; i < size; i++) {
-            to[i] = (char)~text.data[i];
+    case BITS_DIFF:
+        for (size_t i = 0; i < text.size; i++) {
+            to[i] = (char)(operation == BITS_NOT ? ~text.data[i] : text.data[i] & ~to[i]);
+        }
+        memset(to + text.size, 0, size - text.size);
+        return;
+    case BITS_DIFF1:
+        for (size_t i = 0; i < text.size; i++) {
+            to[i] = (char)(to[i] & ~text.data[i]);
+        }
+        return;
+    case BITS_ONE:
+        for (size_t i = 0; i < text.size; i++) {
+            to[i] = (char)((to[i] & ~text.data[i]) | (text.data[i] & ~to[size + i]));
+            to[size + i] = (char)(to[size + i] | text.data[i]);
         }
         return;
     }
@@ -324,14 +372,15 @@ void bitop_command(struct command_ctx *ctx)
         reply_integer(ctx->reply, 0);
         return;
     }
-    char *bytes = mem_zalloc(size);
-    for (uint32_t i = 3; i < ctx->argc; i++) {
-        struct kv_scratch scratch;
-        struct slice text;
-        bool is_text = db_text(ctx, db_peek(ctx, ctx->argv[i]), &scratch, &text);
-        ASSERT(is_text);
-        combine(i == 3 && operation == BITS_AND ? BITS_OR : operation, bytes, size, text);
+    struct kv_scratch scratch;
+    char *bytes = mem_zalloc(operation == BITS_ONE ? 2 * size : size);
+    bool unites_others = operation > BITS_NOT && operation < BITS_ONE;
+    for (uint32_t i = ctx->argc - 1; i > 3; i--) { /* the first source comes last */
+        bool unites = unites_others || (operation == BITS_AND && i == ctx->argc - 1);
+        combine(unites ? BITS_OR : operation, bytes, size, source_at(ctx, i, &scratch));
     }
+    bool is_copy = operation == BITS_AND && ctx->argc == 4;
+    combine(is_copy ? BITS_OR : operation, bytes, size, source_at(ctx, 3, &scratch));
     db_put_raw(ctx, ctx->argv[2], slice_make(bytes, size), KV_NO_EXPIRY);
     mem_free(bytes);
     reply_integer(ctx->reply, (int64_t)size);

@@ -1,5 +1,5 @@
 /*
- * cmd_geo_search.c — the places within a circle or a box.
+ * cmd_geo_search.c — the places within a circle, a box or a polygon.
  *
  *   GEOSEARCH GEOSEARCHSTORE      GEORADIUS GEORADIUSBYMEMBER and their _RO
  *
@@ -10,12 +10,11 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/sort.h"
 #include "base/text.h"
 #include "command/command_table.h"
 #include "command/types/geo_args.h"
 #include "command/types/items_reply.h"
-
-#include <stdlib.h>
 
 /* Which commands these are; bits, since options belong to some of them. */
 enum geo_form {
@@ -41,17 +40,20 @@ enum geo_said {
     GEO_DESCENDING = 1 << 9,
     GEO_STORE_SCORES = 1 << 10,
     GEO_STORE_DISTANCES = 1 << 11,
+    GEO_BY_POLYGON = 1 << 12,
+    GEO_FROM = GEO_FROM_MEMBER | GEO_FROM_POINT,
+    GEO_BY = GEO_BY_RADIUS | GEO_BY_BOX,
     GEO_WITH = GEO_WITH_DISTANCE | GEO_WITH_HASH | GEO_WITH_POINT,
 };
 
 struct geo_request {
     const struct items *items; /* searched; NULL: nobody looks at data yet (prepare) */
     enum geo_form form;
-    uint32_t said;  /* enum geo_said */
-    int64_t count;  /* 0: all */
-    uint32_t store; /* where in argv the destination stands; 0: there is none */
-    double unit;    /* of distances, in metres */
-    struct geo_shape shape;
+    uint32_t said;          /* enum geo_said */
+    int64_t count;          /* 0: all */
+    uint32_t store;         /* where in argv the destination stands; 0: there is none */
+    double unit;            /* of distances, in metres */
+    struct geo_shape shape; /* its vertices are owned */
 };
 
 /* ── arguments ───────────────────────────────────────────────────────────────────────────────── */
@@ -124,6 +126,30 @@ static bool read_box(struct command_ctx *ctx, uint32_t at, struct geo_request *o
     return true;
 }
 
+/* How many vertices there are, and then each. */
+static bool read_polygon(struct command_ctx *ctx, uint32_t at, struct geo_request *out)
+{
+    struct geo_shape *shape = &out->shape;
+    int64_t count = 0;
+    if (!text_to_i64(ctx->argv[at], &count)) {
+        reply_error(ctx->reply, "ERR invalid number of vertices");
+        return false;
+    }
+    if (count < 3 || count > (ctx->argc - at - 1) / 2) {
+        reply_error(ctx->reply, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+        return false;
+    }
+    shape->vertex_count = (uint32_t)count;
+    shape->vertices = mem_realloc(shape->vertices, (size_t)count * sizeof(shape->vertices[0]));
+    for (uint32_t i = 0; i < shape->vertex_count; i++) {
+        if (!geo_args_point(ctx, at + 1 + 2 * i, &shape->vertices[i])) {
+            return false;
+        }
+    }
+    geo_polygon_centre(shape);
+    return true;
+}
+
 static bool read_count(struct command_ctx *ctx, uint32_t at, struct geo_request *out)
 {
     if (!args_i64(ctx, at, &out->count)) {
@@ -154,10 +180,13 @@ struct geo_option {
 };
 
 static const struct geo_option geo_options[] = {
-    { "frommember", GEO_SEARCHES, GEO_FROM_MEMBER, GEO_FROM_POINT, 0, 1, read_member },
-    { "fromlonlat", GEO_SEARCHES, GEO_FROM_POINT, GEO_FROM_MEMBER, 0, 2, read_point },
-    { "byradius", GEO_SEARCHES, GEO_BY_RADIUS, GEO_BY_BOX, 0, 2, read_circle },
-    { "bybox", GEO_SEARCHES, GEO_BY_BOX, GEO_BY_RADIUS, 0, 3, read_box },
+    { "frommember", GEO_SEARCHES, GEO_FROM_MEMBER, GEO_FROM_POINT | GEO_BY_POLYGON, 0, 1,
+      read_member },
+    { "fromlonlat", GEO_SEARCHES, GEO_FROM_POINT, GEO_FROM_MEMBER | GEO_BY_POLYGON, 0, 2,
+      read_point },
+    { "byradius", GEO_SEARCHES, GEO_BY_RADIUS, GEO_BY_BOX | GEO_BY_POLYGON, 0, 2, read_circle },
+    { "bybox", GEO_SEARCHES, GEO_BY_BOX, GEO_BY_RADIUS | GEO_BY_POLYGON, 0, 3, read_box },
+    { "bypolygon", GEO_SEARCHES, GEO_BY_POLYGON, GEO_FROM | GEO_BY, 0, 1, read_polygon },
     { "count", GEO_ALL, 0, 0, 0, 1, read_count },
     { "any", GEO_ALL, GEO_ANY, 0, 0, 0, NULL },
     { "asc", GEO_ALL, GEO_ASCENDING, 0, GEO_DESCENDING, 0, NULL },
@@ -187,14 +216,15 @@ static bool read_options(struct command_ctx *ctx, uint32_t at, struct geo_reques
 {
     while (at < ctx->argc) {
         const struct geo_option *option = find_option(ctx, at, out);
-        if (option == NULL) {
+        bool is_polygon = option != NULL && option->says == GEO_BY_POLYGON;
+        if (option == NULL || (is_polygon && !command_has(ctx, FEATURE_POLYGON))) {
             return args_syntax_error(ctx) == 0;
         }
         if (option->read != NULL && !option->read(ctx, at + 1, out)) {
             return false;
         }
         out->said = (out->said | option->says) & ~option->unsays;
-        at += 1 + option->values;
+        at += 1 + option->values + (is_polygon ? 2 * out->shape.vertex_count : 0);
     }
     return true;
 }
@@ -209,10 +239,10 @@ static bool check_options(struct command_ctx *ctx, const struct geo_request *req
         reply_errorf(reply,
                      "ERR %s is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
                      is_search ? name : "STORE option in GEORADIUS");
-    } else if (is_search && (request->said & (GEO_FROM_MEMBER | GEO_FROM_POINT)) == 0) {
+    } else if (is_search && (request->said & (GEO_FROM | GEO_BY_POLYGON)) == 0) {
         reply_errorf(reply, "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for %s",
                      name);
-    } else if (is_search && (request->said & (GEO_BY_RADIUS | GEO_BY_BOX)) == 0) {
+    } else if (is_search && (request->said & (GEO_BY | GEO_BY_POLYGON)) == 0) {
         reply_errorf(reply, "ERR exactly one of BYRADIUS and BYBOX can be specified for %s", name);
     } else if ((request->said & GEO_ANY) != 0 && request->count == 0) {
         reply_error(reply, "ERR the ANY argument requires COUNT argument");
@@ -222,7 +252,7 @@ static bool check_options(struct command_ctx *ctx, const struct geo_request *req
     return false;
 }
 
-/* `items`: see geo_request. */
+/* `items`: see geo_request.  out->shape.vertices is the caller's to free in any case. */
 static bool request_read(struct command_ctx *ctx, const struct items *items,
                          struct geo_request *out)
 {
@@ -244,10 +274,27 @@ static bool request_read(struct command_ctx *ctx, const struct items *items,
            check_options(ctx, out);
 }
 
+/* Among the options only a member may be any word. */
+int polygon_prepare(struct command_ctx *ctx)
+{
+    for (uint32_t at = (uint32_t)ctx->command->last_key + 1; at < ctx->argc; at++) {
+        if (args_is(ctx, at, "bypolygon")) {
+            return command_lacks(ctx, FEATURE_POLYGON) ? 1 : 0;
+        }
+        at += args_is(ctx, at, "frommember");
+    }
+    return 0;
+}
+
 int geosearch_prepare(struct command_ctx *ctx)
 {
     struct geo_request request;
-    return request_read(ctx, NULL, &request) ? 0 : 1;
+    if (ctx->command->run == geosearch_command && polygon_prepare(ctx) != 0) {
+        return 1;
+    }
+    bool is_good = request_read(ctx, NULL, &request);
+    mem_free(request.shape.vertices);
+    return is_good ? 0 : 1;
 }
 
 /* ── searching ───────────────────────────────────────────────────────────────────────────────── */
@@ -296,21 +343,14 @@ static void search_square(const struct geo_request *request, const struct geo_sq
     }
 }
 
-static int compare_up(const void *a, const void *b)
+static int compare_places(const void *a, const void *b, void *is_down)
 {
     const struct place *x = a;
     const struct place *y = b;
     if (x->distance != y->distance) {
-        return x->distance < y->distance ? -1 : 1;
+        return (x->distance < y->distance) != *(const bool *)is_down ? -1 : 1;
     }
     return x->number < y->number ? -1 : 1;
-}
-
-static int compare_down(const void *a, const void *b)
-{
-    const struct place *x = a;
-    const struct place *y = b;
-    return x->distance != y->distance ? compare_up(b, a) : compare_up(a, b);
 }
 
 static void search(const struct geo_request *request, struct places *found)
@@ -325,9 +365,10 @@ static void search(const struct geo_request *request, struct places *found)
     bool is_down = (request->said & GEO_DESCENDING) != 0;
     /* Whoever wants some wants the closest. */
     bool is_up = (request->said & GEO_ASCENDING) != 0 || (request->count > 0 && !is_any);
-    if (found->count > 1 && (is_down || is_up)) {
-        qsort(found->places, found->count, sizeof(found->places[0]),
-              is_down ? compare_down : compare_up);
+    if (is_down || is_up) {
+        sort_first(found->places, found->count, sizeof(found->places[0]),
+                   request->count > 0 ? (size_t)request->count : found->count, compare_places,
+                   &is_down);
     }
 }
 
@@ -388,9 +429,10 @@ static void store_places(struct command_ctx *ctx, const struct geo_request *requ
 static void run(struct command_ctx *ctx, uint32_t key)
 {
     struct items items;
-    struct geo_request request;
+    struct geo_request request = { 0 };
     struct places found = { 0 };
     if (!db_items(ctx, ctx->argv[key], KV_ZSET, &items) || !request_read(ctx, &items, &request)) {
+        mem_free(request.shape.vertices);
         return;
     }
     if (items_count(&items) > 0) {
@@ -406,6 +448,7 @@ static void run(struct command_ctx *ctx, uint32_t key)
         reply_places(ctx, &request, &found, count);
     }
     mem_free(found.places);
+    mem_free(request.shape.vertices);
 }
 
 void geosearch_command(struct command_ctx *ctx)

@@ -226,12 +226,40 @@ void hlen_command(struct command_ctx *ctx)
 
 /* ── reading all ─────────────────────────────────────────────────────────────────────────────── */
 
+/* The same answer as the range's, without passing all the fields that are due. */
+static void reply_few(struct command_ctx *ctx, struct items *hash, enum range_form form)
+{
+    struct ranks live = { 0 };
+    for (uint64_t i = items_count(hash); i > 0; i--) {
+        ranks_add(&live, i - 1);
+    }
+    ranks_among_all(&live, hash, /* may_search= */ true);
+    ranks_sort(&live);
+    if (items_reply_fits_ranks(ctx, hash, &live)) {
+        (form == RANGE_MAP ? reply_map : reply_array)(ctx->reply, (uint32_t)live.count);
+        for (uint64_t i = 0; i < live.count; i++) {
+            struct item item = items_get(hash, live.at[i]);
+            reply_bulk(ctx->reply, form == RANGE_VALUES ? item.value : item.member);
+            if (form == RANGE_MAP) {
+                reply_bulk(ctx->reply, item.value);
+            }
+        }
+    }
+    ranks_free(&live);
+}
+
 static void reply_all(struct command_ctx *ctx, enum range_form form)
 {
     struct items hash;
-    if (db_items(ctx, ctx->argv[1], KV_HASH, &hash)) {
-        (void)items_range_reply(ctx, &hash,
-                                (struct items_range){ .form = form, .count = items_count(&hash) });
+    if (!db_items(ctx, ctx->argv[1], KV_HASH, &hash)) {
+        return;
+    }
+    uint64_t count = items_count(&hash);
+    if (UNLIKELY(count > 0 && ranks_are_few(count, &hash)) &&
+        !items_range_is_gap(ctx->reply, hash.large, count)) {
+        reply_few(ctx, &hash, form);
+    } else {
+        (void)items_range_reply(ctx, &hash, (struct items_range){ .form = form, .count = count });
     }
 }
 

@@ -6,11 +6,10 @@
  *   HPERSIST                                  never
  *   HGETEX HSETEX HGETDEL                     with their values; times are logged as PXAT ms
  *
- * Answers and errors are those of Redis 8.
+ * Answers and errors are those of Redis 8; NX and XX of HSETEX are Valkey's.
  *
  * Read next: storage/collections/fields.h.
  */
-#include "base/arena.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
@@ -24,11 +23,12 @@ enum { NO_FIELD = -2, NO_EXPIRY = -1, NOT_MET = 0, EXPIRY_SET = 1, FIELD_DELETED
 /* ── arguments in any order: HEXPIRE and its like, HGETEX, HSETEX ────────────────────────────── */
 
 struct fields_request {
-    uint32_t fields, count;       /* where they begin, and how many */
-    const struct word *condition; /* NULL: none */
-    const struct word *expiry;    /* NULL: none */
-    uint32_t expiry_at;           /* where that word stands; its time behind it */
-    uint64_t expire_ms;           /* of EX, PX, EXAT and PXAT */
+    uint32_t fields, count;           /* where they begin, and how many */
+    const struct word *condition;     /* NULL: none */
+    const struct word *key_condition; /* HSETEX NX, XX; NULL: none */
+    const struct word *expiry;        /* NULL: none */
+    uint32_t expiry_at;               /* where that word stands; its time behind it */
+    uint64_t expire_ms;               /* of EX, PX, EXAT and PXAT */
 };
 
 enum word_kind {
@@ -38,6 +38,8 @@ enum word_kind {
     IF_LESS,
     IF_NO_FIELD,
     IF_ALL_FIELDS,
+    IF_NO_KEY,
+    IF_KEY,
     TIME, /* the next argument says when */
     KEEPTTL,
     PERSIST,
@@ -71,10 +73,15 @@ static const struct word hgetex_words[] = {
     { "persist", PERSIST, ARGS_SECONDS, false },
 };
 static const struct word hsetex_words[] = {
-    { "ex", TIME, ARGS_SECONDS, true },          { "px", TIME, ARGS_MILLISECONDS, true },
-    { "exat", TIME, ARGS_SECONDS, false },       { "pxat", TIME, ARGS_MILLISECONDS, false },
-    { "keepttl", KEEPTTL, ARGS_SECONDS, false }, { "fnx", IF_NO_FIELD, 0, false },
+    { "ex", TIME, ARGS_SECONDS, true },
+    { "px", TIME, ARGS_MILLISECONDS, true },
+    { "exat", TIME, ARGS_SECONDS, false },
+    { "pxat", TIME, ARGS_MILLISECONDS, false },
+    { "keepttl", KEEPTTL, ARGS_SECONDS, false },
+    { "fnx", IF_NO_FIELD, 0, false },
     { "fxx", IF_ALL_FIELDS, 0, false },
+    { "nx", IF_NO_KEY, 0, false },
+    { "xx", IF_KEY, 0, false },
 };
 
 static const struct syntax hexpire_syntax = {
@@ -170,6 +177,14 @@ static uint32_t word_read(struct command_ctx *ctx, const struct syntax *syntax, 
                      (int)(text.size < 128 ? text.size : 128), text.data);
         return 0;
     }
+    if (word->kind == IF_NO_KEY || word->kind == IF_KEY) {
+        if (out->key_condition != NULL && out->key_condition != word) {
+            (void)args_syntax_error(ctx);
+            return 0;
+        }
+        out->key_condition = word;
+        return command_lacks(ctx, FEATURE_HSETEX_KEY) ? 0 : at + 1;
+    }
     if (word->kind < TIME) {
         bool may_repeat = syntax == &hexpire_syntax && out->condition == word;
         if (out->condition != NULL && !may_repeat) {
@@ -216,16 +231,13 @@ static bool request_read(struct command_ctx *ctx, const struct syntax *syntax,
 static void log_time(struct command_ctx *ctx, uint32_t id, uint32_t word_at, uint32_t time_at,
                      uint64_t expire_ms)
 {
-    struct slice *argv = arena_alloc(ctx->arena, ctx->argc * sizeof(*argv));
-    memcpy(argv, ctx->argv, ctx->argc * sizeof(*argv));
-    size_t size = text_from_u64(expire_ms, ctx->prepared.text);
+    struct slice *argv = args_copy(ctx);
     ctx->command = command_at(id);
     argv[0] = slice_from(ctx->command->name);
-    argv[time_at] = slice_make(ctx->prepared.text, size);
+    argv[time_at] = args_number(ctx, expire_ms);
     if (word_at != 0) {
         argv[word_at] = slice_from("PXAT");
     }
-    ctx->argv = argv;
 }
 
 /* ── HEXPIRE and its like ────────────────────────────────────────────────────────────────────── */
@@ -511,7 +523,9 @@ void hsetex_command(struct command_ctx *ctx)
         return;
     }
     const struct slice *pairs = ctx->argv + request.fields;
-    bool is_right = fields_are_right(&hash, &request, pairs);
+    bool is_key_right = request.key_condition == NULL ||
+                        (items_count(&hash) > 0) == (request.key_condition->kind == IF_KEY);
+    bool is_right = is_key_right && fields_are_right(&hash, &request, pairs);
     for (uint32_t i = 0; is_right && i < request.count; i++) {
         set_pair(ctx, &hash, &request, &pairs[2 * i]);
     }

@@ -12,6 +12,7 @@
 #include "command/command_table.h"
 #include "command/keys/scan_request.h"
 #include "command/types/items_reply.h"
+#include "command/types/members.h"
 
 /* ── at random ───────────────────────────────────────────────────────────────────────────────── */
 
@@ -71,7 +72,7 @@ static bool sample_choose(struct command_ctx *ctx, const struct sample *sample, 
 static void reply_value(struct command_ctx *ctx, const struct items *items, const struct item *item)
 {
     if (items->type == KV_ZSET) {
-        reply_double(ctx->reply, item->score);
+        reply_score(ctx, item->score);
     } else {
         reply_bulk(ctx->reply, item->value);
     }
@@ -100,27 +101,6 @@ static void reply_sample(struct command_ctx *ctx, const struct items *items,
     }
 }
 
-/* Ranks among the fields that are there become those among all. */
-static void step_over_due(struct items *items, struct ranks *chosen)
-{
-    uint64_t count = items_due(items);
-    uint64_t *due = mem_alloc((count + 1) * sizeof(*due));
-    items_due_ranks(items, count, due);
-    for (uint64_t i = 0; i < chosen->count; i++) {
-        uint64_t low = 0;
-        uint64_t high = count;
-        while (low < high) { /* how many stand before it */
-            uint64_t middle = (low + high) / 2;
-            bool is_before = due[middle] - middle <= chosen->at[i];
-            low = is_before ? middle + 1 : low;
-            high = is_before ? high : middle;
-        }
-        chosen->at[i] += low;
-    }
-    mem_free(due);
-    items->now_ms = 0;
-}
-
 static void random_items(struct command_ctx *ctx, enum kv_type type, const char *with)
 {
     struct sample sample;
@@ -128,10 +108,14 @@ static void random_items(struct command_ctx *ctx, enum kv_type type, const char 
     if (!sample_read(ctx, with, &sample) || !db_items(ctx, ctx->argv[1], type, &items)) {
         return;
     }
+    bool is_whole = !sample.is_one && sample.count >= (int64_t)items_count(&items);
+    if (is_whole && members_reply_in_order(ctx, &items, /* as_set= */ false)) {
+        return;
+    }
     struct ranks chosen = { 0 };
     bool is_chosen = sample_choose(ctx, &sample, items_count(&items), &chosen);
     if (UNLIKELY(items_due(&items) > 0)) {
-        step_over_due(&items, &chosen);
+        ranks_among_all(&chosen, &items, command_has(ctx, FEATURE_FIELDS_BY_SEARCH));
     }
     if (is_chosen && items_reply_fits_ranks(ctx, &items, &chosen)) {
         reply_sample(ctx, &items, &chosen, &sample);
@@ -180,7 +164,7 @@ static void found_take(void *context, const struct item *item)
         found->items = mem_realloc(found->items, found->capacity * sizeof(found->items[0]));
     }
     found->items[found->count++] = *item;
-    found->bytes += item->member.size + item->value.size;
+    found->bytes += item->member.size + (found->request->only_names ? 0 : item->value.size);
 }
 
 /* Member by member, with its value, both as text. */
@@ -190,16 +174,47 @@ static void reply_found(struct command_ctx *ctx, enum kv_type type, const struct
     char text[TEXT_DOUBLE_BYTES_MAX];
     reply_array(ctx->reply, 2);
     reply_bulk(ctx->reply, slice_make(text, text_from_u64(cursor, text)));
-    reply_array(ctx->reply, type == KV_SET ? found->count : 2 * found->count);
+    bool has_values = type != KV_SET && !found->request->only_names;
+    reply_array(ctx->reply, has_values ? 2 * found->count : found->count);
     for (uint32_t i = 0; i < found->count; i++) {
         const struct item *item = &found->items[i];
         reply_bulk(ctx->reply, item->member);
-        if (type == KV_HASH) {
+        if (has_values && type == KV_HASH) {
             reply_bulk(ctx->reply, item->value);
-        } else if (type == KV_ZSET) {
-            reply_bulk(ctx->reply, slice_make(text, text_from_double(item->score, text)));
+        } else if (has_values) {
+            size_t size = score_to_text(item->score, scores_are_short(ctx), text);
+            reply_bulk(ctx->reply, slice_make(text, size));
         }
     }
+}
+
+/* The word that asks for names alone; NULL: there is none. */
+static const char *names_word(const struct command_ctx *ctx)
+{
+    uint32_t id = ctx->command->id;
+    return id == COMMAND_ID_hscan ? "novalues" : id == COMMAND_ID_zscan ? "noscores" : NULL;
+}
+
+int scan_items_prepare(struct command_ctx *ctx)
+{
+    struct scan_request request;
+    (void)scan_items_request_read(ctx->argc, ctx->argv, names_word(ctx), &request);
+    return request.only_names && command_lacks(ctx, FEATURE_SCAN_NAMES) ? 1 : 0;
+}
+
+/* As items_scan; a set of integers comes whole and in order. */
+static uint64_t scan_on(const struct command_ctx *ctx, const struct items *items,
+                        struct found *found)
+{
+    struct slices members;
+    if (!members_in_order(ctx, items, &members)) {
+        return items_scan(items, found->request->cursor, found->request->count, found_take, found);
+    }
+    for (uint64_t i = 0; i < members.count; i++) {
+        found_take(found, &(struct item){ .member = members.at[i] });
+    }
+    mem_free(members.at);
+    return 0;
 }
 
 /* key cursor [MATCH pattern] [COUNT count].  Redis looks at the cursor, then at the key, and then
@@ -208,7 +223,8 @@ static void scan_items(struct command_ctx *ctx, enum kv_type type)
 {
     struct scan_request request;
     struct items items;
-    const char *wrong = scan_items_request_read(ctx->argc, ctx->argv, &request);
+    const char *word = command_has(ctx, FEATURE_SCAN_NAMES) ? names_word(ctx) : NULL;
+    const char *wrong = scan_items_request_read(ctx->argc, ctx->argv, word, &request);
     if (wrong == scan_bad_cursor) {
         reply_error(ctx->reply, wrong);
         return;
@@ -225,7 +241,7 @@ static void scan_items(struct command_ctx *ctx, enum kv_type type)
         reply_error(ctx->reply, wrong);
         return;
     }
-    uint64_t cursor = items_scan(&items, request.cursor, request.count, found_take, &found);
+    uint64_t cursor = scan_on(ctx, &items, &found);
     if (found.is_undecided) {
         reply_error(ctx->reply, scan_pattern_too_costly);
     } else if (items_reply_fits(ctx, 2 * (uint64_t)found.count, found.bytes)) {

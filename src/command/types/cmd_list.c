@@ -93,7 +93,7 @@ static void pop_many(struct command_ctx *ctx, struct items *list, enum end end, 
         reply_bulk(ctx->reply, database_bare(key));
     }
     items_range_write(ctx->reply, list,
-                      (struct items_range){ RANGE_MEMBERS, end == RIGHT, first, count });
+                      (struct items_range){ RANGE_MEMBERS, end == RIGHT, first, count, false });
     items_remove_range(list, first, count);
 }
 

@@ -13,8 +13,8 @@
 #include "command/command_table.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
+#include "command/types/members.h"
 #include "command/types/ranks.h"
-#include "command/types/slices.h"
 
 static const struct slice no_value = { "", 0 };
 
@@ -143,7 +143,9 @@ void spop_command(struct command_ctx *ctx)
     struct ranks chosen = { 0 };
     prng_init(&prng, ctx->seed);
     ranks_choose(&chosen, &prng, total, (uint64_t)count < total ? (uint64_t)count : total);
-    if (items_reply_fits_ranks(ctx, &set, &chosen)) {
+    if (is_many && chosen.count == total && members_reply_in_order(ctx, &set, /* as_set= */ true)) {
+        items_clear(&set);
+    } else if (items_reply_fits_ranks(ctx, &set, &chosen)) {
         if (is_many) {
             reply_set(ctx->reply, (uint32_t)chosen.count);
         } else if (chosen.count == 0) {
@@ -223,6 +225,18 @@ static void keep_if(struct slices *members, const struct items *set, bool has)
     members->count = kept;
 }
 
+static void drop_indexed(struct slices *members, struct slices_index *index, uint64_t seed)
+{
+    uint64_t kept = 0;
+    slices_index_build(index, seed);
+    for (uint64_t i = 0; i < members->count; i++) {
+        if (!slices_index_has(index, members->at[i])) {
+            members->at[kept++] = members->at[i];
+        }
+    }
+    members->count = kept;
+}
+
 /* What the sets have in common, what they have together, or what only the first has; false when
  * WRONGTYPE was answered.  out->at is the caller's to free. */
 static bool combine(struct command_ctx *ctx, enum operation operation, const struct slice *keys,
@@ -234,6 +248,7 @@ static bool combine(struct command_ctx *ctx, enum operation operation, const str
     if (are_sets) {
         *out = (struct slices){ mem_alloc((room + 1) * sizeof(out->at[0])), 0 };
     }
+    struct slices_index dropped = { 0 };
     ctx->stats = NULL; /* each was counted */
     for (uint64_t i = 0; are_sets && i < sources.count; i++) {
         struct items set;
@@ -241,10 +256,14 @@ static bool combine(struct command_ctx *ctx, enum operation operation, const str
         ASSERT(is_set);
         if (i == 0 || operation == UNION) {
             add_all(out, &set);
-        } else {
+        } else if (operation == INTER || !members_index_small(&dropped, &set, out->count)) {
             keep_if(out, &set, operation == INTER);
         }
     }
+    if (dropped.words.count > 0) {
+        drop_indexed(out, &dropped, ctx->seed);
+    }
+    slices_index_free(&dropped);
     if (are_sets && operation == UNION && sources.count > 1) {
         slices_once_each(out, ctx->seed);
     }
@@ -258,6 +277,7 @@ static void reply_combined(struct command_ctx *ctx, enum operation operation)
     if (!combine(ctx, operation, ctx->argv + 1, ctx->argc - 1, &members)) {
         return;
     }
+    members_order(ctx, &members);
     uint64_t bytes = 0;
     for (uint64_t i = 0; i < members.count; i++) {
         bytes += members.at[i].size;
@@ -291,7 +311,8 @@ static void store_combined(struct command_ctx *ctx, enum operation operation)
 void smembers_command(struct command_ctx *ctx)
 {
     struct items set;
-    if (db_items(ctx, ctx->argv[1], KV_SET, &set)) {
+    if (db_items(ctx, ctx->argv[1], KV_SET, &set) &&
+        !members_reply_in_order(ctx, &set, /* as_set= */ true)) {
         (void)items_range_reply(
             ctx, &set, (struct items_range){ .form = RANGE_SET, .count = items_count(&set) });
     }
@@ -354,16 +375,47 @@ static bool intercard_read(struct command_ctx *ctx, int64_t *out_keys, int64_t *
     return true;
 }
 
+/* Takes the members of the first set some at a time, so that it can stop at the limit. */
+static uint64_t count_common(struct command_ctx *ctx, const struct slices *sources, uint64_t limit)
+{
+    enum { STEP = 256 };
+    struct slice room[STEP];
+    struct items first;
+    struct items other;
+    struct items_walk walk;
+    struct item item;
+    uint64_t count = 0;
+    ctx->stats = NULL; /* each was counted */
+    bool is_set = db_items(ctx, sources->at[0], KV_SET, &first);
+    ASSERT(is_set);
+    items_walk_begin(&walk, &first, 0);
+    while (walk.rank < items_count(&first) && count < limit) {
+        struct slices some = { room, 0 };
+        while (some.count < STEP && items_next(&walk, &item)) {
+            room[some.count++] = item.member;
+        }
+        for (uint64_t i = 1; i < sources->count && some.count > 0; i++) {
+            is_set = db_items(ctx, sources->at[i], KV_SET, &other);
+            ASSERT(is_set);
+            keep_if(&some, &other, /* has= */ true);
+        }
+        count += some.count;
+    }
+    return count < limit ? count : limit;
+}
+
 void sintercard_command(struct command_ctx *ctx)
 {
     int64_t keys = 0;
     int64_t limit = 0;
-    struct slices members;
-    if (!intercard_read(ctx, &keys, &limit) ||
-        !combine(ctx, INTER, ctx->argv + 2, (uint32_t)keys, &members)) {
+    uint64_t most = 0;
+    if (!intercard_read(ctx, &keys, &limit)) {
         return;
     }
-    int64_t count = (int64_t)members.count;
-    reply_integer(ctx->reply, limit > 0 && limit < count ? limit : count);
-    mem_free(members.at);
+    struct slices sources = sources_of(ctx, ctx->argv + 2, (uint32_t)keys);
+    if (sources_measure(ctx, INTER, &sources, &most)) {
+        reply_integer(ctx->reply,
+                      (int64_t)count_common(ctx, &sources, limit > 0 ? (uint64_t)limit : most));
+    }
+    mem_free(sources.at);
 }

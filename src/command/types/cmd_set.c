@@ -1,13 +1,14 @@
 /*
  * cmd_set.c — SET and its relatives: whole values, conditions and expiries.
  *
- *   SET SETV SETNX SETEX PSETEX GETSET GET GETDEL GETEX
+ *   SET SETV SETNX SETEX PSETEX GETSET GET GETDEL GETEX MSETEX
  *
  * What the log holds is canonical, and the same parser reads it and what clients send:
  *
  *   SET key value [NX | XX] [GET] [KEEPTTL | PXAT ms]
  *   SETV key value OK | GET | VERSION [condition] [KEEPTTL | PXAT ms]
  *   GETEX key [PXAT ms | PERSIST]
+ *   MSETEX numkeys key value [key value ...] [NX | XX] [KEEPTTL | PXAT ms]
  *
  * The second is also what becomes of a SET with a condition beyond NX and XX: programs that do not
  * know those must stumble over the entry, and not pass over the condition.
@@ -271,6 +272,69 @@ void getdel_command(struct command_ctx *ctx)
     if (reply_value(ctx, db_read(ctx, ctx->argv[1]))) {
         (void)db_delete(ctx, ctx->argv[1]);
     }
+}
+
+/* ── MSETEX ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* *out_end: behind the last value.  False when the error has been written. */
+static bool msetex_read(struct command_ctx *ctx, uint32_t *out_end, struct set_options *out,
+                        uint64_t *out_expire_ms)
+{
+    int64_t keys = 0;
+    if (!text_to_i64(ctx->argv[1], &keys) || keys < 1 || keys > INT32_MAX) {
+        reply_error(ctx->reply, "ERR invalid numkeys value or out of range");
+        return false;
+    }
+    if (keys > (ctx->argc - 2) / 2) {
+        return args_syntax_error(ctx) == 0;
+    }
+    *out_end = 2 + 2 * (uint32_t)keys;
+    return options_parse(ctx, *out_end, out) &&
+           (out->condition.kind <= CONDITION_XX || args_syntax_error(ctx) == 0) &&
+           options_expire_ms(ctx, out, out_expire_ms);
+}
+
+int msetex_prepare(struct command_ctx *ctx)
+{
+    struct set_options options = { 0 };
+    uint32_t end = 0;
+    uint64_t expire_ms = KV_NO_EXPIRY;
+    if (!msetex_read(ctx, &end, &options, &expire_ms)) {
+        return 1;
+    }
+    if (expire_ms != KV_NO_EXPIRY) {
+        struct slice *argv = args_copy(ctx);
+        if (options.condition.kind != CONDITION_NONE) {
+            argv[end++] = slice_from(options.condition.kind == CONDITION_NX ? "NX" : "XX");
+        }
+        argv[end++] = slice_from("PXAT");
+        argv[end++] = args_number(ctx, expire_ms);
+        ctx->argc = end;
+    }
+    return 0;
+}
+
+void msetex_command(struct command_ctx *ctx)
+{
+    struct set_options options = { 0 };
+    uint32_t end = 0;
+    uint64_t expire_ms = KV_NO_EXPIRY;
+    if (!msetex_read(ctx, &end, &options, &expire_ms)) {
+        return;
+    }
+    for (uint32_t i = 2; i < end; i += 2) {
+        if (!condition_holds(&options.condition, db_peek(ctx, ctx->argv[i]))) {
+            reply_integer(ctx->reply, 0);
+            return;
+        }
+    }
+    for (uint32_t i = 2; i < end; i += 2) {
+        const struct kv_entry *kept =
+            options.expiry == EXPIRY_KEEPTTL ? db_look(ctx, ctx->argv[i]) : NULL;
+        put_until(ctx, ctx->argv[i], ctx->argv[i + 1],
+                  kept != NULL ? kv_entry_expire_ms(kept) : expire_ms);
+    }
+    reply_integer(ctx->reply, 1);
 }
 
 /* ── GETEX ───────────────────────────────────────────────────────────────────────────────────── */

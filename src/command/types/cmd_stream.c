@@ -1,19 +1,22 @@
 /*
  * cmd_stream.c — streams: their entries.
  *
- *   XADD XTRIM XDEL XSETID      XLEN XRANGE XREVRANGE
+ *   XADD XTRIM XDEL XSETID XCFGSET      XLEN XRANGE XREVRANGE
  *
  * An id that the server is to choose has the time of the log's entry, so that all replicas choose
  * the same.  MAXLEN ~ and MINID ~ trim as exactly as = does: that is quick here.
  *
  * Read next: stream_request.h, storage/collections/stream.h.
  */
+#include "base/hash.h"
+#include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
-#include "command/types/stream_request.h"
+#include "command/types/stream_references.h"
+#include "storage/collections/stream_idmp.h"
 
 /* ── XADD, XTRIM ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -23,8 +26,10 @@ struct add_request {
     bool has_limit;
     uint64_t length, limit; /* limit 0: none */
     struct stream_id lowest;
+    enum references references;
     /* XADD only */
     bool must_exist;
+    uint32_t producer, iid; /* where they stand; 0: nowhere.  IDMPAUTO has no iid */
     enum { ID_GIVEN, ID_TIME_GIVEN, ID_CHOSEN } kind;
     struct stream_id id;
     uint32_t first; /* where the first name stands */
@@ -83,6 +88,30 @@ static bool id_read(struct command_ctx *ctx, uint32_t at, struct add_request *ou
     return true;
 }
 
+/* IDMP or IDMPAUTO at *at, which moves on to the last word that belongs to it. */
+static bool idmp_read(struct command_ctx *ctx, uint32_t *at, struct add_request *out)
+{
+    bool has_iid = args_is(ctx, *at, "idmp");
+    bool is_second = out->producer != 0;
+    out->producer = *at + 1;
+    out->iid = has_iid ? *at + 2 : 0;
+    *at += has_iid ? 2 : 1;
+    if (command_lacks(ctx, FEATURE_IDMP)) {
+        return false;
+    }
+    if (is_second) {
+        reply_error(ctx->reply, "ERR syntax error, IDMP/IDMPAUTO specified multiple times");
+    } else if (ctx->argv[out->producer].size == 0) {
+        reply_errorf(ctx->reply, "ERR syntax error, %s requires a non-empty producer ID",
+                     has_iid ? "IDMP" : "IDMPAUTO");
+    } else if (ctx->argv[*at].size == 0) {
+        reply_error(ctx->reply, "ERR syntax error, IDMP requires a non-empty idempotent ID");
+    } else {
+        return true;
+    }
+    return false;
+}
+
 static bool options_read(struct command_ctx *ctx, bool is_add, struct add_request *out)
 {
     for (uint32_t at = 2; at < ctx->argc; at++) {
@@ -95,6 +124,13 @@ static bool options_read(struct command_ctx *ctx, bool is_add, struct add_reques
             is_ok = count_read(ctx, ++at, "LIMIT", &out->limit);
         } else if (is_add && args_is(ctx, at, "nomkstream")) {
             out->must_exist = true;
+        } else if (out->references == REFERENCES_UNSAID &&
+                   args_references(ctx, at) != REFERENCES_UNSAID) {
+            out->references = args_references(ctx, at);
+            is_ok = !command_lacks(ctx, FEATURE_TRIM_REFERENCES);
+        } else if (is_add && ((has_more && args_is(ctx, at, "idmpauto")) ||
+                              (at + 2 < ctx->argc && args_is(ctx, at, "idmp")))) {
+            is_ok = idmp_read(ctx, &at, out);
         } else {
             return is_add ? id_read(ctx, at, out) : args_syntax_error(ctx) == 0;
         }
@@ -112,7 +148,9 @@ static bool add_request_read(struct command_ctx *ctx, bool is_add, struct add_re
         return false;
     }
     const char *wrong = NULL;
-    if (out->limit != 0 && out->trim == TRIM_NOT) {
+    if (out->producer != 0 && out->kind != ID_CHOSEN) {
+        wrong = "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs";
+    } else if (out->limit != 0 && out->trim == TRIM_NOT) {
         wrong = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
     } else if (!is_add && out->trim == TRIM_NOT) {
         wrong = "ERR syntax error, XTRIM must be called with a trimming strategy";
@@ -149,6 +187,32 @@ int xadd_prepare(struct command_ctx *ctx)
     return 0;
 }
 
+/* Up to `most` entries that no group needs, passing over those that are pending; returns how many.
+ */
+static uint64_t trim_acked(struct items_large *stream, const struct add_request *request,
+                           uint64_t most)
+{
+    struct groups groups = groups_of(stream);
+    uint64_t count = 0;
+    for (uint64_t rank = 0; count < most;) {
+        struct stream_walk walk;
+        struct stream_id id;
+        stream_walk_begin(&walk, stream, rank);
+        if (!stream_next_id(&walk, &id) || !groups_have_read(&groups, id) ||
+            (request->trim == TRIM_ID && stream_id_compare(id, request->lowest) >= 0)) {
+            break;
+        }
+        if (groups_have_pending(stream, &groups, id)) {
+            rank++;
+        } else {
+            stream_trim_one(stream, rank);
+            count++;
+        }
+    }
+    mem_free(groups.at);
+    return count;
+}
+
 /* Returns how many entries went. */
 static uint64_t trim(struct items *items, const struct add_request *request)
 {
@@ -161,10 +225,17 @@ static uint64_t trim(struct items *items, const struct add_request *request)
         count = stream_rank(stream, request->lowest);
     }
     count = request->limit != 0 && count > request->limit ? request->limit : count;
-    if (count > 0) {
-        stream_trim(stream, count);
-        items->is_changed = true;
+    if (count > 0 && request->references == REFERENCES_DELETE) {
+        struct groups groups = groups_of(stream);
+        groups_forget_first(stream, &groups, count);
+        mem_free(groups.at);
     }
+    if (count > 0 && request->references == REFERENCES_ACKED) {
+        count = trim_acked(stream, request, count);
+    } else if (count > 0) {
+        stream_trim(stream, count);
+    }
+    items->is_changed |= count > 0;
     return count;
 }
 
@@ -184,11 +255,35 @@ static bool next_id(const struct command_ctx *ctx, const struct add_request *req
     return stream_id_compare(*out, last) > 0;
 }
 
+/* IDMP's, or one of the fields, whatever their order. */
+static struct slice iid_of(const struct command_ctx *ctx, const struct add_request *request,
+                           uint64_t room[2])
+{
+    if (request->producer == 0 || request->iid != 0) {
+        return ctx->argv[request->iid];
+    }
+    for (uint32_t i = request->first; i + 1 < ctx->argc; i += 2) {
+        struct hash_128 hash = hash_128(ctx->argv[i + 1], hash_key(ctx->argv[i], /* seed= */ 0));
+        room[0] += hash.low;
+        room[1] += hash.high;
+    }
+    return slice_make(room, 2 * sizeof(room[0]));
+}
+
 static void add(struct command_ctx *ctx, const struct add_request *request, struct items *items)
 {
     struct stream_id last =
         items->large == NULL ? (struct stream_id){ 0 } : stream_head(items->large).last;
     struct stream_id id;
+    uint64_t room[2] = { 0, 0 };
+    struct slice producer = ctx->argv[request->producer];
+    struct slice iid = iid_of(ctx, request, room);
+    if (request->producer != 0 && items->large != NULL &&
+        stream_idmp_repeat(items->large, producer, iid, ctx->now_ms, &id)) {
+        items->is_changed = true;
+        reply_stream_id(ctx->reply, id);
+        return;
+    }
     if (stream_id_compare(last, STREAM_ID_MAX) == 0) {
         reply_error(ctx->reply, "ERR The stream has exhausted the last possible ID, unable to add "
                                 "more items");
@@ -201,6 +296,9 @@ static void add(struct command_ctx *ctx, const struct add_request *request, stru
     }
     stream_create(items);
     stream_append(items->large, id, &ctx->argv[request->first], (ctx->argc - request->first) / 2);
+    if (request->producer != 0) {
+        stream_idmp_add(items->large, producer, iid, ctx->now_ms, id);
+    }
     items->is_changed = true;
     (void)trim(items, request);
     reply_stream_id(ctx->reply, id);
@@ -341,6 +439,78 @@ void xsetid_command(struct command_ctx *ctx)
     } else {
         reply_ok(ctx->reply);
     }
+}
+
+/* ── XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE count] ────────────────────────────────── */
+
+/* Changes *idmp; false when the error has been written. */
+static bool settings_read(struct command_ctx *ctx, struct stream_idmp *idmp)
+{
+    struct {
+        const char *word, *unit;
+        int64_t max;   /* Redis's */
+        uint64_t *out; /* NULL: it has been said */
+    } settings[] = {
+        { "IDMP-DURATION", "seconds", 86400, &idmp->duration_s },
+        { "IDMP-MAXSIZE", "entries", 10000, &idmp->size },
+    };
+    if (ctx->argc == 2) {
+        reply_error(ctx->reply, "ERR At least one parameter must be specified");
+        return false;
+    }
+    for (uint32_t at = 2; at < ctx->argc; at += 2) {
+        size_t i = args_is(ctx, at, settings[0].word) ? 0 : 1;
+        int64_t value = 0;
+        if (!args_is(ctx, at, settings[i].word) || at + 1 == ctx->argc) {
+            return args_syntax_error(ctx) == 0;
+        }
+        if (settings[i].out == NULL) {
+            reply_errorf(ctx->reply, "ERR %s specified multiple times", settings[i].word);
+            return false;
+        }
+        if (!args_i64(ctx, at + 1, &value)) {
+            return false;
+        }
+        if (value < 1 || value > settings[i].max) {
+            reply_errorf(ctx->reply, "ERR %s must be between 1 and %d %s", settings[i].word,
+                         (int)settings[i].max, settings[i].unit);
+            return false;
+        }
+        *settings[i].out = (uint64_t)value;
+        settings[i].out = NULL;
+    }
+    return true;
+}
+
+/* Another setting makes the stream forget its idempotent ids. */
+static void configure(struct command_ctx *ctx, struct items *items)
+{
+    struct stream_idmp old;
+    (void)stream_idmp_get(items->large, &old);
+    struct stream_idmp idmp = old;
+    if (!settings_read(ctx, &idmp)) {
+        return;
+    }
+    if (idmp.duration_s != old.duration_s || idmp.size != old.size) {
+        stream_idmp_clear(items->large);
+    }
+    stream_idmp_set(items->large, &idmp);
+    items->is_changed = true;
+    reply_ok(ctx->reply);
+}
+
+void xcfgset_command(struct command_ctx *ctx)
+{
+    struct items items;
+    if (!db_stream_edit(ctx, ctx->argv[1], &items)) {
+        return;
+    }
+    if (items.large == NULL) {
+        reply_error(ctx->reply, "ERR no such key");
+    } else {
+        configure(ctx, &items);
+    }
+    db_items_end(ctx, ctx->argv[1], &items);
 }
 
 /* ── XLEN, XRANGE, XREVRANGE ─────────────────────────────────────────────────────────────────── */

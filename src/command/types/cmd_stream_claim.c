@@ -1,5 +1,6 @@
 /*
  * cmd_stream_claim.c — XCLAIM and XAUTOCLAIM: a consumer takes over what others have pending.
+ * XNACK: it lets go of what it has.
  *
  * Read next: stream_request.h, storage/collections/stream.h.
  */
@@ -17,6 +18,7 @@ struct claim {
     struct items items;
     struct stream_group group;
     struct stream_consumer consumer;
+    uint64_t nobody; /* stream_nobody */
     int64_t min_idle_ms;
     int64_t delivered_ms;
     int64_t times; /* -1: one more */
@@ -44,6 +46,7 @@ static void claim_begin(struct claim *claim, uint64_t most)
     claim->consumer =
         stream_consumer_open(claim->ctx, claim->items.large, &claim->group, claim->ctx->argv[3]);
     stream_consumer_put(claim->items.large, &claim->group, claim->ctx->argv[3], &claim->consumer);
+    claim->nobody = stream_nobody(claim->ctx, claim->items.large, &claim->group);
     claim->items.is_changed = true;
     claim->taken = mem_alloc((most + 1) * sizeof(claim->taken[0]));
 }
@@ -61,11 +64,17 @@ static enum claimed claim_one(struct claim *claim, struct stream_id id)
                                                                               : CLAIM_NOTHING;
     }
     int64_t idle_ms = (int64_t)claim->ctx->now_ms - pending.delivered_ms;
-    if (is_pending ? claim->min_idle_ms != 0 && idle_ms < claim->min_idle_ms : !claim->is_forced) {
+    bool is_idle =
+        claim->min_idle_ms == 0 || idle_ms >= claim->min_idle_ms || pending.owner == claim->nobody;
+    if (!(is_pending ? is_idle : claim->is_forced)) {
         return CLAIM_NOTHING;
     }
     pending.times = is_pending ? pending.times : 1;
-    pending.times = claim->times >= 0 ? (uint64_t)claim->times : pending.times + !claim->only_ids;
+    if (claim->times >= 0) {
+        pending.times = (uint64_t)claim->times;
+    } else if (!claim->only_ids) {
+        pending.times = stream_times_more(claim->ctx, pending.times);
+    }
     pending.owner = claim->consumer.number;
     pending.delivered_ms = claim->delivered_ms;
     stream_pending_put(stream, &claim->group, &pending);
@@ -281,4 +290,128 @@ void xautoclaim_command(struct command_ctx *ctx)
     if (autoclaim_read(ctx, &claim)) {
         claim_from(ctx, &claim, claim_idle);
     }
+}
+
+/* ── XNACK key group <SILENT | FAIL | FATAL> IDS numids id [id ...] [option ...] ─────────────── */
+
+struct release {
+    enum { RELEASE_SILENT, RELEASE_FAIL, RELEASE_FATAL } mode;
+    uint32_t first, count; /* of the ids */
+    int64_t times;         /* RETRYCOUNT; -1: as the mode says */
+    bool is_forced;
+};
+
+/* The option at *at, which moves on to its last word; false when the error has been written. */
+static bool release_option(struct command_ctx *ctx, uint32_t *at, struct release *out)
+{
+    const char *wrong = NULL;
+    int64_t count = 0;
+    bool has_more = *at + 1 < ctx->argc;
+    if (has_more && args_is(ctx, *at, "ids")) {
+        if (!text_to_i64(ctx->argv[*at + 1], &count) || count < 1) {
+            wrong = "ERR numids must be a positive integer";
+        } else if (count > ctx->argc - *at - 2) {
+            wrong = "ERR number of IDs doesn't match numids";
+        }
+        out->first = *at + 2;
+        out->count = (uint32_t)count;
+        *at += 1 + out->count;
+    } else if (has_more && args_is(ctx, *at, "retrycount")) {
+        if (!args_i64(ctx, ++*at, &out->times)) {
+            return false;
+        }
+        wrong = out->times < 0 ? "ERR Invalid RETRYCOUNT value, must be >= 0" : NULL;
+    } else if (args_is(ctx, *at, "force")) {
+        out->is_forced = true;
+    } else {
+        struct slice word = ctx->argv[*at];
+        reply_errorf(ctx->reply, "ERR Unrecognized XNACK option '%.*s'",
+                     (int)(word.size < 128 ? word.size : 128), word.data);
+        return false;
+    }
+    if (wrong != NULL) {
+        reply_error(ctx->reply, wrong);
+    }
+    return wrong == NULL;
+}
+
+static bool release_read(struct command_ctx *ctx, struct release *out)
+{
+    struct stream_id id;
+    *out = (struct release){ .mode = RELEASE_FAIL, .times = -1 };
+    if (args_is(ctx, 3, "silent") || args_is(ctx, 3, "fatal")) {
+        out->mode = args_is(ctx, 3, "silent") ? RELEASE_SILENT : RELEASE_FATAL;
+    } else if (!args_is(ctx, 3, "fail")) {
+        reply_error(ctx->reply, "ERR mode must be SILENT, FAIL, or FATAL");
+        return false;
+    }
+    for (uint32_t at = 4; at < ctx->argc; at++) {
+        if (!release_option(ctx, &at, out)) {
+            return false;
+        }
+    }
+    if (out->count == 0) {
+        reply_error(ctx->reply, "ERR syntax error, expected IDS keyword");
+        return false;
+    }
+    for (uint32_t i = 0; i < out->count; i++) {
+        if (!args_stream_id(ctx, out->first + i, &id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* SILENT takes the delivery back, FAIL lets it count, FATAL counts it as the last there can be. */
+static uint64_t release_times(const struct release *release, uint64_t times)
+{
+    if (release->times >= 0) {
+        return (uint64_t)release->times;
+    }
+    return release->mode == RELEASE_FATAL ? INT64_MAX
+                                          : times - (release->mode == RELEASE_SILENT && times > 0);
+}
+
+/* Returns how many. */
+static int64_t release_all(const struct command_ctx *ctx, struct items_large *stream,
+                           const struct stream_group *group, const struct release *release)
+{
+    int64_t count = 0;
+    struct stream_consumer nobody = { stream_nobody(ctx, stream, group), 0, STREAM_NEVER };
+    for (uint32_t i = 0; i < release->count; i++) {
+        struct stream_pending pending = { 0 };
+        if (!stream_id_from_text(ctx->argv[release->first + i], 0, &pending.id) ||
+            !(stream_pending_find(stream, group, pending.id, &pending) ||
+              (release->is_forced && stream_has(stream, pending.id)))) {
+            continue;
+        }
+        if (nobody.number == 0) {
+            stream_consumer_put(stream, group, STREAM_NOBODY, &nobody);
+        }
+        pending.owner = nobody.number;
+        pending.delivered_ms = 0;
+        pending.times = release_times(release, pending.times);
+        stream_pending_put(stream, group, &pending);
+        count++;
+    }
+    return count;
+}
+
+void xnack_command(struct command_ctx *ctx)
+{
+    struct items items;
+    struct stream_group group;
+    struct release release;
+    struct slice key = ctx->argv[1];
+    if (!db_stream_edit(ctx, key, &items)) {
+        return;
+    }
+    if (stream_group_open(ctx, items.large, key, ctx->argv[2], &group) &&
+        release_read(ctx, &release) &&
+        stream_takes_consumer(ctx, items.large, &group, STREAM_NOBODY)) {
+        int64_t count = release_all(ctx, items.large, &group, &release);
+        items.is_changed = count > 0;
+        reply_integer(ctx->reply, count);
+    }
+    db_items_end(ctx, key, &items);
 }

@@ -233,15 +233,17 @@ static void pending_summary(struct command_ctx *ctx, const struct items_large *s
     reply_stream_id(ctx->reply, first.id);
     reply_stream_id(ctx->reply, last.id);
     uint32_t owners = 0;
+    uint64_t nobody = stream_nobody(ctx, stream, group);
     for (stream_consumers(stream, group, &names);
          stream_consumers_next(&names, &name, &consumer);) {
-        owners += stream_pending_count(stream, group, consumer.number, zero) > 0;
+        owners += consumer.number != nobody &&
+                  stream_pending_count(stream, group, consumer.number, zero) > 0;
     }
     reply_array(ctx->reply, owners);
     for (stream_consumers(stream, group, &names);
          stream_consumers_next(&names, &name, &consumer);) {
         uint64_t count = stream_pending_count(stream, group, consumer.number, zero);
-        if (count > 0) {
+        if (count > 0 && consumer.number != nobody) {
             char digits[TEXT_I64_BYTES_MAX];
             reply_array(ctx->reply, 2);
             reply_bulk(ctx->reply, name);
@@ -255,6 +257,7 @@ struct pending_request {
     int64_t min_idle_ms, count;
     struct stream_id first, last;
     uint32_t consumer; /* place of its name; 0: all */
+    uint64_t nobody;   /* stream_nobody */
 };
 
 static bool pending_read(struct command_ctx *ctx, struct pending_request *out)
@@ -291,7 +294,7 @@ static bool pending_next(const struct command_ctx *ctx, const struct items_large
             request->last = (struct stream_id){ 0 }; /* that was the very last one */
             request->first = STREAM_ID_MAX;
         }
-        if (request->min_idle_ms == 0 ||
+        if (request->min_idle_ms == 0 || out->owner == request->nobody ||
             (int64_t)ctx->now_ms - out->delivered_ms >= request->min_idle_ms) {
             return true;
         }
@@ -326,8 +329,10 @@ static void pending_list(struct command_ctx *ctx, const struct items_large *stre
         int64_t idle_ms = (int64_t)ctx->now_ms - pending.delivered_ms;
         reply_array(ctx->reply, 4);
         reply_stream_id(ctx->reply, pending.id);
-        reply_bulk(ctx->reply, stream_consumer_name(stream, group, pending.owner));
-        reply_integer(ctx->reply, idle_ms < 0 ? 0 : idle_ms);
+        reply_bulk(ctx->reply, stream_owner_name(stream, group, pending.owner, request->nobody));
+        reply_integer(ctx->reply, pending.owner == request->nobody ? -1
+                                  : idle_ms < 0                    ? 0
+                                                                   : idle_ms);
         reply_integer(ctx->reply, (int64_t)pending.times);
     }
 }
@@ -345,6 +350,7 @@ void xpending_command(struct command_ctx *ctx)
     if (is_summary) {
         pending_summary(ctx, stream, &group);
     } else {
+        request.nobody = stream_nobody(ctx, stream, &group);
         pending_list(ctx, stream, &group, &request);
     }
 }

@@ -2,7 +2,8 @@
  * cmd_stream_info.c — XINFO: a stream, its groups and their consumers.
  *
  * Redis tells how many nodes its radix tree has; the numbers here are those of a stream that was
- * only added to.
+ * only added to.  What only Redis 8 tells, of idempotent ids and released entries, is told of
+ * streams and groups that have had any.
  *
  * Read next: stream_lag.h, storage/collections/stream.h.
  */
@@ -11,7 +12,7 @@
 #include "command/command_table.h"
 #include "command/types/items_reply.h"
 #include "command/types/stream_request.h"
-#include "storage/collections/stream_lag.h"
+#include "storage/collections/stream_idmp.h"
 
 enum { REDIS_NODE_ENTRIES = 100, FULL_COUNT = 10 };
 
@@ -57,9 +58,13 @@ void xinfo_consumers_command(struct command_ctx *ctx)
         stream_no_group(ctx, ctx->argv[2], ctx->argv[3]);
         return;
     }
+    uint64_t nobody = stream_nobody(ctx, stream, &group);
     stream_consumers(stream, &group, &names);
-    reply_array(reply, names_left(&names));
+    reply_array(reply, names_left(&names) - (nobody != 0));
     while (stream_consumers_next(&names, &name, &consumer)) {
+        if (consumer.number == nobody) {
+            continue;
+        }
         int64_t idle_ms = now_ms - consumer.seen_ms;
         uint64_t pending =
             stream_pending_count(stream, &group, consumer.number, (struct stream_id){ 0 });
@@ -76,10 +81,11 @@ void xinfo_consumers_command(struct command_ctx *ctx)
 }
 
 /* entries-read and lag: each a number, or null when nobody knows. */
-static void field_lag(struct reply *reply, const struct items_large *stream,
+static void field_lag(const struct command_ctx *ctx, const struct items_large *stream,
                       const struct stream_group *group)
 {
-    struct stream_lag lag = stream_lag_of(stream);
+    struct reply *reply = ctx->reply;
+    struct stream_lag lag = stream_lag_open(ctx, stream);
     int64_t left = 0;
     reply_text(reply, "entries-read");
     if (group->read == STREAM_READ_UNKNOWN) {
@@ -114,11 +120,12 @@ void xinfo_groups_command(struct command_ctx *ctx)
         reply_map(reply, 6);
         reply_text(reply, "name");
         reply_bulk(reply, name);
-        reply_field_integer(reply, "consumers", consumers.left);
+        reply_field_integer(reply, "consumers",
+                            consumers.left - (stream_nobody(ctx, stream, &group) != 0));
         reply_field_integer(reply, "pending",
                             stream_pending_count(stream, &group, 0, (struct stream_id){ 0 }));
         field_id(reply, "last-delivered-id", group.last);
-        field_lag(reply, stream, &group);
+        field_lag(ctx, stream, &group);
     }
 }
 
@@ -135,11 +142,16 @@ static void field_edge(struct reply *reply, const char *name, const struct items
 
 /* Up to `most` of what a consumer has pending, or a group (owner 0), which tells the owners. */
 static void field_pending(struct reply *reply, const struct items_large *stream,
-                          const struct stream_group *group, uint64_t owner, uint64_t most)
+                          const struct stream_group *group, uint64_t owner, uint64_t nobody,
+                          uint64_t most)
 {
     struct stream_pending pending = { 0 };
     uint64_t count = stream_pending_count(stream, group, owner, pending.id);
     reply_field_integer(reply, "pel-count", count);
+    if (owner == 0 && nobody != 0) {
+        reply_field_integer(reply, "nacked-count",
+                            stream_pending_count(stream, group, nobody, pending.id));
+    }
     count = most != 0 && count > most ? most : count;
     reply_text(reply, "pending");
     reply_array(reply, (uint32_t)count);
@@ -151,7 +163,7 @@ static void field_pending(struct reply *reply, const struct items_large *stream,
         reply_array(reply, owner == 0 ? 4 : 3);
         reply_stream_id(reply, pending.id);
         if (owner == 0) {
-            reply_bulk(reply, stream_consumer_name(stream, group, pending.owner));
+            reply_bulk(reply, stream_owner_name(stream, group, pending.owner, nobody));
         }
         reply_integer(reply, pending.delivered_ms);
         reply_integer(reply, (int64_t)pending.times);
@@ -160,15 +172,18 @@ static void field_pending(struct reply *reply, const struct items_large *stream,
 }
 
 static void field_consumers(struct reply *reply, const struct items_large *stream,
-                            const struct stream_group *group, uint64_t most)
+                            const struct stream_group *group, uint64_t nobody, uint64_t most)
 {
     struct stream_names names;
     struct stream_consumer consumer;
     struct slice name;
     stream_consumers(stream, group, &names);
     reply_text(reply, "consumers");
-    reply_array(reply, names_left(&names));
+    reply_array(reply, names_left(&names) - (nobody != 0));
     while (stream_consumers_next(&names, &name, &consumer)) {
+        if (consumer.number == nobody) {
+            continue;
+        }
         reply_map(reply, 5);
         reply_text(reply, "name");
         reply_bulk(reply, name);
@@ -176,12 +191,14 @@ static void field_consumers(struct reply *reply, const struct items_large *strea
         reply_integer(reply, consumer.seen_ms);
         reply_text(reply, "active-time");
         reply_integer(reply, consumer.active_ms);
-        field_pending(reply, stream, group, consumer.number, most);
+        field_pending(reply, stream, group, consumer.number, nobody, most);
     }
 }
 
-static void field_groups(struct reply *reply, const struct items_large *stream, uint64_t most)
+static void field_groups(const struct command_ctx *ctx, const struct items_large *stream,
+                         uint64_t most)
 {
+    struct reply *reply = ctx->reply;
     struct stream_names groups;
     struct stream_group group;
     struct slice name;
@@ -189,14 +206,31 @@ static void field_groups(struct reply *reply, const struct items_large *stream, 
     reply_text(reply, "groups");
     reply_array(reply, names_left(&groups));
     while (stream_groups_next(&groups, &name, &group)) {
-        reply_map(reply, 7);
+        uint64_t nobody = stream_nobody(ctx, stream, &group);
+        reply_map(reply, nobody != 0 ? 8 : 7);
         reply_text(reply, "name");
         reply_bulk(reply, name);
         field_id(reply, "last-delivered-id", group.last);
-        field_lag(reply, stream, &group);
-        field_pending(reply, stream, &group, 0, most);
-        field_consumers(reply, stream, &group, most);
+        field_lag(ctx, stream, &group);
+        field_pending(reply, stream, &group, 0, nobody, most);
+        field_consumers(reply, stream, &group, nobody, most);
     }
+}
+
+enum { IDMP_FIELDS = 6 };
+
+static void fields_idmp(const struct command_ctx *ctx, const struct items_large *stream,
+                        const struct stream_idmp *idmp)
+{
+    uint64_t producers = 0;
+    uint64_t iids = 0;
+    stream_idmp_count(stream, ctx->now_ms, &producers, &iids);
+    reply_field_integer(ctx->reply, "idmp-duration", idmp->duration_s);
+    reply_field_integer(ctx->reply, "idmp-maxsize", idmp->size);
+    reply_field_integer(ctx->reply, "pids-tracked", producers);
+    reply_field_integer(ctx->reply, "iids-tracked", iids);
+    reply_field_integer(ctx->reply, "iids-added", idmp->added);
+    reply_field_integer(ctx->reply, "iids-duplicates", idmp->duplicates);
 }
 
 /* FULL [COUNT count]; *most 0: all. */
@@ -235,7 +269,9 @@ void xinfo_stream_command(struct command_ctx *ctx)
     }
     struct stream_head head = stream_head(stream);
     uint64_t nodes = (length + REDIS_NODE_ENTRIES - 1) / REDIS_NODE_ENTRIES;
-    reply_map(reply, is_full ? 9 : 10);
+    struct stream_idmp idmp;
+    bool has_idmp = stream_idmp_get(stream, &idmp);
+    reply_map(reply, (is_full ? 9u : 10u) + (has_idmp ? IDMP_FIELDS : 0));
     reply_field_integer(reply, "length", length);
     reply_field_integer(reply, "radix-tree-keys", nodes);
     reply_field_integer(reply, "radix-tree-nodes", nodes + 1);
@@ -243,10 +279,13 @@ void xinfo_stream_command(struct command_ctx *ctx)
     field_id(reply, "max-deleted-entry-id", head.max_deleted);
     reply_field_integer(reply, "entries-added", head.added);
     field_id(reply, "recorded-first-entry-id", stream_first(stream));
+    if (has_idmp) {
+        fields_idmp(ctx, stream, &idmp);
+    }
     if (is_full) {
         reply_text(reply, "entries");
         reply_stream_entries(reply, stream, 0, count, /* is_reverse= */ false);
-        field_groups(reply, stream, most);
+        field_groups(ctx, stream, most);
         return;
     }
     struct stream_names groups;

@@ -4,19 +4,21 @@
  * Nobody waits yet: with BLOCK they answer at once, as Redis does in a transaction.
  *
  * XREADGROUP is a write: what it hands out is pending until it is acknowledged.  All streams are
- * checked before the first one changes.
+ * checked before the first one changes.  With CLAIM it first hands out what has been pending for
+ * long enough, the oldest delivery first.
  *
  * Read next: stream_request.h, stream_lag.h.
  */
 #include "base/assert.h"
 #include "base/limits.h"
+#include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
+#include "command/types/stream_keys.h"
 #include "command/types/stream_request.h"
-#include "storage/collections/stream_lag.h"
 
 /* ── the request ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -25,6 +27,9 @@ struct read_request {
     uint32_t group;          /* place of its name, before the consumer's; 0: none */
     uint64_t limit;          /* 0: none */
     bool no_ack;
+    bool claims;
+    int64_t min_idle_ms;  /* CLAIM */
+    uint64_t claim_bytes; /* what the answer has room for, of each stream */
 };
 
 /* BLOCK's milliseconds are checked, and not used. */
@@ -68,9 +73,31 @@ static bool group_option(struct command_ctx *ctx, const char *option)
     return is_group_read(ctx);
 }
 
+static bool claim_read(struct command_ctx *ctx, uint32_t at, struct read_request *out)
+{
+    out->claims = true;
+    if (command_lacks(ctx, FEATURE_XREADGROUP_CLAIM)) {
+        return false;
+    }
+    if (!text_to_i64(ctx->argv[at], &out->min_idle_ms)) {
+        reply_error(ctx->reply, "ERR min-idle-time is not an integer or out of range");
+        return false;
+    }
+    if (out->min_idle_ms < 0) {
+        reply_error(ctx->reply, "ERR min-idle-time must be a positive integer");
+        return false;
+    }
+    return true;
+}
+
 static bool streams_read(struct command_ctx *ctx, uint32_t at, struct read_request *out)
 {
     uint32_t words = ctx->argc - at;
+    if (words % 2 != 0 && is_group_read(ctx) && command_has(ctx, FEATURE_NEWER_ERRORS)) {
+        reply_error(ctx->reply, "ERR Unbalanced 'xreadgroup' list of streams: for each stream key "
+                                "an ID or '>' must be specified.");
+        return false;
+    }
     if (words % 2 != 0) {
         reply_error(ctx->reply, "ERR Unbalanced XREAD list of streams: for each stream key an ID "
                                 "or '$' must be specified.");
@@ -91,6 +118,8 @@ static bool read_request_read(struct command_ctx *ctx, struct read_request *out)
             is_ok = block_read(ctx, ++at);
         } else if (more > 0 && args_is(ctx, at, "count")) {
             is_ok = limit_read(ctx, ++at, out);
+        } else if (more > 0 && is_group_read(ctx) && args_is(ctx, at, "claim")) {
+            is_ok = claim_read(ctx, ++at, out);
         } else if (more > 0 && args_is(ctx, at, "streams")) {
             is_ok = streams_read(ctx, at + 1, out);
         } else if (more > 1 && args_is(ctx, at, "group")) {
@@ -142,6 +171,22 @@ static bool is_word(const struct command_ctx *ctx, uint32_t at, const char *word
 
 /* ── XREAD ───────────────────────────────────────────────────────────────────────────────────── */
 
+int xread_prepare(struct command_ctx *ctx)
+{
+    uint32_t first = 0;
+    uint32_t count = 0;
+    if (command_has(ctx, FEATURE_XREAD_LAST) ||
+        !stream_keys_find(ctx->argc, ctx->argv, &first, &count)) {
+        return 0;
+    }
+    for (uint32_t at = first + count; at < ctx->argc; at++) {
+        if (is_word(ctx, at, "+")) {
+            return command_lacks(ctx, FEATURE_XREAD_LAST) ? 1 : 0;
+        }
+    }
+    return 0;
+}
+
 /* What the n-th stream has to answer; false when the error has been written. */
 static bool part_read(struct command_ctx *ctx, const struct read_request *request, uint32_t nth,
                       struct part *out)
@@ -156,6 +201,11 @@ static bool part_read(struct command_ctx *ctx, const struct read_request *reques
         reply_error(ctx->reply, "ERR The > ID can be specified only when calling XREADGROUP using "
                                 "the GROUP <group> <consumer> option.");
         return false;
+    }
+    if (is_word(ctx, id_at, "+") && command_has(ctx, FEATURE_XREAD_LAST)) { /* the last entry */
+        uint64_t length = stream == NULL ? 0 : stream_length(stream);
+        *out = (struct part){ stream, length - (length > 0), length > 0 };
+        return true;
     }
     if (!args_stream_id_or_last(ctx, id_at, stream, &id)) {
         return false;
@@ -243,11 +293,14 @@ static bool delivery_begin(struct command_ctx *ctx, const struct read_request *r
                      (int)bare.size, bare.data, (int)name.size, name.data);
         return false;
     }
-    if (is_word(ctx, id_at, "$")) {
-        reply_error(ctx->reply,
-                    "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read "
-                    "the history of this consumer by specifying a proper ID, or use the > ID to "
-                    "get new messages. The $ ID would just return an empty result set.");
+    if (is_word(ctx, id_at, "$") ||
+        (is_word(ctx, id_at, "+") && command_has(ctx, FEATURE_NEWER_ERRORS))) {
+        char sign = ctx->argv[id_at].data[0];
+        reply_errorf(ctx->reply,
+                     "ERR The %c ID is meaningless in the context of XREADGROUP: you want to read "
+                     "the history of this consumer by specifying a proper ID, or use the > ID to "
+                     "get new messages. The %c ID would just return an empty result set.",
+                     sign, sign);
         return false;
     }
     out->is_history = !is_word(ctx, id_at, ">");
@@ -304,7 +357,7 @@ static void deliver_history(const struct delivery *delivery, struct items_large 
         ASSERT(is_there);
         if (reply_stream_entry(reply, stream, pending.id)) {
             pending.delivered_ms = (int64_t)delivery->ctx->now_ms;
-            pending.times += 1;
+            pending.times = stream_times_more(delivery->ctx, pending.times);
             stream_pending_put(stream, group, &pending);
         } else { /* deleted meanwhile */
             reply_array(reply, 2);
@@ -315,22 +368,94 @@ static void deliver_history(const struct delivery *delivery, struct items_large 
     }
 }
 
+/* With CLAIM an entry tells for how long it was idle, and how often it had been delivered. */
+static void reply_claimed(const struct delivery *delivery, const struct items_large *stream,
+                          const struct stream_pending *was, struct reply *reply)
+{
+    struct stream_walk walk;
+    struct stream_entry entry;
+    int64_t idle_ms = (int64_t)delivery->ctx->now_ms - was->delivered_ms;
+    stream_walk_begin(&walk, stream, stream_rank(stream, was->id));
+    bool is_there = stream_next(&walk, &entry);
+    ASSERT(is_there);
+    reply_array(reply, 4);
+    reply_stream_pairs(reply, &entry);
+    reply_integer(reply, idle_ms < 0 ? 0 : idle_ms);
+    reply_integer(reply, (int64_t)was->times);
+}
+
+/* What is going to be claimed. */
+struct idle {
+    struct stream_pending *at; /* owned */
+    uint64_t count, capacity;
+};
+
+/* Entries that have been deleted stay pending, as in Redis. */
+static struct idle idle_find(struct delivery *delivery, struct items_large *stream)
+{
+    const struct read_request *request = delivery->request;
+    int64_t latest_ms = (int64_t)delivery->ctx->now_ms - request->min_idle_ms;
+    struct idle idle = { 0 };
+    struct stream_names deliveries;
+    struct stream_pending pending;
+    uint64_t delivered_ms = 0;
+    uint64_t bytes = 0;
+    stream_deliveries(stream, &delivery->group, &deliveries);
+    while ((request->limit == 0 || idle.count < request->limit) &&
+           stream_deliveries_next(&deliveries, &pending.id, &delivered_ms) &&
+           (delivered_ms == 0 || (int64_t)delivered_ms <= latest_ms)) {
+        if (!stream_has(stream, pending.id) ||
+            !stream_pending_find(stream, &delivery->group, pending.id, &pending)) {
+            continue;
+        }
+        stream_measure(stream, stream_rank(stream, pending.id), 1, &bytes);
+        if (bytes > request->claim_bytes) {
+            break;
+        }
+        if (idle.count == idle.capacity) {
+            idle.capacity = idle.capacity == 0 ? 16 : 2 * idle.capacity;
+            idle.at = mem_realloc(idle.at, idle.capacity * sizeof(idle.at[0]));
+        }
+        idle.at[idle.count++] = pending;
+    }
+    return idle;
+}
+
+static void deliver_idle(const struct delivery *delivery, const struct idle *idle,
+                         struct items_large *stream, uint64_t owner, struct reply *reply)
+{
+    for (uint64_t i = 0; i < idle->count; i++) {
+        struct stream_pending pending = idle->at[i];
+        reply_claimed(delivery, stream, &pending, reply);
+        pending.owner = owner;
+        pending.delivered_ms = (int64_t)delivery->ctx->now_ms;
+        pending.times = stream_times_more(delivery->ctx, pending.times);
+        stream_pending_put(stream, &delivery->group, &pending);
+    }
+}
+
 /* Answers entries that the group has not seen, and makes them pending. */
 static void deliver_new(struct delivery *delivery, const struct part *part,
                         struct items_large *stream, uint64_t owner, struct reply *reply)
 {
     struct stream_walk walk;
     struct stream_pending pending = { .owner = owner,
-                                      .delivered_ms = (int64_t)delivery->ctx->now_ms,
-                                      .times = 1 };
-    struct stream_lag lag = stream_lag_of(stream);
-    reply_stream_entries(reply, stream, part->rank, part->count, /* is_reverse= */ false);
+                                      .delivered_ms = (int64_t)delivery->ctx->now_ms };
+    struct stream_lag lag = stream_lag_open(delivery->ctx, stream);
+    if (!delivery->request->claims) {
+        reply_stream_entries(reply, stream, part->rank, part->count, /* is_reverse= */ false);
+    }
     stream_walk_begin(&walk, stream, part->rank);
     for (uint64_t i = 0; i < part->count; i++) {
         bool is_there = stream_next_id(&walk, &pending.id);
         ASSERT(is_there);
         stream_lag_deliver(&lag, &delivery->group, pending.id);
+        if (delivery->request->claims) {
+            pending.times = 0;
+            reply_claimed(delivery, stream, &pending, reply);
+        }
         if (!delivery->request->no_ack) {
+            pending.times = 1;
             stream_pending_put(stream, &delivery->group, &pending);
         }
     }
@@ -341,18 +466,25 @@ static void deliver_new(struct delivery *delivery, const struct part *part,
 static bool deliver(struct delivery *delivery, struct reply *reply)
 {
     struct command_ctx *ctx = delivery->ctx;
-    struct slice group = ctx->argv[delivery->request->group];
-    struct slice name = ctx->argv[delivery->request->group + 1];
+    const struct read_request *request = delivery->request;
+    struct slice name = ctx->argv[request->group + 1];
     struct items items;
     /* The same stream may have been read just now. */
     bool is_there = db_stream_edit(ctx, delivery->key, &items) &&
-                    stream_group_find(items.large, group, &delivery->group);
+                    stream_group_find(items.large, ctx->argv[request->group], &delivery->group);
     ASSERT(is_there);
     struct items_large *stream = items.large;
-    struct part part = part_after(stream, delivery->group.last, delivery->request->limit);
-    bool has_any = delivery->is_history || part.count > 0;
+    struct idle idle = { 0 };
+    if (request->claims && !delivery->is_history) {
+        idle = idle_find(delivery, stream);
+    }
+    struct part part = part_after(stream, delivery->group.last, request->limit);
+    if (request->limit != 0 && part.count > request->limit - idle.count) {
+        part.count = request->limit - idle.count;
+    }
+    bool has_any = delivery->is_history || idle.count + part.count > 0;
     struct stream_consumer consumer = stream_consumer_open(ctx, stream, &delivery->group, name);
-    if (has_any && !delivery->is_history && !delivery->request->no_ack) {
+    if (has_any && !delivery->is_history && (!request->no_ack || idle.count > 0)) {
         consumer.active_ms = consumer.seen_ms;
     }
     stream_consumer_put(stream, &delivery->group, name, &consumer);
@@ -363,8 +495,13 @@ static bool deliver(struct delivery *delivery, struct reply *reply)
     if (delivery->is_history) {
         deliver_history(delivery, stream, consumer.number, reply);
     } else if (has_any) {
+        if (request->claims) {
+            reply_array(reply, (uint32_t)(idle.count + part.count));
+        }
+        deliver_idle(delivery, &idle, stream, consumer.number, reply);
         deliver_new(delivery, &part, stream, consumer.number, reply);
     }
+    mem_free(idle.at);
     items.is_changed = true;
     db_items_end(ctx, delivery->key, &items);
     return has_any;
@@ -412,6 +549,7 @@ void xreadgroup_command(struct command_ctx *ctx)
     if (!items_reply_fits(ctx, 0, bytes)) {
         return;
     }
+    request.claim_bytes = (REPLY_VALUES_BYTES_MAX - bytes) / request.streams;
     if (request.streams > 1) {
         deliver_many(ctx, &request);
     } else if (!deliver(&delivery, ctx->reply)) {

@@ -125,7 +125,7 @@ static void add_reply(struct command_ctx *ctx, const struct add_request *request
     } else if (last == ADD_NOTHING) {
         reply_null(ctx->reply);
     } else {
-        reply_double(ctx->reply, score);
+        reply_score(ctx, score);
     }
 }
 
@@ -178,11 +178,12 @@ void zcard_command(struct command_ctx *ctx)
     }
 }
 
-static void reply_score(struct command_ctx *ctx, const struct items *items, struct slice member)
+static void reply_member_score(struct command_ctx *ctx, const struct items *items,
+                               struct slice member)
 {
     struct item item;
     if (items_find(items, member, &item)) {
-        reply_double(ctx->reply, item.score);
+        reply_score(ctx, item.score);
     } else {
         reply_null(ctx->reply);
     }
@@ -192,7 +193,7 @@ void zscore_command(struct command_ctx *ctx)
 {
     struct items items;
     if (db_items(ctx, ctx->argv[1], KV_ZSET, &items)) {
-        reply_score(ctx, &items, ctx->argv[2]);
+        reply_member_score(ctx, &items, ctx->argv[2]);
     }
 }
 
@@ -204,7 +205,7 @@ void zmscore_command(struct command_ctx *ctx)
     }
     reply_array(ctx->reply, ctx->argc - 2);
     for (uint32_t i = 2; i < ctx->argc; i++) {
-        reply_score(ctx, &items, ctx->argv[i]);
+        reply_member_score(ctx, &items, ctx->argv[i]);
     }
 }
 
@@ -239,7 +240,7 @@ static void rank(struct command_ctx *ctx, bool is_reverse)
     }
     reply_integer(ctx->reply, is_reverse ? (int64_t)items_count(&items) - 1 - before : before);
     if (with_score) {
-        reply_double(ctx->reply, score);
+        reply_score(ctx, score);
     }
 }
 
@@ -299,7 +300,7 @@ static void pop(struct command_ctx *ctx, bool is_max)
     if (is_one) {
         reply_array(ctx->reply, 2);
         reply_bulk(ctx->reply, item.member);
-        reply_double(ctx->reply, item.score);
+        reply_score(ctx, item.score);
     } else {
         is_answered = zset_span_reply(ctx, &items, span, is_max, /* with_scores= */ ctx->argc > 2);
     }
@@ -385,7 +386,7 @@ void zmpop_command(struct command_ctx *ctx)
                 reply_array(ctx->reply, 2);
                 reply_bulk(ctx->reply, database_bare(ctx->argv[i]));
                 struct items_range popped = { RANGE_NESTED, request.is_max, span.begin,
-                                              zset_span_count(span) };
+                                              zset_span_count(span), scores_are_short(ctx) };
                 items_range_write(ctx->reply, &items, popped);
                 items_remove_range(&items, span.begin, zset_span_count(span));
             }

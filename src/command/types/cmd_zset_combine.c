@@ -17,12 +17,13 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/types/items_reply.h"
+#include "command/types/members.h"
 
 #include <math.h>
 #include <stdlib.h>
 
 enum combine_op { COMBINE_UNION, COMBINE_INTER, COMBINE_DIFF };
-enum aggregate { AGGREGATE_SUM, AGGREGATE_MIN, AGGREGATE_MAX };
+enum aggregate { AGGREGATE_SUM, AGGREGATE_MIN, AGGREGATE_MAX, AGGREGATE_COUNT };
 
 struct source {
     struct slice key;
@@ -51,6 +52,7 @@ struct combine {
     uint32_t count, capacity;
     uint32_t *slots; /* owned: places in `members` plus one, by hash; a power of two */
     uint32_t slot_count;
+    struct slices_index dropped; /* owned: of a difference, what small sources take away */
 };
 
 /* ── the request ─────────────────────────────────────────────────────────────────────────────── */
@@ -79,6 +81,7 @@ static void combine_end(struct combine *combine)
     mem_free(combine->sources);
     mem_free(combine->members);
     mem_free(combine->slots);
+    slices_index_free(&combine->dropped);
 }
 
 /* The number of keys; false when the error has been written. */
@@ -119,8 +122,9 @@ static bool read_weights(struct combine *combine, uint32_t at)
 
 static bool read_aggregate(struct combine *combine, uint32_t at)
 {
-    static const char *const words[] = { "sum", "min", "max" }; /* as in the enum */
-    for (uint32_t i = 0; i < ARRAY_COUNT(words); i++) {
+    static const char *const words[] = { "sum", "min", "max", "count" }; /* as in the enum */
+    bool has_count = command_has(combine->ctx, FEATURE_AGGREGATE_COUNT);
+    for (uint32_t i = 0; i < ARRAY_COUNT(words) - !has_count; i++) {
         if (args_is(combine->ctx, at, words[i])) {
             combine->aggregate = (enum aggregate)i;
             return true;
@@ -170,11 +174,23 @@ static bool read_options(struct combine *combine)
     return true;
 }
 
+/* Behind the keys stand only options and numbers. */
+int zcombine_prepare(struct command_ctx *ctx)
+{
+    uint32_t keys = command_counted_keys(ctx->command, ctx->argc, ctx->argv);
+    for (uint32_t at = command_count_at(ctx->command) + 1 + keys; at < ctx->argc; at++) {
+        if (args_is(ctx, at, "aggregate") && args_is(ctx, at + 1, "count")) {
+            return command_lacks(ctx, FEATURE_AGGREGATE_COUNT) ? 1 : 0;
+        }
+    }
+    return 0;
+}
+
 int zstore_prepare(struct command_ctx *ctx)
 {
     struct combine combine;
     combine_begin(&combine, ctx);
-    bool is_ok = read_keys(&combine) && read_options(&combine);
+    bool is_ok = zcombine_prepare(ctx) == 0 && read_keys(&combine) && read_options(&combine);
     combine_end(&combine);
     return is_ok ? 0 : 1;
 }
@@ -207,9 +223,11 @@ static void open_source(const struct combine *combine, const struct source *sour
     ASSERT(is_open);
 }
 
-static double score_of(const struct source *source, const struct item *item)
+static double score_of(const struct combine *combine, const struct source *source,
+                       const struct item *item)
 {
-    return source->weight * (source->type == KV_SET ? 1 : item->score);
+    bool is_one = source->type == KV_SET || combine->aggregate == AGGREGATE_COUNT;
+    return source->weight * (is_one ? 1 : item->score);
 }
 
 static int source_compare(const void *a, const void *b)
@@ -232,6 +250,7 @@ static double aggregate(enum aggregate how, double a, double b)
 {
     switch (how) {
     case AGGREGATE_SUM:
+    case AGGREGATE_COUNT:
         return or_zero(a + b);
     case AGGREGATE_MIN:
         return b < a ? b : a;
@@ -267,13 +286,29 @@ static void filter(struct combine *combine, const struct source *source, uint32_
         struct member member = combine->members[i];
         bool is_there = items_find(&items, member.name, &item);
         if (is_there && combine->op == COMBINE_INTER) {
-            member.score = aggregate(combine->aggregate, member.score, score_of(source, &item));
+            member.score =
+                aggregate(combine->aggregate, member.score, score_of(combine, source, &item));
         }
         if (is_there == (combine->op == COMBINE_INTER)) {
             combine->members[kept++] = member;
         }
     }
     combine->count = kept;
+}
+
+/* Of a difference: the small sources become one, and leave the list. */
+static void index_small_sources(struct combine *combine)
+{
+    uint32_t kept = 1;
+    for (uint32_t i = 1; i < combine->source_count; i++) {
+        struct items items;
+        open_source(combine, &combine->sources[i], &items);
+        if (!members_index_small(&combine->dropped, &items, combine->sources[0].count)) {
+            combine->sources[kept++] = combine->sources[i];
+        }
+    }
+    combine->source_count = kept;
+    slices_index_build(&combine->dropped, combine->ctx->keyspace->hash_seed);
 }
 
 /* Members of the first source that are in all others, or in none. */
@@ -288,7 +323,10 @@ static void combine_filter(struct combine *combine)
     for (uint64_t left = items_count(&base); left > 0;) {
         uint32_t from = combine->count;
         for (; left > 0 && combine->count - from < STEP && items_next(&walk, &item); left--) {
-            (void)add_member(combine, item.member, or_zero(score_of(&combine->sources[0], &item)));
+            if (!slices_index_has(&combine->dropped, item.member)) {
+                double score = score_of(combine, &combine->sources[0], &item);
+                (void)add_member(combine, item.member, or_zero(score));
+            }
         }
         for (uint32_t i = 1; i < combine->source_count && combine->count > from; i++) {
             filter(combine, &combine->sources[i], from);
@@ -339,7 +377,7 @@ static bool combine_union(struct combine *combine)
         for (items_walk_begin(&walk, &items, 0); items_next(&walk, &item);) {
             uint32_t hash = (uint32_t)hash_key(item.member, combine->ctx->keyspace->hash_seed);
             uint32_t *slot = find_slot(combine, item.member, hash);
-            double score = or_zero(score_of(source, &item));
+            double score = or_zero(score_of(combine, source, &item));
             if (*slot == 0) {
                 add_member(combine, item.member, score)->hash = hash;
                 *slot = combine->count;
@@ -367,7 +405,9 @@ static int member_compare(const void *a, const void *b)
 /* False: there is too much of it, which was answered. */
 static bool combine_run(struct combine *combine)
 {
-    if (combine->op != COMBINE_DIFF) {
+    if (combine->op == COMBINE_DIFF) {
+        index_small_sources(combine);
+    } else {
         qsort(combine->sources, combine->source_count, sizeof(combine->sources[0]), source_compare);
     }
     bool fits = true;
@@ -381,7 +421,7 @@ static bool combine_run(struct combine *combine)
                      COMBINED_ITEMS_MAX);
         return false;
     }
-    if (combine->count > 1) {
+    if (combine->count > 1 && !combine->counts) {
         qsort(combine->members, combine->count, sizeof(combine->members[0]), member_compare);
     }
     return true;
@@ -422,7 +462,7 @@ static void combine_reply(const struct combine *combine)
         }
         reply_bulk(reply, member->name);
         if (combine->with_scores) {
-            reply_double(reply, member->score + 0.0);
+            reply_score(combine->ctx, member->score + 0.0);
         }
     }
 }

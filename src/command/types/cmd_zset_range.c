@@ -207,7 +207,7 @@ void zremrange_command(struct command_ctx *ctx)
     if (!remove_range_read(ctx, &range) || !db_items_edit(ctx, ctx->argv[1], KV_ZSET, &items)) {
         return;
     }
-    struct zset_span span = zset_range_find(&range, &items);
+    struct zset_span span = zset_span_within(zset_range_find(&range, &items), &range, &items);
     if (zset_span_count(span) > 0) {
         items_remove_range(&items, span.begin, zset_span_count(span));
     }

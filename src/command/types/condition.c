@@ -96,7 +96,8 @@ static bool has_digest(const struct kv_entry *entry, struct slice wanted)
 static bool has_value(const struct kv_entry *entry, struct slice wanted)
 {
     struct kv_scratch scratch;
-    return slice_equal(kv_entry_value(entry, &scratch), wanted);
+    return kv_entry_value_unchecked(entry, &scratch).size == wanted.size &&
+           slice_equal(kv_entry_value(entry, &scratch), wanted);
 }
 
 bool condition_compares(const struct condition *condition)

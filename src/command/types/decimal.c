@@ -169,13 +169,14 @@ size_t decimal_from_double(double value, char out[DECIMAL_BYTES_MAX])
     return size;
 }
 
-enum decimal_result decimal_add(struct slice a, struct slice b, char out[DECIMAL_BYTES_MAX],
-                                size_t *out_size)
+/* a + sign * b */
+static enum decimal_result add_signed(struct slice a, int sign, struct slice b,
+                                      char out[DECIMAL_BYTES_MAX], size_t *out_size)
 {
     fixed fixed_a = 0;
     fixed fixed_b = 0;
     if (parse_fixed(a, &fixed_a) && parse_fixed(b, &fixed_b)) {
-        *out_size = print_fixed(fixed_a + fixed_b, out);
+        *out_size = print_fixed(fixed_a + sign * fixed_b, out);
         return DECIMAL_OK;
     }
     double double_a = 0;
@@ -183,10 +184,34 @@ enum decimal_result decimal_add(struct slice a, struct slice b, char out[DECIMAL
     if (!text_to_double(a, &double_a) || !text_to_double(b, &double_b)) {
         return DECIMAL_NOT_A_NUMBER;
     }
-    double sum = double_a + double_b;
+    double sum = sign > 0 ? double_a + double_b : double_a - double_b;
     if (!isfinite(sum)) {
         return DECIMAL_NOT_FINITE;
     }
     *out_size = decimal_from_double(sum, out);
     return DECIMAL_OK;
+}
+
+enum decimal_result decimal_add(struct slice a, struct slice b, char out[DECIMAL_BYTES_MAX],
+                                size_t *out_size)
+{
+    return add_signed(a, 1, b, out, out_size);
+}
+
+enum decimal_result decimal_subtract(struct slice a, struct slice b, char out[DECIMAL_BYTES_MAX],
+                                     size_t *out_size)
+{
+    return add_signed(a, -1, b, out, out_size);
+}
+
+bool decimal_is_less(struct slice a, struct slice b)
+{
+    fixed fixed_a = 0;
+    fixed fixed_b = 0;
+    if (parse_fixed(a, &fixed_a) && parse_fixed(b, &fixed_b)) {
+        return fixed_a < fixed_b;
+    }
+    double double_a = 0;
+    double double_b = 0;
+    return text_to_double(a, &double_a) && text_to_double(b, &double_b) && double_a < double_b;
 }

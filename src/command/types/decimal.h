@@ -24,3 +24,8 @@ size_t decimal_from_double(double value, char out[DECIMAL_BYTES_MAX]);
 /* Writes the text of a + b (no NUL) and its size, on DECIMAL_OK only. */
 enum decimal_result decimal_add(struct slice a, struct slice b, char out[DECIMAL_BYTES_MAX],
                                 size_t *out_size);
+/* The same for a - b. */
+enum decimal_result decimal_subtract(struct slice a, struct slice b, char out[DECIMAL_BYTES_MAX],
+                                     size_t *out_size);
+/* Whether a < b; false also when one is no number. */
+bool decimal_is_less(struct slice a, struct slice b);

@@ -1,11 +1,12 @@
 /*
- * geo.c — see geo.h.  Order: sines, scores, distances, squares.
+ * geo.c — see geo.h.  Order: sines, scores, distances, shapes, squares.
  */
 #include "command/types/geo.h"
 
 #include "base/assert.h"
 
 #include <math.h>
+#include <stddef.h>
 
 #define PI 3.14159265358979323846
 #define HALF_PI (PI / 2)
@@ -101,6 +102,19 @@ static double geo_asin(double x)
         return asin_small(x);
     }
     return x >= 1 ? HALF_PI : HALF_PI - 2 * asin_small(sqrt((1 - x) / 2));
+}
+
+/* The angle of a point in the plane, -pi to pi. */
+static double geo_atan2(double y, double x)
+{
+    double length = sqrt(x * x + y * y);
+    if (length == 0) {
+        return 0;
+    }
+    double angle =
+        fabs(y) <= fabs(x) ? geo_asin(fabs(y) / length) : HALF_PI - geo_asin(fabs(x) / length);
+    angle = x < 0 ? PI - angle : angle;
+    return y < 0 ? -angle : angle;
 }
 
 static double radians(double degrees)
@@ -202,8 +216,45 @@ double geo_distance(struct geo_point a, struct geo_point b)
     return 2 * EARTH_RADIUS * geo_asin(sqrt(chord));
 }
 
+/* ── shapes ──────────────────────────────────────────────────────────────────────────────────── */
+
+void geo_polygon_centre(struct geo_shape *shape)
+{
+    double x = 0;
+    double y = 0;
+    double z = 0;
+    for (uint32_t i = 0; i < shape->vertex_count; i++) {
+        double longitude = radians(shape->vertices[i].longitude);
+        double latitude = radians(shape->vertices[i].latitude);
+        x += geo_cos(latitude) * geo_cos(longitude);
+        y += geo_cos(latitude) * geo_sin(longitude);
+        z += geo_sin(latitude);
+    }
+    shape->centre.longitude = degrees(geo_atan2(y, x));
+    shape->centre.latitude = degrees(geo_atan2(z, sqrt(x * x + y * y)));
+}
+
+/* A point is inside when the way east from it crosses an odd number of edges. */
+static bool polygon_holds(const struct geo_shape *shape, struct geo_point point)
+{
+    uint32_t crossed = 0;
+    struct geo_point from = shape->vertices[shape->vertex_count - 1];
+    for (uint32_t i = 0; i < shape->vertex_count; i++) {
+        struct geo_point to = shape->vertices[i];
+        if ((from.latitude > point.latitude) != (to.latitude > point.latitude)) {
+            double share = (point.latitude - to.latitude) / (from.latitude - to.latitude);
+            crossed += point.longitude < to.longitude + share * (from.longitude - to.longitude);
+        }
+        from = to;
+    }
+    return crossed % 2 == 1;
+}
+
 bool geo_shape_holds(const struct geo_shape *shape, struct geo_point point, double *out_distance)
 {
+    if (shape->vertices != NULL && !polygon_holds(shape, point)) {
+        return false;
+    }
     if (shape->is_box) {
         struct geo_point above = { point.longitude, shape->centre.latitude };
         struct geo_point beside = { shape->centre.longitude, point.latitude };
@@ -213,7 +264,7 @@ bool geo_shape_holds(const struct geo_shape *shape, struct geo_point point, doub
         }
     }
     *out_distance = geo_distance(shape->centre, point);
-    return shape->is_box || *out_distance <= shape->radius;
+    return shape->is_box || shape->vertices != NULL || *out_distance <= shape->radius;
 }
 
 /* ── squares ─────────────────────────────────────────────────────────────────────────────────── */
@@ -235,6 +286,25 @@ static struct reach reach_of(const struct geo_shape *shape)
     /* A length spans most degrees where the shape is closest to a pole. */
     double sine = geo_sin(aside / 2) / geo_cos(radians(highest));
     reach.longitude = sine < 1 ? degrees(2 * geo_asin(sine)) : 180;
+    return reach;
+}
+
+/* Of the box around a polygon, whose middle is not the polygon's centre. */
+static struct reach polygon_reach(const struct geo_shape *shape, struct geo_point *out_middle)
+{
+    struct geo_point low = shape->vertices[0];
+    struct geo_point high = low;
+    for (uint32_t i = 1; i < shape->vertex_count; i++) {
+        struct geo_point vertex = shape->vertices[i];
+        low = (struct geo_point){ fmin(low.longitude, vertex.longitude),
+                                  fmin(low.latitude, vertex.latitude) };
+        high = (struct geo_point){ fmax(high.longitude, vertex.longitude),
+                                   fmax(high.latitude, vertex.latitude) };
+    }
+    struct reach reach = { (high.longitude - low.longitude) / 2,
+                           (high.latitude - low.latitude) / 2 };
+    *out_middle =
+        (struct geo_point){ low.longitude + reach.longitude, low.latitude + reach.latitude };
     return reach;
 }
 
@@ -286,7 +356,7 @@ void geo_shape_squares(const struct geo_shape *shape, struct geo_squares *out)
     } sides[] = { { 0, 0 }, { 0, 1 },  { 0, -1 }, { 1, 0 },  { -1, 0 },
                   { 1, 1 }, { -1, 1 }, { 1, -1 }, { -1, -1 } };
     struct geo_point centre = shape->centre;
-    struct reach reach = reach_of(shape);
+    struct reach reach = shape->vertices != NULL ? polygon_reach(shape, &centre) : reach_of(shape);
     int steps = STEPS_MAX;
     while (steps > 1 && (2 * GEO_LONGITUDE_MAX / (1u << steps) < reach.longitude ||
                          2 * GEO_LATITUDE_MAX / (1u << steps) < reach.latitude)) {

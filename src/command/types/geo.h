@@ -37,13 +37,18 @@ void geo_hash(struct geo_point point, char out[GEO_HASH_BYTES]);
 /* In metres, on a sphere. */
 double geo_distance(struct geo_point a, struct geo_point b);
 
-/* A circle, or a box along the lines of the map, around a point; in metres. */
+/* A circle, or a box along the lines of the map, around a point; in metres.  Or a polygon, whose
+ * edges are straight in degrees of longitude and latitude. */
 struct geo_shape {
     struct geo_point centre;
     bool is_box;
     double radius;
     double width, height;
+    struct geo_point *vertices; /* not owned; NULL: it is no polygon */
+    uint32_t vertex_count;
 };
+/* Puts the centre of a polygon where its vertices balance on the sphere. */
+void geo_polygon_centre(struct geo_shape *shape);
 /* *out_distance: from the centre. */
 MUST_USE bool geo_shape_holds(const struct geo_shape *shape, struct geo_point point,
                               double *out_distance);

@@ -83,7 +83,7 @@ static void write_item(struct cursor *cursor, struct reply *reply)
     if (form == RANGE_MAP) {
         reply_bulk(reply, item.value);
     } else if (form == RANGE_SCORED || form == RANGE_NESTED) {
-        reply_double(reply, item.score);
+        reply_score_as(reply, item.score, cursor->range.has_short_scores);
     }
     cursor->range.count -= 1;
 }

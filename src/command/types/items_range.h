@@ -24,6 +24,7 @@ struct items_range {
     enum range_form form;
     bool is_reverse; /* the last one first */
     uint64_t rank, count;
+    bool has_short_scores; /* scores_are_short */
 };
 
 /* Whether it would leave a gap in this reply, so that its size does not matter. */

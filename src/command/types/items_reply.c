@@ -5,6 +5,8 @@
 
 #include "base/assert.h"
 
+#include <math.h>
+
 static bool is_small(uint64_t count, uint64_t bytes)
 {
     return bytes <= REPLY_VALUES_BYTES_MAX &&
@@ -69,4 +71,26 @@ bool items_reply_fits_ranks(struct command_ctx *ctx, const struct items *items,
         bytes += item.member.size + item.value.size;
     }
     return items_reply_fits(ctx, 2 * ranks->count, bytes);
+}
+
+/* Every double of this size is an integer. */
+static bool is_large_integer(double score)
+{
+    return fabs(score) >= 0x1p52 && fabs(score) <= 0x1p62;
+}
+
+size_t score_to_text(double score, bool is_short, char out[TEXT_DOUBLE_BYTES_MAX])
+{
+    return !is_short && is_large_integer(score) ? text_from_i64((int64_t)score, out)
+                                                : text_from_double(score, out);
+}
+
+void reply_score_as(struct reply *reply, double score, bool is_short)
+{
+    char text[TEXT_DOUBLE_BYTES_MAX];
+    if (LIKELY(!is_large_integer(score))) {
+        reply_double(reply, score);
+    } else {
+        reply_number(reply, slice_make(text, score_to_text(score, is_short, text)));
+    }
 }

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/text.h"
 #include "command/command.h"
 #include "command/types/ranks.h"
 
@@ -27,3 +28,16 @@ MUST_USE bool items_reply_fits_members(struct command_ctx *ctx, const struct ite
                                        const struct slice *members, uint32_t count);
 /* The item of a rank that there is. */
 struct item items_get(const struct items *items, uint64_t rank);
+
+/* A score's text (no NUL).  Integers up to 2^62 are their digits; with is_short only up to 2^52,
+ * as before FEATURE_SCORE_DIGITS. */
+size_t score_to_text(double score, bool is_short, char out[TEXT_DOUBLE_BYTES_MAX]);
+void reply_score_as(struct reply *reply, double score, bool is_short);
+static inline bool scores_are_short(const struct command_ctx *ctx)
+{
+    return !command_has(ctx, FEATURE_SCORE_DIGITS);
+}
+static inline void reply_score(struct command_ctx *ctx, double score)
+{
+    reply_score_as(ctx->reply, score, scores_are_short(ctx));
+}

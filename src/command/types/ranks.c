@@ -5,10 +5,11 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "storage/collections/fields.h"
 
 #include <stdlib.h>
 
-enum { RANKS_FIRST = 16 };
+enum { RANKS_FIRST = 16, SEARCH_COST = 16 /* in looks at a field that is due */ };
 
 void ranks_free(struct ranks *ranks)
 {
@@ -44,7 +45,7 @@ static int compare(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-static void sort_once_each(struct ranks *ranks)
+void ranks_sort(struct ranks *ranks)
 {
     qsort(ranks->at, ranks->count, sizeof(ranks->at[0]), compare);
     uint64_t kept = 0;
@@ -63,7 +64,7 @@ static void choose_few(struct ranks *ranks, struct prng *prng, uint64_t total, u
         for (uint64_t missing = count - ranks->count; missing > 0; missing--) {
             ranks_add(ranks, prng_below(prng, total));
         }
-        sort_once_each(ranks);
+        ranks_sort(ranks);
     }
 }
 
@@ -86,6 +87,44 @@ void ranks_choose(struct ranks *ranks, struct prng *prng, uint64_t total, uint64
         }
     }
     ranks_free(&others);
+}
+
+/* ── fields that are due ─────────────────────────────────────────────────────────────────────── */
+
+static void step_over_due(struct ranks *ranks, const struct items *hash)
+{
+    uint64_t count = items_due(hash);
+    uint64_t *due = mem_alloc((count + 1) * sizeof(*due));
+    items_due_ranks(hash, count, due);
+    for (uint64_t i = 0; i < ranks->count; i++) {
+        uint64_t low = 0;
+        uint64_t high = count;
+        while (low < high) { /* how many stand before it */
+            uint64_t middle = (low + high) / 2;
+            bool is_before = due[middle] - middle <= ranks->at[i];
+            low = is_before ? middle + 1 : low;
+            high = is_before ? high : middle;
+        }
+        ranks->at[i] += low;
+    }
+    mem_free(due);
+}
+
+bool ranks_are_few(uint64_t count, const struct items *hash)
+{
+    return count * SEARCH_COST < items_due(hash);
+}
+
+void ranks_among_all(struct ranks *ranks, struct items *hash, bool may_search)
+{
+    if (may_search && ranks_are_few(ranks->count, hash)) {
+        for (uint64_t i = 0; i < ranks->count; i++) {
+            ranks->at[i] = fields_live_rank(hash->large, hash->now_ms, ranks->at[i]);
+        }
+    } else {
+        step_over_due(ranks, hash);
+    }
+    hash->now_ms = 0;
 }
 
 /* ── removing ────────────────────────────────────────────────────────────────────────────────── */

@@ -16,7 +16,9 @@ bool stream_keys_find(uint32_t argc, const struct slice *argv, uint32_t *out_fir
     static const struct {
         const char *word;
         uint32_t values;
-    } options[] = { { "block", 1 }, { "count", 1 }, { "group", 2 }, { "noack", 0 } };
+    } options[] = {
+        { "block", 1 }, { "count", 1 }, { "group", 2 }, { "noack", 0 }, { "claim", 1 }
+    };
     uint32_t at = 1;
     while (at < argc && !slice_equal_nocase(argv[at], "streams")) {
         uint32_t i = 0;

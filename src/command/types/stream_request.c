@@ -201,6 +201,35 @@ struct stream_consumer stream_consumer_open(const struct command_ctx *ctx,
     return consumer;
 }
 
+struct stream_lag stream_lag_open(const struct command_ctx *ctx, const struct items_large *stream)
+{
+    struct stream_lag lag = stream_lag_of(stream);
+    lag.counts_trimmed = command_has(ctx, FEATURE_READ_COUNTS_TRIMMED);
+    return lag;
+}
+
+uint64_t stream_times_more(const struct command_ctx *ctx, uint64_t times)
+{
+    return times == INT64_MAX && command_has(ctx, FEATURE_XNACK) ? times : times + 1;
+}
+
+/* ── entries that were released ──────────────────────────────────────────────────────────────── */
+
+uint64_t stream_nobody(const struct command_ctx *ctx, const struct items_large *stream,
+                       const struct stream_group *group)
+{
+    struct stream_consumer consumer;
+    bool is_there = command_has(ctx, FEATURE_XNACK) &&
+                    stream_consumer_find(stream, group, STREAM_NOBODY, &consumer);
+    return is_there ? consumer.number : 0;
+}
+
+struct slice stream_owner_name(const struct items_large *stream, const struct stream_group *group,
+                               uint64_t owner, uint64_t nobody)
+{
+    return owner == nobody ? slice_from("") : stream_consumer_name(stream, group, owner);
+}
+
 /* ── answering ───────────────────────────────────────────────────────────────────────────────── */
 
 void reply_stream_id(struct reply *reply, struct stream_id id)
@@ -215,6 +244,11 @@ void reply_stream_id(struct reply *reply, struct stream_id id)
 void reply_stream_fields(struct reply *reply, struct stream_entry *entry)
 {
     reply_array(reply, 2);
+    reply_stream_pairs(reply, entry);
+}
+
+void reply_stream_pairs(struct reply *reply, struct stream_entry *entry)
+{
     reply_stream_id(reply, entry->id);
     reply_array(reply, 2 * entry->fields);
     for (uint32_t i = 0; i < entry->fields; i++) {
@@ -233,7 +267,7 @@ void reply_stream_entries(struct reply *reply, const struct items_large *stream,
     items_init(&items, KV_STREAM, NULL);
     items.large = (struct items_large *)(uintptr_t)stream; /* without a heap it is only read */
     items_range_write(reply, &items,
-                      (struct items_range){ RANGE_ENTRIES, is_reverse, rank, count });
+                      (struct items_range){ RANGE_ENTRIES, is_reverse, rank, count, false });
 }
 
 bool reply_stream_entry(struct reply *reply, const struct items_large *stream, struct stream_id id)

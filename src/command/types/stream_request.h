@@ -8,7 +8,7 @@
 
 #include "base/compiler.h"
 #include "command/command.h"
-#include "storage/collections/stream.h"
+#include "storage/collections/stream_lag.h"
 
 /* ── reading requests: false when the error has been written ─────────────────────────────────── */
 
@@ -48,11 +48,29 @@ struct stream_consumer stream_consumer_open(const struct command_ctx *ctx,
                                             const struct items_large *stream,
                                             const struct stream_group *group, struct slice name);
 
+struct stream_lag stream_lag_open(const struct command_ctx *ctx, const struct items_large *stream);
+/* One more delivery of an entry that had so many. */
+uint64_t stream_times_more(const struct command_ctx *ctx, uint64_t times);
+
+/* ── entries that were released (XNACK) ──────────────────────────────────────────────────────── */
+
+/* They are pending with a consumer that answers leave out, and were delivered at time 0.  So DUMP
+ * and backups keep them, in a form that every Redis reads. */
+static const struct slice STREAM_NOBODY = { "\0released", 9 };
+/* That consumer's number; 0: the group has none. */
+uint64_t stream_nobody(const struct command_ctx *ctx, const struct items_large *stream,
+                       const struct stream_group *group);
+/* The name of a pending entry's owner; an empty one of nobody. */
+struct slice stream_owner_name(const struct items_large *stream, const struct stream_group *group,
+                               uint64_t owner, uint64_t nobody);
+
 /* ── answering ───────────────────────────────────────────────────────────────────────────────── */
 
 void reply_stream_id(struct reply *reply, struct stream_id id);
 /* An entry: its id and its fields. */
 void reply_stream_fields(struct reply *reply, struct stream_entry *entry);
+/* The same two, in an array that has been begun. */
+void reply_stream_pairs(struct reply *reply, struct stream_entry *entry);
 /* The entries of these ranks, the last one first when is_reverse. */
 void reply_stream_entries(struct reply *reply, const struct items_large *stream, uint64_t rank,
                           uint64_t count, bool is_reverse);

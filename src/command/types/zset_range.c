@@ -7,6 +7,8 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/types/items_range.h"
+#include "command/types/items_reply.h"
+#include "storage/collections/packed.h"
 
 #include <math.h>
 
@@ -39,7 +41,8 @@ static bool read_member(struct slice text, struct zset_bound *out)
 bool zset_range_read(struct command_ctx *ctx, enum zset_by by, uint32_t low, uint32_t high,
                      struct zset_range *out)
 {
-    *out = (struct zset_range){ .by = by };
+    *out = (struct zset_range){ .by = by,
+                                .sees_one_score = !command_has(ctx, FEATURE_LEX_ANY_SCORES) };
     const struct slice *argv = ctx->argv;
     switch (by) {
     case ZSET_BY_RANK:
@@ -95,12 +98,82 @@ static uint64_t rank_of_member(const struct items *items, double score,
     return items_rank(items, score, bound->member) + (is_there ? 1 : 0);
 }
 
+/* Whether a member stands before a bound, or before what follows it. */
+static bool is_before(struct slice member, const struct zset_bound *bound, bool is_behind)
+{
+    if (bound->place != ZSET_INSIDE) {
+        return bound->place == ZSET_BEHIND_ALL;
+    }
+    int order = item_compare_scored(&(struct item){ .member = member },
+                                    &(struct item){ .member = bound->member });
+    return order < 0 || (order == 0 && is_behind);
+}
+
+static bool is_within(const struct zset_range *range, struct slice member)
+{
+    return !is_before(member, &range->low, range->low.is_exclusive) &&
+           is_before(member, &range->high, !range->high.is_exclusive);
+}
+
+/* As rank_of_member, without knowing the score. */
+static uint64_t search_member(const struct items *items, const struct zset_bound *bound,
+                              bool is_behind)
+{
+    uint64_t low = 0;
+    uint64_t high = items_count(items);
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        if (is_before(items_get(items, middle).member, bound, is_behind)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static struct zset_span search_members(const struct zset_range *range, const struct items *items)
+{
+    struct zset_span span = { search_member(items, &range->low, range->low.is_exclusive),
+                              search_member(items, &range->high, !range->high.is_exclusive) };
+    bool is_some = span.begin < span.end && is_within(range, items_get(items, span.begin).member) &&
+                   is_within(range, items_get(items, span.end - 1).member);
+    return is_some ? span : (struct zset_span){ 0, 0 };
+}
+
+/* Whether a range by member has to mind several scores. */
+static bool meets_scores(const struct zset_range *range, const struct items *items)
+{
+    uint64_t count = items_count(items);
+    return range->by == ZSET_BY_LEX && !range->sees_one_score && count > 1 &&
+           items_get(items, 0).score != items_get(items, count - 1).score;
+}
+
+struct zset_span zset_span_within(struct zset_span span, const struct zset_range *range,
+                                  const struct items *items)
+{
+    struct items_walk walk;
+    struct item item;
+    if (!meets_scores(range, items)) {
+        return span;
+    }
+    uint64_t end = span.begin;
+    items_walk_begin(&walk, items, span.begin);
+    while (end < span.end && items_next(&walk, &item) && is_within(range, item.member)) {
+        end++;
+    }
+    return (struct zset_span){ span.begin, end };
+}
+
 struct zset_span zset_range_find(const struct zset_range *range, const struct items *items)
 {
     struct zset_span span = { 0, 0 };
     struct item first;
     if (range->by == ZSET_BY_RANK) {
         return find_ranks(range, items_count(items));
+    }
+    if (meets_scores(range, items)) {
+        return search_members(range, items);
     }
     if (range->by == ZSET_BY_SCORE) {
         span.begin = rank_of_score(items, range->low.score, range->low.is_exclusive);
@@ -132,6 +205,7 @@ bool zset_span_reply(struct command_ctx *ctx, const struct items *items, struct 
                      bool is_reverse, bool with_scores)
 {
     enum range_form form = with_scores ? RANGE_SCORED : RANGE_MEMBERS;
-    return items_range_reply(
-        ctx, items, (struct items_range){ form, is_reverse, span.begin, zset_span_count(span) });
+    return items_range_reply(ctx, items,
+                             (struct items_range){ form, is_reverse, span.begin,
+                                                   zset_span_count(span), scores_are_short(ctx) });
 }

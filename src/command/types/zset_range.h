@@ -4,8 +4,9 @@
  * Whatever the bounds are, they become ranks first.  So counting and removing never walk, and
  * reading walks over what it answers alone.
  *
- * A range by member (BYLEX) is about sets whose members all have one score, as in Redis; of others
- * it sees those with the lowest score, and to the end those behind them.
+ * A range by member (BYLEX) is about sets whose members stand in the order of their names: with one
+ * score, or with scores that ascend with the names.  What it finds in others is some run of members
+ * that begins and ends within the bounds.
  */
 #pragma once
 
@@ -24,6 +25,7 @@ struct zset_bound {
 struct zset_range {
     enum zset_by by;
     struct zset_bound low, high;
+    bool sees_one_score; /* by member, before FEATURE_LEX_ANY_SCORES: the lowest */
 };
 
 /* Reads the bounds at argv[low] and argv[high]; false when the error has been written. */
@@ -36,6 +38,9 @@ struct zset_span {
 };
 
 struct zset_span zset_range_find(const struct zset_range *range, const struct items *items);
+/* Ends a span before the first member that is out of the bounds, whatever their order. */
+struct zset_span zset_span_within(struct zset_span span, const struct zset_range *range,
+                                  const struct items *items);
 /* LIMIT: leaves out `offset` members and takes up to `count` (negative: all), from the end on when
  * reversed. */
 struct zset_span zset_span_limit(struct zset_span span, bool is_reverse, int64_t offset,

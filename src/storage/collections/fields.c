@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-enum { BATCH_FIELDS = 256, BATCH_BYTES = 64 << 10 };
+enum { BATCH_FIELDS = 256, BATCH_BYTES = 64 << 10, FEW_FIELDS = 16 };
 
 static struct tree_item by_field(struct slice field)
 {
@@ -49,6 +49,67 @@ void fields_due_ranks(const struct items_large *large, uint64_t count, uint64_t 
         out[i] = tree_rank(&large->ranked, hash_key(item.key, /* seed= */ 0), item.key);
     }
     qsort(out, count, sizeof(out[0]), compare);
+}
+
+/* Fields without a deadline stand in no tree of their own.  But both trees can count the fields
+ * whose hash is below a number, leaving out its top bit as by_field does, and the difference is
+ * theirs. */
+struct census {
+    uint64_t below;    /* that number */
+    uint64_t begin[2]; /* of the others in `ranked`: with the top bit clear, and set */
+    uint64_t all, lasting;
+};
+
+static struct census census_below(const struct items_large *large, uint64_t below, uint64_t middle)
+{
+    const struct slice none = { "", 0 };
+    struct census census = { .below = below };
+    census.begin[0] = tree_rank(&large->ranked, below, none);
+    census.begin[1] = tree_rank(&large->ranked, FIELDS_BY_NAME | below, none);
+    census.all = census.begin[0] + census.begin[1] - middle;
+    uint64_t expiring =
+        tree_rank(&large->members, FIELDS_BY_NAME | below, none) - tree_count(&large->members) / 2;
+    census.lasting = census.all - expiring;
+    return census;
+}
+
+/* Halves the range of hashes until few fields are left in it. */
+static uint64_t lasting_rank(const struct items_large *large, uint64_t nth)
+{
+    uint64_t count = tree_count(&large->ranked);
+    uint64_t middle = tree_rank(&large->ranked, FIELDS_BY_NAME, (struct slice){ "", 0 });
+    struct census low = { .begin = { 0, middle } };
+    struct census high = { .below = FIELDS_BY_NAME, .begin = { middle, count }, .all = count };
+    while (high.all - low.all > FEW_FIELDS && high.below - low.below > 1) {
+        struct census half = census_below(large, low.below + (high.below - low.below) / 2, middle);
+        *(half.lasting <= nth ? &low : &high) = half;
+    }
+    uint64_t skip = nth - low.lasting;
+    for (uint32_t top = 0; top < 2; top++) {
+        struct tree_walk walk;
+        struct tree_item item;
+        tree_walk_begin(&walk, &large->ranked, low.begin[top]);
+        for (uint64_t rank = low.begin[top]; rank < high.begin[top] && tree_next(&walk, &item);
+             rank++) {
+            if (fields_deadline(large, item.key) == KV_NO_EXPIRY && skip-- == 0) {
+                return rank;
+            }
+        }
+    }
+    return 0; /* only where memory is damaged, which the seals have told */
+}
+
+uint64_t fields_live_rank(const struct items_large *large, uint64_t now_ms, uint64_t nth)
+{
+    struct tree_item item;
+    uint64_t expiring = tree_count(&large->members) / 2;
+    uint64_t at = fields_due(large, now_ms) + nth;
+    if (at >= expiring) {
+        return lasting_rank(large, at - expiring);
+    }
+    bool is_there = tree_at(&large->members, at, &item);
+    ASSERT(is_there);
+    return tree_rank(&large->ranked, hash_key(item.key, /* seed= */ 0), item.key);
 }
 
 uint64_t fields_deadline(const struct items_large *large, struct slice field)

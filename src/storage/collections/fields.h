@@ -34,6 +34,9 @@ uint64_t fields_first_ms(const struct items_large *large);
 uint64_t fields_due(const struct items_large *large, uint64_t now_ms);
 /* The ranks of the first `count` of them, ascending. */
 void fields_due_ranks(const struct items_large *large, uint64_t count, uint64_t *out);
+/* The rank of the n-th field that is not due, in an order of their own; there are so many.  It
+ * does not look at those that are. */
+uint64_t fields_live_rank(const struct items_large *large, uint64_t now_ms, uint64_t nth);
 
 /* KV_NO_EXPIRY: the field never expires, or is none. */
 uint64_t fields_deadline(const struct items_large *large, struct slice field);

@@ -394,3 +394,9 @@ void stream_trim(struct items_large *stream, uint64_t count)
     ASSERT(stream->shared.refs == 1);
     tree_remove(stream->heap, &stream->ranked, 0, count);
 }
+
+void stream_trim_one(struct items_large *stream, uint64_t rank)
+{
+    ASSERT(stream->shared.refs == 1);
+    tree_remove(stream->heap, &stream->ranked, rank, 1);
+}

@@ -90,6 +90,8 @@ void stream_append(struct items_large *stream, struct stream_id id, const struct
 bool stream_delete(struct items_large *stream, struct stream_id id);
 /* The first `count` entries; there are so many. */
 void stream_trim(struct items_large *stream, uint64_t count);
+/* The same for the one of this rank. */
+void stream_trim_one(struct items_large *stream, uint64_t rank);
 
 /* ── groups ──────────────────────────────────────────────────────────────────────────────────── */
 
@@ -99,6 +101,7 @@ struct stream_group {
     uint64_t number;       /* 0: it gets one when it is put */
     struct stream_id last; /* delivered */
     int64_t read;          /* entries so far, or STREAM_READ_UNKNOWN */
+    bool has_deliveries;   /* stream_deliveries has been called for it */
 };
 struct stream_consumer {
     uint64_t number; /* as a group's */
@@ -137,6 +140,7 @@ struct slice stream_consumer_name(const struct items_large *stream,
 
 /* Groups, or consumers of a group, in the order of their names; the stream must not change. */
 struct stream_names {
+    const struct items_large *stream;
     struct tree_walk tree;
     uint64_t left;
 };
@@ -164,3 +168,10 @@ void stream_pending_put(struct items_large *stream, const struct stream_group *g
                         const struct stream_pending *pending);
 bool stream_pending_delete(struct items_large *stream, const struct stream_group *group,
                            struct stream_id id);
+
+/* What a group has pending, by the time of the last delivery; the stream must not change.  The
+ * first call for a group builds an index, which is kept from then on. */
+void stream_deliveries(struct items_large *stream, struct stream_group *group,
+                       struct stream_names *out);
+MUST_USE bool stream_deliveries_next(struct stream_names *names, struct stream_id *out_id,
+                                     uint64_t *out_delivered_ms);

@@ -1,7 +1,8 @@
 /*
  * stream_group.c — groups of a stream, their consumers, and what these have pending (stream.h).
  *
- * What is pending stands twice: by id, with its owner, and by owner and id.
+ * What is pending stands twice: by id, with its owner, and by owner and id.  In a group that claims
+ * while it reads, also by the time of delivery.
  *
  * Read next: stream_rows.h.
  */
@@ -38,6 +39,7 @@ static void names_begin(const struct items_large *stream, uint64_t number, unsig
                         struct stream_names *out)
 {
     uint64_t rank = rank_of(stream, stream_order(number, table), nothing);
+    out->stream = stream;
     out->left = rank_of(stream, stream_order(number, table + 1), nothing) - rank;
     tree_walk_begin(&out->tree, &stream->members, rank);
 }
@@ -102,13 +104,16 @@ uint64_t stream_new_number(struct items_large *stream)
 
 /* ── groups ──────────────────────────────────────────────────────────────────────────────────── */
 
-static struct stream_group group_of(const struct tree_item *row)
+static struct stream_group group_of(const struct items_large *stream, const struct tree_item *row)
 {
+    struct tree_item mark;
     const char *at = row->value.data;
+    uint64_t indexes = stream_order(load_u64(at), STREAM_INDEXES);
     return (struct stream_group){
         .number = load_u64(at),
         .last = { load_u64(at + 8), load_u64(at + 16) },
         .read = (int64_t)load_u64(at + 24),
+        .has_deliveries = tree_find(&stream->members, indexes, nothing, &mark),
     };
 }
 
@@ -118,7 +123,7 @@ bool stream_group_find(const struct items_large *stream, struct slice name,
     struct tree_item row;
     bool is_there = tree_find(&stream->members, stream_order(0, STREAM_GROUPS), name, &row);
     if (is_there) {
-        *out = group_of(&row);
+        *out = group_of(stream, &row);
     }
     return is_there;
 }
@@ -150,7 +155,7 @@ void stream_group_delete(struct items_large *stream, struct slice name,
     }
     (void)tree_delete(stream->heap, &stream->members, stream_order(0, STREAM_GROUPS), name);
     remove_orders(stream, stream_order(group->number, STREAM_NUMBERS),
-                  stream_order(group->number, STREAM_PENDING + 1));
+                  stream_order(group->number, STREAM_INDEXES + 1));
 }
 
 void stream_groups(const struct items_large *stream, struct stream_names *out)
@@ -165,7 +170,7 @@ bool stream_groups_next(struct stream_names *names, struct slice *out_name,
     bool is_there = names_next(names, &row);
     if (is_there) {
         *out_name = row.key;
-        *out = group_of(&row);
+        *out = group_of(names->stream, &row);
     }
     return is_there;
 }
@@ -264,7 +269,7 @@ bool stream_consumers_next(struct stream_names *names, struct slice *out_name,
 /* Where an id stands among those of an owner, or of the group (owner 0). */
 struct place {
     uint64_t order;
-    char room[STREAM_KEY_BYTES_MAX];
+    char room[STREAM_NUMBER_BYTES_MAX + STREAM_KEY_BYTES_MAX];
     struct slice key;
 };
 
@@ -274,6 +279,18 @@ static const struct place *place_of(struct place *place, const struct stream_gro
     place->order = stream_time_order(id) + (owner == 0 ? stream_order(group->number, STREAM_PENDING)
                                                        : stream_order(owner, STREAM_OWNED));
     char *end = stream_number_write(stream_number_write(place->room, id.ms), id.seq);
+    place->key = slice_make(place->room, (size_t)(end - place->room));
+    return place;
+}
+
+/* The same by the time of delivery. */
+static const struct place *delivery_place(struct place *place, const struct stream_group *group,
+                                          const struct stream_pending *pending)
+{
+    struct stream_id time = { .ms = (uint64_t)pending->delivered_ms };
+    place->order = stream_order(group->number, STREAM_INDEXES) + stream_time_order(time);
+    char *end = stream_number_write(place->room, time.ms);
+    end = stream_number_write(stream_number_write(end, pending->id.ms), pending->id.seq);
     place->key = slice_make(place->room, (size_t)(end - place->room));
     return place;
 }
@@ -365,6 +382,13 @@ void stream_pending_put(struct items_large *stream, const struct stream_group *g
         (void)place_of(&place, group, pending->owner, pending->id);
         put(stream, place.order, place.key, nothing);
     }
+    if (group->has_deliveries) {
+        if (had_owner) {
+            (void)remove_at(stream, delivery_place(&place, group, &old));
+        }
+        (void)delivery_place(&place, group, pending);
+        put(stream, place.order, place.key, nothing);
+    }
     char *to = varint_write(value, pending->owner);
     to = varint_write(to, (uint64_t)pending->delivered_ms);
     to = varint_write(to, pending->times);
@@ -380,6 +404,41 @@ bool stream_pending_delete(struct items_large *stream, const struct stream_group
     if (!stream_pending_find(stream, group, id, &old)) {
         return false;
     }
+    if (group->has_deliveries) {
+        (void)remove_at(stream, delivery_place(&place, group, &old));
+    }
     (void)remove_at(stream, place_of(&place, group, old.owner, id));
     return remove_at(stream, place_of(&place, group, 0, id));
+}
+
+void stream_deliveries(struct items_large *stream, struct stream_group *group,
+                       struct stream_names *out)
+{
+    struct place place;
+    struct stream_pending pending = { 0 };
+    struct tree_item mark;
+    bool has_more = !group->has_deliveries;
+    if (!group->has_deliveries) {
+        group->has_deliveries = true;
+        put(stream, stream_order(group->number, STREAM_INDEXES), nothing, nothing);
+    }
+    while (has_more && stream_pending_from(stream, group, 0, pending.id, &pending)) {
+        (void)delivery_place(&place, group, &pending);
+        put(stream, place.order, place.key, nothing);
+        has_more = stream_id_next(&pending.id);
+    }
+    names_begin(stream, group->number, STREAM_INDEXES, out);
+    (void)names_next(out, &mark);
+}
+
+bool stream_deliveries_next(struct stream_names *names, struct stream_id *out_id,
+                            uint64_t *out_delivered_ms)
+{
+    struct tree_item row;
+    if (!names_next(names, &row)) {
+        return false;
+    }
+    const char *end = row.key.data + row.key.size;
+    const char *at = stream_number_read(row.key.data, end, out_delivered_ms);
+    return at != NULL && stream_id_read(at, end, out_id) != NULL;
 }

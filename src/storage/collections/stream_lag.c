@@ -5,7 +5,8 @@
 
 struct stream_lag stream_lag_of(const struct items_large *stream)
 {
-    return (struct stream_lag){ stream_head(stream), stream_first(stream), stream_length(stream) };
+    return (struct stream_lag){ stream_head(stream), stream_first(stream), stream_length(stream),
+                                false };
 }
 
 int64_t stream_lag_read(const struct stream_lag *lag, struct stream_id id)
@@ -17,6 +18,10 @@ int64_t stream_lag_read(const struct stream_lag *lag, struct stream_id id)
     }
     if (to_last == 0 || (lag->length == 0 && to_last < 0)) {
         return (int64_t)head->added;
+    }
+    if (lag->counts_trimmed && !stream_id_is_zero(id) &&
+        stream_id_compare(id, head->max_deleted) < 0) {
+        return STREAM_READ_UNKNOWN;
     }
     bool has_gaps = !stream_id_is_zero(head->max_deleted) &&
                     stream_id_compare(head->max_deleted, lag->first) >= 0;
@@ -37,7 +42,10 @@ static bool has_gaps_from(const struct stream_lag *lag, struct stream_id id)
 void stream_lag_deliver(const struct stream_lag *lag, struct stream_group *group,
                         struct stream_id id)
 {
-    if (group->read != STREAM_READ_UNKNOWN && !has_gaps_from(lag, id)) {
+    bool is_next = !lag->counts_trimmed ? !has_gaps_from(lag, id)
+                                        : stream_id_compare(group->last, lag->first) >= 0 &&
+                                              !has_gaps_from(lag, group->last);
+    if (group->read != STREAM_READ_UNKNOWN && is_next) {
         group->read += 1;
     } else if (lag->head.added != 0) {
         group->read = stream_lag_read(lag, id);

@@ -13,6 +13,8 @@ struct stream_lag {
     struct stream_head head;
     struct stream_id first; /* 0-0: it is empty */
     uint64_t length;
+    bool counts_trimmed; /* a group has read what was trimmed before it got there; false: as in
+                            Redis 7.0, and before FEATURE_READ_COUNTS_TRIMMED */
 };
 struct stream_lag stream_lag_of(const struct items_large *stream);
 /* How many entries there were up to this id, or STREAM_READ_UNKNOWN. */

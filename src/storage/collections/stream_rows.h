@@ -19,6 +19,17 @@
  *   group      PENDING    key: id         varint owner, delivered_ms, times
  *   consumer   OWNED      key: id         nothing
  *
+ * Since cluster version 0.3, and only in streams that have used them:
+ *
+ *   group      INDEXES    key: none       nothing: the group has the next rows
+ *   group      INDEXES    key: delivered_ms, id     nothing; ordered by that time, as PENDING is
+ *   0          INDEXES    idempotent ids; the low bits of the order are an enum stream_idmp_table:
+ *     SETTINGS      key: none                  u64 duration_s, size, added, duplicates
+ *     BY_NAME       key: producer, the iid     u64 id (2)
+ *     BY_PRODUCER   key: producer, id          the iid
+ *     BY_TIME       key: id                    producer: the number of its bytes, and those
+ *     NEWEST        key: id                    nothing; one for each producer
+ *
  * Names and values are a varint and bytes.  In keys a number is bytes whose order is that of the
  * numbers: one below 248 is a byte; a larger one is a byte of 247 more than it has bytes, and
  * these, the highest first.  An id is two numbers.
@@ -35,7 +46,10 @@ enum stream_table {
     STREAM_NUMBERS,
     STREAM_PENDING,
     STREAM_OWNED,
+    STREAM_INDEXES,
 };
+
+enum stream_idmp_table { IDMP_SETTINGS, IDMP_BY_NAME, IDMP_BY_PRODUCER, IDMP_BY_TIME, IDMP_NEWEST };
 
 enum {
     STREAM_NAMES_MAX = 16, /* slots: an entry with other names looks at all */
@@ -44,6 +58,7 @@ enum {
     STREAM_HEAD_BYTES = 6 * 8,
     STREAM_GROUP_BYTES = 4 * 8,
     STREAM_CONSUMER_BYTES = 3 * 8,
+    STREAM_IDMP_BYTES = 4 * 8,
     STREAM_TABLE_SHIFT = 40,
     STREAM_OWNER_SHIFT = 43,
     STREAM_TIME_SHIFT = 3,
@@ -53,7 +68,7 @@ enum {
 /* Where a table begins; the next one begins at that of table + 1. */
 static inline uint64_t stream_order(uint64_t number, unsigned table)
 {
-    return number << STREAM_OWNER_SHIFT | (uint64_t)table << STREAM_TABLE_SHIFT;
+    return (number << STREAM_OWNER_SHIFT) + ((uint64_t)table << STREAM_TABLE_SHIFT);
 }
 
 static inline uint64_t stream_time_order(struct stream_id id)

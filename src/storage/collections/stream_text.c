@@ -172,6 +172,29 @@ static bool is_timed(const struct tree_item *item)
            (item->order & STREAM_TIME_MAX) == stream_time_order(id);
 }
 
+static bool is_idmp_row(const struct tree_item *item)
+{
+    switch (item->order & STREAM_TIME_MAX) {
+    case IDMP_SETTINGS:
+        return item->key.size == 0 && item->value.size == STREAM_IDMP_BYTES;
+    case IDMP_BY_NAME:
+        return item->value.size == sizeof(struct stream_id);
+    case IDMP_BY_PRODUCER:
+        return true;
+    case IDMP_BY_TIME:
+    case IDMP_NEWEST:
+        return are_numbers(item->key, 2);
+    default:
+        return false;
+    }
+}
+
+static bool is_delivery_row(const struct tree_item *item)
+{
+    bool is_mark = item->key.size == 0 && (item->order & STREAM_TIME_MAX) == 0;
+    return item->value.size == 0 && (is_mark || are_numbers(item->key, 3));
+}
+
 static bool is_other_row(const struct tree_item *item)
 {
     uint64_t number = item->order >> STREAM_OWNER_SHIFT;
@@ -192,6 +215,8 @@ static bool is_other_row(const struct tree_item *item)
         return is_number(number) && is_timed(item) && is_pending(item->value);
     case STREAM_OWNED:
         return is_number(number) && is_timed(item) && item->value.size == 0;
+    case STREAM_INDEXES:
+        return is_stream ? is_idmp_row(item) : is_number(number) && is_delivery_row(item);
     }
     return false;
 }

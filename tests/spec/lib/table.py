@@ -320,7 +320,11 @@ def applies(row, target, protocol):
             return False
         if tag == "lone" and target.is_member:
             return False
-        if tag.startswith("redis>=") and target.kind == "redis":
-            if target.version < tuple(int(part) for part in tag[7:].split(".")):
-                return False
-    return True
+    since = [tag for tag in row.tags if ">=" in tag]
+    return not since or target.kind != "redis" or target.is_at_least(*since)
+
+
+def may_differ(row, target):
+    """True for a witness that has changed its reply to this row, or has one of its own."""
+    until = [tag.replace("<", ">=") for tag in row.tags if "<" in tag]
+    return target.kind == "redis" and target.is_at_least(*until)

@@ -152,7 +152,6 @@ class Target:
     """What both have."""
 
     kind = "minidb"
-    version = (0,)
     has_virtual_time = False
     is_member = False      # of a cluster
 
@@ -166,12 +165,19 @@ class Target:
 
 
 class Tcp(Target):
-    """A server on a port.  kind: "minidb" or "redis"; version: redis's, as (7, 0, 15)."""
+    """A server on a port.  kind: "minidb" or "redis"; versions: of the latter, as
+    {"redis": (7, 2, 4), "valkey": (9, 1, 0)}."""
 
-    def __init__(self, port, kind, version=(0,)):
+    def __init__(self, port, kind, versions=None):
         self.port = port
         self.kind = kind
-        self.version = version
+        self.versions = versions or {}
+
+    def is_at_least(self, *tags):
+        """True when any of them holds: "redis>=8.2", "valkey>=9"."""
+        pairs = (tag.split(">=") for tag in tags)
+        return any(self.versions.get(name, ()) >= tuple(int(part) for part in version.split("."))
+                   for name, version in pairs)
 
     def connect(self, protocol):
         return TcpConnection(self.port, protocol)

@@ -61,12 +61,12 @@ TEST(requests_for_items)
                             slice_from("count"), slice_from("5"),   slice_from("type"),
                             slice_from("list") };
     struct scan_request request;
-    CHECK(scan_items_request_read(5, argv, &request) == NULL);
+    CHECK(scan_items_request_read(5, argv, NULL, &request) == NULL);
     CHECK_EQ(request.cursor, 7);
     CHECK_EQ(request.count, 5);
-    CHECK(scan_items_request_read(7, argv, &request) != NULL);
+    CHECK(scan_items_request_read(7, argv, NULL, &request) != NULL);
     argv[2] = slice_from("x");
-    CHECK(scan_items_request_read(7, argv, &request) == scan_bad_cursor);
+    CHECK(scan_items_request_read(7, argv, NULL, &request) == scan_bad_cursor);
 }
 
 TEST_MAIN

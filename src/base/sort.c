@@ -1,0 +1,72 @@
+/*
+ * sort.c — see sort.h.  The lowest items seen so far are a heap in front, with the highest on top.
+ */
+#include "base/sort.h"
+
+#include <stdbool.h>
+#include <stdlib.h>
+
+struct heap {
+    char *items;
+    size_t count, size;
+    sort_compare_fn *compare;
+    void *context;
+};
+
+static char *item_at(const struct heap *heap, size_t at)
+{
+    return heap->items + at * heap->size;
+}
+
+/* Lets the lower one of two items stand at `low`; returns whether they changed places. */
+static bool put_in_order(const struct heap *heap, size_t low, size_t high)
+{
+    char *a = item_at(heap, low);
+    char *b = item_at(heap, high);
+    if (heap->compare(a, b, heap->context) <= 0) {
+        return false;
+    }
+    for (size_t i = 0; i < heap->size; i++) {
+        char byte = a[i];
+        a[i] = b[i];
+        b[i] = byte;
+    }
+    return true;
+}
+
+static void sift_down(const struct heap *heap, size_t at)
+{
+    for (size_t child = 2 * at + 1; child < heap->count; child = 2 * at + 1) {
+        if (child + 1 < heap->count &&
+            heap->compare(item_at(heap, child), item_at(heap, child + 1), heap->context) < 0) {
+            child++;
+        }
+        if (!put_in_order(heap, child, at)) {
+            return;
+        }
+        at = child;
+    }
+}
+
+void sort_first(void *items, size_t count, size_t size, size_t wanted, sort_compare_fn *compare,
+                void *context)
+{
+    enum { FEW_OF = 16 };
+    struct heap heap = { items, wanted, size, compare, context };
+    if (count == 0 || wanted == 0) {
+        return;
+    }
+    if (wanted > count / FEW_OF) {
+        qsort_r(items, count, size, compare, context);
+        return;
+    }
+    for (size_t at = wanted / 2; at > 0; at--) {
+        sift_down(&heap, at - 1);
+    }
+    for (size_t at = wanted; at < count; at++) {
+        if (put_in_order(&heap, 0, at)) {
+            sift_down(&heap, 0);
+        }
+    }
+    qsort_r(items, wanted, size, compare, context);
+}
