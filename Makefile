@@ -37,11 +37,42 @@ folder         = $(or $(dir_$1),$1)
 need           = $(sort $(deps_$1) $(foreach d,$(deps_$1),$(call need,$d)))
 link           = $(patsubst %,$(B)/lib%.a,$(filter $1 $(call need,$1),$(LAYERS)))
 
+# ── compiler and architecture ───────────────────────────────────────────────────────────────────
+ifeq ($(origin CC),default)
+CC      := gcc
+endif
+MACHINE := $(shell $(CC) -dumpmachine 2>/dev/null)
+CPU     := $(firstword $(subst -, ,$(MACHINE)))
+CROSS   := $(filter-out $(shell uname -m),$(CPU))
+hardening_x86_64  := -fcf-protection
+hardening_aarch64 := -mbranch-protection=standard
+# Replicas run the same commands, and have to get the same results: so char is signed everywhere.
+ifneq ($(CPU),x86_64)
+TUNE    := -fsigned-char $(if $(filter aarch64,$(CPU)),-march=armv8-a+crc)
+else ifeq ($(findstring clang,$(CC)),)
+# gcc clears a struct with `rep stos`, which takes longer to start than plain stores take in all.
+TUNE    := -mstringop-strategy=libcall
+endif
+ifneq ($(CROSS),)
+AR      := $(MACHINE)-ar
+# Libraries of the other architecture: the system's, or those that `tools/deps.sh arm64` unpacks.
+FOREIGN := build/foreign/$(CPU)
+TUNE    += -isystem $(FOREIGN)/include -isystem $(FOREIGN)/include/$(MACHINE)
+LDFLAGS += -L$(FOREIGN)/lib/$(MACHINE) -Wl,-rpath-link,$(FOREIGN)/lib/$(MACHINE)
+endif
+
+# Warnings are errors for the project's checks (WERROR=1).  A tree that has passed their build stays
+# so, or `make` and `make check` would compile everything in turns; WERROR=0 ends that.
+ifndef WERROR
+WERROR := $(shell [ build/release/minidb -nt build/release/flags ] && grep -cs -e -Werror build/release/flags)
+endif
+export WERROR
+
 # ── variants ────────────────────────────────────────────────────────────────────────────────────
 # Sanitized builds and the code of unit tests take longer to compile than to run: hence -Og -g1.
 VARIANT     ?= release
 opt_debug   := -Og -g3 -DMINIDB_SLOW_CHECKS
-opt_release := -O2 -g -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection -fcf-protection
+opt_release := -O2 -g -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection $(hardening_$(CPU))
 opt_asan    := -Og -g1 -Wno-format-truncation -fsanitize=address,undefined -fno-sanitize-recover=all -DMINIDB_SLOW_CHECKS -DMINIDB_LIBC_MALLOC
 opt_tsan    := -O1 -g -fsanitize=thread -DMINIDB_LIBC_MALLOC
 opt_pgo     := $(opt_release) -flto=auto $(if $(TRAIN),-fprofile-generate -fprofile-update=prefer-atomic,\
@@ -55,17 +86,11 @@ ifeq ($(ALLOCATOR),libc)
 opt_$(VARIANT) += -DMINIDB_LIBC_MALLOC
 endif
 
-CC     ?= cc
-ifeq ($(origin CC),default)
-CC     := gcc
-endif
-WARN   := -Wall -Wextra -Werror -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
+WARN   := -Wall -Wextra $(if $(filter 1,$(WERROR)),-Werror) -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
           -Wundef -Wvla -Wformat=2 -Wimplicit-fallthrough -Wpointer-arith -Wwrite-strings \
           -Wswitch-enum -Wcast-qual -Wnull-dereference
 ifeq ($(findstring clang,$(CC)),)
 WARN   += -Wlogical-op -Wduplicated-cond -Wduplicated-branches -Warith-conversion
-# gcc clears a struct with `rep stos`, which takes longer to start than plain stores take in all.
-TUNE   := $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine 2>/dev/null)),-mstringop-strategy=libcall)
 endif
 ifeq ($(VARIANT),pgo)
 WARN   := -w# inlining across files makes the compiler suspect what `release` has been checked for
@@ -82,20 +107,20 @@ LDLIBS  += -ljansson -lcrypto -llzf -lpthread -lm
 ifeq ($(findstring MINIDB_LIBC_MALLOC,$(FLAGS)),)
 LDLIBS  += -ljemalloc
 endif
-B      := build/$(VARIANT)$(if $(findstring clang,$(CC)),-clang)
+B      := build/$(VARIANT)$(if $(findstring clang,$(CC)),-clang)$(CROSS:%=-%)
 
 SHELL := /bin/bash -eo pipefail
 .DEFAULT_GOAL := all
 .PHONY: all FORCE
-all: build/minidb build/minidb-cli   ## build the optimised build/minidb and build/minidb-cli
+all: $(addprefix $(if $(CROSS),$(B),build)/,minidb minidb-cli)   ## build the optimised build/minidb and build/minidb-cli
 
 # The first build says what is missing before the compiler does.
 headers   := jansson.h xxhash.h openssl/evp.h histedit.h jemalloc/jemalloc.h liblzf/lzf.h
-has_headers = $(shell printf '\043include <%s>\n' $(headers) | $(CC) $(CFLAGS) -E - >/dev/null 2>&1 && echo yes)
+has_headers = $(shell printf '\043include <%s>\n' $(headers) | $(CC) $(TUNE) $(CFLAGS) -E - >/dev/null 2>&1 && echo yes)
 
 # Rebuild everything when compiler or flags change.
 $(B)/flags: FORCE
-	$(if $(or $(wildcard $@),$(has_headers)),,$(error packages are missing: tools/deps.sh build installs them))
+	$(if $(or $(wildcard $@),$(has_headers)),,$(error packages are missing: tools/deps.sh $(if $(CROSS),arm64,build) installs them))
 	@mkdir -p $(@D); echo '$(CC) $(FLAGS)' | cmp -s - $@ || echo '$(CC) $(FLAGS)' > $@
 
 # One include farm per layer: it holds links to the layer itself and to what it may include.
@@ -161,6 +186,12 @@ lib:                               ## build the client library: build/release/li
 	@$(MAKE) --no-print-directory VARIANT=release CC=gcc B=build/release build/release/libminidb.so build/release/libminidb.a
 .PHONY: lib
 
+ARM64 := CC=aarch64-linux-gnu-gcc
+.PHONY: arm64
+arm64:                             ## build for arm64 on another machine: build/release-aarch64/minidb and minidb-cli
+	@tools/deps.sh arm64
+	@$(MAKE) --no-print-directory $(ARM64) all
+
 # Profile-guided optimisation: build with counters, use it, build again with what they counted.
 .PHONY: pgo
 pgo:                               ## build build/pgo/minidb: optimised for how it is used (takes two minutes)
@@ -180,4 +211,4 @@ clean:                             ## remove build/
 	rm -rf build
 .PHONY: help clean
 
--include $(OBJS:.o=.d) $(lib_objs:.o=.d) $(UNIT_TESTS:=.d)
+-include $(OBJS:.o=.d) $(lib_objs:.o=.d) $(wildcard $(B)/tests/*/*.d)

@@ -134,6 +134,18 @@ STAGES = [
           has_nodes=True),
 ]
 
+EMULATED = "build/release-aarch64/emulated"
+CROSS = "CC=aarch64-linux-gnu-gcc"
+ARM64 = make(CROSS, "unit-build", f"{EMULATED}/minidb", f"{EMULATED}/minidb-cli")
+# Only when the command line asks for them.
+ON_REQUEST = [
+    Stage("arm64 unit", "programs", make(CROSS, "unit-list"), 1800, build=ARM64, at_once=CPUS),
+    Stage("arm64 spec", "suites", ["tests/spec/*.py"], 900, build=ARM64,
+          env={"MINIDB": f"{EMULATED}/minidb"}, at_once=CPUS, has_nodes=True),
+    Stage("arm64 mixed", "suites", ["tests/arm64/test_*.py"], 900, build=ARM64, has_nodes=True),
+    Stage("containers", "suites", ["tests/containers/test_*.py"], 1800, has_nodes=True),
+]
+
 CHECK = ("lint", "purity", "unit", "spec")      # for the work between commits: three minutes
 
 IS_TERMINAL = sys.stdout.isatty()
@@ -346,9 +358,11 @@ def main():
     words = sys.argv[1:]
     stages = [s for s in STAGES if not words or any(word in s.name for word in words)
               or words == ["check"] and s.name in CHECK]
+    stages += [s for s in ON_REQUEST if {s.name, s.name.split()[0]} & set(words)]
     if not stages:
-        sys.exit(f"no such stage; there are: {', '.join(s.name for s in STAGES)}")
+        sys.exit(f"no such stage; there are: {', '.join(s.name for s in STAGES + ON_REQUEST)}")
     os.chdir(ROOT)
+    os.environ["WERROR"] = "1"
     results = [run_stage(FIRST), *run_stages(stages)]
     show_slowest(results)
     show_skipped(results)

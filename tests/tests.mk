@@ -32,8 +32,24 @@ soak:                              ## the same with more seeds and sanitizers, o
 check:                             ## build, lint, unit tests and tables of commands: between commits
 	@tools/deps.sh test
 	@CHANGED=1 $(PYTHON) tests/run.py check
+.PHONY: test-arm64 test-containers
+test-containers:                   ## build the image, and run the Helm chart (root; helm and Kubernetes's programs on the PATH)
+	@tools/deps.sh containers
+	@$(PYTHON) tests/run.py containers
+test-arm64:                        ## under qemu-user: unit tests, tables of commands, a cluster of both architectures
+	@tools/deps.sh test && tools/deps.sh arm64
+	@$(PYTHON) tests/run.py $(or $(ONLY),arm64)
+
+# A program of another architecture runs by a script of its name in emulated/, with pages of 64 KiB.
+$(B)/emulated/%: $(B)/% tests/tests.mk
+	@mkdir -p $(@D)
+	@printf '#!/bin/sh\nexec qemu-$(CPU) -p 65536 -L /usr/$(MACHINE) -E LD_LIBRARY_PATH=%q %q "$$@"\n' \
+	  "$$PWD/$(FOREIGN)/lib/$(MACHINE)" "$$PWD/$<" >$@ && chmod +x $@
+ifneq ($(CROSS),)
+UNIT_TESTS := $(UNIT_TESTS:$(B)/%=$(B)/emulated/%)
+endif
 ifdef LAYERS_ONLY
-UNIT_TESTS := $(foreach l,$(LAYERS_ONLY),$(filter $(B)/tests/$l/%,$(UNIT_TESTS)))
+UNIT_TESTS := $(foreach l,$(LAYERS_ONLY),$(filter $(B)/tests/$l/% $(B)/emulated/tests/$l/%,$(UNIT_TESTS)))
 endif
 unit-build: $(UNIT_TESTS)          ## build the unit tests (VARIANT=release|debug|asan|tsan)
 unit: $(UNIT_TESTS)                ## run the unit tests

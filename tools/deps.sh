@@ -1,20 +1,25 @@
 #!/bin/bash
 # deps.sh — installs the Debian packages that building (deps.sh build), installing (install),
-# packing (deb), testing (test) or measuring (bench) needs and that are missing.  With nothing
-# missing it does nothing and needs no network.
+# packing (deb), testing (test, containers), measuring (bench) or building for arm64 on another
+# machine (arm64) needs and that are missing.  With nothing missing it does nothing and needs no
+# network.
 #
 # The one list of what the project needs from outside:
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-build_packages="gcc make libc6-dev libjansson-dev libxxhash-dev libjemalloc-dev
-                libedit-dev libssl-dev liblzf-dev"
+libraries="libjansson-dev libxxhash-dev libjemalloc-dev libedit-dev libssl-dev liblzf-dev"
+build_packages="gcc make libc6-dev $libraries"
+arm64_packages="make gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
 manual_packages="help2man"
 deb_packages="help2man debhelper"
+sandbox_packages="bubblewrap iproute2 python3-yaml"
 test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellcheck
                libclang-rt-dev libasan8 libubsan1 libtsan2
                man-db $deb_packages
-               git strace redis-server redis-tools python3 python3-redis libhiredis-dev"
+               git strace redis-server redis-tools python3 python3-redis libhiredis-dev
+               $sandbox_packages"
+container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"
 bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server"
 # Node.js may come from elsewhere: looked for by command.
 test_commands="node:nodejs npm:npm"
@@ -95,13 +100,38 @@ install_node_modules() {
     cp tests/e2e/package-lock.json $to/installed-lock.json
 }
 
+# Debian's libraries for arm64, unpacked in build/foreign: the system's packages stay as they are.
+# The C library comes with the cross compiler.
+unpack_arm64() {
+    local to="$PWD/build/foreign/aarch64" file
+    if [ "$(cat "$to/unpacked" 2>/dev/null)" = "$libraries" ]; then
+        return
+    fi
+    say "unpacking libraries for arm64 into build/foreign"
+    rm -rf "$to" && mkdir -p "$to"/apt/{lists,archives}/partial && touch "$to/apt/status"
+    local apt=(apt-get -qq -o APT::Architecture=arm64 -o APT::Architectures=arm64
+        -o Dir::State="$to/apt" -o Dir::State::status="$to/apt/status" -o Dir::Cache="$to/apt"
+        -o Debug::NoLocking=1 -o Acquire::Retries=3 -o APT::Sandbox::User="$(id -un)")
+    "${apt[@]}" update </dev/null >&2 || say "apt-get update failed; trying with what is known"
+    "${apt[@]}" install -y --download-only --no-install-recommends $libraries </dev/null >&2
+    rm -f "$to"/apt/archives/{libc6,libc-dev,libcrypt,linux-libc-dev}*.deb
+    for file in "$to"/apt/archives/lib*.deb; do
+        dpkg-deb --fsys-tarfile "$file" |
+            tar -x -C "$to" --no-same-owner --transform 's,^\./usr/,./,S'
+    done
+    rm -rf "$to/apt" "$to/share"
+    echo "$libraries" >"$to/unpacked"
+}
+
 case "${1:-}" in
 build) packages="$build_packages" commands="" ;;
 test) packages="$build_packages $test_packages" commands="$test_commands" ;;
 install) packages="$build_packages $manual_packages" commands="" ;;
 deb) packages="$build_packages $deb_packages" commands="" ;;
 bench) packages="$build_packages $bench_packages" commands="" ;;
-*) echo "usage: tools/deps.sh build|install|deb|test|bench" >&2; exit 2 ;;
+containers) packages="$build_packages $container_packages" commands="" ;;
+arm64) packages="$arm64_packages" commands="" ;;
+*) echo "usage: tools/deps.sh build|install|deb|test|containers|bench|arm64" >&2; exit 2 ;;
 esac
 wanted=$(missing_packages $packages; missing_commands $commands)
 if [ -n "$wanted" ]; then
@@ -109,4 +139,9 @@ if [ -n "$wanted" ]; then
 fi
 if [ "$1" = test ]; then
     install_node_modules
+fi
+if [ "$1" = arm64 ]; then
+    unpack_arm64
+elif [ "$1" = test ] && [ "$(uname -m)" = x86_64 ]; then
+    tools/deps.sh arm64 || say "nothing is going to be built for arm64: that test is skipped"
 fi

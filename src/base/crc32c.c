@@ -1,7 +1,9 @@
 /*
- * crc32c.c — CRC-32C by hardware when the processor has SSE4.2, by plain arithmetic otherwise.
+ * crc32c.c — CRC-32C by the processor's instructions, by plain arithmetic where it has none.
  *
- * The features were read at program start, so choosing costs one load and one predicted branch.
+ * On x86 the features were read at program start, so choosing costs one load and one predicted
+ * branch.  On arm64 the build chooses: ARMv8.1 demands the instructions, and ARMv8.0 seldom lacks
+ * them.
  */
 #include "base/crc32c.h"
 
@@ -53,6 +55,23 @@ uint32_t crc32c(uint32_t crc, const void *data, size_t size)
         return crc_hardware(crc, data, size);
     }
     return crc32c_portable(crc, data, size);
+}
+
+#elif defined(__ARM_FEATURE_CRC32)
+
+#include <arm_acle.h>
+
+uint32_t crc32c(uint32_t crc, const void *data, size_t size)
+{
+    const uint8_t *at = data;
+    crc = ~crc;
+    for (; size >= 8; at += 8, size -= 8) {
+        crc = __crc32cd(crc, load_u64(at));
+    }
+    for (; size > 0; at++, size--) {
+        crc = __crc32cb(crc, *at);
+    }
+    return ~crc;
 }
 
 #else

@@ -7,6 +7,10 @@
 #include "base/crc32c.h"
 #include "base/endian.h"
 
+#if defined(__ARM_FEATURE_CRC32)
+#include <arm_acle.h>
+#endif
+
 _Thread_local uint64_t seals_broken;
 _Thread_local uint64_t seals_restored;
 
@@ -66,6 +70,11 @@ static inline uint64_t step_hardware(uint64_t crc, uint64_t word)
     __asm__ volatile("crc32q %1, %0" : "+r"(crc) : "rm"(word));
     return crc;
 }
+#elif defined(__ARM_FEATURE_CRC32)
+static inline uint64_t step_hardware(uint64_t crc, uint64_t word)
+{
+    return __crc32cd((uint32_t)crc, word);
+}
 #endif
 
 uint32_t seal_sum(uint64_t number, struct slice bytes)
@@ -74,6 +83,8 @@ uint32_t seal_sum(uint64_t number, struct slice bytes)
     if (LIKELY(__builtin_cpu_supports("sse4.2"))) {
         return sum_by(step_hardware, number, bytes);
     }
+#elif defined(__ARM_FEATURE_CRC32)
+    return sum_by(step_hardware, number, bytes);
 #endif
     return seal_sum_portable(number, bytes);
 }

@@ -237,8 +237,8 @@ static void choose_reads(const struct cluster *cluster)
     log_event(cluster->log, LOG_INFO, "strong_reads",
               LOG_STR("how", config->strong_reads == STRONG_READS_LEASE ? "lease" : "readindex"),
               LOG_STR("reason", !is_default  ? "an option says so"
-                                : is_virtual ? "this is a virtual machine: it may be paused, and "
-                                               "its clocks with it"
+                                : is_virtual ? "this may be a virtual machine, which can be "
+                                               "paused, and its clocks with it"
                                              : "this is no virtual machine"));
 }
 

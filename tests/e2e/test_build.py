@@ -41,6 +41,15 @@ class Sources(harness.TestCase):
         with open(os.path.join(self.root, "build/release/src/cli/cli.o"), "rb") as file:
             self.assertIn(git("rev-parse", "HEAD")[:12], file.read())
 
+    def test_a_new_warning_stops_the_checks_and_not_a_build(self):
+        os.environ.pop("WERROR", None)
+        with open(os.path.join(self.root, "src/base/prng.c"), "a", encoding="ascii") as file:
+            file.write("#warning of a compiler to come\n")
+        for words, status in (([], 0), (["WERROR=1"], 2), ([], 0)):
+            result = self.make(*words, "build/release/src/base/prng.o")
+            self.assertEqual(result.returncode, status, words)
+            self.assertIn("of a compiler to come", result.stderr)
+
     def test_without_the_packages_one_line_says_what_to_run(self):
         result = self.make("CFLAGS=-nostdinc")
         self.assertNotEqual(result.returncode, 0)

@@ -28,17 +28,20 @@ void io_machine_read_boot(char *out)
     out[strcspn(out, "\n")] = '\0';
 }
 
-/* x86 has a bit for it, which is one of the first processor's flags.  Others have a node in their
- * device tree, Xen a directory. */
+/* x86 has a bit for it, which is one of the first processor's flags; Xen has a directory.  Other
+ * processors do not say, and their hosts need not: it is safe to take such a machine for one. */
 bool io_machine_is_virtual(void)
 {
+#if defined(__x86_64__)
     char processor[4096]; /* its flags begin after some 400 bytes, and have less than 3000 */
     head_read("/proc/cpuinfo", processor, sizeof(processor));
-    return strstr(processor, " hypervisor ") != NULL || access("/sys/hypervisor/type", F_OK) == 0 ||
-           access("/proc/device-tree/hypervisor", F_OK) == 0;
+    return strstr(processor, " hypervisor ") != NULL || access("/sys/hypervisor/type", F_OK) == 0;
+#else
+    return true;
+#endif
 }
 
-uint32_t io_machine_processors(void)
+static uint32_t processors_allowed(void)
 {
     cpu_set_t allowed;
     CPU_ZERO(&allowed);

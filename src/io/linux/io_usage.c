@@ -54,9 +54,11 @@ void io_usage_read(struct io_usage *out_usage)
     };
 }
 
+/* With pages of 16 or 64 KiB a huge one has 32 or 512 MiB, which its first byte would take. */
 void io_huge_pages_allow(bool allow)
 {
-    (void)prctl(PR_SET_THP_DISABLE, allow ? 0 : 1, 0, 0, 0);
+    bool are_small = sysconf(_SC_PAGESIZE) == 4096;
+    (void)prctl(PR_SET_THP_DISABLE, allow && are_small ? 0 : 1, 0, 0, 0);
 }
 
 void io_os_name(char *out, size_t size)

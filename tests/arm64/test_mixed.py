@@ -1,0 +1,97 @@
+#!/usr/bin/python3
+"""A cluster of both architectures: its arm64 nodes run under qemu-user, with pages of 64 KiB."""
+
+import os
+import re
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
+
+import cluster                                                     # noqa: E402
+import harness                                                     # noqa: E402
+from cluster import await_true                                     # noqa: E402
+
+EMULATED = os.path.join(harness.ROOT, "build/release-aarch64/emulated/minidb")
+# What a processor's or a C library's ways could change: floats, and bytes above 127.
+WRITES = [("INCRBYFLOAT", "f", "0.1"), ("INCRBYFLOAT", "f", "1e17"), ("ZADD", "z", "1e300", "é"),
+          ("ZINCRBY", "z", "0.3", "ÿ"), ("ZADD", "z", "-inf", "a"), ("SADD", "s", "ß", "s", "-1"),
+          ("PFADD", "h", *range(300)), ("GEOADD", "g", "13.361389", "38.115556", "Palermo"),
+          ("GEOADD", "g", "15.087269", "37.502669", "Catania"), ("SPOP", "s"),
+          ("BITFIELD", "b", "SET", "i8", 0, -100, "INCRBY", "i64", 3, -(1 << 62)),
+          ("XADD", "x", "1-1", "ä", "ö"), ("SET", "long", "ü" * 100000)]
+READS = [("GET", "f"), ("ZRANGE", "z", 0, -1, "WITHSCORES"), ("SMEMBERS", "s"), ("PFCOUNT", "h"),
+         ("GEODIST", "g", "Palermo", "Catania"), ("GEOPOS", "g", "Palermo"), ("GET", "long"),
+         ("BITFIELD_RO", "b", "GET", "i64", 3), ("XRANGE", "x", "-", "+")]
+
+
+class Node(cluster.Node):
+    is_arm64 = False
+
+    def command_line(self):
+        return [EMULATED if self.is_arm64 else harness.MINIDB, *super().command_line()[1:]]
+
+    def info(self, name):
+        return re.search(rf"(?m)^{name}:(.*)\r", self.command("INFO", "everything"))[1]
+
+
+class Mixed(cluster.Cluster):
+    def __init__(self):
+        super().__init__(3, "--partitions", "16", "--election-timeout-ms", "1000",
+                         "--cluster-secret", "of both")
+
+    def make_node(self, number):
+        node = Node(self, number)
+        node.is_arm64 = number > 1
+        return node
+
+
+class Architectures(harness.TestCase):
+    def test_histories_are_linearizable_while_each_kind_is_killed(self):
+        with Mixed() as nodes:
+            self.assertEqual([node.info("os").split()[-1] for node in nodes.nodes],
+                             [os.uname().machine, "aarch64", "aarch64"])
+            self.assertRegex(nodes[1].log(), "event=strong_reads how=readindex")
+            load = cluster.Load(nodes, clients=4, counters=2)
+            load.start()
+            try:
+                for node in nodes.nodes[:2]:
+                    node.kill()
+                    await_true("a write without it",
+                               lambda: nodes[2].command("MSET", "a", 1, "b", 2, "c", 3) == "OK")
+                    node.start()
+                    nodes.wait_settled()
+            finally:
+                load.stopped.set()
+                load.join()
+            load.check(self)
+
+    def test_each_holds_the_same_and_opens_the_files_of_the_other(self):
+        with Mixed() as nodes:
+            for number, words in enumerate(WRITES):
+                reply = cluster.ask_until_node(nodes[number % 3], *words)
+                self.assertNotIsInstance(reply, cluster.Error)
+                if number == len(WRITES) // 2:
+                    self.assertEqual([node.command("SAVE") for node in nodes.nodes], ["OK"] * 3)
+            before = self.compared(nodes)
+            for node in nodes.nodes:
+                self.assertEqual(node.stop(), 0)
+                node.is_arm64 = not node.is_arm64
+            for node in nodes.nodes:
+                node.start()
+                self.assertIn("damaged_partitions=0", node.log().split("event=recovered")[-1])
+            nodes.wait_settled()
+            self.assertEqual(self.compared(nodes), before)
+
+    def compared(self, nodes):
+        """At ALL each replica runs the read, and different answers are an error."""
+        with cluster.Connection(nodes[0]) as client:
+            self.assertEqual(client.command("CONFIG", "SET", "consistency", "ALL"), "OK")
+        replies = [cluster.ask_until_node(nodes[0], *words) for words in READS]
+        self.assertEqual([one for one in replies if isinstance(one, cluster.Error)], [])
+        self.assertNotIn("replicas_contradict", nodes[0].log())
+        return replies
+
+
+if __name__ == "__main__":
+    harness.main()
