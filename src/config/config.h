@@ -129,6 +129,7 @@ struct config {
     bool auto_upgrade;
     uint32_t initial_cluster_version;
     bool data_moved;
+    bool rejoin;
     /* limits */
     uint32_t maxclients;
     uint64_t maxmemory;

@@ -200,8 +200,8 @@ static void vacate_unasked(struct cluster *cluster)
 }
 
 /* What a leader contradicts is thrown away and fetched anew, as if the group had come here for the
- * first time.  The list of members cannot be: with it the whole node begins anew, in an empty
- * directory beside this one. */
+ * first time.  The list of members cannot be: with it the whole node begins anew, and sets its
+ * files aside. */
 static void drop_contradicted(struct cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {

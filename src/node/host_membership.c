@@ -163,6 +163,9 @@ static enum host_change host_meet(struct host *host, const char *seed, struct bu
     if (keys > 0 || shard_is_busy(&node->shard)) {
         return refused(error, "ERR this node has data of its own: only an empty one can join");
     }
+    if (aof_is_full(node->shard.aof)) {
+        return refused(error, "ERR the disk of this node is full: it could not begin anew");
+    }
     buffer_append_text(error, "ERR ");
     if (!config_seeds_ok(slice_from(seed), error)) {
         return HOST_CHANGE_REFUSED;

@@ -14,6 +14,7 @@
 #include "io/log.h"
 #include "node/check.h"
 #include "node/node.h"
+#include "storage/data_aside.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -211,41 +212,47 @@ static int run(struct node *node, struct log *log)
     }
 }
 
-/* CLUSTER MEET: what the lone node had (nothing but its identity) is put aside, and it starts again
- * with a seed.  1: so it shall; 0: it has not met anybody; < 0: it cannot. */
-static int begin_anew(struct config *config, const struct node *node, struct log *log)
+/* After CLUSTER MEET, or when its data is of no use to its cluster: what the node had is set aside,
+ * and it starts again with a seed.  1: so it shall; 0: it has ended; < 0: it cannot. */
+static int begin_anew(struct config *config, const struct node *node, struct io *io,
+                      struct log *log)
 {
+    if (node->meet_seed[0] == '\0' && !node->rejoins) {
+        if (node->cluster.begins_again) { /* with another incarnation, as its meta file says */
+            log_event(log, LOG_INFO, "begins_again");
+        }
+        return node->cluster.begins_again;
+    }
+    char aside[DATA_ASIDE_NAME_BYTES];
+    int status = data_aside(io, config->data_dir, io_random(io), aside);
+    log_event(log, status == 0 ? LOG_INFO : LOG_ERROR, "begins_anew", LOG_STR("aside", aside),
+              LOG_ERRNO("error", status));
     struct buffer error = { 0 };
-    struct buffer aside = { 0 };
-    if (node->cluster.begins_again &&
-        node->meet_seed[0] == '\0') { /* with another incarnation, as its meta file says */
-        log_event(log, LOG_INFO, "begins_again");
-        return 1;
-    }
-    if (node->meet_seed[0] == '\0') {
-        return 0;
-    }
-    buffer_printf(&aside, "%s.alone-%016llx", config->data_dir,
-                  (unsigned long long)node->cluster.meta.identity);
-    buffer_append_byte(&aside, '\0');
-    int status = rename(config->data_dir, aside.data) == 0 ? 1 : -errno;
-    bool is_set =
-        config_assign(config, CONFIG_ID_seed, SOURCE_FLAG, slice_from(node->meet_seed), &error);
-    log_event(log, status > 0 ? LOG_INFO : LOG_ERROR, "begins_anew", LOG_STR("aside", aside.data),
-              LOG_ERRNO("error", status > 0 ? 0 : status));
+    bool has_seed = node->rejoins || config_assign(config, CONFIG_ID_seed, SOURCE_FLAG,
+                                                   slice_from(node->meet_seed), &error);
     buffer_free(&error);
-    buffer_free(&aside);
-    return is_set ? status : -EINVAL;
+    return status < 0 ? status : has_seed ? 1 : -EINVAL;
 }
 
 /* A node's life, from its start to its end. */
 static int live(struct node *node, struct config *config, struct io *io, struct log *log)
 {
     char error[512] = "";
-    int status = node_start(node, config, io, log, error, sizeof(error));
+    int status = config->appendonly ? data_aside_finish(io, config->data_dir) : 0;
+    if (status < 0) {
+        (void)fprintf(stderr, "minidb: %s: cannot set its old files aside: %s\n", config->data_dir,
+                      strerror(-status));
+        return status;
+    }
+    status = node_start(node, config, io, log, error, sizeof(error));
     if (status >= 0) {
         status = run(node, log);
         (void)snprintf(error, sizeof(error), "%s", node->error);
+    }
+    if (node->rejoins) {
+        log_event(log, LOG_WARN, "rejoins", LOG_STR("reason", error));
+        node_deinit(node);
+        return 0;
     }
     if (status == 0 && node->loading != NULL) {
         log_event(log, LOG_INFO, "stopped", LOG_BOOL("clean", true),
@@ -305,7 +312,7 @@ static int serve(struct config *config)
     static struct node node; /* large: not for the stack */
     do {
         status = live(&node, config, io, log);
-        status = status == 0 ? begin_anew(config, &node, log) : status;
+        status = status == 0 ? begin_anew(config, &node, io, log) : status;
     } while (status > 0);
     ignore_signals();
     io_free(io);

@@ -74,6 +74,7 @@ struct node {
     uint64_t clock_steps; /* of the wall clock, as last logged */
     int64_t clock_steps_ms;
     bool is_joining;          /* no member yet: nothing but `join` runs */
+    bool rejoins;             /* it was found to be no member any more, and shall ask anew */
     bool stop_waits_snapshot; /* SHUTDOWN SAVE */
     uint64_t stop_deadline_ns;
     uint64_t next_tick_ns;

@@ -280,8 +280,9 @@ static int load_members(struct node *node, const struct recovery_result *result,
     if (reason == NULL) {
         return 0;
     }
-    (void)snprintf(error, error_size, "%s: %s: to let it join again, start with an empty directory",
-                   node->config->data_dir, reason);
+    node->rejoins = node->config->rejoin && node->config->seed[0] != '\0';
+    (void)snprintf(error, error_size, "%s: %s%s", node->config->data_dir, reason,
+                   node->rejoins ? "" : ": to let it join again, start with an empty directory");
     return -EINVAL;
 }
 

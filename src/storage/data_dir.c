@@ -216,7 +216,8 @@ static int dir_make(struct io *io, const char *path)
             /* Also when it was there: who made it may not have lived to sync it. */
             struct io_file_op sync = { .kind = IO_FILE_SYNC_DIR, .path = parent };
             made = io_file_run(io, &sync);
-            made = made == -EACCES && listed != -ENOENT ? 0 : made; /* not ours to open */
+            bool is_not_ours = made == -EACCES || made == -EROFS || made == -EINVAL;
+            made = is_not_ours && listed != -ENOENT ? 0 : made; /* as a container's image is */
         }
         if (made < 0) {
             return (int)made;

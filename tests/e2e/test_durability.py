@@ -698,6 +698,23 @@ class FullDisk(DurabilityCase):
                     self.assertEqual(error.errno, errno.ENOSPC)
         self.assertEqual(os.statvfs(self.directory).f_bfree, 0)
 
+    def test_start_with_a_quota_that_is_used_up(self):
+        """The log has holes, which a start would fill if it could."""
+        server = self.server("--aof-segment-size", "1mb").start()
+        self.assertEqual(server.command("SET", "k", bytes(200000)), b"OK")
+        server.kill()
+        for spare in self.data("aof-*.tmp"):
+            os.unlink(spare)
+        for segment in self.data("aof-*.log"):
+            subprocess.run(["fallocate", "--dig-holes", segment], check=True)
+        self.fill()
+        with tempfile.NamedTemporaryFile(suffix=".so") as library:
+            subprocess.run(["gcc", "-shared", "-fPIC", "-o", library.name,
+                            os.path.join(harness.ROOT, "tests/e2e/quota.c")], check=True)
+            server.env.update(LD_PRELOAD=library.name, ASAN_OPTIONS="verify_asan_link_order=0")
+            server.start()
+        self.assertEqual(server.command("GET", "k"), bytes(200000))
+
     def test_start_without_a_free_block(self):
         server = self.server("--aof-segment-size", "1mb").start()
         with wire.Client(server.port, 20) as client:

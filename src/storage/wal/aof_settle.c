@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "io/io.h"
 #include "storage/wal/aof_format.h"
+#include "storage/wal/aof_segments.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -42,7 +43,7 @@ static int64_t rewrite_blocks(const struct settling *settling, struct io_file_op
         result = io_file_run(settling->io, &op);
         const char *bytes = op.data;
         bool is_empty = bytes[0] == 0 && memcmp(bytes, bytes + 1, op.size - 1) == 0;
-        result = result == -ENOSPC && is_empty ? 0 : result;
+        result = aof_error_is_full(result) && is_empty ? 0 : result;
     }
     return result;
 }
@@ -67,7 +68,7 @@ static int64_t rewrite(const struct settling *settling, int file)
         op.kind = IO_FILE_WRITE;
         op.size = (uint64_t)got;
         int64_t written = io_file_run(settling->io, &op);
-        if (written == -ENOSPC) {
+        if (aof_error_is_full(written)) {
             written = rewrite_blocks(settling, op);
         }
         if (written < 0) {
