@@ -99,6 +99,11 @@ void mem_stats_refresh(void)
 {
 }
 
+const uint64_t *mem_thread_counter(void)
+{
+    return NULL;
+}
+
 void mem_release(void)
 {
     (void)malloc_trim(0);
@@ -208,6 +213,14 @@ void mem_stats_refresh(void)
 {
     size_t epoch = 1;
     (void)mallctl("epoch", NULL, NULL, &epoch, sizeof(epoch));
+}
+
+const uint64_t *mem_thread_counter(void)
+{
+    uint64_t *counter = NULL;
+    size_t size = sizeof(counter);
+    (void)mallctl("thread.allocatedp", (void *)&counter, &size, NULL, 0);
+    return counter;
 }
 
 #define TEXT_OF(number) #number

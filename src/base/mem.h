@@ -46,6 +46,9 @@ size_t mem_active_bytes(void);
 size_t mem_allocated_bytes(void);
 size_t mem_resident_bytes(void);
 void mem_stats_refresh(void);
+/* Counts the bytes that this thread has ever allocated, for who looks too often to refresh.  NULL:
+ * the allocator does not say. */
+const uint64_t *mem_thread_counter(void);
 /* Gives freed pages back to the machine, now.  Slow when they are many: not for the loop. */
 void mem_release(void);
 /* From now on a thread of the allocator's does so by itself, with what was not used for seconds.

@@ -47,6 +47,11 @@ uint32_t io_processors(struct io *io)
     return io->backend->processors == NULL ? 0 : io->backend->processors(io);
 }
 
+struct io_quota io_quota(struct io *io)
+{
+    return io->backend->quota == NULL ? (struct io_quota){ 0 } : io->backend->quota(io);
+}
+
 int io_notify(struct io *io, const char *state)
 {
     return io->backend->notify(io, state);

@@ -44,6 +44,13 @@ bool io_is_virtual(struct io *io);
 
 /* Processors that this process may use.  0: there are no threads at all, as in the simulator. */
 uint32_t io_processors(struct io *io);
+/* What the process's cgroup allows, a container's or a service's.  0: all that the machine has. */
+struct io_quota {
+    uint64_t memory_bytes;
+    uint64_t millicores; /* thousandths of a processor's time */
+};
+/* Read afresh at each call, from some files. */
+struct io_quota io_quota(struct io *io);
 
 /* Tells the service manager that started the process how it is: "READY=1", "STATUS=loading" (as
  * sd_notify).  1: told; 0: nobody wants to know; < 0: it could not be told. */

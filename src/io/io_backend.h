@@ -17,7 +17,8 @@ struct io_backend {
     uint64_t (*random)(struct io *io);
     void (*machine_boot)(struct io *io, char *out);
     bool (*is_virtual)(struct io *io);
-    uint32_t (*processors)(struct io *io); /* NULL: 0 */
+    uint32_t (*processors)(struct io *io);   /* NULL: 0 */
+    struct io_quota (*quota)(struct io *io); /* NULL: none */
     int (*notify)(struct io *io, const char *state);
     void (*wait)(struct io *io, uint64_t deadline_ns);
     void (*yield)(struct io *io);

@@ -585,6 +585,11 @@ static uint32_t chaos_processors(struct io *io)
     return io_processors(chaos_of(io)->inner);
 }
 
+static struct io_quota chaos_quota(struct io *io)
+{
+    return io_quota(chaos_of(io)->inner);
+}
+
 static int chaos_notify(struct io *io, const char *state)
 {
     return io_notify(chaos_of(io)->inner, state);
@@ -667,6 +672,7 @@ static const struct io_backend chaos_backend = {
     .machine_boot = chaos_machine_boot,
     .is_virtual = chaos_is_virtual,
     .processors = chaos_processors,
+    .quota = chaos_quota,
     .notify = chaos_notify,
     .wait = chaos_wait,
     .yield = chaos_yield,

@@ -59,7 +59,8 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->cpu_user_children_us = usage.cpu_user_children_us;
     out->cpu_system_children_us = usage.cpu_system_children_us;
     out->memory_resident = usage.resident_bytes;
-    out->system_memory = usage.system_memory_bytes;
+    out->system_memory = container_memory(node);
+    out->millicores = node->container.quota.millicores;
     out->memory_used = mem_allocated_bytes();
     out->memory_active = mem_active_bytes();
     out->evicted = node->evict.evicted;
@@ -70,6 +71,7 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->memory_counted =
         node->evict.budget.overhead + keyspace_stats(&node->shard.keyspace).data_bytes;
     out->memory_limit = node->config->maxmemory;
+    out->memory_limit_effective = container_maxmemory(node);
 }
 
 static void facts_of_log(const struct node *node, struct host_facts *out)
@@ -220,14 +222,6 @@ static void relax_sync(struct node *node)
     }
 }
 
-uint64_t node_buffers_limit(const struct config *config)
-{
-    struct io_usage usage;
-    io_usage_read(&usage);
-    return config->maxmemory_clients != 0 ? config->maxmemory_clients
-                                          : usage.system_memory_bytes / 4;
-}
-
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace)
 {
     keyspace->is_lfu = config->maxmemory_policy == MAXMEMORY_ALLKEYS_LFU ||
@@ -260,7 +254,7 @@ static void apply_options(struct node *node)
     server->clients_max = config->maxclients;
     server->auth_required = config->requirepass[0] != '\0';
     server->output_limit_bytes = config->client_output_limit;
-    server->buffers_limit_bytes = node_buffers_limit(config);
+    server->buffers_limit_bytes = container_maxmemory_clients(node);
     server->idle_timeout_s = config->timeout;
     meter_set_slower_than(&node->meter, config->slowlog_log_slower_than);
     slowlog_resize(&node->meter.slowlog, config->slowlog_max_len);

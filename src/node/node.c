@@ -308,7 +308,7 @@ static void free_in_step(struct node *node)
 static bool configure_eviction(struct node *node)
 {
     const struct config *config = node->config;
-    return evict_configure(&node->evict, config->maxmemory,
+    return evict_configure(&node->evict, container_maxmemory(node),
                            config->maxmemory_policy != MAXMEMORY_NOEVICTION,
                            eviction_of(config->maxmemory_policy));
 }
@@ -326,6 +326,9 @@ static void evict(struct node *node, uint64_t now_ns)
     if (UNLIKELY(configure_eviction(node))) {
         node_sample_memory(node); /* the other leaders begin when this one does */
     }
+    if (UNLIKELY(container_wants_sample(&node->container))) {
+        node_sample_memory(node);
+    }
     if (may_evict(node)) {
         evict_step(&node->evict, now_ns);
     }
@@ -340,6 +343,9 @@ static uint8_t memory_percent(struct node *node)
 {
     const struct budget *budget = &node->evict.budget;
     uint8_t percent = leader_hints_percent(budget_used(budget), budget->limit);
+    if (node->config->maxmemory == 0 && percent < MEMORY_AT_LIMIT) {
+        return 0; /* a container's limit is news to others only when it is reached */
+    }
     return percent > MEMORY_AT_LIMIT && !evict_is_full(&node->evict) ? MEMORY_AT_LIMIT : percent;
 }
 
@@ -352,6 +358,7 @@ void node_sample_memory(struct node *node)
     }
     (void)configure_eviction(node);
     budget_sample(&node->evict.budget, node->memory_used);
+    container_sample(node);
     node->defrag.is_allowed = node->config->activedefrag;
     defrag_look(&node->defrag, node->memory_used, mem_active_bytes());
     node->memory_percent = memory_percent(node);

@@ -20,6 +20,7 @@
 #include "command/admin/host.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "node/container.h"
 #include "partition/memory/defrag.h"
 #include "partition/memory/evict.h"
 #include "partition/memory/relief.h"
@@ -62,6 +63,7 @@ struct node {
     struct relief relief;
     struct defrag defrag;
     struct evict evict;
+    struct container container;
     struct node_rates rates;
     bool has_shard, is_serving;
     bool is_supervised;    /* a service manager wants to know how the node is */
@@ -108,8 +110,6 @@ uint16_t node_slot_port(const struct node *node); /* 0: none */
 /* node.c, for node_start.c. */
 void node_tell(struct node *node, const char *state);
 void node_sample_memory(struct node *node);
-/* host.c: what all clients' requests and replies may take together. */
-uint64_t node_buffers_limit(const struct config *config);
 /* How often and how fast files are read again. */
 void node_tell_scrub(const struct config *config, struct scrub *scrub);
 /* What OBJECT answers depends on. */

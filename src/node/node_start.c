@@ -199,7 +199,7 @@ int node_listen(struct node *node, char *error, size_t error_size)
         .now_ms = node->shard.now_ms,
         .auth_required = config->requirepass[0] != '\0',
         .output_limit_bytes = config->client_output_limit,
-        .buffers_limit_bytes = node_buffers_limit(config),
+        .buffers_limit_bytes = container_maxmemory_clients(node),
         .idle_timeout_s = config->timeout,
     };
     node->server = server_new(node->io, &options);
@@ -488,6 +488,7 @@ int node_start(struct node *node, struct config *config, struct io *io, struct l
     log_event(log, LOG_INFO, "starting", LOG_STR("version", MINIDB_VERSION),
               LOG_STR("node_id", config->node_id), LOG_STR("data_dir", config->data_dir),
               LOG_STR("io", io_backend_name(io)));
+    container_start(node);
     int status = fit_maxclients(node, error, error_size);
     status = status < 0 ? status : drop_missing_hosts(node, error, error_size);
     if (status < 0) {

@@ -297,6 +297,7 @@ static void info_memory(struct info *info)
     line_zeros(info, "number_of_cached_scripts number_of_functions number_of_libraries");
     line_bytes(info, "maxmemory", facts->memory_limit);
     line_number(info, "maxmemory_used", facts->memory_counted);
+    line_bytes(info, "maxmemory_effective", facts->memory_limit_effective);
     line_text(info, "maxmemory_policy", facts->maxmemory_policy);
     info_full_nodes(info);
     line_ratio(info, "mem_fragmentation_ratio", facts->memory_resident, facts->memory_used);
@@ -449,6 +450,7 @@ static void info_cpu(struct info *info)
     line_seconds(info, "used_cpu_user", facts->cpu_user_us);
     line_seconds(info, "used_cpu_sys_children", facts->cpu_system_children_us);
     line_seconds(info, "used_cpu_user_children", facts->cpu_user_children_us);
+    line_number(info, "cpu_limit_millicores", facts->millicores);
 }
 
 static void info_modules(struct info *info)

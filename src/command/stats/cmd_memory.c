@@ -86,7 +86,7 @@ void memory_doctor_command(struct command_ctx *ctx)
             buffer_append_text(&text, "Big peak: 1.5 times the memory used now was in use once; "
                                       "the allocator may still hold some of it.\n");
         }
-        if (facts.memory_limit > 0 && used > facts.memory_limit / 10 * 9) {
+        if (facts.memory_limit_effective > 0 && used > facts.memory_limit_effective / 10 * 9) {
             buffer_append_text(&text, "Nearly full: more than 90 % of maxmemory is in use; writes "
                                       "will be refused.\n");
         }

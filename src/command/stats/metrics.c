@@ -66,8 +66,11 @@ static const struct row rows[] = {
 
     FACT(memory_used, "memory_used_bytes", "gauge", 1, "Allocated."),
     FACT(memory_resident, "memory_resident_bytes", "gauge", 1, "Taken from the machine."),
-    FACT(memory_limit, "memory_limit_bytes", "gauge", 1, "maxmemory; 0: no limit."),
-    FACT(system_memory, "machine_memory_bytes", "gauge", 1, "What the machine has."),
+    FACT(memory_limit_effective, "memory_limit_bytes", "gauge", 1,
+         "maxmemory, or less in a container; 0: no limit."),
+    FACT(system_memory, "machine_memory_bytes", "gauge", 1,
+         "What the machine or the container has."),
+    FACT(millicores, "cpu_limit_cores", "gauge", 1000, "What the container may use; 0: no limit."),
 
     FACT(rate_refused, "rate_limited_requests_total", "counter", 1, "Requests over a limit."),
     FACT(disk_full, "disk_full", "gauge", 1, "1: the disk is full, and writes are refused."),

@@ -233,6 +233,12 @@ static uint32_t epoll_processors(struct io *io)
     return io_machine_processors();
 }
 
+static struct io_quota epoll_quota(struct io *io)
+{
+    (void)io;
+    return io_machine_quota();
+}
+
 static bool epoll_is_virtual(struct io *io)
 {
     (void)io;
@@ -925,6 +931,7 @@ static const struct io_backend epoll_backend = {
     .machine_boot = epoll_machine_boot,
     .is_virtual = epoll_is_virtual,
     .processors = epoll_processors,
+    .quota = epoll_quota,
     .notify = io_notify_manager,
     .wait = epoll_wait_events,
     .yield = epoll_yield,

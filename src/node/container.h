@@ -1,0 +1,35 @@
+/*
+ * container.h — a node stays within what its cgroup allows.
+ *
+ * The kernel kills a process that needs more memory than its container has.  So the node keeps a
+ * limit below that, which counts as maxmemory does: writes are refused, or keys are evicted.  The
+ * rest is for what nobody can refuse: replies, snapshots, and writes that are under way.
+ */
+#pragma once
+
+#include "io/io.h"
+
+struct node;
+
+struct container {
+    struct io_quota quota;
+    uint64_t next_read_ns; /* a quota can change while the process runs */
+    uint64_t
+        uncounted_bytes;     /* in use beside the budget: holes in pages, old values of snapshots */
+    const uint64_t *counter; /* mem_thread_counter */
+    uint64_t sampled_at;     /* what that showed at the last sample */
+};
+
+/* Before the log is opened: fits the defaults of options to the container. */
+void container_start(struct node *node);
+/* With each sample of the memory in use. */
+void container_sample(struct node *node);
+/* So much has been allocated since then that the next one must not wait for its time. */
+bool container_wants_sample(const struct container *container);
+
+/* Bytes: the container's, else the machine's. */
+uint64_t container_memory(const struct node *node);
+/* What counts as maxmemory; 0: no limit. */
+uint64_t container_maxmemory(const struct node *node);
+/* What counts as maxmemory-clients. */
+uint64_t container_maxmemory_clients(const struct node *node);
