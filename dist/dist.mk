@@ -73,6 +73,13 @@ uninstall:                         ## remove what was installed, but for the dat
 	  '$(to_lib)'/pkgconfig/libminidb.pc
 	@rm -rf '$(to_doc)'
 
+# ── container image ─────────────────────────────────────────────────────────────────────────────
+ENGINE ?= docker
+IMAGE  ?= minidb
+.PHONY: image
+image:                             ## build the container image (ENGINE=docker|podman|buildah IMAGE=name:tag)
+	$(ENGINE) build --build-arg COMMIT='$(COMMIT)' -f dist/container/Dockerfile -t '$(IMAGE)' .
+
 # ── Debian packages ─────────────────────────────────────────────────────────────────────────────
 # The version grows with the date of the commit, so that a newer package is an upgrade.
 VERSION      = $(shell sed -n 's/^.define MINIDB_VERSION "\(.*\)"/\1/p' src/base/version.h)

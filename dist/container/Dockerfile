@@ -1,0 +1,36 @@
+# The image of minidb, for the architecture that it is built on.  From the top of the sources:
+#
+#   docker build -f dist/container/Dockerfile -t minidb .
+ARG BASE=debian:12-slim
+
+FROM $BASE AS build
+WORKDIR /src
+COPY tools/deps.sh tools/
+RUN tools/deps.sh build
+COPY . .
+# Id and time of the commit, for `minidb --version`: git log -1 --format='%H %ct'
+ARG COMMIT=
+RUN make -j"$(nproc)" ${COMMIT:+"COMMIT=$COMMIT"} all \
+ && install -D -t /out build/minidb build/minidb-cli \
+ && strip --strip-debug /out/* \
+ && for name in member readyz shrink; do install dist/container/$name.sh /out/minidb-$name; done
+
+FROM $BASE
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends \
+        libedit2 libjansson4 libjemalloc2 liblzf1 libssl3 libxxhash0 \
+ && apt-get clean && rm -rf /var/lib/apt/lists/* \
+ && groupadd --system --gid 999 minidb \
+ && useradd --system --uid 999 --gid 999 --home-dir /data minidb \
+ && install -d -o minidb -g minidb /data
+COPY --from=build /out/ /usr/local/bin/
+COPY LICENSE /usr/share/doc/minidb/copyright
+LABEL org.opencontainers.image.title=minidb org.opencontainers.image.licenses=MIT
+ENV MINIDB_HOST=0.0.0.0 MINIDB_DATA_DIR=/data MINIDB_METRICS_PORT=9121
+USER 999:999
+WORKDIR /data
+VOLUME /data
+# Clients, other nodes, metrics and probes.
+EXPOSE 7001 8001 8001/udp 9121
+HEALTHCHECK --interval=5s --start-period=5m CMD ["minidb-readyz"]
+CMD ["minidb"]

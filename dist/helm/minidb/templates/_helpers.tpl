@@ -1,0 +1,71 @@
+{{- define "minidb.name" -}}
+{{- contains "minidb" .Release.Name | ternary .Release.Name (printf "%s-minidb" .Release.Name) -}}
+{{- end -}}
+
+{{- define "minidb.secret" -}}
+{{- .Values.existingSecret | default (include "minidb.name" .) -}}
+{{- end -}}
+
+{{- define "minidb.release" -}}
+app.kubernetes.io/name: minidb
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "minidb.selector" -}}
+{{ include "minidb.release" . }}
+app.kubernetes.io/component: node
+{{- end -}}
+
+{{- define "minidb.labels" -}}
+{{ include "minidb.release" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+{{- end -}}
+
+{{/* What follows a pod's name in its host name.  A node's has at most 63 characters: where that
+leaves no room for the namespace, it is found by the pod's search path. */}}
+{{- define "minidb.domain" -}}
+{{- $name := include "minidb.name" . -}}
+{{- $short := printf "%s-nodes" $name -}}
+{{- $long := printf "%s.%s.svc" $short .Release.Namespace -}}
+{{- if le (len (printf "%s-15.%s" $name $long)) 63 -}}
+{{- $long -}}
+{{- else if le (len (printf "%s-15.%s" $name $short)) 63 -}}
+{{- $short -}}
+{{- else -}}
+{{- fail (printf "the name %s is too long for the host names of nodes: at most 26 characters" $name) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The first three, so that pods stay as they are when the cluster grows or shrinks. */}}
+{{- define "minidb.firstNodes" -}}
+{{- range $i := until (min 3 .Values.replicas | int) -}}
+{{- if $i }},{{ end }}{{ include "minidb.name" $ }}-{{ $i }}.{{ include "minidb.domain" $ }}
+{{- end -}}
+{{- end -}}
+
+{{/* Values as YAML reads them: yes is true, and a large number is a float. */}}
+{{- define "minidb.optionValue" -}}
+{{- if kindIs "bool" . -}}{{ ternary "yes" "no" . }}
+{{- else if kindIs "float64" . -}}{{ printf "%.0f" . }}
+{{- else -}}{{ . }}{{- end -}}
+{{- end -}}
+
+{{- define "minidb.pod" -}}
+# A Service called minidb would set MINIDB_PORT.
+enableServiceLinks: false
+automountServiceAccountToken: false
+securityContext: {{ toJson .Values.podSecurityContext }}
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- end -}}
+
+{{- define "minidb.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end -}}

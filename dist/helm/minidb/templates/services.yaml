@@ -1,0 +1,28 @@
+# For clients: any node that is ready takes any command.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "minidb.name" . }}
+  labels: {{- include "minidb.labels" . | nindent 4 }}
+  annotations: {{ toJson .Values.service.annotations }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: {{- include "minidb.selector" . | nindent 4 }}
+  ports:
+    - {name: client, port: {{ .Values.service.port }}, targetPort: client}
+---
+# The names of the nodes, which they need to become ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "minidb.name" . }}-nodes
+  labels: {{- include "minidb.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "minidb.selector" . | nindent 4 }}
+  ports:
+    - {name: client, port: 7001}
+    - {name: cluster, port: 8001}
+    - {name: gossip, port: 8001, protocol: UDP}
+    - {name: metrics, port: 9121}

@@ -1,0 +1,52 @@
+# Nodes: 1, or 3 to 16.  Change it with `helm upgrade`, which drains those that go.
+replicas: 3
+
+# Build it from dist/container/Dockerfile, and push it to where the cluster can pull it.
+image:
+  repository: minidb
+  tag: latest
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# A Secret with the keys `password` and `cluster-secret`.  Empty: the chart makes one at random.
+existingSecret: ""
+
+# Options of minidb, such as {maxmemory-policy: allkeys-lru}.
+options: {}
+
+# A node refuses writes, or evicts, at three quarters of its limit.
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 1Gi}
+
+# Of each node: twice its data, and 2.5 GiB for the log.
+storage:
+  size: 8Gi
+  # Empty: the cluster's default.
+  className: ""
+
+service:
+  type: ClusterIP
+  port: 6379
+  annotations: {}
+
+# DoNotSchedule: a pod waits rather than share a zone or a host unevenly.
+spread:
+  zones: ScheduleAnyway
+  hosts: ScheduleAnyway
+
+# Only the release's pods reach the port on which nodes talk to each other.
+networkPolicy: true
+
+podAnnotations: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 999
+  runAsGroup: 999
+  fsGroup: 999
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""

@@ -1,0 +1,146 @@
+#!/usr/bin/python3
+"""The Helm chart: what it renders, and its life in a Kubernetes whose pods are sandboxes."""
+
+import os
+import subprocess
+import sys
+import unittest
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
+
+import yaml                                                        # noqa: E402
+
+import harness                                                     # noqa: E402
+import hosts                                                       # noqa: E402
+import kubernetes                                                  # noqa: E402
+import sandboxes                                                   # noqa: E402
+from cluster import await_true                                     # noqa: E402
+
+CHART = os.path.join(harness.ROOT, "dist", "helm", "minidb")
+VALUES = {f"key:{i}": str(i) for i in range(1000)}
+
+
+def helm(*words, given=""):
+    return subprocess.run(["helm", *words], input=given, capture_output=True, text=True,
+                          timeout=300, check=False)
+
+
+@harness.needs("helm")
+class Rendering(harness.TestCase):
+    def command_of(self, release, *words, given="{}"):
+        done = helm("template", release, CHART, "--values", "-", *words, given=given)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        nodes, = (one for one in yaml.safe_load_all(done.stdout) if one["kind"] == "StatefulSet")
+        return nodes["spec"]["template"]["spec"]["containers"][0]["command"]
+
+    def test_lint(self):
+        self.assertEqual(helm("lint", "--strict", CHART).returncode, 0)
+
+    def test_options_arrive_as_they_were_written(self):
+        options = self.command_of(
+            "db", given="options: {maxmemory: 700000000, activedefrag: no, log-format: json}")[4:]
+        self.assertEqual(options, ["--activedefrag=no", "--log-format=json",
+                                   "--maxmemory=700000000"])
+        subprocess.run([harness.MINIDB, "--check-config", *options], capture_output=True,
+                       check=True)
+
+    def test_host_names_fit(self):
+        for release, namespace in (("db", "n" * 63), ("r" * 19, "default")):
+            name = self.command_of(release, "--namespace", namespace)[2].split(",")[0]
+            subprocess.run([harness.MINIDB, "--check-config", "--announce-host", name],
+                           capture_output=True, check=True)
+
+    def test_what_cannot_work_is_refused(self):
+        for words, error in ((["r" * 20], "too long"), (["db", "--set", "replicas=2"], "replicas"),
+                             (["db", "--set", "replica=5"], "replica"),
+                             (["db", "--set", "options.port=1"], "set by the chart")):
+            self.assertIn(error, helm("template", words[0], CHART, *words[1:]).stderr)
+
+
+@harness.needs("helm", *kubernetes.PROGRAMS)
+class Life(harness.TestCase):
+    def setUp(self):
+        self.runtime = self.enterContext(sandboxes.Runtime())
+        self.kubernetes = kubernetes.Kubernetes(self.runtime)
+        self.addCleanup(self.kubernetes.stop)
+        self.kubernetes.start()
+
+    def helm(self, verb, *words, status=0):
+        done = helm("--kubeconfig", self.kubernetes.config, verb, "db", *words, "--timeout", "90s")
+        logs = [pod.sandbox.log()[-1500:] for pod in self.kubernetes.running().values()]
+        self.assertEqual(done.returncode, status,
+                         "\n".join([done.stderr, str(self.kubernetes.failure), *logs]))
+
+    def pod(self, number):
+        return self.kubernetes.running()[f"db-minidb-{number}"]
+
+    def members(self):
+        return sandboxes.members(self.pod(1).sandbox, self.password)
+
+    def await_cluster(self, count, but=()):
+        """All keys are there, through each of so many nodes, none of them at an address of `but`.
+        Returns their addresses."""
+        def served():
+            return {endpoint["addresses"][0] for service, endpoint in self.kubernetes.endpoints()
+                    if service == "db-minidb"}
+
+        def is_whole():
+            seen = sorted((one["membership"], one["state"], one["partitions_led"] > 0)
+                          for one in self.members().values() if one["membership"] != "LEFT")
+            return (seen == [("ACTIVE", "ALIVE", True)] * count and
+                    len(served() - set(but)) == len(self.kubernetes.running()) == count) or seen
+        await_true(f"{count} nodes serve", is_whole)
+        for number in range(count):
+            sandboxes.await_all_keys(self.pod(number).sandbox, self.password, VALUES)
+        return {self.pod(number).sandbox.host for number in range(count)}
+
+    def evict(self, number):
+        name = self.pod(number).name
+        return self.kubernetes.call("POST", f"{kubernetes.PODS}/{name}/eviction", {
+            "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})["code"]
+
+    def install(self):
+        self.helm("install", CHART, "--wait", "--set", "options.partitions=32")
+        self.password = self.kubernetes.secret("db-minidb", "password")
+        first = self.pod(0)
+        with first.sandbox.connect(self.password) as client:
+            self.assertEqual(client.command("MSET", *sum(VALUES.items(), ())), "OK")
+        with first.sandbox.connect("wrong") as client:
+            self.assertRegex(client.command("GET", "key:1"), "^NOAUTH")
+        for probe in ("startupProbe", "livenessProbe"):
+            self.assertEqual(kubernetes.http_status(first.sandbox.host, first.container, probe),
+                             200)
+        self.assertEqual(sorted(one["zone"] for one in self.members().values()), ["a", "b", "c"])
+        return self.await_cluster(3)
+
+    def test_pods_are_evicted_all_move_and_the_first_loses_its_volume(self):
+        addresses = self.install()
+        self.assertEqual([self.evict(2), self.evict(1)], [201, 429])
+        self.kubernetes.call("DELETE", kubernetes.PODS)
+        addresses = self.await_cluster(3, but=addresses)
+        first = self.pod(0)
+        os.rename(first.volumes["/data"], first.volumes["/data"] + ".lost")
+        self.kubernetes.call("DELETE", f"{kubernetes.PODS}/{first.name}")
+        self.await_cluster(3, but=[first.sandbox.host])
+
+    def test_it_grows_shrinks_and_grows_again(self):
+        addresses = self.install()
+        self.helm("upgrade", CHART, "--reuse-values", "--set", "replicas=5")
+        self.assertLess(addresses, self.await_cluster(5))
+        leaving = [self.pod(3), self.pod(4)]
+        self.helm("upgrade", CHART, "--reuse-values", "--set", "replicas=3")
+        self.assertEqual(self.await_cluster(3), addresses)
+        self.assertEqual([pod.sandbox.log().count("event=joined") for pod in leaving], [1, 1])
+        self.helm("upgrade", CHART, "--reuse-values", "--set", "replicas=1", status=1)
+        self.helm("upgrade", CHART, "--reuse-values", "--set", "replicas=4")
+        self.assertLess(addresses, self.await_cluster(4))
+        self.assertIn("event=rejoins", self.pod(3).sandbox.log())
+
+
+if __name__ == "__main__":
+    try:
+        hosts.enter()
+    except unittest.SkipTest as why:
+        harness.main(skip=why)
+    harness.main(skip=sandboxes.why_not())
