@@ -6,7 +6,8 @@
 
 deps_base        :=
 deps_chaos       := base
-deps_io          := chaos base
+deps_tls         := base
+deps_io          := tls chaos base
 deps_storage     := io base
 deps_network     := io base
 deps_cluster     := base
@@ -15,19 +16,19 @@ deps_merkle      := base
 deps_rdb         := storage base
 deps_command     := rdb storage network chaos base
 deps_meta        := sharding cluster base
-deps_config      := storage network io base
+deps_config      := storage network io tls base
 deps_answer      := command storage network io base
 deps_replication := answer meta sharding cluster command storage network io base
 deps_partition   := replication $(deps_replication) chaos
 deps_repair      := merkle partition $(deps_partition)
 deps_request     := repair config $(deps_repair)
 deps_control     := request $(deps_request)
-deps_node        := control $(deps_control)
-deps_client      := base
+deps_node        := control $(deps_control) tls
+deps_client      := tls base
 deps_judge       := base
-deps_cli         := client judge command rdb storage base
+deps_cli         := client judge command rdb storage tls base
 LAYERS := cli node control request repair partition replication answer config meta command rdb \
-          merkle sharding cluster network storage io chaos client judge base
+          merkle sharding cluster network storage io chaos client judge tls base
 # A layer is the folder of its name in src/, with all below it; but repair/ holds two.
 dir_merkle       := repair/merkle
 dir_repair       := repair/anti_entropy repair/scrub
@@ -103,7 +104,7 @@ COMMITTED := $(lastword $(COMMIT))
 FLAGS  := -std=gnu17 $(opt_$(VARIANT)) $(WARN) -fno-common -fno-strict-aliasing -fno-omit-frame-pointer \
           -ffp-contract=off $(TUNE) -D_GNU_SOURCE $(CFLAGS)
 LDFLAGS += -Wl,-z,relro,-z,now,--as-needed
-LDLIBS  += -ljansson -lcrypto -llzf -lpthread -lm
+LDLIBS  += -ljansson -lssl -lcrypto -llzf -lpthread -lm
 ifeq ($(findstring MINIDB_LIBC_MALLOC,$(FLAGS)),)
 LDLIBS  += -ljemalloc
 endif
@@ -172,16 +173,18 @@ build/minidb build/minidb-cli: FORCE
 endif
 
 # The client library for other programs.  It has the C library's allocator, and shows its own names
-# only: in the archive, too, which is one object therefore.
-lib_objs := $(patsubst %.c,$(B)/pic/%.o,$(srcs_client) $(patsubst %,src/base/%.c,assert buffer mem slice text))
+# only: in the archive, too.  That is two objects, so that only who uses TLS needs OpenSSL.
+lib_base := $(patsubst %,$(B)/pic/src/base/%.o,assert buffer mem slice text)
+lib_tls  := $(patsubst %.c,$(B)/pic/%.o,src/client/client_tls.c $(srcs_tls))
+lib_objs := $(sort $(patsubst %.c,$(B)/pic/%.o,$(srcs_client)) $(lib_tls) $(lib_base))
 $(B)/pic/%.o: %.c $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -DMINIDB_LIBC_MALLOC -fPIC -Iinclude -Isrc -MMD -MP -c $< -o $@
 $(B)/libminidb.so: $(lib_objs) dist/libminidb.map
-	$(Q)$(CC) $(FLAGS) -shared -Wl,-soname,libminidb.so.0 -Wl,--version-script=dist/libminidb.map $(lib_objs) $(LDFLAGS) -o $@
+	$(Q)$(CC) $(FLAGS) -shared -Wl,-soname,libminidb.so.0 -Wl,--version-script=dist/libminidb.map $(lib_objs) $(LDFLAGS) -lssl -lcrypto -o $@
 $(B)/libminidb.a: $(lib_objs)
-	@rm -f $@; ld -r $^ -o $(B)/pic/libminidb.o
-	@objcopy --wildcard --keep-global-symbol='minidb_*' $(B)/pic/libminidb.o; $(AR) rcs $@ $(B)/pic/libminidb.o
+	@rm -f $@; ld -r $(filter-out $(lib_tls),$^) -o $(B)/pic/libminidb.o; ld -r $(lib_tls) $(lib_base) -o $(B)/pic/libminidb_tls.o
+	@for o in $(B)/pic/libminidb{,_tls}.o; do objcopy --wildcard --keep-global-symbol='minidb_*' $$o; $(AR) rcs $@ $$o; done
 lib:                               ## build the client library: build/release/libminidb.so and .a
 	@$(MAKE) --no-print-directory VARIANT=release CC=gcc B=build/release build/release/libminidb.so build/release/libminidb.a
 .PHONY: lib

@@ -17,7 +17,7 @@ sandbox_packages="bubblewrap iproute2 python3-yaml"
 test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellcheck
                libclang-rt-dev libasan8 libubsan1 libtsan2
                man-db $deb_packages
-               git strace redis-server redis-tools python3 python3-redis libhiredis-dev
+               git openssl strace redis-server redis-tools python3 python3-redis libhiredis-dev
                $sandbox_packages"
 container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"
 bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server"

@@ -125,3 +125,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} gets too little processor time, or loses packets"
           description: The others may take it for dead.
+
+      - alert: MinidbCertificateExpires
+        expr: minidb_tls_certificate_expiry_days < 21
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the {{ $labels.certificate }} certificate expires in {{ $value | humanize }} days"
+          description: After that no new connection is made. Replace the file and send SIGHUP.
+
+      - alert: MinidbCertificateNotReplaced
+        expr: minidb_tls_reload_failed == 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} could not read its new certificates"
+          description: It goes on with the old ones, but would not start again. Its log says which file is wrong.

@@ -53,3 +53,19 @@ tests:
             exp_annotations:
               summary: "b uses 95% of maxmemory"
               description: At the limit, writes that need more memory are refused.
+
+  - name: a certificate that expires soon
+    interval: 1m
+    input_series:
+      - series: minidb_tls_certificate_expiry_days{instance="a",certificate="server"}
+        values: 20x5
+      - series: minidb_tls_certificate_expiry_days{instance="a",certificate="authority"}
+        values: 3000x5
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: MinidbCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, certificate: server }
+            exp_annotations:
+              summary: "a: the server certificate expires in 20 days"
+              description: After that no new connection is made. Replace the file and send SIGHUP.

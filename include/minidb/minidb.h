@@ -80,6 +80,21 @@ struct minidb_reply {
 
 /* NULL when `nodes` is no list of addresses.  Does not connect yet: the first request does. */
 struct minidb *minidb_open(const struct minidb_options *options);
+
+/* Files are PEM.  The certificate of every node is checked, and so is the name in it. */
+struct minidb_tls_options {
+    const char *ca_file, *ca_dir;     /* authorities to trust; both NULL: the machine's */
+    const char *cert_file, *key_file; /* this client's own; NULL: it has none */
+    const char *key_password;         /* NULL: the key has none */
+    const char *server_name; /* that all nodes' certificates are for; NULL: each one's host */
+};
+
+/* The same over TLS.  `tls` may be NULL.  The files are read now: NULL when one of them is wrong,
+ * and then `error` (may be NULL) has one line that says how. */
+struct minidb *minidb_open_tls(const struct minidb_options *options,
+                               const struct minidb_tls_options *tls, char *error,
+                               size_t error_size);
+
 /* What is not answered yet is told its outcome.  NULL is allowed. */
 void minidb_close(struct minidb *db);
 /* The node that is spoken to, "127.0.0.1:7001", or why there is none. */

@@ -37,6 +37,12 @@ enum {
     CLIENT_NAME_BYTES_MAX =
         1024, /* a client's name and its library's: CLIENT LIST prints them all */
 
+    /* Handshakes of TLS (io/tls/io_tls.h): each holds about 50 KiB, and costs a signature. */
+    TLS_HANDSHAKE_MS = 10000,
+    TLS_HANDSHAKES_MANY = 1024,       /* while more are under way ... */
+    TLS_HANDSHAKE_CROWDED_MS = 1000,  /* ... who keeps us waiting has only this long */
+    TLS_HANDSHAKE_STEPS_PER_TURN = 4, /* of clients: some milliseconds with RSA keys */
+
     /* Long replies (network/protocol/gap.h, request/forward/loans.h). */
     GAP_ITEMS_MIN = 4096,       /* fewer are written at once: mostly within a millisecond */
     GAP_BYTES_MIN = 1 << 20,    /* likewise */

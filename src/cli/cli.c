@@ -8,8 +8,10 @@
  * status: 0; 1 when the server cannot be reached or answered with an error; 2 for wrong usage.
  */
 #include "cli/cli.h"
+#include "cli/cli_certificates.h"
 #include "cli/cli_login.h"
 #include "cli/cli_nodes.h"
+#include "cli/cli_tls.h"
 #include "cli/migrate/cli_move.h"
 #include "cli/verify/verify.h"
 
@@ -35,10 +37,12 @@ static const char usage[] =
     "With a command: runs it.  Without: a shell, or commands from standard input, one a line.\n\n"
     "  verify [options]      prove the promises of a live cluster while things go wrong;\n"
     "                        see minidb-cli verify --help (VERIFY is a command of the server's)\n"
+    "  certificates DIR ...  make an authority, and certificates for nodes and clients;\n"
+    "                        see minidb-cli certificates --help\n"
     "  help [command]        syntax and summary of a command; needs no server\n\n"
     "  -h, --host host       server [127.0.0.1]\n"
     "  -p, --port port       its port [7001]\n"
-    "  -u url                redis://[[user]:password@]host[:port][/database]\n"
+    "  -u url                redis://[[user]:password@]host[:port][/database]; rediss:// for TLS\n"
     "  -a, --pass password   password; better in MINIDB_PASSWORD (or REDISCLI_AUTH)\n"
     "  --askpass             read the password from the keyboard or standard input\n"
     "  --user name           user name\n"
@@ -66,6 +70,15 @@ static const char usage[] =
     "  --stat                figures of the server, every second\n"
     "  --help                this text\n"
     "  --version, -v         version\n\n"
+    "TLS.  Each of these options turns it on.\n\n"
+    "  --tls                 speak TLS, and check the server's certificate and its name\n"
+    "  --cacert file         authorities to trust [those of this machine]\n"
+    "  --cacertdir dir       a directory of such\n"
+    "  --cert file           certificate of this client\n"
+    "  --key file            its key; a password of it goes into MINIDB_KEY_PASSWORD\n"
+    "  --sni name            name that the server is asked for, and has to show [the host]\n"
+    "  --tls-ciphers list    ciphers of TLS 1.2; --tls-ciphersuites: of TLS 1.3\n"
+    "  --insecure            take any certificate\n\n"
     "Moving data.  What is interrupted goes on with the same command.\n\n"
     "  backup DIR            write all keys of the cluster into files, while it serves\n"
     "  restore DIR           bring them into a cluster of any size\n"
@@ -101,6 +114,7 @@ struct options {
     uint32_t interval_ms, timeout_ms;
     struct cli_url url; /* owned; host, user and password may point into it */
     struct cli_keys_options keys;
+    struct cli_tls_options tls;
     enum mode mode;
     int command; /* place of the command in argv; argc: none */
     struct cli_move_options move;
@@ -201,7 +215,8 @@ static bool plain_option(struct options *options, const char *name)
     } else if (is_one_of(name, "--no-compare", NULL)) {
         options->move.skips_compare = true;
     } else {
-        return mode_option(options, name);
+        return mode_option(options, name) ||
+               (strncmp(name, "--", 2) == 0 && cli_tls_flag(&options->tls, name + 2));
     }
     return true;
 }
@@ -236,6 +251,7 @@ static int url_option(struct options *options, char *text)
     }
     options->host = slice_from(url->host);
     options->port = url->port;
+    options->tls.is_on |= url->is_tls;
     options->user = url->user != NULL ? url->user : options->user;
     options->database = url->has_database ? url->database : options->database;
     return 0;
@@ -278,7 +294,7 @@ static int value_option(struct options *options, const char *name, char *value)
         options->source_password = value;
     } else if (is_one_of(name, "--source-user", NULL)) {
         options->move.source_user = value;
-    } else {
+    } else if (strncmp(name, "--", 2) != 0 || !cli_tls_value(&options->tls, name + 2, value)) {
         return -1;
     }
     return ok ? 0 : usage_error("not a valid value of ", name);
@@ -554,6 +570,9 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     if (is_command && strcmp(argv[options->command], "verify") == 0) { /* VERIFY is the server's */
         return verify_run(cli, argc - options->command, argv + options->command);
     }
+    if (is_command && strcmp(argv[options->command], "certificates") == 0) {
+        return cli_certificates_run(argc - options->command, argv + options->command);
+    }
     if (is_command && slice_equal_nocase(slice_from(argv[options->command]), "help")) {
         return help_run(cli, argc - options->command - 1, argv + options->command + 1);
     }
@@ -611,21 +630,26 @@ int main(int argc, char **argv)
         .move = { .databases = UINT32_MAX },
     };
     int status = options_parse(&options, argc, argv);
+    struct client_tls *tls = NULL;
+    status = status < 0 && !cli_tls_open(&options.tls, &tls) ? EXIT_FAILURE : status;
     char *typed = status < 0 && options.asks_password ? cli_password_ask() : NULL;
     if (status < 0 && options.asks_password && typed == NULL) {
         (void)fputs("minidb-cli: no password was given\n", stderr);
         status = EXIT_FAILURE;
     }
     if (status >= 0) {
+        client_tls_free(tls);
         cli_url_free(&options.url);
         return status;
     }
     char *source_password = source_password_copy(&options);
     struct cli cli = { 0 };
     cli_setup(&cli, &options, typed);
+    cli.conn.link.tls = tls;
     status = cli_run(&cli, &options, argc, argv);
     cli_conn_deinit(&cli.conn);
     cli_help_free(&cli.help);
+    client_tls_free(tls);
     mem_free(source_password);
     mem_free(typed);
     cli_url_free(&options.url);

@@ -27,6 +27,7 @@ void cli_conn_init_like(struct cli_conn *conn, const struct cli_conn *other)
     cli_conn_target(conn, slice_from(other->host), other->port);
     cli_conn_login(conn, other->user, other->password);
     conn->wants_resp3 = other->wants_resp3;
+    conn->link.tls = other->link.tls;
     conn->cancel_fd = other->cancel_fd;
     conn->connect_ms = other->connect_ms;
     conn->greeting_ms = other->greeting_ms;
@@ -106,7 +107,7 @@ static int connect_wait(struct cli_conn *conn)
     struct client_link *link = &conn->link;
     bool is_trying = client_link_open(link, conn->host, conn->port);
     while (is_trying) {
-        int result = socket_wait(conn, POLLOUT, conn->connect_ms);
+        int result = socket_wait(conn, client_link_awaits(link), conn->connect_ms);
         if (result == -EINTR) {
             return broken(conn, result, strerror(EINTR));
         }

@@ -30,7 +30,7 @@ struct cli_conn {
     int cancel_fd; /* borrowed; -1: none */
     struct client_link link;
     struct buffer output;
-    char error[328]; /* why the last call failed, for people */
+    char error[536]; /* why the last call failed, for people */
 };
 
 void cli_conn_init(struct cli_conn *conn);
@@ -39,7 +39,7 @@ void cli_conn_deinit(struct cli_conn *conn);
 void cli_conn_target(struct cli_conn *conn, struct slice host, uint16_t port);
 /* Who to be there; both are copied, and may be NULL. */
 void cli_conn_login(struct cli_conn *conn, const char *user, const char *password);
-/* Instead of cli_conn_init: the server, login and protocol of another one. */
+/* Instead of cli_conn_init: the server, TLS, login and protocol of another one. */
 void cli_conn_init_like(struct cli_conn *conn, const struct cli_conn *other);
 /* Connects (closing what was open), authenticates, negotiates.  < 0: conn->error says why. */
 MUST_USE int cli_conn_open(struct cli_conn *conn);

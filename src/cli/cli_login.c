@@ -54,12 +54,10 @@ const char *cli_url_parse(const char *text, struct cli_url *out)
     cli_url_free(out);
     const char *rest = strstr(text, "://");
     struct slice scheme = slice_make(text, rest != NULL ? (size_t)(rest - text) : 0);
-    if (slice_equal_nocase(scheme, "rediss") || slice_equal_nocase(scheme, "valkeys")) {
-        return "TLS is not supported";
-    }
-    if (rest == NULL ||
-        (!slice_equal_nocase(scheme, "redis") && !slice_equal_nocase(scheme, "valkey"))) {
-        return "it has to begin with redis:// or valkey://";
+    out->is_tls = slice_equal_nocase(scheme, "rediss") || slice_equal_nocase(scheme, "valkeys");
+    if (rest == NULL || (!out->is_tls && !slice_equal_nocase(scheme, "redis") &&
+                         !slice_equal_nocase(scheme, "valkey"))) {
+        return "it has to begin with redis://, rediss://, valkey:// or valkeys://";
     }
     rest += strlen("://");
     const char *at = strrchr(rest, '@');

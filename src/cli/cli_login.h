@@ -9,13 +9,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* redis://[[user]:password@]host[:port][/database] */
+/* redis[s]://[[user]:password@]host[:port][/database] */
 struct cli_url {
     char *host;            /* owned */
     char *user, *password; /* owned; NULL: none */
     uint16_t port;
     uint32_t database;
-    bool has_database;
+    bool has_database, is_tls;
 };
 
 /* NULL, or what is wrong with it; the text never quotes the URL, which may hold a password.  `out`

@@ -59,6 +59,7 @@ void minidb_close(struct minidb *db)
     client_queue_expire(&db->queue, UINT64_MAX, &endings);
     client_tell(db, &endings);
     client_link_free(&db->link);
+    client_tls_free(db->tls);
     client_queue_free(&db->queue);
     client_nodes_free(&db->nodes);
     client_tree_free(&db->tree);
@@ -131,10 +132,10 @@ void minidb_wants(const struct minidb *db, struct minidb_wants *out)
     bool sends = (db->state == CLIENT_GREETING && db->greeting_sent < db->greeting.wire.size) ||
                  (db->state == CLIENT_SERVED && db->queue.ready > db->queue.sent &&
                   !db->is_leaving && now_ms >= db->send_ms);
-    bool is_connecting = db->state == CLIENT_CONNECTING;
     *out = (struct minidb_wants){
         .fd = db->link.fd,
-        .events = (short)((is_connecting ? 0 : POLLIN) | (sends || is_connecting ? POLLOUT : 0)),
+        .events = (short)(db->state == CLIENT_CONNECTING ? client_link_awaits(&db->link)
+                                                         : POLLIN | (sends ? POLLOUT : 0)),
         .timeout_ms = due_ms == UINT64_MAX ? -1 : (int)(left_ms < 60000 ? left_ms : 60000),
     };
 }

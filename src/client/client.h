@@ -7,6 +7,7 @@
  *   client_nodes.h   which node is next
  *   client_greet.h   what is said first
  *   client_link.h    the socket
+ *   client_tls.h     TLS over it
  */
 #pragma once
 
@@ -16,6 +17,7 @@
 #include "client/client_nodes.h"
 #include "client/client_queue.h"
 #include "client/client_reply.h"
+#include "client/client_tls.h"
 
 enum {
     CLIENT_TIMEOUT_MS = 10000,
@@ -44,6 +46,7 @@ struct minidb {
     struct client_nodes nodes;
     struct client_queue queue;
     struct client_link link;
+    struct client_tls *tls; /* owned; NULL: the link has none, or somebody else's */
     struct client_greeting greeting;
     struct client_tree tree;
     struct client_words words;
@@ -59,7 +62,7 @@ struct minidb {
     unsigned long connections;
     struct client_awaited *awaited; /* NULL: nobody waits for one request */
     char node[CLIENT_HOST_BYTES_MAX + 16];
-    char trouble[CLIENT_HOST_BYTES_MAX + 256]; /* why the last node did not do */
+    char trouble[CLIENT_HOST_BYTES_MAX + 448]; /* why the last node did not do */
 };
 
 uint64_t client_now_ms(void);

@@ -73,6 +73,10 @@ static void take_hello(struct client_greeting *greeting, const struct cli_reply 
 {
     greeting->is_resp3 = !is_error(reply); /* else it knows no HELLO, or wants AUTH first */
     uint32_t role = is_error(reply) || greeting->takes_any ? 0 : cli_map_find(reply, 0, "role");
+    if (is_error(reply) && begins(cli_text(reply, 0), "ERR this port speaks TLS only")) {
+        refuse(greeting, cli_text(reply, 0));
+        greeting->is_hopeless = true;
+    }
     if (role != 0 && !slice_equal_nocase(cli_text(reply, role), "master")) {
         refuse(greeting, slice_from("this is a replica"));
     }

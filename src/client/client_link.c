@@ -4,6 +4,7 @@
 #include "client/client_link.h"
 
 #include "base/text.h"
+#include "client/client_tls.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -38,6 +39,9 @@ static void addresses_free(struct client_link *link)
 
 static void socket_close(struct client_link *link)
 {
+    if (link->stream != NULL) {
+        link->tls->close(link);
+    }
     if (link->fd >= 0) {
         (void)close(link->fd);
         link->fd = -1;
@@ -85,6 +89,7 @@ static bool address_try(struct client_link *link)
 bool client_link_open(struct client_link *link, const char *host, uint16_t port)
 {
     client_link_close(link);
+    (void)snprintf(link->host, sizeof(link->host), "%s", host);
     char service[TEXT_I64_BYTES_MAX];
     service[text_from_u64(port, service)] = '\0';
     struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_family = AF_UNSPEC };
@@ -98,7 +103,7 @@ bool client_link_open(struct client_link *link, const char *host, uint16_t port)
     return address_try(link);
 }
 
-enum client_link_state client_link_connected(struct client_link *link)
+static enum client_link_state socket_connected(struct client_link *link)
 {
     struct pollfd ready = { .fd = link->fd, .events = POLLOUT };
     if (poll(&ready, 1, 0) <= 0) {
@@ -108,22 +113,42 @@ enum client_link_state client_link_connected(struct client_link *link)
     socklen_t size = sizeof(error);
     (void)getsockopt(link->fd, SOL_SOCKET, SO_ERROR, &error, &size);
     if (error == 0) {
-        addresses_free(link);
         return CLIENT_LINK_UP;
     }
     return client_link_try_next(link, error) ? CLIENT_LINK_NOT_YET : CLIENT_LINK_FAILED;
 }
 
+enum client_link_state client_link_connected(struct client_link *link)
+{
+    enum client_link_state state = link->stream == NULL ? socket_connected(link) : CLIENT_LINK_UP;
+    if (state == CLIENT_LINK_UP && link->tls != NULL) {
+        state = link->tls->connected(link);
+    }
+    if (state == CLIENT_LINK_UP) {
+        addresses_free(link);
+    }
+    return state;
+}
+
+short client_link_awaits(const struct client_link *link)
+{
+    return link->stream == NULL || link->tls->has_output(link) ? POLLOUT : POLLIN;
+}
+
 bool client_link_try_next(struct client_link *link, int error)
 {
-    failed(link, strerror(error));
+    failed(link, link->stream != NULL && error == ETIMEDOUT ? "no handshake of TLS in time"
+                                                            : strerror(error));
     socket_close(link);
     link->tried = link->tried->ai_next;
     return address_try(link);
 }
 
-bool client_link_is_gone(const struct client_link *link)
+bool client_link_is_gone(struct client_link *link)
 {
+    if (link->stream != NULL) { /* its goodbye is bytes on the socket */
+        return link->tls->receive(link) < 0 || link->has_ended;
+    }
     char byte = 0;
     ssize_t size = link->fd < 0 ? 0 : recv(link->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
     return size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR);
@@ -133,6 +158,9 @@ bool client_link_is_gone(const struct client_link *link)
 
 int64_t client_link_send(struct client_link *link, struct slice bytes)
 {
+    if (link->stream != NULL) {
+        return link->tls->send(link, bytes);
+    }
     ssize_t sent = send(link->fd, bytes.data, bytes.size, MSG_NOSIGNAL);
     if (sent < 0 && (errno == EAGAIN || errno == EINTR)) {
         return 0;
@@ -147,6 +175,9 @@ int64_t client_link_receive(struct client_link *link)
 {
     buffer_consume(&link->input, link->input_at);
     link->input_at = 0;
+    if (link->stream != NULL) {
+        return link->tls->receive(link);
+    }
     char *to = buffer_reserve(&link->input, RECEIVE_BYTES);
     ssize_t size = recv(link->fd, to, RECEIVE_BYTES, 0);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) {

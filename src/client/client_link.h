@@ -7,6 +7,8 @@
 #include "client/cli_resp.h"
 
 struct addrinfo;
+struct client_tls;
+struct tls_stream;
 
 struct client_link {
     int fd;                         /* -1: closed */
@@ -15,7 +17,11 @@ struct client_link {
     bool has_reply;      /* the parser holds one that was handed out */
     struct buffer input; /* received; parsed up to input_at */
     size_t input_at;
-    char error[192]; /* why the last call failed, for people */
+    const struct client_tls *tls; /* borrowed; NULL: none.  Set while the link is closed */
+    struct tls_stream *stream;    /* from the beginning of the handshake */
+    bool has_ended;               /* the stream has: the next receive says so */
+    char host[256];               /* that was dialed */
+    char error[400];              /* why the last call failed, for people */
 };
 
 void client_link_init(struct client_link *link);
@@ -24,10 +30,12 @@ void client_link_free(struct client_link *link);
 MUST_USE bool client_link_open(struct client_link *link, const char *host, uint16_t port);
 enum client_link_state { CLIENT_LINK_UP, CLIENT_LINK_NOT_YET, CLIENT_LINK_FAILED };
 enum client_link_state client_link_connected(struct client_link *link);
+/* What to poll for until it is connected, which includes the handshake of TLS. */
+short client_link_awaits(const struct client_link *link);
 /* The address that is being tried has failed with this errno; false: it was the last. */
 MUST_USE bool client_link_try_next(struct client_link *link, int error);
 /* Closed, by us or by the other side while nobody looked. */
-bool client_link_is_gone(const struct client_link *link);
+bool client_link_is_gone(struct client_link *link);
 void client_link_close(struct client_link *link);
 /* Bytes that the socket took; < 0: it is broken. */
 int64_t client_link_send(struct client_link *link, struct slice bytes);

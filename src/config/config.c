@@ -11,6 +11,8 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "config/config_tls.h"
+#include "tls/tls_context.h"
 
 #include <errno.h>
 #include <stddef.h>
@@ -32,6 +34,13 @@ static const struct config_word recover_words[] = { { "strict", RECOVER_STRICT }
 static const struct config_word cluster_version_words[] = { { "0.2", VERSION_0_2 },
                                                             { "0.3", VERSION_0_3 },
                                                             { NULL, 0 } };
+static const struct config_word tls_auth_clients_words[] = { { "yes", TLS_VERIFY_YES },
+                                                             { "no", TLS_VERIFY_NO },
+                                                             { "optional", TLS_VERIFY_OPTIONAL },
+                                                             { NULL, 0 } };
+static const struct config_word tls_cluster_words[] = {
+    { "no", IO_TLS_NO }, { "optional", IO_TLS_OPTIONAL }, { "yes", IO_TLS_YES }, { NULL, 0 }
+};
 static const struct config_word strong_reads_words[] = { { "lease", STRONG_READS_LEASE },
                                                          { "readindex", STRONG_READS_READINDEX },
                                                          { NULL, 0 } };
@@ -712,7 +721,8 @@ static bool seconds_ok(const struct config *config, struct buffer *error)
 bool config_check(const struct config *config, struct buffer *error)
 {
     for (uint32_t i = 0; i < config->host.count; i++) {
-        bool is_guarded = config->requirepass[0] != '\0' || config->insecure;
+        bool is_guarded = config->requirepass[0] != '\0' || config->insecure ||
+                          config_demands_certificates(config);
         if (!is_guarded && !config_is_loopback(config->host.items[i])) {
             buffer_printf(error,
                           "host %s can be reached from other machines and there is no password: "
@@ -721,7 +731,8 @@ bool config_check(const struct config *config, struct buffer *error)
             return false;
         }
     }
-    return seconds_ok(config, error) && config_cluster_ok(config, error);
+    return seconds_ok(config, error) && config_cluster_ok(config, error) &&
+           config_tls_ok(config, error);
 }
 
 /* ── CONFIG SET ──────────────────────────────────────────────────────────────────────────────── */
@@ -741,8 +752,10 @@ static bool pair_set(struct config *copy, const struct slice *pair, bool *seen,
     buffer_append_text(error, "ERR CONFIG SET failed (possibly related to argument '");
     buffer_append(error, pair[0].data, pair[0].size);
     buffer_append_text(error, "') - ");
-    bool is_fixed =
-        (options[id].flags & CONFIG_MUTABLE) == 0 && options[id].kind != CONFIG_CONSTANT;
+    bool is_tls_off = id == CONFIG_ID_tls_port && copy->tls_port == 0 &&
+                      slice_equal(pair[1], slice_from("0")); /* 0.2.0 takes that */
+    bool is_fixed = (options[id].flags & CONFIG_MUTABLE) == 0 &&
+                    options[id].kind != CONFIG_CONSTANT && !is_tls_off;
     if (seen[id] || is_fixed) {
         return fail(error, seen[id] ? "duplicate parameter" : "can't set immutable config");
     }
@@ -813,6 +826,13 @@ static bool secret_may_change(const struct config *config, const struct config *
 int config_set(struct config *config, const struct slice *pairs, uint32_t count,
                struct config_changes *out_changes, struct buffer *error)
 {
+    return config_set_if(config, pairs, count, NULL, NULL, out_changes, error);
+}
+
+int config_set_if(struct config *config, const struct slice *pairs, uint32_t count,
+                  config_last_check *check, void *owner, struct config_changes *out_changes,
+                  struct buffer *error)
+{
     struct config copy;
     config_copy(config, &copy);
     bool seen[CONFIG_OPTIONS_COUNT] = { false };
@@ -823,7 +843,8 @@ int config_set(struct config *config, const struct slice *pairs, uint32_t count,
     if (ok) {
         size_t before = error->size;
         buffer_append_text(error, "ERR CONFIG SET failed - ");
-        ok = secret_may_change(config, &copy, error) && config_check(&copy, error);
+        ok = secret_may_change(config, &copy, error) && config_check(&copy, error) &&
+             (check == NULL || check(owner, &copy, error));
         error->size = ok ? before : error->size;
     }
     if (!ok) {

@@ -130,6 +130,18 @@ struct config {
     uint32_t initial_cluster_version;
     bool data_moved;
     bool rejoin;
+    /* TLS: see config_tls.h */
+    uint16_t tls_port;
+    char *tls_cert_file, *tls_key_file, *tls_key_file_pass;
+    char *tls_client_cert_file, *tls_client_key_file, *tls_client_key_file_pass;
+    char *tls_ca_cert_file, *tls_ca_cert_dir;
+    uint32_t tls_auth_clients; /* enum tls_verify */
+    uint32_t tls_cluster;      /* enum io_tls_mode */
+    bool tls_replication;
+    char *tls_cluster_name;
+    char *tls_protocols, *tls_ciphers, *tls_ciphersuites, *tls_dh_params_file;
+    bool tls_prefer_server_ciphers, tls_session_caching;
+    uint32_t tls_session_cache_size, tls_session_cache_timeout;
     /* limits */
     uint32_t maxclients;
     uint64_t maxmemory;
@@ -211,6 +223,12 @@ struct config_changes {
  * `out_changes` names; when that fails it may set the old values again. */
 MUST_USE int config_set(struct config *config, const struct slice *pairs, uint32_t count,
                         struct config_changes *out_changes, struct buffer *error);
+/* The same with a last check of the caller's, which sees the options as they would be.  When it
+ * says no it appends why to `error`.  NULL: there is none. */
+typedef bool config_last_check(void *owner, const struct config *config, struct buffer *error);
+MUST_USE int config_set_if(struct config *config, const struct slice *pairs, uint32_t count,
+                           config_last_check *check, void *owner,
+                           struct config_changes *out_changes, struct buffer *error);
 /* Writes what CONFIG SET changed into the file, keeping every other line as it is; atomic.  On
  * error returns < 0 and writes Redis's error text to `error`. */
 MUST_USE int config_rewrite(struct config *config, struct buffer *error);

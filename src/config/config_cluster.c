@@ -7,6 +7,7 @@
 #include "config/config.h"
 
 #include "base/text.h"
+#include "config/config_tls.h"
 
 #include <arpa/inet.h>
 
@@ -60,8 +61,9 @@ uint16_t config_cluster_port(const struct config *config)
     if (config->cluster_port != 0) {
         return config->cluster_port;
     }
-    bool has_room = config->port != 0 && config->port <= UINT16_MAX - CLUSTER_PORT_OFFSET;
-    return has_room ? (uint16_t)(config->port + CLUSTER_PORT_OFFSET) : 0;
+    uint16_t port = config_client_port(config);
+    bool has_room = port != 0 && port <= UINT16_MAX - CLUSTER_PORT_OFFSET;
+    return has_room ? (uint16_t)(port + CLUSTER_PORT_OFFSET) : 0;
 }
 
 const char *config_announce_host(const struct config *config)
@@ -179,7 +181,7 @@ static const char *cluster_trouble(const struct config *config)
     if (config->cluster_port != 0 && config->cluster_port == config->port) {
         return "cluster-port: must differ from port";
     }
-    if (config->port != 0 && config_cluster_port(config) == 0) {
+    if (config_client_port(config) != 0 && config_cluster_port(config) == 0) {
         return "cluster-port: must be given, as port + 1000 is no port";
     }
     return NULL;

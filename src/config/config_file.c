@@ -317,7 +317,8 @@ static void text_read(struct reading *reading, const char *name, struct slice te
 static bool reading_end(struct reading *reading)
 {
     struct config *config = reading->config;
-    if (reading->has_socket && config->port == 0 && config->source[CONFIG_ID_port] == SOURCE_FILE) {
+    if (reading->has_socket && config->port == 0 && config->tls_port == 0 &&
+        config->source[CONFIG_ID_port] == SOURCE_FILE) {
         buffer_append_text(reading->error, reading->wrong > 0 ? "\n" : "");
         buffer_append_text(reading->error, "port 0 with unixsocket: there are no Unix sockets, and "
                                            "port 0 would open any free port");

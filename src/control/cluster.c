@@ -20,7 +20,7 @@
 #include "base/mem.h"
 #include "base/version.h"
 #include "cluster/raft/confchange.h"
-#include "config/config.h"
+#include "config/config_tls.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
@@ -66,7 +66,8 @@ void cluster_self(const struct cluster *cluster, struct member *out)
         .number = members_number(cluster->meta.node_id),
         .incarnation = cluster->meta.incarnation,
         .cluster_port = cluster->peers != NULL ? peers_port(cluster->peers) : 0,
-        .port = cluster->server != NULL ? server_port(cluster->server) : cluster->config->port,
+        .port = cluster->server != NULL ? server_port(cluster->server)
+                                        : config_client_port(cluster->config),
         .slot_port = cluster->server != NULL ? server_slot_port(cluster->server)
                                              : cluster->config->slot_port,
         .weight = (uint8_t)cluster->config->weight,
@@ -150,7 +151,7 @@ static const char *closed_reason(const struct config *config)
             return "other machines could join: set cluster-port to let them";
         }
     }
-    bool has_port = config->port == 0 || config_cluster_port(config) != 0;
+    bool has_port = config_client_port(config) == 0 || config_cluster_port(config) != 0;
     return has_port ? NULL : "port + 1000 is no port: set cluster-port to let nodes join";
 }
 

@@ -10,7 +10,7 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/version.h"
-#include "config/config.h"
+#include "config/config_tls.h"
 #include "control/cluster.h"
 #include "control/gossip_seal.h"
 #include "io/io.h"
@@ -189,6 +189,15 @@ static void link_send(const struct cluster *cluster, uint64_t number, struct sli
     }
 }
 
+/* UDP is not encrypted. */
+static bool must_go_by_link(const struct cluster *cluster, uint64_t number)
+{
+    enum io_tls_mode mode = config_cluster_tls(cluster->config);
+    return mode == IO_TLS_YES ||
+           (mode == IO_TLS_OPTIONAL &&
+            peers_is_encrypted(cluster->peers, peers_link(cluster->peers, number, PEER_RAFT)));
+}
+
 /* Sends what the step wants sent.  Returns a member to whom it could not be; 0: none. */
 static uint64_t output_send(const struct cluster *cluster)
 {
@@ -200,7 +209,7 @@ static uint64_t output_send(const struct cluster *cluster)
         memcpy(bytes, datagram->bytes, datagram->size);
         gossip_seal_make(gossip->seal, slice_make(bytes, datagram->size), bytes + datagram->size);
         struct slice sealed = slice_make(bytes, datagram->size + (size_t)MEMBERSHIP_TAG_BYTES);
-        if (datagram->by_link) {
+        if (datagram->by_link || must_go_by_link(cluster, datagram->to)) {
             link_send(cluster, datagram->to, sealed);
         } else if (udp_send(cluster, datagram->to, sealed) < 0) {
             failed = datagram->to;
@@ -296,7 +305,9 @@ static void packet_take(struct cluster *cluster, struct slice sealed, const stru
 void gossip_on_event(struct cluster *cluster, const struct io_event *event)
 {
     ASSERT(event->kind == IO_EVENT_DATAGRAM);
-    packet_take(cluster, slice_make(event->data, (size_t)event->result), event);
+    if (config_cluster_tls(cluster->config) != IO_TLS_YES) {
+        packet_take(cluster, slice_make(event->data, (size_t)event->result), event);
+    }
 }
 
 bool gossip_on_peer_event(struct cluster *cluster, const struct peer_event *event)

@@ -5,7 +5,7 @@
  * Packets go over UDP, from and to the cluster port's number.  Where a member does not answer
  * there, the same packets go over the RAFT links; any life on a link counts as an answer.  So
  * blocked UDP kills nobody.  Blocked TCP does not either: Raft elects other leaders, gossip says
- * ALIVE.
+ * ALIVE.  Between nodes that speak TLS all packets go over the links.
  *
  * Read next: gossip_seal.h, coordinator.h.
  */

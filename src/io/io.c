@@ -94,6 +94,20 @@ void io_socket_own(struct io *io, struct io_socket *socket, void *owner)
     io->backend->socket_own(io, socket, owner);
 }
 
+void io_socket_role(struct io *io, struct io_socket *socket, enum io_role role)
+{
+    if (io->backend->socket_role != NULL) {
+        io->backend->socket_role(io, socket, role);
+    }
+}
+
+struct io_security io_socket_security(struct io *io, struct io_socket *socket,
+                                      struct buffer *out_name)
+{
+    return io->backend->socket_security != NULL ? io->backend->socket_security(io, socket, out_name)
+                                                : (struct io_security){ .is_encrypted = false };
+}
+
 void io_recv_pause(struct io *io, struct io_socket *socket)
 {
     io->backend->recv_pause(io, socket);

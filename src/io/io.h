@@ -123,6 +123,28 @@ uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket);
 uint32_t io_connections_limit(struct io *io, uint32_t wanted);
 enum { IO_DESCRIPTORS_RESERVED = 64 }; /* for files, listeners, peers: not for clients */
 
+/* Who is expected at the other end.  It decides about TLS where there is any (tls/io_tls.h). */
+enum io_role {
+    IO_ROLE_NONE,
+    IO_ROLE_CLIENT,
+    IO_ROLE_CLIENT_TLS,
+    IO_ROLE_MONITOR,
+    IO_ROLE_NODE,
+    IO_ROLES,
+};
+/* Of a listener, or right after io_connect. */
+void io_socket_role(struct io *io, struct io_socket *socket, enum io_role role);
+
+struct buffer;
+struct io_security {
+    bool is_encrypted;
+    bool has_name;       /* the common name of its certificate was appended to `out_name` */
+    const char *failure; /* what an error -EPROTO meant, valid until io_close; NULL: none */
+};
+/* `out_name` may be NULL. */
+struct io_security io_socket_security(struct io *io, struct io_socket *socket,
+                                      struct buffer *out_name);
+
 /* ── datagrams ───────────────────────────────────────────────────────────────────────────────── */
 
 /* A UDP socket on an address, or a name as with io_listen: sends, and receives until io_close.
@@ -175,8 +197,6 @@ enum io_file_flags {
                                   kernel's cache.  What has been written is read, synced or not */
 };
 enum { IO_UNCACHED_ALIGN_BYTES = 4096 }; /* of data, size and offset of such a READ */
-
-struct buffer;
 
 /* One file operation.  The caller owns it, fills it in, and keeps it (and what it points to) alive
  * and unchanged until it has ended. */

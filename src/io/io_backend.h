@@ -29,6 +29,10 @@ struct io_backend {
     int (*connect)(struct io *io, const char *host, uint16_t port, void *owner,
                    struct io_socket **out_socket);
     void (*socket_own)(struct io *io, struct io_socket *socket, void *owner);
+    /* Both NULL where nothing is encrypted. */
+    void (*socket_role)(struct io *io, struct io_socket *socket, enum io_role role);
+    struct io_security (*socket_security)(struct io *io, struct io_socket *socket,
+                                          struct buffer *out_name);
     void (*recv_pause)(struct io *io, struct io_socket *socket);
     void (*recv_resume)(struct io *io, struct io_socket *socket);
     int64_t (*send)(struct io *io, struct io_socket *socket, struct slice data);

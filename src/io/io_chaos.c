@@ -83,6 +83,11 @@ struct faults *io_faults(struct io *io)
     return io->backend == &chaos_backend ? &chaos_of(io)->faults : NULL;
 }
 
+struct io *io_below_chaos(struct io *io)
+{
+    return io->backend == &chaos_backend ? chaos_of(io)->inner : io;
+}
+
 static uint64_t earlier(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
@@ -617,6 +622,17 @@ static void chaos_socket_own(struct io *io, struct io_socket *socket, void *owne
     io_socket_own(chaos_of(io)->inner, socket, owner);
 }
 
+static void chaos_socket_role(struct io *io, struct io_socket *socket, enum io_role role)
+{
+    io_socket_role(chaos_of(io)->inner, socket, role);
+}
+
+static struct io_security chaos_socket_security(struct io *io, struct io_socket *socket,
+                                                struct buffer *out_name)
+{
+    return io_socket_security(chaos_of(io)->inner, socket, out_name);
+}
+
 static void chaos_recv_pause(struct io *io, struct io_socket *socket)
 {
     io_recv_pause(chaos_of(io)->inner, socket);
@@ -681,6 +697,8 @@ static const struct io_backend chaos_backend = {
     .listen = chaos_listen,
     .connect = chaos_connect,
     .socket_own = chaos_socket_own,
+    .socket_role = chaos_socket_role,
+    .socket_security = chaos_socket_security,
     .recv_pause = chaos_recv_pause,
     .recv_resume = chaos_recv_resume,
     .send = chaos_send,

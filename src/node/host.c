@@ -13,6 +13,7 @@
 #include "io/log.h"
 #include "node/node.h"
 #include "node/node_load.h"
+#include "node/node_tls.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
@@ -185,6 +186,7 @@ static void host_facts(struct host *host, struct host_facts *out)
     facts_of_verify(node, out);
     facts_of_scrub(&node->scrub, out);
     facts_of_loading(node, out);
+    node_tls_facts(node, out);
     host_cluster_facts(node, out);
 }
 
@@ -331,7 +333,7 @@ static int host_config_set(struct host *host, const struct slice *pairs, uint32_
         return -EMFILE;
     }
     struct config_changes changes;
-    int status = config_set(node->config, pairs, count / 2, &changes, error);
+    int status = node_tls_config_set(node, pairs, count / 2, &changes, error);
     if (status == 0) {
         relax_sync(node);
         apply_options(node);

@@ -7,13 +7,14 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/version.h"
-#include "config/config.h"
+#include "config/config_tls.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
 #include "node/check.h"
 #include "node/node.h"
+#include "node/node_tls.h"
 #include "storage/data_aside.h"
 
 #include <errno.h>
@@ -31,7 +32,7 @@ static int check(int argc, char **argv);
 /* What a signal handler can reach: the only mutable state outside the node. */
 static volatile sig_atomic_t stop_signals;
 static volatile sig_atomic_t stop_signal; /* the last one */
-static volatile sig_atomic_t wants_log_reopened;
+static volatile sig_atomic_t wants_files_reopened;
 static volatile sig_atomic_t has_told; /* why the process ends */
 static struct io *signal_io;
 static struct log *signal_log;
@@ -71,6 +72,26 @@ static void begin_small(void)
 __attribute__((section(".preinit_array"),
                used)) static void (*const before_libraries)(void) = begin_small;
 
+static bool tls_load(const struct config *config, struct io_tls_policy *out_policy)
+{
+    struct buffer error = { 0 };
+    bool is_good = config_tls_load(config, out_policy, &error);
+    print_lines(&error);
+    buffer_free(&error);
+    return is_good;
+}
+
+static int check_config(const struct config *config)
+{
+    struct io_tls_policy policy;
+    if (!tls_load(config, &policy)) {
+        return EXIT_FAILURE;
+    }
+    io_tls_policy_release(&policy);
+    printf("the configuration is valid\n");
+    return EXIT_SUCCESS;
+}
+
 int main(int argc, char **argv)
 {
     if (argc >= 2 && strcmp(argv[1], "--check") == 0) {
@@ -87,7 +108,7 @@ int main(int argc, char **argv)
         break;
     case CONFIG_CHECK:
         print(stderr, &config.warnings);
-        printf("the configuration is valid\n");
+        status = check_config(&config);
         break;
     case CONFIG_HELP:
         config_help(&text);
@@ -130,7 +151,7 @@ static void on_stop_signal(int signal_number)
 static void on_hangup_signal(int signal_number)
 {
     (void)signal_number;
-    wants_log_reopened = 1;
+    wants_files_reopened = 1;
     io_wake(signal_io);
 }
 
@@ -200,10 +221,11 @@ static int run(struct node *node, struct log *log)
             }
             node_stop(node);
         }
-        if (wants_log_reopened) {
-            wants_log_reopened = 0;
+        if (wants_files_reopened) {
+            wants_files_reopened = 0;
             log_reopen(log);
             log_event(log, LOG_INFO, "log_reopened"); /* the first line of the new file */
+            node_tls_reload(node);
         }
         int status = node_run_once(node);
         if (status <= 0) {
@@ -284,13 +306,26 @@ static struct io *machine_open(void)
     return io;
 }
 
+/* Puts in front of the machine what the options ask for. */
+static struct io *machine_wrap(struct io *io, const struct config *config,
+                               const struct io_tls_policy *policy, struct log *log)
+{
+    if (config_has_tls(config)) {
+        struct io_tls *tls = io_tls_new(io, log);
+        io_tls_set_policy(tls, policy);
+        io = io_tls_io(tls);
+    }
+    return config->chaos ? io_chaos_new(io) : io;
+}
+
 static int serve(struct config *config)
 {
-    struct io *io = machine_open();
+    struct io_tls_policy policy;
+    struct io *io = tls_load(config, &policy) ? machine_open() : NULL;
     if (io == NULL) {
+        io_tls_policy_release(&policy);
         return EXIT_FAILURE;
     }
-    io = config->chaos ? io_chaos_new(io) : io;
     struct log_options options = {
         .level = config->log_level,
         .format = config->log_format,
@@ -302,9 +337,11 @@ static int serve(struct config *config)
     if (status < 0) {
         (void)fprintf(stderr, "minidb: cannot open the log %s: %s\n", config->log_file,
                       strerror(-status));
+        io_tls_policy_release(&policy);
         io_free(io);
         return EXIT_FAILURE;
     }
+    io = machine_wrap(io, config, &policy, log);
     if (log_has_thread(log)) {
         mem_release_begin();
     }

@@ -66,12 +66,13 @@ struct node {
     struct container container;
     struct node_rates rates;
     bool has_shard, is_serving;
-    bool is_supervised;    /* a service manager wants to know how the node is */
-    bool is_expiry_active; /* DEBUG SET-ACTIVE-EXPIRE */
-    bool owes_expiry;      /* it was not its turn */
-    bool has_more_due;     /* expiry was cut short by its bound */
-    bool was_full;         /* disk full, as last logged */
-    uint64_t faults_seen;  /* faults.changes, as logged last */
+    bool is_supervised;         /* a service manager wants to know how the node is */
+    bool is_expiry_active;      /* DEBUG SET-ACTIVE-EXPIRE */
+    bool owes_expiry;           /* it was not its turn */
+    bool has_more_due;          /* expiry was cut short by its bound */
+    bool was_full;              /* disk full, as last logged */
+    bool has_tls_reload_failed; /* the last time that the files were read again */
+    uint64_t faults_seen;       /* faults.changes, as logged last */
     uint64_t corrupted_seen;
     uint64_t clock_steps; /* of the wall clock, as last logged */
     int64_t clock_steps_ms;

@@ -15,6 +15,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/version.h"
+#include "config/config_tls.h"
 #include "control/coordinator.h"
 #include "control/join.h"
 #include "io/io.h"
@@ -204,13 +205,22 @@ int node_listen(struct node *node, char *error, size_t error_size)
     };
     node->server = server_new(node->io, &options);
     node->cluster.server = node->server;
-    for (uint32_t i = 0; i < config->host.count; i++) {
+    for (uint32_t i = 0; config_has_plain_port(config) && i < config->host.count; i++) {
         int status = server_listen(node->server, config->host.items[i], config->port);
         if (status < 0) {
             return listen_failed(config->host.items[i], config->port, status, error, error_size);
         }
         log_event(node->log, LOG_INFO, "listening", LOG_STR("host", config->host.items[i]),
                   LOG_U64("port", server_port(node->server)));
+    }
+    for (uint32_t i = 0; config->tls_port != 0 && i < config->host.count; i++) {
+        int status = server_listen_tls(node->server, config->host.items[i], config->tls_port);
+        if (status < 0) {
+            return listen_failed(config->host.items[i], config->tls_port, status, error,
+                                 error_size);
+        }
+        log_event(node->log, LOG_INFO, "listening_tls", LOG_STR("host", config->host.items[i]),
+                  LOG_U64("port", config->tls_port));
     }
     for (uint32_t i = 0; config->slot_port != 0 && i < config->host.count; i++) {
         int status = server_listen_slots(node->server, config->host.items[i], config->slot_port);
@@ -244,6 +254,9 @@ static int probe_clients_ports(struct node *node, char *error, size_t error_size
 {
     const struct config *config = node->config;
     int status = probe_port(node, config->port, error, error_size);
+    if (status == 0 && config->tls_port != 0) {
+        status = probe_port(node, config->tls_port, error, error_size);
+    }
     return status < 0 || config->slot_port == 0
                ? status
                : probe_port(node, config->slot_port, error, error_size);

@@ -263,7 +263,11 @@ struct minidb *verify_open(const struct verify *verify, const char *nodes)
                                       .password = conn->password,
                                       .database = conn->database,
                                       .timeout_ms = TIMEOUT_MS };
-    return minidb_open(&options);
+    struct minidb *db = minidb_open(&options);
+    if (db != NULL) {
+        db->link.tls = conn->link.tls;
+    }
+    return db;
 }
 
 static bool clients_open(struct verify *verify)

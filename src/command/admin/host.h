@@ -64,6 +64,21 @@ enum host_gossip_drop {
     HOST_GOSSIP_DROPS,
 };
 
+enum host_certificate {
+    HOST_CERTIFICATE_SERVER,
+    HOST_CERTIFICATE_CLIENT,
+    HOST_CERTIFICATE_AUTHORITY,
+    HOST_CERTIFICATES,
+};
+
+struct host_tls {
+    int64_t expiry_s[HOST_CERTIFICATES]; /* since 1970; 0: there is no such certificate */
+    uint32_t port, connections;
+    uint32_t plain_links; /* to and from members */
+    uint64_t handshakes, handshakes_failed;
+    bool has_reload_failed;
+};
+
 /* What INFO and STATS show that only the node knows.  Filled in by host->facts. */
 struct host_facts {
     uint64_t now_ms, started_ms; /* wall clock */
@@ -74,6 +89,7 @@ struct host_facts {
     const char *os;     /* "Linux 6.1.0 x86_64" */
     bool is_by_systemd; /* it is told how the node is */
     uint32_t port, process_id, hz;
+    struct host_tls tls;
     uint64_t rate_refused; /* requests over a limit (RATELIMIT) */
     uint64_t commands_processed, ops_per_second, bytes_in_per_second, bytes_out_per_second;
     uint64_t hits, misses, evicted, expired_per_second_x100;

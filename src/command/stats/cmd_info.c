@@ -46,6 +46,7 @@ static void info_errorstats(struct info *info);
 static void info_latencystats(struct info *info);
 static void info_cluster(struct info *info);
 static void info_raft(struct info *info);
+static void info_tls(struct info *info);
 static void info_gossip(struct info *info);
 static void info_partitions(struct info *info);
 static void info_keyspace(struct info *info);
@@ -69,6 +70,7 @@ static const struct {
     { "cluster", "Cluster", info_cluster, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "raft", "Raft", info_raft, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "gossip", "Gossip", info_gossip, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
+    { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING },
     { "partitions", "Partitions", info_partitions, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "keyspace", "Keyspace", info_keyspace, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
 };
@@ -226,6 +228,24 @@ static void info_server(struct info *info)
     line_text(info, "config_file", facts->config_file);
     line_number(info, "io_threads_active", 0);
     info_faults(info);
+}
+
+static void info_tls(struct info *info)
+{
+    static const char *const names[HOST_CERTIFICATES] = { "server", "client", "ca" };
+    const struct host_facts *facts = &info->facts;
+    line_number(info, "tls_port", facts->tls.port);
+    line_number(info, "tls_connections", facts->tls.connections);
+    line_number(info, "tls_handshakes", facts->tls.handshakes);
+    line_number(info, "tls_handshakes_failed", facts->tls.handshakes_failed);
+    line_number(info, "tls_reload_failed", facts->tls.has_reload_failed);
+    line_number(info, "cluster_plain_links", facts->tls.plain_links);
+    for (uint32_t i = 0; i < HOST_CERTIFICATES; i++) {
+        if (facts->tls.expiry_s[i] != 0) {
+            buffer_printf(&info->text, "tls_%s_cert_expires_in_seconds:%" PRId64 "\r\n", names[i],
+                          facts->tls.expiry_s[i] - (int64_t)(facts->now_ms / 1000));
+        }
+    }
 }
 
 static void info_clients(struct info *info)

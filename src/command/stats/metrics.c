@@ -55,6 +55,15 @@ static const struct row rows[] = {
     SERVED(input_buffer_bytes, "input_buffer_bytes", "gauge", 1, "Requests that wait."),
     SERVED(output_buffer_bytes, "output_buffer_bytes", "gauge", 1, "Replies that wait."),
 
+    FACT(tls.connections, "tls_connections", "gauge", 1, "Connections that speak TLS."),
+    FACT(tls.handshakes, "tls_handshakes_total", "counter", 1, "Handshakes that succeeded."),
+    FACT(tls.handshakes_failed, "tls_handshakes_failed_total", "counter", 1,
+         "Handshakes that failed, or took too long."),
+    FACT(tls.plain_links, "cluster_plain_links", "gauge", 1,
+         "Connections with other members that are not encrypted."),
+    FACT(tls.has_reload_failed, "tls_reload_failed", "gauge", 1,
+         "1: the files of TLS were wrong at the last SIGHUP; those of before are in use."),
+
     FACT(commands_processed, "commands_total", "counter", 1, "Commands of clients."),
     FACT(hits, "key_hits_total", "counter", 1, "Reads that found their key."),
     FACT(misses, "key_misses_total", "counter", 1, "Reads that did not."),
@@ -195,6 +204,20 @@ static void about(struct buffer *out, const struct host_facts *facts)
                   "minidb_cpu_seconds_total{mode=\"user\"} %.6f\n"
                   "minidb_cpu_seconds_total{mode=\"system\"} %.6f\n",
                   (double)facts->cpu_user_us / US, (double)facts->cpu_system_us / US);
+}
+
+static void certificates(struct buffer *out, const struct host_facts *facts)
+{
+    static const char *const names[HOST_CERTIFICATES] = { "server", "client", "authority" };
+    const double day_s = 86400;
+    heading(out, "tls_certificate_expiry_days", "gauge", "Until a certificate in use expires.");
+    for (uint32_t i = 0; i < HOST_CERTIFICATES; i++) {
+        int64_t left_s = facts->tls.expiry_s[i] - (int64_t)(facts->now_ms / MS);
+        if (facts->tls.expiry_s[i] != 0) {
+            buffer_printf(out, "minidb_tls_certificate_expiry_days{certificate=\"%s\"} %.3f\n",
+                          names[i], (double)left_s / day_s);
+        }
+    }
 }
 
 static void calls(struct buffer *out, const struct command_stats *all)
@@ -341,6 +364,7 @@ void metrics_write(struct host *host, struct buffer *out)
     for (uint32_t i = 0; i < ARRAY_COUNT(rows); i++) {
         row_write(out, &rows[i], sources[rows[i].source]);
     }
+    certificates(out, &facts);
     calls(out, host->command_stats);
     errors(out, host->error_stats);
     durations(out, host->command_stats);

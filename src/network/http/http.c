@@ -58,7 +58,9 @@ int http_listen(struct http *http, const char *host, uint16_t port)
         return -ENOSPC;
     }
     int status = io_listen(http->io, host, port, http, &http->listeners[http->listeners_count]);
-    http->listeners_count += status == 0;
+    if (status == 0) {
+        io_socket_role(http->io, http->listeners[http->listeners_count++], IO_ROLE_MONITOR);
+    }
     return status;
 }
 

@@ -92,10 +92,22 @@ void link_refuse(struct peer_link *link, const char *code, const char *reason)
     peers_complain(link, link->reason);
 }
 
-const char *link_error_text(int64_t result)
+const char *link_error_text(const struct peer_link *link, int64_t result)
 {
+    const char *failure = link->socket != NULL
+                              ? io_socket_security(link->peers->io, link->socket, NULL).failure
+                              : NULL;
+    if (failure != NULL) {
+        return failure;
+    }
     const char *text = result == -ENXIO ? "nobody knows that name" : strerrordesc_np((int)-result);
     return text != NULL ? text : "unknown error";
+}
+
+bool link_is_encrypted(const struct peer_link *link)
+{
+    return link->socket != NULL &&
+           io_socket_security(link->peers->io, link->socket, NULL).is_encrypted;
 }
 
 void link_say_hello(struct peer_link *link)
@@ -408,7 +420,7 @@ void link_send(struct peer_link *link)
         slice_make(link->output.data + link->output_at, link->output.size - link->output_at);
     int64_t sent = io_send(peers->io, link->socket, bytes);
     if (sent < 0) {
-        link_down(link, link_error_text(sent));
+        link_down(link, link_error_text(link, sent));
         return;
     }
     link->output_at += (size_t)sent;

@@ -169,7 +169,8 @@ void link_down(struct peer_link *link, const char *reason);
 /* Tells the other side why not, and ends it when that has been sent. */
 void link_refuse(struct peer_link *link, const char *code, const char *reason);
 /* What a negative result of the io means, for people. */
-const char *link_error_text(int64_t result);
+const char *link_error_text(const struct peer_link *link, int64_t result);
+bool link_is_encrypted(const struct peer_link *link);
 /* Queues our HELLO, with a nonce where there is a secret. */
 void link_say_hello(struct peer_link *link);
 /* The greeting is over. */

@@ -90,6 +90,7 @@ int peers_listen(struct peers *peers, const char *host, uint16_t port)
     if (status < 0) {
         return status;
     }
+    io_socket_role(peers->io, listener, IO_ROLE_NODE);
     peers->listeners[peers->listeners_count++] = listener;
     return 0;
 }
@@ -380,10 +381,11 @@ static void link_connect(struct peer_link *link, const char *host, uint16_t port
         return;
     }
     if (status < 0) {
-        link_down(link, link_error_text(status));
+        link_down(link, link_error_text(link, status));
         return;
     }
     link->socket = socket;
+    io_socket_role(peers->io, socket, IO_ROLE_NODE);
     if (link->number != 0) {
         (void)io_toward(peers->io, socket, &peers->links[link->place], link->number);
     }
@@ -506,7 +508,7 @@ void peers_on_event(struct peers *peers, const struct io_event *event)
     switch (event->kind) {
     case IO_EVENT_CONNECT:
         if (event->result < 0) {
-            link_down(link, link_error_text(event->result));
+            link_down(link, link_error_text(link, event->result));
         } else {
             link->state = LINK_GREETING;
             peers_greet_first(link);
@@ -534,7 +536,7 @@ static void recv_take(struct peer_link *link, const struct io_event *event)
         const char *closed = link->state == LINK_UP ? "closed by the other side"
                                                     : "closed by the other side before HELLO";
         closed = link->state == LINK_PROVING ? "closed by the other side before its proof" : closed;
-        link_down(link, event->result < 0 ? link_error_text(event->result) : closed);
+        link_down(link, event->result < 0 ? link_error_text(link, event->result) : closed);
         return;
     }
     link->heard_ns = peers->now_ns;
@@ -678,6 +680,17 @@ void peers_close(struct peers *peers, uint64_t id)
     }
 }
 
+void peers_close_plain(struct peers *peers)
+{
+    now_update(peers);
+    for (uint32_t i = 0; i < peers->places_used; i++) {
+        struct peer_link *link = peers->links[i];
+        if (link != NULL && !link_is_encrypted(link)) {
+            link_end(link, "closed, to be dialed again with TLS");
+        }
+    }
+}
+
 void peers_close_after_flush(struct peers *peers, uint64_t id)
 {
     struct peer_link *link = link_find(peers, id);
@@ -808,6 +821,12 @@ uint64_t peers_link(const struct peers *peers, uint64_t number, enum peer_channe
     return link != NULL && link->state == LINK_UP && link->is_announced ? link->id : 0;
 }
 
+bool peers_is_encrypted(const struct peers *peers, uint64_t id)
+{
+    const struct peer_link *link = link_find(peers, id);
+    return link != NULL && link_is_encrypted(link);
+}
+
 uint64_t peers_queued_bytes(const struct peers *peers, uint64_t id)
 {
     const struct peer_link *link = link_find(peers, id);
@@ -836,6 +855,7 @@ static void link_describe(const struct peer_link *link, struct peer_link_info *o
         .channel = link->channel,
         .is_outgoing = link->is_outgoing,
         .is_up = link->state == LINK_UP,
+        .is_encrypted = link_is_encrypted(link),
         .age_ms = (now_ns - link->opened_ns) / NS_PER_MS,
         .heard_ms = (now_ns - link->heard_ns) / NS_PER_MS,
         .rtt_us = link->rtt_ns / 1000,

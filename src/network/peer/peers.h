@@ -178,10 +178,14 @@ uint64_t peers_dial(struct peers *peers, const char *host, uint16_t port, enum p
                     uint64_t number);
 /* Ends a link.  What was queued and not flushed is lost.  DOWN follows. */
 void peers_close(struct peers *peers, uint64_t link);
+/* Ends all links that are not encrypted. */
+void peers_close_plain(struct peers *peers);
 /* As peers_close, but what was queued is sent first; nothing more is received or queued. */
 void peers_close_after_flush(struct peers *peers, uint64_t link);
 /* The established link we dialed to this member (PEER_RAFT or PEER_CLIENT); 0: down. */
 uint64_t peers_link(const struct peers *peers, uint64_t number, enum peer_channel channel);
+/* False also for a link that is gone. */
+bool peers_is_encrypted(const struct peers *peers, uint64_t link);
 /* Queued and not yet taken by the operating system; 0 for a link that is gone. */
 uint64_t peers_queued_bytes(const struct peers *peers, uint64_t link);
 
@@ -217,7 +221,7 @@ struct peer_link_info {
     char node[64]; /* "" before HELLO */
     char address[64];
     enum peer_channel channel;
-    bool is_outgoing, is_up;
+    bool is_outgoing, is_up, is_encrypted;
     uint64_t age_ms, heard_ms; /* since it was opened; since something was received */
     uint64_t rtt_us;           /* of the last ping; 0: none yet */
     uint64_t bytes_in, bytes_out, frames_in, frames_out, queued_bytes;

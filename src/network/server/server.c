@@ -30,7 +30,8 @@ struct server *server_new(struct io *io, const struct server_options *options)
     return server;
 }
 
-static int listen_for(struct server *server, const char *host, uint16_t port, void *owner)
+static int listen_for(struct server *server, const char *host, uint16_t port, void *owner,
+                      enum io_role role)
 {
     if (server->listeners_count == SERVER_LISTENERS_MAX) {
         return -ENOSPC;
@@ -40,18 +41,24 @@ static int listen_for(struct server *server, const char *host, uint16_t port, vo
     if (status < 0) {
         return status;
     }
+    io_socket_role(server->io, listener, role);
     server->listeners[server->listeners_count++] = listener;
     return 0;
 }
 
 int server_listen(struct server *server, const char *host, uint16_t port)
 {
-    return listen_for(server, host, port, server);
+    return listen_for(server, host, port, server, IO_ROLE_CLIENT);
+}
+
+int server_listen_tls(struct server *server, const char *host, uint16_t port)
+{
+    return listen_for(server, host, port, server, IO_ROLE_CLIENT_TLS);
 }
 
 int server_listen_slots(struct server *server, const char *host, uint16_t port)
 {
-    int status = listen_for(server, host, port, &server->slot_listener);
+    int status = listen_for(server, host, port, &server->slot_listener, IO_ROLE_CLIENT);
     if (status == 0 && server->slot_listener == NULL) {
         server->slot_listener = server->listeners[server->listeners_count - 1];
     }

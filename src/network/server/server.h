@@ -66,6 +66,8 @@ void server_free(struct server *server);
  * < 0: -errno. */
 int server_listen(struct server *server, const char *host, uint16_t port);
 uint16_t server_port(const struct server *server);
+/* The same for clients that must speak TLS. */
+int server_listen_tls(struct server *server, const char *host, uint16_t port);
 /* The same for cluster-aware clients: their connections are marked (conn_by_slots).  After the
  * first server_listen. */
 int server_listen_slots(struct server *server, const char *host, uint16_t port);

@@ -70,9 +70,9 @@ TEST(what_has_no_effect_is_said_in_one_list)
 TEST(what_would_open_a_door_or_lose_data_is_refused_at_once)
 {
     refused(
-        "port 1\ntls-port 6380\nuser default off\nrename-command CONFIG \"\"\nport 2\n"
+        "port 1\ntls-port 65536\nuser default off\nrename-command CONFIG \"\"\nport 2\n"
         "replicaof 10.0.0.1 6379\nmaxmemory-policy sometimes\ntimeout -1",
-        "r.conf:2: tls-port: there is no TLS: what clients send would be readable on its way\n"
+        "r.conf:2: tls-port: argument must be between 0 and 65535 inclusive\n"
         "r.conf:3: user: there is one user: whom this line keeps out would come in\n"
         "r.conf:4: rename-command: commands keep their names: what this line hides could be "
         "called\n"

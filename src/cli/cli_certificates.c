@@ -1,0 +1,366 @@
+/*
+ * cli_certificates.c — see cli_certificates.h.
+ *
+ * Keys are ECDSA on P-256, which every client knows and which makes a handshake cheap.  All
+ * arguments are checked before the first file is written, and a file appears whole or not at all.
+ */
+#include "cli/cli_certificates.h"
+
+#include "base/buffer.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "tls/tls_certificate.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <openssl/pem.h>
+#include <openssl/rand.h>
+#include <openssl/x509v3.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    EXIT_USAGE = 2,
+    DAYS_DEFAULT = 730,
+    DAYS_MAX = 36500,
+    AUTHORITY_DAYS = 3650,
+    EARLIER_S = 3600,    /* valid from so long ago: clocks differ */
+    NAME_BYTES_MAX = 64, /* of a common name */
+    SERIAL_BITS = 127,
+};
+
+static const char usage[] =
+    "usage: minidb-cli certificates DIR [HOST[,HOST...] ...] [--client NAME ...] [options]\n\n"
+    "Makes an authority in DIR (ca.crt, ca.key) unless there is one, and signs with it:\n\n"
+    "  HOST[,HOST...]   HOST.crt and HOST.key for a node that is reached by these names or\n"
+    "                   addresses; it is good for localhost, too\n"
+    "  --client NAME    NAME.crt and NAME.key for a client [client, with a new authority]\n"
+    "  --days number    how long they are valid [730]\n"
+    "  --renew          replace certificates that exist\n\n"
+    "Only this command needs ca.key: keep it away from the nodes.\n";
+
+enum kind { KIND_AUTHORITY, KIND_NODE, KIND_CLIENT };
+
+struct wanted {
+    enum kind kind;
+    const char *hosts; /* of a node: with commas */
+    char name[NAME_BYTES_MAX + 1];
+};
+
+struct pair {
+    X509 *certificate;
+    EVP_PKEY *key;
+};
+
+struct job {
+    const char *dir;
+    uint64_t days;
+    bool renews, has_client;
+    struct wanted *wanted; /* owned */
+    uint32_t count;
+    struct pair authority;
+};
+
+static bool fail(const char *what, const char *why)
+{
+    (void)fprintf(stderr, "minidb-cli: %s: %s\n", what, why);
+    return false;
+}
+
+static void path_of(const struct job *job, const char *name, const char *end, char out[PATH_MAX])
+{
+    (void)snprintf(out, PATH_MAX, "%s/%s.%s", job->dir, name, end);
+}
+
+static bool exists(const struct job *job, const char *name, const char *end)
+{
+    char path[PATH_MAX];
+    path_of(job, name, end, path);
+    return access(path, F_OK) == 0;
+}
+
+static void pair_free(struct pair *pair)
+{
+    X509_free(pair->certificate);
+    EVP_PKEY_free(pair->key);
+}
+
+/* ── arguments ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Appends "DNS:a,IP:10.0.0.1," as OpenSSL reads it.  False: one of them is no host. */
+static bool hosts_append(const char *hosts, struct buffer *out)
+{
+    for (const char *at = hosts;; at++) {
+        char host[256];
+        unsigned char bytes[sizeof(struct in6_addr)];
+        size_t size = strcspn(at, ",");
+        (void)snprintf(host, sizeof(host), "%.*s", (int)size, at);
+        bool is_address =
+            inet_pton(AF_INET, host, bytes) == 1 || inet_pton(AF_INET6, host, bytes) == 1;
+        const char *name = strncmp(host, "*.", 2) == 0 ? host + 2 : host;
+        if (size >= sizeof(host) || !(is_address || text_is_host_name(name))) {
+            return false;
+        }
+        buffer_printf(out, "%s:%s,", is_address ? "IP" : "DNS", host);
+        at += size;
+        if (*at == '\0') {
+            return true;
+        }
+    }
+}
+
+static bool want(struct job *job, enum kind kind, const char *text)
+{
+    struct wanted *wanted = &job->wanted[job->count];
+    struct buffer hosts = { 0 };
+    size_t size = kind == KIND_NODE ? strcspn(text, ",") : strlen(text);
+    bool is_good = kind == KIND_NODE ? hosts_append(text, &hosts)
+                                     : size > 0 && text[0] != '.' && strchr(text, '/') == NULL;
+    buffer_free(&hosts);
+    if (!is_good) {
+        return fail(text, kind == KIND_NODE ? "not a list of host names and addresses"
+                                            : "not a name that a file can have");
+    }
+    if (size > NAME_BYTES_MAX) {
+        return fail(text, "the name may have 64 characters at most; of a node, the first one");
+    }
+    *wanted = (struct wanted){ .kind = kind, .hosts = text };
+    memcpy(wanted->name, text, size);
+    for (uint32_t i = 0; i < job->count; i++) {
+        if (strcmp(job->wanted[i].name, wanted->name) == 0) {
+            return fail(wanted->name, "is named twice");
+        }
+    }
+    job->count++;
+    job->has_client |= kind == KIND_CLIENT;
+    return strcmp(wanted->name, "ca") != 0 ||
+           fail(text, "that is the name of the authority's files");
+}
+
+static bool arguments_parse(struct job *job, int argc, char **argv)
+{
+    bool is_good = true;
+    for (int at = 1; at < argc && is_good; at++) {
+        const char *word = argv[at];
+        if (strcmp(word, "--renew") == 0) {
+            job->renews = true;
+        } else if (strcmp(word, "--client") == 0 && at + 1 < argc) {
+            is_good = want(job, KIND_CLIENT, argv[++at]);
+        } else if (strcmp(word, "--days") == 0 && at + 1 < argc) {
+            is_good = (text_to_u64(slice_from(argv[++at]), &job->days) && job->days > 0 &&
+                       job->days <= DAYS_MAX) ||
+                      fail(word, "must be from 1 to 36500");
+        } else if (word[0] == '-') {
+            is_good = fail(word, "unknown or unfinished option; see certificates --help");
+        } else if (job->dir == NULL) {
+            job->dir = word;
+            is_good = strlen(word) < PATH_MAX / 2 || fail("the directory", strerror(ENAMETOOLONG));
+        } else {
+            is_good = want(job, KIND_NODE, word);
+        }
+    }
+    return is_good && ((job->dir != NULL && job->count > 0) ||
+                       fail("certificates", "needs a directory, and a host or a --client"));
+}
+
+/* ── making ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool extension_add(X509 *certificate, X509 *issuer, int nid, const char *value)
+{
+    X509V3_CTX context;
+    X509V3_set_ctx(&context, issuer, certificate, NULL, NULL, 0);
+    X509_EXTENSION *extension = X509V3_EXT_nconf_nid(NULL, &context, nid, value);
+    bool is_added = extension != NULL && X509_add_ext(certificate, extension, -1) == 1;
+    X509_EXTENSION_free(extension);
+    return is_added;
+}
+
+/* Only a node's is good for a server: by that nodes tell each other from clients. */
+static bool extensions_add(X509 *own, X509 *issuer, const struct wanted *wanted)
+{
+    bool is_authority = wanted->kind == KIND_AUTHORITY;
+    bool is_good =
+        extension_add(own, issuer, NID_basic_constraints,
+                      is_authority ? "critical,CA:TRUE,pathlen:0" : "critical,CA:FALSE") &&
+        extension_add(own, issuer, NID_key_usage,
+                      is_authority ? "critical,keyCertSign,cRLSign"
+                                   : "critical,digitalSignature") &&
+        extension_add(own, issuer, NID_subject_key_identifier, "hash");
+    if (is_good && !is_authority) {
+        is_good = extension_add(own, issuer, NID_authority_key_identifier, "keyid") &&
+                  extension_add(own, issuer, NID_ext_key_usage,
+                                wanted->kind == KIND_NODE ? "serverAuth,clientAuth" : "clientAuth");
+    }
+    if (is_good && wanted->kind == KIND_NODE) {
+        struct buffer names = { 0 };
+        (void)hosts_append(wanted->hosts, &names); /* checked by `want` */
+        buffer_append_text(&names, "DNS:localhost,IP:127.0.0.1,IP:::1");
+        buffer_append_byte(&names, '\0');
+        is_good = extension_add(own, issuer, NID_subject_alt_name, names.data);
+        buffer_free(&names);
+    }
+    return is_good;
+}
+
+static bool serial_set(X509 *certificate)
+{
+    BIGNUM *number = BN_new();
+    bool is_set = number != NULL &&
+                  BN_rand(number, SERIAL_BITS, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1 &&
+                  BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate)) != NULL;
+    BN_free(number);
+    return is_set;
+}
+
+/* `signer` may be `out` itself. */
+static bool pair_make(const struct wanted *wanted, uint64_t days, const struct pair *signer,
+                      struct pair *out)
+{
+    X509 *own = out->certificate = X509_new();
+    out->key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
+    bool is_good =
+        own != NULL && out->key != NULL && X509_set_version(own, X509_VERSION_3) == 1 &&
+        serial_set(own) && X509_gmtime_adj(X509_getm_notBefore(own), -EARLIER_S) != NULL &&
+        X509_time_adj_ex(X509_getm_notAfter(own), (int)days, 0, NULL) != NULL &&
+        X509_NAME_add_entry_by_NID(X509_get_subject_name(own), NID_commonName, MBSTRING_UTF8,
+                                   (const unsigned char *)wanted->name, -1, -1, 0) == 1 &&
+        X509_set_issuer_name(own, X509_get_subject_name(signer->certificate)) == 1 &&
+        X509_set_pubkey(own, out->key) == 1 && extensions_add(own, signer->certificate, wanted) &&
+        X509_sign(own, signer->key, EVP_sha256()) > 0;
+    if (!is_good) {
+        struct buffer why = { 0 };
+        tls_library_error(&why);
+        buffer_append_byte(&why, '\0');
+        (void)fail(wanted->name, why.data);
+        buffer_free(&why);
+    }
+    return is_good;
+}
+
+/* ── files ───────────────────────────────────────────────────────────────────────────────────── */
+
+static bool file_write(const char *path, const struct pair *pair, bool is_key)
+{
+    char beside[PATH_MAX + 8];
+    (void)snprintf(beside, sizeof(beside), "%s.new", path);
+    (void)unlink(beside);
+    int fd = open(beside, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, is_key ? 0600 : 0644);
+    BIO *file = fd >= 0 ? BIO_new_fd(fd, BIO_CLOSE) : NULL;
+    bool is_good = file != NULL &&
+                   (is_key ? PEM_write_bio_PrivateKey(file, pair->key, NULL, NULL, 0, NULL, NULL)
+                           : PEM_write_bio_X509(file, pair->certificate)) == 1 &&
+                   fsync(fd) == 0 && rename(beside, path) == 0;
+    if (!is_good) {
+        (void)fail(path, strerror(errno));
+        (void)unlink(beside);
+    }
+    BIO_free(file);
+    return is_good;
+}
+
+static bool pair_write(const struct job *job, const char *name, const struct pair *pair,
+                       const char *what)
+{
+    char certificate[PATH_MAX];
+    char key[PATH_MAX];
+    path_of(job, name, "crt", certificate);
+    path_of(job, name, "key", key);
+    bool is_good =
+        file_write(key, pair, /* is_key= */ true) && file_write(certificate, pair, false);
+    if (is_good) {
+        printf("%s, %s: %s\n", certificate, key, what);
+    }
+    return is_good;
+}
+
+static bool authority_read(struct job *job)
+{
+    struct pair *pair = &job->authority;
+    char certificate[PATH_MAX];
+    char key[PATH_MAX];
+    path_of(job, "ca", "crt", certificate);
+    path_of(job, "ca", "key", key);
+    BIO *file = BIO_new_file(key, "r");
+    if (file == NULL) {
+        return fail(key, strerror(errno));
+    }
+    pair->key = PEM_read_bio_PrivateKey(file, NULL, NULL, NULL);
+    BIO_free(file);
+    if (pair->key == NULL) {
+        return fail(key, "no private key in PEM form");
+    }
+    file = BIO_new_file(certificate, "r");
+    if (file == NULL) {
+        return fail(certificate, strerror(errno));
+    }
+    do { /* while an authority is replaced the file holds two */
+        X509_free(pair->certificate);
+        pair->certificate = PEM_read_bio_X509(file, NULL, NULL, NULL);
+    } while (pair->certificate != NULL &&
+             X509_check_private_key(pair->certificate, pair->key) != 1);
+    BIO_free(file);
+    if (pair->certificate == NULL) {
+        return fail(certificate, "holds no certificate of ca.key");
+    }
+    return X509_cmp_current_time(X509_get0_notAfter(pair->certificate)) > 0 ||
+           fail(certificate, "has expired: make a new authority in another directory");
+}
+
+/* Its name is its own, so that two of them can be trusted side by side. */
+static bool authority_make(struct job *job)
+{
+    struct wanted wanted = { .kind = KIND_AUTHORITY };
+    uint32_t mark = 0;
+    (void)RAND_bytes((unsigned char *)&mark, sizeof(mark));
+    (void)snprintf(wanted.name, sizeof(wanted.name), "minidb authority %08x", mark);
+    if (mkdir(job->dir, 0755) != 0 && errno != EEXIST) {
+        return fail(job->dir, strerror(errno));
+    }
+    uint64_t days = job->days > AUTHORITY_DAYS ? job->days : AUTHORITY_DAYS;
+    return pair_make(&wanted, days, &job->authority, &job->authority) &&
+           pair_write(job, "ca", &job->authority, "the authority");
+}
+
+static bool job_run(struct job *job)
+{
+    bool has_authority = exists(job, "ca", "crt") || exists(job, "ca", "key");
+    if (!has_authority && !job->has_client && !want(job, KIND_CLIENT, "client")) {
+        return false;
+    }
+    for (uint32_t i = 0; i < job->count && !job->renews; i++) {
+        const char *name = job->wanted[i].name;
+        if (exists(job, name, "crt") || exists(job, name, "key")) {
+            return fail(name, "has a certificate or a key there already; --renew replaces them");
+        }
+    }
+    bool is_good = has_authority ? authority_read(job) : authority_make(job);
+    for (uint32_t i = 0; i < job->count && is_good; i++) {
+        const struct wanted *wanted = &job->wanted[i];
+        struct pair pair = { NULL, NULL };
+        is_good =
+            pair_make(wanted, job->days, &job->authority, &pair) &&
+            pair_write(job, wanted->name, &pair, wanted->kind == KIND_NODE ? "a node" : "a client");
+        pair_free(&pair);
+    }
+    return is_good;
+}
+
+int cli_certificates_run(int argc, char **argv)
+{
+    if (argc == 2 && strcmp(argv[1], "--help") == 0) {
+        (void)fputs(usage, stdout);
+        return EXIT_SUCCESS;
+    }
+    struct job job = { .days = DAYS_DEFAULT,
+                       .wanted = mem_alloc(((size_t)argc + 1) * sizeof(struct wanted)) };
+    int status = !arguments_parse(&job, argc, argv) ? EXIT_USAGE
+                 : job_run(&job)                    ? EXIT_SUCCESS
+                                                    : EXIT_FAILURE;
+    pair_free(&job.authority);
+    mem_free(job.wanted);
+    return status;
+}

@@ -1,0 +1,755 @@
+/*
+ * io_tls.c — see io_tls.h.  Order: lists, handshakes, events, sockets, the rest.
+ *
+ * Each socket that is handed out stands for one of the inner io, and is that one's owner.
+ *
+ *   accepted:  UNDECIDED ─┬─> HANDSHAKE ──> ENCRYPTED          (first byte of TLS)
+ *                         └─> PLAIN, or refused
+ *   dialed:    DIALING ─────> HANDSHAKE ─┬─> ENCRYPTED
+ *                                        └─> PLAIN             (optional: connects again)
+ *
+ * The end of a connection is never handed out in the turn in which it was found, because bytes may
+ * have come with it, and a socket gets one IO_EVENT_RECV a turn.
+ */
+#include "io/tls/io_tls.h"
+
+#include "base/assert.h"
+#include "base/buffer.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "io/io_backend.h"
+#include "io/io_chaos.h"
+#include "io/log.h"
+#include "tls/tls_context.h"
+#include "tls/tls_stream.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+enum { NS_PER_MS = 1000000, COMPLAINT_MS = 1000 };
+
+enum state { STATE_PLAIN, STATE_UNDECIDED, STATE_DIALING, STATE_HANDSHAKE, STATE_ENCRYPTED };
+
+enum list {
+    LIST_ALL,
+    LIST_HANDSHAKES, /* the oldest first */
+    LIST_QUEUED,     /* have `stash`, and wait for a turn with time for it */
+    LIST_ENDED,      /* their end is to be handed out */
+    LISTS,
+};
+
+struct io_socket {
+    struct io_tls *tls;
+    struct io_socket *inner; /* of the inner io: only that knows what it is */
+    void *owner;
+    struct tls_stream *stream;
+    enum state state;
+    enum io_role role;
+    bool is_paused;
+    bool wants_ready;  /* a short send: SEND_READY is owed */
+    bool owes_connect; /* dialed, and its owner has not heard how that went */
+    bool has_ended;
+    bool owes_end; /* with `end`, not before the turn after `end_turn` */
+    int64_t end;
+    uint64_t end_turn;
+    uint64_t begun_ns;   /* its handshake */
+    const char *failure; /* static, or the stream's; NULL: none */
+    struct buffer stash; /* received, and not looked at yet */
+    struct buffer host;  /* that was dialed, with its NUL */
+    uint16_t port;
+    struct {
+        struct io_socket *previous, *next;
+        bool is_listed;
+    } links[LISTS];
+};
+
+struct io_tls {
+    struct io io;
+    struct io *inner;
+    struct log *log;
+    struct io_tls_policy policy;
+    struct io_tls_stats stats;
+    struct {
+        struct io_socket *first, *last;
+        uint32_t count;
+    } lists[LISTS];
+    struct buffer plain; /* of the IO_EVENT_RECV that was handed out last */
+    uint64_t turn;
+    uint32_t steps_left; /* of handshakes, in this turn */
+    uint64_t complaint_ns, complaints_left_out;
+};
+
+static struct io_tls *tls_of(struct io *io)
+{
+    return (struct io_tls *)io;
+}
+
+static const struct io_tls_rule *rule_of(const struct io_socket *socket)
+{
+    return &socket->tls->policy.rules[socket->role];
+}
+
+/* ── lists ───────────────────────────────────────────────────────────────────────────────────── */
+
+static void list_add(struct io_socket *socket, enum list list)
+{
+    struct io_tls *tls = socket->tls;
+    struct io_socket *last = tls->lists[list].last;
+    if (socket->links[list].is_listed) {
+        return;
+    }
+    socket->links[list].is_listed = true;
+    socket->links[list].previous = last;
+    socket->links[list].next = NULL;
+    *(last != NULL ? &last->links[list].next : &tls->lists[list].first) = socket;
+    tls->lists[list].last = socket;
+    tls->lists[list].count++;
+}
+
+static void list_remove(struct io_socket *socket, enum list list)
+{
+    struct io_tls *tls = socket->tls;
+    struct io_socket *previous = socket->links[list].previous;
+    struct io_socket *next = socket->links[list].next;
+    if (!socket->links[list].is_listed) {
+        return;
+    }
+    socket->links[list].is_listed = false;
+    *(previous != NULL ? &previous->links[list].next : &tls->lists[list].first) = next;
+    *(next != NULL ? &next->links[list].previous : &tls->lists[list].last) = previous;
+    tls->lists[list].count--;
+}
+
+/* Receives from the inner socket or does not, and lists what waits, as its state has it now. */
+static void socket_steer(struct io_socket *socket)
+{
+    bool has_stash = socket->stash.size > 0;
+    if (socket->is_paused || socket->has_ended || has_stash) {
+        io_recv_pause(socket->tls->inner, socket->inner);
+    } else {
+        io_recv_resume(socket->tls->inner, socket->inner);
+    }
+    (has_stash && !socket->is_paused ? list_add : list_remove)(socket, LIST_QUEUED);
+    bool is_due = socket->owes_end && (!socket->is_paused || socket->owes_connect);
+    (is_due ? list_add : list_remove)(socket, LIST_ENDED);
+}
+
+/* ── handshakes ──────────────────────────────────────────────────────────────────────────────── */
+
+/* At most a line a second: anybody can cause one. */
+static void complain(struct io_socket *socket)
+{
+    struct io_tls *tls = socket->tls;
+    uint64_t now_ns = io_clock_ns(tls->inner);
+    if (now_ns < tls->complaint_ns) {
+        tls->complaints_left_out++;
+        return;
+    }
+    char address[64];
+    io_socket_name(tls->inner, socket->inner, /* remote= */ true, address, sizeof(address));
+    log_event(
+        tls->log, LOG_WARN, "tls_failed", LOG_STR(socket->host.size > 0 ? "to" : "from", address),
+        LOG_STR("reason", socket->failure),
+        tls->complaints_left_out > 0 ? LOG_U64("others", tls->complaints_left_out) : LOG_SKIP);
+    tls->complaint_ns = now_ns + (uint64_t)COMPLAINT_MS * NS_PER_MS;
+    tls->complaints_left_out = 0;
+}
+
+static void socket_end(struct io_socket *socket, int64_t result)
+{
+    socket->has_ended = socket->owes_end = true;
+    socket->end = result;
+    socket->end_turn = socket->tls->turn;
+    buffer_free(&socket->stash);
+    list_remove(socket, LIST_HANDSHAKES);
+    socket_steer(socket);
+}
+
+static void socket_fail(struct io_socket *socket, const char *why)
+{
+    socket->tls->stats.handshakes_failed += socket->state != STATE_ENCRYPTED;
+    socket->failure = why;
+    complain(socket);
+    socket_end(socket, -EPROTO);
+}
+
+static int64_t wire_send(void *owner, struct slice bytes)
+{
+    struct io_socket *socket = owner;
+    return io_send(socket->tls->inner, socket->inner, bytes);
+}
+
+static void handshake_time(struct io_socket *socket)
+{
+    if (!socket->links[LIST_HANDSHAKES].is_listed) {
+        socket->begun_ns = io_clock_ns(socket->tls->inner);
+        list_add(socket, LIST_HANDSHAKES);
+    }
+}
+
+/* Ends those that took too long.  Returns when the next one has. */
+static uint64_t handshakes_expire(struct io_tls *tls)
+{
+    uint64_t now_ns = io_clock_ns(tls->inner);
+    struct io_socket *oldest = NULL;
+    while ((oldest = tls->lists[LIST_HANDSHAKES].first) != NULL) {
+        bool is_crowded =
+            tls->lists[LIST_HANDSHAKES].count > TLS_HANDSHAKES_MANY && oldest->stash.size == 0;
+        uint64_t limit_ms = is_crowded ? TLS_HANDSHAKE_CROWDED_MS : TLS_HANDSHAKE_MS;
+        if (now_ns < oldest->begun_ns + limit_ms * NS_PER_MS) {
+            return oldest->begun_ns + limit_ms * NS_PER_MS;
+        }
+        socket_fail(oldest, "no handshake in time");
+    }
+    return UINT64_MAX;
+}
+
+/* The other side speaks no TLS, and need not. */
+static void dial_plain(struct io_socket *socket)
+{
+    struct io *inner = socket->tls->inner;
+    struct io_socket *again = NULL;
+    int status = io_connect(inner, socket->host.data, socket->port, socket, &again);
+    if (status < 0) {
+        socket_end(socket, status);
+        return;
+    }
+    tls_stream_free(socket->stream);
+    io_close(inner, socket->inner);
+    socket->stream = NULL;
+    socket->inner = again;
+    socket->state = STATE_PLAIN;
+    list_remove(socket, LIST_HANDSHAKES);
+    socket_steer(socket);
+}
+
+/* The first byte of an accepted connection has come. */
+static void decide(struct io_socket *socket, char first)
+{
+    const struct io_tls_rule *rule = rule_of(socket);
+    if (first == TLS_FIRST_BYTE && rule->mode != IO_TLS_NO) {
+        const char *name = rule->name[0] != '\0' ? rule->name : NULL;
+        socket->stream = tls_stream_new(rule->accepting, name, wire_send, socket);
+        socket->state = STATE_HANDSHAKE;
+        handshake_time(socket);
+    } else if (rule->mode == IO_TLS_YES) {
+        (void)wire_send(socket, slice_from(rule->refusal));
+        socket_fail(socket, "the other side does not speak TLS");
+    } else {
+        socket->state = STATE_PLAIN;
+        list_remove(socket, LIST_HANDSHAKES);
+    }
+}
+
+/* ── events ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool hand_out(struct io_socket *socket, enum io_event_kind kind, int64_t result,
+                     struct io_event *out)
+{
+    *out = (struct io_event){ .kind = kind,
+                              .result = result,
+                              .owner = socket->owner,
+                              .socket = socket,
+                              .data = socket->tls->plain.data };
+    return true;
+}
+
+/* True: `out` is an event. */
+static bool decrypt(struct io_socket *socket, struct slice bytes, struct io_event *out)
+{
+    struct io_tls *tls = socket->tls;
+    tls->plain.size = 0;
+    enum tls_result result = tls_stream_receive(socket->stream, bytes, &tls->plain);
+    if (UNLIKELY(socket->state == STATE_HANDSHAKE) && tls_stream_is_established(socket->stream)) {
+        socket->state = STATE_ENCRYPTED;
+        list_remove(socket, LIST_HANDSHAKES);
+        tls->stats.handshakes++;
+        tls->stats.connections++;
+    }
+    if (result == TLS_CLOSED) {
+        socket_end(socket, 0);
+    } else if (result == TLS_NOT_SPOKEN && rule_of(socket)->mode != IO_TLS_YES) {
+        dial_plain(socket);
+    } else if (result != TLS_OPEN) {
+        socket_fail(socket, tls_stream_failure(socket->stream));
+    }
+    if (UNLIKELY(socket->owes_connect) && socket->state == STATE_ENCRYPTED) {
+        if (tls->plain.size > 0) { /* no protocol here has the accepting side speak first */
+            socket_fail(socket, "the other side has spoken out of turn");
+            return false;
+        }
+        socket->owes_connect = false;
+        socket_steer(socket);
+        return hand_out(socket, IO_EVENT_CONNECT, 0, out);
+    }
+    return tls->plain.size > 0 && hand_out(socket, IO_EVENT_RECV, (int64_t)tls->plain.size, out);
+}
+
+/* Links between nodes wait behind no client: there are few of them. */
+static bool must_wait(struct io_socket *socket)
+{
+    struct io_tls *tls = socket->tls;
+    if (LIKELY(socket->state != STATE_HANDSHAKE) || socket->role == IO_ROLE_NODE) {
+        return false;
+    }
+    if (tls->steps_left == 0 || tls->lists[LIST_QUEUED].count > 0) {
+        return true;
+    }
+    tls->steps_left--;
+    return false;
+}
+
+/* Here and below: true when `event` is one for the socket's owner. */
+static bool on_recv(struct io_socket *socket, struct io_event *event)
+{
+    if (UNLIKELY(event->result <= 0)) {
+        if (socket->state == STATE_HANDSHAKE) {
+            socket_fail(socket, "the other side has closed the connection during the handshake");
+            return false;
+        }
+        socket->has_ended = true;
+        list_remove(socket, LIST_HANDSHAKES);
+        return true;
+    }
+    struct slice bytes = slice_make(event->data, (size_t)event->result);
+    if (UNLIKELY(socket->state == STATE_UNDECIDED)) {
+        decide(socket, bytes.data[0]);
+    }
+    if (socket->stream == NULL) {
+        return socket->state == STATE_PLAIN;
+    }
+    if (UNLIKELY(must_wait(socket))) {
+        buffer_append_slice(&socket->stash, bytes);
+        socket_steer(socket);
+        return false;
+    }
+    return decrypt(socket, bytes, event);
+}
+
+static bool on_connect(struct io_socket *socket, struct io_event *event)
+{
+    const struct io_tls_rule *rule = rule_of(socket);
+    if (event->result < 0 || socket->state == STATE_PLAIN || rule->mode == IO_TLS_NO) {
+        socket->state = event->result < 0 ? socket->state : STATE_PLAIN;
+        socket->owes_connect = false;
+        return true;
+    }
+    const char *name = rule->name[0] != '\0' ? rule->name : socket->host.data;
+    socket->stream = tls_stream_new(rule->dialing, name, wire_send, socket);
+    socket->state = STATE_HANDSHAKE;
+    handshake_time(socket);
+    return decrypt(socket, slice_make(NULL, 0), event);
+}
+
+static bool on_send_ready(struct io_socket *socket)
+{
+    if (socket->stream == NULL) {
+        return socket->state == STATE_PLAIN;
+    }
+    if (!tls_stream_flush(socket->stream) || !socket->wants_ready) {
+        return false;
+    }
+    socket->wants_ready = false;
+    return true;
+}
+
+static struct io_socket *socket_new(struct io_tls *tls, enum state state, void *owner)
+{
+    struct io_socket *socket = mem_alloc(sizeof(*socket));
+    *socket = (struct io_socket){ .tls = tls, .state = state, .owner = owner };
+    list_add(socket, LIST_ALL);
+    return socket;
+}
+
+static struct io_socket *socket_accept(const struct io_socket *listener, struct io_socket *inner)
+{
+    enum io_tls_mode mode = rule_of(listener)->mode;
+    struct io_socket *socket =
+        socket_new(listener->tls, mode == IO_TLS_NO ? STATE_PLAIN : STATE_UNDECIDED, NULL);
+    socket->inner = inner;
+    socket->role = listener->role;
+    if (mode == IO_TLS_YES) {
+        handshake_time(socket);
+    }
+    return socket;
+}
+
+static bool on_event(struct io_event *event)
+{
+    if (event->kind == IO_EVENT_FILE || event->kind == IO_EVENT_WAKE) {
+        return true;
+    }
+    struct io_socket *socket = event->owner;
+    event->owner = socket->owner;
+    if (event->kind == IO_EVENT_ACCEPT) {
+        event->socket = event->result < 0 ? NULL : socket_accept(socket, event->socket);
+        return true;
+    }
+    event->socket = socket;
+    return event->kind == IO_EVENT_RECV         ? on_recv(socket, event)
+           : event->kind == IO_EVENT_CONNECT    ? on_connect(socket, event)
+           : event->kind == IO_EVENT_SEND_READY ? on_send_ready(socket)
+                                                : true;
+}
+
+static bool ended_next(struct io_tls *tls, struct io_event *out)
+{
+    struct io_socket *socket = tls->lists[LIST_ENDED].first;
+    if (LIKELY(socket == NULL) || socket->end_turn == tls->turn) {
+        return false;
+    }
+    enum io_event_kind kind = socket->owes_connect ? IO_EVENT_CONNECT : IO_EVENT_RECV;
+    socket->owes_end = socket->owes_connect = false;
+    list_remove(socket, LIST_ENDED);
+    return hand_out(socket, kind, socket->end, out);
+}
+
+/* Behind the events of the inner io: so a socket that is read here was not read in this turn. */
+static bool queued_next(struct io_tls *tls, struct io_event *out)
+{
+    struct io_socket *socket = NULL;
+    while (tls->steps_left > 0 && (socket = tls->lists[LIST_QUEUED].first) != NULL) {
+        struct buffer stash = socket->stash;
+        socket->stash = (struct buffer){ 0 };
+        socket_steer(socket);
+        tls->steps_left--;
+        bool is_event = decrypt(socket, buffer_slice(&stash), out);
+        buffer_free(&stash);
+        if (is_event) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool tls_next(struct io *io, struct io_event *out_event)
+{
+    struct io_tls *tls = tls_of(io);
+    if (ended_next(tls, out_event)) {
+        return true;
+    }
+    while (io_next(tls->inner, out_event)) {
+        if (on_event(out_event)) {
+            return true;
+        }
+    }
+    return queued_next(tls, out_event);
+}
+
+/* Returns until when the loop may sleep. */
+static uint64_t turn_begin(struct io_tls *tls)
+{
+    uint64_t deadline_ns =
+        tls->lists[LIST_HANDSHAKES].count > 0 ? handshakes_expire(tls) : UINT64_MAX;
+    tls->turn++;
+    tls->steps_left = TLS_HANDSHAKE_STEPS_PER_TURN;
+    return tls->lists[LIST_ENDED].count + tls->lists[LIST_QUEUED].count > 0 ? 0 : deadline_ns;
+}
+
+static void tls_wait(struct io *io, uint64_t deadline_ns)
+{
+    uint64_t own_ns = turn_begin(tls_of(io));
+    io_wait(tls_of(io)->inner, own_ns < deadline_ns ? own_ns : deadline_ns);
+}
+
+static void tls_yield(struct io *io)
+{
+    (void)turn_begin(tls_of(io));
+    io_yield(tls_of(io)->inner);
+}
+
+/* ── sockets ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void tls_close(struct io *io, struct io_socket *socket)
+{
+    struct io_tls *tls = tls_of(io);
+    tls->stats.connections -= socket->state == STATE_ENCRYPTED;
+    tls_stream_free(socket->stream);
+    if (socket->inner != NULL) {
+        io_close(tls->inner, socket->inner);
+    }
+    for (unsigned list = 0; list < LISTS; list++) {
+        list_remove(socket, (enum list)list);
+    }
+    buffer_free(&socket->stash);
+    buffer_free(&socket->host);
+    mem_free(socket);
+}
+
+/* The inner io was asked for a socket, and has answered with `status`. */
+static int socket_opened(struct io_socket *socket, int status, struct io_socket **out_socket)
+{
+    if (status < 0) {
+        socket->inner = NULL;
+        tls_close(&socket->tls->io, socket);
+    } else {
+        *out_socket = socket;
+    }
+    return status;
+}
+
+static int tls_listen(struct io *io, const char *host, uint16_t port, void *owner,
+                      struct io_socket **out_socket)
+{
+    struct io_socket *socket = socket_new(tls_of(io), STATE_PLAIN, owner);
+    int status = io_listen(tls_of(io)->inner, host, port, socket, &socket->inner);
+    return socket_opened(socket, status, out_socket);
+}
+
+static int tls_connect(struct io *io, const char *host, uint16_t port, void *owner,
+                       struct io_socket **out_socket)
+{
+    struct io_socket *socket = socket_new(tls_of(io), STATE_DIALING, owner);
+    buffer_append(&socket->host, host, strlen(host) + 1);
+    socket->port = port;
+    socket->owes_connect = true;
+    int status = io_connect(tls_of(io)->inner, host, port, socket, &socket->inner);
+    return socket_opened(socket, status, out_socket);
+}
+
+static int tls_datagram_open(struct io *io, const char *host, uint16_t port, void *owner,
+                             struct io_socket **out_socket)
+{
+    struct io_socket *socket = socket_new(tls_of(io), STATE_PLAIN, owner);
+    int status = io_datagram_open(tls_of(io)->inner, host, port, socket, &socket->inner);
+    return socket_opened(socket, status, out_socket);
+}
+
+static void tls_socket_own(struct io *io, struct io_socket *socket, void *owner)
+{
+    socket->owner = owner;
+    io_socket_own(tls_of(io)->inner, socket->inner, socket);
+}
+
+static void tls_socket_role(struct io *io, struct io_socket *socket, enum io_role role)
+{
+    (void)io;
+    socket->role = role;
+}
+
+static struct io_security tls_socket_security(struct io *io, struct io_socket *socket,
+                                              struct buffer *out_name)
+{
+    (void)io;
+    bool is_encrypted = socket->state == STATE_ENCRYPTED;
+    return (struct io_security){
+        .is_encrypted = is_encrypted,
+        .has_name =
+            is_encrypted && out_name != NULL && tls_stream_common_name(socket->stream, out_name),
+        .failure = socket->failure,
+    };
+}
+
+static void tls_recv_pause(struct io *io, struct io_socket *socket)
+{
+    (void)io;
+    socket->is_paused = true;
+    socket_steer(socket);
+}
+
+static void tls_recv_resume(struct io *io, struct io_socket *socket)
+{
+    (void)io;
+    socket->is_paused = false;
+    socket_steer(socket);
+}
+
+/* Before its first byte a connection can only be told that it is not wanted; it is told in plain
+ * where that is allowed. */
+static int64_t tls_send(struct io *io, struct io_socket *socket, struct slice data)
+{
+    if (LIKELY(socket->state == STATE_ENCRYPTED)) {
+        int64_t taken = tls_stream_send(socket->stream, data);
+        socket->wants_ready |= taken >= 0 && (size_t)taken < data.size;
+        return taken;
+    }
+    if (socket->state == STATE_UNDECIDED && rule_of(socket)->mode != IO_TLS_YES) {
+        socket->state = STATE_PLAIN;
+    }
+    return socket->state == STATE_PLAIN ? io_send(tls_of(io)->inner, socket->inner, data)
+                                        : -ENOTCONN;
+}
+
+static void tls_free(struct io *io)
+{
+    struct io_tls *tls = tls_of(io);
+    for (struct io_socket *socket = tls->lists[LIST_ALL].first, *next = NULL; socket != NULL;
+         socket = next) {
+        next = socket->links[LIST_ALL].next;
+        tls_close(io, socket);
+    }
+    io_free(tls->inner);
+    io_tls_policy_release(&tls->policy);
+    buffer_free(&tls->plain);
+    mem_free(tls);
+}
+
+/* ── the rest goes on as it is ───────────────────────────────────────────────────────────────── */
+
+static uint64_t tls_clock_ns(struct io *io)
+{
+    return io_clock_ns(tls_of(io)->inner);
+}
+
+static uint64_t tls_wall_us(struct io *io)
+{
+    return io_wall_us(tls_of(io)->inner);
+}
+
+static uint64_t tls_random(struct io *io)
+{
+    return io_random(tls_of(io)->inner);
+}
+
+static void tls_machine_boot(struct io *io, char *out)
+{
+    io_machine_boot(tls_of(io)->inner, out);
+}
+
+static bool tls_is_virtual(struct io *io)
+{
+    return io_is_virtual(tls_of(io)->inner);
+}
+
+static uint32_t tls_processors(struct io *io)
+{
+    return io_processors(tls_of(io)->inner);
+}
+
+static int tls_notify(struct io *io, const char *state)
+{
+    return io_notify(tls_of(io)->inner, state);
+}
+
+static void tls_wake(struct io *io)
+{
+    io_wake(tls_of(io)->inner);
+}
+
+static int tls_datagram_send(struct io *io, struct io_socket *socket, const char *host,
+                             uint16_t port, struct slice data)
+{
+    return io_datagram_send(tls_of(io)->inner, socket->inner, host, port, data);
+}
+
+static void tls_datagram_from(struct io *io, struct io_socket *socket, char *out, size_t size)
+{
+    io_datagram_from(tls_of(io)->inner, socket->inner, out, size);
+}
+
+static void tls_socket_name(struct io *io, struct io_socket *socket, bool remote, char *out,
+                            size_t size)
+{
+    io_socket_name(tls_of(io)->inner, socket->inner, remote, out, size);
+}
+
+static uint16_t tls_socket_port(struct io *io, struct io_socket *socket)
+{
+    return io_socket_port(tls_of(io)->inner, socket->inner);
+}
+
+static int tls_socket_descriptor(struct io *io, struct io_socket *socket)
+{
+    return io_socket_descriptor(tls_of(io)->inner, socket->inner);
+}
+
+static uint32_t tls_socket_silent_ms(struct io *io, struct io_socket *socket)
+{
+    return io_socket_silent_ms(tls_of(io)->inner, socket->inner);
+}
+
+static uint32_t tls_connections_limit(struct io *io, uint32_t wanted)
+{
+    return io_connections_limit(tls_of(io)->inner, wanted);
+}
+
+static int64_t tls_file_run(struct io *io, struct io_file_op *op)
+{
+    return io_file_run(tls_of(io)->inner, op);
+}
+
+static void tls_file_submit(struct io *io, struct io_file_op *op)
+{
+    io_file_submit(tls_of(io)->inner, op);
+}
+
+static const struct io_backend tls_backend = {
+    .name = "tls",
+    .clock_ns = tls_clock_ns,
+    .wall_us = tls_wall_us,
+    .random = tls_random,
+    .machine_boot = tls_machine_boot,
+    .is_virtual = tls_is_virtual,
+    .processors = tls_processors,
+    .notify = tls_notify,
+    .wait = tls_wait,
+    .yield = tls_yield,
+    .next = tls_next,
+    .wake = tls_wake,
+    .listen = tls_listen,
+    .connect = tls_connect,
+    .socket_own = tls_socket_own,
+    .socket_role = tls_socket_role,
+    .socket_security = tls_socket_security,
+    .recv_pause = tls_recv_pause,
+    .recv_resume = tls_recv_resume,
+    .send = tls_send,
+    .datagram_open = tls_datagram_open,
+    .datagram_send = tls_datagram_send,
+    .datagram_from = tls_datagram_from,
+    .close = tls_close,
+    .socket_name = tls_socket_name,
+    .socket_port = tls_socket_port,
+    .socket_descriptor = tls_socket_descriptor,
+    .socket_silent_ms = tls_socket_silent_ms,
+    .connections_limit = tls_connections_limit,
+    .file_run = tls_file_run,
+    .file_submit = tls_file_submit,
+    .free = tls_free,
+};
+
+struct io_tls *io_tls_new(struct io *inner, struct log *log)
+{
+    struct io_tls *tls = mem_zalloc(sizeof(*tls));
+    tls->io.backend = &tls_backend;
+    tls->inner = inner;
+    tls->log = log;
+    return tls;
+}
+
+struct io *io_tls_io(struct io_tls *tls)
+{
+    return &tls->io;
+}
+
+struct io_tls *io_tls_find(struct io *io)
+{
+    struct io *below = io_below_chaos(io);
+    return below->backend == &tls_backend ? tls_of(below) : NULL;
+}
+
+void io_tls_policy_release(struct io_tls_policy *policy)
+{
+    for (unsigned role = 0; role < IO_ROLES; role++) {
+        tls_context_release(policy->rules[role].accepting);
+        tls_context_release(policy->rules[role].dialing);
+    }
+    memset(policy, 0, sizeof(*policy));
+}
+
+void io_tls_set_policy(struct io_tls *tls, const struct io_tls_policy *policy)
+{
+    ASSERT(policy->rules[IO_ROLE_NONE].mode == IO_TLS_NO);
+    io_tls_policy_release(&tls->policy);
+    tls->policy = *policy;
+}
+
+const struct io_tls_policy *io_tls_policy(const struct io_tls *tls)
+{
+    return &tls->policy;
+}
+
+const struct io_tls_stats *io_tls_stats(const struct io_tls *tls)
+{
+    return &tls->stats;
+}
