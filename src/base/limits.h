@@ -100,6 +100,7 @@ enum {
     RAFT_APPEND_ENTRIES_MAX = 256,   /* entries in one APPEND: a decoder's scratch array */
     RAFT_APPENDS_PER_STEP = 2,       /* APPENDs to one peer in one step: the outbox is bounded */
     RAFT_OUTBOX_MAX = 96,            /* messages in one step's output (one outbox per driver) */
+    RAFT_BUSY_MS_MAX = 30000,        /* a node that runs one command is waited for so long */
     RAFT_READ_ROUNDS_MAX = 8,        /* ReadIndex rounds on their way; further reads wait */
     RAFT_LOG_RESERVE = 4,            /* log slots kept for what raft itself appends */
     RAFT_LOG_CAPACITY_MAX = 1 << 24, /* slots of 16 bytes: a log in memory is never longer */

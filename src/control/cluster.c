@@ -269,6 +269,14 @@ void cluster_dial(struct cluster *cluster)
     peers_set_removed(cluster->peers, gone, cluster->members.gone_count);
 }
 
+static void stand_by(struct cluster *cluster)
+{
+    if (io_processors(cluster->io) > 0) {
+        io_standby_begin(&cluster->shard->standby, timing_busy_period_ms(cluster->consensus),
+                         member_stand_in, cluster);
+    }
+}
+
 void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint32_t count)
 {
     const struct config *config = cluster->config;
@@ -334,6 +342,7 @@ void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint
     cluster->gossip = gossip_new(cluster);
     cluster->shard->consensus = consensus;
     verify_join(cluster->verify, cluster->peers);
+    stand_by(cluster);
     cluster_begin_asking(cluster);
     cluster_say_hello(cluster);
     cluster_dial(cluster);
@@ -508,6 +517,7 @@ int cluster_begin(struct cluster *cluster)
 
 void cluster_end(struct cluster *cluster)
 {
+    io_standby_end(&cluster->shard->standby);
     trouble_free(cluster->trouble);
     gossip_free(cluster->gossip);
     coordinator_free(cluster->coordinator);

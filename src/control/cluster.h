@@ -169,5 +169,7 @@ void cluster_give_way(struct cluster *cluster, const char *reason);
 void member_on_peer_events(struct cluster *cluster);
 void member_step(struct cluster *cluster);
 void member_send(struct cluster *cluster, uint64_t now_ns);
+/* While a command keeps the loop away; `context`: the cluster. */
+void member_stand_in(void *context);
 bool member_has_work(const struct cluster *cluster);
 uint64_t member_deadline_ns(const struct cluster *cluster);

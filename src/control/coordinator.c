@@ -248,6 +248,7 @@ void coordinator_step(struct cluster *cluster)
     if (cluster->is_stopping) {
         return;
     }
+    timing_measure(cluster->consensus);
     disk_watch_step(cluster);
     trouble_step(cluster);
     seek_step(cluster);
@@ -281,7 +282,8 @@ bool coordinator_peer_is_close(const struct cluster *cluster, const struct repli
                                uint64_t number, uint64_t entries)
 {
     const struct consensus_options *options = &cluster->consensus->options;
-    uint64_t recent_ms = options->election_timeout_ms + 2 * (uint64_t)options->heartbeat_ms;
+    uint64_t recent_ms = options->election_timeout_ms + 2 * (uint64_t)options->heartbeat_ms +
+                         cluster->consensus->timing.slack_ms;
     struct raft_peer_view view;
     return raft_peer(replica->raft, number, &view) && view.answered_ms != 0 && !view.is_suspect &&
            view.answered_ms + recent_ms >= cluster->consensus->now_ms &&

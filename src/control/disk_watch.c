@@ -31,18 +31,19 @@ static uint64_t stall_ms(const struct cluster *cluster)
     return cluster->config->appendfsync == AOF_SYNC_EVERYSEC ? limit_ms + EVERYSEC_MS : limit_ms;
 }
 
-/* How long the log has waited for the disk. */
+/* How long the log has waited for the disk, and not for a long command. */
 static uint64_t waited_ms(struct cluster *cluster)
 {
     struct disk_watch *disk = &cluster->disk;
     struct aof_stats stats = aof_stats(cluster->shard->aof);
     bool may_lag = cluster->config->appendfsync == AOF_SYNC_NO;
     uint64_t durable = may_lag ? stats.written_sequence : stats.synced_sequence;
+    uint64_t now_ms = cluster->consensus->now_ms - cluster->consensus->timing.busy_ms;
     if (durable != disk->durable || durable >= stats.next_sequence) {
         disk->durable = durable;
-        disk->moved_ms = cluster->consensus->now_ms;
+        disk->moved_ms = now_ms;
     }
-    return cluster->consensus->now_ms - disk->moved_ms;
+    return now_ms > disk->moved_ms ? now_ms - disk->moved_ms : 0;
 }
 
 static void state_log(const struct cluster *cluster, enum disk_state before, uint64_t for_ms)

@@ -55,7 +55,8 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
         if (UNLIKELY(!cluster->has_asked_around) && !cluster_has_asked_around(cluster)) {
             break; /* as if it had come before the link was up: it is said again */
         }
-        if (uphold_on_frame(cluster->consensus, event)) {
+        if (uphold_on_frame(cluster->consensus, event) ||
+            timing_on_frame(cluster->consensus, event)) {
             break;
         }
         if (event->frame_kind != PEER_FRAME_RAFT ||
@@ -157,6 +158,7 @@ void member_step(struct cluster *cluster)
     if (consensus == NULL) {
         return;
     }
+    timing_excuse(consensus);
     consensus_tick(consensus);
     compare_doubted(cluster);
     consensus_flush(consensus);
@@ -195,6 +197,13 @@ void member_send(struct cluster *cluster, uint64_t now_ns)
     }
     peers_tick(cluster->peers, now_ns);
     peers_flush(cluster->peers);
+}
+
+void member_stand_in(void *context)
+{
+    const struct cluster *cluster = context;
+    timing_say_busy(cluster->consensus, cluster->shard->now_sampled_ns,
+                    cluster->shard->keyspace.cluster_version);
 }
 
 bool member_has_work(const struct cluster *cluster)

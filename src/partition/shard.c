@@ -158,6 +158,7 @@ static bool is_step(int64_t ms)
 
 void shard_tick(struct shard *shard)
 {
+    io_standby_iterate(&shard->standby);
     uint64_t clock_ns = io_clock_ns(shard->io);
     uint64_t wall_ms = io_wall_ms(shard->io);
     int64_t step_ms = step_between(shard, clock_ns, wall_ms);
@@ -384,7 +385,7 @@ void shard_propose_effects(struct shard *shard, const struct command *command, u
         .stats = &shard->delta,
     };
     uint64_t start_ns = io_clock_ns(shard->io);
-    run_sealed(&ctx);
+    run_sealed(&shard->standby, &ctx);
     struct conn *conn = asker->kind == ASKER_CLIENT ? asker->client.conn : NULL;
     meter_one(shard->meter, command, argv, argc, conn, shard->now_ms,
               io_clock_ns(shard->io) - start_ns);
@@ -740,5 +741,5 @@ void shard_run_read_as_of(struct shard *shard, const struct command *command, ui
     ctx->first_key_partition = place.partition;
     ctx->has_first_key_hash = place.is_known;
     ctx->stats = stats;
-    run_sealed(ctx);
+    run_sealed(&shard->standby, ctx);
 }

@@ -31,6 +31,7 @@
 #include "cluster/raft/quorum.h"
 #include "command/command.h"
 #include "command/effect.h"
+#include "io/linux/io_standby.h"
 #include "replication/group.h"
 #include "storage/kv/keyspace.h"
 #include "storage/sessions/sessions.h"
@@ -72,6 +73,7 @@ struct shard {
     int64_t clock_steps_ms; /* all of them */
 
     struct consensus *consensus; /* borrowed; NULL: a lone node */
+    struct io_standby standby;   /* a member's */
     struct answers answers;
     struct pending_queue pending; /* lone node: by sequence number */
     uint64_t proposed_sequence;   /* lone node: newest record given to the AOF */

@@ -206,7 +206,7 @@ static void run_command(struct shard *shard, const struct shard_stage *stage, st
     ctx->first_key_partition = stage->entry.group;
     ctx->has_first_key_hash = stage->has_key;
     ctx->stats = &shard->delta;
-    run_sealed(ctx);
+    run_sealed(&shard->standby, ctx);
 }
 
 /* Runs a COMMAND or an EFFECT; false when its body is malformed. */

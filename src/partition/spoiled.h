@@ -10,14 +10,22 @@
 
 #include "base/seal.h"
 #include "command/command.h"
+#include "io/linux/io_standby.h"
 
 COLD void spoiled_command(const struct command_ctx *ctx);
 
-/* Runs a command on data; nothing that was made of damaged memory is answered. */
-static inline void run_sealed(struct command_ctx *ctx)
+/* Runs a command on data; nothing that was made of damaged memory is answered.  While one runs
+ * that may take long, the standby tells other nodes so. */
+static inline void run_sealed(struct io_standby *standby, struct command_ctx *ctx)
 {
     uint64_t broken = seals_broken;
-    ctx->command->run(ctx);
+    if ((ctx->command->flags & COMMAND_FAST) != 0 && ctx->argc <= 2) {
+        ctx->command->run(ctx);
+    } else {
+        io_standby_lend(standby);
+        ctx->command->run(ctx);
+        io_standby_take_back(standby);
+    }
     if (UNLIKELY(seals_broken != broken)) {
         spoiled_command(ctx);
     }

@@ -24,6 +24,7 @@
 #include "replication/outbox.h"
 #include "replication/raft_wire.h"
 #include "replication/replica.h"
+#include "replication/timing.h"
 #include "replication/uphold.h"
 
 struct answers;
@@ -106,6 +107,7 @@ struct consensus {
     struct member_pace paces[RAFT_PEERS_MAX];
     struct outboxes outboxes;
     struct uphold uphold;
+    struct timing timing;
 
     uint32_t *dirty; /* owned: slots of replicas with is_dirty */
     uint32_t *taken; /* owned: the list that is being worked off */
@@ -183,7 +185,7 @@ void consensus_want_snapshot(struct consensus *consensus, struct replica *replic
 /* Takes the snapshot at this place of `wanted`.  It ends with consensus_snapshot_done. */
 struct snapshot_wanted consensus_take_wanted(struct consensus *consensus, uint32_t at);
 
-/* For uphold.c: gives raft the input and takes its output; who speaks on the link, or NULL. */
+/* Gives raft the input and takes its output; who speaks on the link, or NULL. */
 void consensus_step(struct consensus *consensus, struct replica *replica, struct raft_input input);
 struct raft_source *consensus_source(struct consensus *consensus, uint64_t link);
 
@@ -216,7 +218,8 @@ static inline bool consensus_is_stuck(const struct consensus *consensus,
     const struct pending *oldest = pending_at(queue, queue->head);
     return oldest->term == replica->term &&
            consensus->now_ms + consensus->options.request_timeout_ms >=
-               oldest->until_ms + consensus->options.election_timeout_ms;
+               oldest->until_ms + consensus->options.election_timeout_ms +
+                   consensus->timing.slack_ms;
 }
 /* Until when a request that begins to wait now does so: pending.until_ms. */
 uint64_t consensus_patience_ms(struct consensus *consensus);

@@ -442,7 +442,10 @@ bool pipeline_prepare(struct pipeline *pipeline, struct staged *staged, struct c
         .now_ms = pipeline->shard->now_ms,
         .arena = &pipeline->arena,
     };
-    if (command_prepare(ctx) == 0) {
+    io_standby_lend(&pipeline->shard->standby); /* RESTORE reads all of its payload */
+    int status = command_prepare(ctx);
+    io_standby_take_back(&pipeline->shard->standby);
+    if (status == 0) {
         return true;
     }
     meter_share(pipeline->shard->meter, staged->command, 0, 1);

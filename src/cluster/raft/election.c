@@ -14,11 +14,15 @@
  * tells it to campaign at once.  From then on its lease is void for the rest of the term, since
  * that order may be delivered at any later time.
  *
+ * Slow links and busy nodes (replication/timing.h) move timeouts, never promises or leases.
+ *
  * Read next: replication.c.
  */
 #include "cluster/raft/raft_internal.h"
 
 #include "base/assert.h"
+
+enum { EXCUSES_MAX = 3 }; /* an answer may be read two iterations after its question */
 
 static void campaign(struct raft *raft, bool is_transfer);
 static void candidate_begin(struct raft *raft, bool is_transfer);
@@ -27,6 +31,11 @@ static void leader_tick(struct raft *raft);
 static void request_votes(struct raft *raft);
 static void count_votes(struct raft *raft);
 
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 static void election_timer_reset(struct raft *raft)
 {
     raft->election_deadline_ms =
@@ -34,11 +43,12 @@ static void election_timer_reset(struct raft *raft)
 }
 
 /* Another random timeout (§5.2).  Not at each word of a leader: so two followers that would wake at
- * once do so once. */
+ * once do so once.  Until a leader speaks it has to cover round trips. */
 void raft_election_timer_draw(struct raft *raft)
 {
     raft->election_spread_ms = (uint32_t)prng_below(&raft->prng, raft->options.election_timeout_ms);
     election_timer_reset(raft);
+    raft->election_deadline_ms += raft->slack_ms;
 }
 
 /* A voter, also one whose removal is in its log but not committed: it may be the only one whose log
@@ -268,6 +278,19 @@ static bool is_up_to_date(const struct raft *raft, const struct raft_message *me
     return message->index >= raft->log.last_index;
 }
 
+/* Over slow links the random timeouts lie too close together: two precandidates would say yes to
+ * each other, and then split the vote.  So one steps back, in each group another one; only once a
+ * term, since the other may not hear anybody. */
+static void yield_to(struct raft *raft, uint64_t node)
+{
+    bool is_first = (node < raft->options.node) == (raft->options.group % 2 == 0);
+    if (raft->role == RAFT_PRECANDIDATE && raft->slack_ms > 0 && is_first &&
+        raft->yielded_term <= raft->term) {
+        raft->yielded_term = raft->term + 1;
+        raft_become_follower(raft, raft->term, 0);
+    }
+}
+
 /* Whether we are a voter is the candidate's configuration's business, not ours (pitfall 20): we
  * may be a learner that does not know yet of its promotion. */
 void raft_on_vote_request(struct raft *raft, const struct raft_message *message)
@@ -287,6 +310,9 @@ void raft_on_vote_request(struct raft *raft, const struct raft_message *message)
         if (reply != NULL) {
             reply->is_rejected = !is_granted;
             reply->term = is_granted ? message->term : raft->term; /* pitfall 9 */
+        }
+        if (is_granted) {
+            yield_to(raft, message->from);
         }
         return;
     }
@@ -326,7 +352,7 @@ static void become_leader(struct raft *raft)
     ASSERT(raft->voted_for == raft->options.node);
     raft->role = RAFT_LEADER;
     raft->leader = raft->options.node;
-    raft->led_since_ms = raft->now_ms;
+    raft->waits_since_ms = raft->now_ms;
     raft->transfer_target = 0;
     raft->is_lease_void = false;
     for (uint32_t i = 0; i < raft->config.config.members_count; i++) {
@@ -338,13 +364,24 @@ static void become_leader(struct raft *raft)
     raft_heartbeat(raft);
 }
 
+/* When a majority had last answered, or was busy. */
+static uint64_t quorum_lived_ms(const struct raft *raft)
+{
+    uint64_t values[RAFT_PEERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < raft->config.config.members_count; i++) {
+        const struct raft_progress *progress = &raft->progress[i];
+        values[i] =
+            raft_is_self(raft, i) ? raft->now_ms : later(progress->ack_sent_ms, progress->busy_ms);
+    }
+    return quorum_reached(&raft->config.config, values);
+}
+
 /* CheckQuorum and the disk watchdog: a leader that cannot lead makes room (pitfalls 11 and 12). */
 static bool must_step_down(const struct raft *raft)
 {
-    uint64_t heard_ms = raft_quorum_heard_ms(raft);
-    uint64_t since_ms = heard_ms > raft->led_since_ms ? heard_ms : raft->led_since_ms;
+    uint64_t since_ms = later(quorum_lived_ms(raft), raft->waits_since_ms);
     return raft_disk_is_stalled(raft) ||
-           raft->now_ms >= since_ms + raft->options.election_timeout_ms;
+           raft->now_ms >= since_ms + raft->options.election_timeout_ms + raft->slack_ms;
 }
 
 static void leader_tick(struct raft *raft)
@@ -364,6 +401,40 @@ static void leader_tick(struct raft *raft)
     }
 }
 
+/* ── busy nodes ─────────────────────────────────────────────────────────────────────────────── */
+
+/* What others and the disk said meanwhile is still to be read.  But a node that is busy again and
+ * again, and hears nothing in between, draws its conclusions. */
+static void excuse_self(struct raft *raft, uint64_t for_ms)
+{
+    uint64_t heard_ms = raft->role == RAFT_LEADER ? quorum_lived_ms(raft) : raft->promise_until_ms;
+    uint64_t moved_ms = raft->persist_progress_ms + for_ms;
+    raft->persist_progress_ms = moved_ms < raft->now_ms ? moved_ms : raft->now_ms;
+    raft->excuses = heard_ms == raft->excused_heard_ms ? raft->excuses + 1 : 1;
+    if (raft->excuses > EXCUSES_MAX) {
+        return;
+    }
+    raft->election_deadline_ms += for_ms;
+    raft->waits_since_ms = raft->now_ms;
+    raft->excused_heard_ms = heard_ms;
+}
+
+/* That another node is busy counts only for a while after its last word in this group. */
+void raft_on_busy(struct raft *raft, uint64_t node, uint64_t for_ms)
+{
+    int at = raft_config_find(&raft->config.config, node);
+    if (node == raft->options.node) {
+        excuse_self(raft, for_ms);
+    } else if (raft->role == RAFT_LEADER && at >= 0) {
+        struct raft_progress *progress = &raft->progress[at];
+        if (progress->ack_sent_ms != 0 && raft->now_ms < progress->ack_sent_ms + RAFT_BUSY_MS_MAX) {
+            progress->busy_ms = raft->now_ms;
+        }
+    } else if (raft->leader == node && raft->now_ms < raft->promise_until_ms + RAFT_BUSY_MS_MAX) {
+        election_timer_reset(raft);
+    }
+}
+
 /* ── transfer ───────────────────────────────────────────────────────────────────────────────── */
 
 enum raft_result raft_transfer(struct raft *raft, uint64_t target)
@@ -380,7 +451,8 @@ enum raft_result raft_transfer(struct raft *raft, uint64_t target)
         return RAFT_TRANSFERRING;
     }
     raft->transfer_target = target;
-    raft->transfer_deadline_ms = raft->now_ms + raft->options.election_timeout_ms;
+    raft->transfer_deadline_ms =
+        raft->now_ms + raft->options.election_timeout_ms + 2 * (uint64_t)raft->slack_ms;
     raft_transfer_go(raft);
     return RAFT_OK;
 }

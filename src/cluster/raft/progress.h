@@ -38,6 +38,7 @@ struct raft_progress {
     uint64_t read_index;     /* of read_asked_seq */
     uint64_t pledge;         /* it follows us while its node's word is this; 0: not known */
     uint64_t ack_sent_ms;    /* our clock when we sent the latest heartbeat it answered; 0: none */
+    uint64_t busy_ms;        /* when its node last said that it is busy; 0: never */
     uint64_t read_seq_acked; /* the latest read round it answered */
     enum raft_vote vote;     /* while we are a (pre)candidate */
 };

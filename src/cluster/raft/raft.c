@@ -56,6 +56,9 @@ void raft_step(struct raft *raft, const struct raft_input *input, struct raft_ou
     case RAFT_INPUT_COMPACT:
         raft_compact(raft, input->compact.index, input->compact.snapshot);
         break;
+    case RAFT_INPUT_BUSY:
+        raft_on_busy(raft, input->busy.node, input->busy.for_ms);
+        break;
     case RAFT_INPUT_VACATE:
         output->result =
             raft_vacate(raft, input->vacate.term, input->vacate.index, input->vacate.config);
@@ -763,6 +766,11 @@ void raft_set_pace(struct raft *raft, uint32_t heartbeat_ms, uint32_t promise_ms
     ASSERT(promise_ms <= raft->options.election_timeout_ms);
     raft->options.heartbeat_ms = heartbeat_ms;
     raft->promise_ms = promise_ms;
+}
+
+void raft_set_slack(struct raft *raft, uint32_t slack_ms)
+{
+    raft->slack_ms = slack_ms;
 }
 
 bool raft_has_invited(const struct raft *raft)

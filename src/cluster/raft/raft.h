@@ -84,6 +84,7 @@ enum raft_input_kind {
     RAFT_INPUT_CONFCHANGE,    /* leader: change the members to these */
     RAFT_INPUT_COMPACT,       /* a snapshot is durable; entries <= index may be forgotten */
     RAFT_INPUT_VACATE,        /* a leader said that this replica is no member: forget everything */
+    RAFT_INPUT_BUSY,          /* a node lives, but does not listen now; this one: did not */
 };
 
 struct raft_input {
@@ -121,6 +122,10 @@ struct raft_input {
             uint64_t term, index;             /* the leader's word: raft_is_gone */
             const struct raft_config *config; /* to begin with again: we do not vote in it */
         } vacate;
+        struct {
+            uint64_t node;
+            uint64_t for_ms; /* this node: so long */
+        } busy;
     };
 };
 
@@ -239,6 +244,8 @@ bool raft_is_reading(const struct raft *raft);
 /* What all members keep to: a leader speaks at least so often, and whoever has heard it votes for
  * nobody else for promise_ms: leases rest on that.  Neither is longer than this node's options. */
 void raft_set_pace(struct raft *raft, uint32_t heartbeat_ms, uint32_t promise_ms);
+/* Answers may take so much longer: links are slow.  Only timeouts change. */
+void raft_set_slack(struct raft *raft, uint32_t slack_ms);
 /* True when no other node can have become leader before now_ms. */
 bool raft_lease_holds(const struct raft *raft, uint64_t now_ms);
 /* A linearizable read that begins before this may be served at once, from what is committed then:

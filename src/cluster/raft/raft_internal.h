@@ -81,6 +81,7 @@ struct raft {
 
     uint32_t election_spread_ms; /* this replica's random part of the election timeout */
     uint32_t promise_ms;         /* the shortest that a member keeps its promise for */
+    uint32_t slack_ms;           /* answers may take so much longer */
 
     struct raft_reads reads; /* but for its rounds */
 
@@ -93,7 +94,10 @@ struct raft {
     uint64_t vote_incarnation;           /* owes_vote: to this incarnation of voted_for */
     uint64_t installing_index;           /* a snapshot is being fetched; 0: none */
     uint64_t suspect_target_index;       /* durable up to here: trusted again; 0: not known yet */
-    uint64_t led_since_ms;               /* leader */
+    uint64_t waits_since_ms;             /* leader: for its majority, at the earliest */
+    uint64_t yielded_term;               /* the latest that it left to another precandidate */
+    uint64_t excused_heard_ms;           /* what had been heard when this node was last busy ... */
+    uint32_t excuses;                    /* ... and how often it has been since that */
     uint64_t transfer_deadline_ms;       /* leader */
     struct raft_config_at config_before; /* to return to when config's entry is truncated */
     struct raft_snapshot snapshot;       /* what peers are offered */
@@ -144,6 +148,7 @@ void raft_on_timeout_now(struct raft *raft, const struct raft_message *message);
 void raft_keep_promises(struct raft *raft);
 enum raft_result raft_transfer(struct raft *raft, uint64_t target);
 void raft_transfer_go(struct raft *raft);
+void raft_on_busy(struct raft *raft, uint64_t node, uint64_t for_ms);
 uint64_t raft_election_deadline(const struct raft *raft);
 
 /* replication.c */

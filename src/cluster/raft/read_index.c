@@ -304,7 +304,8 @@ static void follower_settle(struct raft *raft)
     }
     reads->seq += 1;
     reads->attempt_seq = reads->seq;
-    reads->attempt_deadline_ms = raft->now_ms + 2 * (uint64_t)raft->options.heartbeat_ms;
+    reads->attempt_deadline_ms =
+        raft->now_ms + 2 * ((uint64_t)raft->options.heartbeat_ms + raft->slack_ms);
     reads->begun_id = reads->requested_id;
     struct raft_message *message =
         raft_send(raft, RAFT_MESSAGE_READ, raft->leader, raft->leader_incarnation);

@@ -335,6 +335,38 @@ bool peers_lives(struct peers *peers, uint64_t number, uint64_t since_ns)
     return lives;
 }
 
+uint64_t peers_measure(struct peers *peers, uint64_t number)
+{
+    struct peer_link *link = link_find(peers, peers_link(peers, number, PEER_RAFT));
+    if (link == NULL) {
+        return 0;
+    }
+    now_update(peers);
+    bool lives = link_lives(link, peers->now_ns);
+    (void)lives; /* it has been asked */
+    return link->rtt_ns;
+}
+
+void peers_keep_alive(struct peers *peers, uint8_t kind)
+{
+    if (peers->framing != NULL) {
+        return;
+    }
+    now_update(peers);
+    for (uint32_t i = 0; i < peers->places_used; i++) {
+        struct peer_link *link = peers->links[i];
+        if (link == NULL || link->state != LINK_UP) {
+            continue;
+        }
+        if (kind == 0 || link->channel != PEER_RAFT || !link->is_outgoing) {
+            link_ping(link);
+        } else if (link_frame_begin(link, kind, 0) != NULL) {
+            link_frame_end(link, 0);
+        }
+    }
+    peers_flush(peers);
+}
+
 void peers_set_synced(struct peers *peers, uint64_t sequence)
 {
     peers->synced = sequence < PEER_SYNCED_MAX ? sequence : PEER_SYNCED_MAX;

@@ -106,6 +106,13 @@ void peers_set_members(struct peers *peers, const struct peer_member *members, u
  * or after since_ns (of io_clock_ns). */
 MUST_USE bool peers_lives(struct peers *peers, uint64_t number, uint64_t since_ns);
 
+/* Pings the member over the RAFT link that we dialed.  Returns the round trip of the last ping that
+ * was answered there, in ns; 0: there is none. */
+uint64_t peers_measure(struct peers *peers, uint64_t number);
+/* For who stands in for the loop: says something on every link, and sends it at once.  On the RAFT
+ * links that we dialed that is an empty frame of this kind; 0: a ping, as on the others. */
+void peers_keep_alive(struct peers *peers, uint8_t kind);
+
 /* Where the member is dialed; false when it is none. */
 MUST_USE bool peers_address(const struct peers *peers, uint64_t number, struct peer_member *out);
 

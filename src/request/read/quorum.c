@@ -740,7 +740,8 @@ static uint64_t who_is_ahead(const struct quorum *quorum, const struct inquiry *
 static void look_at_asked(struct quorum *quorum, struct inquiry *inquiry, uint64_t now_ms)
 {
     struct raft_log_end mark;
-    uint32_t retry_ms = (uint32_t)RETRY_MS << inquiry->tries;
+    uint32_t retry_ms =
+        ((uint32_t)RETRY_MS << inquiry->tries) + quorum->ground.consensus->timing.slack_ms;
     bool is_decided = raft_watermark(&inquiry->config, inquiry->ends, &mark);
     if (is_decided && !inquiry->is_all && inquiry->provider == 0 &&
         now_ms >= inquiry->asked_ms + ELSEWHERE_MS && who_is_ahead(quorum, inquiry, &mark) != 0) {

@@ -1,0 +1,102 @@
+/*
+ * io_standby.c — see io_standby.h.
+ *
+ * The thread holds the mutex except while it sleeps: that is what the loop waits on.
+ */
+#include "io/linux/io_standby.h"
+
+#include "base/mem.h"
+#include "io/linux/io_lanes.h"
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <time.h>
+
+enum { NS_PER_MS = 1000000, NS_PER_S = 1000000000 };
+
+struct io_standby_thread {
+    struct io_standby *standby;
+    void (*run)(void *context);
+    void *context;
+    uint32_t period_ms;
+    bool is_ending;
+    pthread_mutex_t mutex;
+    pthread_cond_t ends;
+    struct io_thread *thread;
+};
+
+static void sleep_a_period(struct io_standby_thread *thread)
+{
+    struct timespec until = { 0 };
+    (void)clock_gettime(CLOCK_MONOTONIC, &until);
+    int64_t ns = until.tv_nsec + (int64_t)thread->period_ms * NS_PER_MS;
+    until.tv_sec += ns / NS_PER_S;
+    until.tv_nsec = ns % NS_PER_S;
+    (void)pthread_cond_timedwait(&thread->ends, &thread->mutex, &until);
+}
+
+static void watch(void *argument)
+{
+    struct io_standby_thread *thread = argument;
+    struct io_standby *standby = thread->standby;
+    (void)pthread_mutex_lock(&thread->mutex);
+    while (!thread->is_ending) {
+        unsigned before = atomic_load(&standby->iterations);
+        unsigned expected = IO_STANDBY_NOBODY;
+        sleep_a_period(thread);
+        if (atomic_load(&standby->iterations) == before &&
+            atomic_compare_exchange_strong(&standby->holder, &expected, IO_STANDBY_THREAD)) {
+            thread->run(thread->context);
+            atomic_store(&standby->holder, IO_STANDBY_NOBODY);
+        }
+    }
+    (void)pthread_mutex_unlock(&thread->mutex);
+}
+
+void io_standby_wait(struct io_standby *standby)
+{
+    (void)pthread_mutex_lock(&standby->thread->mutex);
+    atomic_store(&standby->holder, IO_STANDBY_LOOP);
+    (void)pthread_mutex_unlock(&standby->thread->mutex);
+}
+
+static void thread_free(struct io_standby *standby)
+{
+    (void)pthread_cond_destroy(&standby->thread->ends);
+    (void)pthread_mutex_destroy(&standby->thread->mutex);
+    mem_free(standby->thread);
+    standby->thread = NULL;
+}
+
+void io_standby_begin(struct io_standby *standby, uint32_t period_ms, void (*run)(void *context),
+                      void *context)
+{
+    struct io_standby_thread *thread = mem_zalloc(sizeof(*thread));
+    *thread = (struct io_standby_thread){ standby, run, context, .period_ms = period_ms };
+    pthread_condattr_t attributes;
+    (void)pthread_condattr_init(&attributes);
+    (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(&thread->ends, &attributes);
+    (void)pthread_condattr_destroy(&attributes);
+    (void)pthread_mutex_init(&thread->mutex, NULL);
+    atomic_store(&standby->holder, IO_STANDBY_LOOP);
+    standby->thread = thread;
+    thread->thread = io_thread_begin(watch, thread);
+    if (thread->thread == NULL) {
+        thread_free(standby);
+    }
+}
+
+void io_standby_end(struct io_standby *standby)
+{
+    struct io_standby_thread *thread = standby->thread;
+    if (thread == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&thread->mutex);
+    thread->is_ending = true;
+    (void)pthread_cond_signal(&thread->ends);
+    (void)pthread_mutex_unlock(&thread->mutex);
+    io_thread_end(thread->thread);
+    thread_free(standby);
+}
