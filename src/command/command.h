@@ -267,6 +267,7 @@ struct command_ctx {
         COMMAND_WAIT_VERIFY,   /* VERIFY, MERKLE ...: answered when replicas have been compared as
                                   `verify` wants it, or at wait_until_ms */
         COMMAND_WAIT_SCRUB,    /* SCRUB: answered when the files have been read again */
+        COMMAND_WAIT_RECOVER,  /* CLUSTER RECOVER: answered by the host, when it is over */
         COMMAND_WAIT_NODES,    /* `asked` is run by another node, or by all: the answer is theirs */
     } wait;
     struct {

@@ -24,6 +24,7 @@
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
+#include "control/quorum_loss.h"
 #include "control/rebalance.h"
 #include "control/removal.h"
 #include "control/trouble.h"
@@ -339,6 +340,7 @@ void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint
     cluster->removal = removal_new(cluster->data_dir != NULL ? config->data_dir : NULL, count);
     cluster->coordinator = coordinator_new(cluster->members.index, recovery_is_settled(consensus));
     cluster->trouble = trouble_new(count);
+    cluster->loss = quorum_loss_new();
     cluster->gossip = gossip_new(cluster);
     cluster->shard->consensus = consensus;
     verify_join(cluster->verify, cluster->peers);
@@ -518,6 +520,7 @@ int cluster_begin(struct cluster *cluster)
 void cluster_end(struct cluster *cluster)
 {
     io_standby_end(&cluster->shard->standby);
+    quorum_loss_free(cluster->loss);
     trouble_free(cluster->trouble);
     gossip_free(cluster->gossip);
     coordinator_free(cluster->coordinator);

@@ -10,6 +10,7 @@
  *   gossip         who is there
  *   disk_watch     whether its disk lets a node lead
  *   seek           where the others are now, when nobody knows
+ *   quorum_loss    groups whose majority is lost for good go on, when an operator says so
  *   trouble        what needs a person: replicas that stand still, groups without a majority
  *   upgrade        how the cluster version rises
  *
@@ -37,6 +38,7 @@ struct forward;
 struct gossip;
 struct leader_hints;
 struct quorum;
+struct quorum_loss;
 struct io;
 struct join;
 struct join_welcome;
@@ -84,6 +86,7 @@ struct cluster {
     struct quorum *quorum;
     struct removal *removal;
     struct trouble *trouble;
+    struct quorum_loss *loss;
     struct seek seek;
     struct disk_watch disk;
     struct upgrade upgrade;

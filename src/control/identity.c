@@ -6,6 +6,9 @@
  * or a later one, is renounced: the node goes on with the same files under another incarnation,
  * which stays outside until a majority of the others has put it in the place of the old one.
  *
+ * A log that votes alone has no majority to ask.  It elects itself only when the other members have
+ * had their say: after a moment, or, if it is known to be a copy, however long that takes.
+ *
  * Read next: storage/data_dir.h, network/peer/peer_witness.c, docs/CONSISTENCY.md.
  */
 #include "control/cluster.h"
@@ -17,13 +20,17 @@
 #include "io/io.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
+#include "partition/recovery/recovery.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 
 #include <errno.h>
 #include <stdio.h>
 
-enum { ASK_AROUND_MS = 1000 }; /* a member that is there has said HELLO by then */
+enum {
+    ASK_AROUND_MS = 1000, /* a member that is there has said HELLO by then */
+    COPY_LOG_MS = 60000,  /* a copy says so often whom it waits for */
+};
 
 bool cluster_renounce(struct cluster *cluster, const char *reason, int *out_status)
 {
@@ -33,24 +40,42 @@ bool cluster_renounce(struct cluster *cluster, const char *reason, int *out_stat
     bool votes_alone = !meta->is_clustered ||
                        !members_decode(&members, slice_make(meta->members, meta->members_size)) ||
                        raft_config_is_alone(&members.config, members_number(meta->node_id));
-    log_event(cluster->log, votes_alone && !meta->is_clustered ? LOG_INFO : LOG_WARN,
-              "log_renounced", LOG_STR("reason", reason),
-              LOG_STR("meaning", votes_alone
-                                     ? "nobody else votes: it goes on with what it has"
-                                     : "it neither votes nor counts until a majority of the "
-                                       "others has admitted it"));
+    log_event(
+        cluster->log, votes_alone && !meta->is_clustered ? LOG_INFO : LOG_WARN, "log_renounced",
+        LOG_STR("reason", reason),
+        LOG_STR("meaning",
+                votes_alone
+                    ? "nobody else votes: it goes on with what it has, unless a member knows better"
+                    : "it neither votes nor counts until a majority of the "
+                      "others has admitted it"));
     if (votes_alone) {
         return false;
     }
+    cluster->config->data_moved = false; /* it was said of the directory as it was found */
     meta->incarnation = io_random(cluster->io) | 1;
     meta->is_outside = true;
     *out_status = data_dir_write(cluster->data_dir, meta);
     return true;
 }
 
+/* A copy that has waited in vain is the original after all.  It has promised nothing meanwhile. */
+static void take_incarnation_back(struct data_dir_meta *meta)
+{
+    struct members members;
+    if (!meta->is_outside ||
+        !members_decode(&members, slice_make(meta->members, meta->members_size))) {
+        return;
+    }
+    const struct member *self = members_find(&members, members_number(meta->node_id));
+    if (self != NULL) {
+        meta->incarnation = self->incarnation;
+        meta->is_outside = false;
+    }
+}
+
 int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size)
 {
-    const struct data_dir_meta *meta = &cluster->meta;
+    struct data_dir_meta *meta = &cluster->meta;
     const char *path = cluster->config->data_dir;
     struct members members;
     int status = 0;
@@ -58,6 +83,7 @@ int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size
         log_event(cluster->log, LOG_WARN, "data_moved",
                   LOG_STR("meaning", "a copy of this directory is taken for the original: start "
                                      "without the option from now on"));
+        take_incarnation_back(meta);
         return 0;
     }
     if (!data_dir_is_copied(cluster->data_dir)) {
@@ -75,7 +101,9 @@ int cluster_look_at_copy(struct cluster *cluster, char *error, size_t error_size
                        path, (unsigned)members.settings.values[SETTING_REPLICATION_FACTOR]);
         return -EINVAL;
     }
-    if (cluster_renounce(cluster, "this data directory is a copy", &status) && status < 0) {
+    if (!cluster_renounce(cluster, "this data directory is a copy", &status)) {
+        meta->stays_copy = meta->is_clustered;
+    } else if (status < 0) {
         (void)snprintf(error, error_size, "%s: cannot write: %s", path, strerror(-status));
     }
     return status;
@@ -167,6 +195,19 @@ int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome
     return 0;
 }
 
+/* It votes alone, and a member that learns has seen more of its log than is here. */
+static void give_way_to_learner(struct cluster *cluster)
+{
+    if (!cluster->has_given_way) {
+        log_event(cluster->log, LOG_ERROR, "data_outdated",
+                  LOG_STR("meaning",
+                          "this node alone votes, and another one has writes that this data "
+                          "directory lacks. To keep them, send CLUSTER RECOVER with this node's "
+                          "name to the other one; to drop them, start with --data-moved yes"));
+    }
+    cluster->has_given_way = true;
+}
+
 void cluster_hear_verdict(struct cluster *cluster)
 {
     const char *text = "";
@@ -190,6 +231,9 @@ void cluster_hear_verdict(struct cluster *cluster)
         cluster->begins_again = cluster_renounce(cluster, text, &status);
         if (status < 0) {
             cluster_give_way(cluster, "the meta file cannot be written");
+        } else if (!cluster->begins_again && !cluster->has_asked_around &&
+                   !cluster->config->data_moved && recovery_is_settled(cluster->consensus)) {
+            give_way_to_learner(cluster);
         } else if (!cluster->begins_again) { /* the others have more than we want to know */
             cluster->log_began = PEER_SYNCED_MAX;
             cluster_say_hello(cluster);
@@ -203,22 +247,48 @@ void cluster_begin_asking(struct cluster *cluster)
     cluster->ask_until_ms = cluster->consensus->now_ms + ASK_AROUND_MS;
 }
 
-bool cluster_has_asked_around(struct cluster *cluster)
+/* The first member that may still have something to say; NULL: none. */
+static const struct member *unheard_member(const struct cluster *cluster)
 {
     bool is_over = cluster->consensus->now_ms >= cluster->ask_until_ms;
-    for (uint32_t i = 0; i < cluster->members.count && !cluster->has_asked_around; i++) {
-        uint64_t number = cluster->members.items[i].number;
-        if (number == cluster->consensus->options.node) {
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        if (member->number == cluster->consensus->options.node) {
             continue;
         }
-        const char *trouble = peers_trouble(cluster->peers, number, PEER_RAFT);
-        bool is_heard =
-            peers_link(cluster->peers, number, PEER_RAFT) != 0 || trouble[0] != '\0' || is_over;
+        const char *trouble = peers_trouble(cluster->peers, member->number, PEER_RAFT);
+        bool is_given_up = !cluster->meta.stays_copy && (trouble[0] != '\0' || is_over);
+        bool is_heard = peers_link(cluster->peers, member->number, PEER_RAFT) != 0 || is_given_up;
         if (!is_heard || peers_is_contested(trouble)) {
-            return false; /* contested: however long it takes, or two of us might count */
+            return member; /* contested: however long it takes, or two of us might count */
         }
     }
+    return NULL;
+}
+
+bool cluster_has_asked_around(struct cluster *cluster)
+{
+    if (LIKELY(cluster->has_asked_around) || cluster->has_given_way) {
+        return cluster->has_asked_around;
+    }
+    const struct member *unheard = unheard_member(cluster);
+    if (unheard != NULL) {
+        if (cluster->meta.stays_copy && cluster->consensus->now_ms >= cluster->ask_until_ms) {
+            cluster->ask_until_ms = cluster->consensus->now_ms + COPY_LOG_MS;
+            log_event(cluster->log, LOG_ERROR, "copy_waits", LOG_STR("no_answer_from", unheard->id),
+                      LOG_STR("meaning",
+                              "this data directory is a copy of a node that votes alone: it takes "
+                              "no writes until every member has answered. If the copy is the "
+                              "latest there is, start it once with --data-moved yes"));
+        }
+        return false;
+    }
     cluster->has_asked_around = true;
+    if (cluster->meta.stays_copy) {
+        cluster->meta.stays_copy = false;
+        int written = cluster_meta_write(cluster);
+        (void)written; /* it is logged, and the next start would only ask again */
+    }
     return true;
 }
 

@@ -37,6 +37,7 @@ enum {
     ANSWER_WAIT_MS = 6000,   /* a newcomer waits so long for an answer, connection included */
     PROPOSED_WAIT_MS = 4000, /* the one who is asked waits so long for the meta group */
     PAUSE_MS = 1000,         /* no writes begin for at most that long while a lone node founds */
+    CLAIM_MS = 90000,        /* who still waits has asked every member again by then */
     REDIRECTS_MAX = 4,       /* in a row */
 };
 
@@ -49,8 +50,16 @@ struct join_ask {
     uint64_t proposed_term; /* of the meta group; 0: not proposed yet */
 };
 
+/* Somebody who has asked for the place of a member. */
+struct join_claim {
+    uint64_t number, incarnation;
+    bool is_copy; /* it knows the cluster; else its disk is empty */
+    uint64_t until_ms;
+};
+
 struct join {
     /* taking in */
+    struct join_claim claims[MEMBERS_MAX]; /* by place in the list */
     struct join_ask asks[PEER_JOINS_MAX];
     uint32_t asks_count;
     bool is_pausing; /* the pause of clients' writes is ours */
@@ -214,6 +223,29 @@ void join_on_peer_event(struct cluster *cluster, const struct peer_event *event)
     }
 }
 
+static void claim_note(struct cluster *cluster, const struct join_ask *ask)
+{
+    const struct member *known = members_find(&cluster->members, ask->member.number);
+    const struct peer_hello *hello = peers_hello(cluster->peers, ask->link);
+    if (known != NULL && hello != NULL) {
+        cluster->join->claims[known - cluster->members.items] =
+            (struct join_claim){ known->number, ask->member.incarnation, hello->cluster[0] != '\0',
+                                 cluster->shard->timer_ms + CLAIM_MS };
+    }
+}
+
+enum join_claimant join_claimant(const struct cluster *cluster, const struct member *member)
+{
+    const struct join_claim *claim = &cluster->join->claims[member - cluster->members.items];
+    if (member->number == members_number(cluster->meta.node_id)) {
+        return cluster->meta.is_outside ? CLAIMANT_COPY : CLAIMANT_NONE;
+    }
+    bool waits = claim->number == member->number && claim->incarnation != member->incarnation &&
+                 cluster->shard->timer_ms < claim->until_ms &&
+                 peers_link(cluster->peers, member->number, PEER_RAFT) == 0;
+    return !waits ? CLAIMANT_NONE : claim->is_copy ? CLAIMANT_COPY : CLAIMANT_EMPTY;
+}
+
 static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)
 {
     struct join *join = cluster->join;
@@ -245,6 +277,7 @@ static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)
     } else {
         log_event(cluster->log, LOG_INFO, "join_asked", LOG_STR("node", ask.member.id),
                   LOG_STR("host", ask.member.host), LOG_U64("port", ask.member.cluster_port));
+        claim_note(cluster, &ask);
         join->asks[join->asks_count++] = ask;
     }
 }
@@ -336,16 +369,19 @@ static bool is_listed(const struct members *members, const struct member *member
            strcmp(known->zone, member->zone) == 0;
 }
 
-/* Who would be needed and does not answer, for people. */
+/* Who would be needed and is not there, for people. */
 static const char *absent_text(const struct cluster *cluster, const struct member *asker,
                                char text[REASON_BYTES_MAX])
 {
     int size = snprintf(text, REASON_BYTES_MAX, "the cluster has no leader right now");
     for (uint32_t i = 0; i < cluster->members.count && size < 200; i++) {
         const struct member *member = &cluster->members.items[i];
-        if (member->number != asker->number &&
-            coordinator_state(cluster, member->number) != NODE_ALIVE) {
-            size += snprintf(text + size, REASON_BYTES_MAX - (size_t)size, "; no answer from %s",
+        bool waits = join_claimant(cluster, member) != CLAIMANT_NONE;
+        bool is_absent =
+            !cluster->meta.is_outside && coordinator_state(cluster, member->number) != NODE_ALIVE;
+        if (member->number != asker->number && (waits || is_absent)) {
+            size += snprintf(text + size, REASON_BYTES_MAX - (size_t)size,
+                             waits ? "; %s waits to be admitted, too" : "; no answer from %s",
                              member->id);
         }
     }

@@ -87,3 +87,8 @@ void join_ask_encode(const struct join_question *question, struct buffer *out);
 MUST_USE bool join_ask_decode(struct slice body, struct join_question *out_question);
 void join_welcome_encode(const struct join_welcome *welcome, struct buffer *out);
 MUST_USE bool join_welcome_decode(struct slice body, struct join_welcome *out_welcome);
+
+/* Who waits to be admitted in the place of a member (of cluster->members), as far as this node
+ * knows; that may be this very node. */
+enum join_claimant { CLAIMANT_NONE, CLAIMANT_COPY, CLAIMANT_EMPTY };
+enum join_claimant join_claimant(const struct cluster *cluster, const struct member *member);

@@ -14,6 +14,7 @@
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
+#include "control/quorum_loss.h"
 #include "control/removal.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -56,7 +57,7 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
             break; /* as if it had come before the link was up: it is said again */
         }
         if (uphold_on_frame(cluster->consensus, event) ||
-            timing_on_frame(cluster->consensus, event)) {
+            timing_on_frame(cluster->consensus, event) || quorum_loss_on_frame(cluster, event)) {
             break;
         }
         if (event->frame_kind != PEER_FRAME_RAFT ||
@@ -159,6 +160,7 @@ void member_step(struct cluster *cluster)
         return;
     }
     timing_excuse(consensus);
+    consensus->is_held = UNLIKELY(!cluster->has_asked_around) && !cluster_has_asked_around(cluster);
     consensus_tick(consensus);
     compare_doubted(cluster);
     consensus_flush(consensus);
@@ -172,6 +174,7 @@ void member_step(struct cluster *cluster)
         gossip_step(cluster);
     }
     coordinator_step(cluster); /* writes a list of members that was received before the log does */
+    quorum_loss_step(cluster);
     shard_reclaim(cluster->shard);
     consensus_flush(consensus); /* what the steps above proposed */
 }

@@ -12,6 +12,7 @@
 #include "cluster/raft/progress.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
+#include "control/join.h"
 #include "control/rebalance.h"
 #include "control/trouble_wire.h"
 #include "io/io.h"
@@ -29,7 +30,8 @@ enum {
     LEADERLESS_MS = 3000, /* an election is over by then, if a majority is there */
     LOADING_MS = 10000,   /* a node that got some of a snapshot so lately is taking them in */
     TELL_MS = 5000,       /* what stays the same is told again */
-    WORD_MS = 15000,      /* what a node said counts so long */
+    NAMES_BYTES = 256,
+    WORD_MS = 15000, /* what a node said counts so long */
 };
 
 /* How far a follower had come when it was seen to move last.  32 bits of each are enough. */
@@ -68,7 +70,7 @@ struct trouble {
     size_t told_size;
     struct heard_word heard[MEMBERS_MAX];
     struct notice stuck[MEMBERS_MAX];
-    struct notice leaderless;
+    struct notice leaderless, lost_disks, copies;
     uint64_t leaderless_ms; /* as last logged */
 };
 
@@ -350,18 +352,100 @@ static void stuck_log(struct cluster *cluster)
     }
 }
 
-/* "n2, n3" */
-static void absent_write(const struct cluster *cluster, char *out, size_t size)
+typedef bool member_test(const struct cluster *cluster, const struct member *member);
+
+/* "n2, n3"; returns how many. */
+static uint32_t names_write(const struct cluster *cluster, member_test *is_meant,
+                            char out[NAMES_BYTES])
 {
     size_t used = 0;
+    uint32_t count = 0;
     out[0] = '\0';
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
-        if (coordinator_state(cluster, member->number) != NODE_ALIVE && used + 70 < size) {
-            used +=
-                (size_t)snprintf(out + used, size - used, "%s%s", used > 0 ? ", " : "", member->id);
+        if (is_meant(cluster, member) && used + MEMBER_TEXT_MAX + 2 < NAMES_BYTES) {
+            used += (size_t)snprintf(out + used, NAMES_BYTES - used, "%s%s", used > 0 ? ", " : "",
+                                     member->id);
+            count++;
         }
     }
+    return count;
+}
+
+static bool is_silent(const struct cluster *cluster, const struct member *member)
+{
+    return coordinator_state(cluster, member->number) != NODE_ALIVE &&
+           join_claimant(cluster, member) == CLAIMANT_NONE;
+}
+
+static bool is_copy(const struct cluster *cluster, const struct member *member)
+{
+    return join_claimant(cluster, member) == CLAIMANT_COPY;
+}
+
+/* Its node is back with another disk, and a group has had no leader since it lost the old one. */
+static bool is_lost_disk(const struct cluster *cluster, const struct member *member)
+{
+    bool is_claimed = join_claimant(cluster, member) == CLAIMANT_EMPTY;
+    for (uint32_t i = 0; i < cluster->trouble->replicas; i++) {
+        uint64_t since_ms = cluster->trouble->groups[i].leaderless_ms;
+        const struct raft_config *config =
+            since_ms != 0 && cluster->consensus->now_ms >= since_ms + LEADERLESS_MS
+                ? rebalance_config(cluster, cluster->consensus->replicas[i])
+                : NULL;
+        int at = config != NULL ? raft_config_find(config, member->number) : -1;
+        if (at >= 0 && raft_member_votes(&config->members[at]) &&
+            (is_claimed || config->members[at].incarnation != member->incarnation)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void lost_disks_log(struct cluster *cluster)
+{
+    char names[NAMES_BYTES];
+    uint32_t count = names_write(cluster, is_lost_disk, names);
+    if (notice_is_due(&cluster->trouble->lost_disks, count) && count > 0) {
+        log_event(cluster->log, LOG_ERROR, "disks_lost", LOG_STR("nodes", names),
+                  LOG_STR("meaning", "they are back without their data, and partitions that needed "
+                                     "it have no majority. Unless other nodes are only away, send "
+                                     "CLUSTER RECOVER with these names to a node that has data"));
+    }
+}
+
+/* So many voters of the meta group are copies that the rest can admit none of them. */
+static void copies_log(struct cluster *cluster)
+{
+    uint64_t at = 0;
+    const struct raft_config *config =
+        raft_config(consensus_replica(cluster->consensus, GROUP_META)->raft, &at);
+    uint64_t may_vote[RAFT_PEERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        const struct member *member = members_find(&cluster->members, config->members[i].node);
+        may_vote[i] = member == NULL || !is_copy(cluster, member);
+    }
+    char names[NAMES_BYTES];
+    uint32_t count =
+        quorum_reached(config, may_vote) == 0 ? names_write(cluster, is_copy, names) : 0;
+    if (notice_is_due(&cluster->trouble->copies, count) && count > 0) {
+        log_event(cluster->log, LOG_ERROR, "copies_wait", LOG_STR("nodes", names),
+                  LOG_STR("meaning", "their data directories are copies, and no majority is left "
+                                     "to admit them. If the originals are gone for good, start "
+                                     "each of them once with --data-moved yes; what was written "
+                                     "after the copies were made may be lost"));
+    }
+}
+
+/* The slowest of those who answer. */
+static uint32_t round_trip_ms(const struct cluster *cluster)
+{
+    uint32_t most_ms = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        uint32_t ms = timing_round_trip_ms(cluster->consensus, cluster->members.items[i].number);
+        most_ms = ms > most_ms ? ms : most_ms;
+    }
+    return most_ms;
 }
 
 static void quorum_log(struct cluster *cluster)
@@ -377,16 +461,17 @@ static void quorum_log(struct cluster *cluster)
                   LOG_U64("after_s", (now_ms - trouble->leaderless_ms) / 1000));
         return;
     }
-    char absent[256];
+    char absent[NAMES_BYTES];
     char since[LOG_TIME_BYTES];
-    absent_write(cluster, absent, sizeof(absent));
+    (void)names_write(cluster, is_silent, absent);
     log_time_write(io_wall_ms(cluster->io) - (now_ms - quorum.since_ms), since);
     trouble->leaderless_ms = quorum.since_ms;
     log_event(cluster->log, LOG_ERROR, "no_majority", LOG_STR("since", since),
               LOG_U64("partitions", quorum.partitions), LOG_U64("of", trouble->replicas - 1),
-              LOG_STR("no_answer_from", absent),
-              LOG_STR("meaning", "too few of the nodes that hold them answer: their writes and "
-                                 "STRONG reads fail until more nodes are back"));
+              LOG_STR("no_answer_from", absent), LOG_U64("round_trip_ms", round_trip_ms(cluster)),
+              LOG_STR("meaning",
+                      "too few of their replicas answer in time: their writes and STRONG reads "
+                      "fail until more do. If disks are lost for good, see CLUSTER RECOVER"));
 }
 
 /* ── the step ────────────────────────────────────────────────────────────────────────────────── */
@@ -422,5 +507,7 @@ void trouble_step(struct cluster *cluster)
     stuck_log(cluster);
     if (!cluster->meta.is_outside) { /* else it waits to be let in, and says so (identity.c) */
         quorum_log(cluster);
+        lost_disks_log(cluster);
     }
+    copies_log(cluster);
 }

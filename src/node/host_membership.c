@@ -12,6 +12,7 @@
 #include "base/duration.h"
 #include "base/text.h"
 #include "control/coordinator.h"
+#include "control/quorum_loss.h"
 #include "control/rebalance.h"
 #include "io/log.h"
 #include "node/node.h"
@@ -146,6 +147,24 @@ static enum host_change host_drain(struct host *host, uint32_t at, bool is_cance
               LOG_BOOL("cancel", is_cancelled));
     member.state = is_cancelled ? MEMBER_ACTIVE : MEMBER_DRAINING;
     return propose(node, MEMBER_STATE, &member);
+}
+
+/* ── CLUSTER RECOVER ─────────────────────────────────────────────────────────────────────────── */
+
+static enum host_change host_recover(struct host *host, uint32_t lost, struct buffer *error)
+{
+    return quorum_loss_begin(&node_of(host)->cluster, lost, error) ? HOST_CHANGE_OK
+                                                                   : HOST_CHANGE_REFUSED;
+}
+
+static bool host_is_recovered(struct host *host)
+{
+    return quorum_loss_is_over(&node_of(host)->cluster);
+}
+
+static void host_recover_answer(struct host *host, struct reply *reply)
+{
+    quorum_loss_answer(&node_of(host)->cluster, reply);
 }
 
 /* ── CLUSTER MEET ────────────────────────────────────────────────────────────────────────────── */
@@ -339,6 +358,9 @@ void host_membership_init(struct host *host)
     host->leads_cluster = host_leads_cluster;
     host->forget = host_forget;
     host->drain = host_drain;
+    host->recover = host_recover;
+    host->is_recovered = host_is_recovered;
+    host->recover_answer = host_recover_answer;
     host->meet = host_meet;
     host->upgrade = host_upgrade;
     host->move_next = host_move_next;

@@ -496,6 +496,10 @@ void consensus_tick(struct consensus *consensus)
     if (consensus->now_ms < consensus->deadline_ms) {
         return;
     }
+    if (UNLIKELY(consensus->is_held)) {
+        consensus->deadline_ms = consensus->now_ms + TICK_GRID_MS;
+        return;
+    }
     uint64_t earliest_ms = UINT64_MAX;
     for (uint32_t i = 0; i < consensus->count; i++) {
         if (consensus->deadlines_ms[i] <= consensus->now_ms) {

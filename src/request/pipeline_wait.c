@@ -4,6 +4,7 @@
 #include "request/pipeline_internal.h"
 
 #include "base/mem.h"
+#include "command/admin/host.h"
 #include "config/config.h"
 #include "partition/memory/relief.h"
 #include "partition/snapshot/snapshots.h"
@@ -83,6 +84,8 @@ static void answer_waiting(struct pipeline *pipeline, const struct waiting_answe
         wait_replicas_end(pipeline->acks, waiting->acks);
     } else if (waiting->wait == COMMAND_WAIT_CLUSTER) {
         answer_proposed(pipeline, waiting, in_time, reply);
+    } else if (waiting->wait == COMMAND_WAIT_RECOVER) {
+        pipeline->host->recover_answer(pipeline->host, reply);
     } else if (waiting->wait == COMMAND_WAIT_SCRUB) {
         scrub_answer(pipeline->scrub, reply);
     } else if (waiting->wait == COMMAND_WAIT_VERIFY) {
@@ -126,6 +129,9 @@ static bool waiting_is_done(const struct pipeline *pipeline, const struct waitin
     if (waiting->wait == COMMAND_WAIT_VERIFY) {
         return verify_ask_is_done(pipeline->verify, waiting->compares) ||
                conn_is_gone(waiting->asker.client.conn);
+    }
+    if (waiting->wait == COMMAND_WAIT_RECOVER) {
+        return pipeline->host->is_recovered(pipeline->host);
     }
     if (waiting->wait == COMMAND_WAIT_SCRUB) {
         return scrub_is_done(pipeline->scrub, waiting->round);

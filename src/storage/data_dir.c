@@ -499,7 +499,7 @@ static int64_t temporary_write(struct data_dir *dir, const char *path, const str
     if (file < 0) {
         return file;
     }
-    size_t size = copy_encode(copy, birth_of(dir, file), bytes);
+    size_t size = copy_encode(copy, birth_of(dir, file) + copy->meta.stays_copy, bytes);
     struct io_file_op op = {
         .kind = IO_FILE_WRITE, .file = (int)file, .data = bytes, .size = size
     };

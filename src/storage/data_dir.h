@@ -46,8 +46,9 @@ struct data_dir_meta {
                              missing if the AOF ends before it) */
     uint64_t incarnation;    /* of its log, as other nodes know it; at first the identity */
     /* Of a member of a cluster. */
-    bool is_outside;             /* the list of members does not name its incarnation yet */
-    bool was_lax;                /* appendfsync was not `always` at some time since the last clean
+    bool is_outside; /* the list of members does not name its incarnation yet */
+    bool stays_copy; /* not stored: what is written reads as a copy again (data_dir_is_copied) */
+    bool was_lax;    /* appendfsync was not `always` at some time since the last clean
                                     stop: a power loss may have taken what was acknowledged */
     uint32_t promised_ms;        /* to vote for nobody else after a leader was heard: the longest
                                     that may still hold */

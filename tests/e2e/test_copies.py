@@ -3,6 +3,7 @@
 empty disks.  Whatever was acknowledged stays, and nobody counts twice.
 """
 import os
+import re
 import shutil
 
 import cluster
@@ -179,6 +180,73 @@ class Copies(harness.TestCase):
                     node.start()
                 nodes.wait_settled()
                 self.assertEqual(missing(nodes[0], keys), [])
+
+    def test_all_directories_come_back_from_copies(self):
+        with cluster.Cluster(3, "--partitions", "16") as nodes:
+            keys = write(nodes[0], "key", 500)
+            for node in nodes.nodes:
+                node.stop()
+            for node in nodes.nodes:
+                node.directory = shutil.copytree(node.directory, node.directory + ".restored")
+                node.start()
+            for node in nodes.nodes:
+                await_true("it names the way out", lambda n=node: re.search(
+                    r'event=copies_wait nodes="n\d, n\d.*--data-moved yes', n.log()) is not None)
+                self.assertNotIn("no answer from", node.log())
+            for node in nodes.nodes:
+                node.stop()
+                node.options = ["--data-moved", "yes"]
+                node.start()
+            nodes.wait_settled()
+            self.assertEqual(missing(nodes[0], keys), [])
+
+    def test_an_older_copy_of_the_only_voter_of_two(self):
+        """The learner has what was acknowledged since."""
+        with cluster.Cluster(2, "--partitions", "16") as nodes:
+            nodes[0].stop()
+            copy = shutil.copytree(nodes[0].directory, nodes[0].directory + ".old")
+            nodes[0].start()
+            nodes.wait_settled()
+            keys = write(nodes[0], "key", 500)
+            await_true("n2 has them", lambda: "keys=500," in nodes[1].command("INFO", "keyspace"))
+            nodes[0].stop()
+            put_back(nodes[0], copy)
+            for _ in range(2):
+                nodes[0].start(wait=False)
+                self.assertEqual(nodes[0].process.wait(30), 1)
+            self.assertRegex(nodes[0].log(), "event=data_outdated .*CLUSTER RECOVER")
+            self.assertEqual(cluster.ask_until_node(nodes[1], "CLUSTER", "RECOVER", "n1")[0],
+                             "complete")
+            self.assertEqual(missing(nodes[1], keys), [])
+
+    def test_one_of_two_replicas_is_lost(self):
+        with cluster.Cluster(3, "--replication-factor", "2", "--partitions", "16",
+                             is_steady=True) as nodes:
+            keys = write(nodes[0], "key", 500)
+            nodes[2].kill()
+            os.rename(nodes[2].directory, nodes[2].directory + ".lost")
+            nodes[2].start(wait=False)
+            await_true("the way out is named", lambda: re.search(
+                "event=disks_lost nodes=n3 .*CLUSTER RECOVER", nodes[0].log()) is not None)
+            answer = cluster.ask_until_node(nodes[0], "CLUSTER", "RECOVER", "n3")
+            self.assertEqual(answer[2:], ["incomplete", [], "empty", []])
+            self.assertEqual(missing(nodes[1], keys), [])
+            nodes[2].wait_serving()
+            nodes.wait_settled()
+
+    def test_a_disk_that_was_given_up_turns_up(self):
+        """Its partitions have begun anew, with shorter logs than it has."""
+        with cluster.Cluster(3, "--replication-factor", "1", "--partitions", "16",
+                             is_steady=True) as nodes:
+            keys = write(nodes[0], "key", 2000)
+            nodes[2].stop()
+            self.assertTrue(cluster.ask_until_node(nodes[0], "CLUSTER", "RECOVER", "n3")[-1])
+            lost = missing(nodes[0], keys)
+            more = write(nodes[0], "more", 100)
+            nodes[2].start(wait=False)
+            await_true("it is admitted", lambda: "event=admitted" in nodes[2].log())
+            nodes.wait_steady()
+            self.assertEqual(missing(nodes[2], keys + more), lost)
 
     def test_a_copy_that_nobody_could_let_in_does_not_start(self):
         with cluster.Cluster(3, "--replication-factor", "2") as nodes:

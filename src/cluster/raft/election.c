@@ -26,7 +26,7 @@ enum { EXCUSES_MAX = 3 }; /* an answer may be read two iterations after its ques
 
 static void campaign(struct raft *raft, bool is_transfer);
 static void candidate_begin(struct raft *raft, bool is_transfer);
-static void become_leader(struct raft *raft);
+static void become_leader(struct raft *raft, const struct raft_config *config);
 static void leader_tick(struct raft *raft);
 static void request_votes(struct raft *raft);
 static void count_votes(struct raft *raft);
@@ -241,7 +241,7 @@ static void count_votes(struct raft *raft)
         if (raft->role == RAFT_PRECANDIDATE) {
             candidate_begin(raft, /* is_transfer= */ false);
         } else {
-            become_leader(raft);
+            become_leader(raft, NULL);
         }
         break;
     case RAFT_TALLY_LOST:
@@ -346,7 +346,8 @@ void raft_keep_promises(struct raft *raft)
 
 /* ── leading ────────────────────────────────────────────────────────────────────────────────── */
 
-static void become_leader(struct raft *raft)
+/* Its first entry is this configuration; NULL: a no-op. */
+static void become_leader(struct raft *raft, const struct raft_config *config)
 {
     ASSERT(raft->role == RAFT_CANDIDATE);
     ASSERT(raft->voted_for == raft->options.node);
@@ -360,8 +361,36 @@ static void become_leader(struct raft *raft)
     }
     raft_reads_restart(raft);
     raft->term_begins_index = raft->log.last_index + 1;
-    raft_append_own(raft, NULL); /* Raft §8: a no-op, so that something of this term can commit */
+    raft_append_own(raft, config); /* Raft §8: so that something of this term can commit */
     raft_heartbeat(raft);
+}
+
+/* Outside of Raft's guarantees: the caller knows that the old configuration will never have a
+ * majority again, and that no replica that is left has a better log.  The term is on the disk
+ * first, so that it is never led twice. */
+enum raft_result raft_force(struct raft *raft, uint64_t term, const struct raft_config *config)
+{
+    if (!raft_config_is_valid(config) || raft_config_is_joint(config) ||
+        !raft_self_votes_in(raft, config)) {
+        return RAFT_CONFIG_INVALID;
+    }
+    if (raft->term < term && raft->role != RAFT_LEADER) {
+        raft_become_follower(raft, term, 0);
+        raft->voted_for = raft->options.node;
+    }
+    bool is_ours = raft->term == term && raft->voted_for == raft->options.node &&
+                   raft->leader == 0 && raft->log.last_term < term;
+    if (!is_ours || raft->installing_index != 0 || raft_log_room(&raft->log) == 0) {
+        return RAFT_STALE;
+    }
+    if (!raft_hard_state_is_durable(raft)) {
+        return RAFT_CONFIG_PENDING;
+    }
+    raft->is_suspect = false;
+    raft->is_cured = false;
+    raft->role = RAFT_CANDIDATE;
+    become_leader(raft, config);
+    return RAFT_OK;
 }
 
 /* When a majority had last answered, or was busy. */

@@ -85,6 +85,7 @@ enum raft_input_kind {
     RAFT_INPUT_COMPACT,       /* a snapshot is durable; entries <= index may be forgotten */
     RAFT_INPUT_VACATE,        /* a leader said that this replica is no member: forget everything */
     RAFT_INPUT_BUSY,          /* a node lives, but does not listen now; this one: did not */
+    RAFT_INPUT_FORCE,         /* the majority is lost for good: lead without votes (election.c) */
 };
 
 struct raft_input {
@@ -126,11 +127,15 @@ struct raft_input {
             uint64_t node;
             uint64_t for_ms; /* this node: so long */
         } busy;
+        struct {
+            uint64_t term;                    /* higher than that of any replica that is left */
+            const struct raft_config *config; /* to go on with: we vote in it */
+        } force;
     };
 };
 
-/* The answer to PROPOSE, TRANSFER, CONFCHANGE and VACATE.  Everything but RAFT_OK is a definite
- * "no". */
+/* The answer to PROPOSE, TRANSFER, CONFCHANGE, VACATE and FORCE.  Everything but RAFT_OK is a
+ * definite "no".  FORCE is given again as long as it answers RAFT_CONFIG_PENDING. */
 enum raft_result {
     RAFT_OK = 0,
     RAFT_NOT_LEADER,

@@ -407,12 +407,17 @@ static bool entries_are_sane(const struct raft_message *message)
 
 /* What is committed is in every leader's log.  Where it is not, one of us has lost what he had
  * acknowledged, or two logs went by one name; a majority follows the leader, so it is our entry
- * that counts nowhere else. */
+ * that counts nowhere else.  Of an entry that is forgotten we still know that its term was no later
+ * than that of the log's base. */
 bool raft_is_contradicted(const struct raft *raft, uint64_t index, uint64_t term)
 {
     uint64_t own_term = 0;
-    return index <= raft->commit_index && !MUTANT(MUT_DAMAGE_SKIPPED) &&
-           raft_log_term(&raft->log, index, &own_term) == RAFT_LOG_FOUND && own_term != term;
+    if (index > raft->commit_index || MUTANT(MUT_DAMAGE_SKIPPED)) {
+        return false;
+    }
+    return raft_log_term(&raft->log, index, &own_term) == RAFT_LOG_FOUND
+               ? own_term != term
+               : term > raft->log.base_term;
 }
 
 static bool append_contradicts(const struct raft *raft, const struct raft_message *message)

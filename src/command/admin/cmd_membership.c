@@ -1,8 +1,9 @@
 /*
  * cmd_membership.c — who belongs to the cluster, and what all its nodes agree on: CLUSTER FORGET,
- * CLUSTER DRAIN, CLUSTER MEET, CLUSTER UPGRADE, CONFIG GET CLUSTER, CONFIG SET CLUSTER.
+ * CLUSTER DRAIN, CLUSTER RECOVER, CLUSTER MEET, CLUSTER UPGRADE, CONFIG GET CLUSTER, CONFIG SET
+ * CLUSTER.
  *
- * All of it is decided by the leader of the cluster, who finds the nodes by their names: any other
+ * Most of it is decided by the leader of the cluster, who finds the nodes by their names: any other
  * node passes the command on (COMMAND_WAIT_LEADER) without looking at it.  One thing the node that
  * was asked says by itself: that it does not forget itself, which is what Redis's text means.  Of
  * its leader, who is asked to be forgotten elsewhere, this leader says that it is alive.
@@ -106,6 +107,29 @@ void cluster_drain_command(struct command_ctx *ctx)
         return;
     }
     change_reply(ctx, host->drain(host, (uint32_t)at, is_cancelled, &error), &error);
+}
+
+/* CLUSTER RECOVER [node ...]: their disks are lost for good.  It needs no leader. */
+void cluster_recover_command(struct command_ctx *ctx)
+{
+    struct host *host = ctx->host;
+    struct buffer error = { 0 };
+    uint32_t lost = 0;
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        int32_t at = admin_member_find(host, ctx->argv[i]);
+        if (at < 0) {
+            reply_errorf(ctx->reply, "ERR Unknown node %.*s", ADMIN_QUOTED(ctx->argv[i]));
+            return;
+        }
+        lost |= 1u << at;
+    }
+    if (host->member_count(host) < 2) {
+        reply_error(ctx->reply, "ERR this node is alone: there is no majority to lose");
+    } else if (host->recover(host, lost, &error) == HOST_CHANGE_OK) {
+        ctx->wait = COMMAND_WAIT_RECOVER;
+    } else {
+        change_reply(ctx, HOST_CHANGE_REFUSED, &error);
+    }
 }
 
 /* CLUSTER MEET host port [cluster-port]: an empty node that is alone joins that one's cluster. */

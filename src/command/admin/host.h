@@ -41,6 +41,7 @@ struct faults;
 struct server;
 struct conn;
 struct host;
+struct reply;
 
 enum {
     HOST_ID_MAX = 64,       /* a node id */
@@ -298,6 +299,11 @@ struct host {
     /* Lets a member leave when what it holds has moved away; or not, after all. */
     enum host_change (*drain)(struct host *host, uint32_t member, bool is_cancelled,
                               struct buffer *error);
+    /* Groups without a majority go on with what is left.  lost: a bit for each member whose disk is
+     * gone.  When it has begun, recover_answer has the reply as soon as is_recovered. */
+    enum host_change (*recover)(struct host *host, uint32_t lost, struct buffer *error);
+    bool (*is_recovered)(struct host *host);
+    void (*recover_answer)(struct host *host, struct reply *reply);
     /* A lone, empty node begins anew as one that joins the cluster of this member ("host:port").
      */
     enum host_change (*meet)(struct host *host, const char *seed, struct buffer *error);

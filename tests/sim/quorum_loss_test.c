@@ -1,0 +1,214 @@
+/*
+ * quorum_loss_test.c — disks are lost that a majority rested on, and CLUSTER RECOVER goes on with
+ * what is left.  The judge is which keys can be read afterwards.
+ */
+#include "several.h"
+
+#include "control/rebalance.h"
+
+enum { KEYS = 100 };
+
+static const char seeds[] = "10.0.0.1:8001,10.0.0.2:8001,10.0.0.3:8001,10.0.0.4:8001";
+
+static const char *key_of(uint32_t i, char key[16])
+{
+    (void)snprintf(key, 16, "k%u", i);
+    return key;
+}
+
+static void write_keys(struct machine *machine, const char *value)
+{
+    char key[16];
+    for (uint32_t i = 0; i < KEYS; i++) {
+        CHECK(begins(ASK(machine, "SET", key_of(i, key), value), "+OK"));
+    }
+}
+
+static void check_keys(struct machine *machine, const char *answer)
+{
+    char key[16];
+    for (uint32_t i = 0; i < KEYS; i++) {
+        CHECK(begins(ASK(machine, "GET", key_of(i, key)), answer));
+    }
+}
+
+static struct several filled(uint64_t seed, uint32_t count, const char *factor)
+{
+    struct several nodes =
+        several_with(seed, count, (const char *const[]){ "replication-factor", factor, NULL });
+    write_keys(nodes.machines[0], "a");
+    wait_ms(&nodes, 100);
+    return nodes;
+}
+
+static const char *name_of(const struct machine *machine)
+{
+    return sim_node_name(machine->node);
+}
+
+static void lose(const struct several *nodes, const struct machine *machine)
+{
+    sim_node_crash(machine->node, /* power_loss= */ true);
+    wait_ms(nodes, 5000);
+}
+
+static void restart(const struct several *nodes, struct machine *machine, bool is_wiped)
+{
+    stop(machine);
+    if (is_wiped) {
+        sim_disk_wipe(machine->node);
+        option(machine, "seed", seeds);
+    }
+    start(machine);
+    wait_ms(nodes, 15000);
+}
+
+/* Every partition is where it belongs, and all of it outlasts a restart of everybody. */
+static void end_whole(const struct several *nodes, struct machine *asked)
+{
+    struct rebalance_sum sum;
+    wait_ms(nodes, 15000);
+    rebalance_sum(&asked->minidb->cluster, &sum);
+    CHECK_EQ(sum.running + sum.waiting, 0);
+    write_keys(asked, "z");
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        if (sim_node_is_up(nodes->machines[i]->node)) {
+            restart(nodes, nodes->machines[i], /* is_wiped= */ false);
+        }
+    }
+    check_keys(asked, "$1\r\nz");
+    several_free(nodes);
+}
+
+static const char nothing_missing[] = "$10\r\nincomplete\r\n*0\r\n$5\r\nempty\r\n*0\r\n";
+
+/* Each node in turn: two of them vote in the meta group. */
+TEST(of_two_replicas_one_has_everything)
+{
+    for (uint32_t round = 0; round < 6; round++) {
+        struct several nodes = filled(round, 3, "2");
+        struct machine *lost = nodes.machines[round % 3];
+        struct machine *asked = nodes.machines[(round + 1) % 3];
+        uint64_t incarnation = lost->minidb->cluster.meta.incarnation;
+        bool is_back_first = round >= 3;
+        lose(&nodes, lost);
+        if (is_back_first) {
+            restart(&nodes, lost, /* is_wiped= */ true);
+        }
+        CHECK(begins(ASK(asked, "DBSIZE"), "-"));
+        CHECK(strstr(ASK(asked, "CLUSTER", "RECOVER", name_of(lost)), nothing_missing) != NULL);
+        check_keys(asked, "$1\r\na");
+        CHECK(members_is_gone(&asked->minidb->cluster.members, members_number(name_of(lost)),
+                              incarnation));
+        if (!is_back_first) {
+            restart(&nodes, lost, /* is_wiped= */ true);
+        }
+        end_whole(&nodes, asked);
+    }
+}
+
+TEST(the_copy_that_has_most_goes_on)
+{
+    for (uint32_t behind = 0; behind < 2; behind++) {
+        struct several nodes = filled(behind, 4, "4");
+        cut_off(&nodes, nodes.machines[behind]);
+        wait_ms(&nodes, 5000);
+        write_keys(nodes.machines[3], "b");
+        lose(&nodes, nodes.machines[2]);
+        lose(&nodes, nodes.machines[3]);
+        sim_net_heal(nodes.world);
+        wait_ms(&nodes, 10000);
+        CHECK(begins(ASK(nodes.machines[behind], "CLUSTER", "RECOVER", "node3", "node4"), "*6"));
+        check_keys(nodes.machines[behind], "$1\r\nb");
+        restart(&nodes, nodes.machines[2], /* is_wiped= */ true);
+        restart(&nodes, nodes.machines[3], /* is_wiped= */ true);
+        end_whole(&nodes, nodes.machines[0]);
+    }
+}
+
+TEST(the_last_of_three_says_that_writes_may_be_missing)
+{
+    struct several nodes = filled(1, 3, "3");
+    lose(&nodes, nodes.machines[0]);
+    lose(&nodes, nodes.machines[1]);
+    CHECK(begins(ASK(nodes.machines[2], "CLUSTER", "RECOVER", "node1", "node2"),
+                 "*6\r\n$8\r\ncomplete\r\n:0\r\n$10\r\nincomplete\r\n*16\r\n:0\r\n:1\r\n"));
+    check_keys(nodes.machines[2], "$1\r\na");
+    restart(&nodes, nodes.machines[0], /* is_wiped= */ true);
+    restart(&nodes, nodes.machines[1], /* is_wiped= */ true);
+    end_whole(&nodes, nodes.machines[2]);
+}
+
+TEST(the_learner_of_two_nodes_goes_on)
+{
+    struct several nodes = filled(2, 2, "3");
+    lose(&nodes, nodes.machines[0]);
+    CHECK(begins(ASK(nodes.machines[1], "CLUSTER", "RECOVER", "node1"), "*6"));
+    check_keys(nodes.machines[1], "$1\r\na");
+    restart(&nodes, nodes.machines[0], /* is_wiped= */ true);
+    end_whole(&nodes, nodes.machines[1]);
+}
+
+TEST(what_nobody_has_begins_empty_and_is_named)
+{
+    for (uint32_t at = 0; at < 4; at++) {
+        struct several nodes = filled(at, 4, "1");
+        struct machine *asked = nodes.machines[(at + 1) % 4];
+        lose(&nodes, nodes.machines[at]);
+        char *named = strdup(ASK(asked, "CLUSTER", "RECOVER", name_of(nodes.machines[at])));
+        const char *empty = strstr(named, "empty");
+        CHECK(empty != NULL);
+        for (uint32_t i = 0; empty != NULL && i < KEYS; i++) {
+            char key[16], line[16];
+            (void)snprintf(
+                line, sizeof(line), ":%u\r",
+                keyspace_partition(&asked->minidb->shard.keyspace, slice_from(key_of(i, key))));
+            CHECK_EQ(number_of(ASK(asked, "EXISTS", key)), strstr(empty, line) == NULL);
+        }
+        free(named);
+        end_whole(&nodes, asked);
+    }
+}
+
+TEST(nothing_happens_without_need_or_without_everybody)
+{
+    struct several nodes = filled(3, 3, "3");
+    struct machine *asked = nodes.machines[0];
+    CHECK(begins(ASK(asked, "CLUSTER", "RECOVER", "node2"), "-ERR every partition has a majority"));
+    lose(&nodes, nodes.machines[1]);
+    CHECK(begins(ASK(asked, "CLUSTER", "RECOVER", "node2"), "-ERR every partition has a majority"));
+    lose(&nodes, nodes.machines[2]);
+    CHECK(begins(ASK(asked, "CLUSTER", "RECOVER", "node2"), "-ERR node3 does not answer"));
+    CHECK(begins(ASK(asked, "SET", "k", "v"), "-NOQUORUM"));
+    restart(&nodes, nodes.machines[1], /* is_wiped= */ false);
+    restart(&nodes, nodes.machines[2], /* is_wiped= */ false);
+    end_whole(&nodes, asked);
+}
+
+/* ── an older copy of the only voter ─────────────────────────────────────────────────────────── */
+
+TEST(a_copy_that_votes_alone_takes_no_write_until_all_have_answered)
+{
+    struct several nodes = filled(4, 2, "3");
+    struct machine *voter = nodes.machines[0];
+    struct sim_node *shelf = sim_node_new(nodes.world, "shelf");
+    stop(voter);
+    sim_disk_copy(shelf, voter->node, /* is_volume= */ false);
+    sim_disk_copy(voter->node, shelf, /* is_volume= */ false);
+    cut_off(&nodes, voter);
+    start(voter);
+    for (uint32_t i = 0; i < 2; i++) { /* it is still a copy at its second start */
+        wait_ms(&nodes, 10000);
+        CHECK(begins(ASK(voter, "SET", "k", "v"), "-NOQUORUM"));
+        restart(&nodes, voter, /* is_wiped= */ false);
+    }
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 5000);
+    check_keys(voter, "$1\r\na");
+    cut_off(&nodes, voter);
+    restart(&nodes, voter, /* is_wiped= */ false);
+    CHECK(begins(ASK(voter, "SET", "k", "v"), "+OK"));
+    several_free(&nodes);
+}
+
+TEST_MAIN
