@@ -147,7 +147,7 @@ bool client_link_try_next(struct client_link *link, int error)
 bool client_link_is_gone(struct client_link *link)
 {
     if (link->stream != NULL) { /* its goodbye is bytes on the socket */
-        return link->tls->receive(link) < 0 || link->has_ended;
+        return link->tls->receive(link) < 0;
     }
     char byte = 0;
     ssize_t size = link->fd < 0 ? 0 : recv(link->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);

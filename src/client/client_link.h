@@ -8,7 +8,7 @@
 
 struct addrinfo;
 struct client_tls;
-struct tls_stream;
+struct client_tls_stream;
 
 struct client_link {
     int fd;                         /* -1: closed */
@@ -17,11 +17,10 @@ struct client_link {
     bool has_reply;      /* the parser holds one that was handed out */
     struct buffer input; /* received; parsed up to input_at */
     size_t input_at;
-    const struct client_tls *tls; /* borrowed; NULL: none.  Set while the link is closed */
-    struct tls_stream *stream;    /* from the beginning of the handshake */
-    bool has_ended;               /* the stream has: the next receive says so */
-    char host[256];               /* that was dialed */
-    char error[400];              /* why the last call failed, for people */
+    const struct client_tls *tls;     /* borrowed; NULL: none.  Set while the link is closed */
+    struct client_tls_stream *stream; /* from the beginning of the handshake */
+    char host[256];                   /* that was dialed */
+    char error[400];                  /* why the last call failed, for people */
 };
 
 void client_link_init(struct client_link *link);

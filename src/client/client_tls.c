@@ -15,6 +15,13 @@
 
 enum { RECEIVE_BYTES = 32 << 10 };
 
+/* Apart from the link, which its owner may move. */
+struct client_tls_stream {
+    struct tls_stream *tls;
+    int fd;
+    bool has_ended; /* the next receive says so */
+};
+
 static int64_t failed(struct client_link *link, const char *why)
 {
     (void)snprintf(link->error, sizeof(link->error), "%s", why);
@@ -23,20 +30,20 @@ static int64_t failed(struct client_link *link, const char *why)
 
 static int64_t wire_send(void *owner, struct slice bytes)
 {
-    const struct client_link *link = owner;
-    ssize_t sent = send(link->fd, bytes.data, bytes.size, MSG_NOSIGNAL);
+    const struct client_tls_stream *stream = owner;
+    ssize_t sent = send(stream->fd, bytes.data, bytes.size, MSG_NOSIGNAL);
     return sent >= 0 ? sent : errno == EAGAIN || errno == EINTR ? 0 : -errno;
 }
 
 static int64_t tls_receive(struct client_link *link)
 {
-    if (link->has_ended) {
+    if (link->stream->has_ended) {
         return -1; /* behind the bytes that came with the end; `error` says why */
     }
     char bytes[RECEIVE_BYTES];
     ssize_t size = recv(link->fd, bytes, sizeof(bytes), 0);
     if (size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR)) {
-        bool is_established = tls_stream_is_established(link->stream);
+        bool is_established = tls_stream_is_established(link->stream->tls);
         return failed(link, size < 0         ? strerror(errno)
                             : is_established ? "the server closed the connection"
                                              : "the server closed the connection in the handshake");
@@ -44,53 +51,56 @@ static int64_t tls_receive(struct client_link *link)
     size_t before = link->input.size;
     ERR_clear_error(); /* the program may use OpenSSL, too */
     enum tls_result result = tls_stream_receive(
-        link->stream, slice_make(bytes, size > 0 ? (size_t)size : 0), &link->input);
+        link->stream->tls, slice_make(bytes, size > 0 ? (size_t)size : 0), &link->input);
     if (result != TLS_OPEN) {
-        link->has_ended = true;
+        link->stream->has_ended = true;
         (void)shutdown(link->fd, SHUT_RD); /* so that the next poll does not wait */
         (void)failed(link, result == TLS_CLOSED ? "the server closed the connection"
-                                                : tls_stream_failure(link->stream));
+                                                : tls_stream_failure(link->stream->tls));
     }
-    return link->has_ended && link->input.size == before ? -1
-                                                         : (int64_t)(link->input.size - before);
+    return link->stream->has_ended && link->input.size == before
+               ? -1
+               : (int64_t)(link->input.size - before);
 }
 
 static enum client_link_state tls_connected(struct client_link *link)
 {
     if (link->stream == NULL) {
         const struct buffer *name = &link->tls->server_name;
-        link->stream = tls_stream_new(link->tls->context, name->size > 0 ? name->data : link->host,
-                                      wire_send, link);
+        link->stream = mem_zalloc(sizeof(*link->stream));
+        link->stream->fd = link->fd;
+        link->stream->tls = tls_stream_new(
+            link->tls->context, name->size > 0 ? name->data : link->host, wire_send, link->stream);
     }
     if (tls_receive(link) < 0) {
         return CLIENT_LINK_FAILED;
     }
-    return tls_stream_is_established(link->stream) ? CLIENT_LINK_UP : CLIENT_LINK_NOT_YET;
+    return tls_stream_is_established(link->stream->tls) ? CLIENT_LINK_UP : CLIENT_LINK_NOT_YET;
 }
 
 /* With TLS 1.3 a server refuses our certificate when our side of the handshake is over: if the
  * connection breaks, the reason may be waiting to be read. */
 static int64_t tls_send(struct client_link *link, struct slice bytes)
 {
-    int64_t sent = tls_stream_send(link->stream, bytes);
+    int64_t sent = tls_stream_send(link->stream->tls, bytes);
     if (sent >= 0) {
         return sent;
     }
     (void)tls_receive(link);
-    const char *failure = tls_stream_failure(link->stream);
+    const char *failure = tls_stream_failure(link->stream->tls);
     return failed(link, failure[0] != '\0' ? failure : strerror((int)-sent));
 }
 
 static bool tls_has_output(const struct client_link *link)
 {
-    return tls_stream_has_output(link->stream);
+    return tls_stream_has_output(link->stream->tls);
 }
 
 static void tls_close(struct client_link *link)
 {
-    tls_stream_free(link->stream);
+    tls_stream_free(link->stream->tls);
+    mem_free(link->stream);
     link->stream = NULL;
-    link->has_ended = false;
 }
 
 static void tls_free(struct client_tls *tls)

@@ -616,6 +616,11 @@ static uint32_t tls_processors(struct io *io)
     return io_processors(tls_of(io)->inner);
 }
 
+static struct io_quota tls_quota(struct io *io)
+{
+    return io_quota(tls_of(io)->inner);
+}
+
 static int tls_notify(struct io *io, const char *state)
 {
     return io_notify(tls_of(io)->inner, state);
@@ -681,6 +686,7 @@ static const struct io_backend tls_backend = {
     .machine_boot = tls_machine_boot,
     .is_virtual = tls_is_virtual,
     .processors = tls_processors,
+    .quota = tls_quota,
     .notify = tls_notify,
     .wait = tls_wait,
     .yield = tls_yield,
