@@ -127,6 +127,16 @@ class Lone(harness.TestCase):
                 with redis.Redis(port=server.port, db=db) as found:
                     self.assertEqual(found.keys("behind:*"), [f"behind:{there}".encode()])
 
+    def test_a_copy_has_the_digest_of_its_source(self) -> None:
+        with harness.Server("--enable-debug-command", "yes") as server:
+            with redis.Redis(port=server.port, db=9) as client:
+                client.rpush("list", "a", "b")
+                client.copy("list", "copy")
+                client.rpush("other", "b", "a")
+                digests = client.execute_command("DEBUG DIGEST-VALUE", "list", "copy", "other")
+                self.assertEqual(digests[0], digests[1])
+                self.assertNotEqual(digests[0], digests[2])
+
     def test_crash_during_flushdb(self) -> None:
         """Nothing comes back changed, and other databases keep everything."""
         with harness.Server() as server:

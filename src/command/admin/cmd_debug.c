@@ -26,7 +26,7 @@ struct digest {
     uint64_t low, high;
 };
 
-static struct digest entry_digest(const struct kv_entry *entry, uint64_t now_ms);
+static struct digest entry_digest(const struct kv_entry *entry, struct slice key, uint64_t now_ms);
 static void digest_add_partition(struct digest *sum, const struct kv *kv, uint64_t now_ms);
 static void digest_reply(struct reply *reply, struct digest digest);
 
@@ -158,14 +158,14 @@ void debug_digest_command(struct command_ctx *ctx)
     digest_reply(ctx->reply, sum);
 }
 
-/* DEBUG DIGEST-VALUE key [key ...] */
+/* DEBUG DIGEST-VALUE key [key ...]: a copy under another name has the same. */
 void debug_digest_value_command(struct command_ctx *ctx)
 {
     reply_array(ctx->reply, ctx->argc - 2);
     for (uint32_t i = 2; i < ctx->argc; i++) {
         const struct kv_entry *entry = db_look(ctx, ctx->argv[i]);
-        digest_reply(ctx->reply,
-                     entry == NULL ? (struct digest){ 0, 0 } : entry_digest(entry, ctx->now_ms));
+        digest_reply(ctx->reply, entry == NULL ? (struct digest){ 0, 0 }
+                                               : entry_digest(entry, slice_from(""), ctx->now_ms));
     }
 }
 
@@ -193,7 +193,7 @@ static void digest_add_partition(struct digest *sum, const struct kv *kv, uint64
             kv_scan(kv, &position, DIGEST_SCAN_COUNT, entries, (uint32_t)ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
             if (!kv_entry_is_gone(entries[i], now_ms)) {
-                struct digest digest = entry_digest(entries[i], now_ms);
+                struct digest digest = entry_digest(entries[i], kv_entry_key(entries[i]), now_ms);
                 sum->low ^= digest.low;
                 sum->high ^= digest.high;
             }
@@ -235,10 +235,9 @@ static struct digest items_digest(const struct kv_entry *entry, uint64_t seed, u
 }
 
 /* Key, value and expiry, each hashed with a seed that depends on the ones before. */
-static struct digest entry_digest(const struct kv_entry *entry, uint64_t now_ms)
+static struct digest entry_digest(const struct kv_entry *entry, struct slice key, uint64_t now_ms)
 {
     struct kv_scratch scratch;
-    struct slice key = kv_entry_key(entry);
     uint64_t seed = hash_bytes(key.data, key.size, kv_entry_expire_ms(entry));
     return kv_entry_type(entry) == KV_STRING ? digest_of(kv_entry_value(entry, &scratch), seed)
                                              : items_digest(entry, seed, now_ms);
