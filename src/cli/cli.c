@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/version.h"
+#include "rdb/rdb_dialect.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -82,13 +83,18 @@ static const char usage[] =
     "Moving data.  What is interrupted goes on with the same command.\n\n"
     "  backup DIR            write all keys of the cluster into files, while it serves\n"
     "  restore DIR           bring them into a cluster of any size\n"
-    "  import FILE.rdb       bring in the keys of a file that Redis wrote\n"
-    "  import HOST:PORT      bring in the keys of a running Redis\n\n"
+    "  import FILE           bring in an RDB file, an append-only file or an appendonlydir\n"
+    "  import HOST:PORT      bring in the keys of a running Redis or Valkey, or of its cluster\n\n"
+    "  --for server          backup as one RDB file, for redis-7.0, valkey-9.1 ...\n"
+    "  --from backup         with --for: make it of this backup, not of the cluster\n"
     "  --replace             keys that exist get the new value [no key may exist]\n"
     "  --keep                keys that exist stay as they are\n"
     "  --databases numbers   take only these, as 0,3 [all]\n"
     "  --follow              of a running Redis: go on with what changes there, until Ctrl-C\n"
     "  --no-compare          do not compare both sides at the end\n"
+    "  --one-node            of a Redis Cluster: only the node that is named\n"
+    "  --skip-functions      it is no failure that functions stay behind\n"
+    "  --skip-module-data    nor what modules keep beside their keys\n"
     "  --source-pass word    password of the Redis; better in MINIDB_SOURCE_PASSWORD\n"
     "  --source-user name    its user name\n";
 
@@ -190,16 +196,19 @@ static bool mode_option(struct options *options, const char *name)
 /* Options without a value.  False: it is none of them. */
 static bool plain_option(struct options *options, const char *name)
 {
-    bool *flag = is_one_of(name, "--json", NULL)      ? &options->is_json
-                 : is_one_of(name, "--raw", NULL)     ? &options->is_raw
-                 : is_one_of(name, "--no-raw", NULL)  ? &options->is_tty
-                 : is_one_of(name, "--resp2", "-2")   ? &options->is_resp2
-                 : is_one_of(name, "--csv", NULL)     ? &options->is_csv
-                 : is_one_of(name, "--askpass", NULL) ? &options->asks_password
-                 : is_one_of(name, "-c", NULL)        ? &options->follows_redirects
-                 : is_one_of(name, "-e", NULL)        ? &options->stops_at_error
-                 : is_one_of(name, "-x", NULL)        ? &options->last_from_stdin
-                                                      : NULL;
+    bool *flag = is_one_of(name, "--json", NULL)               ? &options->is_json
+                 : is_one_of(name, "--raw", NULL)              ? &options->is_raw
+                 : is_one_of(name, "--no-raw", NULL)           ? &options->is_tty
+                 : is_one_of(name, "--resp2", "-2")            ? &options->is_resp2
+                 : is_one_of(name, "--csv", NULL)              ? &options->is_csv
+                 : is_one_of(name, "--askpass", NULL)          ? &options->asks_password
+                 : is_one_of(name, "-c", NULL)                 ? &options->follows_redirects
+                 : is_one_of(name, "-e", NULL)                 ? &options->stops_at_error
+                 : is_one_of(name, "--one-node", NULL)         ? &options->move.is_one_node
+                 : is_one_of(name, "--skip-functions", NULL)   ? &options->move.skips_functions
+                 : is_one_of(name, "--skip-module-data", NULL) ? &options->move.skips_modules
+                 : is_one_of(name, "-x", NULL)                 ? &options->last_from_stdin
+                                                               : NULL;
     if (flag != NULL) {
         *flag = true;
     } else if (is_one_of(name, "--resp3", "-3")) {
@@ -294,6 +303,13 @@ static int value_option(struct options *options, const char *name, char *value)
         options->source_password = value;
     } else if (is_one_of(name, "--source-user", NULL)) {
         options->move.source_user = value;
+    } else if (is_one_of(name, "--for", NULL)) {
+        options->move.server = value;
+        if (rdb_dialect_of(slice_from(value)) == NULL) {
+            return usage_error("--for takes a server and its version, as redis-7.0, not ", value);
+        }
+    } else if (is_one_of(name, "--from", NULL)) {
+        options->move.from = value;
     } else if (strncmp(name, "--", 2) != 0 || !cli_tls_value(&options->tls, name + 2, value)) {
         return -1;
     }
@@ -353,6 +369,12 @@ static int move_parse(struct options *options, int argc, char **argv)
     }
     if (options->move.follows && options->move.existing == CLI_EXISTING_KEEP) {
         return usage_error("--follow does not go with ", "--keep");
+    }
+    if (options->move.server != NULL && options->mode != MODE_BACKUP) {
+        return usage_error("--for does not go with ", word);
+    }
+    if (options->move.from != NULL && options->move.server == NULL) {
+        return usage_error("--from needs ", "--for");
     }
     if (options->database != 0) {
         return usage_error("-n does not go with it, but --databases: ", word);
@@ -580,7 +602,8 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     if (is_shell) {
         return cli_shell_run(cli); /* opens the connection itself, and again when it is lost */
     }
-    if (cli_conn_open(&cli->conn) < 0) {
+    bool needs_none = options->mode == MODE_BACKUP && options->move.from != NULL;
+    if (!needs_none && cli_conn_open(&cli->conn) < 0) {
         (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);
         return EXIT_FAILURE;
     }
@@ -596,7 +619,8 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     case MODE_STAT:
         return cli_stat_run(cli, options->interval_ms);
     case MODE_BACKUP:
-        return cli_backup_run(cli, options->operand);
+        return options->move.server != NULL ? cli_export_run(cli, &options->move, options->operand)
+                                            : cli_backup_run(cli, options->operand);
     case MODE_RESTORE:
         return cli_restore_run(cli, &options->move, options->operand);
     case MODE_IMPORT:

@@ -3,14 +3,17 @@
  */
 #include "rdb/rdb_file.h"
 
-#include "base/assert.h"
 #include "base/crc64.h"
 #include "base/endian.h"
-#include "rdb/rdb_payload.h"
+#include "base/hash.h"
+#include "base/text.h"
+#include "rdb/rdb_skip.h"
+#include "rdb/rdb_value.h"
 
 #include <stdio.h>
 
 enum opcode {
+    OPCODE_SLOT_IMPORT = 0xf3, /* Valkey's; to Redis it is RDB_KEY_METADATA */
     OPCODE_SLOT_INFO = 0xf4,
     OPCODE_FUNCTION = 0xf5,
     OPCODE_FUNCTION_OLD = 0xf6,
@@ -25,12 +28,9 @@ enum opcode {
     OPCODE_END = 0xff,
 };
 
-enum { HEAD_BYTES = 9, CRC_BYTES = 8, CRC_VERSION_MIN = 5, SHAPE_DEPTH_MAX = 4 };
+enum { HEAD_BYTES = 9, CRC_BYTES = 8, CRC_VERSION_MIN = 5 };
 
-/* How to pass over a value, by its first byte.
- *
- *   l a length   s a string   d a score as text   4 8 R so many bytes, R 16   m data of a module
- *   [...] a length, and what stands between as often */
+/* How to pass over a value (rdb_skip.h), by its first byte. */
 static const char *const shapes[] = {
     [0] = "s",
     [1] = "[s]",
@@ -38,7 +38,7 @@ static const char *const shapes[] = {
     [3] = "[sd]",
     [4] = "[ss]",
     [5] = "[s8]",
-    [7] = "m",
+    [7] = "lm",
     [9] = "s",
     [10] = "s",
     [11] = "s",
@@ -56,153 +56,65 @@ static const char *const shapes[] = {
     [23] = "s",
     [24] = "8[lss]",
     [25] = "8s",
+    [26] = "[ss]llllllll[slll[R8l][s88[R]]]ll[s[sll]]ll",
+    [27] = "[ss]llllllll[slll[R8l][s88[R]][R]]ll[s[sll]]ll",
+    [28] = "a",
 };
 
-/* ── passing over ────────────────────────────────────────────────────────────────────────────── */
-
-static bool skip(struct slice *rest, uint64_t bytes)
-{
-    struct slice skipped;
-    return rdb_take(rest, bytes, &skipped);
-}
-
-static bool skip_length(struct slice *rest)
-{
-    uint64_t length = 0;
-    return rdb_take_length(rest, &length);
-}
-
-static bool skip_string(struct slice *rest)
-{
-    uint64_t size = 0;
-    unsigned first = rest->size > 0 ? (unsigned char)rest->data[0] : 0;
-    if (first >= 0xc0 && first <= 0xc2) { /* integers of 1, 2 and 4 bytes */
-        return skip(rest, 1 + (UINT64_C(1) << (first - 0xc0)));
-    }
-    if (first == 0xc3) { /* compressed: two sizes */
-        return skip(rest, 1) && rdb_take_length(rest, &size) && skip_length(rest) &&
-               skip(rest, size);
-    }
-    return rdb_take_length(rest, &size) && skip(rest, size);
-}
-
-static bool skip_score(struct slice *rest)
-{
-    enum { SCORE_SPECIAL = 253 }; /* nan and the infinite ones */
-    unsigned size = rest->size > 0 ? (unsigned char)rest->data[0] : 0;
-    return skip(rest, size >= SCORE_SPECIAL ? 1 : 1 + size);
-}
-
-/* A row of what each says by its number: an end, integers, a float, a double, a string. */
-static bool skip_module_data(struct slice *rest)
-{
-    enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
-    uint64_t kind = MODULE_STRING;
-    bool is_good = true;
-    while (is_good && kind != MODULE_END) {
-        is_good = rdb_take_length(rest, &kind) && kind <= MODULE_STRING;
-        if (is_good && (kind == MODULE_SIGNED || kind == MODULE_UNSIGNED)) {
-            is_good = skip_length(rest);
-        } else if (is_good && (kind == MODULE_FLOAT || kind == MODULE_DOUBLE)) {
-            is_good = skip(rest, kind == MODULE_FLOAT ? 4 : 8);
-        } else if (is_good && kind == MODULE_STRING) {
-            is_good = skip_string(rest);
-        }
-    }
-    return is_good;
-}
-
-static bool skip_one(struct slice *rest, char what)
-{
-    switch (what) {
-    case 'l':
-        return skip_length(rest);
-    case 's':
-        return skip_string(rest);
-    case 'd':
-        return skip_score(rest);
-    case '8':
-        return skip(rest, 8);
-    case 'R':
-        return skip(rest, 16);
-    case 'm':
-        return skip_length(rest) && skip_module_data(rest);
-    default:
-        UNREACHABLE();
-    }
-}
-
-/* Behind the bracket that closes the one before `at`. */
-static const char *shape_close(const char *at)
-{
-    for (uint32_t open = 1; open > 0; at++) {
-        open += *at == '[';
-        open -= *at == ']';
-    }
-    return at;
-}
-
-static bool skip_value(struct slice *rest, const char *shape)
-{
-    struct {
-        const char *begin;
-        uint64_t left;
-    } loops[SHAPE_DEPTH_MAX] = { 0 };
-    uint32_t depth = 0;
-    while (*shape != '\0') {
-        if (*shape == '[') {
-            uint64_t count = 0;
-            if (!rdb_take_length(rest, &count)) {
-                return false;
-            }
-            shape += 1;
-            if (count == 0) {
-                shape = shape_close(shape);
-                continue;
-            }
-            ASSERT(depth < SHAPE_DEPTH_MAX);
-            loops[depth].begin = shape;
-            loops[depth++].left = count;
-        } else if (*shape == ']') {
-            ASSERT(depth > 0);
-            loops[depth - 1].left -= 1;
-            bool is_over = loops[depth - 1].left == 0;
-            shape = is_over ? shape + 1 : loops[depth - 1].begin;
-            depth -= is_over;
-        } else if (!skip_one(rest, *shape++)) {
-            return false;
-        }
-    }
-    return true;
-}
+/* Up to here Valkey's forms are Redis's.  Redis had the next two in candidates for 7.4 only. */
+enum { FORM_SHARED_MAX = 21, FORM_VALKEY_FIELDS = 22, FORM_CANDIDATE_MAX = 23 };
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool begins_with(struct slice bytes, const char *word)
+{
+    return bytes.size >= strlen(word) && memcmp(bytes.data, word, strlen(word)) == 0;
+}
+
+bool rdb_file_is_one(struct slice bytes)
+{
+    return begins_with(bytes, "REDIS") || begins_with(bytes, "VALKEY");
+}
 
 bool rdb_file_begin(struct rdb_file *file, struct slice bytes)
 {
     *file = (struct rdb_file){ .bytes = bytes, .rest = bytes };
-    struct slice head;
-    if (!rdb_take(&file->rest, HEAD_BYTES, &head) || memcmp(head.data, "REDIS", 5) != 0) {
-        file->wrong = "this is no RDB file";
-        return false;
-    }
-    for (uint32_t i = 5; i < HEAD_BYTES; i++) {
-        if (head.data[i] < '0' || head.data[i] > '9') {
-            file->wrong = "this is no RDB file";
-            return false;
-        }
+    struct slice head = { 0 };
+    bool is_good = rdb_file_is_one(bytes) && rdb_take(&file->rest, HEAD_BYTES, &head);
+    file->is_valkey = begins_with(bytes, "VALKEY");
+    for (size_t i = strlen(file->is_valkey ? "VALKEY" : "REDIS"); is_good && i < HEAD_BYTES; i++) {
+        is_good = head.data[i] >= '0' && head.data[i] <= '9';
         file->version = file->version * 10 + (uint32_t)(head.data[i] - '0');
     }
-    if (file->version == 0 || file->version > RDB_FILE_VERSION_MAX) {
-        file->wrong = "its version is newer than what this program reads (12)";
+    uint32_t newest = file->is_valkey ? RDB_FILE_VALKEY_VERSION : RDB_FILE_VERSION_MAX;
+    if (!is_good || file->version < (file->is_valkey ? newest : 1)) {
+        (void)snprintf(file->wrong, sizeof(file->wrong), "this is no RDB file");
         return false;
     }
-    return true;
+    if (file->version > newest) {
+        (void)snprintf(file->wrong, sizeof(file->wrong),
+                       "its RDB version, %u, is newer than what this program reads (%u)",
+                       file->version, newest);
+        file->is_unknown = true;
+    }
+    return !file->is_unknown;
 }
 
 void rdb_file_free(struct rdb_file *file)
 {
     buffer_free(&file->room);
+    buffer_free(&file->libraries);
+}
+
+struct slice rdb_library_name(struct slice code)
+{
+    const char *end = code.size > 0 ? memchr(code.data, '\n', code.size) : NULL;
+    const char *at = end != NULL ? memmem(code.data, (size_t)(end - code.data), "name=", 5) : NULL;
+    struct slice name = { at != NULL ? at + 5 : "", 0 };
+    while (at != NULL && name.data[name.size] > ' ' && name.data[name.size] <= '~') {
+        name.size += 1;
+    }
+    return name.size > 0 ? name : slice_from("?");
 }
 
 uint64_t rdb_file_offset(const struct rdb_file *file)
@@ -217,6 +129,7 @@ static bool take_expiry(struct slice *rest, unsigned opcode, uint64_t *out_ms)
         return false;
     }
     *out_ms = opcode == OPCODE_EXPIRY_MS ? load_u64(time.data) : load_u32(time.data) * 1000ull;
+    *out_ms = (int64_t)*out_ms > 0 ? *out_ms : 1; /* 1970 and before is not never */
     return true;
 }
 
@@ -228,47 +141,108 @@ static bool take_database(struct rdb_file *file, struct slice *rest)
     return is_good;
 }
 
+static bool take_library(struct rdb_file *file, struct slice *rest)
+{
+    struct rdb_reader reader = { .rest = *rest, .bytes_left = UINT32_MAX };
+    struct slice code;
+    if (!rdb_take_string(&reader, &file->room, &code)) {
+        return false;
+    }
+    buffer_append_slice(&file->libraries, rdb_library_name(code));
+    buffer_append_byte(&file->libraries, ' ');
+    *rest = reader.rest;
+    return true;
+}
+
+/* The name of a migration, and its ranges of slots. */
+static bool take_slot_import(struct rdb_file *file, struct slice *rest)
+{
+    uint64_t ranges = 0;
+    bool is_good = rdb_skip(rest, "s") && rdb_take_length(rest, &ranges);
+    for (; is_good && ranges > 0; ranges--) {
+        uint64_t first = 0;
+        uint64_t last = 0;
+        is_good =
+            rdb_take_length(rest, &first) && rdb_take_length(rest, &last) && last < SLOTS_COUNT;
+        for (uint64_t slot = first; is_good && slot <= last; slot++) {
+            file->arriving[slot / 8] |= (uint8_t)(1 << slot % 8);
+        }
+    }
+    file->has_arriving = true;
+    return is_good;
+}
+
 /* What is no key, but for expiry and the end. */
 static bool take_opcode(struct rdb_file *file, struct slice *rest, unsigned opcode)
 {
+    struct slice byte;
     switch (opcode) {
     case OPCODE_DATABASE:
         return take_database(file, rest);
     case OPCODE_ABOUT:
-        return skip_value(rest, "ss");
+        return rdb_skip(rest, "ss");
     case OPCODE_SIZES:
-        return skip_value(rest, "ll");
+        return rdb_skip(rest, "ll");
     case OPCODE_SLOT_INFO:
-        return skip_value(rest, "lll");
+        return rdb_skip(rest, "lll");
     case OPCODE_IDLE:
-        return skip_length(rest);
+        return rdb_skip(rest, "l");
     case OPCODE_FREQUENCY:
-        return skip(rest, 1);
+        return rdb_take(rest, 1, &byte);
     case OPCODE_FUNCTION:
-        file->functions += 1;
-        return skip_string(rest);
+        return take_library(file, rest);
     case OPCODE_MODULE:
         file->modules += 1;
-        return skip_value(rest, "llm"); /* m begins with a length */
+        return rdb_skip(rest, "lllm");
+    case OPCODE_SLOT_IMPORT:
+        if (file->is_valkey) {
+            return take_slot_import(file, rest);
+        }
+        file->keys_with_metadata += 1;
+        return rdb_skip(rest, RDB_SHAPE_KEY_METADATA);
     default:
+        file->is_unknown = true;
         return false;
     }
+}
+
+static const char *shape_of(const struct rdb_file *file, unsigned form)
+{
+    if (file->is_valkey && form > FORM_SHARED_MAX) {
+        return form == FORM_VALKEY_FIELDS ? "[ss8]" : NULL;
+    }
+    return form < ARRAY_COUNT(shapes) ? shapes[form] : NULL;
+}
+
+static const char *unfit(const struct rdb_file *file, const struct rdb_record *record)
+{
+    uint32_t slot = file->has_arriving ? hash_slot(record->key) : 0;
+    if ((file->arriving[slot / 8] >> slot % 8 & 1) != 0) {
+        return "its slot was on its way to this node; the file of the node that it came from has "
+               "it";
+    }
+    if (!file->is_valkey && record->form > FORM_SHARED_MAX && record->form <= FORM_CANDIDATE_MAX) {
+        return "a hash of a release candidate of Redis 7.4; let a later Redis save the file again";
+    }
+    return NULL;
 }
 
 static bool take_record(struct rdb_file *file, struct slice *rest, unsigned form,
                         struct rdb_record *record)
 {
     struct rdb_reader reader = { .rest = *rest, .bytes_left = UINT32_MAX };
-    if (form >= ARRAY_COUNT(shapes) || shapes[form] == NULL ||
-        !rdb_take_string(&reader, &file->room, &record->key)) {
+    const char *shape = shape_of(file, form);
+    file->is_unknown = shape == NULL;
+    if (shape == NULL || !rdb_take_string(&reader, &file->room, &record->key)) {
         return false;
     }
     *rest = reader.rest;
     record->form = (unsigned char)form;
     record->value.data = rest->data;
-    bool is_good = skip_value(rest, shapes[form]);
+    bool is_good = rdb_skip(rest, shape);
     record->value.size = (size_t)(rest->data - record->value.data);
     record->database = file->database;
+    record->unfit = unfit(file, record);
     return is_good;
 }
 
@@ -277,14 +251,15 @@ enum rdb_file_result rdb_file_next(struct rdb_file *file, struct rdb_record *out
     *out = (struct rdb_record){ .bytes.data = file->rest.data };
     struct slice rest = file->rest;
     struct slice byte;
+    unsigned opcode = 0;
     bool is_good = true;
     while (is_good && rdb_take(&rest, 1, &byte)) {
-        unsigned opcode = (unsigned char)byte.data[0];
+        opcode = (unsigned char)byte.data[0];
         if (opcode == OPCODE_END) {
             file->rest = rest;
             return RDB_FILE_END;
         }
-        if (opcode < OPCODE_SLOT_INFO) {
+        if (opcode < OPCODE_SLOT_IMPORT) {
             if (!take_record(file, &rest, opcode, out)) {
                 break;
             }
@@ -296,8 +271,20 @@ enum rdb_file_result rdb_file_next(struct rdb_file *file, struct rdb_record *out
                       ? take_expiry(&rest, opcode, &out->expire_ms)
                       : take_opcode(file, &rest, opcode);
     }
-    file->wrong = "it is damaged or cut short";
+    if (file->is_unknown) {
+        (void)snprintf(file->wrong, sizeof(file->wrong),
+                       "it is damaged, or has a record of the unknown type %u", opcode);
+    } else {
+        (void)snprintf(file->wrong, sizeof(file->wrong), "it is damaged or cut short");
+    }
     return RDB_FILE_DAMAGED;
+}
+
+struct slice rdb_file_behind(const struct rdb_file *file)
+{
+    size_t size = file->version < CRC_VERSION_MIN ? 0 : CRC_BYTES;
+    size = size < file->rest.size ? size : file->rest.size;
+    return slice_make(file->rest.data + size, file->rest.size - size);
 }
 
 bool rdb_file_is_whole(const struct rdb_file *file)
@@ -315,9 +302,9 @@ bool rdb_file_is_whole(const struct rdb_file *file)
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
-void rdb_put_head(struct buffer *out)
+void rdb_put_head(struct buffer *out, const struct rdb_dialect *dialect)
 {
-    buffer_printf(out, "REDIS%04d", (int)RDB_VERSION);
+    buffer_append_text(out, dialect->head);
 }
 
 void rdb_put_database(struct buffer *out, uint32_t database)
@@ -336,6 +323,7 @@ void rdb_put_expiry(struct buffer *out, uint64_t expire_ms)
 void rdb_put_end(struct buffer *out, uint64_t crc)
 {
     buffer_append_byte(out, (char)OPCODE_END);
+    crc = crc64(crc, out->data + out->size - 1, 1);
     store_u64(buffer_reserve(out, CRC_BYTES), crc);
     out->size += CRC_BYTES;
 }

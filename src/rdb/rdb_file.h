@@ -1,25 +1,28 @@
 /*
- * rdb_file.h — the records of an RDB file (versions 1 to 12), one key after the other, and what it
- * takes to write one.
+ * rdb_file.h — the records of an RDB file (Redis's versions 1 to 14, Valkey's 80), one key after
+ * the other, and what it takes to write one.
  *
- *   "REDIS0011"   then opcodes, some with values:
+ *   "REDIS0011" or "VALKEY080", then opcodes, some with values:
  *      fe   the keys that follow are of this database        fc fd   the next key expires then
  *      fa   a name and a text about the file                 f5 f7   functions, data of modules
+ *      f3   Redis: what modules keep about the next key; Valkey: slots that are arriving
  *      ff   the end; since version 5 a CRC-64 follows (0: there is none)
  *   anything below: the form of a value (rdb_value.h), its key, the value
  *
  * Values are passed over by their shape, whatever is in them: so those that nobody here understands
- * (modules, types to come) do not end the reading.  Nobody has to vouch for the bytes.
+ * (modules, arrays) do not end the reading.  Nobody has to vouch for the bytes.
  *
  * Read next: rdb_value.h, cli/migrate/cli_import.c.
  */
 #pragma once
 
+#include "base/limits.h"
+#include "rdb/rdb_dialect.h"
 #include "rdb/rdb_string.h"
 
 #include <stdint.h>
 
-enum { RDB_FILE_VERSION_MAX = 12 };
+enum { RDB_FILE_VERSION_MAX = 14, RDB_FILE_VALKEY_VERSION = 80 };
 
 struct rdb_record {
     uint32_t database;
@@ -28,6 +31,7 @@ struct rdb_record {
     unsigned char form; /* the value's first byte in a payload of RESTORE ... */
     struct slice value; /* ... and the others; borrowed from the file */
     struct slice bytes; /* all of the record */
+    const char *unfit;  /* why it must not be taken for what its form says; NULL: it may */
 };
 
 struct rdb_file {
@@ -35,13 +39,22 @@ struct rdb_file {
     struct slice rest;
     uint32_t version;
     uint32_t database;
-    uint32_t functions, modules; /* seen: there is no place for them */
-    struct buffer room;          /* owned */
-    const char *wrong;           /* after RDB_FILE_DAMAGED */
+    bool is_valkey;
+    /* Seen, and there is no place for them: */
+    struct buffer libraries; /* of functions: names, a space behind each; owned */
+    uint32_t modules;
+    uint64_t keys_with_metadata;
+    bool has_arriving;
+    uint8_t arriving[SLOTS_COUNT / 8]; /* slots of which the node had only a part */
+    struct buffer room;                /* owned */
+    char wrong[96];                    /* after RDB_FILE_DAMAGED */
+    bool is_unknown;                   /* likewise: it may be whole, and of a later server */
 };
 
 enum rdb_file_result { RDB_FILE_RECORD, RDB_FILE_END, RDB_FILE_DAMAGED };
 
+/* Whether it begins like one. */
+bool rdb_file_is_one(struct slice bytes);
 /* False: file->wrong says why it is none that can be read. */
 MUST_USE bool rdb_file_begin(struct rdb_file *file, struct slice bytes);
 void rdb_file_free(struct rdb_file *file);
@@ -50,10 +63,14 @@ enum rdb_file_result rdb_file_next(struct rdb_file *file, struct rdb_record *out
 uint64_t rdb_file_offset(const struct rdb_file *file);
 /* After END: whether the checksum is right, or left out. */
 MUST_USE bool rdb_file_is_whole(const struct rdb_file *file);
+/* After END: what follows the checksum.  In an append-only file, commands. */
+struct slice rdb_file_behind(const struct rdb_file *file);
+/* What the first line of a library of functions calls it. */
+struct slice rdb_library_name(struct slice code);
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
-void rdb_put_head(struct buffer *out);
+void rdb_put_head(struct buffer *out, const struct rdb_dialect *dialect);
 void rdb_put_database(struct buffer *out, uint32_t database);
 void rdb_put_expiry(struct buffer *out, uint64_t expire_ms);
 /* `crc`: of all bytes before (crc64.h). */

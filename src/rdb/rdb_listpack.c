@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "rdb/rdb_packed.h"
 
 enum {
     HEADER_BYTES = 6,
@@ -24,17 +25,17 @@ size_t rdb_listpack_begin(struct buffer *out)
 }
 
 /* Behind each entry stands its size: 7 bits a byte, the highest first, and all bytes but the first
- * one are marked.  Redis takes the next longer form one too early. */
-static void put_size(struct buffer *out, size_t size)
+ * one are marked. */
+static void put_size(struct buffer *out, size_t size, bool is_short)
 {
-    unsigned bytes = size <= 127 ? 1 : size < 16383 ? 2 : size < 2097151 ? 3 : 4;
+    unsigned bytes = rdb_back_length_bytes(size, is_short);
     ASSERT(size < 268435455);
     for (unsigned left = bytes; left-- > 0;) {
         buffer_append_byte(out, (char)((size >> 7 * left & 127) | (left + 1 < bytes ? 128 : 0)));
     }
 }
 
-void rdb_listpack_put(struct buffer *out, struct slice text)
+void rdb_listpack_put(struct buffer *out, struct slice text, bool has_short_back_length)
 {
     size_t begin = out->size;
     if (text.size < SHORT_TEXTS) {
@@ -48,7 +49,7 @@ void rdb_listpack_put(struct buffer *out, struct slice text)
         buffer_append(out, &size, sizeof(size));
     }
     buffer_append_slice(out, text);
-    put_size(out, out->size - begin);
+    put_size(out, out->size - begin, has_short_back_length);
 }
 
 void rdb_listpack_put_number(struct buffer *out, int64_t number)
@@ -67,7 +68,7 @@ void rdb_listpack_put_number(struct buffer *out, int64_t number)
         buffer_append_byte(out, (char)0xf4);
         buffer_append(out, &number, sizeof(number));
     }
-    put_size(out, out->size - begin);
+    put_size(out, out->size - begin, /* is_short= */ true);
 }
 
 void rdb_listpack_end(struct buffer *out, size_t begin, uint32_t entries)

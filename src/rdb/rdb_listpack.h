@@ -7,6 +7,6 @@
 
 /* Of what was appended to `out` since it had this size. */
 size_t rdb_listpack_begin(struct buffer *out);
-void rdb_listpack_put(struct buffer *out, struct slice text);
+void rdb_listpack_put(struct buffer *out, struct slice text, bool has_short_back_length);
 void rdb_listpack_put_number(struct buffer *out, int64_t number);
 void rdb_listpack_end(struct buffer *out, size_t begin, uint32_t entries);

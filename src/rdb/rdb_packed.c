@@ -207,19 +207,28 @@ static bool take_listpack_string(struct slice *rest, char number[TEXT_I64_BYTES_
     }
 }
 
-/* Behind each entry stands its size, to go backwards: 7 bits a byte.  Redis takes the next longer
- * form one too early. */
-static unsigned listpack_size_bytes(size_t size)
+unsigned rdb_back_length_bytes(size_t entry_size, bool is_short)
 {
-    return size <= 127 ? 1 : size < 16383 ? 2 : size < 2097151 ? 3 : size < 268435455 ? 4 : 5;
+    size_t size = entry_size + !is_short;
+    return entry_size < 1 << 7 ? 1
+           : size < 1 << 14    ? 2
+           : size < 1 << 21    ? 3
+           : size < 1 << 28    ? 4
+                               : 5;
 }
 
-static bool next_listpack(struct slice *rest, char number[TEXT_I64_BYTES_MAX], struct slice *out)
+static bool next_listpack(struct rdb_packed *packed, char number[TEXT_I64_BYTES_MAX],
+                          struct slice *out)
 {
+    struct slice *rest = &packed->rest;
     const char *begin = rest->data;
-    struct slice size;
-    return take_listpack_string(rest, number, out) &&
-           rdb_take(rest, listpack_size_bytes((size_t)(rest->data - begin)), &size);
+    struct slice back_length;
+    if (!take_listpack_string(rest, number, out)) {
+        return false;
+    }
+    bool is_short = !packed->is_0_2 && rest->size > 0 && rest->data[0] != 0;
+    return rdb_take(rest, rdb_back_length_bytes((size_t)(rest->data - begin), is_short),
+                    &back_length);
 }
 
 /* A size and as many bytes; for a value the bytes that are left unused behind it stand between. */
@@ -238,7 +247,7 @@ static bool next(struct rdb_packed *packed, char number[TEXT_I64_BYTES_MAX], str
     case RDB_ZIPLIST:
         return next_ziplist(&packed->rest, number, out);
     case RDB_LISTPACK:
-        return next_listpack(&packed->rest, number, out);
+        return next_listpack(packed, number, out);
     case RDB_INTSET:
         return take_number(&packed->rest, packed->integer_bytes, number, out);
     case RDB_ZIPMAP:

@@ -9,7 +9,11 @@
  * A count of 65,535 (a zipmap's: 254) says nothing.  Redis 2.2 to 6.2 write ziplists, 7.0 and later
  * ones listpacks; zipmaps are hashes of before 2.6.
  *
- * Nobody has to vouch for the bytes.  What is there to go backwards is not looked at.
+ * Behind each entry of a listpack stands its back length: its size, 7 bits a byte.  Sizes that just
+ * fill their bytes (16,383, 2,097,151) have a zero in front before Redis 8.8 and Valkey 9.1, and
+ * none since.  Each server reads only its own form, and no version in a file tells which it has.
+ *
+ * Nobody has to vouch for the bytes.  Of a back length only that form is looked at.
  *
  * Read next: rdb_value.c.
  */
@@ -27,8 +31,11 @@ struct rdb_packed {
     uint32_t announced;     /* strings */
     uint32_t seen;
     bool is_malformed;
+    bool is_0_2;       /* see struct rdb_reader; set it after rdb_packed_begin */
     struct slice rest; /* the entries to come */
 };
+
+unsigned rdb_back_length_bytes(size_t entry_size, bool is_short);
 
 /* False: the beginning or the end is not what it has to be. */
 MUST_USE bool rdb_packed_begin(struct rdb_packed *packed, enum rdb_packing packing,

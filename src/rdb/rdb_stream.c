@@ -10,10 +10,14 @@
 #include "rdb/rdb_listpack.h"
 #include "rdb/rdb_packed.h"
 #include "rdb/rdb_value.h"
+#include "storage/collections/stream_idmp.h"
 #include "storage/collections/stream_lag.h"
 
 enum {
     ID_BYTES = 16,
+    IID_ROWS = 4, /* that an idempotent id becomes */
+    IDMP_DURATION_S_MAX = 86400,
+    IDMP_SIZE_MAX = 10000,
     FLAG_DELETED = 1,
     FLAG_SAME_NAMES = 2,
     NODE_ENTRIES = 100,                /* as Redis has them; below 128 */
@@ -144,8 +148,11 @@ static bool take_node(struct reading *reading)
     int64_t end = 0;
     if (!rdb_take_string(reading->reader, &reading->room[0], &key) || key.size != ID_BYTES ||
         !rdb_take_string(reading->reader, &reading->room[1], &listpack) ||
-        !rdb_packed_begin(&reading->packed, RDB_LISTPACK, listpack) ||
-        !take_packed_number(reading, &entries) || !take_packed_number(reading, &deleted) ||
+        !rdb_packed_begin(&reading->packed, RDB_LISTPACK, listpack)) {
+        return false;
+    }
+    reading->packed.is_0_2 = reading->reader->is_0_2;
+    if (!take_packed_number(reading, &entries) || !take_packed_number(reading, &deleted) ||
         !take_fields(reading, &reading->fields)) {
         return false;
     }
@@ -231,6 +238,24 @@ static bool take_pending(struct reading *reading, const struct stream_group *gro
     return true;
 }
 
+/* Ids of pending entries that were nobody's so far. */
+static bool take_owned(struct reading *reading, const struct stream_group *group, uint64_t count,
+                       uint64_t nobody, uint64_t owner)
+{
+    for (; count > 0; count--) {
+        struct stream_pending pending;
+        struct slice id;
+        if (!rdb_take(&reading->reader->rest, ID_BYTES, &id) ||
+            !stream_pending_find(reading->stream, group, id_from_bytes(id.data), &pending) ||
+            pending.owner != nobody) {
+            return false;
+        }
+        pending.owner = owner;
+        stream_pending_put(reading->stream, group, &pending);
+    }
+    return true;
+}
+
 static bool take_consumer(struct reading *reading, enum rdb_stream_form form,
                           const struct stream_group *group, uint64_t nobody)
 {
@@ -244,23 +269,31 @@ static bool take_consumer(struct reading *reading, enum rdb_stream_form form,
         return false;
     }
     consumer.active_ms = consumer.seen_ms;
-    if ((form == RDB_STREAM_7_2 && !rdb_take_integer(&reader->rest, 8, &consumer.active_ms)) ||
+    if ((form >= RDB_STREAM_7_2 && !rdb_take_integer(&reader->rest, 8, &consumer.active_ms)) ||
         !rdb_take_length(&reader->rest, &count) || !charge(reader, 2 * name.size)) {
         return false;
     }
     stream_consumer_put(reading->stream, group, name, &consumer);
-    for (; count > 0; count--) {
-        struct stream_pending pending;
-        struct slice id;
-        if (!rdb_take(&reader->rest, ID_BYTES, &id) ||
-            !stream_pending_find(reading->stream, group, id_from_bytes(id.data), &pending) ||
-            pending.owner != nobody) {
+    return take_owned(reading, group, count, nobody, consumer.number);
+}
+
+static bool take_released(struct reading *reading, const struct stream_group *group,
+                          uint64_t nobody)
+{
+    const struct slice name = STREAM_NOBODY;
+    struct stream_consumer consumer = { .active_ms = STREAM_NEVER };
+    uint64_t count = 0;
+    if (!rdb_take_length(&reading->reader->rest, &count)) {
+        return false;
+    }
+    if (count > 0 && !stream_consumer_find(reading->stream, group, name, &consumer)) {
+        if (!charge(reading->reader, 0)) {
             return false;
         }
-        pending.owner = consumer.number;
-        stream_pending_put(reading->stream, group, &pending);
+        consumer = (struct stream_consumer){ .active_ms = STREAM_NEVER };
+        stream_consumer_put(reading->stream, group, name, &consumer);
     }
-    return true;
+    return take_owned(reading, group, count, nobody, consumer.number);
 }
 
 static bool take_group(struct reading *reading, enum rdb_stream_form form)
@@ -289,7 +322,60 @@ static bool take_group(struct reading *reading, enum rdb_stream_form form)
             return false;
         }
     }
-    return stream_pending_count(stream, &group, nobody, (struct stream_id){ 0 }) == 0;
+    return (form < RDB_STREAM_8_8 || take_released(reading, &group, nobody)) &&
+           stream_pending_count(stream, &group, nobody, (struct stream_id){ 0 }) == 0;
+}
+
+/* Its name, and its idempotent ids, each with the id of its entry. */
+static bool take_producer(struct reading *reading)
+{
+    struct rdb_reader *reader = reading->reader;
+    struct slice producer;
+    uint64_t count = 0;
+    if (!rdb_take_string(reader, &reading->room[0], &producer) ||
+        !rdb_take_length(&reader->rest, &count)) {
+        return false;
+    }
+    for (; count > 0; count--) {
+        struct slice iid;
+        struct stream_id id;
+        if (!rdb_take_string(reader, &reading->room[1], &iid) || !take_id(&reader->rest, &id) ||
+            producer.size == 0 || iid.size == 0 || producer.size + iid.size > VALUE_BYTES_MAX ||
+            !charge(reader, IID_ROWS * (producer.size + iid.size + RDB_ITEM_BYTES))) {
+            return false;
+        }
+        stream_idmp_add(reading->stream, producer, iid, /* now_ms= */ 0, id);
+    }
+    return true;
+}
+
+static bool take_producers(struct reading *reading)
+{
+    struct slice *rest = &reading->reader->rest;
+    struct stream_idmp usual;
+    struct stream_idmp idmp = { 0 };
+    uint64_t count = 0;
+    (void)stream_idmp_get(reading->stream, &usual);
+    if (!rdb_take_length(rest, &idmp.duration_s) || !rdb_take_length(rest, &idmp.size) ||
+        !rdb_take_length(rest, &count) || idmp.duration_s - 1 >= IDMP_DURATION_S_MAX ||
+        idmp.size - 1 >= IDMP_SIZE_MAX) {
+        return false;
+    }
+    bool has_any = count > 0 || idmp.duration_s != usual.duration_s || idmp.size != usual.size;
+    if (has_any) {
+        stream_idmp_set(reading->stream, &idmp);
+    }
+    while (count > 0 && take_producer(reading)) {
+        count -= 1;
+    }
+    if (count > 0 || !rdb_take_length(rest, &idmp.added) ||
+        !rdb_take_length(rest, &idmp.duplicates)) {
+        return false;
+    }
+    if (has_any) {
+        stream_idmp_set(reading->stream, &idmp);
+    }
+    return true;
 }
 
 bool rdb_take_stream(struct rdb_reader *reader, enum rdb_stream_form form,
@@ -302,6 +388,7 @@ bool rdb_take_stream(struct rdb_reader *reader, enum rdb_stream_form form,
     for (; is_good && groups > 0; groups--) {
         is_good = take_group(&reading, form);
     }
+    is_good = is_good && (form < RDB_STREAM_8_6 || take_producers(&reading));
     buffer_free(&reading.room[0]);
     buffer_free(&reading.room[1]);
     return is_good;
@@ -323,7 +410,7 @@ static void put_id_bytes(struct buffer *out, struct stream_id id)
 
 /* Returns how many entries of the listpack it makes. */
 static uint32_t put_entry(struct buffer *out, struct stream_id first, struct stream_entry entry,
-                          bool has_names)
+                          bool has_names, bool is_short)
 {
     uint32_t words = 3 + entry.fields + (has_names ? entry.fields + 1 : 0);
     rdb_listpack_put_number(out, has_names ? 0 : FLAG_SAME_NAMES);
@@ -337,16 +424,16 @@ static uint32_t put_entry(struct buffer *out, struct stream_id first, struct str
         struct slice value;
         stream_entry_next(&entry, &name, &value);
         if (has_names) {
-            rdb_listpack_put(out, name);
+            rdb_listpack_put(out, name, is_short);
         }
-        rdb_listpack_put(out, value);
+        rdb_listpack_put(out, value, is_short);
     }
     rdb_listpack_put_number(out, words);
     return words + 1;
 }
 
 /* Its fields' names, between the counts of entries and a zero. */
-static uint32_t put_names(struct buffer *out, struct stream_entry entry)
+static uint32_t put_names(struct buffer *out, struct stream_entry entry, bool is_short)
 {
     uint32_t fields = entry.fields;
     rdb_listpack_put_number(out, fields);
@@ -354,14 +441,15 @@ static uint32_t put_names(struct buffer *out, struct stream_entry entry)
         struct slice name;
         struct slice value;
         stream_entry_next(&entry, &name, &value);
-        rdb_listpack_put(out, name);
+        rdb_listpack_put(out, name, is_short);
     }
     rdb_listpack_put_number(out, 0);
     return fields + 2;
 }
 
-/* A node of the entries from this rank on. */
-static void put_node(struct buffer *out, const struct items_large *stream, uint64_t rank)
+/* A node of the entries from this rank on.  is_short: of its back lengths. */
+static void put_node(struct buffer *out, const struct items_large *stream, uint64_t rank,
+                     bool is_short)
 {
     struct buffer node = { 0 };
     struct stream_walk walk;
@@ -376,10 +464,10 @@ static void put_node(struct buffer *out, const struct items_large *stream, uint6
     uint32_t entries = 0;
     rdb_listpack_put_number(&node, 0); /* a byte, for what is below 128 */
     rdb_listpack_put_number(&node, 0);
-    uint32_t words = 2 + put_names(&node, first);
+    uint32_t words = 2 + put_names(&node, first, is_short);
     do {
         bool is_same = entries == 0 || (!entry.has_names && slice_equal(entry.names, first.names));
-        words += put_entry(&node, first.id, entry, !is_same);
+        words += put_entry(&node, first.id, entry, !is_same, is_short);
         entries += 1;
     } while (entries < NODE_ENTRIES && stream_next(&walk, &entry));
     node.data[count_at] = (char)entries;
@@ -414,13 +502,15 @@ static void put_consumers(struct buffer *out, const struct items_large *stream,
 }
 
 static void put_group(struct buffer *out, const struct items_large *stream, struct slice name,
-                      const struct stream_group *group)
+                      const struct stream_group *group, enum rdb_stream_form form)
 {
     struct stream_pending pending = { 0 };
     uint64_t count = stream_pending_count(stream, group, 0, pending.id);
     rdb_put_string(out, name);
     put_id(out, group->last);
-    rdb_put_length(out, (uint64_t)group->read);
+    if (form != RDB_STREAM_5_0) {
+        rdb_put_length(out, (uint64_t)group->read);
+    }
     rdb_put_length(out, count);
     for (; count > 0; count--) {
         (void)stream_pending_from(stream, group, 0, pending.id, &pending);
@@ -432,7 +522,8 @@ static void put_group(struct buffer *out, const struct items_large *stream, stru
     put_consumers(out, stream, group);
 }
 
-static void put_rest(struct buffer *out, const struct items_large *stream)
+static void put_rest(struct buffer *out, const struct items_large *stream,
+                     enum rdb_stream_form form)
 {
     struct stream_head head = stream_head(stream);
     struct stream_names groups;
@@ -440,13 +531,15 @@ static void put_rest(struct buffer *out, const struct items_large *stream)
     struct slice name;
     rdb_put_length(out, stream_length(stream));
     put_id(out, head.last);
-    put_id(out, stream_first(stream));
-    put_id(out, head.max_deleted);
-    rdb_put_length(out, head.added);
+    if (form != RDB_STREAM_5_0) {
+        put_id(out, stream_first(stream));
+        put_id(out, head.max_deleted);
+        rdb_put_length(out, head.added);
+    }
     stream_groups(stream, &groups);
     rdb_put_length(out, groups.left);
     while (stream_groups_next(&groups, &name, &group)) {
-        put_group(out, stream, name, &group);
+        put_group(out, stream, name, &group, form);
     }
 }
 
@@ -456,15 +549,15 @@ uint64_t rdb_stream_nodes(const struct items_large *stream)
 }
 
 uint64_t rdb_put_stream(struct buffer *out, const struct items_large *stream, uint64_t rank,
-                        size_t bytes)
+                        size_t bytes, const struct rdb_dialect *dialect)
 {
     size_t before = out->size;
     for (; rank < stream_length(stream); rank += NODE_ENTRIES) {
         if (out->size - before >= bytes) {
             return rank;
         }
-        put_node(out, stream, rank);
+        put_node(out, stream, rank, dialect->has_short_back_lengths);
     }
-    put_rest(out, stream);
+    put_rest(out, stream, dialect->streams);
     return items_large_count(stream);
 }

@@ -7,18 +7,19 @@
  *   groups: name, last id, entries read (not 5.0)
  *       pending: id, u64 time, times
  *       consumers: name, u64 seen, u64 active (7.2), ids of what is theirs
+ *       ids of what is pending and was released by XNACK (8.8)
+ *   what XADD IDMP remembers of producers (8.6)
  *
- * There are three forms: of Redis 5.0, 7.0 and 7.2.  We read all, and write that of 7.0: the last
- * one adds only when a consumer last got something.
+ * We read all forms, and write none after that of 7.0.  What was released belongs to a hidden
+ * consumer here (STREAM_NOBODY), and is written as that one's.
  *
  * For rdb_value.c.
  */
 #pragma once
 
+#include "rdb/rdb_dialect.h"
 #include "rdb/rdb_string.h"
 #include "storage/collections/stream.h"
-
-enum rdb_stream_form { RDB_STREAM_5_0, RDB_STREAM_7_0, RDB_STREAM_7_2 };
 
 /* Into an empty stream.  False: malformed, or reader->is_too_large. */
 MUST_USE bool rdb_take_stream(struct rdb_reader *reader, enum rdb_stream_form form,
@@ -28,4 +29,4 @@ MUST_USE bool rdb_take_stream(struct rdb_reader *reader, enum rdb_stream_form fo
  * items_large_count: that was all. */
 uint64_t rdb_stream_nodes(const struct items_large *stream);
 uint64_t rdb_put_stream(struct buffer *out, const struct items_large *stream, uint64_t rank,
-                        size_t bytes);
+                        size_t bytes, const struct rdb_dialect *dialect);

@@ -15,7 +15,6 @@
 /* How the items of a value follow each other. */
 enum layout {
     LAYOUT_UNKNOWN,
-    LAYOUT_UNSUPPORTED,
     LAYOUT_TEXT,      /* a string */
     LAYOUT_PLAIN,     /* a count, and each by itself */
     LAYOUT_PLAIN_F64, /* the same, and scores are no text */
@@ -33,34 +32,35 @@ struct form {
     enum layout layout;
     enum kv_type type;
     enum rdb_packing packing;
+    enum rdb_stream_form stream;
 };
 
 /* By the first byte of a value. */
 static const struct form forms[] = {
-    [0] = { LAYOUT_TEXT, KV_STRING, 0 },
-    [1] = { LAYOUT_PLAIN, KV_LIST, 0 },
-    [2] = { LAYOUT_PLAIN, KV_SET, 0 },
-    [3] = { LAYOUT_PLAIN, KV_ZSET, 0 },
-    [4] = { LAYOUT_PLAIN, KV_HASH, 0 },
-    [5] = { LAYOUT_PLAIN_F64, KV_ZSET, 0 },
-    [6] = { LAYOUT_UNSUPPORTED, 0, 0 }, /* modules */
-    [7] = { LAYOUT_UNSUPPORTED, 0, 0 },
-    [9] = { LAYOUT_PACKED, KV_HASH, RDB_ZIPMAP },
-    [10] = { LAYOUT_PACKED, KV_LIST, RDB_ZIPLIST },
-    [11] = { LAYOUT_PACKED, KV_SET, RDB_INTSET },
-    [12] = { LAYOUT_PACKED, KV_ZSET, RDB_ZIPLIST },
-    [13] = { LAYOUT_PACKED, KV_HASH, RDB_ZIPLIST },
-    [14] = { LAYOUT_NODES, KV_LIST, RDB_ZIPLIST },
-    [15] = { LAYOUT_STREAM, KV_STREAM, 0 },
-    [16] = { LAYOUT_PACKED, KV_HASH, RDB_LISTPACK },
-    [17] = { LAYOUT_PACKED, KV_ZSET, RDB_LISTPACK },
-    [18] = { LAYOUT_NODES_2, KV_LIST, RDB_LISTPACK },
-    [19] = { LAYOUT_STREAM, KV_STREAM, 0 },
-    [20] = { LAYOUT_PACKED, KV_SET, RDB_LISTPACK },
-    [21] = { LAYOUT_STREAM, KV_STREAM, 0 },
-    [22] = { LAYOUT_FIELDS_VALKEY, KV_HASH, 0 },
-    [24] = { LAYOUT_FIELDS, KV_HASH, 0 },
-    [25] = { LAYOUT_FIELDS_PACKED, KV_HASH, RDB_LISTPACK },
+    [0] = { LAYOUT_TEXT, KV_STRING, 0, 0 },
+    [1] = { LAYOUT_PLAIN, KV_LIST, 0, 0 },
+    [2] = { LAYOUT_PLAIN, KV_SET, 0, 0 },
+    [3] = { LAYOUT_PLAIN, KV_ZSET, 0, 0 },
+    [4] = { LAYOUT_PLAIN, KV_HASH, 0, 0 },
+    [5] = { LAYOUT_PLAIN_F64, KV_ZSET, 0, 0 },
+    [9] = { LAYOUT_PACKED, KV_HASH, RDB_ZIPMAP, 0 },
+    [10] = { LAYOUT_PACKED, KV_LIST, RDB_ZIPLIST, 0 },
+    [11] = { LAYOUT_PACKED, KV_SET, RDB_INTSET, 0 },
+    [12] = { LAYOUT_PACKED, KV_ZSET, RDB_ZIPLIST, 0 },
+    [13] = { LAYOUT_PACKED, KV_HASH, RDB_ZIPLIST, 0 },
+    [14] = { LAYOUT_NODES, KV_LIST, RDB_ZIPLIST, 0 },
+    [15] = { LAYOUT_STREAM, KV_STREAM, 0, RDB_STREAM_5_0 },
+    [16] = { LAYOUT_PACKED, KV_HASH, RDB_LISTPACK, 0 },
+    [17] = { LAYOUT_PACKED, KV_ZSET, RDB_LISTPACK, 0 },
+    [18] = { LAYOUT_NODES_2, KV_LIST, RDB_LISTPACK, 0 },
+    [19] = { LAYOUT_STREAM, KV_STREAM, 0, RDB_STREAM_7_0 },
+    [20] = { LAYOUT_PACKED, KV_SET, RDB_LISTPACK, 0 },
+    [21] = { LAYOUT_STREAM, KV_STREAM, 0, RDB_STREAM_7_2 },
+    [22] = { LAYOUT_FIELDS_VALKEY, KV_HASH, 0, 0 },
+    [24] = { LAYOUT_FIELDS, KV_HASH, 0, 0 },
+    [25] = { LAYOUT_FIELDS_PACKED, KV_HASH, RDB_LISTPACK, 0 },
+    [26] = { LAYOUT_STREAM, KV_STREAM, 0, RDB_STREAM_8_6 },
+    [27] = { LAYOUT_STREAM, KV_STREAM, 0, RDB_STREAM_8_8 },
 };
 
 /* What we write. */
@@ -68,7 +68,7 @@ static const char plain_forms[] = {
     [KV_STRING] = 0, [KV_LIST] = 1, [KV_SET] = 2, [KV_ZSET] = 3, [KV_HASH] = 4, [KV_STREAM] = 19
 };
 
-enum { FIELDS_FORM = 24 };
+enum { STREAM_5_0_FORM = 15, FIELDS_VALKEY_FORM = 22, FIELDS_FORM = 24 };
 
 /* The first byte of a score that is text is its size, or one of these. */
 enum { SCORE_NAN = 253, SCORE_INFINITE = 254, SCORE_MINUS_INFINITE = 255 };
@@ -77,6 +77,15 @@ enum { QUICKLIST_PLAIN = 1, QUICKLIST_PACKED = 2 }; /* what a node of LAYOUT_NOD
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
+const char *rdb_form_lack(unsigned char number)
+{
+    enum { MODULE_OLD = 6, MODULE = 7, ARRAY = 28 };
+    return number == MODULE_OLD || number == MODULE || number == RDB_KEY_METADATA
+               ? "modules are not supported"
+           : number == ARRAY ? "arrays are not supported"
+                             : NULL;
+}
+
 enum rdb_result rdb_take_form(struct rdb_reader *reader, struct rdb_form *out)
 {
     struct slice byte;
@@ -84,14 +93,16 @@ enum rdb_result rdb_take_form(struct rdb_reader *reader, struct rdb_form *out)
         return RDB_MALFORMED;
     }
     out->number = (unsigned char)byte.data[0];
-    if (out->number >= sizeof(forms) / sizeof(forms[0])) {
+    if (rdb_form_lack(out->number) != NULL) {
+        return RDB_UNSUPPORTED;
+    }
+    if (out->number >= ARRAY_COUNT(forms)) {
         return RDB_MALFORMED;
     }
     const struct form *form = &forms[out->number];
     out->type = form->type;
-    return form->layout == LAYOUT_UNKNOWN       ? RDB_MALFORMED
-           : form->layout == LAYOUT_UNSUPPORTED ? RDB_UNSUPPORTED
-                                                : RDB_OK;
+    bool is_too_new = reader->is_0_2 && form->stream >= RDB_STREAM_8_6;
+    return form->layout == LAYOUT_UNKNOWN || is_too_new ? RDB_MALFORMED : RDB_OK;
 }
 
 static enum rdb_result result_of(const struct rdb_reader *reader, bool is_read)
@@ -251,6 +262,7 @@ static bool unpack(struct reading *reading, struct slice bytes)
     if (!rdb_packed_begin(&packed, reading->form->packing, bytes)) {
         return false;
     }
+    packed.is_0_2 = reading->reader->is_0_2;
     while (rdb_packed_next(&packed, numbers[0], &item.member)) {
         struct slice score;
         if (reading->form->type == KV_HASH && !rdb_packed_next(&packed, numbers[1], &item.value)) {
@@ -329,20 +341,11 @@ static bool take_collection(struct reading *reading)
     case LAYOUT_NODES_2:
         return take_nodes(reading);
     case LAYOUT_UNKNOWN:
-    case LAYOUT_UNSUPPORTED:
     case LAYOUT_TEXT:
     case LAYOUT_STREAM:
         break;
     }
     UNREACHABLE();
-}
-
-static bool take_stream(struct rdb_reader *reader, unsigned char number, struct items_large *stream)
-{
-    enum rdb_stream_form form = number == 15   ? RDB_STREAM_5_0
-                                : number == 19 ? RDB_STREAM_7_0
-                                               : RDB_STREAM_7_2;
-    return rdb_take_stream(reader, form, stream);
 }
 
 /* Whether the parts of a stream fit together shows only when they are put there. */
@@ -351,7 +354,7 @@ static bool check_stream(struct rdb_reader *reader, unsigned char number)
     uint64_t memory_bytes = 0;
     struct tree_heap heap = { .memory_bytes = &memory_bytes };
     struct items_large *stream = stream_new(&heap);
-    bool is_good = take_stream(reader, number, stream);
+    bool is_good = rdb_take_stream(reader, forms[number].stream, stream);
     items_large_unref(stream);
     while (tree_reclaim(&heap, UINT32_MAX)) {
     }
@@ -376,7 +379,7 @@ enum rdb_result rdb_take_items(struct rdb_reader *reader, struct rdb_form form, 
             return result_of(reader, check_stream(reader, form.number));
         }
         items->large = stream_new(items->heap);
-        return result_of(reader, take_stream(reader, form.number, items->large));
+        return result_of(reader, rdb_take_stream(reader, reading.form->stream, items->large));
     }
     return read_items(&reading);
 }
@@ -424,28 +427,38 @@ void rdb_put_expiring_form(struct buffer *out)
     buffer_append_byte(out, FIELDS_FORM);
 }
 
-void rdb_put_count(struct buffer *out, const struct items *items)
+/* The form in which the expiries of its fields are written. */
+static enum rdb_fields_form fields_form(const struct items *items,
+                                        const struct rdb_dialect *dialect)
 {
-    uint64_t first_ms = items_first_expiry(items);
-    if (first_ms != KV_NO_EXPIRY) {
+    return items_first_expiry(items) != KV_NO_EXPIRY ? dialect->fields : RDB_FIELDS_NONE;
+}
+
+static void put_count(struct buffer *out, const struct items *items,
+                      const struct rdb_dialect *dialect)
+{
+    if (fields_form(items, dialect) == RDB_FIELDS_REDIS) {
+        uint64_t first_ms = items_first_expiry(items);
         buffer_append(out, &first_ms, sizeof(first_ms));
     }
     rdb_put_length(out,
                    items->type == KV_STREAM ? rdb_stream_nodes(items->large) : items_count(items));
 }
 
-uint64_t rdb_put_part(struct buffer *out, const struct items *items, uint64_t rank, size_t bytes)
+static uint64_t put_part(struct buffer *out, const struct items *items, uint64_t rank, size_t bytes,
+                         const struct rdb_dialect *dialect)
 {
     struct items_walk walk;
     struct item item;
     if (items->type == KV_STREAM) {
-        return rdb_put_stream(out, items->large, rank, bytes);
+        return rdb_put_stream(out, items->large, rank, bytes, dialect);
     }
     size_t before = out->size;
     uint64_t first_ms = items_first_expiry(items);
+    enum rdb_fields_form fields = fields_form(items, dialect);
     items_walk_begin(&walk, items, rank);
     while (out->size - before < bytes && items_next(&walk, &item)) {
-        if (first_ms != KV_NO_EXPIRY) {
+        if (fields == RDB_FIELDS_REDIS) {
             bool expires = item.expire_ms != KV_NO_EXPIRY;
             rdb_put_length(out, expires ? item.expire_ms - first_ms + 1 : 0);
         }
@@ -455,18 +468,42 @@ uint64_t rdb_put_part(struct buffer *out, const struct items *items, uint64_t ra
         } else if (items->type == KV_ZSET) {
             put_score(out, item.score);
         }
+        if (fields == RDB_FIELDS_VALKEY) {
+            uint64_t expire_ms = item.expire_ms != KV_NO_EXPIRY ? item.expire_ms : UINT64_MAX;
+            buffer_append(out, &expire_ms, sizeof(expire_ms));
+        }
         rank += 1;
     }
     return rank;
 }
 
-void rdb_put_items(struct buffer *out, const struct items *items)
+void rdb_put_count(struct buffer *out, const struct items *items)
 {
-    if (items_first_expiry(items) != KV_NO_EXPIRY) {
-        rdb_put_expiring_form(out);
+    put_count(out, items, &rdb_own_dialect);
+}
+
+uint64_t rdb_put_part(struct buffer *out, const struct items *items, uint64_t rank, size_t bytes)
+{
+    return put_part(out, items, rank, bytes, &rdb_own_dialect);
+}
+
+void rdb_put_items_for(struct buffer *out, const struct items *items,
+                       const struct rdb_dialect *dialect)
+{
+    enum rdb_fields_form fields = fields_form(items, dialect);
+    ASSERT(items->type != KV_STREAM || dialect->streams != RDB_STREAM_NONE);
+    if (fields != RDB_FIELDS_NONE) {
+        buffer_append_byte(out, fields == RDB_FIELDS_REDIS ? FIELDS_FORM : FIELDS_VALKEY_FORM);
+    } else if (items->type == KV_STREAM && dialect->streams == RDB_STREAM_5_0) {
+        buffer_append_byte(out, STREAM_5_0_FORM);
     } else {
         rdb_put_form(out, items->type);
     }
-    rdb_put_count(out, items);
-    (void)rdb_put_part(out, items, 0, SIZE_MAX);
+    put_count(out, items, dialect);
+    (void)put_part(out, items, 0, SIZE_MAX, dialect);
+}
+
+void rdb_put_items(struct buffer *out, const struct items *items)
+{
+    rdb_put_items_for(out, items, &rdb_own_dialect);
 }

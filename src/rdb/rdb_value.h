@@ -7,7 +7,7 @@
  *   listpacks, lists of them            since 7.0, sets since 7.2
  *
  *   hashes some of whose fields expire  Redis 7.4, whose form we write, and Valkey 9
- *   streams                             5.0, 7.0, 7.2 (rdb_stream.h); we write those of 7.0
+ *   streams                             5.0 to 8.8 (rdb_stream.h); we write those of 7.0
  *
  * Nobody has to vouch for the bytes.  What is read depends on them alone: members that come twice
  * count once, with what was said last.  A collection without members is refused, but for a stream.
@@ -16,6 +16,7 @@
  */
 #pragma once
 
+#include "rdb/rdb_dialect.h"
 #include "rdb/rdb_string.h"
 #include "storage/collections/items.h"
 
@@ -23,7 +24,7 @@ enum rdb_result {
     RDB_OK,
     RDB_MALFORMED,
     RDB_TOO_LARGE,   /* more than reader->bytes_left, or one item of more than VALUE_BYTES_MAX */
-    RDB_UNSUPPORTED, /* modules */
+    RDB_UNSUPPORTED, /* rdb_form_lack */
 };
 
 /* Each item takes its bytes and this much out of reader->bytes_left: a million small ones take
@@ -35,6 +36,10 @@ struct rdb_form {
     unsigned char number;
     enum kv_type type;
 };
+/* Since Redis 8.6 this byte and what modules keep about the key may stand before it. */
+enum { RDB_KEY_METADATA = 0xf3 };
+/* Why there is no place for such a value; NULL: there is, or the form is not known at all. */
+const char *rdb_form_lack(unsigned char number);
 MUST_USE enum rdb_result rdb_take_form(struct rdb_reader *reader, struct rdb_form *out);
 /* A string; points into `reader->rest` or into `room`, which may grow. */
 MUST_USE enum rdb_result rdb_take_text(struct rdb_reader *reader, struct buffer *room,
@@ -51,6 +56,9 @@ MUST_USE enum rdb_result rdb_visit_items(struct rdb_reader *reader, struct rdb_f
 
 void rdb_put_text(struct buffer *out, struct slice text);
 void rdb_put_items(struct buffer *out, const struct items *items);
+/* Fields lose their expiries in a dialect that has none.  One without streams is given none. */
+void rdb_put_items_for(struct buffer *out, const struct items *items,
+                       const struct rdb_dialect *dialect);
 /* In parts, as a file has them: the first byte; behind the key, how many there are; then the items
  * from `rank` on, until `out` has grown by so many bytes.  Returns the rank where to go on. */
 void rdb_put_form(struct buffer *out, enum kv_type type);

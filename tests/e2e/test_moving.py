@@ -175,7 +175,7 @@ class Import(harness.TestCase):
                  lambda key: ("SPOP", "s" + key), lambda key: ("RENAME", "l" + key, "m" + key),
                  lambda key: ("INCR", key), lambda key: ("SELECT", chance.choice([0, 3]))]
         is_over = threading.Event()
-        with harness.Server(kind="redis") as redis:
+        with harness.Server("--repl-diskless-sync-delay", "0", kind="redis") as redis:
             fill(redis.port)
 
             def write():

@@ -20,17 +20,14 @@ static void check_record(const struct rdb_file *file, const struct rdb_record *r
 
 static void take_value(const struct rdb_record *record)
 {
-    uint64_t count = 0;
-    uint64_t digest = 0;
-    struct buffer payload = { 0 };
-    buffer_append_byte(&payload, (char)record->form);
-    buffer_append_slice(&payload, record->value);
-    bool is_read = load_digest(buffer_slice(&payload), &digest);
-    if (record->form != 0) { /* strings are taken by themselves */
-        ASSERT(is_read == (load_count(record, &count) != NULL));
-        (void)load_is_large(record);
+    struct load_digest digest;
+    if (load_digest(record, 0, &digest)) {
+        struct load_digest later;
+        bool is_read = load_digest(record, UINT64_MAX, &later);
+        ASSERT(is_read && later.bytes == digest.bytes);
     }
-    buffer_free(&payload);
+    (void)load_unfit(record);
+    (void)load_is_large(record);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -48,7 +45,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             check_record(&file, &record);
             take_value(&record);
         }
-        ASSERT(result == RDB_FILE_END || file.wrong != NULL);
+        ASSERT(result == RDB_FILE_END || file.wrong[0] != '\0');
         (void)(result == RDB_FILE_END && rdb_file_is_whole(&file));
     }
     rdb_file_free(&file);

@@ -227,7 +227,7 @@ static bool partition_begin(struct backup *backup, struct lane *lane)
     lane->sums.crc = 0;
     lane->sums.filled = 0;
     lane->at_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-    rdb_put_head(&head);
+    rdb_put_head(&head, &rdb_own_dialect);
     bool is_written = lane_write(backup, lane, buffer_slice(&head));
     buffer_free(&head);
     return is_written;
@@ -247,8 +247,7 @@ static bool partition_end(struct backup *backup, struct lane *lane)
 {
     char name[BACKUP_NAME_BYTES];
     struct buffer end = { 0 };
-    char byte = (char)0xff; /* the end's opcode counts */
-    rdb_put_end(&end, crc64(lane->crc, &byte, 1));
+    rdb_put_end(&end, lane->crc);
     bool is_good = lane_write(backup, lane, buffer_slice(&end));
     buffer_free(&end);
     backup_name(lane->partition, name);
@@ -430,7 +429,7 @@ static void backup_free(struct backup *backup)
     mem_free(backup);
 }
 
-int cli_backup_run(struct cli *cli, const char *dir)
+static bool run(struct cli *cli, const char *dir, bool tells)
 {
     struct backup *backup = mem_zalloc(sizeof(*backup));
     (void)signal(SIGXFSZ, SIG_IGN); /* `ulimit -f` is an error of write like any other */
@@ -447,15 +446,25 @@ int cli_backup_run(struct cli *cli, const char *dir)
         keys_find(backup);
         is_good = partitions_read(backup);
     }
-    if (is_good) {
+    if (is_good && tells) {
         printf("%s: %" PRIu64 " keys, %.1f MB in %.1f s\n", dir, backup->all_keys,
                (double)backup->bytes / 1e6, cli_progress_seconds(&backup->progress));
-    } else {
+    } else if (!is_good) {
         (void)fprintf(stderr, "minidb-cli: %.*s%s\n", (int)backup->error.size, backup->error.data,
                       backup->done > 0 && !backup->manifest.is_complete
                           ? "; the same command goes on from here"
                           : "");
     }
     backup_free(backup);
-    return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
+    return is_good;
+}
+
+int cli_backup_run(struct cli *cli, const char *dir)
+{
+    return run(cli, dir, /* tells= */ true) ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
+bool cli_backup_write(struct cli *cli, const char *dir)
+{
+    return run(cli, dir, /* tells= */ false);
 }

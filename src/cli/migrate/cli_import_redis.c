@@ -1,326 +1,423 @@
 /*
  * cli_import_redis.c — keys of a running Redis (or whatever speaks like it) into a cluster.
  *
- * SCAN names the keys, PEXPIRETIME or PTTL and DUMP say what is in them: every server answers
+ * SCAN names the keys, DUMP and PEXPIRETIME or PTTL say what is in them: every server answers
  * these, those of hosting companies, too.  A key that changes meanwhile has its old or its new
- * value; one that is written behind the scan is missing.  So clients stop writing first, or the
- * comparison at the end says what they have changed.
+ * value; one that is written behind the scan is missing.  So clients stop writing first, or their
+ * changes are followed, or the comparison at the end says what they have changed.  It goes both
+ * ways: the cluster is scanned for keys that the source did not name.
  *
- * Read next: cli_import.h.
+ * Read next: cli_redis.h, cli_source.h.
  */
 #include "cli/migrate/cli_redis.h"
 
-#include "base/hash.h"
-#include "base/mem.h"
+#include "base/database.h"
 #include "base/text.h"
+#include "cli/migrate/cli_files.h"
 
-#include <inttypes.h>
-#include <stdlib.h>
-#include <time.h>
+#include <unistd.h>
 
-enum { PAYLOAD_END_BYTES = 10, REDIS_DATABASES_MAX = 1 << 16 };
+enum {
+    TRIES_MAX = 3,     /* connections in a row that break before one key has come */
+    NOTE_KEYS = 1024,  /* of a snapshot, between two looks at what has changed */
+    EXPIRY_ASKS = 1000 /* so many surplus keys are no matter of clocks */
+};
 
-bool redis_ask(struct redis *redis, const struct slice *args, uint32_t count)
+/* What is done with a key. */
+enum pass {
+    PASS_COPY,   /* for the first time */
+    PASS_MIRROR, /* again, with all of its database */
+    PASS_CHANGE, /* again, by itself */
+    PASS_COMPARE,
+};
+
+/* Whether the import has written it, and so may delete it. */
+static bool is_ours(const struct redis *redis, uint32_t database, struct slice key)
 {
-    int result = cli_conn_command(&redis->conn, args, count);
-    const struct cli_reply *reply = &redis->conn.link.parser.reply;
-    if (result < 0) {
-        return cli_fail(&redis->import.error, "%s", redis->conn.error);
-    }
-    struct slice text = cli_text(reply, 0);
-    return reply->nodes[0].kind != CLI_ERROR ||
-           cli_fail(&redis->import.error, "%s: %.*s", redis->import.from, (int)text.size,
-                    text.data);
+    return redis->import.owns_all || key_set_has(&redis->imported, database, key);
 }
 
-bool redis_select(struct redis *redis, uint32_t database)
+static bool record_take(struct redis *redis, const struct rdb_record *record, enum pass pass)
 {
+    struct import *import = &redis->import;
+    if (pass == PASS_COMPARE || (pass != PASS_CHANGE && import->load.is_mirror)) {
+        (void)key_set_add(&redis->seen, record->database, record->key);
+    }
+    if (pass == PASS_COMPARE) {
+        return import_compare(import, record);
+    }
+    if (import->options->follows || import->options->existing == CLI_EXISTING_REPLACE) {
+        (void)key_set_add(&redis->imported, record->database, record->key);
+    }
+    if (redis->follow != NULL) {
+        follow_copied(redis, record);
+    }
+    return import_write(import, record, /* position= */ 0);
+}
+
+/* ── values ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* An error that says nothing about the key. */
+static bool is_of_the_server(struct slice error)
+{
+    return cli_error_passes(error) || load_error_is(error, "MOVED ") ||
+           load_error_is(error, "ASK ") || load_error_is(error, "REDIRECT ") ||
+           load_error_is(error, "NOAUTH ") || load_error_is(error, "ERR unknown command");
+}
+
+/* `kind` and redis->payload: what DUMP has answered.  The connection holds the key's expiry. */
+static bool value_take(struct redis *redis, struct rdb_record *record, enum cli_kind kind,
+                       enum pass pass)
+{
+    struct source *source = &redis->sources.all[redis->at];
+    const struct cli_reply *reply = &source->conn.link.parser.reply;
+    struct slice payload = buffer_slice(&redis->payload);
+    if (kind == CLI_ERROR) {
+        if (is_of_the_server(payload)) {
+            return source_fail(source, payload);
+        }
+        if (pass != PASS_COMPARE || redis->import.load.refusals_count == 0) {
+            cli_load_refuse(&redis->import.load, payload, record->key);
+        }
+        return true;
+    }
+    if (reply->nodes[0].kind != CLI_INTEGER) {
+        return source_fail(source, cli_text(reply, 0));
+    }
+    int64_t expiry = reply->nodes[0].integer;
+    if (kind == CLI_NULL || expiry == -2) {
+        return pass != PASS_CHANGE || !is_ours(redis, record->database, record->key) ||
+               import_delete(&redis->import, record->database, record->key);
+    }
+    if (kind != CLI_BULK || expiry < -1 || !load_take_payload(payload, record)) {
+        return source_fail(source, slice_from("what it tells of a key is damaged"));
+    }
+    if (pass == PASS_COPY && (unsigned char)payload.data[0] == RDB_KEY_METADATA) {
+        redis->import.keys_with_metadata += 1;
+    }
+    record->expire_ms = expiry < 0 ? 0 : (uint64_t)expiry + (source->says_when ? 0 : cli_wall_ms());
+    return record_take(redis, record, pass);
+}
+
+/* Asks for all of them at once.  What is left of *keys when the connection breaks is to be asked
+ * again. */
+static bool values_try(struct redis *redis, uint32_t database, struct slice *keys, enum pass pass)
+{
+    struct source *source = &redis->sources.all[redis->at];
+    struct cli_conn *conn = &source->conn;
+    if (!source_ready(source) || !source_select(source, database)) {
+        return false;
+    }
+    for (struct slice rest = *keys; rest.size > 0;) {
+        struct slice args[2] = { slice_from("DUMP"), keys_next(&rest) };
+        cli_request(&conn->output, args, 2);
+        args[0] = slice_from(source->says_when ? "PEXPIRETIME" : "PTTL");
+        cli_request(&conn->output, args, 2);
+    }
+    while (keys->size > 0 && cli_conn_answer(conn) == 0) {
+        enum cli_kind kind = conn->link.parser.reply.nodes[0].kind;
+        redis->payload.size = 0;
+        buffer_append_slice(&redis->payload, cli_text(&conn->link.parser.reply, 0));
+        if (cli_conn_answer(conn) < 0) {
+            break;
+        }
+        struct rdb_record record = { .database = database, .key = keys_next(keys) };
+        if (!value_take(redis, &record, kind, pass)) {
+            cli_conn_close(conn); /* the other answers are nobody's */
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool values_take(struct redis *redis, uint32_t database, struct slice keys, enum pass pass)
+{
+    for (uint32_t tries = 0; keys.size > 0;) {
+        size_t before = keys.size;
+        if (!values_try(redis, database, &keys, pass)) {
+            return false;
+        }
+        tries = keys.size < before ? 0 : tries + 1;
+        if (tries == TRIES_MAX) {
+            return cli_fail(&redis->import.error, "%s", redis->sources.all[redis->at].conn.error);
+        }
+    }
+    return true;
+}
+
+bool redis_keys_mirror(struct redis *redis, uint32_t database, struct slice keys)
+{
+    return values_take(redis, database, keys, PASS_CHANGE);
+}
+
+/* ── scans ───────────────────────────────────────────────────────────────────────────────────── */
+
+struct scan {
+    uint64_t cursor;
     char number[TEXT_I64_BYTES_MAX];
-    struct slice args[2] = { slice_from("SELECT") };
-    args[1] = slice_make(number, text_from_u64(database, number));
-    return redis_ask(redis, args, 2);
+    struct slice args[4];
+    struct buffer keys; /* of the last reply */
+};
+
+static const struct slice *scan_request(struct scan *scan)
+{
+    scan->args[0] = slice_from("SCAN");
+    scan->args[1] = slice_make(scan->number, text_from_u64(scan->cursor, scan->number));
+    scan->args[2] = slice_from("COUNT");
+    scan->args[3] = slice_from("1000");
+    return scan->args;
 }
 
-/* ── one piece of a scan ─────────────────────────────────────────────────────────────────────── */
-
-void redis_key_add(struct redis *redis, struct slice key)
+static bool scan_take(struct scan *scan, const struct cli_reply *reply, struct buffer *error)
 {
-    buffer_append(&redis->keys, &key.size, sizeof(key.size));
-    buffer_append_slice(&redis->keys, key);
-}
-
-/* Takes cursor and keys out of the reply to SCAN. */
-static bool keys_take(struct redis *redis)
-{
-    const struct cli_reply *reply = &redis->conn.link.parser.reply;
-    redis->keys.size = 0;
-    redis->cursor.size = 0;
-    if (reply->count < 3 || !cli_is_aggregate(&reply->nodes[2])) {
-        return cli_fail(&redis->import.error, "%s: it answers SCAN with something else",
-                        redis->import.from);
+    if (reply == NULL) {
+        return false;
     }
-    buffer_append_slice(&redis->cursor, cli_text(reply, 1));
+    if (reply->count < 3 || !cli_is_aggregate(&reply->nodes[2]) ||
+        !text_to_u64(cli_text(reply, 1), &scan->cursor)) {
+        struct slice text = cli_text(reply, 0);
+        return cli_fail(error, "SCAN is answered with something else: %.*s", (int)text.size,
+                        text.data);
+    }
+    scan->keys.size = 0;
     for (uint32_t at = 3; at < reply->nodes[2].end; at++) {
-        redis_key_add(redis, cli_text(reply, at));
+        keys_add(&scan->keys, cli_text(reply, at));
     }
     return true;
 }
-
-/* The key that stands at *at; moves on. */
-static struct slice key_next(const struct redis *redis, size_t *at)
-{
-    struct slice key = { NULL, 0 };
-    memcpy(&key.size, redis->keys.data + *at, sizeof(key.size));
-    key.data = redis->keys.data + *at + sizeof(key.size);
-    *at += sizeof(key.size) + key.size;
-    return key;
-}
-
-static uint64_t expiry_of(const struct redis *redis, const struct cli_node *node)
-{
-    int64_t answer = node->kind == CLI_INTEGER ? node->integer : -1;
-    if (answer < 0 || redis->says_when) {
-        return answer < 0 ? 0 : (uint64_t)answer;
-    }
-    struct timespec now;
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-    return now_ms + (uint64_t)answer;
-}
-
-/* Takes the next reply to what was asked in one go. */
-static bool reply_next(struct redis *redis)
-{
-    return cli_conn_answer(&redis->conn) == 0 ||
-           cli_fail(&redis->import.error, "%s", redis->conn.error);
-}
-
-static bool forget(struct redis *redis, const struct rdb_record *record)
-{
-    return cli_load_delete(&redis->import.load, record) ||
-           cli_fail_text(&redis->import.error, buffer_slice(&redis->import.load.error));
-}
-
-bool redis_values_take(struct redis *redis, uint32_t database, redis_record_fn *fn, bool is_mirror)
-{
-    const struct cli_reply *reply = &redis->conn.link.parser.reply;
-    for (size_t at = 0; at < redis->keys.size;) {
-        size_t behind = at;
-        struct slice args[2] = { slice_from(redis->says_when ? "PEXPIRETIME" : "PTTL"),
-                                 key_next(redis, &behind) };
-        cli_request(&redis->conn.output, args, 2);
-        args[0] = slice_from("DUMP");
-        cli_request(&redis->conn.output, args, 2);
-        at = behind;
-    }
-    for (size_t at = 0; at < redis->keys.size;) {
-        struct rdb_record record = { .database = database, .key = key_next(redis, &at) };
-        if (!reply_next(redis)) {
-            return false;
-        }
-        record.expire_ms = expiry_of(redis, &reply->nodes[0]);
-        if (!reply_next(redis)) {
-            return false;
-        }
-        struct slice payload = cli_text(reply, 0);
-        if (reply->nodes[0].kind == CLI_ERROR) {
-            cli_load_refuse(&redis->import.load, payload, record.key);
-            continue;
-        }
-        if (reply->nodes[0].kind != CLI_BULK || payload.size <= PAYLOAD_END_BYTES) {
-            if (is_mirror && !forget(redis, &record)) {
-                return false;
-            }
-            continue; /* it is gone */
-        }
-        record.form = (unsigned char)payload.data[0];
-        record.value = slice_make(payload.data + 1, payload.size - 1 - PAYLOAD_END_BYTES);
-        if (!fn(&redis->import, &record)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* ── databases ───────────────────────────────────────────────────────────────────────────────── */
 
 /* Writes down how far it is, when everything before that is written. */
-static bool checkpoint(struct redis *redis, uint32_t database)
+static bool checkpoint(struct redis *redis, uint32_t database, uint64_t cursor)
 {
-    uint64_t cursor = 0;
-    if (!import_is_due(&redis->import) || !text_to_u64(buffer_slice(&redis->cursor), &cursor)) {
+    if (!import_is_due(&redis->import) || cursor == 0) {
         return true;
     }
     if (!cli_load_finish(&redis->import.load)) {
-        return cli_fail_text(&redis->import.error, buffer_slice(&redis->import.load.error));
-    }
-    import_save(&redis->import, database, cursor);
-    return true;
-}
-
-static bool database_walk(struct redis *redis, uint32_t database, uint64_t cursor,
-                          redis_record_fn *fn)
-{
-    char number[TEXT_I64_BYTES_MAX];
-    struct slice scan[4] = {
-        slice_from("SCAN"), { NULL, 0 }, slice_from("COUNT"), slice_from("1000")
-    };
-    if (!redis_select(redis, database)) {
         return false;
     }
-    redis->cursor.size = 0;
-    buffer_append(&redis->cursor, number, text_from_u64(cursor, number));
-    do {
-        struct buffer at = { 0 };
-        buffer_append_slice(&at, buffer_slice(&redis->cursor));
-        scan[1] = buffer_slice(&at);
-        bool is_good = redis_ask(redis, scan, 4) && keys_take(redis) &&
-                       redis_values_take(redis, database, fn, /* is_mirror= */ false) &&
-                       (fn == import_compare || follow_note(redis));
-        buffer_free(&at);
-        if (!is_good || (fn != import_compare && !checkpoint(redis, database))) {
-            return false;
-        }
-    } while (!slice_equal(buffer_slice(&redis->cursor), slice_from("0")));
+    import_save(&redis->import, (uint64_t)redis->at << 32 | database, cursor);
     return true;
 }
 
-/* What INFO says: "db3:keys=17,expires=0,avg_ttl=0". */
-static uint64_t keys_in(struct slice info, uint32_t database)
+static bool database_walk(struct redis *redis, uint32_t database, uint64_t cursor, enum pass pass)
 {
-    char line[32];
-    uint64_t keys = 0;
-    int size = snprintf(line, sizeof(line), "db%u:keys=", database);
-    const char *found = memmem(info.data, info.size, line, (size_t)size);
-    const char *at = found == NULL ? "" : found + size;
-    for (; *at >= '0' && *at <= '9'; at++) {
-        keys = keys * 10 + (uint64_t)(*at - '0');
-    }
-    return keys;
+    struct source *source = &redis->sources.all[redis->at];
+    struct scan scan = { .cursor = cursor };
+    bool is_good = true;
+    do {
+        is_good =
+            source_select(source, database) &&
+            scan_take(&scan, source_ask(source, scan_request(&scan), 4), &redis->import.error) &&
+            values_take(redis, database, buffer_slice(&scan.keys), pass) &&
+            (redis->follow == NULL || follow_note(redis)) &&
+            (pass != PASS_COPY || checkpoint(redis, database, scan.cursor));
+    } while (is_good && scan.cursor != 0);
+    buffer_free(&scan.keys);
+    return is_good;
 }
 
-static bool databases_walk(struct redis *redis, struct slice info, uint64_t first, uint64_t cursor,
-                           redis_record_fn *fn)
+/* All keys of redis->at, from a cursor in the first database on. */
+static bool source_walk(struct redis *redis, uint32_t databases, uint32_t first, uint64_t cursor,
+                        enum pass pass)
+{
+    struct source *source = &redis->sources.all[redis->at];
+    uint64_t keys = 0;
+    bool is_good = source_check(source);
+    for (uint32_t i = first; is_good && source_database(source, &i, &keys); i++) {
+        is_good =
+            !cli_move_wants(databases, i) || database_walk(redis, i, i == first ? cursor : 0, pass);
+    }
+    return is_good && source_check(source);
+}
+
+/* ── keys that only the cluster has ──────────────────────────────────────────────────────────── */
+
+static bool surplus_take(struct redis *redis, uint32_t database, struct slice key, enum pass pass)
+{
+    struct import *import = &redis->import;
+    bool is_foreign = !is_ours(redis, database, key);
+    if (pass != PASS_COMPARE) {
+        return is_foreign || import_delete(import, database, key);
+    }
+    /* What an interrupted run has written is not known any more. */
+    if (is_foreign && import->options->existing != CLI_EXISTING_NONE &&
+        !(import->is_resumed && import->options->follows)) {
+        import->foreign += 1;
+        return true;
+    }
+    if (import->load.surplus < EXPIRY_ASKS) {
+        const struct slice args[2] = { slice_from("PTTL"), key };
+        const struct cli_reply *reply = load_ask(&import->load, database, args, 2);
+        if (reply == NULL ||
+            (reply->nodes[0].kind == CLI_INTEGER && reply->nodes[0].integer != -1 &&
+             reply->nodes[0].integer <= LOAD_SLACK_MS)) {
+            return reply != NULL;
+        }
+    }
+    load_differs(&import->load, &import->load.surplus, key);
+    return true;
+}
+
+static bool database_sweep(struct redis *redis, uint32_t database, enum pass pass)
+{
+    struct import *import = &redis->import;
+    struct slice size = slice_from("DBSIZE");
+    const struct cli_reply *reply = load_ask(&import->load, database, &size, 1);
+    if (reply == NULL || (reply->nodes[0].kind == CLI_INTEGER && reply->nodes[0].integer == 0)) {
+        return reply != NULL;
+    }
+    struct scan scan = { 0 };
+    bool is_good = true;
+    do {
+        reply = load_ask(&import->load, database, scan_request(&scan), 4);
+        is_good = scan_take(&scan, reply, &import->error) &&
+                  (redis->follow == NULL || follow_note(redis));
+        for (struct slice rest = buffer_slice(&scan.keys); is_good && rest.size > 0;) {
+            struct slice key = keys_next(&rest);
+            is_good = key_set_has(&redis->seen, database, key) ||
+                      surplus_take(redis, database, key, pass);
+        }
+    } while (is_good && scan.cursor != 0);
+    buffer_free(&scan.keys);
+    return is_good;
+}
+
+/* Behind a pass over all keys of the sources. */
+static bool sweep(struct redis *redis, uint32_t databases, enum pass pass)
+{
+    bool is_good = cli_load_finish(&redis->import.load);
+    for (uint32_t i = 0; is_good && i < DATABASES; i++) {
+        is_good = !cli_move_wants(databases, i) || database_sweep(redis, i, pass);
+    }
+    key_set_free(&redis->seen);
+    return is_good && cli_load_finish(&redis->import.load);
+}
+
+static bool all_walk(struct redis *redis, uint32_t databases, enum pass pass)
 {
     bool is_good = true;
-    for (uint32_t i = (uint32_t)first; is_good && i < REDIS_DATABASES_MAX; i++) {
-        bool is_wanted = import_wants(&redis->import, i) && keys_in(info, i) > 0;
-        is_good = !is_wanted || database_walk(redis, i, i == first ? cursor : 0, fn);
+    for (redis->at = 0; is_good && redis->at < redis->sources.count; redis->at++) {
+        is_good = source_walk(redis, databases, 0, 0, pass);
     }
-    if (is_good && !cli_load_finish(&redis->import.load)) {
-        is_good = cli_fail_text(&redis->import.error, buffer_slice(&redis->import.load.error));
-    }
-    return is_good;
+    return is_good && sweep(redis, databases, pass);
+}
+
+bool redis_mirror(struct redis *redis, uint32_t databases)
+{
+    return all_walk(redis, databases & redis->import.options->databases, PASS_MIRROR);
 }
 
 /* ── the course of it ────────────────────────────────────────────────────────────────────────── */
 
-static bool write_one(struct import *import, const struct rdb_record *record)
+static bool snapshot_take(void *context, const struct rdb_record *record, uint64_t position)
 {
-    return import_write(import, record, /* position= */ 0);
-}
-
-static bool source_open(struct redis *redis)
-{
-    const struct cli_move_options *options = redis->import.options;
-    struct client_node source;
-    cli_conn_init(&redis->conn);
-    if (!client_node_parse(slice_from(redis->import.from), 0, &source)) {
-        return cli_fail(&redis->import.error, "%s: not an address", redis->import.from);
+    struct redis *redis = context;
+    if (!import_wants(&redis->import, record->database)) {
+        return true;
     }
-    cli_conn_target(&redis->conn, slice_from(source.host), source.port);
-    cli_conn_login(&redis->conn, options->source_user, options->source_password);
-    redis->conn.wants_resp3 = false;
-    return cli_conn_open(&redis->conn) == 0 ||
-           cli_fail(&redis->import.error, "%s", redis->conn.error);
+    return record_take(redis, record, PASS_COPY) &&
+           (redis->import.keys % NOTE_KEYS != 0 ||
+            (follow_note(redis) && checkpoint(redis, record->database, position)));
 }
 
-/* What only later versions know. */
-static void abilities_ask(struct redis *redis)
+/* From the snapshot that a replica gets.  False without an error: there is none that can be read,
+ * and the keys have to be asked for. */
+static bool snapshot_copy(struct redis *redis)
 {
-    struct slice args[2] = { slice_from("PEXPIRETIME"), slice_from("") };
-    const struct cli_reply *reply = &redis->conn.link.parser.reply;
-    redis->says_when =
-        cli_conn_command(&redis->conn, args, 2) == 0 && reply->nodes[0].kind == CLI_INTEGER;
-    args[0] = slice_from("FUNCTION");
-    args[1] = slice_from("LIST");
-    if (cli_conn_command(&redis->conn, args, 2) == 0 && reply->nodes[0].kind == CLI_ARRAY) {
-        redis->import.functions = reply->nodes[0].count;
-    }
-}
-
-/* What INFO says of its databases; false: import->error. */
-static bool databases_ask(struct redis *redis, struct buffer *info)
-{
-    struct slice args[2] = { slice_from("INFO"), slice_from("keyspace") };
-    struct import *import = &redis->import;
-    if (!redis_ask(redis, args, 2)) {
+    int fd = redis->follow != NULL ? follow_take_snapshot(redis) : -1;
+    if (fd < 0) {
         return false;
     }
-    info->size = 0;
-    buffer_append_slice(info, cli_text(&redis->conn.link.parser.reply, 0));
-    buffer_append(info, "\n", 2);
-    import->total = 0;
-    for (uint32_t i = 0; i < REDIS_DATABASES_MAX; i++) {
-        import->total += import_wants(import, i) ? keys_in(buffer_slice(info), i) : 0;
+    struct mapped file = { .path = "the snapshot" };
+    struct rdb_file rdb = { 0 };
+    struct buffer ignored = { 0 };
+    uint64_t keys = 0;
+    bool is_good = mapped_take(&file, fd, &ignored) &&
+                   mapped_check(&file, 0, &rdb, &keys, &ignored) &&
+                   mapped_walk(&file, snapshot_take, redis, &redis->import.error);
+    if (is_good) {
+        redis->import.modules += rdb.modules;
+        redis->import.keys_with_metadata += rdb.keys_with_metadata;
     }
-    return true;
+    rdb_file_free(&rdb);
+    buffer_free(&ignored);
+    mapped_close(&file);
+    (void)close(fd);
+    return is_good;
 }
 
-/* Cursors mean something only to the process that gave them. */
-static bool stamp_ask(struct redis *redis, uint64_t *out)
-{
-    struct slice args[2] = { slice_from("INFO"), slice_from("server") };
-    if (!redis_ask(redis, args, 2)) {
-        return false;
-    }
-    struct slice text = cli_text(&redis->conn.link.parser.reply, 0);
-    const char *run_id = memmem(text.data, text.size, "run_id:", 7);
-    bool has_id = run_id != NULL && (size_t)(text.data + text.size - run_id) >= 47;
-    *out = has_id ? hash_key(slice_make(run_id + 7, 40), 0) : 0;
-    return true;
-}
-
-static bool run(struct redis *redis, struct buffer *info)
+static bool copy(struct redis *redis)
 {
     struct import *import = &redis->import;
-    uint64_t stamp = 0;
-    if (!stamp_ask(redis, &stamp) || !databases_ask(redis, info)) {
-        return false;
-    }
-    abilities_ask(redis);
-    if (!import_begin(import, stamp) || (import->options->follows && !follow_begin(redis))) {
-        return false;
-    }
     uint64_t before = import->load.written;
+    uint64_t part = redis->follow != NULL ? 0 : import->resume.part;
+    uint64_t cursor = redis->follow != NULL ? 0 : import->resume.position;
     cli_progress_begin(&import->progress, import->what, 0);
-    if (import->resume.saved_ms == 0) {
-        import_save(import, import->resume.part, import->resume.position);
+    import_save(import, part, cursor);
+    import->load.is_mirror = redis->follow != NULL && import->is_resumed;
+    for (redis->at = (uint32_t)(part >> 32); redis->at < redis->sources.count; redis->at++) {
+        if (!snapshot_copy(redis) &&
+            (import->error.size > 0 ||
+             !source_walk(redis, import->options->databases, (uint32_t)part, cursor, PASS_COPY))) {
+            return false;
+        }
+        part = 0;
+        cursor = 0;
     }
-    if (!databases_walk(redis, buffer_slice(info), import->resume.part, import->resume.position,
-                        write_one)) {
+    if (!cli_load_finish(&import->load)) {
         return false;
     }
     import_say_written(import, before);
-    if ((redis->follow != NULL && !follow_run(redis)) || !databases_ask(redis, info)) {
+    if (redis->follow != NULL) {
+        import_save(import, 0, 0); /* with a key that is there */
+    }
+    return !import->load.is_mirror || sweep(redis, import->options->databases, PASS_MIRROR);
+}
+
+/* What they have now: how many keys, and which functions. */
+static bool sources_count(struct redis *redis)
+{
+    struct import *import = &redis->import;
+    import->total = 0;
+    import->keys = 0;
+    import->libraries.size = 0;
+    for (uint32_t at = 0; at < redis->sources.count; at++) {
+        struct source *source = &redis->sources.all[at];
+        uint64_t keys = 0;
+        if (!source_check(source) || !source_note_functions(source)) {
+            return false;
+        }
+        for (uint32_t i = 0; source_database(source, &i, &keys); i++) {
+            import->total += import_wants(import, i) ? keys : 0;
+        }
+    }
+    return true;
+}
+
+static bool run(struct redis *redis)
+{
+    struct import *import = &redis->import;
+    const struct cli_move_options *options = import->options;
+    import->load.is_live = true;
+    bool is_good = sources_open(&redis->sources, import) && sources_count(redis) &&
+                   import_begin(import, sources_stamp(&redis->sources)) &&
+                   (!options->follows || follow_begin(redis)) && copy(redis) &&
+                   (!options->follows || follow_run(redis));
+    if (!follow_end(redis) || !is_good || !sources_count(redis)) {
         return false;
     }
-    import->keys = 0;
     cli_progress_begin(&import->progress, "compare", 0);
-    return import->options->skips_compare ||
-           databases_walk(redis, buffer_slice(info), 0, 0, import_compare);
+    return options->skips_compare || all_walk(redis, options->databases, PASS_COMPARE);
 }
 
 int import_redis_run(struct cli *cli, const struct cli_move_options *options, const char *from)
 {
     struct redis redis = { 0 };
-    struct buffer info = { 0 };
     import_init(&redis.import, cli, options, "import", from);
-    bool is_good = source_open(&redis) && run(&redis, &info);
-    follow_end(&redis);
-    cli_conn_deinit(&redis.conn);
-    buffer_free(&redis.keys);
-    buffer_free(&redis.cursor);
-    buffer_free(&info);
+    bool is_good = run(&redis);
+    sources_free(&redis.sources);
+    key_set_free(&redis.seen);
+    key_set_free(&redis.imported);
+    buffer_free(&redis.payload);
     return import_end(&redis.import, is_good);
 }

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "rdb/rdb_payload.h"
+#include "rdb/rdb_skip.h"
 #include "rdb/rdb_value.h"
 
 #include <errno.h>
@@ -21,10 +22,9 @@
 
 enum {
     LANE_REQUESTS = 2048,
-    LANE_BYTES = 4 << 20,  /* or one larger request */
-    BATCH_REQUESTS = 512,  /* until it is the next lane's turn */
-    PAUSE_MS = 200,        /* before what failed for a moment is asked again */
-    EXPIRY_SLACK_MS = 2000 /* a running Redis may say only how much time is left */
+    LANE_BYTES = 4 << 20, /* or one larger request */
+    BATCH_REQUESTS = 512, /* until it is the next lane's turn */
+    PAUSE_MS = 200,       /* before what failed for a moment is asked again */
 };
 
 enum sent_kind {
@@ -32,7 +32,6 @@ enum sent_kind {
     SENT_WRITE,
     SENT_CHECK_TEXT,   /* GET */
     SENT_CHECK_ITEMS,  /* DUMP */
-    SENT_CHECK_COUNT,  /* LLEN ... */
     SENT_CHECK_EXPIRY, /* PEXPIRETIME */
 };
 
@@ -42,8 +41,9 @@ struct sent {
     uint32_t size;
     uint32_t database; /* in which it runs; SELECT: the one before */
     uint64_t position;
-    uint64_t expected;  /* a digest, a count, a time */
-    uint64_t expire_ms; /* 0: never */
+    uint64_t expected;  /* a digest, a time */
+    uint64_t after_ms;  /* fields that expire before are not in the digest */
+    uint64_t expire_ms; /* when the key, or the digest, is out of date; 0: never */
 };
 
 struct load_lane {
@@ -59,7 +59,7 @@ struct load_lane {
     uint64_t trouble_ms; /* since when nothing but errors that pass was answered; 0: no */
 };
 
-static uint64_t wall_ms(void)
+uint64_t cli_wall_ms(void)
 {
     struct timespec now;
     (void)clock_gettime(CLOCK_REALTIME, &now);
@@ -68,9 +68,10 @@ static uint64_t wall_ms(void)
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
-void cli_load_init(struct cli_load *load, struct cli_nodes *nodes, enum cli_existing existing)
+void cli_load_init(struct cli_load *load, struct cli_nodes *nodes, enum cli_existing existing,
+                   struct buffer *error)
 {
-    *load = (struct cli_load){ .nodes = nodes, .existing = existing };
+    *load = (struct cli_load){ .nodes = nodes, .existing = existing, .error = error };
     load->lanes = mem_zalloc(LOAD_LANES * sizeof(*load->lanes));
     for (uint32_t i = 0; i < LOAD_LANES; i++) {
         cli_conn_init_like(&load->lanes[i].conn, nodes->like);
@@ -88,7 +89,6 @@ void cli_load_free(struct cli_load *load)
     cli_conn_deinit(&load->large);
     buffer_free(&load->room);
     buffer_free(&load->payload);
-    buffer_free(&load->error);
 }
 
 uint64_t cli_load_position(const struct cli_load *load)
@@ -132,6 +132,27 @@ void cli_load_refuse(struct cli_load *load, struct slice why, struct slice key)
         load_show_key(key, refusal->key);
     }
     refusal->keys += 1;
+}
+
+void cli_load_refuse_earlier(struct cli_load *load, uint64_t keys)
+{
+    ASSERT(keys > 0);
+    if (load->refusals_count == 0) { /* else they were found again */
+        load->refusals[load->refusals_count++] =
+            (struct load_refusal){ .why = "by the run that was interrupted", .keys = keys };
+    }
+}
+
+const char *load_unfit(const struct rdb_record *record)
+{
+    struct rdb_form form;
+    enum rdb_result result = load_form(record, &form);
+    return record->unfit != NULL              ? record->unfit
+           : record->database >= DATABASES    ? "there are 16 databases here"
+           : record->key.size > KEY_BYTES_MAX ? "a key of more than 64 KiB"
+           : result == RDB_UNSUPPORTED        ? rdb_form_lack(record->form)
+           : result != RDB_OK ? "its type is unknown here; copy it with the commands of that type"
+                              : NULL;
 }
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
@@ -178,30 +199,36 @@ static struct slice request_arg(struct slice request, uint32_t at)
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void differs(struct cli_load *load, uint64_t *counter, struct slice key)
+void load_differs(struct cli_load *load, uint64_t *counter, struct slice key)
 {
-    if (load->missing + load->different + load->changed_expiry == 0) {
+    if (load->missing + load->different + load->changed_expiry + load->surplus == 0) {
         load_show_key(key, load->example);
     }
     *counter += 1;
+}
+
+bool load_expiry_is(uint64_t expected_ms, uint64_t found_ms)
+{
+    expected_ms = expected_ms < EXPIRE_MS_MAX ? expected_ms : EXPIRE_MS_MAX;
+    return llabs((int64_t)found_ms - (int64_t)expected_ms) <= LOAD_SLACK_MS;
 }
 
 static bool is_as_expected(const struct sent *sent, const struct cli_reply *reply)
 {
     const struct cli_node *node = &reply->nodes[0];
     struct slice text = cli_text(reply, 0);
-    uint64_t digest = 0;
+    struct load_digest digest;
+    struct rdb_record found = { 0 };
     switch (sent->kind) {
     case SENT_CHECK_TEXT:
         return node->kind == CLI_BULK && hash_key(text, 0) == sent->expected;
     case SENT_CHECK_ITEMS:
-        return node->kind == CLI_BULK && rdb_payload_is_whole(text) &&
-               (!load_digest(rdb_payload_value(text), &digest) || digest == sent->expected);
-    case SENT_CHECK_COUNT:
-        return node->kind == CLI_INTEGER && (uint64_t)node->integer == sent->expected;
-    case SENT_CHECK_EXPIRY:
+        return node->kind == CLI_BULK && load_take_payload(text, &found) &&
+               load_digest(&found, sent->after_ms, &digest) && digest.sum == sent->expected;
+    case SENT_CHECK_EXPIRY: /* a key that is missing was counted */
         return node->kind == CLI_INTEGER &&
-               llabs(node->integer - (int64_t)sent->expected) <= EXPIRY_SLACK_MS;
+               (node->integer == -2 ||
+                load_expiry_is(sent->expected, node->integer < 0 ? 0 : (uint64_t)node->integer));
     case SENT_SELECT:
     case SENT_WRITE:
         break;
@@ -212,21 +239,19 @@ static bool is_as_expected(const struct sent *sent, const struct cli_reply *repl
 static void check_take(struct cli_load *load, const struct sent *sent, struct slice request,
                        const struct cli_reply *reply)
 {
-    bool is_missing = reply->nodes[0].kind == CLI_NULL ||
-                      (sent->kind == SENT_CHECK_COUNT && reply->nodes[0].integer == 0);
     struct slice key = request_arg(request, 1);
-    if (sent->expire_ms != 0 && sent->expire_ms <= wall_ms() + EXPIRY_SLACK_MS) {
-        load->expired += sent->kind != SENT_CHECK_EXPIRY;
-    } else if (is_as_expected(sent, reply)) {
+    if (is_as_expected(sent, reply)) {
         load->equal += sent->kind != SENT_CHECK_EXPIRY;
-    } else if (sent->kind == SENT_CHECK_EXPIRY) {
-        differs(load, &load->changed_expiry, key);
-    } else {
-        differs(load, is_missing ? &load->missing : &load->different, key);
+    } else if (!load_is_due(sent->expire_ms)) {
+        load_differs(load,
+                     sent->kind == SENT_CHECK_EXPIRY    ? &load->changed_expiry
+                     : reply->nodes[0].kind == CLI_NULL ? &load->missing
+                                                        : &load->different,
+                     key);
     }
 }
 
-static bool begins_with(struct slice text, const char *word)
+bool load_error_is(struct slice text, const char *word)
 {
     size_t size = strlen(word);
     return text.size >= size && memcmp(text.data, word, size) == 0;
@@ -237,7 +262,7 @@ bool load_error_ends_all(struct slice error)
     static const char *const words[] = { "OOM ",    "MISCONF ",  "NOAUTH ",
                                          "NOPERM ", "READONLY ", "ERR DB index" };
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
-        if (begins_with(error, words[i])) {
+        if (load_error_is(error, words[i])) {
             return true;
         }
     }
@@ -267,10 +292,10 @@ static void error_take(struct cli_load *load, struct load_lane *lane, const stru
     if (passes && is_patient && sent->kind != SENT_SELECT) {
         lane_repeat(lane, sent, request);
     } else if (passes || load_error_ends_all(error) || sent->kind == SENT_SELECT) {
-        (void)cli_fail_text(&load->error, error);
+        (void)cli_fail_text(load->error, error);
     } else if (sent->kind != SENT_WRITE) {
-        differs(load, &load->different, request_arg(request, 1)); /* WRONGTYPE */
-    } else if (begins_with(error, "BUSYKEY ")) {
+        load_differs(load, &load->different, request_arg(request, 1)); /* WRONGTYPE */
+    } else if (load_error_is(error, "BUSYKEY ")) {
         load->kept += 1;
     } else {
         cli_load_refuse(load, error, request_arg(request, 1));
@@ -317,7 +342,7 @@ static void answers_take(struct cli_load *load, struct load_lane *lane)
     const struct cli_parser *parser = &lane->conn.link.parser;
     bool is_between =
         lane->conn.link.has_reply || (parser->reply.count == 0 && parser->line.size == 0);
-    while (lane->ended < lane->begun && load->error.size == 0) {
+    while (lane->ended < lane->begun && load->error->size == 0) {
         if (is_between) {
             take_oks(load, lane);
         }
@@ -343,7 +368,7 @@ static bool lane_reopen(struct cli_load *load, struct load_lane *lane)
     lane->conn.database =
         is_idle ? lane->database : lane->ring[lane->ended % LANE_REQUESTS].database;
     if (cli_nodes_open(load->nodes, &lane->conn) < 0) {
-        return cli_fail(&load->error, "%s", lane->conn.error);
+        return cli_fail(load->error, "%s", lane->conn.error);
     }
     lane->sent_at = lane->ended_at;
     return true;
@@ -372,7 +397,7 @@ static bool lane_step(struct cli_load *load, struct load_lane *lane)
         return true; /* it is opened with the next step */
     }
     answers_take(load, lane);
-    return load->error.size == 0;
+    return load->error->size == 0;
 }
 
 static bool has_room(const struct load_lane *lane)
@@ -393,7 +418,7 @@ static bool step(struct cli_load *load)
                                   .events = (short)(POLLIN | (wants_out ? POLLOUT : 0)) };
     }
     if (poll(fds, LOAD_LANES, PAUSE_MS) < 0 && errno != EINTR) {
-        return cli_fail(&load->error, "poll: %s", strerror(errno));
+        return cli_fail(load->error, "poll: %s", strerror(errno));
     }
     for (uint32_t i = 0; i < LOAD_LANES; i++) {
         struct load_lane *lane = &load->lanes[i];
@@ -409,7 +434,7 @@ static bool step(struct cli_load *load)
 static struct load_lane *lane_next(struct cli_load *load)
 {
     struct load_lane *lane = &load->lanes[load->at];
-    if (load->error.size > 0) {
+    if (load->error->size > 0) {
         return NULL;
     }
     if (lane->in_batch < BATCH_REQUESTS && has_room(lane)) {
@@ -438,27 +463,34 @@ bool cli_load_finish(struct cli_load *load)
 {
     for (uint32_t i = 0; i < LOAD_LANES; i++) {
         struct load_lane *lane = &load->lanes[i];
-        while (load->error.size == 0 && lane->ended < lane->begun) {
+        while (load->error->size == 0 && lane->ended < lane->begun) {
             if (lane->conn.link.fd < 0 || lane->sent_at < lane->bytes.size) {
                 (void)lane_step(load, lane);
             }
-            if (load->error.size == 0 && lane->ended < lane->begun) {
+            if (load->error->size == 0 && lane->ended < lane->begun) {
                 (void)step(load);
             }
         }
     }
-    return load->error.size == 0;
+    return load->error->size == 0;
 }
 
 /* ── records ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* The value as it stands in a payload, without its end. */
-static struct slice whole_value(struct cli_load *load, const struct rdb_record *record)
+bool load_take_payload(struct slice payload, struct rdb_record *record)
 {
-    load->payload.size = 0;
-    buffer_append_byte(&load->payload, (char)record->form);
-    buffer_append_slice(&load->payload, record->value);
-    return buffer_slice(&load->payload);
+    if (!rdb_payload_is_whole(payload)) {
+        return false;
+    }
+    struct slice rest = rdb_payload_value(payload);
+    struct slice form;
+    bool is_good = rdb_take(&rest, 1, &form);
+    if (is_good && (unsigned char)form.data[0] == RDB_KEY_METADATA) {
+        is_good = rdb_skip(&rest, RDB_SHAPE_KEY_METADATA) && rdb_take(&rest, 1, &form);
+    }
+    record->form = is_good ? (unsigned char)form.data[0] : 0;
+    record->value = rest;
+    return is_good;
 }
 
 /* False: it is larger than a value may be, or malformed. */
@@ -488,7 +520,9 @@ static void write_payload(struct cli_load *load, struct load_lane *lane,
                           const struct rdb_record *record, const struct sent *sent)
 {
     char time[TEXT_I64_BYTES_MAX];
-    (void)whole_value(load, record);
+    load->payload.size = 0;
+    buffer_append_byte(&load->payload, (char)record->form);
+    buffer_append_slice(&load->payload, record->value);
     rdb_payload_end(&load->payload, 0);
     struct slice args[6] = { slice_from("RESTORE"), record->key };
     args[2] = slice_make(time, text_from_u64(record->expire_ms, time));
@@ -502,12 +536,12 @@ bool cli_load_write(struct cli_load *load, const struct rdb_record *record, uint
 {
     struct slice text = { NULL, 0 };
     bool is_text = record->form == 0;
-    if (record->expire_ms != 0 && record->expire_ms <= wall_ms()) {
+    if (record->expire_ms != 0 && record->expire_ms <= cli_wall_ms()) {
         load->expired += 1;
         return !load->is_mirror || cli_load_delete(load, record);
     }
-    if (record->database >= DATABASES) {
-        cli_load_refuse(load, slice_from("there are 16 databases here"), record->key);
+    if (load_unfit(record) != NULL) {
+        cli_load_refuse(load, slice_from(load_unfit(record)), record->key);
         return true;
     }
     if (is_text && !text_of(load, record, &text)) {
@@ -537,53 +571,59 @@ bool cli_load_delete(struct cli_load *load, const struct rdb_record *record)
     struct slice args[2] = { slice_from("DEL"), record->key };
     struct load_lane *lane = record->database < DATABASES ? lane_next(load) : NULL;
     if (lane == NULL) {
-        return load->error.size == 0;
+        return load->error->size == 0;
     }
     lane_select(lane, record->database);
     lane_add(lane, &sent, args, 2);
     return true;
 }
 
-/* The request that asks for the value, and what is to be answered. */
-static const char *check_of(struct cli_load *load, const struct rdb_record *record,
-                            struct sent *sent)
+/* What the answer to GET or DUMP is to be; false: the value was refused, and counted then. */
+static bool check_of(struct cli_load *load, const struct rdb_record *record, struct sent *sent,
+                     struct load_digest *digest)
 {
     struct slice text;
-    if (record->form == 0) {
-        if (!text_of(load, record, &text)) {
-            return NULL;
-        }
-        sent->kind = SENT_CHECK_TEXT;
-        sent->expected = hash_key(text, 0);
-        return "GET";
+    if (load_unfit(record) != NULL) {
+        return false;
     }
-    if (load_is_large(record)) {
-        sent->kind = SENT_CHECK_COUNT;
-        return load_count(record, &sent->expected);
+    if (record->form == 0) {
+        bool is_read = text_of(load, record, &text);
+        sent->kind = SENT_CHECK_TEXT;
+        sent->expected = is_read ? hash_key(text, 0) : 0;
+        return is_read;
     }
     sent->kind = SENT_CHECK_ITEMS;
-    return load_digest(whole_value(load, record), &sent->expected) ? "DUMP" : NULL;
+    sent->after_ms = cli_wall_ms() + 2 * LOAD_SLACK_MS;
+    bool is_read = load_digest(record, sent->after_ms, digest);
+    sent->expected = digest->sum;
+    if (digest->until_ms != 0 && (sent->expire_ms == 0 || digest->until_ms < sent->expire_ms)) {
+        sent->expire_ms = digest->until_ms;
+    }
+    return is_read;
 }
 
 bool cli_load_compare(struct cli_load *load, const struct rdb_record *record)
 {
+    struct load_digest digest = { 0 };
     struct sent sent = {
         .database = record->database,
         .expire_ms = record->expire_ms,
         .position = UINT64_MAX,
     };
-    const char *command = record->database < DATABASES ? check_of(load, record, &sent) : NULL;
-    if (command == NULL) {
-        return true; /* it was refused, and counted then */
+    if (!check_of(load, record, &sent, &digest)) {
+        return true;
+    }
+    if (digest.bytes > LOAD_DUMP_BYTES_MAX) {
+        return load_compare_large(load, record);
     }
     struct load_lane *lane = lane_next(load);
     if (lane == NULL) {
         return false;
     }
-    struct slice args[2] = { slice_from(command), record->key };
+    struct slice args[2] = { slice_from(record->form == 0 ? "GET" : "DUMP"), record->key };
     lane_select(lane, record->database);
     lane_add(lane, &sent, args, 2);
-    if (record->expire_ms != 0) {
+    if (record->expire_ms != 0 || load->is_live) {
         sent.kind = SENT_CHECK_EXPIRY;
         sent.expected = record->expire_ms;
         args[0] = slice_from("PEXPIRETIME");

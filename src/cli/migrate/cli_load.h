@@ -17,7 +17,14 @@
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_value.h"
 
-enum { LOAD_LANES = 4, LOAD_REFUSALS_MAX = 8, LOAD_SAMPLE_BYTES = 48 };
+enum {
+    LOAD_LANES = 4,
+    LOAD_REFUSALS_MAX = 8,
+    LOAD_SAMPLE_BYTES = 48,
+    LOAD_SLACK_MS =
+        2000, /* clocks differ, and a running Redis may say only how much time is left */
+    LOAD_DUMP_BYTES_MAX = 32 << 20, /* DUMP of more would hold a node up, or be refused */
+};
 
 /* Keys that were left behind for the same reason. */
 struct load_refusal {
@@ -31,22 +38,25 @@ struct load_lane;
 struct cli_load {
     struct cli_nodes *nodes; /* borrowed */
     enum cli_existing existing;
-    bool is_mirror;          /* what has expired in the source goes here, too */
+    bool is_mirror; /* what has expired in the source goes here, too */
+    bool is_live;   /* the source may change: also keys without an expiry are asked for theirs */
     struct load_lane *lanes; /* owned */
     uint32_t at;             /* the one that is being filled */
-    struct cli_conn large;   /* for what does not fit into one request */
+    struct cli_conn large;   /* for what does not fit into one request, and load_ask */
     struct buffer room;      /* scratch: strings that were compressed */
     struct buffer payload;   /* scratch */
     uint64_t written, kept;  /* keys; kept: they existed, and stay */
     uint64_t expired;        /* their time had come */
     uint64_t equal, missing, different, changed_expiry; /* compared */
-    char example[LOAD_SAMPLE_BYTES * 4];                /* of the first that is not equal */
+    uint64_t surplus;                    /* likewise: the source does not have them */
+    char example[LOAD_SAMPLE_BYTES * 4]; /* of the first that is not equal */
     struct load_refusal refusals[LOAD_REFUSALS_MAX];
     uint32_t refusals_count;
-    struct buffer error; /* empty: it goes on */
+    struct buffer *error; /* borrowed; empty: it goes on */
 };
 
-void cli_load_init(struct cli_load *load, struct cli_nodes *nodes, enum cli_existing existing);
+void cli_load_init(struct cli_load *load, struct cli_nodes *nodes, enum cli_existing existing,
+                   struct buffer *error);
 void cli_load_free(struct cli_load *load);
 /* Each waits as long as too much is under way.  `position`: the source's, of this record.  False:
  * load->error says why nothing more can be written. */
@@ -63,26 +73,55 @@ uint64_t cli_load_position(const struct cli_load *load);
 uint64_t cli_load_refused(const struct cli_load *load);
 /* One more that cannot be taken. */
 void cli_load_refuse(struct cli_load *load, struct slice why, struct slice key);
+/* So many that an earlier run could not take. */
+void cli_load_refuse_earlier(struct cli_load *load, uint64_t keys);
+/* One more that is not equal; `counter`: in which way. */
+void load_differs(struct cli_load *load, uint64_t *counter, struct slice key);
 
+/* Why it cannot be taken, whatever is in its value; NULL: it may be. */
+const char *load_unfit(const struct rdb_record *record);
+/* Form and value out of what DUMP answers; false: it is damaged. */
+MUST_USE bool load_take_payload(struct slice payload, struct rdb_record *record);
+/* Whether what expires then may be gone, here or in the source.  0: never. */
+static inline bool load_is_due(uint64_t expire_ms)
+{
+    return expire_ms != 0 && expire_ms <= cli_wall_ms() + LOAD_SLACK_MS;
+}
+bool load_expiry_is(uint64_t expected_ms, uint64_t found_ms);
+bool load_error_is(struct slice text, const char *word); /* by its beginning */
 /* Whether an error would meet any other key as well: no memory, no permission. */
 bool load_error_ends_all(struct slice error);
 
 /* ── cli_load_large.c ────────────────────────────────────────────────────────────────────────── */
 
+/* One request by itself, which does no harm when it is repeated.  The reply may be an error that
+ * does not pass; NULL: load->error. */
+const struct cli_reply *load_ask(struct cli_load *load, uint32_t database, const struct slice *args,
+                                 uint32_t count);
+MUST_USE enum rdb_result load_form(const struct rdb_record *record, struct rdb_form *out);
 /* Whether the value is more than a RESTORE takes. */
 bool load_is_large(const struct rdb_record *record);
 MUST_USE bool load_large(struct cli_load *load, const struct rdb_record *record);
-/* The command that counts the items of such a value, and how many it has. */
-const char *load_count(const struct rdb_record *record, uint64_t *out_count);
-/* Of a value that is no string: equal ones have the same, in whatever order they tell their items.
- * False: it cannot be read here. */
-bool load_digest(struct slice form_and_value, uint64_t *out_digest);
+
+/* ── cli_load_compare.c ──────────────────────────────────────────────────────────────────────── */
+
+struct load_digest {
+    uint64_t sum;      /* equal values have the same, in whatever order they tell their items */
+    uint64_t bytes;    /* of a DUMP, at most */
+    uint64_t until_ms; /* the first field in the sum expires, or the last of all; 0: never */
+};
+
+/* Of a value that is no string, without the fields that expire by after_ms.  False: it cannot be
+ * read here. */
+MUST_USE bool load_digest(const struct rdb_record *record, uint64_t after_ms,
+                          struct load_digest *out);
+/* As cli_load_compare, whatever its size. */
+MUST_USE bool load_compare_large(struct cli_load *load, const struct rdb_record *record);
 
 /* ── cli_load_stream.c ───────────────────────────────────────────────────────────────────────── */
 
-/* As load_digest, and how many entries there are. */
-bool load_stream_digest(struct slice value, struct rdb_form form, uint64_t *out_digest,
-                        uint64_t *out_length);
+/* As load_digest. */
+MUST_USE bool load_stream_digest(struct slice value, struct rdb_form form, struct load_digest *out);
 /* Makes the stream under this name; false: conn->error, or its last reply, says why not. */
 MUST_USE bool load_stream_send(struct cli_conn *conn, struct slice name, struct slice value,
                                struct rdb_form form, enum rdb_result *out_read,

@@ -1,5 +1,5 @@
 /*
- * cli_load_large.c — collections that no single request can carry, and what values are compared by.
+ * cli_load_large.c — collections that no single request can carry.
  *
  * Such a collection is put together piece by piece under a name of its own that lies in the same
  * partition, and then renamed: nobody sees half of it.  When something goes wrong in between it is
@@ -21,46 +21,8 @@ enum {
     PIECE_BYTES = 256 << 10,
     PIECE_ITEMS_MAX = 4096,
     NAME_BYTES = 48,
+    PAUSE_MS = 200,
 };
-
-/* ── comparing ───────────────────────────────────────────────────────────────────────────────── */
-
-struct digest {
-    enum kv_type type;
-    uint64_t sum, count;
-};
-
-static void digest_add(void *context, const struct item *item)
-{
-    struct digest *digest = context;
-    uint64_t score = 0;
-    memcpy(&score, &item->score, sizeof(score));
-    uint64_t own = hash_key(item->member, hash_key(item->value, score));
-    digest->sum = digest->type == KV_LIST ? hash_key(item->member, digest->sum) : digest->sum + own;
-    digest->count += 1;
-}
-
-static bool digest_make(struct slice value, struct digest *out)
-{
-    struct rdb_reader reader = { .rest = value, .bytes_left = UINT64_MAX };
-    struct rdb_form form;
-    if (rdb_take_form(&reader, &form) != RDB_OK || form.type == KV_STRING) {
-        return false;
-    }
-    *out = (struct digest){ .type = form.type };
-    if (form.type == KV_STREAM) {
-        return load_stream_digest(reader.rest, form, &out->sum, &out->count);
-    }
-    return rdb_visit_items(&reader, form, digest_add, out) == RDB_OK;
-}
-
-bool load_digest(struct slice form_and_value, uint64_t *out_digest)
-{
-    struct digest digest = { 0 };
-    bool is_read = digest_make(form_and_value, &digest);
-    *out_digest = digest.sum + digest.type;
-    return is_read;
-}
 
 void load_show_key(struct slice key, char out[LOAD_SAMPLE_BYTES * 4])
 {
@@ -83,12 +45,12 @@ struct large {
     struct buffer body;    /* items, as arguments of the next request */
     uint32_t args;
     uint64_t expire_ms;  /* of all fields in it; 0: they never do */
+    uint64_t last_ms;    /* when the last field of a hash expires; UINT64_MAX: never */
     uint32_t unanswered; /* requests behind one that failed */
     bool is_failed;      /* conn->error or the last reply says why */
 };
 
-/* The form byte alone, as the value's reader wants it. */
-static enum rdb_result form_of(const struct rdb_record *record, struct rdb_form *out)
+enum rdb_result load_form(const struct rdb_record *record, struct rdb_form *out)
 {
     struct rdb_reader reader = { .rest = slice_make(&record->form, 1) };
     return rdb_take_form(&reader, out);
@@ -97,37 +59,12 @@ static enum rdb_result form_of(const struct rdb_record *record, struct rdb_form 
 bool load_is_large(const struct rdb_record *record)
 {
     struct rdb_form form;
-    if (record->value.size <= SURE_BYTES_MAX || form_of(record, &form) != RDB_OK) {
+    if (record->value.size <= SURE_BYTES_MAX || load_form(record, &form) != RDB_OK) {
         return false;
     }
     struct rdb_reader reader = { .rest = record->value, .bytes_left = RESTORE_BYTES_MAX };
     size_t whole_max = form.type == KV_STREAM ? WHOLE_STREAM_BYTES_MAX : WHOLE_BYTES_MAX;
     return record->value.size > whole_max || rdb_take_items(&reader, form, NULL) == RDB_TOO_LARGE;
-}
-
-static void count_add(void *context, const struct item *item)
-{
-    (void)item;
-    *(uint64_t *)context += 1;
-}
-
-const char *load_count(const struct rdb_record *record, uint64_t *out_count)
-{
-    static const char *const commands[] = {
-        [KV_LIST] = "LLEN", [KV_SET] = "SCARD",   [KV_ZSET] = "ZCARD",
-        [KV_HASH] = "HLEN", [KV_STREAM] = "XLEN",
-    };
-    struct rdb_form form;
-    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
-    uint64_t digest = 0;
-    *out_count = 0;
-    if (form_of(record, &form) != RDB_OK) {
-        return NULL;
-    }
-    bool is_read = form.type == KV_STREAM
-                       ? load_stream_digest(record->value, form, &digest, out_count)
-                       : rdb_visit_items(&reader, form, count_add, out_count) == RDB_OK;
-    return is_read ? commands[form.type] : NULL;
 }
 
 /* Sends what stands in conn->output and takes one reply. */
@@ -185,6 +122,9 @@ static void item_add(void *context, const struct item *item)
     if (large->is_failed) {
         return;
     }
+    uint64_t last_ms =
+        large->type == KV_HASH && item->expire_ms != 0 ? item->expire_ms : UINT64_MAX;
+    large->last_ms = last_ms > large->last_ms ? last_ms : large->last_ms;
     if (large->type == KV_HASH && item->expire_ms != large->expire_ms) {
         items_send(large);
         large->expire_ms = item->expire_ms;
@@ -223,6 +163,29 @@ static bool conn_ready(struct cli_load *load, uint32_t database)
     return cli_nodes_open(load->nodes, &load->large) == 0;
 }
 
+const struct cli_reply *load_ask(struct cli_load *load, uint32_t database, const struct slice *args,
+                                 uint32_t count)
+{
+    const struct cli_reply *reply = &load->large.link.parser.reply;
+    uint64_t end_ms = client_now_ms() + CLI_PATIENCE_MS;
+    while (conn_ready(load, database)) {
+        bool is_answered = cli_conn_command(&load->large, args, count) == 0;
+        if (is_answered &&
+            (reply->nodes[0].kind != CLI_ERROR || !cli_error_passes(cli_text(reply, 0)) ||
+             load_error_is(cli_text(reply, 0), "NOREADOUT "))) {
+            return reply;
+        }
+        if (client_now_ms() > end_ms) {
+            (void)cli_fail_text(load->error,
+                                is_answered ? cli_text(reply, 0) : slice_from(load->large.error));
+            return NULL;
+        }
+        cli_sleep_ms(PAUSE_MS);
+    }
+    (void)cli_fail(load->error, "%s", load->large.error);
+    return NULL;
+}
+
 /* Gives the key its value, which is whole now. */
 static bool put_in_place(struct large *large, const struct rdb_record *record)
 {
@@ -231,9 +194,16 @@ static bool put_in_place(struct large *large, const struct rdb_record *record)
     char time[TEXT_I64_BYTES_MAX];
     struct slice at = slice_make(time, text_from_u64(record->expire_ms, time));
     bool keeps = large->load->existing == CLI_EXISTING_KEEP;
-    if ((record->expire_ms != 0 && !ask(large, "PEXPIREAT", name, at)) ||
-        !ask(large, keeps ? "RENAMENX" : "RENAME", name, large->key)) {
+    if (record->expire_ms != 0 && !ask(large, "PEXPIREAT", name, at)) {
         return false;
+    }
+    if (!ask(large, keeps ? "RENAMENX" : "RENAME", name, large->key)) {
+        bool is_gone =
+            large->conn->link.fd >= 0 &&
+            load_error_is(cli_text(&large->conn->link.parser.reply, 0), "ERR no such key") &&
+            (load_is_due(record->expire_ms) || load_is_due(large->last_ms));
+        large->load->expired += is_gone;
+        return is_gone && (!large->load->is_mirror || ask(large, "DEL", large->key, none));
     }
     bool is_kept = keeps && large->conn->link.parser.reply.nodes[0].integer == 0;
     large->load->kept += is_kept;
@@ -288,7 +258,7 @@ static enum after_error after_error(struct large *large, uint64_t started_ms)
     if (!is_open || cli_error_passes(error)) {
         if (client_now_ms() - started_ms < 2 * CLI_PATIENCE_MS) {
             answers_drop(large);
-            cli_sleep_ms(200);
+            cli_sleep_ms(PAUSE_MS);
             return AGAIN;
         }
     } else if (!load_error_ends_all(error)) {
@@ -299,7 +269,7 @@ static enum after_error after_error(struct large *large, uint64_t started_ms)
                    ? LEAVE_IT
                    : STOP;
     }
-    (void)cli_fail_text(&load->error, error);
+    (void)cli_fail_text(load->error, error);
     return STOP;
 }
 
@@ -307,7 +277,7 @@ bool load_large(struct cli_load *load, const struct rdb_record *record)
 {
     struct rdb_form form;
     struct large large = { .load = load, .conn = &load->large, .key = record->key };
-    enum rdb_result read = form_of(record, &form);
+    enum rdb_result read = load_form(record, &form);
     large.type = form.type;
     name_make(&large);
     uint64_t started_ms = client_now_ms();

@@ -1,20 +1,21 @@
 /*
  * cli_load_stream.c — streams: what they are compared by, and those that no RESTORE can carry.
  *
- * Such a one is written by the commands that would make it, as Redis does in its log.  Only what is
- * pending of entries that were deleted cannot be made again, and is left out.
+ * Such a one is written by the commands that would make it, as Redis does in its log.  An entry
+ * that is gone and still pending is there for a moment: else nobody could claim it.
  *
  * Read next: storage/collections/stream.h, cli_load_large.c.
  */
 #include "base/hash.h"
+#include "base/mem.h"
 #include "base/text.h"
 #include "cli/migrate/cli_load.h"
 #include "rdb/rdb_value.h"
 #include "storage/collections/stream.h"
 
-#include <stdio.h>
+#include <stdlib.h>
 
-enum { ID_BYTES = 48, ARGS_MAX = 16, OUTPUT_BYTES = 256 << 10 };
+enum { ID_BYTES = 48, ARGS_MAX = 16, OUTPUT_BYTES = 256 << 10, WORD_BYTES = 10 };
 
 /* A stream that was read into memory here. */
 struct reading {
@@ -39,18 +40,75 @@ static void drop(struct reading *reading)
     }
 }
 
-bool load_stream_digest(struct slice value, struct rdb_form form, uint64_t *out_digest,
-                        uint64_t *out_length)
+/* ── digests ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void sum_text(struct load_digest *digest, struct slice text)
+{
+    digest->sum = hash_key(text, digest->sum);
+    digest->bytes += text.size + WORD_BYTES;
+}
+
+static void sum_id(struct load_digest *digest, struct stream_id id, uint64_t number)
+{
+    const uint64_t numbers[] = { id.ms, id.seq, number };
+    sum_text(digest, slice_make(numbers, sizeof(numbers)));
+}
+
+/* Without times: a consumer is seen whenever it asks, and a node takes none ahead of its clock. */
+static void sum_group(struct load_digest *digest, const struct items_large *stream,
+                      const struct stream_group *group)
+{
+    struct stream_names consumers;
+    struct stream_consumer consumer;
+    struct stream_pending pending = { 0 };
+    struct slice name;
+    sum_id(digest, group->last, (uint64_t)group->read);
+    stream_consumers(stream, group, &consumers);
+    while (stream_consumers_next(&consumers, &name, &consumer)) {
+        sum_text(digest, name);
+    }
+    for (uint64_t left = stream_pending_count(stream, group, 0, pending.id); left > 0; left--) {
+        (void)stream_pending_from(stream, group, 0, pending.id, &pending);
+        sum_id(digest, pending.id, pending.times);
+        sum_text(digest, stream_consumer_name(stream, group, pending.owner));
+        (void)stream_id_next(&pending.id);
+    }
+}
+
+static void sum_stream(struct load_digest *digest, const struct items_large *stream)
+{
+    struct stream_head head = stream_head(stream);
+    struct stream_walk walk;
+    struct stream_entry entry;
+    struct stream_names groups;
+    struct stream_group group;
+    struct slice name;
+    struct slice value;
+    sum_id(digest, head.last, head.added);
+    sum_id(digest, head.max_deleted, stream_length(stream));
+    stream_walk_begin(&walk, stream, 0);
+    while (stream_next(&walk, &entry)) {
+        sum_id(digest, entry.id, entry.fields);
+        for (uint32_t left = entry.fields; left > 0; left--) {
+            stream_entry_next(&entry, &name, &value);
+            sum_text(digest, name);
+            sum_text(digest, value);
+        }
+    }
+    stream_groups(stream, &groups);
+    while (stream_groups_next(&groups, &name, &group)) {
+        sum_text(digest, name);
+        sum_group(digest, stream, &group);
+    }
+}
+
+bool load_stream_digest(struct slice value, struct rdb_form form, struct load_digest *out)
 {
     struct reading reading;
-    struct buffer text = { 0 };
     bool is_read = take(&reading, value, form) == RDB_OK;
-    if (is_read) { /* in one form, whatever it had */
-        rdb_put_items(&text, &reading.items);
-        *out_digest = hash_key(buffer_slice(&text), KV_STREAM);
-        *out_length = stream_length(reading.items.large);
+    if (is_read) {
+        sum_stream(out, reading.items.large);
     }
-    buffer_free(&text);
     drop(&reading);
     return is_read;
 }
@@ -61,6 +119,8 @@ struct sending {
     struct cli_conn *conn;
     struct slice name; /* of the key */
     const struct items_large *stream;
+    struct stream_id *gone; /* owned: pending, and no entries; ascending */
+    size_t gone_count;
     uint32_t waiting; /* requests without an answer */
     bool is_failed;
 };
@@ -106,14 +166,80 @@ static struct slice id_text(struct stream_id id, char out[ID_BYTES])
     return slice_make(out, size + text_from_u64(id.seq, out + size));
 }
 
+static int id_order(const void *a, const void *b)
+{
+    return stream_id_compare(*(const struct stream_id *)a, *(const struct stream_id *)b);
+}
+
+static void gone_find(struct sending *sending)
+{
+    const struct items_large *stream = sending->stream;
+    struct buffer ids = { 0 };
+    struct stream_names groups;
+    struct stream_group group;
+    struct slice name;
+    stream_groups(stream, &groups);
+    while (stream_groups_next(&groups, &name, &group)) {
+        struct stream_pending pending = { 0 };
+        for (uint64_t left = stream_pending_count(stream, &group, 0, pending.id); left > 0;
+             left--) {
+            (void)stream_pending_from(stream, &group, 0, pending.id, &pending);
+            if (!stream_has(stream, pending.id)) {
+                buffer_append(&ids, &pending.id, sizeof(pending.id));
+            }
+            (void)stream_id_next(&pending.id);
+        }
+    }
+    size_t count = ids.size / sizeof(struct stream_id);
+    struct stream_id *gone = sending->gone = (struct stream_id *)(void *)ids.data;
+    if (count > 0) {
+        qsort(gone, count, sizeof(*gone), id_order);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || stream_id_compare(gone[i], gone[i - 1]) != 0) {
+            gone[sending->gone_count++] = gone[i];
+        }
+    }
+}
+
+/* Adds those from *at on that are not behind this id. */
+static void gone_add(struct sending *sending, size_t *at, struct stream_id last)
+{
+    for (; *at < sending->gone_count && stream_id_compare(sending->gone[*at], last) <= 0;
+         *at += 1) {
+        char id[ID_BYTES];
+        struct slice args[3] = { id_text(sending->gone[*at], id), slice_from("x"),
+                                 slice_from("x") };
+        send(sending, "XADD", args, 3);
+    }
+}
+
+/* As they went: those before the first entry by trimming, which is not counted as deleting. */
+static void gone_remove(struct sending *sending)
+{
+    char id[ID_BYTES];
+    bool is_empty = stream_length(sending->stream) == 0;
+    struct stream_id first = is_empty ? STREAM_ID_MAX : stream_first(sending->stream);
+    struct slice args[2] = { slice_from("MINID"), id_text(first, id) };
+    send(sending, "XTRIM", args, 2);
+    for (size_t i = 0; i < sending->gone_count; i++) {
+        if (stream_id_compare(sending->gone[i], first) > 0) {
+            args[0] = id_text(sending->gone[i], id);
+            send(sending, "XDEL", args, 1);
+        }
+    }
+}
+
 static void entries_send(struct sending *sending)
 {
+    size_t gone_at = 0;
     struct stream_walk walk;
     struct stream_entry entry;
     stream_walk_begin(&walk, sending->stream, 0);
     while (!sending->is_failed && stream_next(&walk, &entry)) {
         char id[ID_BYTES];
         struct buffer *out = &sending->conn->output;
+        gone_add(sending, &gone_at, entry.id);
         buffer_printf(out, "*%u\r\n", 3 + 2 * entry.fields);
         cli_request_arg(out, slice_from("XADD"));
         cli_request_arg(out, sending->name);
@@ -127,6 +253,11 @@ static void entries_send(struct sending *sending)
         }
         request_end(sending);
     }
+    gone_add(sending, &gone_at, STREAM_ID_MAX);
+    if (stream_length(sending->stream) + sending->gone_count == 0) { /* an entry makes the key */
+        struct slice nothing[3] = { slice_from("0-1"), slice_from("x"), slice_from("x") };
+        send(sending, "XADD", nothing, 3);
+    }
 }
 
 static void head_send(struct sending *sending)
@@ -134,11 +265,6 @@ static void head_send(struct sending *sending)
     struct stream_head head = stream_head(sending->stream);
     char ids[2][ID_BYTES];
     char added[TEXT_I64_BYTES_MAX];
-    if (stream_length(sending->stream) == 0) { /* an entry makes the key, and goes at once */
-        struct slice nothing[5] = { slice_from("MAXLEN"), slice_from("0"), slice_from("0-1"),
-                                    slice_from("x"), slice_from("x") };
-        send(sending, "XADD", nothing, 5);
-    }
     struct slice args[5] = { id_text(head.last, ids[0]), slice_from("ENTRIESADDED") };
     args[2] = slice_make(added, text_from_u64(head.added, added));
     args[3] = slice_from("MAXDELETEDID");
@@ -205,11 +331,14 @@ bool load_stream_send(struct cli_conn *conn, struct slice name, struct slice val
     *out_read = take(&reading, value, form);
     if (*out_read == RDB_OK) {
         sending.stream = reading.items.large;
+        gone_find(&sending);
         entries_send(&sending);
-        head_send(&sending);
         groups_send(&sending);
+        gone_remove(&sending);
+        head_send(&sending);
         answers_take(&sending);
     }
+    mem_free(sending.gone);
     drop(&reading);
     *out_unanswered = sending.waiting;
     return !sending.is_failed;

@@ -2,8 +2,9 @@
  * cli_move.h — data on its way out of a cluster and into one.
  *
  *   minidb-cli backup DIR               cli_backup.c
- *   minidb-cli restore DIR              cli_import.c: the files of a backup are RDB files
- *   minidb-cli import FILE | HOST:PORT  cli_import.c, cli_import_redis.c, cli_follow.c
+ *   minidb-cli backup --for SERVER FILE cli_export.c
+ *   minidb-cli restore DIR              cli_import_file.c: the files of a backup are RDB files
+ *   minidb-cli import FILE | HOST:PORT  cli_import.h
  *
  * All of them can be interrupted; the same command goes on where they stopped.  Exit status: 0; 1
  * with one line that says what is wrong, or what was left behind.
@@ -25,8 +26,21 @@ struct cli_move_options {
     uint32_t databases; /* a bit for each that is taken */
     bool skips_compare;
     bool follows; /* a running Redis: what changes there comes over, too, until Ctrl-C */
+    bool skips_functions, skips_modules;       /* to leave them behind is no failure */
+    bool is_one_node;                          /* of a Redis Cluster, and not all */
     const char *source_user, *source_password; /* of the Redis; NULL: none */
+    const char *server;                        /* that a backup is for; NULL: minidb */
+    const char *from;                          /* a backup to make that one of; NULL: the cluster */
 };
+
+/* Of all databases also those that have no place here: their keys are refused, and named. */
+static inline bool cli_move_wants(uint32_t databases, uint32_t database)
+{
+    return database < 32 ? (databases >> database & 1) != 0 : databases == UINT32_MAX;
+}
+
+/* Since 1970. */
+uint64_t cli_wall_ms(void);
 
 /* Why the work ends, with no NUL; the first reason stays.  Returns false. */
 bool cli_fail(struct buffer *error, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -35,5 +49,9 @@ bool cli_fail_text(struct buffer *error, struct slice text);
 
 /* The cluster is cli->conn, and open. */
 int cli_backup_run(struct cli *cli, const char *dir);
+/* The same without a word at the end, unless it fails. */
+bool cli_backup_write(struct cli *cli, const char *dir);
+/* The same as one file for options->server.  With options->from it needs no cluster. */
+int cli_export_run(struct cli *cli, const struct cli_move_options *options, const char *path);
 int cli_restore_run(struct cli *cli, const struct cli_move_options *options, const char *dir);
 int cli_import_run(struct cli *cli, const struct cli_move_options *options, const char *from);

@@ -1,40 +1,57 @@
 /*
  * cli_redis.h — a running Redis whose keys are imported: what the scan of it and the following of
  * its changes share.
+ *
+ * Read next: cli_import_redis.c, cli_follow.c.
  */
 #pragma once
 
-#include "cli/migrate/cli_import.h"
+#include "cli/migrate/cli_key_set.h"
+#include "cli/migrate/cli_source.h"
 
 struct follow;
 
 struct redis {
     struct import import;
-    struct cli_conn conn;
-    struct buffer keys; /* whose values come next: each behind its size */
-    struct buffer cursor;
-    bool says_when;        /* PEXPIRETIME: since 7.0.  Else PTTL says how long */
-    struct follow *follow; /* owned; NULL: changes are not followed */
+    struct sources sources;
+    uint32_t at;             /* the source that is being read */
+    struct key_set seen;     /* by the pass over all keys that is under way */
+    struct key_set imported; /* with --follow or --replace: the cluster may have others, too */
+    struct buffer payload;   /* scratch */
+    struct follow *follow;   /* owned; NULL: changes are not followed */
 };
 
-typedef bool redis_record_fn(struct import *import, const struct rdb_record *record);
+/* A list of keys is a buffer with each behind its size. */
+static inline void keys_add(struct buffer *keys, struct slice key)
+{
+    buffer_append(keys, &key.size, sizeof(key.size));
+    buffer_append_slice(keys, key);
+}
 
-/* One command to the source; false: import->error. */
-MUST_USE bool redis_ask(struct redis *redis, const struct slice *args, uint32_t count);
-MUST_USE bool redis_select(struct redis *redis, uint32_t database);
-/* Adds one to redis->keys. */
-void redis_key_add(struct redis *redis, struct slice key);
-/* Asks for the values of redis->keys, and hands them on.  Those that are gone: `is_mirror` deletes
- * them from the cluster, too. */
-MUST_USE bool redis_values_take(struct redis *redis, uint32_t database, redis_record_fn *fn,
-                                bool is_mirror);
+static inline struct slice keys_next(struct slice *rest)
+{
+    struct slice key = { rest->data + sizeof(key.size), 0 };
+    memcpy(&key.size, rest->data, sizeof(key.size));
+    *rest = slice_make(key.data + key.size, rest->size - sizeof(key.size) - key.size);
+    return key;
+}
+
+/* Gives the cluster what redis->at has under these keys now, or has not any more. */
+MUST_USE bool redis_keys_mirror(struct redis *redis, uint32_t database, struct slice keys);
+/* The same for all keys of some databases, a bit for each, and of all sources. */
+MUST_USE bool redis_mirror(struct redis *redis, uint32_t databases);
 
 /* ── cli_follow.c ────────────────────────────────────────────────────────────────────────────── */
 
-/* Notes from now on which keys change; false: import->error. */
+/* Notes from now on which keys change. */
 MUST_USE bool follow_begin(struct redis *redis);
+/* A file with the keys that redis->at had then, which is the caller's; -1: there is none. */
+int follow_take_snapshot(struct redis *redis);
 /* Takes what was told meanwhile; to be called often.  False: import->error, or Ctrl-C. */
 MUST_USE bool follow_note(struct redis *redis);
+/* A key of redis->at is on its way to the cluster. */
+void follow_copied(struct redis *redis, const struct rdb_record *record);
 /* Brings the changes over until Ctrl-C, and then the last of them. */
 MUST_USE bool follow_run(struct redis *redis);
-void follow_end(struct redis *redis);
+/* False: a setting of the source could not be put back. */
+MUST_USE bool follow_end(struct redis *redis);

@@ -42,12 +42,12 @@ static bool path_make(struct cli_resume *resume, const char *from, const char *t
     return true;
 }
 
-/* "minidb import 1", the numbers, and a key behind its size. */
+/* "minidb import 2", the numbers, and a key behind its size. */
 static bool parse(struct slice rest, struct cli_resume *out)
 {
     uint64_t database = 0;
     uint64_t key_size = 0;
-    struct slice head = slice_from("minidb import 1\n");
+    struct slice head = slice_from("minidb import 2\n");
     if (rest.size < head.size || memcmp(rest.data, head.data, head.size) != 0) {
         return false;
     }
@@ -55,9 +55,9 @@ static bool parse(struct slice rest, struct cli_resume *out)
     bool is_good = cli_number_next(&rest, &out->source) && cli_number_next(&rest, &out->part) &&
                    cli_number_next(&rest, &out->position) &&
                    cli_number_next(&rest, &out->written) && cli_number_next(&rest, &out->kept) &&
-                   cli_number_next(&rest, &out->expired) && cli_number_next(&rest, &database) &&
-                   cli_number_next(&rest, &key_size) && key_size == rest.size &&
-                   database < DATABASES;
+                   cli_number_next(&rest, &out->expired) && cli_number_next(&rest, &out->refused) &&
+                   cli_number_next(&rest, &database) && cli_number_next(&rest, &key_size) &&
+                   key_size == rest.size && database < DATABASES;
     if (is_good) {
         out->database = (uint32_t)database;
         buffer_append_slice(&out->key, rest);
@@ -94,10 +94,10 @@ void cli_resume_save(struct cli_resume *resume)
     bool is_good = false;
     if (file != NULL) {
         size_t key_size = resume->key.size <= KEY_BYTES ? resume->key.size : 0;
-        const uint64_t numbers[] = { resume->source,   resume->part, resume->position,
-                                     resume->written,  resume->kept, resume->expired,
-                                     resume->database, key_size };
-        (void)fputs("minidb import 1\n", file);
+        const uint64_t numbers[] = { resume->source,  resume->part,     resume->position,
+                                     resume->written, resume->kept,     resume->expired,
+                                     resume->refused, resume->database, key_size };
+        (void)fputs("minidb import 2\n", file);
         for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
             (void)fprintf(file, "%" PRIu64 "\n", numbers[i]);
         }

@@ -126,9 +126,9 @@ static bool restore_expire_ms(struct command_ctx *ctx, const struct restore_opti
     return true;
 }
 
-static enum rdb_result check_value(struct slice value)
+static enum rdb_result check_value(struct slice value, bool is_0_2)
 {
-    struct rdb_reader reader = { .rest = value, .bytes_left = RESTORE_BYTES_MAX };
+    struct rdb_reader reader = { .rest = value, .bytes_left = RESTORE_BYTES_MAX, .is_0_2 = is_0_2 };
     struct rdb_form form;
     enum rdb_result result = rdb_take_form(&reader, &form);
     if (result == RDB_OK && form.type == KV_STRING) {
@@ -142,21 +142,30 @@ static enum rdb_result check_value(struct slice value)
     return result == RDB_OK && reader.rest.size > 0 ? RDB_MALFORMED : result;
 }
 
-/* NULL: the payload can be restored. */
-static const char *payload_error(struct slice payload)
+/* False: the payload cannot be restored, and the error was answered. */
+static bool payload_check(struct command_ctx *ctx, struct slice payload)
 {
     if (!rdb_payload_is_whole(payload)) {
-        return "ERR DUMP payload version or checksum are wrong";
+        reply_error(ctx->reply, "ERR DUMP payload version or checksum are wrong");
+        return false;
     }
-    switch (check_value(rdb_payload_value(payload))) {
+    struct slice value = rdb_payload_value(payload);
+    bool is_0_2 = !command_has(ctx, FEATURE_RESTORE_8_8);
+    switch (check_value(value, is_0_2)) {
     case RDB_OK:
-        return NULL;
+        return true;
     case RDB_MALFORMED:
-        return "ERR Bad data format";
+        if (!is_0_2 || check_value(value, false) != RDB_OK ||
+            !command_lacks(ctx, FEATURE_RESTORE_8_8)) {
+            reply_error(ctx->reply, "ERR Bad data format");
+        }
+        return false;
     case RDB_TOO_LARGE:
-        return "ERR the value exceeds the maximum allowed size";
+        reply_error(ctx->reply, "ERR the value exceeds the maximum allowed size");
+        return false;
     case RDB_UNSUPPORTED:
-        return "ERR modules are not supported";
+        reply_errorf(ctx->reply, "ERR %s", rdb_form_lack((unsigned char)value.data[0]));
+        return false;
     }
     UNREACHABLE();
 }
@@ -170,9 +179,7 @@ int restore_prepare(struct command_ctx *ctx)
     }
     struct slice key = ctx->argv[1];
     struct slice payload = ctx->argv[3];
-    const char *error = payload_error(payload);
-    if (error != NULL) {
-        reply_error(ctx->reply, error);
+    if (!payload_check(ctx, payload)) {
         return 1;
     }
     char *stamped = arena_alloc(ctx->arena, payload.size);
@@ -197,7 +204,9 @@ int restore_prepare(struct command_ctx *ctx)
 static void restore_put(struct command_ctx *ctx, struct slice value, uint64_t expire_ms)
 {
     struct slice key = ctx->argv[1];
-    struct rdb_reader reader = { .rest = value, .bytes_left = UINT64_MAX };
+    struct rdb_reader reader = { .rest = value,
+                                 .bytes_left = UINT64_MAX,
+                                 .is_0_2 = !command_has(ctx, FEATURE_RESTORE_8_8) };
     struct rdb_form form;
     enum rdb_result result = rdb_take_form(&reader, &form);
     ASSERT(result == RDB_OK);

@@ -54,10 +54,7 @@ uint64_t stream_times_more(const struct command_ctx *ctx, uint64_t times);
 
 /* ── entries that were released (XNACK) ──────────────────────────────────────────────────────── */
 
-/* They are pending with a consumer that answers leave out, and were delivered at time 0.  So DUMP
- * and backups keep them, in a form that every Redis reads. */
-static const struct slice STREAM_NOBODY = { "\0released", 9 };
-/* That consumer's number; 0: the group has none. */
+/* The number of the consumer STREAM_NOBODY; 0: the group has none. */
 uint64_t stream_nobody(const struct command_ctx *ctx, const struct items_large *stream,
                        const struct stream_group *group);
 /* The name of a pending entry's owner; an empty one of nobody. */

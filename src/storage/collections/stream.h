@@ -116,6 +116,10 @@ struct stream_pending {
     uint64_t times;
 };
 
+/* Entries that were released (XNACK) are pending with a consumer that answers leave out, and were
+ * delivered at time 0.  So DUMP and backups keep them, in a form that every Redis reads. */
+static const struct slice STREAM_NOBODY = { "\0released", 9 };
+
 /* Of groups and consumers together: so many a stream may have. */
 #define STREAM_NUMBER_MAX ((UINT64_C(1) << 21) - 2)
 /* Whether there is one left for another group or consumer. */

@@ -18,7 +18,7 @@ static struct rdb_file file_of(struct slice bytes)
 static struct buffer file_with(unsigned char form, struct slice value)
 {
     struct buffer out = { 0 };
-    rdb_put_head(&out);
+    rdb_put_head(&out, &rdb_own_dialect);
     rdb_put_database(&out, 3);
     rdb_put_expiry(&out, 4102444800000);
     buffer_append_byte(&out, (char)form);
@@ -27,9 +27,7 @@ static struct buffer file_with(unsigned char form, struct slice value)
     rdb_put_form(&out, KV_STRING);
     rdb_put_string(&out, slice_from("next"));
     rdb_put_string(&out, slice_from("v"));
-    char end = (char)0xff;
-    uint64_t crc = crc64(0, out.data, out.size);
-    rdb_put_end(&out, crc64(crc, &end, 1));
+    rdb_put_end(&out, crc64(0, out.data, out.size));
     return out;
 }
 

@@ -1,0 +1,237 @@
+/*
+ * cli_export.c — a backup as one RDB file for a version of Redis or Valkey.
+ *
+ * It is made of an ordinary backup: the one that the user names, or one that is written beside the
+ * file first, and so can be interrupted.  The file gets its name when it is whole.
+ *
+ * Read next: rdb/rdb_dialect.h, cli_backup.c.
+ */
+#include "base/crc64.h"
+#include "cli/cli_progress.h"
+#include "cli/migrate/cli_files.h"
+#include "cli/migrate/cli_load.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { WRITE_BYTES = 1 << 20, FORM_PLAIN_MAX = 4 };
+
+/* Keys that the server cannot hold as they are. */
+struct loss {
+    uint64_t keys;
+    char first[LOAD_SAMPLE_BYTES * 4];
+};
+
+struct export
+{
+    const struct rdb_dialect *dialect;
+    uint32_t databases;
+    char path[CLI_PATH_BYTES]; /* until it is whole */
+    FILE *file;
+    struct buffer out, value;
+    uint64_t crc, keys;
+    uint32_t database;
+    struct loss streams, expiries;
+    uint64_t memory_bytes;
+    struct tree_heap heap;
+    struct buffer error;
+};
+
+static void lose(struct loss *loss, struct slice key)
+{
+    if (loss->keys++ == 0) {
+        load_show_key(key, loss->first);
+    }
+}
+
+static bool file_failed(struct export *export)
+{
+    return cli_fail(&export->error, "%s: %s", export->path, strerror(errno));
+}
+
+static bool flush(struct export *export)
+{
+    size_t size = export->out.size;
+    export->crc = crc64(export->crc, export->out.data, size);
+    export->out.size = 0;
+    return fwrite(export->out.data, 1, size, export->file) == size || file_failed(export);
+}
+
+static void record_put(struct export *export, const struct rdb_record *record, char form,
+                       struct slice value)
+{
+    if (record->database != export->database) {
+        rdb_put_database(&export->out, record->database);
+        export->database = record->database;
+    }
+    if (record->expire_ms != 0) {
+        rdb_put_expiry(&export->out, record->expire_ms);
+    }
+    buffer_append_byte(&export->out, form);
+    rdb_put_string(&export->out, record->key);
+    buffer_append_slice(&export->out, value);
+    export->keys += 1;
+}
+
+/* A collection in a form that not every server reads. */
+static bool items_put(struct export *export, const struct rdb_record *record, struct rdb_form form)
+{
+    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
+    struct items items;
+    items_init(&items, form.type, &export->heap);
+    bool is_read = rdb_take_items(&reader, form, &items) == RDB_OK;
+    items.now_ms = cli_wall_ms(); /* without their expiries, fields that are gone would be back */
+    if (is_read && (form.type == KV_STREAM || items_count(&items) > 0)) {
+        if (items_first_expiry(&items) != KV_NO_EXPIRY &&
+            export->dialect->fields == RDB_FIELDS_NONE) {
+            lose(&export->expiries, record->key);
+        }
+        export->value.size = 0;
+        rdb_put_items_for(&export->value, &items, export->dialect);
+        record_put(export, record, export->value.data[0],
+                   slice_make(export->value.data + 1, export->value.size - 1));
+    }
+    items_drop(&items);
+    while (tree_reclaim(&export->heap, UINT32_MAX)) {
+    }
+    return is_read;
+}
+
+static bool put_one(void *context, const struct rdb_record *record, uint64_t position)
+{
+    struct export *export = context;
+    struct rdb_form form;
+    (void)position;
+    if (!cli_move_wants(export->databases, record->database)) {
+        return true;
+    }
+    bool is_read = load_unfit(record) == NULL && load_form(record, &form) == RDB_OK;
+    if (is_read && record->form <= FORM_PLAIN_MAX) {
+        record_put(export, record, (char)record->form, record->value);
+    } else if (is_read && form.type == KV_STREAM && export->dialect->streams == RDB_STREAM_NONE) {
+        lose(&export->streams, record->key);
+    } else if (!is_read || !items_put(export, record, form)) {
+        char key[LOAD_SAMPLE_BYTES * 4];
+        load_show_key(record->key, key);
+        return cli_fail(&export->error, "the value of %s is none that minidb writes", key);
+    }
+    return export->out.size < WRITE_BYTES || flush(export);
+}
+
+static bool files_put(struct export *export, struct files *files)
+{
+    bool is_good = true;
+    rdb_put_head(&export->out, export->dialect);
+    rdb_put_database(&export->out, 0);
+    for (uint32_t i = 0; is_good && i < files->count; i++) {
+        struct rdb_file rdb;
+        uint64_t keys = 0;
+        is_good = files_check(files, i, 0, &rdb, &keys, &export->error);
+        if (is_good && (mapped_goes_on(&rdb) ||
+                        rdb.libraries.size + rdb.modules + rdb.keys_with_metadata > 0)) {
+            is_good = cli_fail(&export->error, "%s: minidb has not written it", files->file.path);
+        }
+        is_good = is_good && mapped_walk(&files->file, put_one, export, &export->error);
+        rdb_file_free(&rdb);
+    }
+    is_good = is_good && flush(export);
+    rdb_put_end(&export->out, export->crc);
+    return is_good && flush(export);
+}
+
+static bool file_write(struct export *export, struct files *files, const char *path)
+{
+    (void)snprintf(export->path, sizeof(export->path), "%s.new", path);
+    int fd = open(export->path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    export->file = fd >= 0 ? fdopen(fd, "w") : NULL;
+    if (export->file == NULL) {
+        return file_failed(export);
+    }
+    bool is_good =
+        files_put(export, files) && ((fflush(export->file) == 0 && fsync(fd) == 0 &&
+                                      rename(export->path, path) == 0 && syncfs(fd) == 0) ||
+                                     file_failed(export));
+    (void)fclose(export->file);
+    (void)unlink(export->path);
+    return is_good;
+}
+
+/* Only what a backup consists of. */
+static void parts_remove(const struct files *files)
+{
+    int dir = open(files->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    (void)unlinkat(dir, "manifest", 0);
+    for (uint32_t i = 0; i < files->count; i++) {
+        char name[BACKUP_NAME_BYTES];
+        backup_name(i, name);
+        (void)unlinkat(dir, name, 0);
+    }
+    (void)close(dir);
+    (void)rmdir(files->path);
+}
+
+static bool source_open(struct cli *cli, const char *from, const char *parts, struct files *files,
+                        struct buffer *error)
+{
+    struct stat about;
+    if (from != NULL && (stat(from, &about) < 0 || !S_ISDIR(about.st_mode))) {
+        files_of_one(files, from);
+        return true;
+    }
+    if (from != NULL) {
+        return files_of_backup(files, from, error);
+    }
+    if (files_of_backup(files, parts, error)) {
+        printf("goes on with the backup in %s\n", parts);
+        return true;
+    }
+    files_free(files);
+    *files = (struct files){ 0 };
+    error->size = 0;
+    return cli_backup_write(cli, parts) && files_of_backup(files, parts, error);
+}
+
+static void loss_print(const struct loss *loss, const char *server, const char *what)
+{
+    if (loss->keys > 0) {
+        printf("%s cannot hold %" PRIu64 " keys as they are, the first is %s: %s\n", server,
+               loss->keys, loss->first, what);
+    }
+}
+
+int cli_export_run(struct cli *cli, const struct cli_move_options *options, const char *path)
+{
+    char parts[CLI_PATH_BYTES];
+    struct files files = { 0 };
+    struct export export = {
+        .dialect = rdb_dialect_of(slice_from(options->server)),
+        .databases = options->databases,
+        .heap.memory_bytes = &export.memory_bytes,
+    };
+    (void)signal(SIGXFSZ, SIG_IGN);
+    (void)snprintf(parts, sizeof(parts), "%s.parts", path);
+    bool is_good = (access(path, F_OK) < 0 ||
+                    cli_fail(&export.error, "%s: it exists already; name another file", path)) &&
+                   source_open(cli, options->from, parts, &files, &export.error) &&
+                   file_write(&export, &files, path);
+    if (is_good) {
+        printf("%s: %" PRIu64 " keys for %s\n", path, export.keys, options->server);
+        loss_print(&export.streams, options->server, "streams are left out");
+        loss_print(&export.expiries, options->server, "their fields will not expire");
+    } else if (export.error.size > 0) { /* else the backup has said why */
+        (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)export.error.size, export.error.data);
+    }
+    if (is_good && options->from == NULL) {
+        parts_remove(&files);
+    }
+    files_free(&files);
+    buffer_free(&export.out);
+    buffer_free(&export.value);
+    buffer_free(&export.error);
+    return is_good && export.streams.keys + export.expiries.keys == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -1,0 +1,174 @@
+/*
+ * cli_import_file.c — keys from files into a cluster: those of Redis, and those of a backup.
+ *
+ * All is read three times: to see that it is whole, before anything is written; to write the keys;
+ * and to compare them with what the cluster has then.  Of an append-only file the first reading
+ * leaves the keys in memory, where the other two find them.
+ *
+ * Read next: cli_import.h, cli_files.h, cli_aof.h.
+ */
+#include "base/hash.h"
+#include "cli/migrate/cli_aof.h"
+#include "cli/migrate/cli_import.h"
+
+#include <sys/stat.h>
+
+enum { LOOK_KEYS = 1024 }; /* between two looks at the clock */
+
+struct reading {
+    struct import import;
+    struct files files;
+    struct replay *replay; /* owned: what an append-only file came to; NULL: it is none */
+    uint64_t stamp;        /* other files have another */
+    uint32_t at;           /* the file that is being read */
+    uint64_t first;        /* the position in it before which an earlier run has written all */
+    uint64_t position;
+};
+
+/* Everything before this place, or before the first key without an answer, is written. */
+static void save(struct reading *reading)
+{
+    uint64_t first = cli_load_position(&reading->import.load);
+    import_save(&reading->import, reading->at,
+                first < reading->position ? first : reading->position);
+}
+
+static bool write_one(void *context, const struct rdb_record *record, uint64_t position)
+{
+    struct reading *reading = context;
+    struct import *import = &reading->import;
+    if (!import_wants(import, record->database)) {
+        return true;
+    }
+    if (position < reading->first) {
+        import->keys += 1;
+        return true;
+    }
+    reading->position = position;
+    if (import->keys % LOOK_KEYS == 0 && import_is_due(import)) {
+        save(reading);
+    }
+    return import_write(import, record, position);
+}
+
+static bool compare_one(void *context, const struct rdb_record *record, uint64_t position)
+{
+    struct import *import = &((struct reading *)context)->import;
+    (void)position;
+    return !import_wants(import, record->database) || import_compare(import, record);
+}
+
+static bool walk(struct reading *reading, record_fn *fn)
+{
+    struct files *files = &reading->files;
+    struct buffer *error = &reading->import.error;
+    bool is_good = reading->replay != NULL ? replay_walk(reading->replay, fn, reading)
+                                           : files_open(files, reading->at, error) &&
+                                                 mapped_walk(&files->file, fn, reading, error);
+    return is_good && cli_load_finish(&reading->import.load);
+}
+
+static bool write_all(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    uint64_t before = import->load.written;
+    cli_progress_begin(&import->progress, import->what, 0);
+    reading->first = import->resume.position;
+    for (uint64_t i = import->resume.part; i < reading->files.count; i++) {
+        reading->at = (uint32_t)i;
+        reading->position = reading->first;
+        if (!walk(reading, write_one)) {
+            save(reading);
+            return false;
+        }
+        reading->first = 0;
+    }
+    import_say_written(import, before);
+    return true;
+}
+
+static bool compare_all(struct reading *reading)
+{
+    bool is_good = true;
+    reading->import.keys = 0;
+    cli_progress_begin(&reading->import.progress, "compare", 0);
+    for (reading->at = 0; is_good && reading->at < reading->files.count; reading->at++) {
+        is_good = walk(reading, compare_one);
+    }
+    return is_good;
+}
+
+/* *out_goes_on: commands follow, so it is an append-only file. */
+static bool check_all(struct reading *reading, bool *out_goes_on)
+{
+    struct import *import = &reading->import;
+    bool is_good = true;
+    for (uint32_t i = 0; is_good && i < reading->files.count; i++) {
+        struct rdb_file file;
+        is_good = files_check(&reading->files, i, import->options->databases, &file, &import->total,
+                              &import->error);
+        *out_goes_on = is_good && mapped_goes_on(&file);
+        if (!*out_goes_on) {
+            import_note_file(import, &file);
+        }
+        rdb_file_free(&file);
+        reading->stamp = hash_bytes(&reading->files.file.stamp, sizeof(uint64_t), reading->stamp);
+    }
+    return is_good;
+}
+
+static int run(struct reading *reading, bool is_good)
+{
+    struct import *import = &reading->import;
+    is_good = is_good && import_begin(import, reading->stamp) && write_all(reading) &&
+              (import->options->skips_compare || compare_all(reading));
+    replay_free(reading->replay);
+    files_free(&reading->files);
+    return import_end(import, is_good);
+}
+
+int cli_restore_run(struct cli *cli, const struct cli_move_options *options, const char *dir)
+{
+    struct reading reading = { 0 };
+    bool goes_on = false;
+    import_init(&reading.import, cli, options, "restore", dir);
+    return run(&reading, files_of_backup(&reading.files, dir, &reading.import.error) &&
+                             check_all(&reading, &goes_on));
+}
+
+/* An RDB file or an append-only one, whatever its name. */
+static bool file_read(struct reading *reading)
+{
+    struct import *import = &reading->import;
+    bool is_aof = aof_has_manifest(import->from);
+    if (!is_aof) {
+        if (!aof_is_alone(import) || !files_open(&reading->files, 0, &import->error)) {
+            return false;
+        }
+        is_aof = aof_begins_with_commands(reading->files.file.bytes);
+    }
+    if (!is_aof && !check_all(reading, &is_aof)) {
+        return false;
+    }
+    if (is_aof) {
+        reading->replay = aof_read(import, &reading->stamp);
+    }
+    return import->error.size == 0;
+}
+
+int cli_import_run(struct cli *cli, const struct cli_move_options *options, const char *from)
+{
+    struct client_node source;
+    struct stat about;
+    if (stat(from, &about) < 0 && client_node_parse(slice_from(from), 0, &source)) {
+        return import_redis_run(cli, options, from);
+    }
+    struct reading reading = { 0 };
+    import_init(&reading.import, cli, options, "import", from);
+    files_of_one(&reading.files, from);
+    return run(&reading,
+               options->follows
+                   ? cli_fail(&reading.import.error,
+                              "%s: only a running Redis can be followed (HOST:PORT)", from)
+                   : file_read(&reading));
+}

@@ -1,0 +1,135 @@
+/*
+ * cli_load_compare.c — what collections are compared by, and the comparison of very large ones.
+ *
+ * Those are read like a backup, piece by piece with all of their partition.
+ */
+#include "base/hash.h"
+#include "base/text.h"
+#include "cli/migrate/cli_load.h"
+
+enum { ITEM_BYTES = 40, TRIES_MAX = 10 }; /* of a DUMP, beside its text */
+
+/* ── digests ─────────────────────────────────────────────────────────────────────────────────── */
+
+struct summing {
+    enum kv_type type;
+    uint64_t after_ms;
+    uint64_t count;
+    struct load_digest *digest;
+};
+
+static void item_add(void *context, const struct item *item)
+{
+    struct summing *summing = context;
+    struct load_digest *digest = summing->digest;
+    digest->bytes += item->member.size + item->value.size + ITEM_BYTES;
+    if (summing->type == KV_HASH && item->expire_ms != KV_NO_EXPIRY) {
+        if (item->expire_ms <= summing->after_ms) {
+            return;
+        }
+        bool is_first = digest->until_ms == 0 || item->expire_ms < digest->until_ms;
+        digest->until_ms = is_first ? item->expire_ms : digest->until_ms;
+    }
+    uint64_t score = 0;
+    memcpy(&score, &item->score, sizeof(score));
+    digest->sum = summing->type == KV_LIST
+                      ? hash_key(item->member, digest->sum)
+                      : digest->sum + hash_key(item->member, hash_key(item->value, score));
+    summing->count += 1;
+}
+
+bool load_digest(const struct rdb_record *record, uint64_t after_ms, struct load_digest *out)
+{
+    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
+    struct rdb_form form;
+    *out = (struct load_digest){ 0 };
+    if (load_form(record, &form) != RDB_OK || form.type == KV_STRING) {
+        return false;
+    }
+    out->sum = form.type;
+    if (form.type == KV_STREAM) {
+        return load_stream_digest(record->value, form, out);
+    }
+    struct summing summing = { .type = form.type, .after_ms = after_ms, .digest = out };
+    bool is_read = rdb_visit_items(&reader, form, item_add, &summing) == RDB_OK;
+    out->until_ms = summing.count == 0 ? 1 : out->until_ms;
+    return is_read;
+}
+
+/* ── very large values ───────────────────────────────────────────────────────────────────────── */
+
+/* The key's partition as an RDB file without a checksum.  False: load->error, or else it has to be
+ * begun anew. */
+static bool partition_read(struct cli_load *load, struct slice key, struct buffer *out)
+{
+    char numbers[2][TEXT_I64_BYTES_MAX];
+    struct slice args[4] = { slice_from("READOUT"), key };
+    out->size = 0;
+    rdb_put_head(out, &rdb_own_dialect);
+    for (uint64_t piece = 0;; piece++) {
+        args[3] = slice_make(numbers[1], text_from_u64(piece, numbers[1]));
+        const struct cli_reply *reply = load_ask(load, 0, args, piece == 0 ? 2 : 4);
+        if (reply == NULL) {
+            return false;
+        }
+        if (reply->nodes[0].kind == CLI_ERROR) {
+            return !load_error_is(cli_text(reply, 0), "NOREADOUT ") &&
+                   cli_fail_text(load->error, cli_text(reply, 0));
+        }
+        uint32_t data = cli_map_find(reply, 0, "data");
+        uint32_t ticket = cli_map_find(reply, 0, "ticket");
+        if (data == 0 || ticket == 0) {
+            return cli_fail(load->error,
+                            "the server does not answer with a piece of the partition");
+        }
+        buffer_append_slice(out, cli_text(reply, data));
+        if (reply->nodes[ticket].integer == 0) {
+            rdb_put_end(out, 0);
+            return true;
+        }
+        args[2] = slice_make(numbers[0], text_from_i64(reply->nodes[ticket].integer, numbers[0]));
+    }
+}
+
+/* The counter of the way in which they differ; NULL: they do not. */
+static uint64_t *difference(struct cli_load *load, const struct rdb_record *record,
+                            struct slice partition, uint64_t *out_until_ms)
+{
+    struct rdb_file file;
+    struct rdb_record found;
+    struct load_digest digests[2] = { 0 };
+    uint64_t after_ms = cli_wall_ms() + LOAD_SLACK_MS;
+    uint64_t *counter = &load->missing;
+    bool is_read = rdb_file_begin(&file, partition) && load_digest(record, after_ms, &digests[0]);
+    while (is_read && rdb_file_next(&file, &found) == RDB_FILE_RECORD) {
+        if (found.database == record->database && slice_equal(found.key, record->key)) {
+            bool is_equal =
+                load_digest(&found, after_ms, &digests[1]) && digests[0].sum == digests[1].sum;
+            counter = !is_equal                                             ? &load->different
+                      : !load_expiry_is(record->expire_ms, found.expire_ms) ? &load->changed_expiry
+                                                                            : NULL;
+        }
+    }
+    *out_until_ms = counter == &load->missing ? digests[0].until_ms : 0;
+    rdb_file_free(&file);
+    return counter;
+}
+
+bool load_compare_large(struct cli_load *load, const struct rdb_record *record)
+{
+    struct buffer partition = { 0 };
+    bool is_read = false;
+    for (uint32_t i = 0; i < TRIES_MAX && !is_read && load->error->size == 0; i++) {
+        is_read = partition_read(load, record->key, &partition);
+    }
+    if (is_read) {
+        uint64_t until_ms = 0;
+        uint64_t *counter = difference(load, record, buffer_slice(&partition), &until_ms);
+        load->equal += counter == NULL;
+        if (counter != NULL && !load_is_due(record->expire_ms) && !load_is_due(until_ms)) {
+            load_differs(load, counter, record->key);
+        }
+    }
+    buffer_free(&partition);
+    return is_read || cli_fail(load->error, "a partition cannot be read for the comparison");
+}

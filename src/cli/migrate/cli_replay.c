@@ -1,0 +1,353 @@
+/*
+ * cli_replay.c — see cli_replay.h.
+ */
+#include "cli/migrate/cli_replay.h"
+
+#include "base/arena.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "cli/migrate/cli_key_set.h"
+#include "command/command_table.h"
+
+enum { STILL_MS = 1 };
+
+struct replay {
+    struct import *import;
+    struct keyspace keyspace;
+    struct kv *kv;     /* of it */
+    uint32_t database; /* that is selected */
+    /* Under which number the keys of each database are kept: SWAPDB changes only this. */
+    uint32_t places[DATABASES];
+    struct key_set refused; /* by place */
+    uint64_t steps;
+    uint64_t now_ms;
+    struct arena arena; /* of one command */
+    struct buffer out;  /* a reply, or a value */
+};
+
+struct replay *replay_new(struct import *import)
+{
+    struct replay *replay = mem_zalloc(sizeof(*replay));
+    replay->import = import;
+    replay->now_ms = cli_wall_ms();
+    keyspace_init(&replay->keyspace, PARTITIONS_MIN, /* hash_seed= */ 0);
+    /* All in the first partition, where any command finds all its keys. */
+    replay->keyspace.slot_shift = (uint32_t)__builtin_ctz(SLOTS_COUNT);
+    replay->kv = replay->keyspace.partitions[0];
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        replay->places[i] = i;
+    }
+    return replay;
+}
+
+void replay_free(struct replay *replay)
+{
+    if (replay != NULL) {
+        keyspace_deinit(&replay->keyspace);
+        key_set_free(&replay->refused);
+        arena_free(&replay->arena);
+        buffer_free(&replay->out);
+        mem_free(replay);
+    }
+}
+
+void replay_select(struct replay *replay, uint32_t database)
+{
+    replay->database = database;
+}
+
+uint64_t replay_keys(const struct replay *replay)
+{
+    return kv_stats(replay->kv)->keys;
+}
+
+static struct command_ctx context_of(struct replay *replay, const struct command *command)
+{
+    replay->steps += 1;
+    (void)kv_reclaim(replay->kv, UINT32_MAX);
+    return (struct command_ctx){
+        .command = command,
+        .keyspace = &replay->keyspace,
+        .arena = &replay->arena,
+        .now_ms = STILL_MS,
+        .version = replay->steps,
+        .seed = replay->steps,
+    };
+}
+
+static struct slice placed(struct replay *replay, uint32_t database, struct slice key)
+{
+    char *room = arena_alloc(&replay->arena, key.size + DATABASE_MARK_BYTES);
+    return database_key(room, replay->places[database], key);
+}
+
+/* ── records ─────────────────────────────────────────────────────────────────────────────────── */
+
+static enum rdb_result value_put(struct replay *replay, const struct rdb_record *record)
+{
+    struct command_ctx ctx = context_of(replay, command_at(COMMAND_ID_restore));
+    struct slice key = placed(replay, record->database, record->key);
+    struct rdb_reader reader = { .rest = record->value, .bytes_left = UINT64_MAX };
+    uint64_t expire_ms = record->expire_ms < EXPIRE_MS_MAX ? record->expire_ms : EXPIRE_MS_MAX;
+    struct rdb_form form;
+    enum rdb_result result = load_form(record, &form);
+    if (result == RDB_OK && form.type == KV_STRING) {
+        struct slice text;
+        result = rdb_take_text(&reader, &replay->out, &text);
+        if (result == RDB_OK) {
+            db_put(&ctx, key, text, expire_ms);
+        }
+    } else if (result == RDB_OK) {
+        struct items items;
+        db_items_new(&ctx, key, form.type, &items);
+        items.expire_ms = expire_ms;
+        result = rdb_take_items(&reader, form, &items);
+        db_items_end(&ctx, key, &items);
+        if (result != RDB_OK) {
+            (void)db_delete(&ctx, key);
+        }
+    }
+    return result;
+}
+
+void replay_put(struct replay *replay, const struct rdb_record *record)
+{
+    arena_reset(&replay->arena);
+    const char *why = load_unfit(record);
+    if (why == NULL && value_put(replay, record) != RDB_OK) {
+        why = "a value of more than 8 MiB, or malformed";
+    }
+    if (why != NULL && record->database < DATABASES) {
+        (void)key_set_add(&replay->refused, replay->places[record->database], record->key);
+    }
+    if (why != NULL && import_wants(replay->import, record->database)) {
+        cli_load_refuse(&replay->import->load, slice_from(why), record->key);
+    }
+}
+
+static bool entry_tell(struct replay *replay, const struct kv_entry *entry, uint64_t position,
+                       record_fn *fn, void *context)
+{
+    struct rdb_record record = {
+        .key = database_bare(kv_entry_key(entry)),
+        .expire_ms = kv_entry_expire_ms(entry),
+    };
+    while (replay->places[record.database] != database_of(kv_entry_key(entry))) {
+        record.database += 1;
+    }
+    replay->out.size = 0;
+    if (kv_entry_type(entry) == KV_STRING) {
+        struct kv_scratch scratch;
+        rdb_put_text(&replay->out, kv_entry_value(entry, &scratch));
+    } else {
+        struct items items;
+        items_of(&items, entry);
+        rdb_put_items(&replay->out, &items);
+    }
+    record.form = (unsigned char)replay->out.data[0];
+    record.value = slice_make(replay->out.data + 1, replay->out.size - 1);
+    return fn(context, &record, position);
+}
+
+bool replay_walk(struct replay *replay, record_fn *fn, void *context)
+{
+    uint64_t position = 0;
+    bool is_good = true;
+    struct kv_view *view = kv_view_begin(replay->kv);
+    const struct kv_entry *entry = NULL;
+    while (is_good && (entry = kv_view_next(view)) != NULL) {
+        is_good = entry_tell(replay, entry, position++, fn, context);
+    }
+    kv_view_end(view);
+    return is_good;
+}
+
+/* ── commands that the server's code does not run here: NULL, or why not ─────────────────────── */
+
+static const char few_databases[] = "there are 16 databases here";
+
+static const char *databases_swap(struct replay *replay, struct slice first, struct slice second)
+{
+    uint64_t a = 0;
+    uint64_t b = 0;
+    if (!text_to_u64(first, &a) || !text_to_u64(second, &b) || a >= DATABASES || b >= DATABASES) {
+        return few_databases;
+    }
+    uint32_t place = replay->places[a];
+    replay->places[a] = replay->places[b];
+    replay->places[b] = place;
+    return NULL;
+}
+
+static const char *function_note(struct replay *replay, uint32_t argc, const struct slice *argv)
+{
+    struct import *import = replay->import;
+    if (argc >= 3 && slice_equal_nocase(argv[1], "load")) {
+        import_note_library(import, rdb_library_name(argv[argc - 1]), true);
+    } else if (argc == 3 && slice_equal_nocase(argv[1], "delete")) {
+        import_note_library(import, argv[2], false);
+    } else if (argc >= 2 && slice_equal_nocase(argv[1], "flush")) {
+        import->libraries.size = 0;
+    } else { /* RESTORE: their names are in a payload */
+        import_note_library(import, slice_from("?"), true);
+    }
+    return NULL;
+}
+
+static bool is_special(struct replay *replay, uint32_t argc, const struct slice *argv,
+                       const char **out_why)
+{
+    uint64_t number = 0;
+    *out_why = NULL;
+    if (slice_equal_nocase(argv[0], "select") && argc == 2) {
+        *out_why = text_to_u64(argv[1], &number) && number <= UINT32_MAX ? NULL : few_databases;
+        replay->database = (uint32_t)number;
+    } else if (slice_equal_nocase(argv[0], "swapdb") && argc == 3) {
+        *out_why = databases_swap(replay, argv[1], argv[2]);
+    } else if (slice_equal_nocase(argv[0], "flushall")) {
+        kv_clear(replay->kv);
+    } else if (slice_equal_nocase(argv[0], "flushdb")) {
+        if (replay->database < DATABASES) {
+            kv_clear_database(replay->kv, replay->places[replay->database], 0, 0);
+        }
+    } else if (slice_equal_nocase(argv[0], "function")) {
+        *out_why = function_note(replay, argc, argv);
+    } else { /* the cache of scripts; idempotent ids, which no record carries */
+        return slice_equal_nocase(argv[0], "script") || slice_equal_nocase(argv[0], "xidmprecord");
+    }
+    return true;
+}
+
+/* ── the others ──────────────────────────────────────────────────────────────────────────────── */
+
+/* XADD without IDMP producer id, and IDMPAUTO producer: what was logged was no repetition. */
+static uint32_t producer_drop(uint32_t argc, struct slice *argv)
+{
+    for (uint32_t i = 2; i + 3 < argc; i++) {
+        uint32_t count = slice_equal_nocase(argv[i], "idmp")       ? 3
+                         : slice_equal_nocase(argv[i], "idmpauto") ? 2
+                                                                   : 0;
+        if (count > 0) {
+            memmove(&argv[i], &argv[i + count], (argc - i - count) * sizeof(*argv));
+            return argc - count;
+        }
+        if (slice_equal_nocase(argv[i], "maxlen") || slice_equal_nocase(argv[i], "minid") ||
+            slice_equal_nocase(argv[i], "limit")) {
+            i += slice_equal_nocase(argv[i + 1], "=") || slice_equal_nocase(argv[i + 1], "~") ? 2
+                                                                                              : 1;
+        } else if (argv[i].size == 0 || argv[i].data[0] <= '9') {
+            break; /* the id */
+        }
+    }
+    return argc;
+}
+
+/* Keys, and the databases that MOVE and COPY name, as they are kept. */
+static const char *arguments_place(struct replay *replay, const struct command *command,
+                                   uint32_t argc, struct slice *argv)
+{
+    for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
+        if (key_set_has(&replay->refused, replay->places[replay->database], argv[walk.at])) {
+            return "there is no place for the value of its key";
+        }
+    }
+    for (uint32_t i = 2; i < argc; i++) {
+        uint64_t number = 0;
+        bool names_one =
+            command->id == COMMAND_ID_move ||
+            (command->id == COMMAND_ID_copy && i > 3 && slice_equal_nocase(argv[i - 1], "db"));
+        if (names_one && text_to_u64(argv[i], &number) && number < DATABASES) {
+            char *text = arena_alloc(&replay->arena, TEXT_I64_BYTES_MAX);
+            argv[i] = slice_make(text, text_from_u64(replay->places[number], text));
+        }
+    }
+    struct slice *typed = arena_alloc(&replay->arena, argc * sizeof(*argv));
+    memcpy(typed, argv, argc * sizeof(*argv));
+    for (struct key_walk walk = { 0 }; command_key_next(command, argc, typed, &walk);) {
+        argv[walk.at] = placed(replay, replay->database, typed[walk.at]);
+    }
+    return NULL;
+}
+
+/* Streams note when things were delivered, and take no time that is still to come: so for them it
+ * is as late as it can be while their key is there. */
+static uint64_t time_for(const struct replay *replay, const struct command_ctx *ctx)
+{
+    const struct slice *key = command_first_key(ctx->command, ctx->argc, ctx->argv);
+    if (key == NULL || strcmp(command_container(ctx->command)->group, "stream") != 0) {
+        return STILL_MS;
+    }
+    const struct kv_entry *entry = db_look(ctx, *key);
+    uint64_t expire_ms = entry != NULL ? kv_entry_expire_ms(entry) : KV_NO_EXPIRY;
+    return expire_ms != KV_NO_EXPIRY && expire_ms <= replay->now_ms ? expire_ms - 1
+                                                                    : replay->now_ms;
+}
+
+/* NULL, or the error, which ends with a NUL. */
+static const char *write_run(struct replay *replay, const struct command *command, uint32_t argc,
+                             const struct slice *argv)
+{
+    struct reply reply;
+    struct command_ctx ctx = context_of(replay, command);
+    replay->out.size = 0;
+    reply_begin(&reply, PROTOCOL_RESP2, &replay->out, slice_make(NULL, 0));
+    ctx.argc = argc;
+    ctx.argv = argv;
+    ctx.reply = &reply;
+    ctx.now_ms = replay->now_ms; /* EX 10 counts from now, as when Redis loads it */
+    if (command_prepare(&ctx) == 0) {
+        ctx.now_ms = STILL_MS;
+        ctx.now_ms = time_for(replay, &ctx);
+        ctx.command->run(&ctx);
+    }
+    reply_end(&reply);
+    if (!reply.is_error) {
+        return NULL;
+    }
+    replay->out.data[replay->out.size - 2] = '\0';
+    return replay->out.data + 1;
+}
+
+static bool is_too_large(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    for (uint32_t i = 0; i < argc; i++) {
+        if (argv[i].size > VALUE_BYTES_MAX) {
+            return true;
+        }
+    }
+    return argc > REQUEST_ARGS_MAX ||
+           (command->spread != SPREAD_SPLIT && command_encode_max(argc, argv) > COMMAND_BYTES_MAX);
+}
+
+static const char *command_run(struct replay *replay, uint32_t argc, struct slice *argv)
+{
+    const struct command *command = command_resolve(argc, argv);
+    if (replay->database >= DATABASES) {
+        bool stays =
+            command == NULL || (command->id != COMMAND_ID_move && command->id != COMMAND_ID_copy);
+        return stays && !import_wants(replay->import, replay->database) ? NULL : few_databases;
+    }
+    if (command == NULL || command_container(command)->opcode == 0) {
+        return "it is unknown";
+    }
+    argc = command->id == COMMAND_ID_xadd ? producer_drop(argc, argv) : argc;
+    if (command_check(command, argc, argv) != COMMAND_FITS || is_too_large(command, argc, argv)) {
+        return "its arguments are too large, too many or too few";
+    }
+    if ((command->flags & COMMAND_WRITE) == 0) {
+        return (command->flags & COMMAND_READ) != 0 ? NULL : "it is unknown"; /* PFCOUNT */
+    }
+    const char *why = arguments_place(replay, command, argc, argv);
+    return why != NULL ? why : write_run(replay, command, argc, argv);
+}
+
+bool replay_run(struct replay *replay, uint32_t argc, struct slice *argv, struct slice *out_why)
+{
+    const char *why = NULL;
+    arena_reset(&replay->arena);
+    if (!is_special(replay, argc, argv, &why)) {
+        why = command_run(replay, argc, argv);
+    }
+    *out_why = slice_from(why != NULL ? why : "");
+    return why == NULL;
+}

@@ -1,0 +1,30 @@
+/*
+ * cli_words.c — see cli_words.h.
+ */
+#include "cli/migrate/cli_words.h"
+
+#include "base/mem.h"
+
+bool cli_words_take(struct cli_words *words, const struct cli_reply *reply)
+{
+    if (reply->nodes[0].kind != CLI_ARRAY || reply->count < 2) {
+        return false;
+    }
+    words->count = reply->count - 1;
+    if (words->capacity < words->count + 2) {
+        words->capacity = words->count + 2;
+        words->at = mem_realloc(words->at, words->capacity * sizeof(*words->at));
+    }
+    for (uint32_t i = 0; i < words->count; i++) {
+        if (reply->nodes[i + 1].kind != CLI_BULK) {
+            return false;
+        }
+        words->at[i] = cli_text(reply, i + 1);
+    }
+    return true;
+}
+
+void cli_words_free(struct cli_words *words)
+{
+    mem_free(words->at);
+}

@@ -1,0 +1,146 @@
+/*
+ * rdb_skip.c — see rdb_skip.h.
+ */
+#include "rdb/rdb_skip.h"
+
+#include "base/assert.h"
+#include "rdb/rdb_string.h"
+
+enum { SHAPE_DEPTH_MAX = 4 };
+
+static bool skip(struct slice *rest, uint64_t bytes)
+{
+    struct slice skipped;
+    return rdb_take(rest, bytes, &skipped);
+}
+
+static bool skip_length(struct slice *rest)
+{
+    uint64_t length = 0;
+    return rdb_take_length(rest, &length);
+}
+
+static bool skip_string(struct slice *rest)
+{
+    uint64_t size = 0;
+    unsigned first = rest->size > 0 ? (unsigned char)rest->data[0] : 0;
+    if (first >= 0xc0 && first <= 0xc2) { /* integers of 1, 2 and 4 bytes */
+        return skip(rest, 1 + (UINT64_C(1) << (first - 0xc0)));
+    }
+    if (first == 0xc3) { /* compressed: two sizes */
+        return skip(rest, 1) && rdb_take_length(rest, &size) && skip_length(rest) &&
+               skip(rest, size);
+    }
+    return rdb_take_length(rest, &size) && skip(rest, size);
+}
+
+static bool skip_score(struct slice *rest)
+{
+    enum { SCORE_SPECIAL = 253 }; /* nan and the infinite ones */
+    unsigned size = rest->size > 0 ? (unsigned char)rest->data[0] : 0;
+    return skip(rest, size >= SCORE_SPECIAL ? 1 : 1 + size);
+}
+
+/* A row of what each says by its number: an end, integers, a float, a double, a string. */
+static bool skip_module_data(struct slice *rest)
+{
+    enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
+    uint64_t kind = MODULE_STRING;
+    bool is_good = true;
+    while (is_good && kind != MODULE_END) {
+        is_good = rdb_take_length(rest, &kind) && kind <= MODULE_STRING;
+        if (is_good && (kind == MODULE_SIGNED || kind == MODULE_UNSIGNED)) {
+            is_good = skip_length(rest);
+        } else if (is_good && (kind == MODULE_FLOAT || kind == MODULE_DOUBLE)) {
+            is_good = skip(rest, kind == MODULE_FLOAT ? 4 : 8);
+        } else if (is_good && kind == MODULE_STRING) {
+            is_good = skip_string(rest);
+        }
+    }
+    return is_good;
+}
+
+/* How many elements, whether it has a cursor, that, and each element with its index and kind. */
+static bool skip_array(struct slice *rest)
+{
+    enum { ARRAY_STRING, ARRAY_INTEGER, ARRAY_DOUBLE, ARRAY_SHORT_STRING };
+    uint64_t count = 0;
+    uint64_t has_cursor = 0;
+    bool is_good = rdb_take_length(rest, &count) && rdb_take_length(rest, &has_cursor) &&
+                   (has_cursor == 0 || skip_length(rest));
+    for (; is_good && count > 0; count--) {
+        uint64_t kind = ARRAY_STRING;
+        is_good =
+            skip_length(rest) && rdb_take_length(rest, &kind) && kind <= ARRAY_SHORT_STRING &&
+            (kind == ARRAY_INTEGER || kind == ARRAY_DOUBLE ? skip(rest, 8) : skip_string(rest));
+    }
+    return is_good;
+}
+
+static bool skip_one(struct slice *rest, char what)
+{
+    switch (what) {
+    case 'l':
+        return skip_length(rest);
+    case 's':
+        return skip_string(rest);
+    case 'd':
+        return skip_score(rest);
+    case '8':
+        return skip(rest, 8);
+    case 'R':
+        return skip(rest, 16);
+    case 'm':
+        return skip_module_data(rest);
+    case '4':
+        return skip(rest, 4);
+    case 'a':
+        return skip_array(rest);
+    default:
+        UNREACHABLE();
+    }
+}
+
+/* Behind the bracket that closes the one before `at`. */
+static const char *shape_close(const char *at)
+{
+    for (uint32_t open = 1; open > 0; at++) {
+        open += *at == '[';
+        open -= *at == ']';
+    }
+    return at;
+}
+
+bool rdb_skip(struct slice *rest, const char *shape)
+{
+    struct {
+        const char *begin;
+        uint64_t left;
+    } loops[SHAPE_DEPTH_MAX] = { 0 };
+    uint32_t depth = 0;
+    while (*shape != '\0') {
+        if (*shape == '[') {
+            uint64_t count = 0;
+            if (!rdb_take_length(rest, &count)) {
+                return false;
+            }
+            shape += 1;
+            if (count == 0) {
+                shape = shape_close(shape);
+                continue;
+            }
+            ASSERT(depth < SHAPE_DEPTH_MAX);
+            loops[depth].begin = shape;
+            loops[depth++].left = count;
+        } else if (*shape == ']') {
+            ASSERT(depth > 0);
+            loops[depth - 1].left -= 1;
+            bool is_over = loops[depth - 1].left == 0;
+            shape = is_over ? shape + 1 : loops[depth - 1].begin;
+            depth -= is_over;
+        } else if (!skip_one(rest, *shape++)) {
+            return false;
+        }
+    }
+    return true;
+}
