@@ -120,6 +120,8 @@ static void answer_close(struct answers *answers, const struct asker *asker,
     }
     if (asker->kind == ASKER_REMOTE) {
         passed_close(answers, asker, command);
+    } else if (asker->kind == ASKER_TAKER) {
+        asker->taker->take(asker->taker, buffer_slice(&answers->captured));
     }
 }
 
@@ -217,5 +219,7 @@ void answer_drop(const struct asker *asker)
         watching_drop(asker->watching);
     } else if (asker->kind == ASKER_SELECTING) {
         selecting_drop(asker->selecting);
+    } else if (asker->kind == ASKER_TAKER) {
+        asker->taker->take(asker->taker, slice_make(NULL, 0));
     }
 }

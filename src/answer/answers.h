@@ -27,7 +27,14 @@ enum asker_kind {
     ASKER_PART,
     ASKER_REMOTE,
     ASKER_WATCHING,
-    ASKER_SELECTING
+    ASKER_SELECTING,
+    ASKER_TAKER
+};
+
+/* A part of this node that asks for itself.  Stands inside of what it belongs to. */
+struct answer_taker {
+    /* A reply in RESP3; an empty one: there will be none.  It must not begin another answer. */
+    void (*take)(struct answer_taker *taker, struct slice resp);
 };
 
 /* A bit of the number that another node gives its request: the answer may have gaps. */
@@ -45,6 +52,7 @@ struct asker {
         struct gather *gather;
         struct watching *watching;   /* owned: the answer frees it */
         struct selecting *selecting; /* likewise */
+        struct answer_taker *taker;
         struct {
             uint64_t link; /* the connection between nodes it came on */
             uint64_t request;

@@ -191,6 +191,8 @@ enum {
     READOUT_KEPT_BYTES_MAX = 256 << 20, /* what has changed since and is kept: 2 GiB for all */
     READOUT_PIECE_BYTES = 256 << 10,    /* with READOUT_PIECE_KEYS less than a millisecond */
     READOUT_PIECE_KEYS = 4096,
+    SYNCS_MAX = 4,             /* RDB files of the whole cluster that a node sends at a time */
+    SYNC_HELD_BYTES = 8 << 20, /* of a partition, which can be begun anew until they are sent */
 
     /* Loop. */
     PIPELINE_BATCH = 32,           /* requests staged together for prefetching */

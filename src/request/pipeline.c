@@ -37,6 +37,7 @@ void pipeline_deinit(struct pipeline *pipeline)
     arena_free(&pipeline->arena);
     arena_free(&pipeline->names);
     flush_free(pipeline);
+    sync_free(pipeline);
     rates_deinit(&pipeline->rates);
     while (pipeline->held_first != NULL) {
         struct late_request *next = pipeline->held_first->next;
@@ -375,7 +376,7 @@ void pipeline_run(struct pipeline *pipeline, struct staged *staged)
         run_write(pipeline, staged);
     } else if ((effect & COMMAND_READ) != 0 || command->id == COMMAND_ID_exec) {
         run_read(pipeline, staged);
-    } else {
+    } else if (command->id != COMMAND_ID_sync || !sync_takes(pipeline, staged)) {
         pipeline_run_admin(pipeline, staged);
     }
 }
@@ -915,6 +916,7 @@ void pipeline_resume(struct pipeline *pipeline)
     }
     held_run(pipeline);
     flush_resume(pipeline);
+    sync_resume(pipeline);
 }
 
 void pipeline_pause(struct pipeline *pipeline, uint64_t until_ms, bool writes_only)
@@ -931,5 +933,7 @@ uint64_t pipeline_deadline_ms(const struct pipeline *pipeline)
     }
     uint64_t pause_ms = pipeline->pause_until_ms != 0 ? pipeline->pause_until_ms : UINT64_MAX;
     uint64_t waiting_ms = waiting_deadline_ms(pipeline);
+    uint64_t sync_ms = sync_deadline_ms(pipeline);
+    waiting_ms = sync_ms < waiting_ms ? sync_ms : waiting_ms;
     return pause_ms < waiting_ms ? pause_ms : waiting_ms;
 }

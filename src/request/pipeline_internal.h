@@ -7,6 +7,7 @@
  *   pipeline_database.c  the keys of a request get their database
  *   pipeline_once.c    a write that its client numbers, over RESP
  *   pipeline_flush.c   FLUSHDB where other databases have keys: step by step
+ *   pipeline_sync.c    SYNC: all keys as one RDB file
  *   pipeline_route.c   the ways on a member of a cluster: here, or to the group's leader
  *   pipeline_keyspace.c  KEYS, SCAN, DBSIZE, RANDOMKEY there: a part for each partition
  *   pipeline_ask.c     admin commands that run on other nodes
@@ -155,6 +156,14 @@ void flush_resume(struct pipeline *pipeline);
 /* True while the connection's next requests have to wait for one. */
 bool flush_holds(const struct pipeline *pipeline, const struct conn *conn);
 void flush_free(struct pipeline *pipeline);
+
+/* ── pipeline_sync.c ─────────────────────────────────────────────────────────────────────────── */
+
+/* False: its client wants to be a replica, and the command is to say that it cannot. */
+bool sync_takes(struct pipeline *pipeline, struct staged *staged);
+void sync_resume(struct pipeline *pipeline);
+uint64_t sync_deadline_ms(const struct pipeline *pipeline);
+void sync_free(struct pipeline *pipeline);
 
 /* ── pipeline_route.c ────────────────────────────────────────────────────────────────────────── */
 

@@ -175,6 +175,7 @@ struct conn_info {
     bool authenticated;
     bool no_evict, no_touch, read_only, is_blocked;
     bool by_slots;      /* came by the slot port: wants to be told where a key's leader is */
+    bool wants_rdb;     /* REPLCONF rdb-only: SYNC is for a file, and no replica */
     uint8_t database;   /* SELECT */
     uint32_t selecting; /* EXECs with a SELECT that are not answered */
     enum conn_reply_mode reply_mode; /* CLIENT REPLY; SKIP_NEXT becomes SKIP at the next request */
