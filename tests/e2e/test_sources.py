@@ -1,0 +1,606 @@
+#!/usr/bin/python3
+"""Moving in from Redis and Valkey, and back: their files, append-only files, running servers and
+clusters.  What has arrived is compared with what the source answers its clients (sources.py)."""
+
+import contextlib
+import glob
+import json
+import os
+import shutil
+import signal
+import struct
+import subprocess
+import tempfile
+import unittest
+
+import cluster
+import harness
+import sources
+import wire
+from sources import FAR_MS, FILES, Source, lines, send, state
+
+NODES = cluster.Cluster(3, "--partitions", "16", "--request-timeout", "60000",
+                        "--appendfsync", "everysec")
+NODE = harness.Server("--appendfsync", "everysec", "--partitions", "16")
+NO_REPLICAS = "--user", "default", "on", "nopass", "~*", "&*", "+@all", "-psync", "-sync"
+
+
+def setUpModule():
+    unittest.enterModuleContext(NODES)
+    unittest.enterModuleContext(NODE)
+
+
+def text(data):
+    return b"\x80" + struct.pack(">I", len(data)) + data
+
+
+class Case(harness.TestCase):
+    name = "redis-7.0"
+
+    def setUp(self):
+        NODE.command("FLUSHALL")
+        self.directory = self.enterContext(tempfile.TemporaryDirectory())
+
+    def source(self, *options, **more):
+        return self.enterContext(Source(self.name, *options, **more))
+
+    def path(self, name, data=None):
+        path = os.path.join(self.directory, name)
+        if data is not None:
+            with open(path, "wb") as file:
+                file.write(data)
+        return path
+
+    def begin(self, *words, port=None, **env):
+        process = subprocess.Popen(
+            [harness.MINIDB_CLI, "-p", str(port or NODE.port), *words], text=True,
+            stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+            env={**os.environ, "XDG_STATE_HOME": self.directory, **env})
+        self.enterContext(process)
+        self.addCleanup(process.kill)
+        return process
+
+    def ends(self, process, status=0):
+        out, err = process.communicate(timeout=harness.WAIT_S * 2)
+        self.assertEqual((process.returncode, err), (status, ""), out)
+        return out
+
+    def cli(self, *words, status=0, **more):
+        return self.ends(self.begin(*words, **more), status)
+
+    def fails(self, why, *words):
+        """With one line."""
+        process = self.begin(*words)
+        _, err = process.communicate(timeout=harness.WAIT_S)
+        self.assertRegex(err, rf"^minidb-cli: [^\n]*{why}[^\n]*\n$")
+        self.assertEqual(process.returncode, 1)
+
+    def follow(self, source, *options, **more):
+        process = self.begin("import", "--follow", *options, source.address, **more)
+        self.said = ""
+        while "follows: all is here" not in self.said:
+            line = process.stdout.readline()
+            self.assertTrue(line, self.said + ("" if line else process.stderr.read()))
+            self.said += line
+        return process
+
+    def stop(self, process, status=0):
+        process.send_signal(signal.SIGINT)
+        return self.ends(process, status)
+
+    def await_same(self, source):
+        expected = state(source.port)
+        harness.await_true("all has come", lambda: state(NODE.port) == expected,
+                           despite=(TypeError, AttributeError))  # keys go while they are read
+
+    def empty_cluster(self):
+        with wire.Client(NODES[0].port) as client:
+            harness.await_true("it is emptied", lambda: client.call("FLUSHALL") == b"OK")
+        return NODES[0].port
+
+
+@contextlib.contextmanager
+def stopped(process):
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WNOWAIT)
+    try:
+        yield
+    finally:
+        process.send_signal(signal.SIGCONT)
+
+
+class Files(Case):
+    def test_of_todays_servers(self):
+        for name in sources.VARIABLES:
+            with open(os.path.join(FILES, name, "state.json"), encoding="utf-8") as file:
+                expected = json.load(file)
+            for path in "dump.rdb", "appendonlydir", "appendonlydir/appendonly.aof.manifest":
+                NODE.command("FLUSHALL")
+                out = self.cli("import", os.path.join(FILES, name, path))
+                self.assertIn(f"compared: {len(expected)} keys are equal", out)
+                self.assertEqual(state(NODE.port), expected, (name, path))
+
+    def test_idempotent_ids_come_along(self):
+        """They have a time, so only the stream's count of them is certain."""
+        self.cli("import", os.path.join(FILES, "redis-8.8", "dump.rdb"))
+        with wire.Client(NODE.port) as client:
+            about = sources.fields_of(client.call("XINFO", "STREAM", "once"))
+        self.assertEqual((about[b"idmp-maxsize"], about[b"iids-added"]), (5, 3))
+
+    def test_commands_behind_an_rdb_file(self):
+        """One file, as up to Redis 6.2; into a cluster, which takes no RENAME of two partitions."""
+        parts = sorted(glob.glob(os.path.join(FILES, "valkey-9.1", "appendonlydir", "*.aof.1.*")))
+        self.assertEqual(len(parts), 2)
+        data = b""
+        for part in parts:
+            self.fails("only a part of an append-only file", "import", part)
+            with open(part, "rb") as file:
+                data += file.read()
+        self.cli("import", self.path("appendonly.aof", data), port=self.empty_cluster())
+        with open(os.path.join(FILES, "valkey-9.1", "state.json"), encoding="utf-8") as file:
+            self.assertEqual(state(NODES[1].port), json.load(file))
+
+    def log(self, commands, end=b""):
+        return self.path("appendonly.aof",
+                         b"".join(wire.encode(*words) for words in lines(commands)) + end)
+
+    def test_keys_that_were_renewed_in_time(self):
+        self.cli("import", self.log("""
+            SET renewed 1 PXAT 5000; INCR renewed; PEXPIREAT renewed FAR; SET expired 1 PXAT 5000
+            APPEND expired 2; HSET hash f 1 g 2; HPEXPIREAT hash 5000 FIELDS 2 f g
+            HPERSIST hash FIELDS 1 f; XADD s 1-1 a 1; PEXPIREAT s 9000; XGROUP CREATE s g 0
+            XCLAIM s g c 0 1-1 TIME 7000 RETRYCOUNT 2 FORCE JUSTID; PERSIST s; SETEX soon 9999 v
+            """, b"#TS:1700000000\r\n"))
+        with wire.Client(NODE.port) as client:
+            self.assertEqual(client.call("MGET", "renewed", "expired", "soon"), [b"2", None, b"v"])
+            self.assertEqual(client.call("HGETALL", "hash"), [b"f", b"1"])
+            consumer = client.call("XINFO", "STREAM", "s", "FULL")[-1][0]
+            self.assertEqual(sources.fields_of(consumer)[b"pending"], [[b"1-1", b"c", 7000, 2]])
+
+    def test_logs_that_cannot_be_followed_to_their_end(self):
+        for why, commands, end in [
+                ("cut short at byte 27", "SET a 1", b"*3\r\n$3\r\nSE"),
+                ("damaged at byte 27", "SET a 1", b"\0\0\0"),
+                ("cut short in the transaction at byte 27", "SET a 1; MULTI; SET b 1", b""),
+                ('"JSON.SET" at byte 27 .* unknown .*SAVE', "SET a 1; JSON.SET b . 1", b""),
+                ('"CONFIG" .* unknown', "SET a 1; CONFIG SET port 1", b""),
+                ("WRONGTYPE", "SET a 1; LPUSH a 1", b""),
+                ("16 databases", "SET a 1; SELECT 16; SET b 1", b"")]:
+            self.fails(why, "import", self.log(commands, end))
+        self.fails("no \\*.manifest", "import", self.directory)
+        shutil.copytree(os.path.join(FILES, "redis-8.8", "appendonlydir"), self.path("dir"))
+        os.unlink(glob.glob(self.path("dir/*.incr.aof"))[0])
+        self.fails("incr.aof: No such file", "import", self.path("dir"))
+        self.assertEqual(NODE.command("DBSIZE"), 0)
+
+    def rdb(self, head, *records):
+        return self.path("dump.rdb", head + b"".join(records) + b"\xff" + bytes(8))
+
+    def test_what_is_unknown_is_named(self):
+        key = b"\x00" + text(b"k") + text(b"v")
+        self.fails("version, 15, is newer.*running server", "import", self.rdb(b"REDIS0015", key))
+        self.fails("version, 81, is newer", "import", self.rdb(b"VALKEY081", key))
+        self.fails("unknown type 29 at byte 22.*running server", "import",
+                   self.rdb(b"REDIS0014", key, b"\x1d" + key[1:]))
+        self.fails("unknown type 24", "import", self.rdb(b"VALKEY080", b"\x18" + key[1:]))
+        self.assertEqual(NODE.command("DBSIZE"), 0)
+
+    def test_what_stands_beside_keys(self):
+        key = b"\x00" + text(b"k") + text(b"v")
+        path = self.rdb(b"REDIS0014", b"\xf4\x01\x01\x00", b"\xf3\x01name\x02\x05\x00", key)
+        self.assertIn("modules keep about 1 keys; --skip", self.cli("import", path, status=1))
+        self.cli("import", "--replace", "--skip-module-data", path)
+        self.assertEqual(NODE.command("GETDEL", "k"), b"v")
+        slots = b"\xf3" + text(b"j" * 40) + b"\x01\x00\x4f\xff"     # 0 to 4095, where b is
+        out = self.cli("import", self.rdb(b"VALKEY080", slots, key, b"\x00\x01b\x01v"), status=1)
+        self.assertIn('the first is "b": its slot was on its way', out)
+        self.assertEqual(state(NODE.port).keys(), {"0 k"})
+
+    def test_fields_that_have_expired_since_the_backup(self):
+        """The file is made here, so that no test waits for a clock; two hashes are large."""
+        def hash_of(key, fields):
+            return b"\x16" + text(key) + b"\x80" + struct.pack(">I", len(fields)) + b"".join(
+                text(name) + text(b"v" * 500) + struct.pack("<q", ms) for name, ms in fields)
+        past = [(b"%d" % i, 5000) for i in range(3000)]
+        live = [(b"stays", -1), (b"later", FAR_MS)]
+        self.cli("import", self.rdb(b"VALKEY080", hash_of(b"some", past[:1] + live),
+                                    hash_of(b"all", past[:2]), hash_of(b"large-all", past),
+                                    hash_of(b"large-some", past + live)))
+        self.assertEqual([NODE.command("HLEN", key) for key in
+                          ("some", "all", "large-some", "large-all")], [2, 0, 2, 0])
+
+    def test_restore_after_fields_have_expired(self):
+        send(NODE.port, lines("HSET h f 1 g 2; HSET all f 1; HPEXPIRE h 1000 FIELDS 1 f;"
+                              "HPEXPIRE all 1000 FIELDS 1 f"))
+        self.cli("backup", self.path("backup"))
+        harness.await_true("they expire", lambda: NODE.command("EXISTS", "all") == 0)
+        expected = state(NODE.port)
+        NODE.command("FLUSHALL")
+        self.cli("restore", self.path("backup"))
+        self.assertEqual(state(NODE.port), expected)
+
+
+def payload(value):
+    data, crc = value + b"\x0e\x00", 0
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x95ac9329ac4bc9b5 if crc & 1 else 0)
+    return data + struct.pack("<Q", crc)
+
+
+class ClusterVersion(harness.TestCase):
+    def test_restore_goes_by_it(self):
+        """Release 0.2 takes any three bytes for a back length, and its log is read again."""
+        def list_of(back_length):
+            entry = b"\xf0" + struct.pack("<I", 16378) + b"x" * 16378 + back_length
+            return payload(b"\x12\x01\x02" + text(struct.pack("<IH", len(entry) + 7, 1) + entry +
+                                                  b"\xff"))
+        newer = list_of(b"\x7f\xff"), payload(b"\x1b" + bytes(10) + b"\x40\x64\x40\x64" + bytes(3))
+        with harness.Server("--initial-cluster-version", "0.2") as server:
+            for value in newer:
+                self.assertIn(b"needs cluster version", server.command("RESTORE", "k", 0, value))
+            self.assertEqual(server.command("RESTORE", "old", 0, list_of(b"\x7f\xff\xff")), b"OK")
+            self.assertEqual(server.command("CLUSTER", "UPGRADE"), b"OK")
+            for key, value in enumerate([*newer, list_of(b"\x00\xff\xff")]):
+                self.assertEqual(server.command("RESTORE", key, 0, value), b"OK")
+            expected = state(server.port)
+            server.kill()
+            server.start()
+            self.assertEqual((len(expected), state(server.port)), (4, expected))
+
+
+class EveryServer(Case):
+    """Once for each kind of source."""
+
+    def test_file_payloads_and_running_server(self):
+        source = self.source()
+        send(source.port, sources.first_writes(self.name, sources.EDGES[1]))
+        send(source.port, [("RPUSH", "edge-list", "y" * sources.EDGES[0], "behind")])
+        source.command("SAVE")
+        expected = state(source.port)
+        for origin in os.path.join(source.directory, "dump.rdb"), source.address:
+            self.cli("import", origin)
+            self.assertEqual(state(NODE.port), expected, origin)
+            NODE.command("FLUSHALL")
+        for key in "edge", "edge-list", "stream", "wide":
+            self.assertEqual(NODE.command("RESTORE", key, 0, source.command("DUMP", key)), b"OK")
+            self.assertEqual(state(NODE.port)["0 " + key], expected["0 " + key])
+
+    def test_append_only_files(self):
+        for preamble in "yes", "no":
+            with Source(self.name, "--aof-use-rdb-preamble", preamble, "--appendfsync", "always",
+                        "--aof-timestamp-enabled", "yes") as source:
+                sources.write_log(source, self.name)
+                NODE.command("FLUSHALL")
+                self.cli("import", os.path.join(source.directory, "appendonlydir"))
+                if preamble == "no":     # commands cannot say all: it is what the server loads
+                    source.stop()
+                    source.options += ["--appendonly", "yes"]
+                    source.start()
+                self.assertEqual(state(NODE.port), state(source.port), preamble)
+
+    def test_functions(self):
+        source = self.source("--appendonly", "yes", "--appendfsync", "always")
+        send(source.port, [("FUNCTION", "LOAD", sources.LIBRARY), ("SET", "k", "v"), ("SAVE",)])
+        for origin in (os.path.join(source.directory, "dump.rdb"), source.address,
+                       os.path.join(source.directory, "appendonlydir")):
+            self.assertIn("not taken: 1 libraries of functions (mine); --skip-functions",
+                          self.cli("import", "--replace", origin, status=1))
+            self.assertIn("(mine)\n", self.cli("import", "--replace", "--skip-functions", origin))
+            self.assertEqual(NODE.command("GETDEL", "k"), b"v")
+
+    def check_following(self, source):
+        send(source.port, sources.first_writes(self.name))
+        process = self.follow(source)
+        send(source.port, sources.later_writes(self.name))
+        self.await_same(source)
+        # Nobody is told that a consumer reads again what it has pending.
+        send(source.port, lines("XREADGROUP GROUP g e STREAMS stream 0; DEL text"))
+        setting = self.setting(source)
+        self.stop(process)
+        self.assertEqual(state(NODE.port), state(source.port))
+        self.assertEqual(self.setting(source), b"")
+        return setting
+
+    def setting(self, source):
+        with wire.Client(source.port) as client:
+            return client.call("CONFIG", "GET", "notify-keyspace-events")[1]
+
+    def test_followed_as_a_replica(self):
+        source = self.source()
+        self.assertEqual(self.check_following(source), b"")
+        self.assertEqual(source.info("sync_full"), "1")
+
+    def test_followed_by_events(self):
+        self.assertEqual(self.check_following(self.source(*NO_REPLICAS)), b"AE")
+        self.assertIn("takes no replica (NOPERM", self.said)
+
+    def redis_cluster(self):
+        nodes = []
+        for first, last in (0, 5000), (5001, 9000), (9001, 16383):
+            bus = harness.free_port()
+            nodes.append(self.source("--cluster-enabled", "yes", "--cluster-port", str(bus)))
+            send(nodes[-1].port, [("CLUSTER", "ADDSLOTSRANGE", first, last),
+                                  ("CLUSTER", "SET-CONFIG-EPOCH", len(nodes))])
+            for other in nodes[:-1]:
+                other.command("CLUSTER", "MEET", "127.0.0.1", nodes[-1].port, bus)
+        harness.await_true("it is a cluster", lambda: all(
+            b"cluster_state:ok" in node.command("CLUSTER", "INFO") for node in nodes))
+        return nodes
+
+    def test_whole_cluster(self):
+        nodes = self.redis_cluster()
+
+        def write(*words):
+            for node in nodes:      # two of them answer MOVED
+                with wire.Client(node.port) as client:
+                    client.pipeline([(words[0], f"k{i}", *words[1:]) for i in range(200)])
+
+        def whole():
+            return {key: value for node in nodes for key, value in state(node.port).items()}
+        write("RPUSH", "a")
+        self.assertIn("compared: 200 keys are equal", self.cli("import", nodes[1].address))
+        self.assertEqual(state(NODE.port), whole())
+        NODE.command("FLUSHALL")
+        self.cli("import", "--one-node", nodes[1].address)
+        self.assertEqual(state(NODE.port), state(nodes[1].port))
+        process = self.follow(nodes[2], port=self.empty_cluster())
+        write("RPUSH", "b")
+        nodes[0].command("FLUSHALL")
+        self.stop(process)
+        self.assertEqual(state(NODES[1].port), whole())
+        nodes[0].command("CLUSTER", "SETSLOT", 1, "MIGRATING", nodes[1].command("CLUSTER", "MYID"))
+        self.fails("slots of its cluster are moving", "import", "--replace", nodes[2].address)
+        nodes[0].stop()
+        self.fails(f"{nodes[0].address}: Connection refused", "import", nodes[2].address)
+
+    def loaded(self, path):
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        shutil.copy(path, os.path.join(directory, "dump.rdb"))
+        return state(self.source("--sanitize-dump-payload", "yes", directory=directory).port)
+
+    def test_backup_for_it(self):
+        port = self.empty_cluster()
+        send(port, [words for words in sources.first_writes(self.name) if words[0] != "XNACK"])
+        send(port, [("XADD", "edge", "3-1", "f", "x" * sources.EDGES[1], "g", "behind")])
+        self.cli("backup", "--for", self.name, self.path("out.rdb"), port=port)
+        self.assertEqual(os.listdir(self.directory), ["out.rdb"])
+        self.assertEqual(self.loaded(self.path("out.rdb")), state(port))
+
+
+class Valkey9(EveryServer):
+    name = "valkey-9.1"
+
+
+class Redis8(EveryServer):
+    name = "redis-8.8"
+
+    def test_what_only_it_has(self):
+        source = self.source()
+        send(source.port, sources.first_writes(self.name))
+        process = self.follow(source)
+        send(source.port, lines("""XNACK stream g FATAL IDS 1 3-1; XACKDEL stream g IDS 1 1-1
+                                   ARSET array 0 a 1 2.5 longer-than-short; ARINSERT array b
+                                   VADD vectors VALUES 2 1 1 a"""))
+        harness.await_true("it is saved", lambda: source.command("SAVE") == b"OK")
+        outs = [self.stop(process, status=1)]
+        expected = {key: value for key, value in state(source.port).items()
+                    if key not in ("0 array", "0 vectors")}
+        self.assertEqual(state(NODE.port), expected)
+        NODE.command("FLUSHALL")
+        outs.append(self.cli("import", os.path.join(source.directory, "dump.rdb"), status=1))
+        self.assertEqual(state(NODE.port), expected)
+        again = "XADD", "once", "IDMP", "producer", "first", "*", "a", 1
+        self.assertEqual(NODE.command(*again), source.command(*again))
+        for out in outs:
+            self.assertIn('"array": arrays are not supported', out)
+            self.assertIn('"vectors": modules are not supported', out)
+
+
+class Doubts(Case):
+    def test_expiries_are_refused(self):
+        source = self.source()
+        send(source.port, lines("SET k v PXAT FAR; ACL SETUSER default -pexpiretime"))
+        self.cli("import", source.address)
+        self.assertAlmostEqual(NODE.command("PEXPIRETIME", "k"), FAR_MS, delta=10 ** 5)
+        NODE.command("FLUSHALL")
+        source.command("ACL", "SETUSER", "default", "-pttl")
+        self.fails("NOPERM.*pttl", "import", source.address)
+        self.assertEqual(NODE.command("DBSIZE"), 0)
+
+    def test_functions_are_not_told(self):
+        source = self.source()
+        send(source.port, [("FUNCTION", "LOAD", sources.LIBRARY),
+                           ("ACL", "SETUSER", "default", "-function")])
+        self.assertIn("libraries of functions", self.cli("import", source.address, status=1))
+
+    def test_replica_without_its_master(self):
+        master = self.source(*NO_REPLICAS)
+        replica = self.source("--replicaof", "127.0.0.1", str(master.port))
+        self.fails("replica without its master", "import", replica.address)
+
+    def test_source_restarts_empty(self):
+        source = self.source()
+        source.command("SET", "k", "v")
+        process = self.follow(source)
+        with stopped(process):
+            source.kill()
+            source.start()
+        _, err = process.communicate(timeout=harness.WAIT_S)
+        self.assertEqual(process.returncode, 1)
+        self.assertRegex(err, r"^minidb-cli: [^\n]*restarted meanwhile[^\n]*\n$")
+        self.assertEqual(NODE.command("GET", "k"), b"v")
+
+
+class Comparison(Case):
+    def test_both_ways(self):
+        source = self.source()
+        send(source.port, lines("SET a 1; SET b 1"))
+        process = self.follow(source)
+        send(NODE.port, lines("SET surplus 1; PEXPIREAT b FAR"))
+        self.assertIn("1 expire at another time, 1 are not in the source", self.stop(process, 1))
+        self.assertIn("1 keys that only the cluster has",
+                      self.cli("import", "--replace", source.address))
+
+    def test_large_values_by_their_content(self):
+        """One that is read by DUMP and one by READOUT; what is pending of entries that are gone."""
+        source = self.source("--rdbcompression", "no")
+        for key, count in ("stream", 12), ("huge", 36):
+            send(source.port, [("XADD", key, f"{i + 1}-1", "f", bytes([i]) * (1 << 20))
+                               for i in range(count)])
+        send(source.port, lines("""XGROUP CREATE stream g 0; XGROUP CREATE huge g 0
+            XREADGROUP GROUP g c COUNT 4 STREAMS stream >; XDEL stream 3-1
+            XTRIM stream MINID 2"""))
+        send(source.port, [("RPUSH", "list", *(f"{i}".ljust(1000) for i in range(2000)))])
+        self.assertIn("3 keys are equal", self.cli("import", source.address))
+        self.assertEqual(state(NODE.port), state(source.port))
+        send(NODE.port, lines("XACK stream g 2-1; XGROUP SETID huge g 1-1; LSET list 5 other"))
+        self.assertIn("0 keys are equal, 0 are missing, 3 hold something else",
+                      self.cli("import", "--keep", source.address))
+
+
+class Following(Case):
+    def test_connections_are_closed(self):
+        """As by a source with a `timeout`; what was missed comes from the backlog, or anew."""
+        for options, full in ((), "1"), (("--repl-backlog-size", "16k"), "2"), (NO_REPLICAS, "0"):
+            with Source(self.name, *options) as source:
+                NODE.command("FLUSHALL")
+                send(source.port, lines("SET gone 1; SELECT 2; SET a 1"))
+                process = self.follow(source)
+                send(source.port, lines("SELECT 2; SET b 1"))
+                self.await_same(source)
+                with stopped(process):
+                    send(source.port, [("CLIENT", "KILL", "TYPE", kind)
+                                       for kind in ("normal", "replica", "pubsub")])
+                    send(source.port, [("SELECT", 2), *[("SET", "c", "x" * 9000)] * 9,
+                                       ("SELECT", 0), ("DEL", "gone")])
+                self.await_same(source)
+                source.command("CLIENT", "KILL", "TYPE", "normal")
+                self.stop(process)
+                self.assertEqual(source.info("sync_full"), full)
+                with wire.Client(source.port) as client:
+                    self.assertEqual(client.call("CONFIG", "GET", "notify-keyspace-events")[1], b"")
+
+    def test_of_a_replica(self):
+        """It tells no database before the first command.  Its snapshot comes from its disk, and
+        there is no place for it here."""
+        master = self.source()
+        replica = self.source("--replicaof", "127.0.0.1", str(master.port),
+                              "--repl-diskless-sync", "no")
+        harness.await_true("it is a replica", lambda: replica.info("master_link_status") == "up")
+        send(master.port, lines("SELECT 7; SET a 1; WAIT 1 0"))
+        process = self.follow(replica, TMPDIR=self.path("nowhere"))
+        send(master.port, lines("SELECT 7; SET b 1; WAIT 1 0"))
+        self.stop(process)
+        self.assertEqual(state(NODE.port), state(master.port))
+
+    def test_short_keys_of_several_databases(self):
+        """They are told apart by a hash."""
+        source = self.source()
+        process = self.follow(source, "--no-compare")
+        with stopped(process):
+            send(source.port, [words for database in range(4) for words in
+                               [("SELECT", database), *(("SET", f"k{i}", i) for i in range(20))]])
+        self.stop(process)
+        self.assertEqual(state(NODE.port), state(source.port))
+
+    def test_same_command_goes_on(self):
+        source = self.source()
+        send(source.port, lines("SET a 1; SET b 1; SET c 1"))
+        process = self.follow(source)
+        process.kill()
+        process.wait()
+        send(source.port, lines("DEL a b; SET d 1"))
+        self.stop(self.follow(source))
+        self.assertEqual(state(NODE.port), state(source.port))
+
+    def test_it_deletes_nothing_in_a_cluster_that_was_filled_anew(self):
+        for expiry in "", "PXAT FAR":   # by a key that expires it cannot know the cluster again
+            with Source(self.name) as source:
+                NODE.command("FLUSHALL")
+                send(source.port, lines(f"SET a 1 {expiry}"))
+                process = self.follow(source)
+                process.kill()
+                process.wait()
+                send(NODE.port, lines("FLUSHALL; SET mine 1"))
+                if expiry:
+                    self.assertIn("1 are not in the source", self.stop(self.follow(source), 1))
+                else:
+                    self.fails("has 1 keys already", "import", "--follow", source.address)
+                self.assertEqual(NODE.command("GET", "mine"), b"1")
+
+    def test_keys_of_the_cluster_stay(self):
+        source = self.source()
+        source.command("SET", "theirs", 1)
+        NODE.command("SET", "mine", 1)
+        process = self.follow(source, "--replace")
+        send(source.port, lines("SUNIONSTORE nothing mine; FLUSHALL"))
+        self.stop(process)
+        self.assertEqual(state(NODE.port).keys(), {"0 mine"})
+
+    def test_large_key_that_rests_comes_at_the_end(self):
+        source = self.source("--rdbcompression", "no")
+        process = self.follow(source, "--no-compare")
+        source.command("RPUSH", "list", "x" * (5 << 20))
+        harness.await_true("it has come", lambda: NODE.command("LLEN", "list") == 1)
+        source.command("RPUSH", "list", "y")
+        self.stop(process)
+        self.assertEqual(NODE.command("LLEN", "list"), 2)
+
+
+class WayOut(Case):
+    loaded = EveryServer.loaded
+
+    def test_what_a_server_cannot_hold_is_named(self):
+        send(NODE.port, sources.first_writes("valkey-9.1"))
+        self.cli("backup", self.path("backup"))
+        made = {}
+        for server, status, said in [("redis-7.0", 1, "2 keys as they are, .* will not expire"),
+                                     ("redis-4.0", 1, "3 keys as they are, .* streams are left"),
+                                     ("redis-6.2", 1, "will not expire"),
+                                     ("valkey-9.1.0", 0, "keys for valkey-9.1.0\n$")]:
+            made[server] = self.path(server + ".rdb")
+            self.assertRegex(self.cli("backup", "--for", server, "--from", self.path("backup"),
+                                      made[server], status=status), said)
+        self.fails("exists already", "backup", "--for", "redis-7.0", made["redis-7.0"])
+        expected = state(NODE.port)
+        send(NODE.port, lines("HPERSIST timed FIELDS 1 a; HPERSIST wide FIELDS 1 f"))
+        plain = state(NODE.port)
+        self.assertEqual(self.loaded(made["redis-7.0"]), plain)
+        self.assertEqual(self.loaded(made["redis-6.2"])["0 edge"], plain["0 edge"])
+        self.assertEqual(self.loaded(made["redis-4.0"]).keys(),
+                         plain.keys() - {"0 stream", "0 empty", "0 edge"})
+        with open(made["valkey-9.1.0"], "rb") as file:
+            data = file.read()
+        self.assertEqual(data[:9], b"VALKEY080")
+        self.assertIn(b"xxx\x7f\xff", data)      # the short back length
+        NODE.command("FLUSHALL")
+        self.cli("import", made["valkey-9.1.0"])
+        self.assertEqual(state(NODE.port), expected)
+
+    def test_redis_cli_gets_one_file(self):
+        for port in NODE.port, self.empty_cluster():
+            send(port, sources.first_writes(self.name))
+            send(port, [("RPUSH", "large", *[f"{i}" * 100000] * 10) for i in range(10)])
+            subprocess.run(["redis-cli", "-p", str(port), "--rdb", self.path(f"{port}.rdb")],
+                           check=True, capture_output=True, timeout=harness.WAIT_S * 2)
+            self.assertEqual(self.loaded(self.path(f"{port}.rdb")), state(port))
+
+    def test_who_asks_for_one_file_may_go_at_any_time(self):
+        with harness.Server() as server, contextlib.ExitStack() as stack:
+            send(server.port, [("RPUSH", "large", *["x" * 100000] * 10) for _ in range(30)])
+            clients = [stack.enter_context(wire.Client(server.port)) for _ in range(5)]
+            self.assertIn("takes no replicas", str(clients[0].call("SYNC")))
+            heads = []
+            for client in clients:
+                client.call("REPLCONF", "rdb-only", 1)
+                client.send(wire.encode("SYNC"))
+                heads.append(client.file.read(5))
+            self.assertEqual(heads, [b"$EOF:"] * 4 + [b"-BUSY"])
+            clients[0].close()
+            self.assertEqual(server.stop(), 0)
+
+
+if __name__ == "__main__":
+    harness.main()
