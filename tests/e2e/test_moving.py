@@ -357,6 +357,24 @@ class Interrupted(harness.TestCase):
             self.check(server.port)
 
 
+class Outage(harness.TestCase):
+    def test_a_backup_saves_what_can_be_read(self):
+        with cluster.Cluster(3, "--partitions", "32", "--replication-factor", "2",
+                             "--request-timeout", "2000", is_steady=True) as nodes, \
+                tempfile.TemporaryDirectory() as directory:
+            shards = nodes[0].json({"type": "CLUSTER", "command": "SHARDS"})["data"]
+            lost = [shard["partition"] for shard in shards
+                    if "n3" in [replica["id"] for replica in shard["replicas"]]]
+            nodes[2].kill()
+            status, _, errors = run(nodes[0].port, "backup", directory)
+            self.assertEqual(status, 1)
+            self.assertIn(f"not saved: {' '.join(map(str, lost))} (NOQUORUM", errors)
+            self.assertEqual(len(glob.glob(f"{directory}/*.rdb")), 32 - len(lost))
+            nodes[2].start()
+            self.assertEqual(run(nodes[0].port, "backup", directory)[0], 0)
+            self.assertEqual(len(glob.glob(f"{directory}/*.rdb")), 32)
+
+
 class Backup(harness.TestCase):
     def setUp(self):
         ask("FLUSHALL")

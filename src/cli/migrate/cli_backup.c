@@ -3,7 +3,8 @@
  *
  * LANES partitions are read at a time (READOUT), each over a connection of its own, from its first
  * piece to its last; what goes wrong meanwhile makes that partition begin anew.  A file is written
- * when its partition is whole: the manifest says so only then.
+ * when its partition is whole: the manifest says so only then.  Partitions that stay without a
+ * majority, or damaged, are left out and named; the backup is not complete then.
  *
  * Read next: cli_backup_files.h, command/keys/cmd_readout.c.
  */
@@ -29,6 +30,7 @@
 #include <unistd.h>
 
 enum { LANES = 4, PATH_BYTES = 4096, KEY_BYTES = 24, PAUSE_MS = 200, SYNC_MS = 2000 };
+enum { OUTAGE_MS = 15000 }; /* nothing was read for so long: it is no election */
 
 struct lane {
     struct cli_conn conn;
@@ -51,7 +53,10 @@ struct backup {
     char keys[PARTITIONS_MAX][KEY_BYTES]; /* one that lies in each partition */
     struct cli_nodes nodes;
     struct lane lanes[LANES];
-    uint32_t next, done;      /* partitions */
+    uint32_t next, done; /* partitions */
+    bool is_left_out[PARTITIONS_MAX];
+    uint32_t left_out;
+    struct buffer outage;     /* the error of the first of those */
     uint64_t all_keys, bytes; /* in this run */
     uint64_t moved_ms;        /* when something was read the last time */
     struct buffer lines;      /* of files that are whole, and perhaps not on the disk yet */
@@ -269,9 +274,69 @@ static int64_t number_of(const struct cli_reply *reply, const char *name)
     return at != 0 ? reply->nodes[at].integer : -1;
 }
 
+/* Those that are still to be begun and have no leader: each would take a timeout to say so. */
+static void leaderless_leave_out(struct backup *backup)
+{
+    struct cli_conn *conn = &backup->cli->conn;
+    const struct cli_reply *reply = &conn->link.parser.reply;
+    struct slice ask = slice_from("SHARDS");
+    if (cli_conn_command(conn, &ask, 1) < 0 || reply->nodes[0].kind != CLI_ARRAY ||
+        reply->nodes[0].count != backup->manifest.partitions) {
+        return;
+    }
+    for (uint32_t i = 0, at = 1; i < reply->nodes[0].count; i++, at = reply->nodes[at].end) {
+        uint32_t state = cli_map_find(reply, at, "state");
+        if (i >= backup->next && !backup->manifest.parts[i].is_there && state != 0 &&
+            slice_equal_nocase(cli_text(reply, state), "NOQUORUM")) {
+            backup->is_left_out[i] = true;
+            backup->left_out += 1;
+        }
+    }
+}
+
+static bool is_outage(struct slice error)
+{
+    return (error.size > 9 && memcmp(error.data, "NOQUORUM ", 9) == 0) ||
+           (error.size > 12 && memcmp(error.data, "CLUSTERDOWN ", 12) == 0);
+}
+
+static bool partition_leave_out(struct backup *backup, struct lane *lane, struct slice error)
+{
+    char name[BACKUP_NAME_BYTES];
+    if (backup->left_out == 0) {
+        buffer_append_slice(&backup->outage, error);
+        leaderless_leave_out(backup);
+    }
+    backup->is_left_out[lane->partition] = true;
+    backup->left_out += 1;
+    backup->all_keys -= lane->keys;
+    lane->is_busy = false;
+    lane_close(lane);
+    backup_name(lane->partition, name);
+    return unlinkat(backup->dir_fd, name, 0) == 0 || fail_file(backup, name);
+}
+
+static bool left_out_fail(struct backup *backup)
+{
+    struct buffer *error = &backup->error;
+    buffer_printf(error, "%u of %u partitions are saved; not saved:", backup->done,
+                  backup->manifest.partitions);
+    for (uint32_t i = 0; i < backup->manifest.partitions; i++) {
+        if (backup->is_left_out[i]) {
+            buffer_printf(error, " %u", i);
+        }
+    }
+    buffer_printf(error, " (%.*s)", (int)backup->outage.size, backup->outage.data);
+    return false;
+}
+
 /* After an error, which may pass: the partition from its beginning. */
 static bool partition_again(struct backup *backup, struct lane *lane, struct slice error)
 {
+    if (is_outage(error) &&
+        (backup->left_out > 0 || client_now_ms() - backup->moved_ms > OUTAGE_MS)) {
+        return partition_leave_out(backup, lane, error);
+    }
     if (!cli_error_passes(error) || client_now_ms() - backup->moved_ms > CLI_PATIENCE_MS) {
         return cli_fail_text(&backup->error, error);
     }
@@ -313,7 +378,7 @@ static bool piece_take(struct backup *backup, struct lane *lane)
 static bool lane_fill(struct backup *backup, struct lane *lane)
 {
     while (backup->next < backup->manifest.partitions &&
-           backup->manifest.parts[backup->next].is_there) {
+           (backup->manifest.parts[backup->next].is_there || backup->is_left_out[backup->next])) {
         backup->next += 1;
     }
     if (lane->is_busy || backup->next == backup->manifest.partitions) {
@@ -399,14 +464,15 @@ static bool partitions_read(struct backup *backup)
     backup->moved_ms = client_now_ms();
     backup->synced_ms = backup->moved_ms;
     bool is_good = true;
-    while (is_good && backup->done < partitions) {
+    while (is_good && backup->done + backup->left_out < partitions) {
         is_good =
             step(backup) && (client_now_ms() - backup->synced_ms < SYNC_MS || lines_write(backup));
         cli_progress_show(&backup->progress, (double)backup->done / partitions, backup->all_keys);
     }
     cli_progress_clear(&backup->progress);
     is_good = lines_write(backup) && is_good;
-    return is_good && manifest_add(backup, "complete\n");
+    return is_good &&
+           (backup->left_out > 0 ? left_out_fail(backup) : manifest_add(backup, "complete\n"));
 }
 
 static void backup_free(struct backup *backup)
@@ -426,6 +492,7 @@ static void backup_free(struct backup *backup)
     cli_nodes_deinit(&backup->nodes);
     buffer_free(&backup->error);
     buffer_free(&backup->lines);
+    buffer_free(&backup->outage);
     mem_free(backup);
 }
 
