@@ -53,6 +53,7 @@ struct snapshots;
 struct snapshot_transfers;
 struct removal;
 struct trouble;
+struct vitals;
 struct verify;
 
 struct cluster {
@@ -87,11 +88,13 @@ struct cluster {
     struct removal *removal;
     struct trouble *trouble;
     struct quorum_loss *loss;
+    struct vitals *vitals; /* of a lone node, too */
     struct seek seek;
     struct disk_watch disk;
     struct upgrade upgrade;
     uint64_t promised_until_ns; /* meta.promised_ms may fall to what the options say */
     uint64_t members_seen;      /* the epoch that peers and meta file know */
+    bool is_catching_up;        /* it has joined, and does not hold all of its partitions yet */
     bool is_stopping;           /* a clean stop has begun */
     bool has_left;              /* no member any more: the node is to stop */
 

@@ -15,6 +15,7 @@
 #include "control/rebalance.h"
 #include "control/removal.h"
 #include "control/trouble.h"
+#include "control/vitals.h"
 #include "io/log.h"
 #include "meta/roster.h"
 #include "network/peer/peers.h"
@@ -56,8 +57,10 @@ struct coordinator {
     uint64_t stay_until_ms;
     uint64_t written_index; /* of the list of members in the meta file */
     uint64_t write_again_ms;
-    bool is_settled;  /* no replica is suspect, and the meta file knows */
-    uint32_t leading; /* partitions led, as last logged */
+    bool is_settled;       /* no replica is suspect, and the meta file knows */
+    uint32_t leading;      /* partitions led, as last logged */
+    uint32_t leading_seen; /* and as they have been since ... */
+    uint64_t leading_since_ms;
     uint64_t stop_began_ms;
     uint64_t handed_ms;   /* when a leadership was last handed over */
     uint64_t last_ms;     /* when what FAILOVER has kept back goes; 0: nothing */
@@ -181,7 +184,7 @@ bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event 
         return leader_hints_on_peer_event(cluster->hints, event) ||
                (event->kind == PEER_EVENT_FRAME &&
                 (wait_replicas_on_frame(cluster->acks, event) || removal_on_frame(cluster, event) ||
-                 trouble_on_frame(cluster, event) ||
+                 trouble_on_frame(cluster, event) || vitals_on_frame(cluster, event) ||
                  budget_on_frame(&cluster->pipeline->evict->budget, event) ||
                  verify_on_frame(cluster->verify, event)));
     }
@@ -269,7 +272,12 @@ static void note_leading(struct cluster *cluster)
     const struct consensus *consensus = cluster->consensus;
     uint32_t leading = consensus->leaders_count;
     leading -= replica_is_leader(consensus_replica(consensus, GROUP_META)) ? 1 : 0;
-    if (leading != coordinator->leading) {
+    if (leading != coordinator->leading_seen) {
+        coordinator->leading_seen = leading;
+        coordinator->leading_since_ms = consensus->now_ms;
+    }
+    bool rests = consensus->now_ms >= coordinator->leading_since_ms + 2 * (uint64_t)STEP_MS;
+    if (rests && leading != coordinator->leading) {
         coordinator->leading = leading;
         log_event(cluster->log, LOG_INFO, "leading", LOG_U64("partitions", leading),
                   LOG_U64("of", consensus->count - 1));

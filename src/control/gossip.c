@@ -255,7 +255,8 @@ static enum membership_drop step(struct cluster *cluster, struct membership_inpu
 
 /* Now and then one line about what was dropped, with the last one's origin.  event NULL: it came
  * over a link. */
-static void drop_log(struct cluster *cluster, const char *reason, const struct io_event *event)
+static void drop_log(struct cluster *cluster, enum log_level level, const char *reason,
+                     const struct io_event *event)
 {
     struct gossip *gossip = cluster->gossip;
     uint64_t now_ms = now_of(cluster);
@@ -267,7 +268,7 @@ static void drop_log(struct cluster *cluster, const char *reason, const struct i
     if (event != NULL) {
         io_datagram_from(cluster->io, event->socket, from, sizeof(from));
     }
-    log_event(cluster->log, LOG_WARN, "gossip_dropped", LOG_U64("packets", gossip->drops_unlogged),
+    log_event(cluster->log, level, "gossip_dropped", LOG_U64("packets", gossip->drops_unlogged),
               LOG_STR("reason", reason), LOG_STR("from", from));
     gossip->drops_unlogged = 0;
     gossip->drops_log_ms = now_ms + DROPS_LOG_MS;
@@ -288,7 +289,7 @@ static void packet_take(struct cluster *cluster, struct slice sealed, const stru
     if (!gossip_seal_open(gossip->seal, sealed, &packet) &&
         (gossip->seal_also == NULL || !gossip_seal_open(gossip->seal_also, sealed, &packet))) {
         gossip->dropped_key++;
-        drop_log(cluster, "sealed with another key (cluster-secret)", event);
+        drop_log(cluster, LOG_WARN, "sealed with another key (cluster-secret)", event);
         return;
     }
     if (event != NULL && !io_hears(cluster->io, membership_packet_from(packet))) {
@@ -298,7 +299,9 @@ static void packet_take(struct cluster *cluster, struct slice sealed, const stru
         step(cluster, (struct membership_input){
                           .kind = MEMBERSHIP_PACKET, .packet = packet, .by_link = event == NULL });
     if (reasons[drop] != NULL) {
-        drop_log(cluster, reasons[drop], event);
+        /* The sender has the key, so it is a new member that this node has not heard of yet. */
+        bool is_early = drop == MEMBERSHIP_DROP_STRANGER || drop == MEMBERSHIP_DROP_IDENTITY;
+        drop_log(cluster, is_early ? LOG_INFO : LOG_WARN, reasons[drop], event);
     }
 }
 

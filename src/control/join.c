@@ -73,6 +73,7 @@ struct join {
     uint64_t due_ns;    /* gives up on the link, or asks again */
     bool is_welcomed;
     char reason[REASON_BYTES_MAX]; /* why it still waits, as last logged */
+    bool has_warned;
     struct join_welcome welcome;
 };
 
@@ -550,15 +551,20 @@ static void drain(struct cluster *cluster)
     }
 }
 
-/* Says why the node still waits; the same reason only once. */
+/* Says why the node still waits; the same reason only once.  Nodes that start together wait for
+ * each other, so it is a warning only when it lasts. */
 static void waits(struct cluster *cluster, const char *reason)
 {
     struct join *join = cluster->join;
     char text[REASON_BYTES_MAX];
     (void)snprintf(text, sizeof(text), "%s port %u: %.200s", join->host, join->port, reason);
-    if (strcmp(text, join->reason) != 0) {
+    const uint64_t patience_ns = UINT64_C(5000000000);
+    bool is_late = io_clock_ns(cluster->io) - cluster->started_ns > patience_ns;
+    if (strcmp(text, join->reason) != 0 || is_late != join->has_warned) {
         memcpy(join->reason, text, sizeof(text));
-        log_event(cluster->log, LOG_WARN, "join_waits", LOG_STR("reason", text));
+        join->has_warned = is_late;
+        log_event(cluster->log, is_late ? LOG_WARN : LOG_INFO, "join_waits",
+                  LOG_STR("reason", text));
         char state[REASON_BYTES_MAX + 64];
         (void)snprintf(state, sizeof(state), "STATUS=joining a cluster: %.*s",
                        (int)strcspn(text, "\n"), text); /* others may have written it */

@@ -37,11 +37,13 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
         return;
     }
     if (event->is_outgoing) {
-        if (event->kind != PEER_EVENT_FRAME) {
-            log_event(cluster->log, LOG_INFO,
-                      event->kind == PEER_EVENT_UP ? "peer_connected" : "peer_lost",
+        if (event->kind == PEER_EVENT_UP) {
+            log_event(cluster->log, LOG_INFO, "peer_connected",
+                      LOG_STR("node", event->hello->node));
+        } else if (event->kind == PEER_EVENT_DOWN) {
+            log_event(cluster->log, LOG_INFO, "peer_lost",
                       LOG_STR("node", members_id(&cluster->members, event->number)),
-                      LOG_STR("reason", event->kind == PEER_EVENT_UP ? "" : event->reason));
+                      LOG_STR("reason", event->reason));
         }
         return;
     }
@@ -133,7 +135,10 @@ void member_on_peer_events(struct cluster *cluster)
     }
     const char *complaint = peers_complaint(cluster->peers);
     if (complaint != NULL) {
-        log_event(cluster->log, LOG_WARN, "peer_refused", LOG_SELDOM, LOG_STR("reason", complaint));
+        /* A node is dialed as soon as it is on the list, which is before it knows that. */
+        bool is_early = strstr(complaint, "belongs to no cluster yet") != NULL;
+        log_event(cluster->log, is_early ? LOG_INFO : LOG_WARN, "peer_refused", LOG_SELDOM,
+                  LOG_STR("reason", complaint));
     }
 }
 

@@ -9,6 +9,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
+#include "io/io.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
@@ -38,6 +39,9 @@ struct rebalance {
     uint64_t sampled_ms;
     uint64_t left[SAMPLES]; /* bytes, a second after the other; the latest first */
     uint32_t samples;
+    /* For the log. */
+    uint64_t epoch_seen;
+    uint64_t begun_ms, moving_ms; /* when moves were seen first, and last; begun_ms 0: none */
 };
 
 static bool move_look(struct cluster *cluster, const struct replica *replica, struct move *out);
@@ -245,6 +249,102 @@ static void tell(struct cluster *cluster)
     }
 }
 
+/* Who gains or loses replicas. */
+struct movers {
+    uint32_t count;
+    uint64_t nodes[MEMBERS_MAX];
+};
+
+static bool movers_have(const struct movers *movers, uint64_t node)
+{
+    for (uint32_t i = 0; i < movers->count; i++) {
+        if (movers->nodes[i] == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void movers_add(struct movers *movers, const uint64_t *nodes, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && movers->count < MEMBERS_MAX; i++) {
+        if (!movers_have(movers, nodes[i])) {
+            movers->nodes[movers->count++] = nodes[i];
+        }
+    }
+}
+
+static struct slice movers_names(const struct cluster *cluster, const struct movers *movers,
+                                 struct buffer *out)
+{
+    for (uint32_t i = 0; i < movers->count; i++) {
+        buffer_printf(out, "%s%s", i > 0 ? "," : "",
+                      members_id(&cluster->members, movers->nodes[i]));
+    }
+    return buffer_slice(out);
+}
+
+static void note_begun(struct cluster *cluster, uint32_t partitions, const struct movers *gaining,
+                       const struct movers *losing)
+{
+    struct buffer to = { 0 };
+    struct buffer from = { 0 };
+    log_event(
+        cluster->log, LOG_INFO, "moves_begun", LOG_U64("partitions", partitions),
+        gaining->count > 0 ? LOG_SLICE("gaining", movers_names(cluster, gaining, &to)) : LOG_SKIP,
+        losing->count > 0 ? LOG_SLICE("losing", movers_names(cluster, losing, &from)) : LOG_SKIP);
+    buffer_free(&to);
+    buffer_free(&from);
+}
+
+/* A new member sees no move of a group whose configuration it has not been told yet. */
+static bool knows_all_groups(const struct cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
+        const struct raft_config *config =
+            rebalance_config(cluster, cluster->consensus->replicas[i]);
+        if (config == NULL || config->members_count == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The log says when moves begin and end, and when this node has all that it joined for.  Their end
+ * has to last: what other leaders say of them comes late. */
+static void note_moves(struct cluster *cluster)
+{
+    struct rebalance *moves = cluster->moves;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    struct movers gaining = { .count = 0 };
+    struct movers losing = { .count = 0 };
+    uint32_t partitions = 0;
+    struct move move;
+    for (uint32_t at = 0; rebalance_next(cluster, &at, &move);) {
+        partitions += move.group != GROUP_META;
+        movers_add(&gaining, move.to, move.to_count);
+        movers_add(&losing, move.from, move.from_count);
+    }
+    if (partitions > 0 && moves->begun_ms == 0) {
+        moves->begun_ms = now_ms;
+        note_begun(cluster, partitions, &gaining, &losing);
+    }
+    if (cluster->is_catching_up && knows_all_groups(cluster) &&
+        !movers_have(&gaining, cluster->consensus->options.node)) {
+        cluster->is_catching_up = false;
+        log_event(cluster->log, LOG_INFO, "caught_up",
+                  LOG_U64("keys", keyspace_stats(&cluster->shard->keyspace).keys),
+                  LOG_U64("took_ms", (io_clock_ns(cluster->io) - cluster->started_ns) / 1000000));
+    }
+    if (partitions > 0 || cluster->is_catching_up) {
+        moves->moving_ms = now_ms;
+    } else if (moves->begun_ms != 0 && now_ms > moves->moving_ms + SAMPLE_MS * 3 / 2) {
+        log_event(cluster->log, LOG_INFO, "moves_done",
+                  LOG_U64("took_s", (moves->moving_ms - moves->begun_ms) / 1000 + 1));
+        moves->begun_ms = 0;
+    }
+}
+
 /* Every second, what is left: its decline is the rate. */
 static void sample(struct cluster *cluster)
 {
@@ -256,6 +356,9 @@ static void sample(struct cluster *cluster)
     moves->sampled_ms = cluster->consensus->now_ms;
     tell(cluster);
     rebalance_sum(cluster, &sum);
+    if (sum.running + sum.waiting > 0 || moves->begun_ms != 0 || cluster->is_catching_up) {
+        note_moves(cluster);
+    }
     memmove(&moves->left[1], &moves->left[0], sizeof(moves->left) - sizeof(moves->left[0]));
     moves->left[0] = sum.bytes_left;
     moves->samples += moves->samples < SAMPLES;
@@ -267,6 +370,10 @@ void rebalance_step(struct cluster *cluster)
     struct migration_budget budget = { .bytes = 0 };
     struct migration migration;
     struct migration_step step;
+    if (cluster->moves->epoch_seen != cluster->members.epoch) { /* moves may be over in a second */
+        cluster->moves->epoch_seen = cluster->members.epoch;
+        note_moves(cluster);
+    }
     for (uint32_t i = 0; i < consensus->count; i++) {
         const struct replica *replica = consensus->replicas[i];
         bool moves = replica_is_leader(replica) && migration_make(cluster, replica, &migration);

@@ -12,6 +12,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "io/log_recent.h"
 #include "io/log_repeats.h"
 
 #include <errno.h>
@@ -47,6 +48,7 @@ struct log {
     uint64_t dropped_unlogged; /* of those, not yet told about */
     bool stopping, abandoned;  /* abandoned: the writer frees it all, if it ever ends */
     struct log_repeats repeats;
+    struct log_recent recent;
     bool reopen_wanted;
     uint64_t reopen_at; /* what stands before it belongs into the old file */
     /* the writer's: */
@@ -205,6 +207,16 @@ uint64_t log_dropped(struct log *log)
     return dropped;
 }
 
+void log_recent_get(struct log *log, struct log_recent *out)
+{
+    out->count = 0;
+    if (log != NULL) {
+        (void)pthread_mutex_lock(&log->mutex);
+        *out = log->recent;
+        (void)pthread_mutex_unlock(&log->mutex);
+    }
+}
+
 bool log_flush(struct log *log, uint32_t timeout_ms)
 {
     (void)pthread_mutex_lock(&log->mutex);
@@ -264,6 +276,12 @@ void log_write(struct log *log, enum log_level level, const char *event,
 {
     if (log != NULL && log->options.tap != NULL) {
         log->options.tap(log->options.tap_owner, event, fields);
+    }
+    if (log != NULL && level > LOG_DEBUG) {
+        uint64_t now_ms = clock_now_ms(log);
+        (void)pthread_mutex_lock(&log->mutex);
+        log_recent_add(&log->recent, now_ms, level, event, fields);
+        (void)pthread_mutex_unlock(&log->mutex);
     }
     if (!log_enabled(log, level)) {
         return;
@@ -581,6 +599,10 @@ static void text_append(struct buffer *line, enum log_format format, struct slic
 static void value_append(struct buffer *line, enum log_format format, const struct log_field *field)
 {
     char digits[TEXT_I64_BYTES_MAX];
+    if (log_field_is_meta_group(field)) {
+        text_append(line, format, slice_from("meta"));
+        return;
+    }
     switch (field->kind) {
     case LOG_FIELD_U64:
         buffer_append(line, digits, text_from_u64(field->number, digits));

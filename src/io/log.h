@@ -8,7 +8,7 @@
  *
  * Fields carry their type, so there is no format string to get wrong, and every value is quoted so
  * that no value can forge a field or a line.  The event's name is a fixed word: people and programs
- * can search for it.
+ * can search for it.  Each one above the level debug has a row in log_events.def.
  *
  * A caller never waits for whoever reads the log: a line goes into a bounded ring in memory and a
  * thread of the log's own writes it out.  When the reader stands still (a stopped terminal, a full
@@ -61,6 +61,13 @@ struct log_field {
  * less often, at least once a minute, and `repeated` counts those that were left out. */
 #define LOG_SELDOM ((struct log_field){ NULL, LOG_FIELD_SKIP, { NULL, 0 }, 1 })
 #define LOG_END ((struct log_field){ NULL, LOG_FIELD_END, { NULL, 0 }, 0 })
+
+/* The Raft group of the list of members has a number like a partition; lines call it "meta". */
+static inline bool log_field_is_meta_group(const struct log_field *field)
+{
+    return (field->kind == LOG_FIELD_U64 || field->kind == LOG_FIELD_I64) &&
+           field->number == UINT16_MAX && strcmp(field->key, "group") == 0;
+}
 
 struct log_options {
     enum log_level level; /* lower ones are not written */

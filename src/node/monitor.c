@@ -100,13 +100,18 @@ static void answer(struct node *node, struct slice path)
     struct http_answer answer = { .status = 200, .type = TEXT };
     bool wants_metrics = slice_equal(path, slice_from("/metrics"));
     bool wants_status = slice_equal(path, slice_from("/status.json"));
+    bool wants_recent = slice_equal(path, slice_from("/recent.json"));
+    bool wants_past = wants_recent || slice_equal(path, slice_from("/history.json"));
     if (slice_equal(path, slice_from("/readyz")) ||
-        ((wants_metrics || wants_status) && !node->is_serving)) { /* there are no figures yet */
+        ((wants_metrics || wants_status || wants_past) && !node->is_serving)) { /* no figures yet */
         answer_ready(node, &body, &answer);
     } else if (wants_metrics) {
         answer_metrics(node, &body, &answer);
     } else if (wants_status) {
         answer_status(node, &body, &answer);
+    } else if (wants_past) {
+        answer.type = "application/json";
+        (wants_recent ? monitor_recent_write : monitor_history_write)(node, &body);
     } else if (slice_equal(path, slice_from("/healthz"))) {
         buffer_append_text(&body, "ok\n");
     } else if (slice_equal(path, slice_from("/"))) {

@@ -6,7 +6,7 @@
  *   /healthz       200: the loop turns
  *   /readyz        200: the node can serve; 503: the body says why not
  *   /              page.html, which reads
- *   /status.json   (command/stats/status.h)
+ *   /status.json   (command/stats/status.h), /recent.json and /history.json (monitor_history.c)
  *
  * Everything happens in answer to a question, on the node's own loop.
  */
@@ -17,6 +17,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+struct buffer;
 struct io_event;
 struct node;
 
@@ -26,6 +27,10 @@ MUST_USE int monitor_listen(struct node *node, char *error, size_t error_size);
 /* After monitor_owns. */
 void monitor_on_event(struct node *node, const struct io_event *event);
 bool monitor_owns(const struct node *node, const struct io_event *event);
+
+/* monitor_history.c: each appends a reply in JSON. */
+void monitor_recent_write(struct node *node, struct buffer *out);
+void monitor_history_write(struct node *node, struct buffer *out);
 
 /* page.html, as the build has put it into the program. */
 extern const char monitor_page[];

@@ -13,6 +13,7 @@
 #include "control/join.h"
 #include "control/rebalance.h"
 #include "control/removal.h"
+#include "control/vitals.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/http/http.h"
@@ -467,6 +468,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     sample_rates(node, now_ns);
     trace_tick(shard->answers.tracer, now_ns);
     node_sample_memory(node);
+    vitals_step(&node->cluster);
     note_disk_full(node);
     note_faults(node);
     upgrade_step(&node->cluster);
@@ -583,6 +585,7 @@ void node_deinit(struct node *node)
         shard_deinit(&node->shard);
         meter_deinit(&node->meter);
     }
+    vitals_free(node->cluster.vitals);
     targets_deinit(&node->cluster.targets);
     join_free(node->cluster.join);
     if (node->cluster.peers != NULL) {

@@ -18,6 +18,7 @@
 #include "config/config_tls.h"
 #include "control/coordinator.h"
 #include "control/join.h"
+#include "control/vitals.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "node/monitor.h"
@@ -165,7 +166,8 @@ static int recovered(struct node *node, const struct recovery_result *result, ch
     log_event(node->log, LOG_INFO, "recovered", LOG_U64("keys", stats.keys),
               LOG_U64("snapshots", result->snapshots), LOG_U64("log_records", result->records),
               LOG_U64("damaged_partitions", node->shard.damaged_count),
-              LOG_BOOL("clean_stop", node->cluster.meta.clean),
+              node->cluster.meta.boots == 0 ? LOG_BOOL("first_start", true)
+                                            : LOG_BOOL("clean_stop", node->cluster.meta.clean),
               LOG_U64("took_ms", result->took_ms));
     node->cluster.log_began = aof_stats(node->shard.aof).next_sequence;
     int status = note_start(node, result);
@@ -391,6 +393,7 @@ int node_serve(struct node *node, char *error, size_t error_size)
     node_tell_keyspace(config, &node->shard.keyspace);
     node->shard.keyspace.cluster_version = node->cluster.meta.cluster_version;
     node->has_shard = true;
+    node->cluster.vitals = vitals_new();
     node_tell(node, "STATUS=loading the data");
     if (node->cluster.meta.is_clustered) {
         cluster_choose_sync(&node->cluster);
@@ -444,6 +447,7 @@ int node_joined(struct node *node, const struct join_welcome *welcome)
     int status = cluster_meta_write(cluster);
     if (status == 0) {
         node->is_joining = false;
+        cluster->is_catching_up = true;
         log_event(node->log, LOG_INFO, "joined", LOG_U64("members", cluster->members.count),
                   LOG_U64("partitions", welcome->partitions));
         status = node_serve(node, node->error, sizeof(node->error));

@@ -3,7 +3,7 @@
 
     tests/e2e/made_up.py 50 [trouble]     # serves the page with fifty nodes, until Ctrl-C
 
-It answers what a node answers at / and /status.json.  Counters grow from one question to the next.
+It answers what a node answers for its page.  Counters grow from one question to the next.
 """
 
 import http.server
@@ -44,26 +44,24 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
               "version": "0.3.0", "leads_cluster": i == 0, "weight": 1,
               "led": sum(row[0] == i for row in placed),
               "held": sum(i in row[3::2] for row in placed),
-              "uptime_seconds": 0 if i == dead else 4000 * (i + 1), "self": i == 0}
+              "uptime_seconds": 0 if i == dead else 4000 * (i + 1), "self": i == 0,
+              "disk": "FULL" if trouble and i == 1 else "OK", "faults": False,
+              "memory_percent": 58, "stuck": 0}
              for i, name in enumerate(names)]
     moves = [{"partition": number, "from": [number % count], "to": [(number * 7 + 1) % count],
               "phase": "copying" if number < 60 else "queued", "bytes": 90 << 20,
               "bytes_left": (120 - number) * 3 << 18} for number in range(10, 120, 10)]
     calls = 10000 + 24000 * asked + int(9000 * math.sin(asked / 3))
-    buckets = {"string": {9: 5, 10: 60, 11: 25, 12: 7, 14: 2, 20: 1},
-               "generic": {10: 3, 11: 6, 13: 2, 22: 1}, "server": {17: 2, 18: 1}}
     now_ms = 1_700_000_000_000 + 2000 * asked
     return {
         "node": names[0], "version": "0.3.0", "cluster_version": "0.3", "upgrade": "",
+        "cluster_version": "0.1", "upgrade": "",
         "trouble": "", "time_ms": now_ms,
         "uptime_seconds": 400_000, "nodes": nodes, "partitions": placed,
         "moves": moves if trouble else [],
-        "families": [{"name": name, "calls": calls, "nanoseconds": calls * 900,
-                      "buckets": [shares.get(i, 0) * calls // 100 for i in range(40)]}
-                     for name, shares in buckets.items()],
-        "slow": [{"command": name, "microseconds": took, "time": now_ms // 1000 - ago}
-                 for name, took, ago in (("keys", 184_000, 40), ("mget", 31_000, 700),
-                                         ("config|get", 12_400, 9000))],
+        "slow": [{"command": name, "microseconds": took, "part": part, "time": now_ms // 1000 - ago}
+                 for name, took, part, ago in (("keys", 184_000, "run", 40),
+                                               ("mget", 31_000, "forward", 700))],
         "figures": {
             "commands_processed": calls, "bytes_in": calls * 52, "bytes_out": calls * 130,
             "clients": 214, "errors": 3 * asked, "hits": calls * 9 // 10, "misses": calls // 10,
@@ -75,6 +73,29 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
             "waiting_partitions": 6 if trouble else 0,
             "moving_bytes_left": 300 << 20 if trouble else 0,
             "moving_bytes_per_second": 60 << 20 if trouble else 0}}
+
+
+def recent(status):
+    """recent.json of the same cluster."""
+    report = {"age_ms": 500, "requests": 4000, "errors": 0, "clients": 70, "memory": 37 << 27,
+              "median": 900, "p99": 4000, "queue": 200, "forward": 3000, "disk": 1500,
+              "majority": 700, "run": 9}
+    dead = [node["id"] for node in status["nodes"] if node["state"] == "DEAD"]
+    return {"nodes": {node["id"]: {**report, "age_ms": 300_000 if node["id"] in dead else 500}
+                      for node in status["nodes"]},
+            "events": [{"time_ms": status["time_ms"] - 298_000, "times": 1, "level": "warn",
+                        "name": "node_dead", "meaning": "A node does not answer.",
+                        "details": f"node={name}"} for name in dead]}
+
+
+def history(status):
+    """history.json of it."""
+    def point(node, at, age):
+        wave = 4000 + int(900 * math.sin(age / 25 + at))
+        return None if node["state"] == "DEAD" and age < 30 else [wave, 0, wave, 37 << 27]
+    return {"step_ms": 10_000, "end_ms": status["time_ms"],
+            "nodes": {node["id"]: [point(node, at, age) for age in range(359, -1, -1)]
+                      for at, node in enumerate(status["nodes"])}}
 
 
 class Server(http.server.ThreadingHTTPServer):
@@ -92,8 +113,9 @@ class Answers(http.server.BaseHTTPRequestHandler):
             with open(PAGE, "rb") as file:
                 kind, text = "text/html; charset=utf-8", file.read()
         else:
-            self.server.asked += 1
+            self.server.asked += self.path == "/status.json"
             data = document(*self.server.arguments, asked=self.server.asked)
+            data = {"/recent.json": recent, "/history.json": history}.get(self.path, dict)(data)
             kind, text = "application/json", json.dumps({"success": True, "data": data}).encode()
         self.send_response(200)
         self.send_header("Content-Type", kind)

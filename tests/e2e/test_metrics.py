@@ -227,29 +227,28 @@ class Examples(harness.TestCase):
         self.check("rules", os.path.join(MONITORING, "alerts_test.yml"), what="test")
 
 
+def look(url):
+    """The page's text in a browser, after seconds of its own time; it must not complain."""
+    with tempfile.TemporaryDirectory() as directory:
+        result = subprocess.run(
+            ["chromium", "--headless", "--disable-gpu", "--enable-logging=stderr", "--no-first-run",
+             "--disable-background-networking", "--disable-component-update", "--disable-sync",
+             *(["--no-sandbox"] if os.geteuid() == 0 else []),
+             f"--user-data-dir={directory}", "--virtual-time-budget=5000", "--dump-dom", url],
+            capture_output=True, text=True, check=False, timeout=120)
+    complaints = [line for line in result.stderr.split("\n") if "CONSOLE" in line]
+    assert (result.returncode, complaints) == (0, []), (result.returncode, complaints)
+    shown = re.sub(r"<(script|style)>.*?</\1>", "", result.stdout, flags=re.S)
+    return " ".join(re.sub("<[^>]*>", " ", shown).split())
+
+
+@harness.needs("chromium")
 class Page(harness.TestCase):
-    """In a real browser, where there is one."""
-
-    def look(self, url):
-        """The page's text, after seconds of the browser's own time; it must not complain."""
-        browser = shutil.which("chromium")
-        if browser is None:
-            self.skipTest("chromium is not installed")
-        with tempfile.TemporaryDirectory() as directory:
-            result = subprocess.run(
-                [browser, "--headless", "--no-sandbox", "--disable-gpu", "--enable-logging=stderr",
-                 f"--user-data-dir={directory}", "--virtual-time-budget=5000", "--dump-dom", url],
-                capture_output=True, text=True, check=False, timeout=120)
-        complaints = [line for line in result.stderr.split("\n") if "CONSOLE" in line]
-        self.assertEqual((result.returncode, complaints), (0, []))
-        shown = re.sub(r"<(script|style)>.*?</\1>", "", result.stdout, flags=re.S)
-        return " ".join(re.sub("<[^>]*>", " ", shown).split())
-
     def test_a_node_shows_itself(self):
         port = harness.free_port()
         with harness.Server("--metrics-port", str(port), "--node-id", "lonely") as server:
             server.command("SET", "k", "v")
-            text = self.look(f"http://127.0.0.1:{port}/")
+            text = look(f"http://127.0.0.1:{port}/")
         self.assertIn("All 256 partitions are served", text)
         self.assertIn("as lonely sees it", text)
         self.assertIn("lonely leads 256", text)
@@ -257,12 +256,14 @@ class Page(harness.TestCase):
     def test_three_and_fifty_nodes(self):
         for count in (3, 50):
             with made_up.Server(count, True) as server:
-                text = self.look(f"http://127.0.0.1:{server.server_port}/")
+                text = look(f"http://127.0.0.1:{server.server_port}/")
                 server.shutdown()
             for node in made_up.document(count)["nodes"]:       # on the dial, and in the table
                 self.assertGreater(text.count(f" {node['id']} "), 1, node["id"])
             self.assertIn("2 of 256 partitions are not served", text)
             self.assertIn("On the move 5 under way, 6 waiting", text)
+            self.assertIn("has a full disk", text)
+            self.assertIn("now, and the last 1 h", text)
 
 
 class Readiness(harness.TestCase):

@@ -3,19 +3,17 @@
  *
  *   node, version, cluster_version, upgrade, trouble, time_ms, uptime_seconds
  *   nodes      [{id, address, zone, state, membership, version, leads_cluster, weight, led, held,
- *              uptime_seconds, self}]
+ *              uptime_seconds, self, disk, faults, memory_percent, stuck}]
  *   partitions [[leader or -1, state, last index, node, applied index or -1, node, ...]]: short, as
  *              there may be thousands
  *   moves      [{partition or -1, from: [node], to: [node], phase, bytes, bytes_left}]; the first
  *              ones: moving_partitions says how many are on their way, waiting_partitions who waits
- *   families   [{name, calls, nanoseconds, buckets: [calls that took up to 2^i ns]}]
- *   slow       [{command, microseconds, time}], newest first
+ *   slow       [{command, microseconds, part: its longest, time}], newest first
  *   and figures of their own
  */
 #include "command/stats/status.h"
 
 #include "command/admin/admin.h"
-#include "command/stats/families.h"
 
 enum { MOVES_SHOWN = 64, SLOW_SHOWN = 16 };
 
@@ -27,7 +25,7 @@ static void nodes_write(struct reply *reply, struct host *host)
     for (uint32_t i = 0; i < count; i++) {
         struct host_member member = { .is_self = false };
         host->member(host, i, &member);
-        reply_map(reply, 12);
+        reply_map(reply, 16);
         reply_field_text(reply, "id", member.id);
         reply_field_text(reply, "address", member.address);
         reply_field_text(reply, "zone", member.zone);
@@ -40,6 +38,10 @@ static void nodes_write(struct reply *reply, struct host *host)
         reply_field_integer(reply, "held", member.partitions_held);
         reply_field_integer(reply, "uptime_seconds", member.uptime_s);
         reply_field_boolean(reply, "self", member.is_self);
+        reply_field_text(reply, "disk", member.disk);
+        reply_field_boolean(reply, "faults", member.has_faults);
+        reply_field_integer(reply, "memory_percent", member.memory_percent);
+        reply_field_integer(reply, "stuck", member.replicas_stuck);
     }
 }
 
@@ -95,25 +97,6 @@ static void moves_write(struct reply *reply, struct host *host)
     }
 }
 
-static void families_write(struct reply *reply, const struct command_stats *all)
-{
-    struct family families[FAMILIES_MAX];
-    uint32_t count = families_sum(all, families);
-    reply_text(reply, "families");
-    reply_array(reply, count);
-    for (uint32_t i = 0; i < count; i++) {
-        reply_map(reply, 4);
-        reply_field_text(reply, "name", families[i].name);
-        reply_field_integer(reply, "calls", families[i].sum.calls);
-        reply_field_integer(reply, "nanoseconds", families[i].sum.nanoseconds);
-        reply_text(reply, "buckets");
-        reply_array(reply, STATS_BUCKETS);
-        for (uint32_t b = 0; b < STATS_BUCKETS; b++) {
-            reply_integer(reply, (int64_t)families[i].sum.histogram[b]);
-        }
-    }
-}
-
 /* The name as the table has it: what else was typed is nobody's business here. */
 static void slow_write(struct reply *reply, const struct slowlog *log)
 {
@@ -123,7 +106,12 @@ static void slow_write(struct reply *reply, const struct slowlog *log)
     for (uint32_t age = 0; age < count; age++) {
         const struct slowlog_entry *entry = slowlog_at(log, age);
         const struct command *command = command_resolve(entry->args->argc, entry->args->argv);
-        reply_map(reply, 3);
+        enum request_part longest = PART_RUN;
+        for (enum request_part part = 0; part < REQUEST_PARTS; part++) {
+            longest = entry->parts_us[part] > entry->parts_us[longest] ? part : longest;
+        }
+        reply_map(reply, 4);
+        reply_field_text(reply, "part", request_part_name(longest));
         reply_field_text(reply, "command", command != NULL ? command->full_name : "");
         reply_field_integer(reply, "microseconds", entry->usec);
         reply_field_integer(reply, "time", entry->time_s);
@@ -182,7 +170,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     struct reply reply;
     host->facts(host, &facts);
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 13);
+    reply_map(&reply, 12);
     reply_field_text(&reply, "node", facts.node_id);
     reply_field_text(&reply, "version", facts.version);
     reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
@@ -194,7 +182,6 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     nodes_write(&reply, host);
     partitions_write(&reply, host);
     moves_write(&reply, host);
-    families_write(&reply, host->command_stats);
     slow_write(&reply, host->slowlog);
     figures_write(&reply, host, &facts);
     reply_end(&reply);
