@@ -7,7 +7,7 @@ libs   := $(LAYERS:%=$(B)/lib%.a)
 # TESTS_SKIP="a b": without tests/unit/*/a_test and b_test.
 UNIT_TESTS := $(filter-out $(foreach t,$(TESTS_SKIP),%/$(t)_test),$(UNIT_TESTS))
 
-.PHONY: run test soak check unit unit-build unit-list purity lint lint-new format fuzz fuzz-build fuzz-list fuzz-run
+.PHONY: run test soak check unit unit-build unit-list purity lint lint-new docs format fuzz fuzz-build fuzz-list fuzz-run
 
 # ── a cluster to try ────────────────────────────────────────────────────────────────────────────
 NODES ?= 3
@@ -89,7 +89,11 @@ C_FILES = $(shell git ls-files --cached --others --exclude-standard '*.c' '*.h')
 lint: $(wildcard build/minidb)     ## check format and style; new files more closely (CHANGED=1: only those not committed)
 	@clang-format --dry-run -Werror $(C_FILES)
 	@$(PYTHON) tools/tidy.py
+	@$(PYTHON) tools/docs.py --check
 	@new=$$(tools/new_files.py $(if $(CHANGED),--changed)) && $(MAKE) --no-print-directory NEW="$$(echo $$new)" lint-new
+
+docs: build/minidb                 ## write the pages that are made from tables: commands, events, options
+	@$(PYTHON) tools/docs.py
 
 # What came after the first release has four more linters (tools/new_files.py).  clang-tidy takes
 # seconds a file: one that it found clean is looked at again when it, or a header of it, has changed.

@@ -6,7 +6,7 @@
   - every C file begins with a comment that says what it is
   - calls that belong to one place (the heap, the clock, the disk) occur nowhere else
   - no mutable statics at file scope
-  - links between documents resolve; the options table in the documentation is the program's
+  - links between documents resolve
 
 Exceptions are named in the tables below, each with its reason.
 """
@@ -172,16 +172,6 @@ def check_links(tidy, path):
                 tidy.report(path, number, f"link to #{place}, which {name or path} does not have")
 
 
-def check_options_table(tidy):
-    """docs/OPTIONS.md holds what `minidb --help=markdown` prints, where there is a program."""
-    program, document = os.path.join(ROOT, "build/minidb"), "docs/OPTIONS.md"
-    if not os.path.exists(program) or not os.path.exists(os.path.join(ROOT, document)):
-        return
-    table = subprocess.run([program, "--help=markdown"], capture_output=True, text=True).stdout
-    if table.strip() not in read(document):
-        tidy.report(document, 1, "the options table is out of date: minidb --help=markdown")
-
-
 def main():
     tidy = Tidy()
     files = repository_files()
@@ -192,7 +182,6 @@ def main():
             check_lines(tidy, path, read(path))
         elif path.endswith(".md"):
             check_links(tidy, path)
-    check_options_table(tidy)
     print(f"tidy: {len(files)} files, {tidy.problems} problems")
     return 1 if tidy.problems else 0
 
