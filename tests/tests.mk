@@ -40,10 +40,11 @@ test-arm64:                        ## under qemu-user: unit tests, tables of com
 	@tools/deps.sh test && tools/deps.sh arm64
 	@$(PYTHON) tests/run.py $(or $(ONLY),arm64)
 
-# A program of another architecture runs by a script of its name in emulated/, with pages of 64 KiB.
+# A program for arm64 runs by a script of its name in emulated/, with pages of 64 KiB.  The processor
+# is that of Graviton2 and Altra: qemu's default signs return addresses, which it does slowly.
 $(B)/emulated/%: $(B)/% tests/tests.mk
 	@mkdir -p $(@D)
-	@printf '#!/bin/sh\nexec qemu-$(CPU) -p 65536 -L /usr/$(MACHINE) -E LD_LIBRARY_PATH=%q %q "$$@"\n' \
+	@printf '#!/bin/sh\nexec qemu-$(CPU) -cpu neoverse-n1 -p 65536 -L /usr/$(MACHINE) -E LD_LIBRARY_PATH=%q %q "$$@"\n' \
 	  "$$PWD/$(FOREIGN)/lib/$(MACHINE)" "$$PWD/$<" >$@ && chmod +x $@
 ifneq ($(CROSS),)
 UNIT_TESTS := $(UNIT_TESTS:$(B)/%=$(B)/emulated/%)
