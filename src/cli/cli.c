@@ -96,7 +96,9 @@ static const char usage[] =
     "  --skip-functions      it is no failure that functions stay behind\n"
     "  --skip-module-data    nor what modules keep beside their keys\n"
     "  --source-pass word    password of the Redis; better in MINIDB_SOURCE_PASSWORD\n"
-    "  --source-user name    its user name\n";
+    "  --source-user name    its user name\n"
+    "  --source-tls          speak TLS with it; --source-cacert, --source-cert and so on as "
+    "above\n";
 
 enum mode {
     MODE_COMMANDS,
@@ -120,7 +122,7 @@ struct options {
     uint32_t interval_ms, timeout_ms;
     struct cli_url url; /* owned; host, user and password may point into it */
     struct cli_keys_options keys;
-    struct cli_tls_options tls;
+    struct cli_tls_options tls, source_tls;
     enum mode mode;
     int command; /* place of the command in argv; argc: none */
     struct cli_move_options move;
@@ -193,6 +195,18 @@ static bool mode_option(struct options *options, const char *name)
     return false;
 }
 
+/* `value`: NULL for an option without one.  False: it is no option of TLS. */
+static bool tls_option(struct options *options, const char *name, const char *value)
+{
+    bool is_source = strncmp(name, "--source-", strlen("--source-")) == 0;
+    if (strncmp(name, "--", 2) != 0) {
+        return false;
+    }
+    struct cli_tls_options *tls = is_source ? &options->source_tls : &options->tls;
+    name += strlen(is_source ? "--source-" : "--");
+    return value != NULL ? cli_tls_value(tls, name, value) : cli_tls_flag(tls, name);
+}
+
 /* Options without a value.  False: it is none of them. */
 static bool plain_option(struct options *options, const char *name)
 {
@@ -224,8 +238,7 @@ static bool plain_option(struct options *options, const char *name)
     } else if (is_one_of(name, "--no-compare", NULL)) {
         options->move.skips_compare = true;
     } else {
-        return mode_option(options, name) ||
-               (strncmp(name, "--", 2) == 0 && cli_tls_flag(&options->tls, name + 2));
+        return mode_option(options, name) || tls_option(options, name, NULL);
     }
     return true;
 }
@@ -310,7 +323,7 @@ static int value_option(struct options *options, const char *name, char *value)
         }
     } else if (is_one_of(name, "--from", NULL)) {
         options->move.from = value;
-    } else if (strncmp(name, "--", 2) != 0 || !cli_tls_value(&options->tls, name + 2, value)) {
+    } else if (!tls_option(options, name, value)) {
         return -1;
     }
     return ok ? 0 : usage_error("not a valid value of ", name);
@@ -655,7 +668,12 @@ int main(int argc, char **argv)
     };
     int status = options_parse(&options, argc, argv);
     struct client_tls *tls = NULL;
-    status = status < 0 && !cli_tls_open(&options.tls, &tls) ? EXIT_FAILURE : status;
+    struct client_tls *source_tls = NULL;
+    if (status < 0 &&
+        !(cli_tls_open(&options.tls, &tls) && cli_tls_open(&options.source_tls, &source_tls))) {
+        status = EXIT_FAILURE;
+    }
+    options.move.source_tls = source_tls;
     char *typed = status < 0 && options.asks_password ? cli_password_ask() : NULL;
     if (status < 0 && options.asks_password && typed == NULL) {
         (void)fputs("minidb-cli: no password was given\n", stderr);
@@ -663,6 +681,7 @@ int main(int argc, char **argv)
     }
     if (status >= 0) {
         client_tls_free(tls);
+        client_tls_free(source_tls);
         cli_url_free(&options.url);
         return status;
     }
@@ -673,6 +692,7 @@ int main(int argc, char **argv)
     status = cli_run(&cli, &options, argc, argv);
     cli_conn_deinit(&cli.conn);
     cli_help_free(&cli.help);
+    client_tls_free(source_tls);
     client_tls_free(tls);
     mem_free(source_password);
     mem_free(typed);

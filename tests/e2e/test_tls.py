@@ -11,6 +11,7 @@ import shutil
 import signal
 import socket
 import ssl
+import subprocess
 import tempfile
 import urllib.request
 
@@ -150,6 +151,28 @@ class Clients(Case):
         with socket.create_server(("127.0.0.1", 0)) as silent:
             self.assert_line(run(CLI, "-p", silent.getsockname()[1], *ours, "-t", "100ms", "PING"),
                              "no handshake of TLS in time")
+
+    @harness.needs("redis-server")
+    def test_import_follows_a_redis_of_another_authority(self):
+        port = harness.free_port()
+        source = [word.replace("--", "--source-", 1) for word in self.theirs.for_cli()]
+        with harness.Server("--tls-port", str(port), "--repl-diskless-sync-delay", "0",
+                            *self.theirs.for_node(), kind="redis") as old, \
+                Server(*self.ours.for_node()) as new:
+            old.command("SET", "before", "x" * 500_000)
+            words = [CLI, "-p", str(new.tls_port), *self.ours.for_cli(), "import",
+                     f"127.0.0.1:{port}"]
+            self.assert_line(run(*words, "--source-tls"), "not a trusted authority")
+            with subprocess.Popen([*words, *source, "--follow"], cwd=new.directory, text=True,
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as following:
+                try:
+                    harness.await_true("it is there", lambda: new.command("DBSIZE") == 1)
+                    old.command("SET", "behind", "it")
+                    harness.await_true("it follows", lambda: new.command("GET", "behind") == b"it")
+                finally:
+                    following.send_signal(signal.SIGINT)
+                said = following.communicate(timeout=60)[0]
+            self.assertEqual(following.returncode, 0, said)
 
     def test_library(self):
         must("make", "--no-print-directory", "lib", cwd=harness.ROOT)

@@ -273,6 +273,7 @@ static bool source_open(struct source *source, struct import *import,
     cli_conn_login(&source->conn, import->options->source_user, import->options->source_password);
     cli_conn_name(&source->conn, source->name, sizeof(source->name));
     source->conn.wants_resp3 = false;
+    source->conn.link.tls = import->options->source_tls;
     const struct cli_reply *reply = source_check(source) ? source_try_args(source, args, 2) : NULL;
     source->says_when =
         reply != NULL && (!is_error(reply) || load_error_is(cli_text(reply, 0), "MOVED "));
