@@ -35,6 +35,7 @@ static void member_set(struct fixture *f, uint32_t at, uint32_t slot_port, const
         .state = state,
         .membership = "ACTIVE",
         .role = "follower",
+        .version = "0.3.0",
         .number = 77 + at,
         .cluster_port = 8001 + at,
         .port = 7001 + at,
