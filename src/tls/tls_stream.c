@@ -318,6 +318,9 @@ int64_t tls_stream_send(struct tls_stream *stream, struct slice bytes)
             return (int64_t)taken - 1;
         }
     }
+    if (stream->error != 0 && taken > 0) {
+        return (int64_t)bytes.size; /* an error would say that nothing went out; it comes next */
+    }
     return stream->error != 0 ? stream->error : (int64_t)taken;
 }
 
