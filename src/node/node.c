@@ -350,6 +350,18 @@ static uint8_t memory_percent(struct node *node)
     return percent > MEMORY_AT_LIMIT && !evict_is_full(&node->evict) ? MEMORY_AT_LIMIT : percent;
 }
 
+static void guess_quotas(struct node *node)
+{
+    const struct members *members = &node->cluster.members;
+    for (uint32_t i = 0; i < members->count; i++) {
+        uint64_t number = members->items[i].number;
+        if (peers_link(node->cluster.peers, number, PEER_RAFT) != 0 &&
+            leader_hints_held(node->cluster.hints, number).memory_percent >= MEMORY_AT_LIMIT) {
+            budget_guess_quota(&node->evict.budget, number);
+        }
+    }
+}
+
 void node_sample_memory(struct node *node)
 {
     mem_stats_refresh();
@@ -365,6 +377,9 @@ void node_sample_memory(struct node *node)
     node->memory_percent = memory_percent(node);
     if (node->cluster.hints != NULL) {
         leader_hints_set_memory(node->cluster.hints, node->memory_percent);
+        if (!feature_is_on(node->shard.keyspace.cluster_version, FEATURE_QUOTA_FRAME)) {
+            guess_quotas(node);
+        }
     }
 }
 

@@ -118,8 +118,12 @@ class Cache(harness.TestCase):
                 harness.await_true("keys go", lambda: client.call("DBSIZE") < 8500)
             return client.call("KEYS", "*")
 
-    def test_all_leaders_make_room_for_the_smallest_member(self):
-        with cluster.Calm(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32") as nodes:
+    def test_also_below_the_cluster_version_of_quotas(self):
+        self.test_all_leaders_make_room_for_the_smallest_member("--initial-cluster-version", "0.2")
+
+    def test_all_leaders_make_room_for_the_smallest_member(self, *options):
+        with cluster.Calm(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32",
+                          *options) as nodes:
             small = nodes[2]
             with wire.Client(small.port) as client:
                 limit_to(client, 16 << 20)

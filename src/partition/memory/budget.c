@@ -10,7 +10,9 @@
 
 enum {
     QUOTA_BYTES = 8,
-    QUOTA_MS = 3000,     /* three samples at the lowest `hz` */
+    QUOTA_MS = 3000,   /* three samples at the lowest `hz` */
+    GUESSED_PART = 32, /* of what is shared goes with each sample */
+    GUESSED_QUOTA_MS = 100,
     KEY_EXTRA_BYTES = 8, /* less than any key takes beside its name and value */
 };
 
@@ -137,29 +139,38 @@ static bool is_in_force(const struct budget *budget, const struct quota *quota)
     return quota->node != 0 && budget->shard->consensus->now_ms < quota->until_ms;
 }
 
-bool budget_on_frame(struct budget *budget, const struct peer_event *event)
+static void quota_take(struct budget *budget, uint64_t node, uint64_t bytes, uint32_t lasts_ms)
 {
-    if (event->frame_kind != PEER_FRAME_QUOTA) {
-        return false;
-    }
-    const struct consensus *consensus = budget->shard->consensus;
-    if (event->body.size != QUOTA_BYTES) {
-        peers_close(consensus->peers, event->link);
-        return true;
-    }
     struct quota *place = NULL;
     for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
         struct quota *quota = &budget->quotas[i];
-        if (quota->node == event->number || (place == NULL && !is_in_force(budget, quota))) {
+        if (quota->node == node || (place == NULL && !is_in_force(budget, quota))) {
             place = quota;
         }
     }
     if (place != NULL) {
         budget->has_taken = true;
-        *place = (struct quota){ event->number, load_u64(event->body.data),
-                                 consensus->now_ms + QUOTA_MS };
+        *place = (struct quota){ node, bytes, budget->shard->consensus->now_ms + lasts_ms };
+    }
+}
+
+bool budget_on_frame(struct budget *budget, const struct peer_event *event)
+{
+    if (event->frame_kind != PEER_FRAME_QUOTA) {
+        return false;
+    }
+    if (event->body.size != QUOTA_BYTES) {
+        peers_close(budget->shard->consensus->peers, event->link);
+    } else {
+        quota_take(budget, event->number, load_u64(event->body.data), QUOTA_MS);
     }
     return true;
+}
+
+void budget_guess_quota(struct budget *budget, uint64_t node)
+{
+    uint64_t bytes = shared_with(budget, node).quota_bytes;
+    quota_take(budget, node, bytes - bytes / GUESSED_PART, GUESSED_QUOTA_MS);
 }
 
 uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota)

@@ -52,6 +52,8 @@ uint64_t budget_excess(const struct budget *budget);
 
 /* Events of the RAFT links.  True: the frame was for us. */
 bool budget_on_frame(struct budget *budget, const struct peer_event *event);
+/* Below cluster version 0.3 a member only says that it is at its limit: a little has to go. */
+void budget_guess_quota(struct budget *budget, uint64_t node);
 /* Whether this node and the other one both hold the partition. */
 bool budget_is_shared(const struct budget *budget, uint32_t partition, uint64_t node);
 /* Bytes of data that would have to go here for that quota to be kept. */
