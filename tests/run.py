@@ -97,7 +97,7 @@ COUNTED = ("test_interface.py", "test_cache.py", "test_maxmemory.py")
 SANITIZED = [f"tests/e2e/test_{name}.py" for name in (
     "commands", "dump", "library", "limits", "long_replies", "metrics", "operations", "program",
     "redis_conf", "released", "replicas", "requests", "scrub", "seals", "tls", "transactions",
-    "upkeep")]
+    "upkeep", "users")]
 SUITES = ["tests/e2e/test_*.py"]
 # With asan these take a minute each, for code that `sim asan` runs as well.
 SIMULATED = ("transfer_test", "consensus_test", "raft_random_test", "placement_test")

@@ -76,7 +76,9 @@ enum {
     SNAPSHOT_BLOCK_BYTES = 128 << 10,
     SNAPSHOT_GENERATIONS = 2,
     SNAPSHOT_AUX_BYTES_MAX = 4 << 20, /* beside the keys: a configuration and SESSIONS_BYTES_MAX */
-    SCRUB_PIECE_BYTES = 128 << 10,    /* of a file, read and checked at a time */
+    USERS_BYTES_MAX =
+        120 << 10, /* the rules of all users, as text: a meta file is scrubbed whole */
+    SCRUB_PIECE_BYTES = 128 << 10, /* of a file, read and checked at a time */
     SCRUB_FETCH_MS = 10000,        /* peers are waited for before a damaged file is replaced ... */
     SCRUB_FETCH_KEYS_PER_MS = 100, /* ... and longer for many keys */
 

@@ -260,7 +260,10 @@ struct command_ctx {
         COMMAND_WAIT_CLUSTER, /* CLUSTER DRAIN ...: answered when what the cluster's leader has just
                                  proposed is decided */
         COMMAND_WAIT_LEADER,  /* the same, asked elsewhere, or too early: nothing was done; it runs
-                                 where and when host->leads_cluster, and its answer is this one's */
+                                 (as `asked`, if that has arguments) where and when
+                                 host->leads_cluster, and its answer is this one's */
+        COMMAND_WAIT_USERS, /* ACL SETUSER ...: as COMMAND_WAIT_CLUSTER, and when all members within
+                               reach have it; the answer is wait_count, or OK if that is negative */
         COMMAND_WAIT_REPLICAS, /* WAIT: answered when wait_replicas of them have what was written so
                                   far, or at wait_until_ms */
         COMMAND_WAIT_MEMORY,   /* MEMORY PURGE: answered when the machine has the memory back */
@@ -278,6 +281,7 @@ struct command_ctx {
     } asked;
     struct verify_request verify;
     uint32_t wait_replicas;
+    int64_t wait_count;
     uint64_t wait_until_ms; /* 0: no limit */
 };
 

@@ -121,8 +121,14 @@ uint32_t acl_categories_of(const struct command_view *view)
         const char *names;
         uint32_t also, not ;
     } by_name[] = {
+        { " lolwut ", 1u << ACL_READ, 0 },
+        { " xread xreadgroup ", 1u << ACL_BLOCKING, 0 },
         { " keys flushall flushdb restore info role swapdb client|kill client|list ",
           1u << ACL_DANGEROUS, 0 },
+        /* minidb's own, which show keys of any name, or what INFO shows */
+        { " readout stats verify merkle|root merkle|tree merkle|diff ", 1u << ACL_DANGEROUS, 0 },
+        { " verify merkle|root merkle|tree merkle|diff ", 1u << ACL_ADMIN, 1u << ACL_BLOCKING },
+        { " memory|purge ", 0, 1u << ACL_BLOCKING },
         { " dbsize flushall flushdb swapdb ", 1u << ACL_KEYSPACE, 0 },
         { " sort sort_ro ",
           1u << ACL_SET | 1u << ACL_SORTEDSET | 1u << ACL_LIST | 1u << ACL_DANGEROUS,
@@ -140,6 +146,9 @@ uint32_t acl_categories_of(const struct command_view *view)
     }
     for (uint32_t i = 0; i < ARRAY_COUNT(by_group); i++) {
         mask |= strcmp(view->group, by_group[i].group) == 0 ? 1u << by_group[i].category : 0;
+    }
+    if ((mask & 1u << ACL_ADMIN) != 0) { /* SAVE waits, but +@blocking must not allow it */
+        mask &= ~(1u << ACL_BLOCKING);
     }
     char padded[48];
     (void)snprintf(padded, sizeof(padded), " %s ", view->name);

@@ -38,9 +38,13 @@ static const struct config_word tls_auth_clients_words[] = { { "yes", TLS_VERIFY
                                                              { "no", TLS_VERIFY_NO },
                                                              { "optional", TLS_VERIFY_OPTIONAL },
                                                              { NULL, 0 } };
+static const struct config_word tls_user_words[] = { { "off", 0 }, { "cn", 1 }, { NULL, 0 } };
 static const struct config_word tls_cluster_words[] = {
     { "no", IO_TLS_NO }, { "optional", IO_TLS_OPTIONAL }, { "yes", IO_TLS_YES }, { NULL, 0 }
 };
+static const struct config_word channels_words[] = { { "resetchannels", 0 },
+                                                     { "allchannels", 1 },
+                                                     { NULL, 0 } };
 static const struct config_word strong_reads_words[] = { { "lease", STRONG_READS_LEASE },
                                                          { "readindex", STRONG_READS_READINDEX },
                                                          { NULL, 0 } };
@@ -668,6 +672,7 @@ void config_deinit(struct config *config)
     }
     mem_free(config->file);
     buffer_free(&config->warnings);
+    buffer_free(&config->user_lines);
     *config = (struct config){ 0 };
 }
 
@@ -676,6 +681,8 @@ static void config_copy(const struct config *config, struct config *out)
 {
     *out = *config;
     out->file = text_copy(slice_from(config->file));
+    out->user_lines = (struct buffer){ 0 };
+    buffer_append_slice(&out->user_lines, buffer_slice(&config->user_lines));
     out->warnings = (struct buffer){ 0 };
     buffer_append_slice(&out->warnings, buffer_slice(&config->warnings));
     for (uint32_t id = 0; id < CONFIG_OPTIONS_COUNT; id++) {
@@ -721,8 +728,10 @@ static bool seconds_ok(const struct config *config, struct buffer *error)
 bool config_check(const struct config *config, struct buffer *error)
 {
     for (uint32_t i = 0; i < config->host.count; i++) {
+        /* Whether the users are a guard shows when they are read (node/host_users.c). */
         bool is_guarded = config->requirepass[0] != '\0' || config->insecure ||
-                          config_demands_certificates(config);
+                          config_demands_certificates(config) || config->aclfile[0] != '\0' ||
+                          config->user_lines.size > 0;
         if (!is_guarded && !config_is_loopback(config->host.items[i])) {
             buffer_printf(error,
                           "host %s can be reached from other machines and there is no password: "

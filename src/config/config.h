@@ -122,6 +122,10 @@ struct config {
     /* security */
     char *requirepass;
     char *requirepass_also; /* as good, while it is being changed; "": none */
+    char *aclfile;
+    struct buffer user_lines;    /* of the configuration file, as an ACL file would have them */
+    uint32_t acl_pubsub_default; /* 1: allchannels */
+    uint32_t acllog_max_len;
     enum config_debug_command debug_command;
     bool chaos; /* FAULT is allowed */
     bool insecure;
@@ -135,8 +139,9 @@ struct config {
     char *tls_cert_file, *tls_key_file, *tls_key_file_pass;
     char *tls_client_cert_file, *tls_client_key_file, *tls_client_key_file_pass;
     char *tls_ca_cert_file, *tls_ca_cert_dir;
-    uint32_t tls_auth_clients; /* enum tls_verify */
-    uint32_t tls_cluster;      /* enum io_tls_mode */
+    uint32_t tls_auth_clients;      /* enum tls_verify */
+    uint32_t tls_auth_clients_user; /* 1: by the common name */
+    uint32_t tls_cluster;           /* enum io_tls_mode */
     bool tls_replication;
     char *tls_cluster_name;
     char *tls_protocols, *tls_ciphers, *tls_ciphersuites, *tls_dh_params_file;
@@ -150,6 +155,7 @@ struct config {
     uint32_t timeout; /* seconds */
     uint64_t client_output_limit;
     uint64_t maxmemory_clients;
+    uint32_t rate_limit_user;
     uint32_t rate_limit_connection, rate_limit_address, rate_limit_node; /* a second; 0: none */
     /* observing */
     enum log_level log_level;
@@ -307,3 +313,7 @@ MUST_USE bool config_file_parse(struct config *config, const char *name, struct 
                                 struct buffer *error);
 /* The file's text with what CONFIG SET changed.  Pure. */
 void config_file_rewritten(const struct config *config, struct slice text, struct buffer *out);
+/* Another file that an option names, as a whole.  Replacing keeps its mode and owner.  < 0: -errno.
+ */
+MUST_USE int config_text_read(const char *path, struct buffer *out);
+MUST_USE int config_text_replace(const char *path, struct slice text);

@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/sha256.h"
 #include "base/text.h"
 #include "config/config_redis.h"
 #include "network/protocol/protocol_resp.h"
@@ -186,8 +187,7 @@ static bool words_assign(struct reading *reading, struct slice *words, int64_t c
     return ok;
 }
 
-/* The whole file; < 0: -errno. */
-static int file_read(const char *path, struct buffer *out)
+int config_text_read(const char *path, struct buffer *out)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
@@ -207,7 +207,7 @@ static int file_read(const char *path, struct buffer *out)
 static bool path_read(struct reading *reading, const char *path, struct buffer *why)
 {
     struct buffer text = { 0 };
-    int result = file_read(path, &text);
+    int result = config_text_read(path, &text);
     if (result < 0) {
         buffer_printf(why, "cannot read the configuration file %.512s: %s", path,
                       strerror(-result));
@@ -246,6 +246,33 @@ static bool include(struct reading *reading, const struct slice *words, int64_t 
     return ok;
 }
 
+/* Kept for the node, which knows the commands.  Only a password may have spaces in it, or be any
+ * bytes: it is kept as its hash. */
+static bool user_take(struct reading *reading, const struct slice *words, int64_t count,
+                      struct buffer *why)
+{
+    struct buffer *lines = &reading->config->user_lines;
+    for (int64_t i = 0; i < count; i++) {
+        struct slice word = words[i];
+        if (i >= 2 && word.size > 0 && (word.data[0] == '>' || word.data[0] == '<')) {
+            uint8_t hash[SHA256_BYTES];
+            sha256(&(struct slice){ word.data + 1, word.size - 1 }, 1, hash);
+            buffer_append_byte(lines, word.data[0] == '>' ? '#' : '!');
+            for (size_t at = 0; at < SHA256_BYTES; at++) {
+                buffer_printf(lines, "%02x", hash[at]);
+            }
+        } else if (word.size > 0 && (memchr(word.data, '\n', word.size) != NULL ||
+                                     (word.data[0] != '(' && memchr(word.data, ' ', word.size)))) {
+            buffer_append_text(why, "user: neither a name nor a rule has spaces in it");
+            return false;
+        } else {
+            buffer_append_slice(lines, word);
+        }
+        buffer_append_byte(lines, i + 1 < count ? ' ' : '\n');
+    }
+    return true;
+}
+
 /* False: `why` says what is wrong. */
 static bool line_assign(struct reading *reading, struct slice line, struct buffer *why)
 {
@@ -258,6 +285,8 @@ static bool line_assign(struct reading *reading, struct slice line, struct buffe
     bool ok = count == 0;
     if (count > 1 && config_name_equal(words[0], "include")) {
         ok = include(reading, words, count, why);
+    } else if (count > 1 && config_name_equal(words[0], "user")) {
+        ok = user_take(reading, words, count, why);
     } else if (count > 0) {
         ok = words_assign(reading, words, count, why);
     }
@@ -542,6 +571,12 @@ static int file_replace(const char *path, struct slice text)
     return directory_sync(path);
 }
 
+int config_text_replace(const char *path, struct slice text)
+{
+    char whole[PATH_MAX];
+    return realpath(path, whole) != NULL ? file_replace(whole, text) : -errno;
+}
+
 int config_rewrite(struct config *config, struct buffer *error)
 {
     if (config->file[0] == '\0') {
@@ -550,7 +585,7 @@ int config_rewrite(struct config *config, struct buffer *error)
     }
     struct buffer before = { 0 };
     struct buffer after = { 0 };
-    int result = file_read(config->file, &before);
+    int result = config_text_read(config->file, &before);
     if (result == 0) {
         config_file_rewritten(config, buffer_slice(&before), &after);
         bool same = slice_equal(buffer_slice(&before), buffer_slice(&after));

@@ -278,6 +278,15 @@ static void stand_by(struct cluster *cluster)
     }
 }
 
+static void lend_to_pipeline(const struct cluster *cluster)
+{
+    cluster->pipeline->quorum = cluster->quorum;
+    cluster->pipeline->forward = cluster->forward;
+    cluster->pipeline->acks = cluster->acks;
+    cluster->pipeline->asks = cluster->asks;
+    cluster->pipeline->hints = cluster->hints;
+}
+
 void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint32_t count)
 {
     const struct config *config = cluster->config;
@@ -304,6 +313,7 @@ void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint
         .answers = &cluster->shard->answers,
         .peers = cluster->peers,
         .members = &cluster->members,
+        .users = &cluster->users,
         .log = cluster->log,
     };
     ASSERT(count == cluster->shard->keyspace.count + 1);
@@ -332,11 +342,7 @@ void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint
         .log = cluster->log,
     };
     cluster->quorum = quorum_new(&quorum);
-    cluster->pipeline->quorum = cluster->quorum;
-    cluster->pipeline->forward = cluster->forward;
-    cluster->pipeline->acks = cluster->acks;
-    cluster->pipeline->asks = cluster->asks;
-    cluster->pipeline->hints = cluster->hints;
+    lend_to_pipeline(cluster);
     cluster->removal = removal_new(cluster->data_dir != NULL ? config->data_dir : NULL, count);
     cluster->coordinator = coordinator_new(cluster->members.index, recovery_is_settled(consensus));
     cluster->trouble = trouble_new(count);
@@ -376,6 +382,7 @@ int cluster_meta_write(struct cluster *cluster)
         cluster->meta.members_size = (uint32_t)bytes.size;
     }
     buffer_free(&bytes);
+    data_dir_set_users(cluster->data_dir, buffer_slice(&cluster->users));
     recovery_stamp(cluster->io, recovery_is_settled(cluster->consensus),
                    cluster->config->appendfsync, &cluster->meta);
     log_event(cluster->log, LOG_DEBUG, "meta_writing", LOG_U64("epoch", cluster->members.epoch));

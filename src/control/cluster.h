@@ -69,6 +69,7 @@ struct cluster {
     struct data_dir *data_dir; /* NULL without persistence */
     struct data_dir_meta meta;
     struct members members; /* a lone node's: itself */
+    struct buffer users;    /* meta/user_list.h */
     struct targets targets; /* cluster_targets keeps them up to date */
     struct roster roster;   /* of the leader of the meta group */
     struct join *join;      /* asks to join, or takes in those who ask */

@@ -19,6 +19,7 @@
 #include "control/join.h"
 #include "io/io.h"
 #include "io/log.h"
+#include "meta/user_list.h"
 #include "network/peer/peers.h"
 #include "partition/recovery/recovery.h"
 #include "partition/shard.h"
@@ -184,7 +185,12 @@ int cluster_admitted(struct cluster *cluster, const struct join_welcome *welcome
     cluster->members = welcome->members;
     cluster->members.upgraded_to = welcome->cluster_version;
     cluster->meta.is_outside = false;
-    int status = upgrade_follow(cluster) ? cluster_meta_write(cluster) : -EIO;
+    int status = -EIO;
+    if (upgrade_follow(cluster)) {
+        /* The latest users; they may stay, as they are newer than either list of members. */
+        user_list_replace(&cluster->users, welcome->users);
+        status = cluster_meta_write(cluster);
+    }
     if (status < 0) {
         cluster->members = before;
         cluster->meta.is_outside = true;

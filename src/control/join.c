@@ -3,7 +3,7 @@
  *
  *   ASK       u8 format (1), u32 partitions, u16 size and the password, a MEMBER_ADD (members.h)
  *   WELCOME   u8 format (1), 16 bytes cluster id, u64 hash seed, u32 partitions, the list of
- *             members
+ *             members with the users (user_list.h)
  *   REDIRECT  u16 cluster port, the host
  *   LATER, REFUSED, TAKEN   why, for people
  */
@@ -18,6 +18,7 @@
 #include "control/coordinator.h"
 #include "io/io.h"
 #include "io/log.h"
+#include "meta/user_list.h"
 #include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -75,6 +76,7 @@ struct join {
     char reason[REASON_BYTES_MAX]; /* why it still waits, as last logged */
     bool has_warned;
     struct join_welcome welcome;
+    struct buffer users; /* the welcome's */
 };
 
 struct join *join_new(void)
@@ -84,6 +86,9 @@ struct join *join_new(void)
 
 void join_free(struct join *join)
 {
+    if (join != NULL) {
+        buffer_free(&join->users);
+    }
     mem_free(join);
 }
 
@@ -125,7 +130,7 @@ void join_welcome_encode(const struct join_welcome *welcome, struct buffer *out)
     store_u64(to + 17, welcome->hash_seed);
     store_u32(to + 25, welcome->partitions);
     out->size += WELCOME_HEADER_BYTES;
-    members_encode(&welcome->members, out);
+    meta_state_encode(&welcome->members, welcome->users, out);
 }
 
 bool join_welcome_decode(struct slice body, struct join_welcome *out_welcome)
@@ -143,7 +148,7 @@ bool join_welcome_decode(struct slice body, struct join_welcome *out_welcome)
     struct slice rest =
         slice_make(body.data + WELCOME_HEADER_BYTES, body.size - WELCOME_HEADER_BYTES);
     return is_count && memcmp(out_welcome->cluster_id, none, sizeof(none)) != 0 &&
-           members_decode(&out_welcome->members, rest);
+           meta_state_decode(rest, &out_welcome->members, &out_welcome->users);
 }
 
 static void frame_send(struct peers *peers, uint64_t link, uint8_t kind, struct slice body)
@@ -337,6 +342,7 @@ static bool welcome(struct cluster *cluster, const struct join_ask *ask)
     struct join_welcome welcome = {
         .hash_seed = cluster->meta.hash_seed,
         .partitions = cluster->meta.partitions,
+        .users = buffer_slice(&cluster->users),
         .members = cluster->members,
     };
     struct buffer body = { 0 };
@@ -682,6 +688,8 @@ static void welcomed(struct cluster *cluster, struct slice body)
     struct member self;
     cluster_self(cluster, &self);
     join->is_welcomed = join_welcome_decode(body, &join->welcome);
+    user_list_replace(&join->users, join->is_welcomed ? join->welcome.users : slice_from(""));
+    join->welcome.users = buffer_slice(&join->users);
     const struct member *listed =
         join->is_welcomed ? members_find(&join->welcome.members, self.number) : NULL;
     const struct peer_hello *hello = peers_hello(cluster->peers, join->link);

@@ -63,6 +63,7 @@ struct join_welcome {
     uint64_t hash_seed;
     uint32_t partitions;
     uint8_t cluster_version; /* not among its bytes: the link has said it */
+    struct slice users;      /* borrowed */
     struct members members;  /* with the newcomer in it */
 };
 

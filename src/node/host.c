@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "base/version.h"
 #include "chaos/faults.h"
+#include "command/acl/acl.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/linux/io_usage.h"
@@ -254,7 +255,6 @@ static void apply_options(struct node *node)
     const struct config *config = node->config;
     struct server_options *server = server_options(node->server);
     server->clients_max = config->maxclients;
-    server->auth_required = config->requirepass[0] != '\0';
     server->output_limit_bytes = config->client_output_limit;
     server->buffers_limit_bytes = container_maxmemory_clients(node);
     server->idle_timeout_s = config->timeout;
@@ -266,6 +266,10 @@ static void apply_options(struct node *node)
     rates_set(&node->pipeline.rates, config);
     node->host.password = config->requirepass;
     node->host.password_also = config->requirepass_also;
+    node->acl->has_all_channels = config->acl_pubsub_default != 0;
+    node->acl->takes_certificates = config->tls_auth_clients_user != 0;
+    node->acl->denials.length_max = config->acllog_max_len;
+    acl_follow_options(&node->host);
     node->host.consistency_default = config->consistency;
     aof_set_sync(node->shard.aof, config->appendfsync);
     node_tell_keyspace(config, &node->shard.keyspace);

@@ -182,6 +182,10 @@ static enum host_change host_meet(struct host *host, const char *seed, struct bu
     if (keys > 0 || shard_is_busy(&node->shard)) {
         return refused(error, "ERR this node has data of its own: only an empty one can join");
     }
+    if (node->cluster.users.size > 0) {
+        log_event(node->log, LOG_WARN, "users_differ",
+                  LOG_STR("meaning", "a node that joins a cluster gives up its own users"));
+    }
     if (aof_is_full(node->shard.aof)) {
         return refused(error, "ERR the disk of this node is full: it could not begin anew");
     }

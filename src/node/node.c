@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "chaos/faults.h"
+#include "command/acl/acl.h"
 #include "command/admin/admin.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
@@ -129,6 +130,9 @@ int node_run_once(struct node *node)
     }
     shard_apply_durable(shard); /* written on the spot, or in memory only: durable at once */
     member_send(&node->cluster, now_ns);
+    if (UNLIKELY(node->cluster.members.epoch != node->users_epoch)) {
+        host_users_follow(node);
+    }
     pipeline_answer_waiting(&node->pipeline);
     server_flush(node->server);
     trace_sent(shard->answers.tracer, shard->now_ms);
@@ -610,6 +614,9 @@ void node_deinit(struct node *node)
     if (node->server != NULL) {
         server_free(node->server);
     }
+    acl_free(node->acl);
+    buffer_free(&node->users_followed);
+    buffer_free(&node->cluster.users);
     if (node->cluster.data_dir != NULL) {
         if (is_clean) {
             node->cluster.meta.clean = true;

@@ -57,6 +57,9 @@ struct node {
     struct pipeline pipeline;
     struct snapshots snapshots;
     struct scrub scrub;
+    struct acl *acl;              /* owned */
+    struct buffer users_followed; /* the cluster's text that it was made of ... */
+    uint64_t users_epoch;         /* ... and when that was looked at */
     struct host host;
     uint64_t time_told_us; /* by TIME: it never tells the same twice */
     struct cluster cluster;
@@ -136,3 +139,14 @@ void host_cluster_init(struct host *host);
 void host_cluster_facts(const struct node *node, struct host_facts *out);
 /* host_membership.c: who belongs to the cluster. */
 void host_membership_init(struct host *host);
+
+/* host_users.c.  Reads the users of the options; then, with the data directory, looks at those that
+ * count.  < 0: the node must not start, and `error` says why. */
+MUST_USE int node_users_read(struct node *node, char *error, size_t error_size);
+MUST_USE int node_users_check(struct node *node, char *error, size_t error_size);
+/* With these options and users no stranger gets in; else `error` says where. */
+MUST_USE bool node_is_guarded(const struct node *node, const struct config *config,
+                              const struct acl_users *users, struct buffer *error);
+void host_users_init(struct node *node);
+/* Takes on the cluster's users, if they have changed. */
+void host_users_follow(struct node *node);

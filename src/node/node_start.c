@@ -21,6 +21,7 @@
 #include "control/vitals.h"
 #include "io/io.h"
 #include "io/log.h"
+#include "meta/user_list.h"
 #include "node/monitor.h"
 #include "node/node_load.h"
 #include "partition/recovery/recovery.h"
@@ -114,6 +115,7 @@ static int open_data_dir(struct node *node, char *error, size_t error_size)
         (void)snprintf(error, error_size, "%s: %s", path, detail);
         return -EINVAL;
     }
+    user_list_replace(&node->cluster.users, data_dir_users(node->cluster.data_dir));
     int status = check_data_dir(node, error, error_size);
     if (status == 0 && node->cluster.meta.format < version_format(VERSION_OLDEST, KIND_DIRECTORY)) {
         log_event(node->log, LOG_WARN, "directory_converted",
@@ -283,6 +285,9 @@ static int load_members(struct node *node, const struct recovery_result *result,
         return 0;
     }
     node->cluster.members = result->members;
+    if (result->users.size > 0) {
+        user_list_replace(&node->cluster.users, buffer_slice(&result->users));
+    }
     if (node->cluster.refounds) {
         int status = cluster_refound(&node->cluster);
         if (status < 0) {
@@ -327,7 +332,9 @@ void node_open_pipeline(struct node *node)
         };
         rates_set(&pipeline->rates, node->config);
         host_init(node);
+        host_users_init(node);
     }
+    host_users_follow(node);
     pipeline->forward = node->cluster.forward;
     pipeline->acks = node->cluster.acks;
     pipeline->asks = node->cluster.asks;
@@ -349,6 +356,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     if (status == 0) {
         status = load_members(node, result, error, error_size);
     }
+    buffer_free(&result->users);
     node->cluster.verify = status == 0 ? verify_new(&node->shard, node->log) : NULL;
     if (status == 0 && node->cluster.meta.is_clustered) {
         cluster_start(&node->cluster, result->logs, result->logs_count);
@@ -444,6 +452,7 @@ int node_joined(struct node *node, const struct join_welcome *welcome)
     cluster->meta.is_clustered = true;
     cluster->meta.clustered_sequence = 0; /* never was alone */
     cluster->members = welcome->members;
+    user_list_replace(&cluster->users, welcome->users);
     int status = cluster_meta_write(cluster);
     if (status == 0) {
         node->is_joining = false;
@@ -508,6 +517,7 @@ int node_start(struct node *node, struct config *config, struct io *io, struct l
     container_start(node);
     int status = fit_maxclients(node, error, error_size);
     status = status < 0 ? status : drop_missing_hosts(node, error, error_size);
+    status = status < 0 ? status : node_users_read(node, error, error_size);
     if (status < 0) {
         return status;
     }
@@ -518,6 +528,7 @@ int node_start(struct node *node, struct config *config, struct io *io, struct l
         log_event(log, LOG_WARN, "no_persistence",
                   LOG_STR("meaning", "all data is gone when this process ends"));
     }
+    status = status < 0 ? status : node_users_check(node, error, error_size);
     if (status < 0) {
         return status;
     }

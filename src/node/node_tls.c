@@ -3,6 +3,7 @@
  */
 #include "node/node_tls.h"
 
+#include "command/acl/acl.h"
 #include "config/config_tls.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
@@ -44,12 +45,21 @@ static bool plain_link_next(const struct node *node, uint32_t *at, struct peer_l
     return false;
 }
 
+static bool change_is_guarded(void *owner, const struct config *config, struct buffer *error)
+{
+    const struct node *node = owner;
+    return node_is_guarded(node, config, &node->acl->users, error);
+}
+
 /* The last check of a CONFIG SET: what passes it is in force. */
 static bool change_take(void *owner, const struct config *config, struct buffer *error)
 {
     struct node *node = owner;
     struct peer_link_info link;
     uint32_t at = 0;
+    if (!change_is_guarded(node, config, error)) {
+        return false;
+    }
     if (io_tls_find(node->io) == NULL) {
         if (config_has_tls(config)) {
             buffer_append_text(error, "this node was started without TLS: restart it with these "
@@ -77,8 +87,9 @@ int node_tls_config_set(struct node *node, const struct slice *pairs, uint32_t c
                                            strlen("tls-")) == 0;
     }
     enum io_tls_mode before = config_cluster_tls(node->config);
-    int status = config_set_if(node->config, pairs, count, is_about_tls ? change_take : NULL, node,
-                               out_changes, error);
+    int status =
+        config_set_if(node->config, pairs, count, is_about_tls ? change_take : change_is_guarded,
+                      node, out_changes, error);
     enum io_tls_mode now = config_cluster_tls(node->config);
     if (now != before && now != IO_TLS_NO && node->cluster.peers != NULL) {
         peers_close_plain(node->cluster.peers);

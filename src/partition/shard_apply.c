@@ -19,7 +19,7 @@
 #include "command/fetch.h"
 #include "io/io.h"
 #include "io/log.h"
-#include "meta/members.h"
+#include "meta/user_list.h"
 #include "partition/settled.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
@@ -508,7 +508,8 @@ static void apply_meta(struct shard *shard, const struct entry *entry)
     struct members *members = shard->consensus->members;
     bool is_good = entry->kind == ENTRY_NOOP;
     if (entry->kind == ENTRY_META) {
-        is_good = members_apply(members, entry->body, entry->index, entry->term);
+        is_good =
+            meta_apply(members, shard->consensus->users, entry->body, entry->index, entry->term);
     } else if (entry->kind == ENTRY_CONFIG) {
         is_good = raft_config_decode(entry->body, &members->config);
     }

@@ -77,6 +77,7 @@ struct consensus *consensus_new(const struct consensus_ground *ground,
     consensus->answers = ground->answers;
     consensus->peers = ground->peers;
     consensus->members = ground->members;
+    consensus->users = ground->users;
     consensus->outboxes.peers = ground->peers;
     consensus->log = ground->log;
     consensus->options = *options;

@@ -75,6 +75,7 @@ struct consensus_ground {
     struct answers *answers;
     struct peers *peers;
     struct members *members; /* the meta group's state */
+    struct buffer *users;    /* likewise (meta/user_list.h); NULL: none are kept */
     struct log *log;
 };
 
@@ -92,6 +93,7 @@ struct consensus {
     struct answers *answers;
     struct peers *peers;
     struct members *members;
+    struct buffer *users;
     struct log *log;
     struct consensus_options options;
 

@@ -95,6 +95,11 @@ static uint32_t take_batch(struct pipeline *pipeline, struct conn *conn, struct 
         const struct command *command = staged->command;
         if (command == NULL || command->spread >= SPREAD_EFFECTS ||
             (command->flags & (COMMAND_WRITE | COMMAND_READ)) == 0) {
+            if (command != NULL && (command->flags & COMMAND_NOAUTH) != 0 &&
+                acl_login_waits(pipeline, staged)) {
+                conn_untake(conn, 1);
+                count--;
+            }
             break;
         }
     }
@@ -285,7 +290,7 @@ void pipeline_note_rejected(struct pipeline *pipeline, struct staged *staged)
 static bool is_usual(const struct staged *staged)
 {
     const struct command *command = staged->command;
-    return conn_is_plain(staged->conn) && command != NULL &&
+    return conn_is_usual(staged->conn) && command != NULL &&
            (command->flags & COMMAND_TRANSACTION) == 0 &&
            command_check(command, staged->argc, staged->argv) == COMMAND_FITS;
 }
@@ -308,6 +313,10 @@ static bool admit(struct pipeline *pipeline, struct staged *staged)
     enum command_fault fault = COMMAND_FITS;
     if (may_run && command != NULL && command->id != COMMAND_ID_exec) { /* it has its own checks */
         fault = command_check(command, staged->argc, staged->argv);
+    }
+    if (may_run && command != NULL && fault == COMMAND_FITS && conn_is_checked(staged->conn) &&
+        !acl_admits(pipeline, staged)) {
+        return false;
     }
     bool is_early = may_run && command != NULL && must_load_first(pipeline, command);
     if (may_run && command != NULL && fault == COMMAND_FITS && !is_early) {
@@ -665,6 +674,7 @@ static void run_on_node(struct pipeline *pipeline, const struct staged *staged,
         .keyspace = &pipeline->shard->keyspace,
         .now_ms = pipeline->shard->now_ms,
         .seed = prng_next(&pipeline->shard->prng),
+        .arena = &pipeline->arena,
         .host = pipeline->host,
         .conn = staged->conn,
     };
@@ -694,6 +704,10 @@ void pipeline_run_admin(struct pipeline *pipeline, struct staged *staged)
     capture_begin(pipeline, &capture);
     run_on_node(pipeline, staged, &ctx, &capture);
     if (ctx.wait == COMMAND_WAIT_LEADER) {
+        if (ctx.asked.argc > 0) {
+            staged->argc = ctx.asked.argc;
+            staged->argv = ctx.asked.argv;
+        }
         route_to_leader(pipeline, staged);
     } else if (ctx.wait == COMMAND_WAIT_NODES) {
         pipeline_ask_nodes(pipeline, staged, &ctx);

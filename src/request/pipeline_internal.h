@@ -235,3 +235,16 @@ static inline bool version_is_behind(const struct pipeline *pipeline)
 }
 /* Answers and returns true when a checked request needs a later version. */
 bool version_refuses(struct pipeline *pipeline, struct staged *staged);
+
+/* ── pipeline_acl.c ──────────────────────────────────────────────────────────────────────────── */
+
+/* False, and it is answered: the connection's user may not send this, or one of these calls. */
+bool acl_admits(struct pipeline *pipeline, struct staged *staged);
+bool acl_admits_calls(struct pipeline *pipeline, struct staged *staged, uint32_t argc,
+                      const struct slice *argv);
+/* It is a login that has to wait: its connection rests, and it is to be given back. */
+bool acl_login_waits(struct pipeline *pipeline, const struct staged *staged);
+/* How long it would have to; 0 for what is no login. */
+struct call;
+uint32_t acl_login_wait_ms(const struct pipeline *pipeline, struct conn *conn,
+                           const struct call *call);

@@ -152,7 +152,8 @@ static bool add_call(struct pipeline *pipeline, const struct staged *staged,
     bool is_data = call->is_reply || is_condition || (effect & (COMMAND_READ | COMMAND_WRITE)) != 0;
     if (!is_data) {
         if (command == NULL || !may_stand_inside(command, call->argc, call->argv) ||
-            command_check(command, call->argc, call->argv) != COMMAND_FITS) {
+            command_check(command, call->argc, call->argv) != COMMAND_FITS ||
+            acl_login_wait_ms(pipeline, staged->conn, call) > 0) { /* it cannot wait in here */
             return false;
         }
         add_answer(pipeline, staged, call, &exec->words);
@@ -264,7 +265,9 @@ static void exec(struct pipeline *pipeline, struct staged *staged)
     for (uint32_t i = 1; i < staged->argc; i++) {
         words_add(&given, staged->argv[i]);
     }
-    exec_run(pipeline, staged, given.argc, given.argv);
+    if (!info->is_checked || acl_admits_calls(pipeline, staged, given.argc, given.argv)) {
+        exec_run(pipeline, staged, given.argc, given.argv);
+    }
     buffer_free(&queue);
     buffer_free(&watches);
     arena_reset(&pipeline->arena);

@@ -10,6 +10,7 @@
 #include "partition/snapshot/snapshots.h"
 #include "repair/anti_entropy/verify.h"
 #include "repair/scrub/scrub.h"
+#include "request/forward/leader_hints.h"
 #include "request/wait_replicas.h"
 
 /* SAVE, WAITAOF, WAIT, CLUSTER DRAIN ...: an answer that waits for the disk, or for other nodes. */
@@ -24,6 +25,8 @@ struct waiting_answer {
     uint64_t compares; /* WAIT_VERIFY: as verify_ask named it */
     uint64_t index;    /* WAIT_CLUSTER: of the newest entry of the meta group, in this term */
     uint64_t term;
+    int64_t count;     /* WAIT_USERS: the answer; negative: OK */
+    uint64_t epoch;    /* WAIT_USERS: of the list of members with the change; 0: not decided yet */
     uint64_t until_ms; /* 0: no limit */
 };
 
@@ -39,6 +42,7 @@ void waiting_begin(struct pipeline *pipeline, struct staged *staged, const struc
                                                   : snapshots_round(pipeline->snapshots),
         .acks = ctx->wait == COMMAND_WAIT_REPLICAS ? wait_replicas_begin(pipeline->acks) : 0,
         .replicas = ctx->wait_replicas,
+        .count = ctx->wait == COMMAND_WAIT_USERS ? ctx->wait_count : -1,
         .compares =
             ctx->wait == COMMAND_WAIT_VERIFY ? verify_ask(pipeline->verify, &ctx->verify) : 0,
         .until_ms = shard_timer_of(pipeline->shard, ctx->wait_until_ms),
@@ -46,7 +50,7 @@ void waiting_begin(struct pipeline *pipeline, struct staged *staged, const struc
     if (ctx->wait == COMMAND_WAIT_SCRUB) {
         waiting->round = scrub_ask(pipeline->scrub);
     }
-    if (ctx->wait == COMMAND_WAIT_CLUSTER) {
+    if (ctx->wait == COMMAND_WAIT_CLUSTER || ctx->wait == COMMAND_WAIT_USERS) {
         const struct replica *meta = consensus_replica(pipeline->shard->consensus, GROUP_META);
         waiting->index = meta->window_last;
         waiting->term = meta->term;
@@ -60,7 +64,10 @@ static void answer_proposed(struct pipeline *pipeline, const struct waiting_answ
                             bool in_time, struct reply *reply)
 {
     const struct replica *meta = consensus_replica(pipeline->shard->consensus, GROUP_META);
-    if (in_time && meta->term == waiting->term) {
+    bool is_decided = waiting->epoch != 0 || (in_time && meta->term == waiting->term);
+    if (is_decided && waiting->count >= 0) {
+        reply_integer(reply, waiting->count);
+    } else if (is_decided) {
         reply_ok(reply);
     } else {
         reply_error(reply, in_time ? "UNKNOWN another node leads the cluster now: see whether it "
@@ -82,7 +89,7 @@ static void answer_waiting(struct pipeline *pipeline, const struct waiting_answe
     } else if (waiting->wait == COMMAND_WAIT_REPLICAS) {
         reply_integer(reply, wait_replicas_count(pipeline->acks, waiting->acks));
         wait_replicas_end(pipeline->acks, waiting->acks);
-    } else if (waiting->wait == COMMAND_WAIT_CLUSTER) {
+    } else if (waiting->wait == COMMAND_WAIT_CLUSTER || waiting->wait == COMMAND_WAIT_USERS) {
         answer_proposed(pipeline, waiting, in_time, reply);
     } else if (waiting->wait == COMMAND_WAIT_RECOVER) {
         pipeline->host->recover_answer(pipeline->host, reply);
@@ -110,8 +117,36 @@ static bool waiting_is_late(const struct pipeline *pipeline, const struct waitin
                 pipeline->config->request_timeout);
 }
 
-static bool waiting_is_done(const struct pipeline *pipeline, const struct waiting_answer *waiting)
+/* A client that has changed a user may log in at any node next.  A node that does not say soon that
+ * it has the change is not waited for: it gets it when it catches up. */
+static bool users_have_spread(const struct pipeline *pipeline, struct waiting_answer *waiting)
 {
+    const struct consensus *consensus = pipeline->shard->consensus;
+    const struct members *members = pipeline->members;
+    if (waiting->epoch == 0) {
+        const struct replica *meta = consensus_replica(consensus, GROUP_META);
+        if (meta->term != waiting->term || meta->applied < waiting->index) {
+            return meta->term != waiting->term;
+        }
+        uint64_t until_ms = pipeline->shard->timer_ms + pipeline->config->request_timeout / 2;
+        waiting->until_ms = until_ms < waiting->until_ms ? until_ms : waiting->until_ms;
+        waiting->epoch = members->epoch;
+    }
+    for (uint32_t i = 0; i < members->count; i++) {
+        uint64_t node = members->items[i].number;
+        if (peers_link(consensus->peers, node, PEER_RAFT) != 0 &&
+            leader_hints_held(pipeline->hints, node).epoch < waiting->epoch) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool waiting_is_done(const struct pipeline *pipeline, struct waiting_answer *waiting)
+{
+    if (waiting->wait == COMMAND_WAIT_USERS) {
+        return users_have_spread(pipeline, waiting);
+    }
     if (waiting->wait == COMMAND_WAIT_SYNC) {
         return aof_stats(pipeline->shard->aof).synced_sequence > waiting->sequence;
     }

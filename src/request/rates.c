@@ -6,7 +6,7 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "command/command_table.h"
+#include "command/acl/user.h"
 #include "config/config.h"
 #include "network/server/server.h"
 #include "network/server/transaction.h"
@@ -27,14 +27,15 @@ void rates_set(struct rates *rates, const struct config *config)
 {
     rates->per_connection = config->rate_limit_connection;
     rates->per_address = config->rate_limit_address;
+    rates->per_user = config->rate_limit_user;
     rates->node.per_second = config->rate_limit_node;
-    rates->is_on =
-        rates->per_connection != 0 || rates->per_address != 0 || rates->node.per_second != 0;
-    if (rates->per_address == 0) {
+    rates->is_on = rates->per_connection != 0 || rates->per_address != 0 || rates->per_user != 0 ||
+                   rates->node.per_second != 0;
+    if (rates->per_address == 0 && rates->per_user == 0) {
         mem_free(rates->sources);
         rates->sources = NULL;
     } else if (rates->sources == NULL) {
-        rates->sources = mem_zalloc(RATE_SOURCES_MAX * sizeof(*rates->sources));
+        rates->sources = mem_zalloc((size_t)2 * RATE_SOURCES_MAX * sizeof(*rates->sources));
     }
 }
 
@@ -51,10 +52,9 @@ static uint64_t address_hash(const struct conn_info *info)
     return hash_key(slice_make(info->address, size), /* seed= */ 0) | 1;
 }
 
-static struct rate_limiter *source_of(struct rates *rates, uint64_t address)
+static struct rate_limiter *source_of(struct rate_source *table, uint64_t address)
 {
-    struct rate_source *places =
-        &rates->sources[address / PLACES % (RATE_SOURCES_MAX / PLACES) * PLACES];
+    struct rate_source *places = &table[address / PLACES % (RATE_SOURCES_MAX / PLACES) * PLACES];
     struct rate_source *idle = &places[0]; /* or free */
     for (uint32_t i = 0; i < PLACES; i++) {
         if (places[i].address == address) {
@@ -64,6 +64,14 @@ static struct rate_limiter *source_of(struct rates *rates, uint64_t address)
     }
     *idle = (struct rate_source){ .address = address };
     return &idle->limiter;
+}
+
+/* Users have a table of their own behind that of the addresses.  Who has not logged in is none. */
+static struct rate_limiter *user_limiter_of(struct rates *rates, const struct conn_info *info)
+{
+    const char *name = info->user != NULL ? info->user->name : "default";
+    uint64_t hash = hash_key(slice_from(name), /* seed= */ 0) | 1;
+    return info->authenticated ? source_of(rates->sources + RATE_SOURCES_MAX, hash) : NULL;
 }
 
 static struct rate_limiter *connection_of(const struct rates *rates, struct conn_info *info)
@@ -102,10 +110,12 @@ bool rates_allow(struct rates *rates, struct conn *conn, const struct command *c
         struct rate_limiter *limiter; /* NULL: none */
         uint64_t per_second;
         const char *what;
-    } limits[3] = {
+    } limits[] = {
         { connection_of(rates, info), rates->per_connection, "on this connection" },
-        { rates->sources != NULL ? source_of(rates, address_hash(info)) : NULL, rates->per_address,
-          "from this address" },
+        { rates->per_address != 0 ? source_of(rates->sources, address_hash(info)) : NULL,
+          rates->per_address, "from this address" },
+        { rates->per_user != 0 ? user_limiter_of(rates, info) : NULL, rates->per_user,
+          "from this user" },
         { &rates->node, rates->node.per_second, "to this node" },
     };
     for (uint32_t i = 0; i < ARRAY_COUNT(limits); i++) {

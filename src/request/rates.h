@@ -1,6 +1,6 @@
 /*
- * rates.h — how many requests a second clients may send: each connection, each address, and all
- * together.
+ * rates.h — how many requests a second clients may send: each connection, each address, each
+ * user, and all together.
  *
  * A request over a limit is answered with an error that says when the next one may come; nothing of
  * it was done or logged.  What manages the node (COMMAND_ADMIN) and what comes before a password is
@@ -22,10 +22,10 @@ struct conn;
 struct rate_source;
 
 struct rates {
-    bool is_on;                           /* some limit is set: else nothing here is called */
-    uint32_t per_connection, per_address; /* a second; 0: no limit */
+    bool is_on; /* some limit is set: else nothing here is called */
+    uint32_t per_connection, per_address, per_user; /* a second; 0: no limit */
     struct rate_limiter node;
-    struct rate_source *sources; /* owned; NULL: no limit for addresses */
+    struct rate_source *sources; /* owned; NULL: no limit for addresses or users */
     uint64_t refused;
 };
 

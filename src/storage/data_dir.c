@@ -11,9 +11,10 @@
  *    56 u64 newest AOF segment   64 16 bytes cluster id   80 64 bytes node id, NUL-padded
  *   144 u64 clustered sequence   152 40 bytes machine boot, NUL-padded   192 u64 incarnation
  *   200 u64 refounded sequence   208 u64 birth of this very file (IO_FILE_BIRTH; 0: unknown)
- *   216 u8 cluster version, zeros   240 u32 milliseconds promised
+ *   216 u8 cluster version   220 u32 size and 224 u32 CRC-32C of the users
+ *   228 zeros   240 u32 milliseconds promised
  *   244 u32 size and 248 u32 CRC-32C of the members   252 u32 CRC-32C of bytes 0..251
- *   256 the members
+ *   256 the members, then the users
  *
  * Format 3, that of the first release, has zeros from 192 on; its incarnation is the identity.
  * Format 4 has no cluster version: it is what a directory at version 0.2 is written in.
@@ -30,6 +31,7 @@
 #include "base/crc32c.h"
 #include "base/endian.h"
 #include "base/features.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "io/io.h"
@@ -43,7 +45,7 @@ enum {
     FORMAT_WITH_VERSION = 5,
     HEAD_BYTES = 256,
     HEAD_CRC_AT = HEAD_BYTES - 4,
-    COPY_BYTES_MAX = HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX,
+    COPY_BYTES_MAX = HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX + USERS_BYTES_MAX,
     COPY_CLEAN = 1 << 0,
     COPY_CLUSTERED = 1 << 1,
     COPY_LAX = 1 << 2,
@@ -74,6 +76,9 @@ struct data_dir {
     bool read_only;
     bool is_copied;
     struct copy copies[COPIES];
+    struct buffer users;
+    bool has_new_users;        /* a copy may have others */
+    uint64_t users_generation; /* of the copy that they were read from */
 };
 
 static int64_t dir_look(struct data_dir *dir);
@@ -157,6 +162,19 @@ bool data_dir_is_copied(const struct data_dir *dir)
     return dir->is_copied;
 }
 
+struct slice data_dir_users(const struct data_dir *dir)
+{
+    return buffer_slice(&dir->users);
+}
+
+void data_dir_set_users(struct data_dir *dir, struct slice text)
+{
+    ASSERT(text.size <= USERS_BYTES_MAX);
+    dir->has_new_users |= !slice_equal(text, buffer_slice(&dir->users));
+    dir->users.size = 0;
+    buffer_append_slice(&dir->users, text);
+}
+
 uint8_t data_dir_cluster_version(const struct data_dir *dir)
 {
     uint8_t lowest = VERSION_MAX;
@@ -175,6 +193,7 @@ void data_dir_close(struct data_dir *dir)
         if (dir->lock >= 0) {
             (void)run(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = dir->lock });
         }
+        buffer_free(&dir->users);
         mem_free(dir);
     }
 }
@@ -250,7 +269,10 @@ static int64_t lock_take(struct data_dir *dir)
 static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_t size)
 {
     uint32_t members_size = load_u32(from + 244);
-    if (members_size > DATA_DIR_MEMBERS_BYTES_MAX || size != HEAD_BYTES + members_size ||
+    uint32_t users_size = load_u32(from + 220);
+    if (members_size > DATA_DIR_MEMBERS_BYTES_MAX || users_size > USERS_BYTES_MAX ||
+        size != HEAD_BYTES + members_size + users_size ||
+        load_u32(from + 224) != crc32c(0, from + size - users_size, users_size) ||
         load_u32(from + 12) != size || from[152 + DATA_DIR_BOOT_MAX - 1] != '\0' ||
         load_u32(from + 248) != crc32c(0, from + HEAD_BYTES, members_size)) {
         return false;
@@ -321,7 +343,6 @@ static uint64_t birth_of(struct data_dir *dir, int64_t file)
 static int copy_read(struct data_dir *dir, unsigned i)
 {
     char path[PATH_BYTES_MAX + NAME_BYTES_MAX];
-    char bytes[COPY_BYTES_MAX + 1] = { 0 }; /* one more, so that a longer file shows */
     int64_t file = run(dir, (struct io_file_op){
                                 .kind = IO_FILE_OPEN,
                                 .path = path_of(dir, path, COPY_NAMES[i]),
@@ -334,14 +355,22 @@ static int copy_read(struct data_dir *dir, unsigned i)
     if (file < 0) {
         return (int)file;
     }
-    int64_t got = run(
-        dir, (struct io_file_op){
-                 .kind = IO_FILE_READ, .file = (int)file, .data = bytes, .size = sizeof(bytes) });
+    size_t room = COPY_BYTES_MAX + 1; /* one more, so that a longer file shows */
+    char *bytes = mem_alloc(room);
+    int64_t got =
+        run(dir, (struct io_file_op){
+                     .kind = IO_FILE_READ, .file = (int)file, .data = bytes, .size = room });
     uint64_t birth = birth_of(dir, file);
     (void)run(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file });
     struct copy *copy = &dir->copies[i];
     *copy = copy_decode(bytes, got); /* what cannot be read is bad */
     copy->is_copied = copy->birth != 0 && birth != 0 && copy->birth != birth;
+    if (copy->check == COPY_GOOD && copy->generation > dir->users_generation) {
+        uint32_t size = load_u32(bytes + 220);
+        data_dir_set_users(dir, slice_make(bytes + got - size, size));
+        dir->users_generation = copy->generation;
+    }
+    mem_free(bytes);
     return 0;
 }
 
@@ -451,10 +480,11 @@ void data_dir_copy_distrust(struct data_dir *dir, unsigned i)
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Returns the size. */
-static size_t copy_encode(const struct copy *copy, uint64_t birth, char to[COPY_BYTES_MAX])
+static void copy_encode(const struct copy *copy, struct slice users, uint64_t birth,
+                        struct buffer *out)
 {
     const struct data_dir_meta *meta = &copy->meta;
+    char to[HEAD_BYTES];
     uint32_t flags = (meta->clean ? COPY_CLEAN : 0u) | (meta->is_clustered ? COPY_CLUSTERED : 0u) |
                      (meta->was_lax ? COPY_LAX : 0u) | (meta->is_outside ? COPY_OUTSIDE : 0u) |
                      (meta->has_refounded ? COPY_REFOUNDED : 0u);
@@ -462,7 +492,7 @@ static size_t copy_encode(const struct copy *copy, uint64_t birth, char to[COPY_
     store_u64(to, COPY_MAGIC);
     uint32_t format = version_format(meta->cluster_version, KIND_DIRECTORY);
     store_u32(to + 8, format);
-    store_u32(to + 12, HEAD_BYTES + meta->members_size);
+    store_u32(to + 12, HEAD_BYTES + meta->members_size + (uint32_t)users.size);
     store_u64(to + 16, copy->generation);
     store_u64(to + 24, meta->identity);
     store_u64(to + 32, meta->hash_seed);
@@ -478,19 +508,22 @@ static size_t copy_encode(const struct copy *copy, uint64_t birth, char to[COPY_
     store_u64(to + 200, meta->refounded_sequence);
     store_u64(to + 208, birth);
     to[216] = (char)(format >= FORMAT_WITH_VERSION ? meta->cluster_version : 0);
+    ASSERT(users.size == 0 || feature_is_on(meta->cluster_version, FEATURE_USERS));
+    store_u32(to + 220, (uint32_t)users.size);
+    store_u32(to + 224, crc32c(0, users.data, users.size));
     store_u32(to + 240, meta->promised_ms);
     store_u32(to + 244, meta->members_size);
     store_u32(to + 248, crc32c(0, meta->members, meta->members_size));
     store_u32(to + HEAD_CRC_AT, crc32c(0, to, HEAD_CRC_AT));
-    memcpy(to + HEAD_BYTES, meta->members, meta->members_size);
-    return HEAD_BYTES + meta->members_size;
+    buffer_append(out, to, HEAD_BYTES);
+    buffer_append(out, meta->members, meta->members_size);
+    buffer_append_slice(out, users);
 }
 
 /* Makes the temporary file this copy, over the blocks it may have, and syncs it if told to. */
 static int64_t temporary_write(struct data_dir *dir, const char *path, const struct copy *copy,
                                bool sync)
 {
-    char bytes[COPY_BYTES_MAX];
     int64_t file = run(dir, (struct io_file_op){
                                 .kind = IO_FILE_OPEN,
                                 .path = path,
@@ -499,11 +532,15 @@ static int64_t temporary_write(struct data_dir *dir, const char *path, const str
     if (file < 0) {
         return file;
     }
-    size_t size = copy_encode(copy, birth_of(dir, file) + copy->meta.stays_copy, bytes);
+    struct buffer bytes = { 0 };
+    copy_encode(copy, buffer_slice(&dir->users), birth_of(dir, file) + copy->meta.stays_copy,
+                &bytes);
+    size_t size = bytes.size;
     struct io_file_op op = {
-        .kind = IO_FILE_WRITE, .file = (int)file, .data = bytes, .size = size
+        .kind = IO_FILE_WRITE, .file = (int)file, .data = bytes.data, .size = size
     };
     int64_t result = run(dir, op);
+    buffer_free(&bytes);
     if (result >= 0) {
         op = (struct io_file_op){ .kind = IO_FILE_TRUNCATE, .file = (int)file, .offset = size };
         result = run(dir, op);
@@ -563,13 +600,16 @@ int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta)
     struct copy copy = { .check = COPY_GOOD, .generation = newest + 1, .meta = *meta };
     unsigned older =
         is_good[1] && is_good[0] ? copies[0].generation > copies[1].generation : is_good[0];
-    /* Should one copy be lost, the other must not name an earlier version than the log has. */
-    bool is_other_fit = is_good[0] && is_good[1] &&
+    /* Should one copy be lost, the other must not name an earlier version than the log has, nor
+     * let in a user who is gone. */
+    bool is_other_fit = is_good[0] && is_good[1] && !dir->has_new_users &&
                         copies[older ^ 1u].meta.cluster_version == meta->cluster_version;
     int result = copy_write(dir, older, &copy);
     if (result < 0 || is_other_fit) {
         return result;
     }
     copy.generation += 1;
-    return copy_write(dir, older ^ 1u, &copy);
+    result = copy_write(dir, older ^ 1u, &copy);
+    dir->has_new_users &= result < 0;
+    return result;
 }

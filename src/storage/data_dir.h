@@ -82,6 +82,10 @@ enum data_dir_result data_dir_open(struct io *io, const char *path, bool read_on
                                    char *detail, size_t detail_size);
 /* Writes the older copy, syncs file and directory.  < 0: -errno. */
 MUST_USE int data_dir_write(struct data_dir *dir, const struct data_dir_meta *meta);
+/* The text of the users (meta/user_list.h): as it was read, or is to be written next.  Borrowed
+ * until it is set. */
+struct slice data_dir_users(const struct data_dir *dir);
+void data_dir_set_users(struct data_dir *dir, struct slice text);
 /* As it was opened: it is a copy of the directory that was written last.  False where the file
  * system does not say when files were made. */
 bool data_dir_is_copied(const struct data_dir *dir);

@@ -20,7 +20,8 @@
 enum { READ_TRIES = 3 };
 
 _Static_assert(SCRUB_PIECE_BYTES % IO_UNCACHED_ALIGN_BYTES == 0, "pieces are whole blocks");
-_Static_assert(SCRUB_PIECE_BYTES > 2 * DATA_DIR_MEMBERS_BYTES_MAX, "a meta file is one piece");
+_Static_assert(SCRUB_PIECE_BYTES >= 2 * DATA_DIR_MEMBERS_BYTES_MAX + USERS_BYTES_MAX,
+               "a meta file is one piece");
 
 void reread_name(const struct reread_file *file, char out[REREAD_NAME_BYTES])
 {

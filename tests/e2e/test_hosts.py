@@ -14,6 +14,7 @@ import unittest
 import cluster
 import harness
 import hosts
+import wire
 
 ROUNDS = int(os.environ.get("ROUNDS", "0"))
 ELECTION_TIMEOUT_S = 0.25
@@ -212,6 +213,39 @@ class Hosts(harness.TestCase):
                 self.refuses(node)
             self.heals()
         self.under_load(story)
+
+
+class Guards(harness.TestCase):
+    """A node that listens beyond 127.0.0.1, in this test's own network."""
+
+    def server(self, users, *options):
+        hosts.ip("link", "set", "lo", "up")
+        server = harness.Server("--host", "0.0.0.0", "--announce-host", "127.0.0.1",
+                                "--partitions", "16", "--aclfile", "users.acl", *options)
+        self.write(server, users)
+        self.addCleanup(server.__exit__)
+        return server
+
+    def write(self, server, users):
+        with open(os.path.join(server.directory, "users.acl"), "w", encoding="utf-8") as file:
+            file.write(users)
+
+    def test_no_start_with_an_open_door(self):
+        member = self.server("user default off", "--cluster-port", str(harness.free_port()))
+        for server, why in ((self.server("user ann on"), "no password"), (member, "could join")):
+            self.assertRaisesRegex(RuntimeError, why, server.start)
+            server.stop()
+
+    def test_no_command_opens_one(self):
+        server = self.server("", "--requirepass", "word").start()
+        with wire.Client(server.port) as admin:
+            admin.call("AUTH", "word")
+            self.assertIn("no password", str(admin.call("CONFIG", "SET", "requirepass", "")))
+            self.assertEqual(admin.call("ACL", "SETUSER", "default", ">other"), b"OK")
+            self.assertEqual(admin.call("CONFIG", "SET", "requirepass", ""), b"OK")
+            self.assertIn("no password", str(admin.call("ACL", "SETUSER", "default", "nopass")))
+            self.assertIn("no password", str(admin.call("ACL", "LOAD")))
+        self.assertRegex(server.command("PING"), b"^-NOAUTH")
 
 
 if __name__ == "__main__":

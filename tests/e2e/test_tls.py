@@ -134,6 +134,18 @@ class Clients(Case):
         self.assertEqual(self.cli(*ours, "--pipe", input=lines).returncode, 0)
         self.assertEqual(self.server.command("STRLEN", "piped:299"), 50_000)
 
+    def test_a_certificate_names_a_user(self):
+        with Server(*self.ours.for_node(), "--tls-auth-clients-user", "CN") as server:
+            for rules in ("ann on ~a +get", "bob off ~* +@all", "default >word"):
+                self.assertEqual(server.command("ACL", "SETUSER", *rules.split()), b"OK")
+            for name, codes in (("ann", ["$-1", "-NOPERM"]), ("bob", ["-NOAUTH"] * 2),
+                                ("cy", ["-NOAUTH"] * 2)):
+                with connect(server.tls_port, self.ours.context(self.ours.sign(name))) as client:
+                    self.assertEqual([ask(client, f"GET {key}").split()[0] for key in "ab"], codes)
+        self.server.command("ACL", "SETUSER", "ann", "on")
+        with connect(self.port, self.ours.context("ann")) as client:    # without the option
+            self.assertEqual(ask(client, "GET b"), "$-1")
+
     def test_cli_says_what_is_wrong(self):
         ours, theirs = self.ours.for_cli(), self.theirs.for_cli()
         for words, line in (

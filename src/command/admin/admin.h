@@ -54,6 +54,8 @@ enum admin_client_type {
 /* The types CLIENT LIST and KILL know by name; false for other words.  All clients are normal. */
 bool admin_client_type(struct slice name, enum admin_client_type *out);
 void admin_client_name_set(struct conn_info *info, struct slice name);
+/* One line of CLIENT LIST, with Redis's names in Redis's order (tools parse it). */
+void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms);
 /* False with appendonly no: nothing is kept on disk. */
 bool admin_has_log(struct host *host);
 /* The newest record that is on the platter with all before it; 0: none. */

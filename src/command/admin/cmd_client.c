@@ -7,13 +7,13 @@
  * Read next: network/server/server.h, cmd_client_kill.c.
  */
 #include "base/text.h"
+#include "command/acl/user.h"
 #include "command/admin/admin.h"
 #include "network/server/transaction.h"
 
 #include <inttypes.h>
 
 static bool client_list_parse(struct command_ctx *ctx, bool *out_all, uint32_t *out_first_id);
-static void client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms);
 static void append_clean(struct buffer *out, struct slice text);
 static bool parse_on_off(struct command_ctx *ctx, bool *out);
 
@@ -44,7 +44,7 @@ void client_id_command(struct command_ctx *ctx)
 void client_info_command(struct command_ctx *ctx)
 {
     struct buffer text = { 0 };
-    client_describe(&text, ctx->conn, ctx->now_ms);
+    admin_client_describe(&text, ctx->conn, ctx->now_ms);
     reply_verbatim_buffer(ctx->reply, &text);
 }
 
@@ -63,12 +63,12 @@ void client_list_command(struct command_ctx *ctx)
         (void)text_to_i64(ctx->argv[i], &id);
         struct conn *conn = server_find_conn(server, (uint64_t)id);
         if (conn != NULL) {
-            client_describe(&text, conn, ctx->now_ms);
+            admin_client_describe(&text, conn, ctx->now_ms);
         }
     }
     struct conn *conn = all ? server_next_conn(server, NULL) : NULL;
     for (; conn != NULL; conn = server_next_conn(server, conn)) {
-        client_describe(&text, conn, ctx->now_ms);
+        admin_client_describe(&text, conn, ctx->now_ms);
     }
     reply_verbatim_buffer(ctx->reply, &text);
 }
@@ -255,8 +255,7 @@ static bool client_list_parse(struct command_ctx *ctx, bool *out_all, uint32_t *
     return true;
 }
 
-/* One line, with Redis's names in Redis's order (tools parse it). */
-static void client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms)
+void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms)
 {
     const struct conn_info *info = conn_info(conn);
     uint64_t age_s = now_ms > info->created_ms ? (now_ms - info->created_ms) / 1000 : 0;
@@ -283,8 +282,10 @@ static void client_describe(struct buffer *out, struct conn *conn, uint64_t now_
                   transaction == NULL ? 0 : transaction->queue.capacity, info->owed,
                   info->queued_output_bytes,
                   (uint64_t)info->queued_input_bytes + info->queued_output_bytes);
-    buffer_printf(out, " events=%s cmd=%s user=default redir=-1 resp=%d lib-name=",
-                  is_pending ? "rw" : "r", info->last_command == NULL ? "NULL" : info->last_command,
+    buffer_printf(out,
+                  " events=%s cmd=%s user=%s redir=-1 resp=%d lib-name=", is_pending ? "rw" : "r",
+                  info->last_command == NULL ? "NULL" : info->last_command,
+                  info->user != NULL ? info->user->name : "default",
                   info->protocol == PROTOCOL_RESP3 ? 3 : 2);
     append_clean(out, buffer_slice(&info->lib_name));
     buffer_append_text(out, " lib-ver=");

@@ -7,11 +7,13 @@
  * A client may kill itself; its connection then ends behind the reply.
  */
 #include "base/text.h"
+#include "command/acl/acl.h"
 #include "command/admin/admin.h"
 
 struct kill_filter {
     uint64_t id;                         /* 0: any */
     struct slice address, local_address; /* no data: any */
+    const struct acl_user *user;         /* NULL: any */
     uint64_t age_min_s;
     bool nobody; /* a type of client that there is none of */
     bool skip_me;
@@ -83,7 +85,8 @@ static bool filter_parse_one(struct command_ctx *ctx, uint32_t at, struct kill_f
     } else if (admin_word(ctx, at, "laddr")) {
         out->local_address = value;
     } else if (admin_word(ctx, at, "user")) {
-        if (!slice_equal(value, slice_from("default"))) {
+        out->user = acl_users_find(&ctx->host->acl->users, value);
+        if (out->user == NULL) {
             unknown(ctx, "No such user", value);
             return false;
         }
@@ -113,6 +116,7 @@ static bool filter_matches(const struct kill_filter *filter, struct command_ctx 
             slice_equal(filter->address, slice_from(info->address))) &&
            (filter->local_address.data == NULL ||
             slice_equal(filter->local_address, slice_from(info->local_address))) &&
+           (filter->user == NULL || filter->user == acl_user_of(ctx->host->acl, info)) &&
            age_s >= filter->age_min_s && !(filter->skip_me && conn == ctx->conn);
 }
 

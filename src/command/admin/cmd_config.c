@@ -6,6 +6,7 @@
  * CONFIG SET CLUSTER are about what all nodes agree on: cmd_membership.c.
  */
 #include "base/text.h"
+#include "command/acl/acl.h"
 #include "command/admin/admin.h"
 
 enum { CONFIG_NONE = UINT32_MAX };
@@ -77,6 +78,7 @@ void config_resetstat_command(struct command_ctx *ctx)
     *host->error_stats = (struct error_stats){ .total = 0 };
     memset(host->samples, 0, sizeof(*host->samples));
     host->auth_failures = 0;
+    memset(host->acl->denials.counts, 0, sizeof(host->acl->denials.counts));
     host->stats_reset(host);
     reply_ok(ctx->reply);
 }

@@ -6,8 +6,8 @@
  *
  * Read next: cmd_client.c.
  */
-#include "base/assert.h"
 #include "base/text.h"
+#include "command/acl/acl.h"
 #include "command/admin/admin.h"
 #include "network/server/transaction.h"
 
@@ -21,7 +21,6 @@ struct hello_options {
 
 static enum auth_result authenticate(struct command_ctx *ctx, struct slice user,
                                      struct slice password);
-static bool secret_equal(struct slice given, struct slice secret);
 static bool hello_parse(struct command_ctx *ctx, struct hello_options *out);
 static void hello_reply(struct command_ctx *ctx);
 
@@ -48,7 +47,8 @@ void auth_command(struct command_ctx *ctx)
         reply_syntax_error(ctx->reply);
         return;
     }
-    if (ctx->argc == 2 && (secret == NULL || *secret == '\0')) {
+    if (ctx->argc == 2 && (secret == NULL || *secret == '\0') &&
+        ctx->host->acl->default_user->needs_no_password) {
         reply_error(ctx->reply,
                     "ERR AUTH <password> called without any password configured for the "
                     "default user. Are you sure your configuration is correct?");
@@ -116,7 +116,7 @@ void reset_command(struct command_ctx *ctx)
         info->protocol = PROTOCOL_RESP2;
         ctx->reply->protocol = PROTOCOL_RESP2;
     }
-    info->authenticated = ctx->host->password == NULL || *ctx->host->password == '\0';
+    acl_log_out(ctx->host, ctx->conn);
     info->no_evict = false;
     info->no_touch = false;
     info->read_only = false;
@@ -165,32 +165,11 @@ void consistency_command(struct command_ctx *ctx)
 static enum auth_result authenticate(struct command_ctx *ctx, struct slice user,
                                      struct slice password)
 {
-    struct conn_info *info = conn_info(ctx->conn);
-    const char *secret = ctx->host->password;
-    bool no_password = secret == NULL || *secret == '\0';
-    const char *also = ctx->host->password_also;
-    bool right = no_password || secret_equal(password, slice_from(secret)) ||
-                 (also != NULL && *also != '\0' && secret_equal(password, slice_from(also)));
-    if (right && slice_equal(user, slice_from("default"))) {
-        info->authenticated = true;
+    if (acl_log_in(ctx->host, ctx->conn, user, password, ctx->now_ms)) {
         return AUTH_RIGHT;
     }
-    ctx->host->auth_failures++;
     reply_error(ctx->reply, "WRONGPASS invalid username-password pair or user is disabled.");
     return AUTH_WRONG;
-}
-
-/* Takes a time that depends on what was given alone, never on how much of it was right. */
-static bool secret_equal(struct slice given, struct slice secret)
-{
-    ASSERT(secret.size > 0);
-    volatile unsigned char difference = given.size != secret.size;
-    size_t at = 0;
-    for (size_t i = 0; i < given.size; i++) {
-        difference = (unsigned char)(difference | (given.data[i] ^ secret.data[at]));
-        at = at + 1 < secret.size ? at + 1 : 0;
-    }
-    return difference == 0;
 }
 
 /* HELLO [version [AUTH user password] [SETNAME name]]; false when an error has been written. */

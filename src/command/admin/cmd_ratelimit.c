@@ -13,6 +13,7 @@ static const struct {
     { "connection", "rate-limit-connection" },
     { "address", "rate-limit-address" },
     { "node", "rate-limit-node" },
+    { "user", "rate-limit-user" },
 };
 
 static uint64_t option_of(struct host *host, const char *option)
@@ -41,7 +42,7 @@ static void show(struct command_ctx *ctx)
     reply_field_integer(ctx->reply, "refused", facts.rate_refused);
 }
 
-/* RATELIMIT [CONNECTION | ADDRESS | NODE requests-per-second] [ON <node-id | ALL>] */
+/* RATELIMIT [CONNECTION | ADDRESS | USER | NODE requests-per-second] [ON <node-id | ALL>] */
 void ratelimit_command(struct command_ctx *ctx)
 {
     if (admin_on_nodes(ctx)) {

@@ -9,6 +9,7 @@
 #include "command/admin/command_specs.h"
 
 #include "base/compiler.h"
+#include "command/acl/user.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -107,7 +108,10 @@ static const struct key_use *set_use_of(const struct slice *argv, uint32_t argc)
     static const struct key_use reads = { .first = { "RW", "access", "update" } };
     static const struct key_use writes = { .first = { "OW", "update" } };
     for (uint32_t i = 3; i < argc; i++) {
-        if (slice_equal_nocase(argv[i], "get")) {
+        bool compares =
+            slice_equal_nocase(argv[i], "ifeq") || slice_equal_nocase(argv[i], "ifne") ||
+            slice_equal_nocase(argv[i], "ifdeq") || slice_equal_nocase(argv[i], "ifdne");
+        if (compares || slice_equal_nocase(argv[i], "get")) {
             return &reads;
         }
     }
@@ -120,22 +124,45 @@ static const struct key_use *bitfield_use_of(const struct slice *argv, uint32_t 
     static const struct key_use reads = { .first = { "RO", "access" } };
     static const struct key_use writes = { .first = { "RW", "access", "update" } };
     uint32_t at = 2;
-    while (at < argc && slice_equal_nocase(argv[at], "get")) {
-        at += 3;
+    while (at < argc &&
+           (slice_equal_nocase(argv[at], "get") || slice_equal_nocase(argv[at], "overflow"))) {
+        at += argv[at].size == strlen("get") ? 3 : 2;
     }
     return at < argc ? &writes : &reads;
+}
+
+/* argv NULL: whatever its arguments may make of it. */
+static const char *const *key_words_of(const struct command_view *view, uint32_t nth,
+                                       const struct slice *argv, uint32_t argc)
+{
+    const struct key_use *use =
+        argv != NULL && strcmp(view->name, "set") == 0        ? set_use_of(argv, argc)
+        : argv != NULL && strcmp(view->name, "bitfield") == 0 ? bitfield_use_of(argv, argc)
+                                                              : key_use_of(view);
+    return nth >= 1 && use->second[0] != NULL ? use->second : use->first;
 }
 
 void command_key_flags_reply(struct reply *reply, const struct command_view *view, uint32_t nth,
                              const struct slice *argv, uint32_t argc)
 {
-    const struct key_use *use = key_use_of(view);
-    if (strcmp(view->name, "set") == 0) {
-        use = set_use_of(argv, argc);
-    } else if (strcmp(view->name, "bitfield") == 0) {
-        use = bitfield_use_of(argv, argc);
+    words_reply(reply, key_words_of(view, nth, argv, argc));
+}
+
+uint8_t command_key_needs(const struct command *command, uint32_t nth, const struct slice *argv,
+                          uint32_t argc)
+{
+    if (argc == 3 && command->id == COMMAND_ID_set) {
+        return ACL_KEY_WRITE;
     }
-    words_reply(reply, nth >= 1 && use->second[0] != NULL ? use->second : use->first);
+    struct command_view view = command_view_of(command);
+    const char *const *words = key_words_of(&view, nth, argv, argc);
+    uint8_t needs = 0;
+    for (uint32_t i = 1; i < WORDS_MAX && words[i] != NULL; i++) {
+        needs |= strcmp(words[i], "access") == 0           ? ACL_KEY_READ
+                 : strcmp(words[i], "variable_flags") != 0 ? ACL_KEY_WRITE
+                                                           : 0;
+    }
+    return needs;
 }
 
 /* "begin_search" or "find_keys", up to its fields. */

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "command/command_acl.h"
+#include "command/command_table.h"
 #include "network/protocol/reply.h"
 
 /* Where the keys are and what is done with them, as Redis's key specifications. */
@@ -11,5 +12,13 @@ void command_key_specs_reply(struct reply *reply, const struct command_view *vie
 /* What these arguments do with their nth key, from 0: RO, RW, OW, RM and so on. */
 void command_key_flags_reply(struct reply *reply, const struct command_view *view, uint32_t nth,
                              const struct slice *argv, uint32_t argc);
+/* What a user's patterns have to allow for it: ACL_KEY_READ, ACL_KEY_WRITE, both, or just one of
+ * them (0).  argv may be NULL unless it varies with the arguments. */
+uint8_t command_key_needs(const struct command *command, uint32_t nth, const struct slice *argv,
+                          uint32_t argc);
+static inline bool command_key_needs_vary(const struct command *command)
+{
+    return command->id == COMMAND_ID_set || command->id == COMMAND_ID_bitfield;
+}
 /* For clients of the slot port: which nodes to ask, and what to make of their answers. */
 void command_tips_reply(struct reply *reply, const struct command_view *view);

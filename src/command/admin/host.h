@@ -37,6 +37,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct acl;
+struct acl_users;
 struct faults;
 struct server;
 struct conn;
@@ -240,6 +242,7 @@ struct host {
     struct server *server;
     struct command_stats *command_stats; /* command_rows() of them */
     struct error_stats *error_stats;
+    struct acl *acl;
     struct slowlog *slowlog;
     struct samples *samples;
     struct latency *latency;
@@ -269,6 +272,15 @@ struct host {
                       struct buffer *error);
     /* < 0: `error` holds the reply's text. */
     int (*config_rewrite)(struct host *host, struct buffer *error);
+
+    /* The text of all users (acl/users.h), as the last change left it; and its change. */
+    void (*users_get)(struct host *host, struct buffer *out);
+    enum host_change (*users_set)(struct host *host, struct slice text, struct buffer *error);
+    /* Reads the users of this node's options; writes those in force to its aclfile. */
+    bool (*users_load)(struct host *host, struct acl_users *out, struct buffer *error);
+    bool (*users_save)(struct host *host, struct buffer *error);
+    /* Bits that nobody can predict. */
+    uint64_t (*random)(struct host *host);
 
     /* Starts a snapshot: 0, -EALREADY when one runs, other < 0. */
     int (*snapshot_start)(struct host *host);

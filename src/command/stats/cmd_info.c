@@ -7,6 +7,7 @@
  *
  * Read next: host.h (host_facts), cmd_stats.c (the same as a map).
  */
+#include "command/acl/acl.h"
 #include "command/admin/admin.h"
 #include "network/server/transaction.h"
 
@@ -434,7 +435,11 @@ static void info_stats(struct info *info)
                      "io_threaded_writes_processed");
     line_number(info, "total_error_replies", host->error_stats->total);
     line_number(info, "acl_access_denied_auth", host->auth_failures);
-    line_zeros(info, "acl_access_denied_cmd acl_access_denied_key acl_access_denied_channel");
+    const uint64_t *denied = host->acl->denials.counts;
+    line_number(info, "acl_access_denied_cmd", denied[ACL_DENIED_COMMAND]);
+    line_number(info, "acl_access_denied_key",
+                denied[ACL_DENIED_KEY] + denied[ACL_DENIED_OTHER_KEYS]);
+    line_number(info, "acl_access_denied_channel", 0);
     line_number(info, "client_output_buffer_limit_disconnections", stats->output_closed);
     line_number(info, "protocol_errors", stats->protocol_errors);
 }

@@ -10,6 +10,7 @@
 #include "command/stats/metrics.h"
 
 #include "base/assert.h"
+#include "command/acl/acl.h"
 #include "command/admin/admin.h"
 #include "command/stats/families.h"
 
@@ -350,6 +351,11 @@ static void slow(struct buffer *out, const struct host *host)
     buffer_printf(out, "minidb_slow_commands_total %" PRIu64 "\n", host->slowlog->next_id);
     heading(out, "auth_failures_total", "counter", "Wrong passwords.");
     buffer_printf(out, "minidb_auth_failures_total %" PRIu64 "\n", host->auth_failures);
+    const uint64_t *denied = host->acl->denials.counts;
+    heading(out, "acl_denied_total", "counter", "Requests that their user may not send.");
+    sample(out, "acl_denied_total", "reason", "command", denied[ACL_DENIED_COMMAND]);
+    sample(out, "acl_denied_total", "reason", "key",
+           denied[ACL_DENIED_KEY] + denied[ACL_DENIED_OTHER_KEYS]);
 }
 
 void metrics_write(struct host *host, struct buffer *out)

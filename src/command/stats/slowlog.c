@@ -186,9 +186,16 @@ struct slowlog_args *slowlog_args_new(const struct slice *argv, uint32_t argc)
     return args;
 }
 
-/* AUTH and HELLO are skipped by their flag; what is left is CONFIG SET requirepass x. */
+/* AUTH and HELLO are skipped by their flag; what is left is CONFIG SET requirepass x, and all
+ * that follows such a command among the arguments of an EXEC. */
 static bool is_secret(const struct slice *argv, uint32_t argc, uint32_t at)
 {
+    for (uint32_t i = 2; i < at && slice_equal_nocase(argv[0], "exec"); i++) {
+        if (slice_equal_nocase(argv[i], "auth") || slice_equal_nocase(argv[i], "acl") ||
+            slice_equal_nocase(argv[i], "config")) {
+            return true;
+        }
+    }
     if (at < 3 || at % 2 == 0 || argc < 4 || !slice_equal_nocase(argv[0], "config") ||
         !slice_equal_nocase(argv[1], "set")) {
         return false;

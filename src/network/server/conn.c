@@ -38,6 +38,7 @@ void conn_open(struct server *server, struct io_socket *socket, bool by_slots)
     conn->socket = socket;
     conn->info.id = ++server->next_id;
     conn->info.authenticated = !server->options.auth_required;
+    conn->info.is_checked = server->options.is_default_checked;
     conn->info.by_slots = by_slots;
     conn->info.created_ms = server->now_ms;
     conn->info.active_ms = server->now_ms;
@@ -129,6 +130,10 @@ void conn_kill(struct conn *conn)
     conn->socket = NULL;
     leave_lists(conn);
     conn_list_push(&server->detached, CONN_LIST_LIFE, conn);
+    if (conn->info.user != NULL) { /* which may go before the requests that are held */
+        conn->info.user = NULL;
+        conn->info.authenticated = false;
+    }
     if (!conn->is_in_pass) {
         input_free(conn); /* in a pass its arguments are still in use */
     }
@@ -391,6 +396,17 @@ static struct slice unparsed(const struct conn *conn)
     return conn->fresh;
 }
 
+COLD static void tell_name(struct conn *conn)
+{
+    struct server *server = conn->server;
+    struct buffer name = { 0 };
+    if (server->options.on_named != NULL && conn->socket != NULL &&
+        io_socket_security(server->io, conn->socket, &name).has_name) {
+        server->options.on_named(server->options.owner, conn, buffer_slice(&name));
+    }
+    buffer_free(&name);
+}
+
 /* Finds out what a new connection speaks: its first byte tells, behind a byte order mark and empty
  * lines, which are used up.  PARSE_REQUEST: it is known. */
 static enum parse_result recognise(struct conn *conn, struct slice input, size_t *out_consumed)
@@ -407,6 +423,7 @@ static enum parse_result recognise(struct conn *conn, struct slice input, size_t
     }
     conn->is_json = input.data[0] == '{';
     conn->info.protocol = conn->is_json ? PROTOCOL_JSON : PROTOCOL_RESP2;
+    tell_name(conn);
     return PARSE_REQUEST;
 }
 
@@ -501,9 +518,16 @@ bool conn_is_full(const struct conn *conn)
     return conn_queued_weight(conn) >= conn->output_room || conn->owed_bytes >= CONN_OWED_BYTES_MAX;
 }
 
+void conn_rest(struct conn *conn, uint32_t ms)
+{
+    conn->answers_first = UINT64_MAX;
+    conn->rest_until_ms = conn->server->now_ms + ms;
+    conn->server->has_resting = true;
+}
+
 void conn_await_answers(struct conn *conn)
 {
-    conn->answers_first = conn_tickets(conn);
+    conn->answers_first = conn->rest_until_ms != 0 ? UINT64_MAX : conn_tickets(conn);
 }
 
 static void fresh_rewind(struct conn *conn, const char *to)
@@ -706,6 +730,16 @@ bool conn_by_slots(const struct conn *conn)
 bool conn_is_plain(const struct conn *conn)
 {
     return conn->info.authenticated && conn->info.transaction == NULL;
+}
+
+bool conn_is_checked(const struct conn *conn)
+{
+    return conn->info.is_checked;
+}
+
+bool conn_is_usual(const struct conn *conn)
+{
+    return conn->info.authenticated && !conn->info.is_checked && conn->info.transaction == NULL;
 }
 
 bool conn_is_authenticated(const struct conn *conn)

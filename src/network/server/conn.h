@@ -137,6 +137,7 @@ struct conn {
     uint64_t slots_head, slots_tail; /* tickets: the oldest missing, and the next to be given */
     uint32_t owed;                   /* deferred and not yet answered */
     size_t owed_bytes;               /* the large requests among them */
+    uint64_t rest_until_ms;          /* conn_rest; 0: it does not */
     uint64_t answers_first;          /* nothing is taken while one with a lower ticket is owed */
     size_t early_bytes;              /* in the slots' own buffers */
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
@@ -166,6 +167,7 @@ struct server {
     struct server_stats stats;
     uint64_t now_ms;
     uint64_t next_id;
+    bool has_resting; /* a connection may be */
     bool is_held, is_stopping;
     struct io_socket *listeners[SERVER_LISTENERS_MAX];
     uint32_t listeners_count;

@@ -264,9 +264,27 @@ static void conn_tick(struct conn *conn)
     }
 }
 
+static void wake_rested(struct server *server)
+{
+    server->has_resting = false;
+    for (struct conn *conn = server->open.first; conn != NULL; conn = life_next(conn)) {
+        if (conn->rest_until_ms > server->now_ms) {
+            server->has_resting = true;
+        } else if (conn->rest_until_ms != 0) {
+            conn->rest_until_ms = 0;
+            conn_await_answers(conn);
+            conn->info.has_rested = true;
+            conn_unblock(conn);
+        }
+    }
+}
+
 void server_tick(struct server *server, uint64_t now_ms)
 {
     server->now_ms = now_ms;
+    if (UNLIKELY(server->has_resting)) {
+        wake_rested(server);
+    }
     for (struct conn *conn = server->clogged.first; conn != NULL;
          conn = conn->links[CONN_LIST_CLOGGED].next) {
         conn_listen(conn);
@@ -285,6 +303,7 @@ void server_clock_stepped(struct server *server, int64_t step_ms)
     for (struct conn *conn = server->open.first; conn != NULL; conn = life_next(conn)) {
         conn->info.created_ms += (uint64_t)step_ms;
         conn->info.active_ms += (uint64_t)step_ms;
+        conn->rest_until_ms += conn->rest_until_ms != 0 ? (uint64_t)step_ms : 0;
     }
 }
 

@@ -33,6 +33,7 @@
 #include "network/protocol/protocol.h"
 #include "network/protocol/reply.h"
 
+struct acl_user;
 struct io;
 struct rate_limiter;
 struct io_event;
@@ -46,9 +47,13 @@ struct server_options {
     uint32_t clients_max;
     uint64_t now_ms;
     bool auth_required;           /* new connections must AUTH */
+    bool is_default_checked;      /* and begin with conn_info.is_checked */
     uint64_t output_limit_bytes;  /* hard: a connection over it is closed.  0: none */
     uint64_t buffers_limit_bytes; /* of all connections together.  0: none */
     uint64_t idle_timeout_s;      /* 0: none */
+    /* Before the first request of a connection whose certificate has a name.  May be NULL. */
+    void (*on_named)(void *owner, struct conn *conn, struct slice name);
+    void *owner;
 };
 
 struct server_stats {
@@ -119,6 +124,8 @@ void conn_untake(struct conn *conn, uint32_t count);
 void conn_await_answers(struct conn *conn);
 /* How long ago the last of its input arrived, at least. */
 uint32_t conn_input_waited_ms(const struct conn *conn);
+/* No further request is handed out for so long (server_tick). */
+void conn_rest(struct conn *conn, uint32_t ms);
 /* Call after the last conn_next_request of a pass. */
 void conn_input_end(struct conn *conn);
 
@@ -173,6 +180,9 @@ struct conn_info {
     uint64_t id;
     enum protocol protocol; /* HELLO changes it: takes effect with the reply to HELLO itself */
     bool authenticated;
+    bool is_checked;             /* its requests are held against its user's rules */
+    bool has_rested;             /* conn_rest is over; whoever asked for it clears this */
+    const struct acl_user *user; /* borrowed; NULL: default */
     bool no_evict, no_touch, read_only, is_blocked;
     bool by_slots;      /* came by the slot port: wants to be told where a key's leader is */
     bool wants_rdb;     /* REPLCONF rdb-only: SYNC is for a file, and no replica */
@@ -199,6 +209,9 @@ const struct conn_seen *conn_seen_of(const struct conn *conn, uint32_t partition
 bool conn_is_authenticated(const struct conn *conn);
 /* Logged in, and neither MULTI nor WATCH is in force: a command simply runs. */
 bool conn_is_plain(const struct conn *conn);
+bool conn_is_checked(const struct conn *conn);
+/* Plain, and its user may do everything. */
+bool conn_is_usual(const struct conn *conn);
 bool conn_by_slots(const struct conn *conn);
 /* An answer that is owed decides the database of what comes next (answer/selecting.h). */
 bool conn_is_selecting(const struct conn *conn);

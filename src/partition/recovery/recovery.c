@@ -674,6 +674,8 @@ static int finish_member(struct recovery *recovery)
         return -EINVAL;
     }
     result->members = recovery->member.members;
+    result->users = recovery->member.users;
+    recovery->member.users = (struct buffer){ 0 };
     result->clustered_sequence = meta->clustered_sequence < recovery->next_sequence
                                      ? meta->clustered_sequence
                                      : recovery->next_sequence;

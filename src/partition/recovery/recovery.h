@@ -50,6 +50,7 @@ struct recovery_result {
     uint64_t took_ms;
     /* Of a member of a cluster. */
     struct members members;      /* as far as the meta group's entries are committed */
+    struct buffer users;         /* owned; empty: those of the meta file are the latest */
     struct replica_log *logs;    /* partitions, then the meta group; owned */
     uint32_t logs_count;         /* 0: not clustered */
     uint32_t suspects;           /* groups that may have lost something */

@@ -13,6 +13,7 @@
 #include "base/mutant.h"
 #include "cluster/raft/confchange.h"
 #include "io/log.h"
+#include "meta/user_list.h"
 #include "storage/wal/entry.h"
 
 enum { KEPT_FIRST = 16 };
@@ -87,6 +88,7 @@ void recovery_member_deinit(struct recovery_member *member)
         mem_free(log->kept);
         mem_free((char *)(uintptr_t)log->conflict.data);
     }
+    buffer_free(&member->users);
     mem_free(member->groups);
     member->groups = NULL;
 }
@@ -176,13 +178,14 @@ static void kept_push(struct group_log *log, const struct entry *entry, struct s
 
 /* ── applying ────────────────────────────────────────────────────────────────────────────────── */
 
-static bool apply_meta(struct members *members, const struct entry *entry)
+static bool apply_meta(struct recovery_member *member, const struct entry *entry)
 {
+    struct members *members = &member->members;
     switch (entry->kind) {
     case ENTRY_NOOP:
         break;
     case ENTRY_META:
-        if (!members_apply(members, entry->body, entry->index, entry->term)) {
+        if (!meta_apply(members, &member->users, entry->body, entry->index, entry->term)) {
             return false;
         }
         break;
@@ -205,7 +208,7 @@ static bool apply_meta(struct members *members, const struct entry *entry)
 static bool apply(struct recovery_member *member, struct group_log *log, const struct entry *entry)
 {
     ASSERT(entry->index == log->applied + 1);
-    bool is_good = entry->group == GROUP_META ? apply_meta(&member->members, entry)
+    bool is_good = entry->group == GROUP_META ? apply_meta(member, entry)
                                               : shard_apply_recovered(member->shard, entry);
     if (is_good && entry->kind == ENTRY_CONFIG) {
         is_good = raft_config_decode(entry->body, &log->config);

@@ -78,6 +78,7 @@ struct recovery_member {
     struct shard *shard;             /* borrowed */
     struct log *log;                 /* borrowed */
     struct members members;          /* as the meta group's entries have changed them so far */
+    struct buffer users;             /* as the last entry about them says; empty: none was read */
     uint64_t self;                   /* this node's number */
     struct raft_config first_config; /* of a group without entries */
     uint64_t clustered_sequence;

@@ -231,7 +231,9 @@ static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *f
         return false;
     }
     if (group == GROUP_META) {
-        bool is_good = members_decode(&fetch->members, aux);
+        struct slice users;
+        bool is_good = meta_state_decode(aux, &fetch->members, &users);
+        buffer_append_slice(&fetch->aux, users);
         fetch->config = fetch->members.config;
         return is_good && fetch->members.index == fetch->meta.index;
     }
@@ -466,6 +468,9 @@ static void adopt_members(struct snapshot_transfers *transfers, struct fetch *fe
     struct replica *replica = fetch->replica;
     fetch->members.upgraded_to = transfers->members->upgraded_to;
     *transfers->members = fetch->members;
+    if (transfers->consensus->users != NULL) {
+        user_list_replace(transfers->consensus->users, buffer_slice(&fetch->aux));
+    }
     replica->applied = fetch->meta.index;
     replica->applied_term = fetch->meta.term;
     replica->applied_config = fetch->config;

@@ -25,7 +25,7 @@
 #include "base/limits.h"
 #include "chaos/rate_limiter.h"
 #include "io/io.h"
-#include "meta/members.h"
+#include "meta/user_list.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "storage/snapshot/snapshot.h"
@@ -71,7 +71,7 @@ struct fetch {
     struct snapshot_meta meta;
     struct raft_config config;
     struct sessions sessions;
-    struct buffer aux;      /* as received: goes into the snapshot file */
+    struct buffer aux;      /* as received: goes into the snapshot file; of the meta group: users */
     struct members members; /* of the meta group */
     bool has_begun;
     struct kv *kv; /* owned; NULL of the meta group */

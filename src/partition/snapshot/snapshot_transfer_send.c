@@ -61,7 +61,9 @@ static void write_aux(const struct snapshot_transfers *transfers, const struct r
                       struct buffer *out)
 {
     if (replica->group == GROUP_META) {
-        members_encode(transfers->members, out);
+        const struct buffer *users = transfers->consensus->users;
+        meta_state_encode(transfers->members, users != NULL ? buffer_slice(users) : slice_from(""),
+                          out);
     } else {
         group_aux_encode(&replica->applied_config, &transfers->shard->sessions[replica->group],
                          out);

@@ -271,6 +271,7 @@ void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch)
 {
     const struct consensus *consensus = hints->consensus;
     uint64_t now_ms = consensus->now_ms;
+    hints->look_ms = written_epoch != hints->written_epoch ? 0 : hints->look_ms;
     hints->written_epoch = written_epoch;
     bool is_changed = consensus->leadership_changes != hints->changes_seen;
     if (now_ms < hints->changes_ms || (!is_changed && now_ms < hints->look_ms)) {

@@ -9,6 +9,7 @@
 
 #include "fake_host.h"
 
+#include "base/arena.h"
 #include "base/assert.h"
 #include "command/admin/admin.h"
 #include "network/protocol/protocol_resp.h"
@@ -59,7 +60,9 @@ static inline const char *run(struct fixture *fixture, const char *line)
     ASSERT(argc > 0);
     struct reply reply;
     struct command_stats_delta delta = { 0, 0 };
+    struct arena arena = { 0 };
     struct command_ctx ctx = {
+        .arena = &arena,
         .argv = argv,
         .argc = (uint32_t)argc,
         .reply = &reply,
@@ -89,6 +92,7 @@ static inline const char *run(struct fixture *fixture, const char *line)
     }
     reply_end(&reply);
     buffer_append_byte(&fixture->out, '\0');
+    arena_free(&arena);
     mem_free(argv);
     return fixture->out.data;
 }

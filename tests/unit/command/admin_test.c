@@ -483,7 +483,6 @@ TEST(acl)
     ANSWERS("ACL LOG x", "-ERR value is not an integer or out of range\r\n");
     ANSWERS("ACL GETUSER foo", "$-1\r\n");
     CONTAINS("ACL GETUSER default", "nopass");
-    ANSWERS("ACL SETUSER x", "-ERR unknown subcommand 'SETUSER'. Try ACL HELP.\r\n");
     f.fake.host.password = "secret";
     LACKS("ACL GETUSER default", "nopass");
     LACKS("ACL GETUSER default", "secret");

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "base/mem.h"
+#include "command/acl/acl.h"
 #include "command/admin/host.h"
 #include "command/command.h"
 #include "network/server/server.h"
@@ -440,6 +441,7 @@ static inline void fake_host_init(struct fake_host *fake, uint64_t now_ms)
         .server = &fake->server,
         .command_stats = mem_zalloc(command_rows() * sizeof(struct command_stats)),
         .error_stats = &fake->errors,
+        .acl = acl_new(),
         .slowlog = &fake->slowlog,
         .samples = &fake->samples,
         .latency = &fake->latency,
@@ -462,6 +464,7 @@ static inline void fake_host_deinit(struct fake_host *fake)
         buffer_free(&fake->server.conns[i].info.lib_version);
     }
     slowlog_deinit(&fake->slowlog);
+    acl_free(fake->host.acl);
     mem_free(fake->host.command_stats);
     keyspace_deinit(&fake->keyspace);
 }

@@ -1,0 +1,163 @@
+/*
+ * acl.c — see acl.h.
+ */
+#include "command/acl/acl.h"
+
+#include "base/assert.h"
+#include "base/hmac.h"
+#include "base/mem.h"
+#include "command/admin/admin.h"
+
+struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored)
+{
+    return (struct acl_reading){ &acl->table, acl->has_all_channels, is_stored };
+}
+
+struct acl *acl_new(void)
+{
+    struct acl *acl = mem_zalloc(sizeof(*acl));
+    struct buffer error = { 0 };
+    acl_table_init(&acl->table);
+    struct acl_reading reading = acl_reading_of(acl, /* is_stored= */ true);
+    bool is_read = acl_users_read(&acl->users, &reading, slice_from(""), "", &error);
+    ASSERT(is_read);
+    acl->default_user = acl->users.items[0];
+    acl->denials.length_max = ACL_DENIALS_DEFAULT;
+    return acl;
+}
+
+void acl_free(struct acl *acl)
+{
+    if (acl != NULL) {
+        acl_users_free(&acl->users);
+        acl_denials_reset(&acl->denials);
+        mem_free(acl);
+    }
+}
+
+/* ── connections ─────────────────────────────────────────────────────────────────────────────── */
+
+const struct acl_user *acl_user_of(const struct acl *acl, const struct conn_info *info)
+{
+    return info->user != NULL ? info->user : acl->default_user;
+}
+
+static void become(const struct acl *acl, struct conn_info *info, const struct acl_user *user)
+{
+    info->user = user != acl->default_user ? user : NULL;
+    info->is_checked = info->user != NULL || !acl_user_is_almighty(user);
+}
+
+static bool is_set(const char *option)
+{
+    return option != NULL && option[0] != '\0';
+}
+
+bool acl_is_open(const struct host *host)
+{
+    const struct acl_user *user = host->acl->default_user;
+    return user->is_on && user->needs_no_password && !is_set(host->password);
+}
+
+/* A name that is no user's, or of one who is off, leaves the connection as it is. */
+static void log_in_by_certificate(void *owner, struct conn *conn, struct slice name)
+{
+    bool is_in = acl_log_in_named(owner, conn, name);
+    (void)is_in;
+}
+
+void acl_follow_options(struct host *host)
+{
+    struct server_options *options = server_options(host->server);
+    options->on_named = host->acl->takes_certificates ? log_in_by_certificate : NULL;
+    options->owner = host;
+    options->auth_required = !acl_is_open(host);
+    options->is_default_checked = !acl_user_is_almighty(host->acl->default_user);
+}
+
+void acl_adopt(struct host *host, struct acl_users *users)
+{
+    struct acl *acl = host->acl;
+    struct acl_users before = acl->users;
+    acl->users = *users;
+    acl->default_user = acl_users_find(users, slice_from("default"));
+    *users = (struct acl_users){ .count = 0 };
+    acl_follow_options(host);
+    for (struct conn *conn = server_next_conn(host->server, NULL); conn != NULL;
+         conn = server_next_conn(host->server, conn)) {
+        struct conn_info *info = conn_info(conn);
+        const struct acl_user *user =
+            info->user != NULL ? acl_users_find(&acl->users, slice_from(info->user->name))
+                               : acl->default_user;
+        become(acl, info, user != NULL ? user : acl->default_user);
+        if (user == NULL) {
+            info->authenticated = false; /* what it has sent already does not run */
+            conn_close_after_reply(conn);
+        }
+    }
+    acl_users_free(&before);
+}
+
+/* ── logging in ──────────────────────────────────────────────────────────────────────────────── */
+
+uint32_t acl_option_hashes(const struct host *host, char out[2][ACL_HASH_DIGITS])
+{
+    uint32_t count = 0;
+    if (is_set(host->password)) {
+        acl_password_hash(slice_from(host->password), out[count++]);
+    }
+    if (count > 0 && is_set(host->password_also)) {
+        acl_password_hash(slice_from(host->password_also), out[count++]);
+    }
+    return count;
+}
+
+/* Hashes are compared, all of them, in a time that does not tell how much of one was right. */
+static bool password_is_right(const struct host *host, const struct acl_user *user,
+                              const char given[ACL_HASH_DIGITS])
+{
+    char options[2][ACL_HASH_DIGITS];
+    uint32_t count = user == host->acl->default_user ? acl_option_hashes(host, options) : 0;
+    bool is_right = user->needs_no_password && count == 0;
+    for (uint32_t i = 0; i < count; i++) {
+        is_right |= hmac_is_equal(given, options[i], ACL_HASH_DIGITS);
+    }
+    for (uint32_t i = 0; i < user->passwords.count; i++) {
+        is_right |= hmac_is_equal(given, user->passwords.items[i].text, ACL_HASH_DIGITS);
+    }
+    return is_right;
+}
+
+bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name)
+{
+    const struct acl_user *user = acl_users_find(&host->acl->users, name);
+    if (user == NULL || !user->is_on) {
+        return false;
+    }
+    become(host->acl, conn_info(conn), user);
+    conn_info(conn)->authenticated = true;
+    return true;
+}
+
+bool acl_log_in(struct host *host, struct conn *conn, struct slice name, struct slice password,
+                uint64_t now_ms)
+{
+    char given[ACL_HASH_DIGITS];
+    acl_password_hash(password, given);
+    const struct acl_user *user = acl_users_find(&host->acl->users, name);
+    bool is_in =
+        user != NULL && password_is_right(host, user, given) && acl_log_in_named(host, conn, name);
+    acl_logins_note(&host->acl->logins, conn_info(conn)->address, name, is_in, now_ms);
+    if (!is_in) {
+        struct acl_denial denial = { .reason = ACL_DENIED_AUTH, .object = slice_from("AUTH") };
+        host->auth_failures++;
+        acl_denials_note(&host->acl->denials, &denial, name, conn, now_ms);
+    }
+    return is_in;
+}
+
+void acl_log_out(struct host *host, struct conn *conn)
+{
+    become(host->acl, conn_info(conn), host->acl->default_user);
+    conn_info(conn)->authenticated = acl_is_open(host);
+}

@@ -1,0 +1,54 @@
+/*
+ * acl.h — a node's users at work: who a connection is, and whether it may send a request.
+ *
+ * Requests are checked on the node that their client talks to (request/pipeline_acl.c).  A
+ * connection of an almighty `default` is not checked at all.
+ *
+ * `requirepass` and its companion are passwords of `default` beside those that its rules give it,
+ * and with them `default` is not `nopass`.
+ *
+ * Read next: user.h (rules), users.h (the text of all users), node/host_users.c (where it is kept).
+ */
+#pragma once
+
+#include "command/acl/denials.h"
+#include "command/acl/logins.h"
+#include "command/acl/users.h"
+
+struct conn;
+struct conn_info;
+struct host;
+
+struct acl {
+    struct acl_table table;
+    struct acl_users users;
+    const struct acl_user *default_user; /* one of them */
+    bool has_all_channels;               /* acl-pubsub-default */
+    bool takes_certificates;             /* tls-auth-clients-user */
+    struct acl_denials denials;
+    struct acl_logins logins;
+};
+
+/* With `default` alone. */
+struct acl *acl_new(void);
+void acl_free(struct acl *acl); /* NULL is allowed */
+struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored);
+
+/* These are the users from now on; takes them over.  Connections of those who are gone end. */
+void acl_adopt(struct host *host, struct acl_users *users);
+/* Tells the server how new connections begin; `requirepass` has changed. */
+void acl_follow_options(struct host *host);
+/* A connection is `default` without a password. */
+bool acl_is_open(const struct host *host);
+
+const struct acl_user *acl_user_of(const struct acl *acl, const struct conn_info *info);
+/* The connection is that user from now on.  False: the user is unknown or off, or the password is
+ * wrong; that is noted. */
+MUST_USE bool acl_log_in(struct host *host, struct conn *conn, struct slice name,
+                         struct slice password, uint64_t now_ms);
+/* The same for one who has proved the name in another way, by a certificate. */
+MUST_USE bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name);
+/* It is as a new one. */
+void acl_log_out(struct host *host, struct conn *conn);
+/* The hashes of `requirepass` and its companion; returns how many there are. */
+uint32_t acl_option_hashes(const struct host *host, char out[2][ACL_HASH_DIGITS]);

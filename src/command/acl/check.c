@@ -1,0 +1,155 @@
+/*
+ * check.c — see check.h.
+ */
+#include "command/acl/check.h"
+
+#include "base/text.h"
+#include "command/admin/command_specs.h"
+#include "command/command_store.h"
+
+/* SORT without STORE runs as SORT_RO, but rules go by the name that was sent. */
+static const struct command *command_named(const struct call *call)
+{
+    const struct command *command = call->command;
+    bool may_differ = (command->flags & COMMAND_READ) != 0 && command->parent == NULL &&
+                      call->argv[0].size + strlen("_ro") == strlen(command->name);
+    const struct command *named = UNLIKELY(may_differ) ? command_lookup(call->argv[0]) : NULL;
+    return named != NULL ? named : command;
+}
+
+static bool command_is_allowed(const struct acl_selector *selector, const struct command *command,
+                               const struct call *call)
+{
+    uint32_t id = command->id;
+    if (LIKELY(acl_selector_allows(selector, id)) || (command->flags & COMMAND_NOAUTH) != 0) {
+        return true;
+    }
+    for (uint32_t i = 0; call->argc > 1 && i < selector->first_args.count; i++) {
+        const struct acl_word *word = &selector->first_args.items[i];
+        if (word->number == id && slice_equal_nocase(database_bare(call->argv[1]), word->text)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Most patterns are a prefix and a star.  One that cannot be decided does not match. */
+static bool pattern_matches(const struct acl_word *pattern, struct slice key)
+{
+    if (key.size < pattern->literal ||
+        (pattern->literal > 0 && (key.data[0] != pattern->text[0] ||
+                                  memcmp(key.data, pattern->text, pattern->literal) != 0))) {
+        return false;
+    }
+    bool is_prefix =
+        pattern->literal + 1 == pattern->size && pattern->text[pattern->literal] == '*';
+    return is_prefix || text_glob(acl_word_text(pattern), key, /* ignore_case= */ false);
+}
+
+static bool key_is_allowed(const struct acl_selector *selector, struct slice key, uint32_t needs)
+{
+    for (uint32_t i = 0; i < selector->keys.count; i++) {
+        const struct acl_word *pattern = &selector->keys.items[i];
+        if ((pattern->number & needs) == needs && pattern_matches(pattern, key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool may_read_all(const struct acl_selector *selector)
+{
+    for (uint32_t i = 0; i < selector->keys.count; i++) {
+        const struct acl_word *pattern = &selector->keys.items[i];
+        if ((pattern->number & ACL_KEY_READ) != 0 && strcmp(pattern->text, "*") == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool reads_other_keys(const struct call *call)
+{
+    const struct command *command = call->command;
+    return command->id == COMMAND_ID_readout || command->id == COMMAND_ID_sync ||
+           ((command->flags & COMMAND_MOVABLE_KEYS) != 0 &&
+            sort_reach(command, call->argc, call->argv) != SORT_NAMED_KEYS);
+}
+
+static bool key_next(const struct call *call, bool is_inner, struct key_walk *walk)
+{
+    return is_inner ? call_key_next(call, walk)
+                    : call->command->id != COMMAND_ID_exec &&
+                          command_key_next(call->command, call->argc, call->argv, walk);
+}
+
+/* Returns how many keys were allowed before the denial; UINT32_MAX: there is none. */
+static uint32_t selector_check(const struct acl_table *table, const struct acl_selector *selector,
+                               const struct call *call, bool is_inner, struct acl_denial *out)
+{
+    const struct command *command = call->command;
+    const struct command *named = command_named(call);
+    if (!command_is_allowed(selector, named, call)) {
+        *out = (struct acl_denial){ .reason = ACL_DENIED_COMMAND,
+                                    .object = slice_from(named->full_name) };
+        return 0;
+    }
+    if (selector->all_keys) {
+        return UINT32_MAX;
+    }
+    uint32_t needs = command_key_needs_vary(command)
+                         ? command_key_needs(command, 0, call->argv, call->argc)
+                         : table->first_key[command->id];
+    uint32_t count = 0;
+    for (struct key_walk walk = { 0 }; key_next(call, is_inner, &walk); count++) {
+        struct slice key = database_bare(call->argv[walk.at]);
+        if (!key_is_allowed(selector, key, needs)) {
+            *out = (struct acl_denial){ .reason = ACL_DENIED_KEY, .object = key };
+            return count;
+        }
+        needs = table->other_keys[command->id];
+    }
+    if (UNLIKELY(reads_other_keys(call)) && !may_read_all(selector)) {
+        *out = (struct acl_denial){ .reason = ACL_DENIED_OTHER_KEYS,
+                                    .object = slice_from(command->full_name) };
+        return count;
+    }
+    return UINT32_MAX;
+}
+
+bool acl_allows(const struct acl_table *table, const struct acl_user *user, const struct call *call,
+                bool is_inner, struct acl_denial *out_denial)
+{
+    uint32_t most = 0;
+    for (uint32_t i = 0; i < user->selectors_count; i++) {
+        struct acl_denial denial;
+        uint32_t count = selector_check(table, &user->selectors[i], call, is_inner, &denial);
+        if (count == UINT32_MAX) {
+            return true;
+        }
+        if (i == 0 || denial.reason > out_denial->reason ||
+            (denial.reason == out_denial->reason && count > most)) {
+            *out_denial = denial;
+            most = count;
+        }
+    }
+    return false;
+}
+
+void acl_denial_write(const struct acl_denial *denial, const struct acl_user *user, bool names_key,
+                      struct buffer *out)
+{
+    if (denial->reason == ACL_DENIED_COMMAND) {
+        buffer_printf(out, "User %s has no permissions to run the '%.*s' command", user->name,
+                      ADMIN_QUOTED(denial->object));
+    } else if (denial->reason == ACL_DENIED_OTHER_KEYS) {
+        buffer_printf(out,
+                      "User %s has no permissions to read all keys, which this '%.*s' may look at",
+                      user->name, ADMIN_QUOTED(denial->object));
+    } else if (names_key) {
+        buffer_printf(out, "User %s has no permissions to access the '%.*s' key", user->name,
+                      ADMIN_QUOTED(denial->object));
+    } else {
+        buffer_append_text(out, "No permissions to access a key");
+    }
+}

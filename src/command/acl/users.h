@@ -1,0 +1,30 @@
+/*
+ * users.h — all users, and the text that they are kept and sent as.
+ *
+ * The text is an ACL file of Redis: a line "user name rule ..." for each.  `default` is always
+ * there; without a line it is on, needs no password and may do everything.
+ *
+ * A set of users never changes.  ACL SETUSER makes the text of another one, which the cluster
+ * agrees on (meta/user_list.h), and each node reads that.
+ */
+#pragma once
+
+#include "command/acl/user.h"
+
+struct acl_users {
+    struct acl_user **items; /* owned, and each of them; in the order of their names */
+    uint32_t count;
+};
+
+/* False: `error` says what is wrong, as "origin:line: why"; *out is empty. */
+MUST_USE bool acl_users_read(struct acl_users *out, const struct acl_reading *reading,
+                             struct slice text, const char *origin, struct buffer *error);
+void acl_users_write(const struct acl_users *users, struct buffer *out);
+void acl_users_free(struct acl_users *users);
+
+/* NULL: there is none. */
+struct acl_user *acl_users_find(const struct acl_users *users, struct slice name);
+/* The user of that name; a new one, if there is none. */
+struct acl_user *acl_users_get(struct acl_users *users, const struct acl_reading *reading,
+                               struct slice name);
+bool acl_users_remove(struct acl_users *users, struct slice name);

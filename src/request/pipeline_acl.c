@@ -1,0 +1,119 @@
+/*
+ * pipeline_acl.c — the one place where a client's request meets its user's rules.
+ *
+ * Whatever a client sends passes `admit` (pipeline.c) unless its user is an almighty `default`: in
+ * RESP or JSON, numbered or not, queued or run at once, and before it is passed on to another node.
+ * The calls of an EXEC are checked when it comes, whether or not they were queued before.
+ */
+#include "request/pipeline_internal.h"
+
+#include "command/acl/acl.h"
+#include "command/admin/host.h"
+#include "network/server/transaction.h"
+
+COLD static void deny(struct pipeline *pipeline, struct staged *staged,
+                      const struct acl_denial *denial)
+{
+    struct acl *acl = pipeline->host->acl;
+    const struct acl_user *user = acl_user_of(acl, conn_info(staged->conn));
+    struct buffer text = { 0 };
+    acl_denials_note(&acl->denials, denial, slice_from(user->name), staged->conn,
+                     pipeline->shard->now_ms);
+    acl_denial_write(denial, user, /* names_key= */ false, &text);
+    pipeline_note_rejected(pipeline, staged);
+    struct reply *reply = pipeline_answer_begin(pipeline, staged);
+    reply_errorf(reply, "NOPERM %.*s", (int)text.size, text.data);
+    pipeline_answer_end(pipeline, staged, reply);
+    buffer_free(&text);
+}
+
+/* Each user numbers its clients' writes for itself: nobody gets another's answer, or uses up its
+ * numbers. */
+static uint64_t session_of(const struct acl_user *user, uint64_t client)
+{
+    uint8_t hash[SHA256_BYTES];
+    struct slice parts[] = { slice_make((const char *)&client, sizeof(client)),
+                             slice_from(user->name) };
+    sha256(parts, ARRAY_COUNT(parts), hash);
+    return pipeline_session(slice_make((const char *)hash, sizeof(hash)));
+}
+
+bool acl_admits(struct pipeline *pipeline, struct staged *staged)
+{
+    const struct acl *acl = pipeline->host->acl;
+    struct conn_info *info = conn_info(staged->conn);
+    struct call call = { .command = staged->command, .argc = staged->argc, .argv = staged->argv };
+    struct acl_denial denial;
+    /* A subcommand that does not exist does nothing but say so. */
+    if (call.command->run != subcommand_command &&
+        !acl_allows(&acl->table, acl_user_of(acl, info), &call, /* is_inner= */ false, &denial)) {
+        denial.is_in_transaction = transaction_is_open(info);
+        multi_note_refused(staged);
+        if (call.command->id == COMMAND_ID_exec) {
+            transaction_end(info);
+        }
+        deny(pipeline, staged, &denial);
+        return false;
+    }
+    if (UNLIKELY(staged->origin_node != 0) && info->user != NULL) {
+        staged->origin_node = session_of(info->user, staged->origin_node);
+    }
+    return true;
+}
+
+bool acl_admits_calls(struct pipeline *pipeline, struct staged *staged, uint32_t argc,
+                      const struct slice *argv)
+{
+    const struct acl *acl = pipeline->host->acl;
+    const struct acl_user *user = acl_user_of(acl, conn_info(staged->conn));
+    struct acl_denial denial;
+    struct call call;
+    for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
+        if (call.command != NULL &&
+            !acl_allows(&acl->table, user, &call, /* is_inner= */ true, &denial)) {
+            denial.is_in_transaction = true;
+            deny(pipeline, staged, &denial);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Who AUTH or HELLO logs in as; false: nobody. */
+static bool login_name(const struct call *call, struct slice *out)
+{
+    if (call->command->id == COMMAND_ID_auth) {
+        *out = call->argc > 2 ? call->argv[1] : slice_from("default");
+        return true;
+    }
+    bool has_name = false;
+    for (uint32_t i = 2; call->command->id == COMMAND_ID_hello && i + 1 < call->argc; i += 2) {
+        if (slice_equal_nocase(call->argv[i], "auth")) {
+            *out = call->argv[++i];
+            has_name = true;
+        }
+    }
+    return has_name;
+}
+
+uint32_t acl_login_wait_ms(const struct pipeline *pipeline, struct conn *conn,
+                           const struct call *call)
+{
+    struct slice name;
+    return login_name(call, &name)
+               ? acl_logins_wait_ms(&pipeline->host->acl->logins, conn_info(conn)->address, name,
+                                    pipeline->shard->now_ms)
+               : 0;
+}
+
+bool acl_login_waits(struct pipeline *pipeline, const struct staged *staged)
+{
+    struct conn_info *info = conn_info(staged->conn);
+    struct call call = { .command = staged->command, .argc = staged->argc, .argv = staged->argv };
+    uint32_t wait_ms = info->has_rested ? 0 : acl_login_wait_ms(pipeline, staged->conn, &call);
+    info->has_rested = false;
+    if (wait_ms > 0) {
+        conn_rest(staged->conn, wait_ms);
+    }
+    return wait_ms > 0;
+}
