@@ -50,7 +50,9 @@ if [ "$name" = "${first_nodes[0]}" ] && [ ! -e "$data/meta-a" ] && [ ! -e "$data
     sync "$data"
 fi
 options=(--node-id "${name%%.*}" --announce-host "$name" --cluster-port "$port")
-if [ "$name" != "${first_nodes[0]}" ] || [ -e "$joined" ]; then
+# A node that sets its files aside has had a cluster, and may be stopped before it is back in it.
+if [ "$name" != "${first_nodes[0]}" ] || [ -e "$joined" ] ||
+    compgen -G "$data/aside-*" >/dev/null; then
     options+=(--seed "$seeds")
 fi
 

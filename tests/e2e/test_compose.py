@@ -95,6 +95,21 @@ class Compose(harness.TestCase):
         sandboxes.await_all_keys(self.nodes["db-0"], PASSWORD, VALUES)
         self.await_cluster()
 
+    def test_the_first_is_stopped_while_it_begins_anew(self):
+        self.begin(*SERVICES)
+        self.down(*SERVICES)
+        aside = os.path.join(self.runtime.volume("db-0"), "aside-00000000000000a1.tmp")
+        os.mkdir(aside)
+        os.chown(aside, sandboxes.USER, sandboxes.USER)
+        for _ in "while its files move", "before it is welcomed":
+            self.up("db-0")
+            await_true("it answers", lambda: self.run_beside("minidb-readyz", "db-0")[0] != 2)
+            self.assertRegex(self.run_beside("minidb-readyz", "db-0")[1], "^joining")
+            self.down("db-0")
+        self.up(*SERVICES)
+        sandboxes.await_all_keys(self.nodes["db-0"], PASSWORD, VALUES)
+        self.await_cluster()
+
     def test_it_shrinks_by_draining_and_not_below_three(self):
         self.begin(*SERVICES, "db-3")
         self.assertEqual(self.run_beside("minidb-shrink", "1", "db-0", **SECRETS),
