@@ -8,9 +8,12 @@ import json
 import os
 import shutil
 import signal
+import socketserver
 import struct
 import subprocess
 import tempfile
+import threading
+import time
 import unittest
 
 import cluster
@@ -195,6 +198,12 @@ class Files(Case):
         out = self.cli("import", self.rdb(b"VALKEY080", slots, key, b"\x00\x01b\x01v"), status=1)
         self.assertIn('the first is "b": its slot was on its way', out)
         self.assertEqual(state(NODE.port).keys(), {"0 k"})
+
+    def test_expired_keys_are_counted(self):
+        path = self.rdb(b"REDIS0010", *(b"\xfc" + struct.pack("<Q", ms) + b"\x00" + text(key) +
+                                        text(b"v") for key, ms in [(b"a", 5000), (b"b", FAR_MS)]))
+        self.assertIn("expired: 1 keys", self.cli("import", path))
+        self.assertEqual(state(NODE.port).keys(), {"0 b"})
 
     def test_fields_that_have_expired_since_the_backup(self):
         """The file is made here, so that no test waits for a clock; two hashes are large."""
@@ -398,7 +407,34 @@ class Redis8(EveryServer):
             self.assertIn('"vectors": modules are not supported', out)
 
 
+class WithClock(socketserver.StreamRequestHandler):
+    """An empty Redis whose clock is ahead_s ahead.  Before 6.2 only TIME tells it."""
+
+    def handle(self):
+        while line := self.rfile.readline():
+            words = [self.rfile.read(int(self.rfile.readline()[1:]) + 2)[:-2]
+                     for _ in range(int(line[1:]))]
+            now_us = int((time.time() + self.server.ahead_s) * 10 ** 6)
+            clock = b"" if self.server.is_old else b"server_time_usec:%d\r\n" % now_us
+            info = b"# Server\r\n" + clock + b"# Keyspace\r\n"
+            answers = {b"INFO": b"$%d\r\n%s\r\n" % (len(info), info),
+                       b"TIME": wire.encode(*divmod(now_us, 10 ** 6))}
+            self.wfile.write(answers.get(words[0], b"-ERR unknown command\r\n"))
+
+
 class Doubts(Case):
+    def test_clocks_differ(self):
+        server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), WithClock))
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+        address = f"127.0.0.1:{server.server_address[1]}"
+        for server.is_old in False, True:
+            for server.ahead_s, said in (600, "ahead of"), (-600, "behind"):
+                self.fails(rf"its clock is \d+ s {said} this machine's", "import", address)
+            server.ahead_s = 0
+            self.cli("import", address)
+
     def test_expiries_are_refused(self):
         source = self.source()
         send(source.port, lines("SET k v PXAT FAR; ACL SETUSER default -pexpiretime"))
@@ -578,6 +614,17 @@ class WayOut(Case):
         NODE.command("FLUSHALL")
         self.cli("import", made["valkey-9.1.0"])
         self.assertEqual(state(NODE.port), expected)
+
+    def test_parts_of_an_earlier_run_are_not_taken_for_the_cluster(self):
+        path = self.path("out.rdb")
+        NODE.command("SET", "k", "old")
+        expected = state(NODE.port)
+        self.cli("backup", path + ".parts")
+        NODE.command("SET", "k", "new")
+        self.fails("use --from .*out.rdb.parts, or delete it", "backup", "--for", self.name, path)
+        self.assertFalse(os.path.exists(path))
+        self.cli("backup", "--for", self.name, "--from", path + ".parts", path)
+        self.assertEqual(self.loaded(path), expected)
 
     def test_redis_cli_gets_one_file(self):
         for port in NODE.port, self.empty_cluster():

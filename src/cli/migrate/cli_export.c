@@ -186,9 +186,9 @@ static bool source_open(struct cli *cli, const char *from, const char *parts, st
     if (from != NULL) {
         return files_of_backup(files, from, error);
     }
-    if (files_of_backup(files, parts, error)) {
-        printf("goes on with the backup in %s\n", parts);
-        return true;
+    if (files_of_backup(files, parts, error)) { /* of any age, and of any cluster */
+        return cli_fail(error, "%s: an earlier backup is there; use --from %s, or delete it", parts,
+                        parts);
     }
     files_free(files);
     *files = (struct files){ 0 };

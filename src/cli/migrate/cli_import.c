@@ -271,6 +271,9 @@ int import_end(struct import *import, bool is_good)
         if (load->kept > 0) {
             printf("kept: %" PRIu64 " keys that existed\n", load->kept);
         }
+        if (load->expired > 0) {
+            printf("expired: %" PRIu64 " keys, by this machine's clock\n", load->expired);
+        }
         is_good = import_say_left(import);
         is_good = compared_print(import) && is_good;
         cli_resume_remove(&import->resume);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -146,6 +147,45 @@ static const char *doubt_of(const struct source *source)
     return NULL;
 }
 
+/* By INFO, or before 6.2 by TIME.  *out_ms is 0 if it does not tell. */
+static bool time_ask(struct source *source, uint64_t *out_ms)
+{
+    uint64_t seconds = 0;
+    uint64_t micros = 0;
+    if (!text_to_u64(source_field(source, "server_time_usec"), &micros)) {
+        const struct cli_reply *reply = source_try(source, "TIME");
+        if (reply == NULL) {
+            return false;
+        }
+        if (reply->count != 3 || !text_to_u64(cli_text(reply, 1), &seconds) ||
+            !text_to_u64(cli_text(reply, 2), &micros)) {
+            seconds = micros = 0;
+        }
+    }
+    *out_ms = seconds * 1000 + micros / 1000;
+    return true;
+}
+
+/* Its expiries are judged by our clock.  It has read its own between asked_ms and now, so a slow
+ * answer is no difference. */
+static bool clock_check(struct source *source, uint64_t asked_ms)
+{
+    uint64_t its_ms = 0;
+    if (!time_ask(source, &its_ms)) {
+        return false;
+    }
+    uint64_t now_ms = cli_wall_ms();
+    bool is_ahead = its_ms > now_ms + LOAD_SLACK_MS;
+    if (its_ms == 0 || (!is_ahead && its_ms + LOAD_SLACK_MS >= asked_ms)) {
+        return true;
+    }
+    return cli_fail(&source->import->error,
+                    "%s: its clock is %" PRIu64 " s %s this machine's, so keys would expire at the "
+                    "wrong time; set the clocks",
+                    source->name, (is_ahead ? its_ms - now_ms : asked_ms - its_ms) / 1000,
+                    is_ahead ? "ahead of" : "behind");
+}
+
 bool source_note_functions(struct source *source)
 {
     const struct cli_reply *reply = source_try(source, "FUNCTION LIST");
@@ -253,12 +293,15 @@ static bool is_clustered(const struct source *source)
 
 bool source_check(struct source *source)
 {
+    uint64_t asked_ms = cli_wall_ms();
     if (source_try(source, "INFO") == NULL || !info_take(source)) {
         return false;
     }
     const char *doubt = doubt_of(source);
-    return doubt != NULL ? source_fail(source, slice_from(doubt))
-                         : source->slots == 0 || slots_check(source);
+    if (doubt != NULL) {
+        return source_fail(source, slice_from(doubt));
+    }
+    return clock_check(source, asked_ms) && (source->slots == 0 || slots_check(source));
 }
 
 /* ── all of them ─────────────────────────────────────────────────────────────────────────────── */

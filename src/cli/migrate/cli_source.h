@@ -4,7 +4,7 @@
  *
  * An error or a doubtful state is never taken for data.  A server that is loading, a replica
  * without its master, one that has restarted, and a cluster whose slots move would all answer that
- * a key is not there.
+ * a key is not there.  Of one whose clock is behind ours, living keys would seem to have expired.
  *
  * Read next: cli_redis.h.
  */
