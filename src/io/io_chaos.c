@@ -151,15 +151,17 @@ bool io_toward(struct io *io, struct io_socket *socket, void *owner, uint64_t no
 }
 
 /* What is due until then goes: all, when the faults are over. */
-static uint64_t release_ns(const struct chaos_io *chaos)
+static uint64_t release_ns(const struct chaos_io *chaos, uint64_t now_ns)
 {
-    return faults_active(&chaos->faults) == 0 ? UINT64_MAX : chaos->faults.now_ns;
+    return faults_active(&chaos->faults) == 0 ? UINT64_MAX : now_ns;
 }
 
-/* Sends what is due. */
+/* Sends what is due.  By the clock, as the plan's time stands still while a long command runs and
+ * the standby sends (io/linux/io_standby.h). */
 static void toward_flush(struct chaos_io *chaos, struct toward *link)
 {
-    while (link->first != NULL && link->first->due_ns <= release_ns(chaos) && !link->is_full &&
+    uint64_t until_ns = release_ns(chaos, io_clock_ns(chaos->inner));
+    while (link->first != NULL && link->first->due_ns <= until_ns && !link->is_full &&
            link->error == 0 && !is_cut(chaos, link, FAULT_OUT)) {
         struct late_bytes *bytes = link->first;
         int64_t sent = io_send(chaos->inner, link->socket,
@@ -200,7 +202,7 @@ static int64_t chaos_send(struct io *io, struct io_socket *socket, struct slice 
     if (taken == 0) {
         return 0;
     }
-    uint64_t due_ns = chaos->faults.now_ns + faults_stream_delay_ns(&chaos->faults);
+    uint64_t due_ns = io_clock_ns(chaos->inner) + faults_stream_delay_ns(&chaos->faults);
     struct late_bytes *bytes = mem_alloc(sizeof(*bytes) + taken);
     *bytes = (struct late_bytes){ .due_ns = due_ns > link->due_ns ? due_ns : link->due_ns,
                                   .size = taken };
@@ -304,7 +306,7 @@ static void packets_flush(struct chaos_io *chaos)
 {
     for (struct late_packet **at = &chaos->packets; *at != NULL;) {
         struct late_packet *packet = *at;
-        if (packet->due_ns > release_ns(chaos)) {
+        if (packet->due_ns > release_ns(chaos, chaos->faults.now_ns)) {
             at = &packet->next;
             continue;
         }

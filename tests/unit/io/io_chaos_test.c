@@ -186,6 +186,28 @@ TEST(late_bytes_arrive_whole)
     world_deinit(&world);
 }
 
+/* As the standby sends during a long command. */
+TEST(late_bytes_go_while_the_loop_is_away)
+{
+    struct world world;
+    struct sim_turn whose;
+    world_init(&world);
+    dial(&world);
+    run(&world, SECOND);
+    add(&world, (struct fault){ .kind = FAULT_DELAY, .delay_ms = 150 });
+    for (size_t sent = 1; sent <= 5; sent++) {
+        struct program *sender = &world.programs[0];
+        CHECK_EQ(io_send(sender->io, sender->socket, slice_from("x")), 1);
+        uint64_t until_ns = sim_world_now_ns(world.sim) + 100 * MS;
+        while (sim_world_step(world.sim, until_ns, &whose)) {
+            CHECK(whose.node == world.nodes[1]);
+            turn(&world.programs[1]);
+        }
+        CHECK_EQ(world.programs[1].heard.size, sent > 2 ? sent - 2 : 0);
+    }
+    world_deinit(&world);
+}
+
 TEST(a_partition_holds_back_and_heals)
 {
     struct world world;
