@@ -214,6 +214,13 @@ static void give_way_to_learner(struct cluster *cluster)
     cluster->has_given_way = true;
 }
 
+/* Damage shortens a log, too, and only the replicas that it has hit are suspect.  A copy is behind
+ * in all of them, damaged or not. */
+static bool may_be_damage(const struct cluster *cluster)
+{
+    return !cluster->meta.stays_copy && !recovery_is_settled(cluster->consensus);
+}
+
 void cluster_hear_verdict(struct cluster *cluster)
 {
     const char *text = "";
@@ -238,7 +245,7 @@ void cluster_hear_verdict(struct cluster *cluster)
         if (status < 0) {
             cluster_give_way(cluster, "the meta file cannot be written");
         } else if (!cluster->begins_again && !cluster->has_asked_around &&
-                   !cluster->config->data_moved && recovery_is_settled(cluster->consensus)) {
+                   !cluster->config->data_moved && !may_be_damage(cluster)) {
             give_way_to_learner(cluster);
         } else if (!cluster->begins_again) { /* the others have more than we want to know */
             cluster->log_began = PEER_SYNCED_MAX;

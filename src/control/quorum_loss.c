@@ -24,6 +24,7 @@ enum {
     ID_BYTES = 8,
     REPORT_HEAD_BYTES = 16,
     LOST_BYTES = 16,
+    NUMBER_BYTES_MAX = 5, /* a partition in a log line, with its comma */
 };
 
 struct lost_disks {
@@ -325,6 +326,8 @@ static bool plan_make(struct cluster *cluster, struct buffer *orders)
     struct quorum_loss *loss = cluster->loss;
     struct loss_survivor survivors[MEMBERS_MAX];
     struct slice reports[MEMBERS_MAX];
+    const struct placement *placement = &cluster_targets(cluster)->placement;
+    uint32_t voters = placement->members_count < MEMBERS_SAFE ? 1 : placement->replicas_count;
     mem_free(loss->plan);
     loss->plan = mem_zalloc(cluster->consensus->count * sizeof(*loss->plan));
     for (uint32_t i = 0; i < loss->witnesses_count; i++) {
@@ -341,7 +344,8 @@ static bool plan_make(struct cluster *cluster, struct buffer *orders)
         }
         struct loss_replica order;
         uint32_t best = 0;
-        loss->plan[slot].outcome = loss_plan(survivors, loss->witnesses_count, &best, &order);
+        loss->plan[slot].outcome =
+            loss_plan(survivors, loss->witnesses_count, voters, &best, &order);
         if (is_forced(loss->plan[slot].outcome)) {
             loss->plan[slot].term = order.term;
             loss_replica_write(&order, &orders[best]);
@@ -359,6 +363,26 @@ static uint32_t plan_count(const struct quorum_loss *loss, uint32_t slots,
         count += loss->plan[i].outcome == outcome;
     }
     return count;
+}
+
+/* The reply may never come.  As many lines as it takes. */
+static void partitions_log(const struct cluster *cluster, enum loss_outcome outcome,
+                           const char *name)
+{
+    uint32_t partitions = cluster->consensus->count - 1;
+    struct buffer list = { 0 };
+    for (uint32_t i = 0; i < partitions; i++) {
+        if (cluster->loss->plan[i].outcome == outcome) {
+            buffer_printf(&list, "%s%u", list.size > 0 ? "," : "", i);
+        }
+        bool is_full = list.size + NUMBER_BYTES_MAX >= LOG_TEXT_BYTES_MAX;
+        if (is_full || (list.size > 0 && i + 1 == partitions)) {
+            log_event(cluster->log, LOG_WARN, "loss_partitions", LOG_STR("outcome", name),
+                      LOG_SLICE("partitions", buffer_slice(&list)));
+            list.size = 0;
+        }
+    }
+    buffer_free(&list);
 }
 
 static void orders_send(struct cluster *cluster, const struct buffer *orders)
@@ -388,8 +412,24 @@ static void orders_send(struct cluster *cluster, const struct buffer *orders)
               LOG_U64("complete", plan_count(loss, partitions, LOSS_COMPLETE)),
               LOG_U64("incomplete", plan_count(loss, partitions, LOSS_INCOMPLETE)),
               LOG_U64("empty", plan_count(loss, partitions, LOSS_EMPTY)));
+    partitions_log(cluster, LOSS_INCOMPLETE, "incomplete");
+    partitions_log(cluster, LOSS_EMPTY, "empty");
     loss->state = LOSS_ORDERED;
     loss->until_ms = cluster->consensus->now_ms + ORDERS_MS;
+}
+
+/* Partitions have gone on without a disk that is named again, and the list still has it. */
+static bool is_fence_owed(const struct quorum_loss *loss)
+{
+    for (uint32_t i = 0; i < loss->lost.count; i++) {
+        for (uint32_t f = 0; f < loss->fenced.count; f++) {
+            if (loss->lost.items[i].number == loss->fenced.items[f].number &&
+                loss->lost.items[i].incarnation == loss->fenced.items[f].incarnation) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 static void decide(struct cluster *cluster)
@@ -400,9 +440,11 @@ static void decide(struct cluster *cluster)
     if (!plan_make(cluster, orders)) {
         fail(loss, "ERR a node's report makes no sense; nothing was changed", "");
     } else if (plan_count(loss, slots, LOSS_STUCK) > 0) {
-        fail(loss, "ERR every copy that is left of some partition is damaged; nothing was changed",
+        fail(loss,
+             "ERR every copy that is left of some partition is damaged or still being fetched; "
+             "nothing was changed",
              "");
-    } else if (plan_count(loss, slots, LOSS_NONE) == slots) {
+    } else if (plan_count(loss, slots, LOSS_NONE) == slots && !is_fence_owed(loss)) {
         fail(loss, "ERR every partition has a majority; nothing was changed", "");
     } else {
         orders_send(cluster, orders);
@@ -440,7 +482,10 @@ static void ordered_step(struct cluster *cluster)
     if (is_done) {
         command_end(loss);
     } else if (cluster->consensus->now_ms >= loss->until_ms) {
-        fail(loss, "UNKNOWN not all nodes have done their part in time: send it again", "");
+        fail(loss,
+             "UNKNOWN not all nodes have done their part in time: send it again. This "
+             "node's log names the incomplete and empty partitions (event=loss_partitions)",
+             "");
     }
 }
 

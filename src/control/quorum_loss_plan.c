@@ -75,7 +75,7 @@ static bool is_trusted(const struct loss_replica *replica)
 }
 
 static enum loss_outcome outcome_of(const struct loss_survivor *survivors, uint32_t count,
-                                    const struct raft_config *config)
+                                    const struct raft_config *config, uint32_t voters_wanted)
 {
     uint64_t is_left[RAFT_PEERS_MAX] = { 0 };
     uint64_t is_lost[RAFT_PEERS_MAX] = { 0 };
@@ -88,8 +88,11 @@ static enum loss_outcome outcome_of(const struct loss_survivor *survivors, uint3
     if (quorum_reached(config, is_left) != 0) {
         return LOSS_NONE;
     }
-    /* Two may have become a majority by a change that no survivor has heard of. */
-    return lost > 1 || quorum_reached(config, is_lost) != 0 ? LOSS_INCOMPLETE : LOSS_COMPLETE;
+    /* By a change that no survivor has heard of, two may have become a majority, or one the only
+     * voter. */
+    bool may_have_changed = lost > 1 || voters_wanted == 1;
+    return may_have_changed || quorum_reached(config, is_lost) != 0 ? LOSS_INCOMPLETE
+                                                                    : LOSS_COMPLETE;
 }
 
 /* The survivors stay what they were, but for suspects, who learn. */
@@ -117,26 +120,28 @@ static void config_make(const struct loss_survivor *survivors, uint32_t count,
 }
 
 enum loss_outcome loss_plan(const struct loss_survivor *survivors, uint32_t count,
-                            uint32_t *out_best, struct loss_replica *out_order)
+                            uint32_t voters_wanted, uint32_t *out_best,
+                            struct loss_replica *out_order)
 {
     const struct loss_survivor *best = NULL;
     uint64_t term = 0;
+    bool is_held = false;
     for (uint32_t i = 0; i < count; i++) {
         const struct loss_replica *replica = &survivors[i].replica;
         if (replica->leads) {
             return LOSS_NONE;
         }
         term = replica->term > term ? replica->term : term;
+        is_held = is_held || replica->last_index > 0;
         if (!replica->is_unfit && (best == NULL || is_better(replica, &best->replica))) {
             best = &survivors[i];
         }
     }
-    if (best == NULL) {
+    if (best == NULL || (is_held && best->replica.last_index == 0)) {
         return LOSS_STUCK;
     }
-    enum loss_outcome outcome = best->replica.last_index == 0
-                                    ? LOSS_EMPTY
-                                    : outcome_of(survivors, count, &best->replica.config);
+    enum loss_outcome outcome =
+        is_held ? outcome_of(survivors, count, &best->replica.config, voters_wanted) : LOSS_EMPTY;
     *out_best = (uint32_t)(best - survivors);
     *out_order = best->replica;
     out_order->term = term + TERMS_SKIPPED;

@@ -37,10 +37,12 @@ enum loss_outcome {
     LOSS_COMPLETE,   /* no write can have been acknowledged without a survivor */
     LOSS_INCOMPLETE, /* the lost replicas may have had writes that no survivor has */
     LOSS_EMPTY,      /* no survivor has anything of it */
-    LOSS_STUCK,      /* no survivor is fit to lead it */
+    LOSS_STUCK,      /* no survivor that has anything of it is fit to lead */
 };
 
-/* survivors: every node that is left, whether it holds the group or not; at least one.  Unless the
+/* survivors: every node that is left, whether it holds the group or not; at least one.
+ * voters_wanted: how many the list of members gives a group.  Unless the
  * outcome is NONE or STUCK, survivors[*out_best] is to lead as *out_order says. */
 enum loss_outcome loss_plan(const struct loss_survivor *survivors, uint32_t count,
-                            uint32_t *out_best, struct loss_replica *out_order);
+                            uint32_t voters_wanted, uint32_t *out_best,
+                            struct loss_replica *out_order);

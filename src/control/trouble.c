@@ -431,7 +431,8 @@ static void copies_log(struct cluster *cluster)
     if (notice_is_due(&cluster->trouble->copies, count) && count > 0) {
         log_event(cluster->log, LOG_ERROR, "copies_wait", LOG_STR("nodes", names),
                   LOG_STR("meaning", "their data directories are copies, and no majority is left "
-                                     "to admit them. If the originals are gone for good, start "
+                                     "to admit them. If the originals are gone for good, first "
+                                     "restart the nodes that are no copies, then start "
                                      "each of them once with --data-moved yes; what was written "
                                      "after the copies were made may be lost"));
     }

@@ -46,6 +46,20 @@ def put_back(node, copy):
     shutil.copytree(copy, node.directory)
 
 
+def damage(directory, text):
+    """Alters the text in every file that has it; returns how many do."""
+    count = 0
+    for folder, _, names in os.walk(directory):
+        for name in names:
+            with open(os.path.join(folder, name), "r+b") as file:
+                at = file.read().find(text)
+                if at >= 0:
+                    file.seek(at)
+                    file.write(text.upper())
+                    count += 1
+    return count
+
+
 def crc32c(data):
     crc = 0xFFFFFFFF
     for byte in data:
@@ -200,15 +214,52 @@ class Copies(harness.TestCase):
             nodes.wait_settled()
             self.assertEqual(missing(nodes[0], keys), [])
 
+    def test_two_older_copies_beside_a_node_that_ran_on(self):
+        """The steps of the manual."""
+        with cluster.Cluster(3, "--partitions", "16") as nodes:
+            keys = write(nodes[0], "key", 500)
+            for node in nodes.nodes[1:]:
+                node.stop()
+                shutil.copytree(node.directory, node.directory + ".old")
+                node.start()
+                nodes.wait_settled()
+            write(nodes[0], "later", 500)
+            for node in nodes.nodes[1:]:
+                node.kill()
+            for node in nodes.nodes[1:]:
+                put_back(node, node.directory + ".old")
+                node.start(wait=False)
+            await_true("it names the way out", lambda: re.search(
+                "event=copies_wait .*restart the nodes that are no copies",
+                nodes[0].log()) is not None)
+            nodes[0].stop()
+            nodes[0].start()
+            for node in reversed(nodes.nodes[1:]):
+                node.stop()
+                node.options = ["--data-moved", "yes"]
+                node.start()
+            nodes.wait_steady()
+            keys += write(nodes[1], "again", 100)
+            self.assertEqual((len(keys), missing(nodes[2], keys)), (600, []))
+
     def test_an_older_copy_of_the_only_voter_of_two(self):
+        self.check_that_the_only_voter_gives_way(is_damaged=False)
+
+    def test_an_older_and_damaged_copy_of_the_only_voter_of_two(self):
+        self.check_that_the_only_voter_gives_way(is_damaged=True)
+
+    def check_that_the_only_voter_gives_way(self, is_damaged):
         """The learner has what was acknowledged since."""
         with cluster.Cluster(2, "--partitions", "16") as nodes:
+            write(nodes[0], "first", 500)
             nodes[0].stop()
             copy = shutil.copytree(nodes[0].directory, nodes[0].directory + ".old")
+            if is_damaged:
+                self.assertGreater(damage(copy, b"first:0"), 0)
             nodes[0].start()
             nodes.wait_settled()
             keys = write(nodes[0], "key", 500)
-            await_true("n2 has them", lambda: "keys=500," in nodes[1].command("INFO", "keyspace"))
+            await_true("n2 has them", lambda: "keys=1000," in nodes[1].command("INFO", "keyspace"))
             nodes[0].stop()
             put_back(nodes[0], copy)
             for _ in range(2):
@@ -240,7 +291,10 @@ class Copies(harness.TestCase):
                              is_steady=True) as nodes:
             keys = write(nodes[0], "key", 2000)
             nodes[2].stop()
-            self.assertTrue(cluster.ask_until_node(nodes[0], "CLUSTER", "RECOVER", "n3")[-1])
+            empty = cluster.ask_until_node(nodes[0], "CLUSTER", "RECOVER", "n3")[-1]
+            self.assertTrue(empty)
+            line = f"event=loss_partitions outcome=empty partitions={','.join(map(str, empty))}\n"
+            await_true("the log names them", lambda: line in nodes[0].log().replace('"', ""))
             lost = missing(nodes[0], keys)
             more = write(nodes[0], "more", 100)
             nodes[2].start(wait=False)

@@ -5,6 +5,7 @@
 #include "several.h"
 
 #include "control/rebalance.h"
+#include "meta/roster.h"
 
 enum { KEYS = 100 };
 
@@ -44,6 +45,11 @@ static struct several filled(uint64_t seed, uint32_t count, const char *factor)
 static const char *name_of(const struct machine *machine)
 {
     return sim_node_name(machine->node);
+}
+
+static struct replica *meta_on(const struct machine *machine)
+{
+    return consensus_replica(machine->minidb->shard.consensus, GROUP_META);
 }
 
 static void lose(const struct several *nodes, const struct machine *machine)
@@ -168,6 +174,35 @@ TEST(what_nobody_has_begins_empty_and_is_named)
         free(named);
         end_whole(&nodes, asked);
     }
+}
+
+/* The partitions go on, but the leader of the list is too far behind to give the disk up. */
+TEST(sent_again_it_gives_the_disk_up)
+{
+    struct several nodes = filled(5, 3, "1");
+    uint32_t at = 0;
+    while (at < 2 && !replica_is_leader(meta_on(nodes.machines[at]))) {
+        at++;
+    }
+    struct machine *asked = nodes.machines[at];
+    struct machine *lost = nodes.machines[(at + 1) % 3];
+    struct replica *meta = meta_on(asked);
+    uint64_t incarnation = lost->minidb->cluster.meta.incarnation;
+    lose(&nodes, lost);
+    meta->halt_index = meta->applied;
+    struct roster_change unapplied = { .change = MEMBER_SETTING,
+                                       .settings_count = 1,
+                                       .settings = { { SETTING_DOWN_REPLACE_AFTER, 900 } } };
+    CHECK(roster_propose(&asked->minidb->cluster, &unapplied));
+    CHECK(begins(ASK(asked, "CLUSTER", "RECOVER", name_of(lost)), "-UNKNOWN"));
+    wait_ms(&nodes, 1000);
+    meta->halt_index = 0;
+    consensus_touch(asked->minidb->shard.consensus, meta);
+    wait_ms(&nodes, 1000);
+    CHECK(begins(ASK(asked, "CLUSTER", "RECOVER", name_of(lost)), "*6"));
+    CHECK(members_is_gone(&asked->minidb->cluster.members, members_number(name_of(lost)),
+                          incarnation));
+    several_free(&nodes);
 }
 
 TEST(nothing_happens_without_need_or_without_everybody)
