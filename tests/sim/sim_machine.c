@@ -48,6 +48,7 @@ void sim_machine_configure(const struct sim *sim, struct sim_machine *machine, c
     config_defaults(config);
     option_set(config, "node-id", id);
     option_set(config, "host", host);
+    option_set(config, "insecure", "yes");
     option_set_number(config, "port", SIM_PORT);
     option_set(config, "data-dir", "/data");
     option_set(config, "activedefrag", "no"); /* the allocator has no seed */

@@ -85,6 +85,13 @@ void io_close(struct io *io, struct io_socket *socket)
     io->open_sockets--;
 }
 
+struct io_security io_socket_security(struct io *io, struct io_socket *socket,
+                                      struct buffer *out_name)
+{
+    (void)io, (void)socket, (void)out_name;
+    return (struct io_security){ .is_encrypted = false };
+}
+
 void io_socket_name(struct io *io, struct io_socket *socket, bool remote, char *out, size_t size)
 {
     (void)io, (void)socket;
