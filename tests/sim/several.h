@@ -43,6 +43,7 @@ static inline struct machine *member_start(struct sim_world *world, uint32_t num
     struct machine *machine = machine_add(world, name);
     option(machine, "node-id", name);
     option(machine, "host", host);
+    option(machine, "insecure", "yes");
     option(machine, "cluster-port", "8001");
     option(machine, "partitions", "16");
     option(machine, "aof-segment-size", "64kb");
