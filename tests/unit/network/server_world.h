@@ -85,6 +85,11 @@ void io_close(struct io *io, struct io_socket *socket)
     io->open_sockets--;
 }
 
+void io_socket_role(struct io *io, struct io_socket *socket, enum io_role role)
+{
+    (void)io, (void)socket, (void)role;
+}
+
 struct io_security io_socket_security(struct io *io, struct io_socket *socket,
                                       struct buffer *out_name)
 {
