@@ -751,6 +751,17 @@ static bool follows_own_writes(const struct pipeline *pipeline, const struct sta
     return pipeline->shard->consensus != NULL || shard_is_busy(pipeline->shard);
 }
 
+/* A member that leads nothing, as when its disk has stalled, passes all writes on. */
+COLD static bool logs_writes(const struct shard *shard)
+{
+    for (uint32_t i = 0; shard->consensus != NULL && i < shard->keyspace.count; i++) {
+        if (replica_is_leader(consensus_replica(shard->consensus, i))) {
+            return true;
+        }
+    }
+    return shard->consensus == NULL;
+}
+
 /* True for a write while the space it would be logged in is being prepared: once taken it could be
  * neither refused nor answered, should the disk turn out to be full. */
 static bool waits_for_room(const struct pipeline *pipeline, struct conn *conn,
@@ -760,7 +771,8 @@ static bool waits_for_room(const struct pipeline *pipeline, struct conn *conn,
         return false;
     }
     size_t queued = LIKELY(command->id != COMMAND_ID_exec) ? 0 : multi_bytes(conn);
-    return log_room(pipeline, command, queued, argc, argv) == AOF_ROOM_SOON;
+    return UNLIKELY(log_room(pipeline, command, queued, argc, argv) == AOF_ROOM_SOON) &&
+           logs_writes(pipeline->shard);
 }
 
 static bool held_waits_for_room(const struct pipeline *pipeline)

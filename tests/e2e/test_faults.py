@@ -172,5 +172,15 @@ class Faults(harness.TestCase):
         await_true("it reaches n1", lambda: third.command("FAULT", "LIST", "ON", "n1") == [])
 
 
+class StalledDisk(harness.TestCase):
+    def test_its_node_passes_writes_on_when_its_log_has_no_room(self):
+        with cluster.Cluster(3, "--chaos", "yes", "--partitions", "16", "--aof-segment-size",
+                             "64kb") as nodes:
+            self.assertEqual(nodes[0].command("FAULT", "DISK", "DELAY", 60000, "FOR", "5m"), "OK")
+            for number in range(100):
+                self.assertEqual(cluster.ask_until_node(nodes[0], "SET", number, "v" * 20000), "OK")
+            self.assertEqual(nodes[0].command("FAULT", "CLEAR"), "OK")
+
+
 if __name__ == "__main__":
     harness.main()
