@@ -123,7 +123,8 @@ struct config {
     char *requirepass;
     char *requirepass_also; /* as good, while it is being changed; "": none */
     char *aclfile;
-    struct buffer user_lines;    /* of the configuration file, as an ACL file would have them */
+    struct buffer user_lines; /* of the configuration file, as an ACL file would have them */
+    bool acl_rescue;
     uint32_t acl_pubsub_default; /* 1: allchannels */
     uint32_t acllog_max_len;
     enum config_debug_command debug_command;

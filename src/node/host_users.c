@@ -21,10 +21,14 @@ static bool has_own_users(const struct config *config)
     return config->aclfile[0] != '\0' || config->user_lines.size > 0;
 }
 
-static bool own_users_read(const struct node *node, struct acl_users *out, struct buffer *error)
+static bool own_users_read(const struct config *config, const struct acl *acl,
+                           struct acl_users *out, struct buffer *error)
 {
-    const struct config *config = node->config;
-    struct acl_reading reading = acl_reading_of(node->acl, /* is_stored= */ false);
+    if (config->aclfile[0] != '\0' && config->user_lines.size > 0) {
+        buffer_append_text(error, "users stand in `user` lines or in aclfile, not in both");
+        return false;
+    }
+    struct acl_reading reading = acl_reading_of(acl, /* is_stored= */ false);
     if (config->aclfile[0] == '\0') {
         return acl_users_read(out, &reading, buffer_slice(&config->user_lines), "user lines",
                               error);
@@ -53,6 +57,11 @@ void host_users_follow(struct node *node)
     struct acl_users users;
     struct buffer error = { 0 };
     user_list_replace(&node->users_followed, text);
+    if (node->config->acl_rescue) {
+        log_event(node->log, LOG_WARN, "users_differ",
+                  LOG_STR("meaning", "with acl-rescue the cluster's users do not count here"));
+        return;
+    }
     if (acl_users_read(&users, &reading, text, "users", &error)) {
         log_event(node->log, LOG_INFO, "users_loaded", LOG_U64("users", users.count));
         acl_adopt(&node->host, &users);
@@ -66,15 +75,23 @@ void host_users_follow(struct node *node)
 
 /* ── the start ───────────────────────────────────────────────────────────────────────────────── */
 
+bool node_users_are_readable(const struct config *config, struct buffer *error)
+{
+    struct acl *acl = acl_new();
+    struct acl_users users = { .count = 0 };
+    bool is_read = own_users_read(config, acl, &users, error);
+    acl_users_free(&users);
+    acl_free(acl);
+    return is_read;
+}
+
 int node_users_read(struct node *node, char *error, size_t error_size)
 {
     struct buffer why = { 0 };
     node->acl = acl_new();
     node->acl->has_all_channels = node->config->acl_pubsub_default != 0;
     struct acl_users users = { .count = 0 };
-    if (node->config->aclfile[0] != '\0' && node->config->user_lines.size > 0) {
-        buffer_append_text(&why, "users stand in `user` lines or in aclfile, not in both");
-    } else if (own_users_read(node, &users, &why)) {
+    if (own_users_read(node->config, node->acl, &users, &why)) {
         acl_users_free(&node->acl->users);
         node->acl->users = users;
         node->acl->default_user = acl_users_find(&users, slice_from("default"));
@@ -119,7 +136,8 @@ bool node_is_guarded(const struct node *node, const struct config *config,
 int node_users_check(struct node *node, char *error, size_t error_size)
 {
     struct acl_reading reading = acl_reading_of(node->acl, /* is_stored= */ true);
-    struct slice stored = buffer_slice(&node->cluster.users);
+    struct slice stored =
+        node->config->acl_rescue ? slice_from("") : buffer_slice(&node->cluster.users);
     struct acl_users users = { .count = 0 };
     struct buffer text = { 0 };
     if (stored.size > 0 && !acl_users_read(&users, &reading, stored, "stored users", &text)) {
@@ -149,8 +167,12 @@ int node_users_check(struct node *node, char *error, size_t error_size)
 
 static void host_users_get(struct host *host, struct buffer *out)
 {
-    host_users_follow(host->node);
-    acl_users_write(&host->acl->users, out);
+    struct node *node = host->node;
+    if (node->cluster.users.size > 0) {
+        buffer_append_slice(out, buffer_slice(&node->cluster.users));
+    } else {
+        acl_users_write(&host->acl->users, out);
+    }
 }
 
 static enum host_change host_users_set(struct host *host, struct slice text, struct buffer *error)
@@ -196,7 +218,7 @@ static bool host_users_load(struct host *host, struct acl_users *out, struct buf
         buffer_append_text(error, no_file);
         return false;
     }
-    if (!own_users_read(node, out, error)) {
+    if (!own_users_read(node->config, node->acl, out, error)) {
         return false;
     }
     bool is_guarded = node_is_guarded(node, node->config, out, error);

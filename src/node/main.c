@@ -88,8 +88,14 @@ static int check_config(const struct config *config)
         return EXIT_FAILURE;
     }
     io_tls_policy_release(&policy);
-    printf("the configuration is valid\n");
-    return EXIT_SUCCESS;
+    struct buffer error = { 0 };
+    bool is_good = node_users_are_readable(config, &error);
+    print_lines(&error);
+    buffer_free(&error);
+    if (is_good) {
+        printf("the configuration is valid\n");
+    }
+    return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 int main(int argc, char **argv)

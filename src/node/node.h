@@ -147,6 +147,7 @@ MUST_USE int node_users_check(struct node *node, char *error, size_t error_size)
 /* With these options and users no stranger gets in; else `error` says where. */
 MUST_USE bool node_is_guarded(const struct node *node, const struct config *config,
                               const struct acl_users *users, struct buffer *error);
+MUST_USE bool node_users_are_readable(const struct config *config, struct buffer *error);
 void host_users_init(struct node *node);
 /* Takes on the cluster's users, if they have changed. */
 void host_users_follow(struct node *node);

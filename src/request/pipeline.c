@@ -286,13 +286,14 @@ void pipeline_note_rejected(struct pipeline *pipeline, struct staged *staged)
     }
 }
 
-/* The usual connection and a command that fits. */
-static bool is_usual(const struct staged *staged)
+/* The usual connection, and a command that fits and that its user may send. */
+static bool is_usual(const struct pipeline *pipeline, const struct staged *staged)
 {
     const struct command *command = staged->command;
-    return conn_is_usual(staged->conn) && command != NULL &&
+    return conn_is_plain(staged->conn) && command != NULL &&
            (command->flags & COMMAND_TRANSACTION) == 0 &&
-           command_check(command, staged->argc, staged->argv) == COMMAND_FITS;
+           command_check(command, staged->argc, staged->argv) == COMMAND_FITS &&
+           (LIKELY(!conn_is_checked(staged->conn)) || acl_plainly_admits(pipeline, staged));
 }
 
 /* The data is being loaded, and the command needs it, or other nodes.  EXEC knows whether one of
@@ -359,7 +360,8 @@ static void run_write(struct pipeline *pipeline, struct staged *staged);
 static void dispatch(struct pipeline *pipeline, struct staged *staged)
 {
     pipeline->commands_processed++;
-    if ((LIKELY(!pipeline->is_loading) && LIKELY(is_usual(staged))) || admit(pipeline, staged)) {
+    if ((LIKELY(!pipeline->is_loading) && LIKELY(is_usual(pipeline, staged))) ||
+        admit(pipeline, staged)) {
         conn_note_command(staged->conn, staged->command->full_name);
         pipeline_run(pipeline, staged);
     }

@@ -1,7 +1,7 @@
 /*
  * pipeline_acl.c — the one place where a client's request meets its user's rules.
  *
- * Whatever a client sends passes `admit` (pipeline.c) unless its user is an almighty `default`: in
+ * `dispatch` (pipeline.c) checks all that a client sends, unless it is an almighty `default`: in
  * RESP or JSON, numbered or not, queued or run at once, and before it is passed on to another node.
  * The calls of an EXEC are checked when it comes, whether or not they were queued before.
  */
@@ -36,6 +36,14 @@ static uint64_t session_of(const struct acl_user *user, uint64_t client)
                              slice_from(user->name) };
     sha256(parts, ARRAY_COUNT(parts), hash);
     return pipeline_session(slice_make((const char *)hash, sizeof(hash)));
+}
+
+bool acl_plainly_admits(const struct pipeline *pipeline, const struct staged *staged)
+{
+    const struct acl *acl = pipeline->host->acl;
+    return staged->origin_node == 0 &&
+           acl_plainly_allows(&acl->table, acl_user_of(acl, conn_info(staged->conn)),
+                              staged->command, staged->argc, staged->argv);
 }
 
 bool acl_admits(struct pipeline *pipeline, struct staged *staged)

@@ -238,6 +238,8 @@ bool version_refuses(struct pipeline *pipeline, struct staged *staged);
 
 /* ── pipeline_acl.c ──────────────────────────────────────────────────────────────────────────── */
 
+/* True for most requests that acl_admits would let pass, and quicker. */
+bool acl_plainly_admits(const struct pipeline *pipeline, const struct staged *staged);
 /* False, and it is answered: the connection's user may not send this, or one of these calls. */
 bool acl_admits(struct pipeline *pipeline, struct staged *staged);
 bool acl_admits_calls(struct pipeline *pipeline, struct staged *staged, uint32_t argc,

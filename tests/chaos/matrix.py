@@ -8,7 +8,7 @@ acknowledged write.  At the end everything that clients saw must be linearizable
 of the rows is "right".  "slow" marks a wait over the row's bound, which alone fails nothing.
 
 What another test does better is named with it, and the name is looked up, so that none is lost.
-There is no row B31: it is about access lists, and a node has one user only.
+There is no row B31: it is about access lists, which tests/e2e/test_users.py tests.
 
 usage: matrix.py [--quick] [--only B7 ...] [--seed N]
 Logs of a failed run are kept in build/chaos.

@@ -309,6 +309,9 @@ class Lone(harness.TestCase):
             server.stop()
             server.options += ["--aclfile", self.write(server, "a.acl", "\nuser ann on frob")]
             self.assertRaisesRegex(RuntimeError, "a.acl:2: .*'frob'", server.start)
+            checked = subprocess.run([*server.command_line(), "--check-config"], timeout=60,
+                                     capture_output=True, text=True, check=False)
+            self.assertEqual((checked.returncode, "a.acl:2" in checked.stderr), (1, True))
             server.stop()
 
     def test_wrong_passwords_wait_and_hold_up_nobody_else(self):
@@ -323,6 +326,46 @@ class Lone(harness.TestCase):
             self.assertEqual(replies[::2], [b"PONG"] * 8 + [b"ann"])
             self.assertEqual([is_error(reply) for reply in replies[1::2]], [True] * 7 + [False])
             self.assertIn(b"acl_access_denied_auth:7\r", server.command("INFO", "stats"))
+
+    def test_a_way_back_in(self):
+        with harness.Server(*SMALL) as server:
+            server.command("ACL", "SETUSER", "ann", "on", ">kept")
+            server.command("ACL", "SETUSER", "default", "off")
+            self.assertRegex(server.command("PING"), b"^-NOAUTH")
+            for rescue in ("yes", "no"):
+                server.stop()
+                server.options = [*SMALL, "--acl-rescue", rescue]
+                server.start()
+                self.assertEqual(server.command("ACL", "SETUSER", "bob", "on", ">new") == b"OK",
+                                 rescue == "yes")
+            self.assertTrue(self.logs_in(server, "ann", "kept"))
+            self.assertTrue(self.logs_in(server, "bob", "new"))
+
+    def test_a_user_for_backups(self):
+        with harness.Server(*SMALL) as server:
+            server.command("SET", "k", "v")
+            for rules, said in (("+@read +@connection", "NOPERM"),
+                                ("nocommands +shards +readout +@connection", "1 key")):
+                server.command("ACL", "SETUSER", "ann", "on", ">word", "%R~*", *rules.split())
+                done = subprocess.run([harness.MINIDB_CLI, "-u",
+                                       f"redis://ann:word@127.0.0.1:{server.port}", "backup", "b"],
+                                      cwd=server.directory, timeout=60, capture_output=True,
+                                      text=True, check=False)
+                self.assertIn(said, done.stdout + done.stderr)
+
+    def test_prefixes_of_every_length(self):
+        with harness.Server(*SMALL) as server, wire.Client(server.port) as client:
+            text = "abcdefghijkl"
+            keys = [text[:size] for size in range(13)]
+            keys += [text[:at] + wrong + text[at + 1:size] for size in range(13)
+                     for at in range(size) for wrong in "\0x"]
+            for size in range(1, 13):
+                server.command("ACL", "SETUSER", "ann", "reset", "on", "nopass", "+get",
+                               f"~{text[:size]}*")
+                client.call("AUTH", "ann", "any")
+                self.assertEqual([not is_error(reply) for reply in
+                                  client.pipeline([("GET", key) for key in keys])],
+                                 [key.startswith(text[:size]) for key in keys])
 
     def test_a_transaction_is_no_quicker_way_to_guess(self):
         with harness.Server(*SMALL) as server, wire.Client(server.port) as guesser:

@@ -24,6 +24,7 @@ ARGUMENTS_MAX = 8
 KNOWN = {
     b"migrate": "MIGRATE STATUS shows partitions on their way; keys are moved by the cluster",
     b"exec": "its arguments, in the log and between nodes, are the calls",
+    b"acl|load": "between nodes its argument is the file",
     b"get": "GET key level",
     b"command|getkeys": "takes a command without arguments, as Redis 7.2 does",
     b"command|getkeysandflags": "likewise",

@@ -15,6 +15,7 @@
 #include "cli/cli_nodes.h"
 #include "cli/cli_progress.h"
 #include "cli/migrate/cli_backup_files.h"
+#include "cli/migrate/cli_load.h"
 #include "cli/migrate/cli_move.h"
 #include "rdb/rdb_file.h"
 
@@ -163,6 +164,11 @@ static bool partitions_learn(struct backup *backup)
         return cli_fail(&backup->error, "%s", conn->error);
     }
     const struct cli_reply *reply = &conn->link.parser.reply;
+    if (reply->nodes[0].kind == CLI_ERROR && (load_error_is(cli_text(reply, 0), "NOAUTH ") ||
+                                              load_error_is(cli_text(reply, 0), "NOPERM "))) {
+        return cli_fail(&backup->error, "%.*s", (int)cli_text(reply, 0).size,
+                        cli_text(reply, 0).data);
+    }
     if (reply->nodes[0].kind == CLI_ARRAY) {
         partitions = reply->nodes[0].count;
     }

@@ -33,24 +33,27 @@ static bool command_is_allowed(const struct acl_selector *selector, const struct
     return false;
 }
 
-/* Most patterns are a prefix and a star.  One that cannot be decided does not match. */
+/* The heads are equal.  Most patterns are a prefix and a star.  One that cannot be decided does not
+ * match. */
 static bool pattern_matches(const struct acl_word *pattern, struct slice key)
 {
     if (key.size < pattern->literal ||
-        (pattern->literal > 0 && (key.data[0] != pattern->text[0] ||
-                                  memcmp(key.data, pattern->text, pattern->literal) != 0))) {
+        (pattern->literal > 8 && memcmp(key.data, pattern->text, pattern->literal) != 0)) {
         return false;
     }
     bool is_prefix =
         pattern->literal + 1 == pattern->size && pattern->text[pattern->literal] == '*';
-    return is_prefix || text_glob(acl_word_text(pattern), key, /* ignore_case= */ false);
+    return LIKELY(is_prefix) || text_glob(acl_word_text(pattern), key, /* ignore_case= */ false);
 }
 
-static bool key_is_allowed(const struct acl_selector *selector, struct slice key, uint32_t needs)
+static inline bool key_is_allowed(const struct acl_selector *selector, struct slice key,
+                                  uint32_t needs)
 {
-    for (uint32_t i = 0; i < selector->keys.count; i++) {
-        const struct acl_word *pattern = &selector->keys.items[i];
-        if ((pattern->number & needs) == needs && pattern_matches(pattern, key)) {
+    uint64_t head = acl_head_of(key);
+    const struct acl_word *pattern = selector->keys.items;
+    for (uint32_t left = selector->keys.count; left > 0; left--, pattern++) {
+        if ((head & pattern->head_mask) == pattern->head && (pattern->number & needs) == needs &&
+            pattern_matches(pattern, key)) {
             return true;
         }
     }
@@ -115,6 +118,18 @@ static uint32_t selector_check(const struct acl_table *table, const struct acl_s
         return count;
     }
     return UINT32_MAX;
+}
+
+bool acl_plainly_allows(const struct acl_table *table, const struct acl_user *user,
+                        const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    const struct acl_selector *root = &user->selectors[0];
+    uint32_t id = command->id;
+    if (!table->is_plain[id] || !acl_selector_allows(root, id)) {
+        return false;
+    }
+    uint32_t needs = id == COMMAND_ID_set && argc == 3 ? ACL_KEY_WRITE : table->first_key[id];
+    return root->all_keys || key_is_allowed(root, database_bare(argv[1]), needs);
 }
 
 bool acl_allows(const struct acl_table *table, const struct acl_user *user, const struct call *call,

@@ -29,6 +29,9 @@ struct acl_denial {
  * is_inner: it is one of the calls of an EXEC, where WATCH has versions between its keys. */
 MUST_USE bool acl_allows(const struct acl_table *table, const struct acl_user *user,
                          const struct call *call, bool is_inner, struct acl_denial *out_denial);
+/* A quick answer for most requests, which fit their command; false: acl_allows has to decide. */
+bool acl_plainly_allows(const struct acl_table *table, const struct acl_user *user,
+                        const struct command *command, uint32_t argc, const struct slice *argv);
 /* Redis's words, without the code of the error.  Only ACL DRYRUN names the key. */
 void acl_denial_write(const struct acl_denial *denial, const struct acl_user *user, bool names_key,
                       struct buffer *out);

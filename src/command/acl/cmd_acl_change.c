@@ -6,7 +6,6 @@
  * file says.
  */
 #include "base/arena.h"
-#include "base/assert.h"
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
 
@@ -27,18 +26,19 @@ static bool is_decided_here(struct command_ctx *ctx)
     return is_here;
 }
 
-/* A copy of the users as the last change left them. */
-static struct acl_users users_now(struct command_ctx *ctx)
+/* A copy of the users as the last change left them.  False: it was answered. */
+static bool users_now(struct command_ctx *ctx, struct acl_users *out)
 {
     struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ true);
-    struct acl_users users;
     struct buffer text = { 0 };
     struct buffer error = { 0 };
     ctx->host->users_get(ctx->host, &text);
-    bool is_read = acl_users_read(&users, &reading, buffer_slice(&text), "users", &error);
-    ASSERT(is_read); /* this node has written it */
+    bool is_read = acl_users_read(out, &reading, buffer_slice(&text), "users", &error);
+    if (!is_read) {
+        error_reply(ctx, &error);
+    }
     buffer_free(&text);
-    return users;
+    return is_read;
 }
 
 /* Answers with `count`, or OK if that is negative, when they hold.  Frees them. */
@@ -105,7 +105,10 @@ void acl_setuser_command(struct command_ctx *ctx)
         return;
     }
     struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ false);
-    struct acl_users users = users_now(ctx);
+    struct acl_users users;
+    if (!users_now(ctx, &users)) {
+        return;
+    }
     struct buffer error = { 0 };
     if (acl_user_apply(acl_users_get(&users, &reading, ctx->argv[2]), &reading, ctx->argv + 3,
                        ctx->argc - 3, &error)) {
@@ -128,7 +131,10 @@ void acl_deluser_command(struct command_ctx *ctx)
     if (!is_decided_here(ctx)) {
         return;
     }
-    struct acl_users users = users_now(ctx);
+    struct acl_users users;
+    if (!users_now(ctx, &users)) {
+        return;
+    }
     int64_t count = 0;
     for (uint32_t i = 2; i < ctx->argc; i++) {
         count += acl_users_remove(&users, ctx->argv[i]);

@@ -29,6 +29,10 @@ void acl_table_init(struct acl_table *table)
         table->categories[id] = acl_categories_of(&view);
         table->first_key[id] = command_key_needs(command, 0, /* argv= */ NULL, 0);
         table->other_keys[id] = command_key_needs(command, 1, /* argv= */ NULL, 0);
+        /* A command may run as its "_ro" twin, and rules go by the name that was sent. */
+        table->is_plain[id] = command->first_key == 1 && command->last_key == 1 &&
+                              (command->flags & COMMAND_MOVABLE_KEYS) == 0 &&
+                              id != COMMAND_ID_readout && strstr(command->name, "_ro") == NULL;
     }
 }
 
@@ -69,8 +73,11 @@ static void words_append(struct acl_words *words, struct slice text, uint32_t nu
 {
     words->items = mem_realloc(words->items, (words->count + 1) * sizeof(*words->items));
     struct acl_word *word = &words->items[words->count++];
-    *word = (struct acl_word){ text_copy(text), (uint32_t)text.size, number, 0 };
+    *word =
+        (struct acl_word){ .text = text_copy(text), .size = (uint32_t)text.size, .number = number };
     word->literal = (uint32_t)strcspn(word->text, "*?[\\");
+    word->head = acl_head_of(slice_make(word->text, word->literal));
+    word->head_mask = word->literal >= 8 ? UINT64_MAX : ((uint64_t)1 << 8 * word->literal) - 1;
 }
 
 bool acl_words_add(struct acl_words *words, struct slice text, uint32_t number)

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "base/endian.h"
 #include "base/sha256.h"
 #include "command/command_table.h"
 
@@ -20,6 +21,7 @@ enum { ACL_KEY_READ = 1, ACL_KEY_WRITE = 2, ACL_KEY_BOTH = ACL_KEY_READ | ACL_KE
 struct acl_table {
     uint32_t categories[ACL_ROWS];
     uint8_t first_key[ACL_ROWS], other_keys[ACL_ROWS]; /* ACL_KEY_READ, ACL_KEY_WRITE */
+    bool is_plain[ACL_ROWS]; /* it has one key, the first argument, and looks at no other */
 };
 void acl_table_init(struct acl_table *table);
 
@@ -29,6 +31,7 @@ struct acl_word {
     uint32_t size;
     uint32_t number;  /* of a pattern of keys: ACL_KEY_READ, _WRITE; of an argument: the command */
     uint32_t literal; /* of a pattern: so many bytes at its beginning stand for themselves */
+    uint64_t head, head_mask; /* up to eight of them, as acl_head_of has them */
 };
 struct acl_words {
     struct acl_word *items; /* owned */
@@ -76,6 +79,23 @@ void acl_channels_write(const struct acl_selector *selector, struct buffer *out)
 void acl_password_hash(struct slice password, char out[ACL_HASH_DIGITS]);
 /* False: it is there already. */
 bool acl_words_add(struct acl_words *words, struct slice text, uint32_t number);
+
+/* The first eight bytes, or all and zeros. */
+static inline uint64_t acl_head_of(struct slice text)
+{
+    if (text.size >= 8) {
+        return load_u64(text.data);
+    }
+    if (text.size >= 4) {
+        uint64_t last = load_u32(text.data + text.size - 4);
+        return load_u32(text.data) | last << 8 * (text.size - 4);
+    }
+    uint64_t head = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        head |= (uint64_t)(uint8_t)text.data[i] << 8 * i;
+    }
+    return head;
+}
 
 static inline struct slice acl_word_text(const struct acl_word *word)
 {

@@ -737,11 +737,6 @@ bool conn_is_checked(const struct conn *conn)
     return conn->info.is_checked;
 }
 
-bool conn_is_usual(const struct conn *conn)
-{
-    return conn->info.authenticated && !conn->info.is_checked && conn->info.transaction == NULL;
-}
-
 bool conn_is_authenticated(const struct conn *conn)
 {
     return conn->info.authenticated;

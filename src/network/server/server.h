@@ -210,8 +210,6 @@ bool conn_is_authenticated(const struct conn *conn);
 /* Logged in, and neither MULTI nor WATCH is in force: a command simply runs. */
 bool conn_is_plain(const struct conn *conn);
 bool conn_is_checked(const struct conn *conn);
-/* Plain, and its user may do everything. */
-bool conn_is_usual(const struct conn *conn);
 bool conn_by_slots(const struct conn *conn);
 /* An answer that is owed decides the database of what comes next (answer/selecting.h). */
 bool conn_is_selecting(const struct conn *conn);
