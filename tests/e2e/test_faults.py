@@ -179,7 +179,7 @@ class StalledDisk(harness.TestCase):
             self.assertEqual(nodes[0].command("FAULT", "DISK", "DELAY", 60000, "FOR", "5m"), "OK")
             for number in range(100):
                 self.assertEqual(cluster.ask_until_node(nodes[0], "SET", number, "v" * 20000), "OK")
-            self.assertEqual(nodes[0].command("FAULT", "CLEAR"), "OK")
+            self.assertEqual(nodes[0].command("FAULT", "CLEAR"), 1)
 
 
 if __name__ == "__main__":
