@@ -72,7 +72,7 @@ static void two_go_on(uint64_t seed, const char *delay_ms)
     delay(nodes.first, delay_ms);
     sim_node_crash(nodes.leader->node, /* power_loss= */ false);
     CHECK(failover_ms(&nodes, nodes.leader) < 6000); /* the delay has to be measured first */
-    wait_ms(&nodes, 20000); /* leaders go home */
+    wait_ms(&nodes, 20000);                          /* leaders go home */
     uint64_t before = changes(&nodes);
     for (uint32_t i = 0; i < 200; i++) {
         wait_ms(&nodes, 50);
