@@ -137,7 +137,8 @@ static bool read_request_read(struct command_ctx *ctx, struct read_request *out)
         }
     }
     if (out->streams == 0) {
-        return args_syntax_error(ctx) == 0;
+        (void)args_syntax_error(ctx);
+        return false;
     }
     if (is_group_read(ctx) && out->group == 0) {
         reply_error(ctx->reply, "ERR Missing GROUP option for XREADGROUP");
