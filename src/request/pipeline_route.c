@@ -254,6 +254,9 @@ static bool refuse_over_memory(struct pipeline *pipeline, const struct replica *
 {
     uint64_t at = 0;
     uint64_t full = leader_hints_full_member(pipeline->hints, raft_config(replica->raft, &at));
+    if (UNLIKELY(evict_is_full(pipeline->evict))) { /* the hints hear of it with the next sample */
+        full = pipeline->shard->consensus->options.node;
+    }
     const struct member *member = full != 0 ? members_find(pipeline->members, full) : NULL;
     if (LIKELY(member == NULL) || !pipeline_needs_memory(staged)) {
         return false;
