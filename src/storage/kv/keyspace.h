@@ -31,6 +31,7 @@ struct keyspace {
     bool is_lfu;                /* and its policy is one by frequency: OBJECT FREQ may tell them */
     struct keyspace_encodings encodings;
     struct readouts readouts;
+    struct script_engine *scripts; /* borrowed: command/script/engine.h; NULL: none run here */
 };
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed);

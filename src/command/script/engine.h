@@ -1,0 +1,70 @@
+/*
+ * engine.h — the Lua interpreter of a node, as those see it who keep scripts and functions.
+ *
+ * The engine holds compiled code only as a cache.  It compiles a script or a library when a call
+ * first needs it, and may forget it at any time.
+ *
+ * Errors are appended to `error` as whole reply texts in Redis's words, with their code.
+ */
+#pragma once
+
+#include "base/buffer.h"
+#include "base/compiler.h"
+#include "base/slice.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct script_engine; /* keyspace->scripts */
+
+enum { SCRIPT_SHA_DIGITS = 40 };
+
+/* Of a shebang line or a function.  FUNCTION LIST names them in this order. */
+enum script_flag {
+    SCRIPT_NO_WRITES = 1 << 0,
+    SCRIPT_ALLOW_OOM = 1 << 1,
+    SCRIPT_ALLOW_STALE = 1 << 2,
+    SCRIPT_NO_CLUSTER = 1 << 3,
+    SCRIPT_ALLOW_CROSS_SLOT_KEYS = 1 << 4,
+    SCRIPT_FLAGS_COUNT = 5,
+};
+/* Of the flag 1 << bit: "no-writes". */
+const char *script_flag_name(uint32_t bit);
+
+/* The SHA-1 of a body in lower case, without a zero at the end. */
+void script_sha(struct slice body, char out[SCRIPT_SHA_DIGITS]);
+
+/* Whether a body compiles, and its shebang line is good. */
+MUST_USE bool script_check(struct script_engine *engine, struct slice body, struct buffer *error);
+
+struct script_function {
+    struct slice name;
+    struct slice description; /* data NULL: it has none */
+    uint32_t flags;           /* enum script_flag */
+};
+
+/* One allocation, texts included: mem_free ends it. */
+struct script_library {
+    struct slice name;
+    uint32_t count; /* at least 1 */
+    struct script_function functions[];
+};
+
+/* Runs the code of a library ("#!lua name=x ...") to see what it registers.  NULL: it is no good.
+ * Whether its names are taken by other libraries is left to the caller. */
+struct script_library *script_library_read(struct script_engine *engine, struct slice code,
+                                           struct buffer *error);
+
+/* Frees compiled scripts, or compiled libraries.  Only memory depends on it. */
+void script_forget_scripts(struct script_engine *engine);
+void script_forget_libraries(struct script_engine *engine);
+/* What the interpreter holds. */
+uint64_t script_engine_bytes(const struct script_engine *engine);
+
+/* SCRIPT KILL and FUNCTION KILL, for the rows of the command table. */
+struct command_ctx;
+void script_kill_command(struct command_ctx *ctx);
+void function_kill_command(struct command_ctx *ctx);
+/* FUNCTION STATS: writes the value of "running_script", a null unless a function runs. */
+struct reply;
+void script_reply_running(const struct script_engine *engine, struct reply *reply);
