@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "command/command.h"
+#include "command/effect.h"
 
 struct db_place {
     struct kv *kv;
@@ -28,6 +29,9 @@ static inline struct db_place db_place_of(const struct command_ctx *ctx, struct 
     uint32_t partition = keyspace_partition(ctx->keyspace, key);
     /* Elsewhere replicas differ: partitions are applied each at its own pace. */
     ASSERT(ctx->version == 0 || partition == ctx->partition);
+    if (UNLIKELY(ctx->effects != NULL)) {
+        (void)effects_reach(ctx->effects, partition);
+    }
     struct kv *kv = ctx->keyspace->partitions[partition];
     return (struct db_place){ .kv = kv, .hash = kv_hash(kv, key), .partition = partition };
 }

@@ -31,6 +31,8 @@ enum effect_kind {
     EFFECT_CLEAR_DATABASE = 9,
     EFFECT_CHANGE_ITEMS = 10,
     EFFECT_DELETE_VOLATILE = 11,
+    EFFECT_EVICT = 12,
+    EFFECT_EVICT_VOLATILE = 13,
 };
 
 struct effect {
@@ -68,6 +70,20 @@ void effects_deinit(struct effects *effects)
     *effects = (struct effects){ 0 };
 }
 
+void effects_reset(struct effects *effects, const struct keyspace *keyspace)
+{
+    effects_deinit(effects);
+    effects->keyspace = keyspace;
+}
+
+bool effects_reach(struct effects *effects, uint32_t partition)
+{
+    bool is_inside =
+        effects->range.count == 0 || partition - effects->range.first < effects->range.count;
+    effects->is_outside |= !is_inside;
+    return is_inside;
+}
+
 /* An entry of `changed` or `gone` still counts when its partition was not cleared since. */
 static bool still_counts(const struct effects *effects, uint32_t partition,
                          const struct kv_entry *entry)
@@ -83,9 +99,12 @@ static const struct kv_entry *find_in(const struct effects *effects, const struc
     return entry != NULL && still_counts(effects, partition, entry) ? entry : NULL;
 }
 
-const struct kv_entry *effects_find(const struct effects *effects, uint32_t partition,
-                                    struct slice key, uint64_t hash, uint64_t now_ms)
+const struct kv_entry *effects_find(struct effects *effects, uint32_t partition, struct slice key,
+                                    uint64_t hash, uint64_t now_ms)
 {
+    if (!effects_reach(effects, partition)) {
+        return NULL;
+    }
     const struct kv_entry *entry = find_in(effects, effects->changed, partition, key, hash);
     if (entry != NULL) {
         return kv_entry_is_gone(entry, now_ms) ? NULL : entry;
@@ -162,6 +181,9 @@ void effects_delete(struct effects *effects, struct slice key, uint64_t hash)
 
 void effects_clear(struct effects *effects, uint32_t partition)
 {
+    if (!effects_reach(effects, partition)) {
+        return;
+    }
     if (effects->cleared == NULL) {
         effects->cleared = mem_zalloc(PARTITIONS_MAX * sizeof(effects->cleared[0]));
     }
@@ -198,6 +220,9 @@ void effects_clear_database(struct effects *effects, uint32_t database)
     }
     for (uint32_t p = 0; p < keyspace->count; p++) {
         const struct kv *kv = keyspace->partitions[p];
+        if (!effects_reach(effects, p)) {
+            continue;
+        }
         if (is_alone) {
             effects_clear(effects, p);
         } else if (kv_database(kv, database).keys > 0) {
@@ -250,9 +275,14 @@ void effect_append_delete(struct buffer *body, struct slice key)
     append_head(body, EFFECT_DELETE, key);
 }
 
-void effect_append_delete_volatile(struct buffer *body, struct slice key)
+void effect_append_evict(struct buffer *body, struct slice key, bool only_volatile,
+                         uint8_t cluster_version)
 {
-    append_head(body, EFFECT_DELETE_VOLATILE, key);
+    if (feature_is_on(cluster_version, FEATURE_EVICT_EFFECTS)) {
+        append_head(body, only_volatile ? EFFECT_EVICT_VOLATILE : EFFECT_EVICT, key);
+    } else {
+        append_head(body, only_volatile ? EFFECT_DELETE_VOLATILE : EFFECT_DELETE, key);
+    }
 }
 
 void effect_append_clear_database(struct buffer *body, const struct kv *kv, uint32_t database,
@@ -486,6 +516,8 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
         return read_expiry(at, end, &out->expire_ms);
     case EFFECT_DELETE:
     case EFFECT_DELETE_VOLATILE:
+    case EFFECT_EVICT:
+    case EFFECT_EVICT_VOLATILE:
         return at;
     case EFFECT_ITEMS:
     case EFFECT_MORE_ITEMS:
@@ -543,11 +575,11 @@ static bool run_change(struct kv *kv, const struct effect *effect, uint64_t hash
            (has_expiry || kv_set_expiry(kv, effect->key, hash, effect->expire_ms, version));
 }
 
-static void run_delete_volatile(struct kv *kv, const struct effect *effect, uint64_t hash)
+static void run_evict_volatile(struct kv *kv, const struct effect *effect, uint64_t hash)
 {
     const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
     if (entry != NULL && kv_entry_expire_ms(entry) != KV_NO_EXPIRY) {
-        (void)kv_delete(kv, effect->key, hash);
+        (void)kv_evict_key(kv, effect->key, hash);
     }
 }
 
@@ -564,8 +596,12 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t vers
     case EFFECT_DELETE:
         (void)kv_delete(kv, effect->key, hash);
         break;
+    case EFFECT_EVICT:
+        (void)kv_evict_key(kv, effect->key, hash);
+        break;
     case EFFECT_DELETE_VOLATILE:
-        run_delete_volatile(kv, effect, hash);
+    case EFFECT_EVICT_VOLATILE:
+        run_evict_volatile(kv, effect, hash);
         break;
     case EFFECT_EXPIRY:
         (void)kv_set_expiry(kv, effect->key, hash, effect->expire_ms, version);

@@ -7,7 +7,8 @@
  * size, packed text (packed.h); a large one takes as many as it needs, one behind the
  * other.  CHANGE_ITEMS says in the same way what to change of a large one that there is
  * (storage/collections/items_change.h), so that a command costs what it does and not what is there.
- * DELETE_VOLATILE spares a key that has no expiry by then.  All others are applied unconditionally.
+ * EVICT is a DELETE for want of memory.  EVICT_VOLATILE (DELETE_VOLATILE before version 0.3) spares
+ * a key that has no expiry by then.  All others are applied unconditionally.
  * An ANSWER (no key, varint size, a reply in RESP3) stands first, in the one entry that names the
  * request's origin: what the partition's session is to remember.
  *
@@ -30,11 +31,16 @@
 /* Begins with `keyspace` alone. */
 struct effects {
     const struct keyspace *keyspace; /* what was there; borrowed */
-    struct kv *changed;              /* owned: keys as they will be; NULL: none */
-    struct kv *gone;                 /* owned: keys that will not be there; NULL: none */
-    bool is_too_large;               /* something had to be left out */
-    uint64_t steps;                  /* numbers what was done: the version of entries in both */
-    uint64_t *cleared;               /* owned, by partition: the step that emptied it; NULL: none */
+    struct {
+        uint32_t first, count; /* 0: all */
+    } range;                   /* the partitions that may be looked at or changed */
+    bool is_outside;           /* another one was asked for: nothing of this may be logged */
+    bool is_abandoned;  /* set by the command: its reply counts, what it did is to be dropped */
+    struct kv *changed; /* owned: keys as they will be; NULL: none */
+    struct kv *gone;    /* owned: keys that will not be there; NULL: none */
+    bool is_too_large;  /* something had to be left out */
+    uint64_t steps;     /* numbers what was done: the version of entries in both */
+    uint64_t *cleared;  /* owned, by partition: the step that emptied it; NULL: none */
     struct effects_part {
         uint32_t partition;
         struct buffer body;
@@ -44,14 +50,18 @@ struct effects {
 };
 
 void effects_deinit(struct effects *effects);
+/* Forgets all, also the range, for the next use; `effects` may be all zeros. */
+void effects_reset(struct effects *effects, const struct keyspace *keyspace);
+/* False: the partition is out of range, and is_outside has been set. */
+bool effects_reach(struct effects *effects, uint32_t partition);
 /* Nothing was done so far. */
 static inline bool effects_are_none(const struct effects *effects)
 {
     return effects->steps == 0;
 }
 /* The key as it is by now; NULL: missing, or expired at now_ms. */
-const struct kv_entry *effects_find(const struct effects *effects, uint32_t partition,
-                                    struct slice key, uint64_t hash, uint64_t now_ms);
+const struct kv_entry *effects_find(struct effects *effects, uint32_t partition, struct slice key,
+                                    uint64_t hash, uint64_t now_ms);
 /* `value` may point into what effects_find returned. */
 void effects_put(struct effects *effects, struct slice key, uint64_t hash, struct slice value,
                  uint64_t expire_ms, bool raw);
@@ -73,7 +83,8 @@ MUST_USE bool effects_finish(struct effects *effects);
 void effect_append_put(struct buffer *body, struct slice key, struct slice value,
                        uint64_t expire_ms, bool raw);
 void effect_append_delete(struct buffer *body, struct slice key);
-void effect_append_delete_volatile(struct buffer *body, struct slice key);
+void effect_append_evict(struct buffer *body, struct slice key, bool only_volatile,
+                         uint8_t cluster_version);
 void effect_append_clear(struct buffer *body);
 /* As kv_clear_database.  A partition that holds database 0 alone is emptied whole, in words that
  * programs without databases understand. */

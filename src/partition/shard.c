@@ -105,6 +105,7 @@ void shard_borrow(struct shard *lane, const struct shard *whole)
         .stage = shard_stage_new(),
         .meter = whole->meter, /* nobody is answered: it counts nothing */
     };
+    lane->keyspace.changes = (struct key_changes){ 0 }; /* recovery reports nothing */
     answers_init(&lane->answers, lane->meter);
 }
 
@@ -124,6 +125,7 @@ void shard_exchange(struct shard *shard, struct shard *loaded)
         struct kv *kv = shard->keyspace.partitions[i];
         shard->keyspace.partitions[i] = loaded->keyspace.partitions[i];
         loaded->keyspace.partitions[i] = kv;
+        keyspace_report_replaced(&shard->keyspace, i);
     }
     struct group *groups = shard->groups;
     struct sessions *sessions = shard->sessions;

@@ -525,15 +525,17 @@ static void apply_to_partition(struct shard *shard, struct shard_stage *stage)
     ASSERT(entry->index == group->applied + 1);
     group->applied = entry->index;
     group->time_ms = entry->time_ms;
+    keyspace_apply_begin(&shard->keyspace, entry->group, entry->index);
     if (entry->kind == ENTRY_COMMAND || entry->kind == ENTRY_EFFECT) {
         apply_owned(shard, stage);
-        return;
+    } else {
+        if (stage->replica != NULL) {
+            settle(shard, stage->replica, entry->index, entry->term);
+        }
+        bool is_good = apply_other(shard, entry);
+        ASSERT(is_good);
     }
-    if (stage->replica != NULL) {
-        settle(shard, stage->replica, entry->index, entry->term);
-    }
-    bool is_good = apply_other(shard, entry);
-    ASSERT(is_good);
+    keyspace_apply_end(&shard->keyspace);
 }
 
 static void apply_one(struct shard *shard, struct shard_stage *stage)
@@ -663,6 +665,7 @@ void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct 
     struct group *group = &shard->groups[partition];
     shard_discard(shard, shard->keyspace.partitions[partition]);
     shard->keyspace.partitions[partition] = kv;
+    keyspace_report_replaced(&shard->keyspace, partition);
     sessions_deinit(&shard->sessions[partition]);
     kv_set_time(shard->keyspace.partitions[partition], shard->now_ms);
     shard->sessions[partition] = *sessions;
@@ -683,6 +686,7 @@ void shard_vacate(struct shard *shard, uint32_t partition)
     struct group *group = &shard->groups[partition];
     shard_discard(shard, shard->keyspace.partitions[partition]);
     shard->keyspace.partitions[partition] = kv_new(shard->keyspace.hash_seed);
+    keyspace_report_replaced(&shard->keyspace, partition);
     sessions_deinit(&shard->sessions[partition]);
     sessions_init(&shard->sessions[partition]);
     shard->damaged_count -= group->is_damaged;

@@ -81,11 +81,9 @@ static void let_go(struct evict *evict, uint32_t partition, const struct kv_entr
     struct shard *shard = evict->budget.shard;
     struct buffer body = { 0 };
     for (uint32_t i = 0; i < count; i++) {
-        if (evict->how.only_volatile) { /* a write that is under way may take its expiry away */
-            effect_append_delete_volatile(&body, kv_entry_key(entries[i]));
-        } else {
-            effect_append_delete(&body, kv_entry_key(entries[i]));
-        }
+        /* Only volatile: a write that is under way may take its expiry away. */
+        effect_append_evict(&body, kv_entry_key(entries[i]), evict->how.only_volatile,
+                            shard->keyspace.cluster_version);
     }
     if (shard_propose_entry(shard, partition, ENTRY_EFFECT, buffer_slice(&body))) {
         evict->evicted += count;

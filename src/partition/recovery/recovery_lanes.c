@@ -179,6 +179,7 @@ static void spread(struct recovery_lanes *lanes)
         lane->recovery.member.skipped = 0;
         lane->result = (struct recovery_result){ 0 };
         lane->shard.keyspace = whole->shard->keyspace;
+        lane->shard.keyspace.changes = (struct key_changes){ 0 };
         lane->shard.damaged_count = 0;
     }
     lanes->is_spread = true;

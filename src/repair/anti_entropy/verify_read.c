@@ -303,6 +303,7 @@ static bool mend(struct reader *reader, const struct reading *reading, uint32_t 
         kv_delete_hash(kv, load_u64(hashes + i * sizeof(uint64_t)));
     }
     bool is_good = snapshot_block_load(kv, buffer_slice(&reading->block), entries);
+    keyspace_report_replaced(&reader->shard->keyspace, reading->look.group);
     reader_settle(reader, reading->look.group,
                   repair_child_of(REPAIR_ROOT, reading->look.node.path));
     reader->keys_mended += count;

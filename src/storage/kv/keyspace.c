@@ -38,6 +38,16 @@ void keyspace_deinit(struct keyspace *keyspace)
     keyspace->count = 0;
 }
 
+void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition)
+{
+    struct key_change change = {
+        .kind = CHANGE_REPLACED,
+        .partition = partition,
+        .database = CHANGE_ALL_DATABASES,
+    };
+    changes_report(&keyspace->changes, &change);
+}
+
 struct kv_stats keyspace_stats(const struct keyspace *keyspace)
 {
     struct kv_stats sum = { 0 };

@@ -9,6 +9,7 @@
 #include "base/features.h"
 #include "base/hash.h"
 #include "base/limits.h"
+#include "storage/kv/changes.h"
 #include "storage/kv/kv_store.h"
 #include "storage/snapshot/readouts.h"
 
@@ -31,6 +32,7 @@ struct keyspace {
     bool is_lfu;                /* and its policy is one by frequency: OBJECT FREQ may tell them */
     struct keyspace_encodings encodings;
     struct readouts readouts;
+    struct key_changes changes;
     struct script_engine *scripts; /* borrowed: command/script/engine.h; NULL: none run here */
 };
 
@@ -47,6 +49,30 @@ static inline uint64_t keyspace_hash(const struct keyspace *keyspace, struct sli
 {
     return hash_key(key, keyspace->hash_seed);
 }
+
+/* Around applying the committed entry with this index to a partition (changes.h). */
+static inline void keyspace_apply_begin(struct keyspace *keyspace, uint32_t partition,
+                                        uint64_t version)
+{
+    struct key_changes *changes = &keyspace->changes;
+    if (UNLIKELY(changes->listeners != NULL)) {
+        changes->kv = keyspace->partitions[partition];
+        changes->partition = partition;
+        changes->version = version;
+        kv_report_to(changes->kv, changes);
+    }
+}
+
+static inline void keyspace_apply_end(struct keyspace *keyspace)
+{
+    if (UNLIKELY(keyspace->changes.kv != NULL)) {
+        kv_report_to(keyspace->changes.kv, NULL);
+        keyspace->changes.kv = NULL;
+    }
+}
+
+/* The partition has got other contents than its log gave it: a snapshot, a repair, or none. */
+void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition);
 
 /* Sums of the partitions' statistics. */
 struct kv_stats keyspace_stats(const struct keyspace *keyspace);

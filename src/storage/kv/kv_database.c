@@ -53,8 +53,9 @@ void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t
 {
     ASSERT(bits < 32 && part >> bits == 0);
     uint64_t keys = kv_database(kv, database).keys;
+    kv_report_flush(kv, database);
     if (keys == kv->stats.keys) {
-        kv_clear(kv);
+        kv_remove_all(kv);
         return;
     }
     const struct kv_entry *entries[CLEAR_STEP + KV_SCAN_SLACK];
@@ -69,7 +70,7 @@ void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t
             if (bits > 0 && hash >> (64 - bits) != part) {
                 is_inside = false;
             } else if (database_of(key) == database) {
-                kv_remove_place(kv, kv_table_find(&kv->table, key, hash), hash);
+                kv_remove_place(kv, kv_table_find(&kv->table, key, hash), hash, CHANGE_FLUSHED);
             }
         }
     }

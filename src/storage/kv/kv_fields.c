@@ -55,7 +55,7 @@ static uint32_t remove_due(struct kv *kv, const struct kv_entry *entry, uint64_t
     struct kv_place place = kv_table_find(&kv->table, key, hash);
     ASSERT(place.bucket != NULL);
     if (is_empty) {
-        kv_remove_place(kv, place, hash);
+        kv_remove_place(kv, place, hash, CHANGE_EXPIRED);
     } else if (kv_entry_due_ms(kv_place_entry(place)) == kv->edited_due_ms) {
         kv_expiry_entry_set(kv, hash, kv_place_entry(place), KV_NO_EXPIRY, /* old_marks= */ 0);
     }

@@ -20,6 +20,7 @@
 #pragma once
 
 #include "storage/btree/tree.h"
+#include "storage/kv/changes.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_walk.h"
 #include "storage/kv/kv_wheel.h"
@@ -27,8 +28,9 @@
 struct kv {
     uint64_t expiring_hashes; /* entries that kv_entry_has_expiring_fields; each lookup reads it */
     struct kv_table table;
-    uint64_t changes;        /* counts whatever may make a walk's group stale */
-    uint64_t now_s, first_s; /* of kv_set_time: the latest and the first; 0: none */
+    uint64_t changes;                    /* counts whatever may make a walk's group stale */
+    uint64_t now_s, first_s;             /* of kv_set_time: the latest and the first; 0: none */
+    const struct key_changes *report_to; /* while an entry is applied and somebody listens */
     uint32_t views_count;
     struct kv_view *views[KV_VIEWS_MAX]; /* [0, views_count) */
     struct kv_table *detached;           /* tables that nobody reads any more, for kv_reclaim */
@@ -68,8 +70,23 @@ static inline void kv_count_entry(struct kv *kv, uint64_t bytes)
 void kv_table_detach(struct kv *kv, struct kv_table *table);
 /* Inserts or replaces what the plan says. */
 void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash);
-/* Removes an entry that kv_table_find found. */
-void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash);
+/* Removes an entry that kv_table_find found.  CHANGE_FLUSHED: that has been reported. */
+void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum change_kind why);
+/* kv_clear without its report. */
+void kv_remove_all(struct kv *kv);
+
+/* ── reports (changes.h) ─────────────────────────────────────────────────────────────────────── */
+
+void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash);
+void kv_report_flush(const struct kv *kv, uint32_t database);
+
+static inline void kv_report(const struct kv *kv, enum change_kind kind, struct slice key,
+                             uint64_t hash)
+{
+    if (UNLIKELY(kv->report_to != NULL)) {
+        kv_report_key(kv, kind, key, hash);
+    }
+}
 
 /* ── databases ───────────────────────────────────────────────────────────────────────────────── */
 

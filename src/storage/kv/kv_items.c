@@ -84,6 +84,7 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
     ASSERT(entry != NULL && kv_entry_has_key(entry, key));
     kv->edited = NULL;
     if (version != 0) {
+        kv_report(kv, CHANGE_WRITTEN, key, hash);
         kv_entry_set_version(entry, version);
     }
     kv_entry_stamp(entry, kv->now_s);
@@ -114,6 +115,7 @@ bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
         return false;
     }
     kv->changes += 1;
+    kv_report(kv, CHANGE_WRITTEN, key, hash);
     struct kv_entry *entry = entry_to_change(kv, key, hash);
     uint64_t old_digest = kv_entry_digest(entry, hash);
     kv->stats.value_bytes += kv_entry_write(entry, offset, part);

@@ -121,6 +121,7 @@ void kv_put_raw(struct kv *kv, struct slice key, uint64_t hash, struct slice val
 void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash)
 {
     kv->changes += 1;
+    kv_report(kv, CHANGE_WRITTEN, plan->key, hash);
     struct kv_place place = kv_table_find(&kv->table, plan->key, hash);
     if (place.bucket != NULL) {
         plan->flags |= kv_entry_flags(kv_place_entry(place)) & KV_ENTRY_USES;
@@ -194,6 +195,7 @@ bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expi
         return false;
     }
     kv->changes += 1;
+    kv_report(kv, CHANGE_WRITTEN, key, hash);
     struct kv_entry_plan plan;
     kv_entry_plan_from(&plan, kv_place_entry(place), clamp_expiry(expire_ms), version);
     kv_replace(kv, place, &plan, hash);
@@ -208,19 +210,32 @@ static uint64_t clamp_expiry(uint64_t expire_ms)
 
 /* ── removing ────────────────────────────────────────────────────────────────────────────────── */
 
-bool kv_delete(struct kv *kv, struct slice key, uint64_t hash)
+static bool remove_key(struct kv *kv, struct slice key, uint64_t hash, enum change_kind why)
 {
     struct kv_place place = kv_table_find(&kv->table, key, hash);
     if (place.bucket == NULL) {
         return false;
     }
-    kv_remove_place(kv, place, hash);
+    kv_remove_place(kv, place, hash, why);
     return true;
 }
 
-void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash)
+bool kv_delete(struct kv *kv, struct slice key, uint64_t hash)
+{
+    return remove_key(kv, key, hash, CHANGE_DELETED);
+}
+
+bool kv_evict_key(struct kv *kv, struct slice key, uint64_t hash)
+{
+    return remove_key(kv, key, hash, CHANGE_EVICTED);
+}
+
+void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum change_kind why)
 {
     struct kv_entry *entry = kv_place_entry(place);
+    if (why != CHANGE_FLUSHED) {
+        kv_report(kv, why, kv_entry_key_slice(entry), hash);
+    }
     bool had_expiry = kv_entry_due_ms(entry) != KV_NO_EXPIRY;
     kv->changes += 1;
     stats_drop(kv, entry);
@@ -236,6 +251,12 @@ void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash)
 }
 
 void kv_clear(struct kv *kv)
+{
+    kv_report_flush(kv, CHANGE_ALL_DATABASES);
+    kv_remove_all(kv);
+}
+
+void kv_remove_all(struct kv *kv)
 {
     kv->changes += 1;
     if (kv->table.count == 0) {
@@ -308,7 +329,8 @@ static uint32_t drop_hash(struct kv *kv, uint64_t hash, bool only_expired, uint6
     for (uint32_t i = 0; i < count; i++) {
         const struct kv_entry *entry = walk.items[i].entry;
         if (!only_expired || (kv_entry_is_expired(entry, time_ms) && kv_entry_check(entry))) {
-            kv_remove_place(kv, kv_table_find(&kv->table, kv_entry_key_slice(entry), hash), hash);
+            kv_remove_place(kv, kv_table_find(&kv->table, kv_entry_key_slice(entry), hash), hash,
+                            only_expired ? CHANGE_EXPIRED : CHANGE_DELETED);
             dropped += 1;
         }
     }

@@ -20,6 +20,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct key_changes;
 struct kv;
 struct kv_entry; /* opaque; valid until the next mutating call on its kv */
 struct items_large;
@@ -77,6 +78,9 @@ void kv_prefetch(const struct kv_wanted *keys, uint32_t count);
 /* Fetches the counts and the digest that a change of this key goes into. */
 void kv_prefetch_sums(const struct kv *kv, uint64_t hash);
 
+/* From now on its changes are reported (changes.h); NULL: no more. */
+void kv_report_to(struct kv *kv, const struct key_changes *changes);
+
 /* About so many keys are going to be put into an empty kv. */
 void kv_reserve(struct kv *kv, uint64_t keys);
 
@@ -116,6 +120,8 @@ bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expi
                    uint64_t version);
 /* Removes; false when there was none.  Does not look at the expiry. */
 bool kv_delete(struct kv *kv, struct slice key, uint64_t hash);
+/* The same for want of memory. */
+bool kv_evict_key(struct kv *kv, struct slice key, uint64_t hash);
 /* Removes whatever has this hash; returns how many keys. */
 uint32_t kv_delete_hash(struct kv *kv, uint64_t hash);
 /* Removes all.  The memory is given back in steps of kv_reclaim (nothing pauses). */

@@ -1,0 +1,58 @@
+/*
+ * changes.c — see changes.h.
+ */
+#include "storage/kv/changes.h"
+
+#include "base/database.h"
+#include "storage/kv/kv_internal.h"
+
+void changes_listen(struct key_changes *changes, struct change_listener *listener)
+{
+    changes_unlisten(changes, listener);
+    listener->next = changes->listeners;
+    changes->listeners = listener;
+}
+
+void changes_unlisten(struct key_changes *changes, struct change_listener *listener)
+{
+    struct change_listener **link = &changes->listeners;
+    while (*link != NULL && *link != listener) {
+        link = &(*link)->next;
+    }
+    if (*link != NULL) {
+        *link = listener->next;
+    }
+}
+
+void changes_report(const struct key_changes *changes, const struct key_change *change)
+{
+    for (const struct change_listener *at = changes->listeners; at != NULL; at = at->next) {
+        at->on_change(at->context, change);
+    }
+}
+
+void kv_report_to(struct kv *kv, const struct key_changes *changes)
+{
+    kv->report_to = changes;
+}
+
+void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash)
+{
+    const struct key_changes *to = kv->report_to;
+    struct key_change change = { kind, to->partition, database_of(key), key, hash, to->version };
+    changes_report(to, &change);
+}
+
+void kv_report_flush(const struct kv *kv, uint32_t database)
+{
+    const struct key_changes *to = kv->report_to;
+    if (to != NULL) {
+        struct key_change change = {
+            .kind = CHANGE_FLUSHED,
+            .partition = to->partition,
+            .database = database,
+            .version = to->version,
+        };
+        changes_report(to, &change);
+    }
+}

@@ -1,0 +1,57 @@
+/*
+ * changes.h — the one place where upper layers learn that keys change.
+ *
+ * Whoever applies a committed entry to a partition does so between keyspace_apply_begin and
+ * keyspace_apply_end (keyspace.h).  Meanwhile the partition's kv reports each change to the
+ * keyspace's listeners, whichever command, effect or expiry makes it.  Recovery and the overlay of
+ * effects mode are outside such a pair, and report nothing.
+ *
+ * A listener is called in the middle of the change, perhaps several times for one key.  So it only
+ * takes note: it neither looks at the keyspace, nor adds or removes listeners.
+ */
+#pragma once
+
+#include "base/slice.h"
+
+#include <stdint.h>
+
+enum change_kind {
+    CHANGE_WRITTEN, /* created, or its value or expiry has changed; fields of it have expired */
+    CHANGE_DELETED,
+    CHANGE_EXPIRED,
+    CHANGE_EVICTED,  /* before cluster version 0.3 that is CHANGE_DELETED */
+    CHANGE_FLUSHED,  /* no key: the partition's keys of `database` go, and are not named */
+    CHANGE_REPLACED, /* no key: any key of the partition may be different (snapshot, repair) */
+};
+
+enum { CHANGE_ALL_DATABASES = UINT8_MAX };
+
+struct key_change {
+    enum change_kind kind;
+    uint32_t partition;
+    uint32_t database; /* the key's; without a key it may be CHANGE_ALL_DATABASES */
+    struct slice key;  /* with the mark of its database (base/database.h); only for this call */
+    uint64_t hash;     /* keyspace_hash of the key */
+    uint64_t version;  /* of the entry that is applied; CHANGE_REPLACED: 0 */
+};
+
+struct change_listener {
+    void (*on_change)(void *context, const struct key_change *change);
+    void *context;
+    struct change_listener *next; /* the keyspace's */
+};
+
+/* The keyspace's side. */
+struct key_changes {
+    struct change_listener *listeners; /* borrowed */
+    struct kv *kv;                     /* that reports now; NULL: none */
+    uint32_t partition;
+    uint64_t version;
+};
+
+/* The listener stays where it is until it is removed.  Each change costs a call meanwhile: listen
+ * only while there is something to wait for. */
+void changes_listen(struct key_changes *changes, struct change_listener *listener);
+/* Nothing happens to one that does not listen. */
+void changes_unlisten(struct key_changes *changes, struct change_listener *listener);
+void changes_report(const struct key_changes *changes, const struct key_change *change);
