@@ -14,6 +14,11 @@
  *
  * Requests get this form where they enter (request/pipeline_database.c), and answers that name keys
  * show database_bare of them.
+ *
+ * One more database, which no client can select, holds the cluster's scripts and functions
+ * (command/catalog/catalog.h).  Its few keys have a form that no other key has, and slot 0:
+ *
+ *   mark 0 {06S} n     number n, one byte
  */
 #pragma once
 
@@ -25,6 +30,9 @@
 enum {
     DATABASES = 16,
     DATABASE_MARK_BYTES = 8, /* with the number, which is the last of them */
+    DATABASE_CATALOG = DATABASES,
+    CATALOG_KEYS = 8,
+    CATALOG_KEY_BYTES = DATABASE_MARK_BYTES + 6,
 };
 
 /* Drawn by lot: no key that is older than the databases begins with it. */
@@ -37,9 +45,17 @@ static inline bool database_is_marked(struct slice key)
     return key.size >= DATABASE_MARK_BYTES && (load_u64(key.data) & ~numbers) == DATABASE_MARK;
 }
 
+static inline bool database_is_catalog(struct slice key)
+{
+    return key.size > DATABASE_MARK_BYTES && load_u64(key.data) == DATABASE_MARK &&
+           key.data[DATABASE_MARK_BYTES] == '{';
+}
+
 static inline uint32_t database_of(struct slice key)
 {
-    return database_is_marked(key) ? (uint32_t)(load_u64(key.data) >> DATABASE_SHIFT) : 0;
+    return !database_is_marked(key)   ? 0
+           : database_is_catalog(key) ? DATABASE_CATALOG
+                                      : (uint32_t)(load_u64(key.data) >> DATABASE_SHIFT);
 }
 
 /* As the client wrote it. */
@@ -74,4 +90,12 @@ static inline struct slice database_key(char *to, uint32_t database, struct slic
         memcpy(at, bare.data, bare.size);
     }
     return slice_make(to, DATABASE_MARK_BYTES + bare.size);
+}
+
+/* number < CATALOG_KEYS. */
+static inline struct slice database_catalog_key(char to[CATALOG_KEY_BYTES], uint32_t number)
+{
+    const char name[] = { '{', '0', '6', 'S', '}', (char)number };
+    memcpy(database_mark(to, 0), name, sizeof(name));
+    return slice_make(to, CATALOG_KEY_BYTES);
 }

@@ -37,6 +37,14 @@ enum {
     CLIENT_NAME_BYTES_MAX =
         1024, /* a client's name and its library's: CLIENT LIST prints them all */
 
+    /* Scripts and functions that a cluster keeps (command/catalog/catalog.h). */
+    SCRIPTS_LOADED_BYTES_MAX = 64 << 20, /* by SCRIPT LOAD: they stay */
+    SCRIPTS_CACHED_MAX = 500,            /* by EVAL, as in Redis 7.4: the oldest makes way */
+    SCRIPTS_CACHED_BYTES_MAX = 16 << 20,
+    SCRIPT_CACHED_BYTES_MAX = 1 << 20, /* one of those: it shares an entry with what it writes */
+    LIBRARIES_BYTES_MAX = 7 << 20,     /* what FUNCTION DUMP answers fits into an argument */
+    FUNCTION_NAME_BYTES_MAX = 1024,    /* likewise of a library */
+
     /* Handshakes of TLS (io/tls/io_tls.h): each holds about 50 KiB, and costs a signature. */
     TLS_HANDSHAKE_MS = 10000,
     TLS_HANDSHAKES_MANY = 1024,       /* while more are under way ... */

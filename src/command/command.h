@@ -171,7 +171,8 @@ static inline bool command_key_next(const struct command *command, uint32_t argc
 static inline uint32_t command_scope(uint32_t argc, const struct slice *argv,
                                      uint32_t *out_database)
 {
-    bool is_there = argc > 1 && database_is_marked(argv[argc - 1]);
+    bool is_there =
+        argc > 1 && database_is_marked(argv[argc - 1]) && !database_is_catalog(argv[argc - 1]);
     *out_database = is_there ? database_of(argv[argc - 1]) : 0;
     return argc - is_there;
 }

@@ -88,7 +88,13 @@ bool effects_reach(struct effects *effects, uint32_t partition)
 static bool still_counts(const struct effects *effects, uint32_t partition,
                          const struct kv_entry *entry)
 {
-    return effects->cleared == NULL || kv_entry_version(entry) > effects->cleared[partition];
+    return effects->cleared == NULL || kv_entry_version(entry) > effects->cleared[partition] ||
+           database_is_catalog(kv_entry_key(entry));
+}
+
+static bool is_cleared(const struct effects *effects, uint32_t partition, struct slice key)
+{
+    return effects->cleared != NULL && effects->cleared[partition] > 0 && !database_is_catalog(key);
 }
 
 /* Whatever its expiry. */
@@ -110,7 +116,7 @@ const struct kv_entry *effects_find(struct effects *effects, uint32_t partition,
         return kv_entry_is_gone(entry, now_ms) ? NULL : entry;
     }
     bool is_gone = find_in(effects, effects->gone, partition, key, hash) != NULL ||
-                   (effects->cleared != NULL && effects->cleared[partition] > 0);
+                   is_cleared(effects, partition, key);
     return is_gone ? NULL : kv_find(effects->keyspace->partitions[partition], key, hash, now_ms);
 }
 
@@ -329,7 +335,7 @@ static const struct items_large *origin_of(const struct effects *effects, uint32
     uint64_t hash = kv_hash(kv, key);
     const struct kv_entry *old = kv_find(kv, key, hash, /* now_ms= */ 0);
     bool is_gone = find_in(effects, effects->gone, partition, key, hash) != NULL ||
-                   (effects->cleared != NULL && effects->cleared[partition] > 0);
+                   is_cleared(effects, partition, key);
     bool is_same_type = old != NULL && kv_entry_type(old) == kv_entry_type(entry);
     return is_same_type && !is_gone && kv_entry_large(entry) != NULL ? kv_entry_large(old) : NULL;
 }

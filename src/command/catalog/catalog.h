@@ -1,11 +1,17 @@
 /*
  * catalog.h — the scripts and the libraries of functions that a cluster knows.
  *
- * They are kept under a few keys of partition 0, in a database that no client can select.  So the
- * log, snapshots, transfers, repair and transactions treat them as they treat all data, and what a
- * request finds here is what the writes before it left.  FLUSHALL and eviction spare them.
+ * They are kept under a few keys of partition 0, in a database that no client can select
+ * (base/database.h).  So the log, snapshots, transfers, repair and transactions treat them as they
+ * treat all data, and what a request finds here is what the writes before it left.  FLUSHALL and
+ * eviction spare them.
+ *
+ * A group that does not own partition 0 cannot look there.  A call for it comes with its code
+ * attached to the first argument (request/pipeline_catalog.c).
  *
  * Texts that are handed out are valid until the next change of a key.
+ *
+ * Read next: catalog_tables.h.
  */
 #pragma once
 
@@ -28,3 +34,20 @@ struct catalog_function {
 /* The function that FCALL means by its first argument.  False: there is none. */
 MUST_USE bool catalog_function(struct command_ctx *ctx, struct slice argument,
                                struct catalog_function *out);
+
+/* The first argument of EVALSHA or FCALL together with the code that it means and that code's
+ * SHA-1 (zeros: there is none); in the arena. */
+struct slice catalog_attach(struct arena *arena, struct slice argument,
+                            const char sha[CATALOG_SHA_DIGITS], struct slice code);
+bool catalog_is_attached(struct slice argument);
+
+struct catalog_counts {
+    uint64_t scripts, script_bytes, libraries, functions;
+};
+/* It needs only ctx->keyspace. */
+struct catalog_counts catalog_counts(const struct command_ctx *ctx);
+
+/* For a backup: the libraries or loaded scripts that an entry of the catalog holds, from this rank
+ * on, as records of an RDB file, until `out` has `size`.  Returns the next rank. */
+uint64_t catalog_put_records(const struct kv_entry *entry, uint64_t rank, size_t size,
+                             struct buffer *out);

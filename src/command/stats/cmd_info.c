@@ -9,6 +9,7 @@
  */
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
+#include "command/catalog/catalog.h"
 #include "network/server/transaction.h"
 
 #include <inttypes.h>
@@ -314,8 +315,11 @@ static void info_memory(struct info *info)
     line_number(info, "allocator_resident", facts->memory_resident);
     line_bytes(info, "total_system_memory", facts->system_memory);
     line_bytes(info, "used_memory_lua", 0);
-    line_bytes(info, "used_memory_scripts", 0);
-    line_zeros(info, "number_of_cached_scripts number_of_functions number_of_libraries");
+    struct catalog_counts catalog = catalog_counts(info->ctx);
+    line_bytes(info, "used_memory_scripts", catalog.script_bytes);
+    line_number(info, "number_of_cached_scripts", catalog.scripts);
+    line_number(info, "number_of_functions", catalog.functions);
+    line_number(info, "number_of_libraries", catalog.libraries);
     line_bytes(info, "maxmemory", facts->memory_limit);
     line_number(info, "maxmemory_used", facts->memory_counted);
     line_bytes(info, "maxmemory_effective", facts->memory_limit_effective);

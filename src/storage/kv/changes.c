@@ -39,6 +39,9 @@ void kv_report_to(struct kv *kv, const struct key_changes *changes)
 void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash)
 {
     const struct key_changes *to = kv->report_to;
+    if (database_is_catalog(key)) {
+        return;
+    }
     struct key_change change = { kind, to->partition, database_of(key), key, hash, to->version };
     changes_report(to, &change);
 }

@@ -4,6 +4,7 @@
 #include "storage/kv/keyspace.h"
 
 #include "base/assert.h"
+#include "base/database.h"
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed)
 {
@@ -62,6 +63,7 @@ struct kv_stats keyspace_stats(const struct keyspace *keyspace)
         sum.data_bytes += one->data_bytes;
         sum.expired += one->expired;
     }
+    sum.keys -= kv_database(keyspace->partitions[0], DATABASE_CATALOG).keys;
     return sum;
 }
 

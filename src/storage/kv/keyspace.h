@@ -74,6 +74,6 @@ static inline void keyspace_apply_end(struct keyspace *keyspace)
 /* The partition has got other contents than its log gave it: a snapshot, a repair, or none. */
 void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition);
 
-/* Sums of the partitions' statistics. */
+/* Sums of the partitions' statistics; `keys` without those of the catalog. */
 struct kv_stats keyspace_stats(const struct keyspace *keyspace);
 struct kv_database keyspace_database(const struct keyspace *keyspace, uint32_t database);

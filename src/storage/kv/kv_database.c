@@ -10,13 +10,13 @@
 #include "base/database.h"
 #include "base/mem.h"
 
-enum { CLEAR_STEP = 256 };
+enum { CLEAR_STEP = 256, COUNTED = DATABASE_CATALOG + 1 };
 
 /* [0] counts keys with a mark that are database 0's all the same. */
 void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int add)
 {
     if (kv->databases == NULL) {
-        kv->databases = mem_zalloc(DATABASES * sizeof(*kv->databases));
+        kv->databases = mem_zalloc(COUNTED * sizeof(*kv->databases));
     }
     struct kv_database *counts = &kv->databases[database_of(key)];
     ASSERT(add > 0 || counts->keys > 0);
@@ -30,18 +30,18 @@ void kv_database_count(struct kv *kv, struct slice key, uint64_t expire_ms, int 
 void kv_databases_clear(struct kv *kv)
 {
     if (kv->databases != NULL) {
-        memset(kv->databases, 0, DATABASES * sizeof(*kv->databases));
+        memset(kv->databases, 0, COUNTED * sizeof(*kv->databases));
     }
 }
 
 struct kv_database kv_database(const struct kv *kv, uint32_t database)
 {
-    ASSERT(database < DATABASES);
+    ASSERT(database < COUNTED);
     if (database != 0) {
         return kv->databases == NULL ? (struct kv_database){ 0 } : kv->databases[database];
     }
     struct kv_database rest = { kv->stats.keys, kv->stats.volatile_keys, kv->stats.expire_ms_sum };
-    for (uint32_t i = 1; kv->databases != NULL && i < DATABASES; i++) {
+    for (uint32_t i = 1; kv->databases != NULL && i < COUNTED; i++) {
         rest.keys -= kv->databases[i].keys;
         rest.volatile_keys -= kv->databases[i].volatile_keys;
         rest.expire_ms_sum -= kv->databases[i].expire_ms_sum;
@@ -54,7 +54,7 @@ void kv_clear_database(struct kv *kv, uint32_t database, uint32_t part, uint32_t
     ASSERT(bits < 32 && part >> bits == 0);
     uint64_t keys = kv_database(kv, database).keys;
     kv_report_flush(kv, database);
-    if (keys == kv->stats.keys) {
+    if (keys + kv_database(kv, DATABASE_CATALOG).keys == kv->stats.keys) {
         kv_remove_all(kv);
         return;
     }

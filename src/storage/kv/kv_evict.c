@@ -7,6 +7,7 @@
  * bits an entry and no list.
  */
 #include "base/assert.h"
+#include "base/database.h"
 #include "storage/kv/kv_internal.h"
 
 enum { USES_MAX = 3 };
@@ -27,7 +28,8 @@ void kv_set_uses(const struct kv_entry *entry, uint64_t uses)
 
 static bool may_go(const struct kv_evict *how, const struct kv_entry *entry)
 {
-    if (how->only_volatile && kv_entry_expiry(entry) == KV_NO_EXPIRY) {
+    if ((how->only_volatile && kv_entry_expiry(entry) == KV_NO_EXPIRY) ||
+        database_is_catalog(kv_entry_key_slice(entry))) {
         return false;
     }
     if (how->order == KV_EVICT_SOONEST) {

@@ -25,6 +25,7 @@ static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_ent
 static void stats_add(struct kv *kv, const struct kv_entry *entry);
 static void stats_drop(struct kv *kv, const struct kv_entry *entry);
 static uint64_t clamp_expiry(uint64_t expire_ms);
+static void table_give_up(struct kv *kv);
 
 struct kv *kv_new(uint64_t hash_seed)
 {
@@ -41,7 +42,7 @@ void kv_free(struct kv *kv)
         return;
     }
     ASSERT(!kv_is_shown(kv));
-    kv_clear(kv);
+    table_give_up(kv);
     while (kv_reclaim(kv, UINT32_MAX)) {
     }
     kv_expiry_deinit(kv);
@@ -256,7 +257,26 @@ void kv_clear(struct kv *kv)
     kv_remove_all(kv);
 }
 
+/* The old entries are there until kv_reclaim: those of the catalog are copied from them. */
 void kv_remove_all(struct kv *kv)
+{
+    const struct kv_entry *kept[CATALOG_KEYS];
+    uint32_t count = 0;
+    for (uint32_t i = 0; kv->databases != NULL && i < CATALOG_KEYS; i++) {
+        char room[CATALOG_KEY_BYTES];
+        struct slice key = database_catalog_key(room, i);
+        kept[count] = kv_peek(kv, key, kv_hash(kv, key));
+        count += kept[count] != NULL;
+    }
+    table_give_up(kv);
+    for (uint32_t i = 0; i < count; i++) {
+        struct kv_entry_plan plan;
+        kv_entry_plan_from(&plan, kept[i], KV_NO_EXPIRY, kv_entry_version(kept[i]));
+        kv_insert(kv, &plan, kv_hash(kv, plan.key));
+    }
+}
+
+static void table_give_up(struct kv *kv)
 {
     kv->changes += 1;
     if (kv->table.count == 0) {

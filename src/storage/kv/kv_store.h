@@ -124,7 +124,8 @@ bool kv_delete(struct kv *kv, struct slice key, uint64_t hash);
 bool kv_evict_key(struct kv *kv, struct slice key, uint64_t hash);
 /* Removes whatever has this hash; returns how many keys. */
 uint32_t kv_delete_hash(struct kv *kv, uint64_t hash);
-/* Removes all.  The memory is given back in steps of kv_reclaim (nothing pauses). */
+/* Removes all but the catalog (base/database.h).  The memory is given back in steps of kv_reclaim
+ * (nothing pauses). */
 void kv_clear(struct kv *kv);
 /* Removes the keys of one database whose hash begins with the `bits` bits `part`; when the kv holds
  * no other database, all keys at once.  Looks at every entry of that part. */

@@ -2,7 +2,9 @@
  * kv_database_test.c — random changes in several databases against a plain count.
  */
 #include "base/database.h"
+#include "base/hash.h"
 #include "base/prng.h"
+#include "storage/collections/items_large.h"
 #include "storage/kv/kv_store.h"
 #include "test.h"
 
@@ -129,6 +131,58 @@ TEST(successor_is_of_the_database)
         CHECK(kv_successor(kv, from << 60, 1, 0) == NULL);
         CHECK_EQ(database_of(kv_entry_key(kv_successor(kv, from << 60, 0, 0))), 0);
     }
+    kv_free(kv);
+}
+
+static void catalog_fill(struct kv *kv, struct slice key)
+{
+    struct items items;
+    char room[KEY_ROOM];
+    items_init(&items, KV_HASH, kv_heap(kv));
+    for (uint32_t i = 0; i < NAMES; i++) {
+        (void)items_set(&items, key_of(room, 0, i), slice_from("return 1"));
+    }
+    kv_put_large(kv, key, kv_hash(kv, key), items.large, KV_NO_EXPIRY, 7);
+}
+
+TEST(the_catalog_outlives_flushes_and_eviction)
+{
+    struct kv *kv = kv_new(SEED);
+    char catalog_room[CATALOG_KEY_BYTES];
+    char room[KEY_ROOM];
+    struct slice catalog = database_catalog_key(catalog_room, 3);
+    CHECK_EQ(hash_slot(catalog), 0);
+    CHECK_EQ(database_of(database_key(room, 0, catalog)), 0); /* as a client's key it is another */
+    catalog_fill(kv, catalog);
+    for (uint32_t round = 0; round < 4; round++) {
+        struct slice key = key_of(room, 0, round);
+        kv_put(kv, key, kv_hash(kv, key), slice_from("v"), 0, 8 + round);
+        CHECK_EQ(kv_database(kv, 0).keys, 1);
+        struct kv_view *view = round >= 2 ? kv_view_begin(kv) : NULL;
+        if (round % 2 == 0) {
+            kv_clear(kv);
+        } else {
+            kv_clear_database(kv, 0, 0, 0);
+        }
+        if (view != NULL) {
+            CHECK(kv_view_next(view) != NULL && kv_view_next(view) != NULL);
+            CHECK(kv_view_next(view) == NULL);
+            kv_view_end(view);
+        }
+        while (kv_reclaim(kv, UINT32_MAX)) {
+        }
+        const struct kv_entry *entry = kv_find(kv, catalog, kv_hash(kv, catalog), 0);
+        struct items items;
+        CHECK(entry != NULL && kv_entry_version(entry) == 7);
+        items_of(&items, entry);
+        CHECK_EQ(items_count(&items), NAMES);
+        CHECK_EQ(kv_stats(kv)->keys, 1);
+    }
+    const struct kv_entry *out[KV_EVICT_LOOKS + KV_SCAN_SLACK];
+    uint64_t position = 0;
+    uint64_t wanted = UINT64_MAX;
+    struct kv_evict any = { .order = KV_EVICT_ANY };
+    CHECK_EQ(kv_evict_next(kv, &any, &position, &wanted, out, ARRAY_COUNT(out)), 0);
     kv_free(kv);
 }
 

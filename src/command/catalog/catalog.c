@@ -1,0 +1,307 @@
+/*
+ * catalog.c — see catalog.h and catalog_tables.h.
+ */
+#include "command/catalog/catalog_tables.h"
+
+#include "base/arena.h"
+#include "base/assert.h"
+#include "base/text.h"
+#include "command/args.h"
+#include "command/effect.h"
+
+_Static_assert((int)CATALOG_FUNCTIONS < (int)CATALOG_KEYS, "each table has a key");
+
+/* ── tables ──────────────────────────────────────────────────────────────────────────────────── */
+
+static enum kv_type type_of(enum catalog_table table)
+{
+    return table == CATALOG_CACHE_ORDER ? KV_LIST : KV_HASH;
+}
+
+void catalog_read(const struct command_ctx *ctx, enum catalog_table table, struct items *out)
+{
+    char room[CATALOG_KEY_BYTES];
+    const struct kv_entry *entry = db_look(ctx, database_catalog_key(room, table));
+    if (entry != NULL && kv_entry_type(entry) == type_of(table)) {
+        items_of(out, entry);
+    } else {
+        items_init(out, type_of(table), NULL);
+    }
+}
+
+bool catalog_find(const struct command_ctx *ctx, enum catalog_table table, struct slice field,
+                  struct slice *out_value)
+{
+    struct items items;
+    struct item item;
+    catalog_read(ctx, table, &items);
+    if (!items_find(&items, field, &item)) {
+        return false;
+    }
+    *out_value = item.value;
+    return true;
+}
+
+uint64_t catalog_bytes(const struct command_ctx *ctx, enum catalog_table table)
+{
+    struct items items;
+    catalog_read(ctx, table, &items);
+    return items_bytes(&items);
+}
+
+static uint64_t count_of(const struct command_ctx *ctx, enum catalog_table table)
+{
+    struct items items;
+    catalog_read(ctx, table, &items);
+    return items_count(&items);
+}
+
+struct edit {
+    char room[CATALOG_KEY_BYTES];
+    struct slice key;
+    struct items items;
+};
+
+static void edit_begin(struct command_ctx *ctx, enum catalog_table table, struct edit *edit)
+{
+    edit->key = database_catalog_key(edit->room, table);
+    const struct kv_entry *entry = db_look(ctx, edit->key);
+    if (entry == NULL || kv_entry_type(entry) != type_of(table)) {
+        db_items_new(ctx, edit->key, type_of(table), &edit->items);
+        return;
+    }
+    bool is_open = db_items_edit(ctx, edit->key, type_of(table), &edit->items);
+    ASSERT(is_open);
+}
+
+void catalog_set(struct command_ctx *ctx, enum catalog_table table, struct slice field,
+                 struct slice value)
+{
+    struct edit edit;
+    edit_begin(ctx, table, &edit);
+    (void)items_set(&edit.items, field, value);
+    db_items_end(ctx, edit.key, &edit.items);
+}
+
+void catalog_remove(struct command_ctx *ctx, enum catalog_table table, struct slice field)
+{
+    struct edit edit;
+    edit_begin(ctx, table, &edit);
+    (void)items_remove(&edit.items, field);
+    db_items_end(ctx, edit.key, &edit.items);
+}
+
+void catalog_clear(struct command_ctx *ctx, enum catalog_table table)
+{
+    char room[CATALOG_KEY_BYTES];
+    (void)db_delete(ctx, database_catalog_key(room, table));
+}
+
+struct catalog_counts catalog_counts(const struct command_ctx *ctx)
+{
+    return (struct catalog_counts){
+        .scripts = count_of(ctx, CATALOG_LOADED) + count_of(ctx, CATALOG_CACHED),
+        .script_bytes = catalog_bytes(ctx, CATALOG_LOADED) + catalog_bytes(ctx, CATALOG_CACHED),
+        .libraries = count_of(ctx, CATALOG_LIBRARIES),
+        .functions = count_of(ctx, CATALOG_FUNCTIONS),
+    };
+}
+
+/* ── code that comes with a call ─────────────────────────────────────────────────────────────── */
+
+/* The first key of the catalog, the code's SHA-1 (zeros: there is none), u32 the argument's size,
+ * the argument, the code. */
+enum {
+    ATTACHED_SIZE_AT = CATALOG_KEY_BYTES + CATALOG_SHA_DIGITS,
+    ATTACHED_HEAD_BYTES = ATTACHED_SIZE_AT + 4,
+};
+
+struct slice catalog_attach(struct arena *arena, struct slice argument,
+                            const char sha[CATALOG_SHA_DIGITS], struct slice code)
+{
+    size_t size = ATTACHED_HEAD_BYTES + argument.size + code.size;
+    char *to = arena_alloc(arena, size);
+    (void)database_catalog_key(to, 0);
+    memcpy(to + CATALOG_KEY_BYTES, sha, CATALOG_SHA_DIGITS);
+    store_u32(to + ATTACHED_SIZE_AT, (uint32_t)argument.size);
+    if (argument.size > 0) {
+        memcpy(to + ATTACHED_HEAD_BYTES, argument.data, argument.size);
+    }
+    if (code.size > 0) {
+        memcpy(to + ATTACHED_HEAD_BYTES + argument.size, code.data, code.size);
+    }
+    return slice_make(to, size);
+}
+
+bool catalog_is_attached(struct slice argument)
+{
+    return argument.size >= ATTACHED_HEAD_BYTES && database_is_catalog(argument);
+}
+
+/* False: there is no code. */
+static bool detach(struct slice *argument, char out_sha[CATALOG_SHA_DIGITS], struct slice *out_code)
+{
+    const char *rest = argument->data + ATTACHED_HEAD_BYTES;
+    size_t rest_size = argument->size - ATTACHED_HEAD_BYTES;
+    size_t size = load_u32(argument->data + ATTACHED_SIZE_AT);
+    memcpy(out_sha, argument->data + CATALOG_KEY_BYTES, CATALOG_SHA_DIGITS);
+    if (out_sha[0] == '\0' || size > rest_size) {
+        return false;
+    }
+    *argument = slice_make(rest, size);
+    *out_code = slice_make(rest + size, rest_size - size);
+    return true;
+}
+
+/* ── scripts ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool sha_read(struct slice text, char out[CATALOG_SHA_DIGITS])
+{
+    if (text.size != CATALOG_SHA_DIGITS) {
+        return false;
+    }
+    for (size_t i = 0; i < CATALOG_SHA_DIGITS; i++) {
+        out[i] = text_lower(text.data[i]);
+    }
+    return true;
+}
+
+static bool body_find(const struct command_ctx *ctx, const char *sha, struct slice *out_body)
+{
+    struct slice field = slice_make(sha, CATALOG_SHA_DIGITS);
+    return catalog_find(ctx, CATALOG_LOADED, field, out_body) ||
+           catalog_find(ctx, CATALOG_CACHED, field, out_body);
+}
+
+bool catalog_find_script(const struct command_ctx *ctx, struct slice sha, struct slice *out_body)
+{
+    char lower[CATALOG_SHA_DIGITS];
+    return sha_read(sha, lower) && body_find(ctx, lower, out_body);
+}
+
+bool catalog_script(struct command_ctx *ctx, struct slice argument,
+                    char out_sha[CATALOG_SHA_DIGITS], struct slice *out_body)
+{
+    if (UNLIKELY(catalog_is_attached(argument))) {
+        return detach(&argument, out_sha, out_body);
+    }
+    return sha_read(argument, out_sha) && body_find(ctx, out_sha, out_body);
+}
+
+/* Takes the script of this rank out of the cache. */
+static void uncache(struct command_ctx *ctx, uint64_t rank)
+{
+    char sha[CATALOG_SHA_DIGITS];
+    struct edit order;
+    struct item item;
+    edit_begin(ctx, CATALOG_CACHE_ORDER, &order);
+    bool is_there = items_at(&order.items, rank, &item);
+    bool is_sha = is_there && sha_read(item.member, sha);
+    if (is_there) {
+        items_remove_range(&order.items, rank, 1);
+    }
+    db_items_end(ctx, order.key, &order.items);
+    if (is_sha) {
+        catalog_remove(ctx, CATALOG_CACHED, slice_make(sha, sizeof(sha)));
+    }
+}
+
+/* Only a write that runs for the log can change it, and only in the group of partition 0. */
+static bool may_change(const struct command_ctx *ctx)
+{
+    return ctx->effects != NULL && ctx->effects->range.first == 0 &&
+           (ctx->command->flags & COMMAND_WRITE) != 0;
+}
+
+void catalog_note_script(struct command_ctx *ctx, const char sha[CATALOG_SHA_DIGITS],
+                         struct slice body)
+{
+    struct slice known;
+    if (!may_change(ctx) || body.size > SCRIPT_CACHED_BYTES_MAX || body_find(ctx, sha, &known)) {
+        return;
+    }
+    for (uint64_t count = count_of(ctx, CATALOG_CACHE_ORDER);
+         count >= SCRIPTS_CACHED_MAX ||
+         (count > 0 && catalog_bytes(ctx, CATALOG_CACHED) + body.size > SCRIPTS_CACHED_BYTES_MAX);
+         count--) {
+        uncache(ctx, 0);
+    }
+    struct edit order;
+    edit_begin(ctx, CATALOG_CACHE_ORDER, &order);
+    items_insert(&order.items, items_count(&order.items), slice_make(sha, CATALOG_SHA_DIGITS));
+    db_items_end(ctx, order.key, &order.items);
+    catalog_set(ctx, CATALOG_CACHED, slice_make(sha, CATALOG_SHA_DIGITS), body);
+}
+
+void catalog_load_script(struct command_ctx *ctx, struct slice sha, struct slice body)
+{
+    struct items order;
+    struct items_walk walk;
+    struct item item;
+    catalog_read(ctx, CATALOG_CACHE_ORDER, &order);
+    items_walk_begin(&walk, &order, 0);
+    for (uint64_t rank = 0; items_next(&walk, &item); rank++) {
+        if (slice_equal(item.member, sha)) {
+            uncache(ctx, rank);
+            break;
+        }
+    }
+    catalog_set(ctx, CATALOG_LOADED, sha, body);
+}
+
+/* ── functions ───────────────────────────────────────────────────────────────────────────────── */
+
+struct slice catalog_lower(struct buffer *to, struct slice name)
+{
+    for (size_t i = 0; i < name.size; i++) {
+        buffer_append_byte(to, text_lower(name.data[i]));
+    }
+    return buffer_slice(to);
+}
+
+bool catalog_find_function(const struct command_ctx *ctx, struct slice name,
+                           struct catalog_function *out, struct slice *out_library)
+{
+    struct buffer lower = { 0 };
+    struct slice row = { 0 };
+    bool is_there = name.size > 0 &&
+                    catalog_find(ctx, CATALOG_FUNCTIONS, catalog_lower(&lower, name), &row) &&
+                    row.size > CATALOG_SHA_DIGITS;
+    buffer_free(&lower);
+    if (!is_there) {
+        return false;
+    }
+    out->name = name;
+    memcpy(out->sha, row.data, CATALOG_SHA_DIGITS);
+    *out_library = slice_make(row.data + CATALOG_SHA_DIGITS, row.size - CATALOG_SHA_DIGITS);
+    return catalog_find(ctx, CATALOG_LIBRARIES, *out_library, &out->code);
+}
+
+bool catalog_function(struct command_ctx *ctx, struct slice argument, struct catalog_function *out)
+{
+    if (LIKELY(!catalog_is_attached(argument))) {
+        struct slice library;
+        return catalog_find_function(ctx, argument, out, &library);
+    }
+    out->name = argument;
+    return detach(&out->name, out->sha, &out->code);
+}
+
+/* ── what both commands answer ───────────────────────────────────────────────────────────────── */
+
+void catalog_reply_error(struct command_ctx *ctx, struct buffer *error)
+{
+    buffer_append_byte(error, '\0');
+    reply_error(ctx->reply, error->data);
+    buffer_free(error);
+}
+
+bool catalog_flush_is_good(struct command_ctx *ctx, const char *error)
+{
+    bool is_good =
+        ctx->argc == 2 || (ctx->argc == 3 && (args_is(ctx, 2, "sync") || args_is(ctx, 2, "async")));
+    if (!is_good) {
+        reply_error(ctx->reply, error);
+    }
+    return is_good;
+}
