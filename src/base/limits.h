@@ -83,7 +83,7 @@ enum {
     /* Snapshot. */
     SNAPSHOT_BLOCK_BYTES = 128 << 10,
     SNAPSHOT_GENERATIONS = 2,
-    SNAPSHOT_AUX_BYTES_MAX = 4 << 20, /* beside the keys: a configuration and SESSIONS_BYTES_MAX */
+    SNAPSHOT_AUX_BYTES_MAX = 9 << 20, /* beside the keys: a configuration, and sessions */
     USERS_BYTES_MAX =
         120 << 10, /* the rules of all users, as text: a meta file is scrubbed whole */
     SCRUB_PIECE_BYTES = 128 << 10, /* of a file, read and checked at a time */
@@ -91,17 +91,20 @@ enum {
     SCRUB_FETCH_KEYS_PER_MS = 100, /* ... and longer for many keys */
 
     /* Sessions: exactly-once results of one partition (storage/sessions/sessions.h). */
-    SESSIONS_MAX = 1024,            /* nodes */
-    SESSION_RESULTS_MAX = 1024,     /* writes of one sender on their way to one partition */
-    SESSION_REPLY_BYTES_MAX = 1024, /* few answers to writes are larger */
-    SESSION_BYTES_MAX = 32 << 10,   /* answers of one sender */
-    SESSIONS_BYTES_MAX = 3 << 20,   /* all of a partition, encoded: they fit into a snapshot */
+    SESSIONS_MAX = 1024,               /* nodes */
+    SESSION_RESULTS_MAX = 1024,        /* writes of one sender on their way to one partition */
+    SESSION_REPLY_BYTES_MAX = 1024,    /* few answers to writes are larger: those are long */
+    SESSION_BYTES_MAX = 32 << 10,      /* short answers of one sender ... */
+    SESSIONS_SHARED_BYTES = 2 << 20,   /* ... and more of them while all sessions take less */
+    SESSIONS_BYTES_MAX = 3 << 20,      /* all of a partition, encoded: they fit into a snapshot */
+    SESSIONS_LONG_BYTES_MAX = 4 << 20, /* long answers beside that: the oldest make way */
     /* Clients that number their writes (storage/sessions/clients.h). */
-    SESSION_KEPT_MS = 15 * 60000,            /* ten minutes are promised; leaders' clocks differ */
-    SESSION_CLIENTS_KEPT = 1024,             /* remembered for ever */
-    SESSION_CLIENTS_MAX = 16384,             /* 1.1 MiB a partition when it is full */
-    SESSION_CLIENTS_ANSWERS_MAX = 384 << 10, /* answers are short: an OK, a number */
-    SESSION_CLIENTS_BYTES_MAX = 1000 << 10,  /* encoded, beside SESSIONS_BYTES_MAX */
+    SESSION_KEPT_MS = 15 * 60000,             /* ten minutes are promised; leaders' clocks differ */
+    SESSION_CLIENTS_KEPT = 1024,              /* remembered for ever */
+    SESSION_CLIENTS_MAX = 16384,              /* 1.2 MiB a partition when it is full */
+    SESSION_CLIENTS_ANSWERS_MAX = 384 << 10,  /* answers are short: an OK, a number */
+    SESSION_CLIENTS_BYTES_MAX = 1000 << 10,   /* encoded, beside SESSIONS_BYTES_MAX */
+    SESSION_CLIENTS_LONG_BYTES_MAX = 1 << 20, /* long answers beside that, likewise */
 
     /* Raft: one replica of one group (src/cluster). */
     RAFT_VOTERS_MAX = 7,             /* more voters make writes slower, not safer */
@@ -223,9 +226,11 @@ _Static_assert(PEER_LINKS_MAX - PEER_LINKS_INBOUND_MAX >= PEER_DIALED_MAX + 2 * 
 _Static_assert(PEER_LINKS_INBOUND_MAX > 2 * PEER_MEMBERS_MAX + PEER_STRANGERS_MAX + PEER_JOINS_MAX,
                "all members can dial us, whatever strangers do");
 _Static_assert(KEY_BYTES_MAX < VALUE_BYTES_MAX, "a key fits into an argument");
-_Static_assert(SESSIONS_BYTES_MAX + SESSION_CLIENTS_BYTES_MAX + (16 << 10) <=
+_Static_assert(SESSIONS_BYTES_MAX + SESSIONS_LONG_BYTES_MAX + SESSION_CLIENTS_BYTES_MAX +
+                       SESSION_CLIENTS_LONG_BYTES_MAX + (16 << 10) <=
                    SNAPSHOT_AUX_BYTES_MAX,
                "sessions and a configuration fit beside a snapshot's keys");
+_Static_assert(SNAPSHOT_AUX_BYTES_MAX + (64 << 10) <= PEER_FRAME_BYTES_MAX, "and into a frame");
 _Static_assert(MEMBERSHIP_OUTBOX_MAX >= 2 * MEMBERSHIP_MEMBERS_MAX + 8,
                "a farewell to everybody both ways, and a probe");
 _Static_assert(RAFT_PEERS_MAX >= 2 * RAFT_VOTERS_MAX, "a joint configuration fits");

@@ -353,10 +353,9 @@ static uint32_t home_of(const struct shard *shard, const struct command *command
 /* A repetition gets the same answer, unless that is too large to be kept. */
 static void remember(struct shard *shard, uint32_t home)
 {
-    struct slice answer = buffer_slice(&shard->captured);
-    effects_answer(&shard->effects, home,
-                   answer.size <= SESSION_REPLY_BYTES_MAX ? answer
-                                                          : slice_from(SESSION_REPLY_TOO_LARGE));
+    effects_answer(
+        &shard->effects, home,
+        sessions_answer_to_log(buffer_slice(&shard->captured), shard->keyspace.cluster_version));
 }
 
 void shard_propose_effects(struct shard *shard, const struct command *command, uint32_t argc,

@@ -12,7 +12,8 @@
 enum { AUX_FORMAT = 1, AUX_HEADER_BYTES = 3 };
 
 _Static_assert(AUX_HEADER_BYTES + RAFT_CONFIG_BYTES_MAX + SESSIONS_BYTES_MAX +
-                       SESSION_CLIENTS_BYTES_MAX <=
+                       SESSIONS_LONG_BYTES_MAX + SESSION_CLIENTS_BYTES_MAX +
+                       SESSION_CLIENTS_LONG_BYTES_MAX <=
                    SNAPSHOT_AUX_BYTES_MAX,
                "every group's aux fits into its snapshot");
 

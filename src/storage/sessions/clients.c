@@ -15,6 +15,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/varint.h"
@@ -25,11 +26,11 @@ enum {
     INLINE_BYTES = 16,
     CAPACITY_MIN = 4,
     /* name, seq, index, time (48 bits each), digest, size */
-    CLIENT_BYTES_MAX = 8 + VARINT_BYTES_MAX + 7 + 7 + 2 + 2,
+    CLIENT_BYTES_MAX = 8 + VARINT_BYTES_MAX + 7 + 7 + 2 + 3,
 };
 
 /* Instead of the size of an answer that was too large to keep. */
-static const uint16_t SIZE_TOO_LARGE = UINT16_MAX;
+static const uint32_t SIZE_TOO_LARGE = UINT32_MAX;
 static const uint64_t U48_MAX = (UINT64_C(1) << 48) - 1;
 
 struct client {
@@ -38,8 +39,8 @@ struct client {
     uint64_t time_ms;      /* of the clock */
     uint32_t older, newer; /* by last write */
     uint32_t next;         /* in its chain, or of the free slots */
+    uint32_t size;         /* of the answer */
     uint16_t digest;
-    uint16_t size; /* of the answer */
     union {
         char bytes[INLINE_BYTES]; /* up to INLINE_BYTES */
         char *memory;             /* owned: more */
@@ -50,7 +51,7 @@ _Static_assert(2 * VARINT_BYTES_MAX + SESSION_CLIENTS_MAX * CLIENT_BYTES_MAX +
                        SESSION_CLIENTS_ANSWERS_MAX <=
                    SESSION_CLIENTS_BYTES_MAX,
                "covers the encoding");
-_Static_assert(SESSION_REPLY_BYTES_MAX < UINT16_MAX, "sizes fit");
+_Static_assert(SESSION_CLIENTS_LONG_BYTES_MAX < (1 << 21) - 1, "sizes fit");
 _Static_assert((SESSION_CLIENTS_MAX & (SESSION_CLIENTS_MAX - 1)) == 0, "slots are a power of two");
 
 /* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
@@ -76,6 +77,7 @@ bool client_write_of(const struct entry *entry, struct client_write *out)
         .index = entry->index,
         .time_ms = entry->time_ms < U48_MAX ? entry->time_ms : U48_MAX,
         .digest = digest,
+        .cluster_version = entry->cluster_version,
     };
     return true;
 }
@@ -126,6 +128,9 @@ static void grow(struct clients *clients)
 
 static void list_remove(struct clients *clients, const struct client *client)
 {
+    if (clients->first_long != 0 && client_at(clients, clients->first_long) == client) {
+        clients->first_long = client->newer;
+    }
     *(client->older == 0 ? &clients->oldest : &client_at(clients, client->older)->newer) =
         client->newer;
     *(client->newer == 0 ? &clients->newest : &client_at(clients, client->newer)->older) =
@@ -139,6 +144,7 @@ static void list_append(struct clients *clients, uint32_t slot)
     client->newer = 0;
     *(clients->newest == 0 ? &clients->oldest : &client_at(clients, clients->newest)->newer) = slot;
     clients->newest = slot;
+    clients->first_long = clients->first_long != 0 ? clients->first_long : slot;
 }
 
 static void answer_drop(struct clients *clients, struct client *client)
@@ -147,19 +153,42 @@ static void answer_drop(struct clients *clients, struct client *client)
     if (size > INLINE_BYTES) {
         mem_free(client->memory);
     }
-    clients->answers_bytes -= size;
-    client->size = 0;
+    *(size > SESSION_REPLY_BYTES_MAX ? &clients->long_bytes : &clients->answers_bytes) -= size;
+    client->size = SIZE_TOO_LARGE;
+}
+
+static bool has_room(const struct clients *clients, uint64_t size)
+{
+    return size > SESSION_REPLY_BYTES_MAX
+               ? size <= SESSION_CLIENTS_LONG_BYTES_MAX - clients->long_bytes
+               : size <= SESSION_CLIENTS_ANSWERS_MAX - clients->answers_bytes;
+}
+
+/* Whether an answer of this size is kept; then there is room for it. */
+static bool room_take(struct clients *clients, size_t size, uint8_t cluster_version)
+{
+    if (LIKELY(size <= SESSION_REPLY_BYTES_MAX)) {
+        return has_room(clients, size);
+    }
+    if (!feature_is_on(cluster_version, FEATURE_LONG_ANSWERS) ||
+        size > SESSION_CLIENTS_LONG_BYTES_MAX) {
+        return false;
+    }
+    while (!has_room(clients, size)) {
+        struct client *oldest = client_at(clients, clients->first_long);
+        clients->first_long = oldest->newer;
+        if (oldest->size > SESSION_REPLY_BYTES_MAX) {
+            answer_drop(clients, oldest);
+        }
+    }
+    return true;
 }
 
 static void answer_keep(struct clients *clients, struct client *client, struct slice answer)
 {
-    if (answer.size > SESSION_REPLY_BYTES_MAX ||
-        answer.size > SESSION_CLIENTS_ANSWERS_MAX - clients->answers_bytes) {
-        client->size = SIZE_TOO_LARGE;
-        return;
-    }
-    client->size = (uint16_t)answer.size;
-    clients->answers_bytes += client->size;
+    client->size = (uint32_t)answer.size;
+    *(answer.size > SESSION_REPLY_BYTES_MAX ? &clients->long_bytes : &clients->answers_bytes) +=
+        client->size;
     char *to = client->bytes;
     if (answer.size > INLINE_BYTES) {
         client->memory = mem_alloc(answer.size);
@@ -281,7 +310,10 @@ void clients_note(struct clients *clients, const struct client_write *write, str
     client->time_ms = clock_ms;
     clients->seen_ms = write->time_ms;
     client->digest = write->digest;
-    answer_keep(clients, client, answer);
+    client->size = SIZE_TOO_LARGE;
+    if (room_take(clients, answer.size, write->cluster_version)) {
+        answer_keep(clients, client, answer);
+    }
     list_append(clients, slot);
 }
 
@@ -298,7 +330,7 @@ void clients_deinit(struct clients *clients)
 size_t clients_memory(const struct clients *clients)
 {
     return clients->capacity * (sizeof(*clients->list) + sizeof(*clients->buckets)) +
-           clients->answers_bytes;
+           clients->answers_bytes + clients->long_bytes;
 }
 
 /* ── bytes ───────────────────────────────────────────────────────────────────────────────────── */
@@ -307,7 +339,7 @@ void clients_encode(const struct clients *clients, struct buffer *to)
 {
     ASSERT(clients->count > 0);
     size_t most = 2 * VARINT_BYTES_MAX + (size_t)clients->count * CLIENT_BYTES_MAX;
-    char *start = buffer_reserve(to, most + clients->answers_bytes);
+    char *start = buffer_reserve(to, most + clients->answers_bytes + clients->long_bytes);
     char *at = varint_write(start, clients->count);
     at = varint_write(at, clients->seen_ms);
     uint64_t index = 0;
@@ -331,7 +363,7 @@ void clients_encode(const struct clients *clients, struct buffer *to)
         at += answer.size;
     }
     to->size += (size_t)(at - start);
-    ASSERT((size_t)(at - start) <= SESSION_CLIENTS_BYTES_MAX);
+    ASSERT((size_t)(at - start) <= SESSION_CLIENTS_BYTES_MAX + clients->long_bytes);
 }
 
 /* Reads a client behind those there are; NULL: it is none. */
@@ -358,8 +390,8 @@ static const char *client_decode(struct clients *clients, const char *from, cons
     write.time_ms = least_time + time_ms;
     write.digest = load_u16(from);
     from = varint_read_only(from + 2, end, &size);
-    if (from == NULL || size > (size_t)(end - from) + 1 || size > SESSION_REPLY_BYTES_MAX + 1 ||
-        (size > 0 && size - 1 > SESSION_CLIENTS_ANSWERS_MAX - clients->answers_bytes)) {
+    if (from == NULL || size > (size_t)(end - from) + 1 ||
+        (size > 0 && !has_room(clients, size - 1))) {
         return NULL;
     }
     uint32_t slot = slot_take(clients, write.name);

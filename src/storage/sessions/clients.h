@@ -13,6 +13,8 @@
  * SESSION_CLIENTS_KEPT for ever.  While SESSION_CLIENTS_MAX are remembered, a newcomer's write is
  * not carried out (SESSION_FULL).
  *
+ * Long answers have their own room, as those for nodes have; the oldest make way.
+ *
  * Like the sessions of nodes (sessions.h), this is replicated state: a function of the entries
  * applied.  Time is the entries' time.
  *
@@ -52,8 +54,9 @@ struct clients {
     uint32_t capacity;   /* of both: 0 or a power of two */
     uint32_t count;
     uint32_t oldest, newest, unused; /* slots: ends of the list by last write, first free one */
-    uint32_t answers_bytes;
-    uint64_t seen_ms; /* the time of the entry noted last */
+    uint32_t answers_bytes, long_bytes;
+    uint32_t first_long; /* slot: no older one has a long answer; 0: none has */
+    uint64_t seen_ms;    /* the time of the entry noted last */
 };
 
 /* A write that its client numbered. */
@@ -62,6 +65,7 @@ struct client_write {
     uint64_t seq;
     uint64_t index, time_ms; /* of its entry */
     uint16_t digest;         /* of the request */
+    uint8_t cluster_version; /* of its entry */
 };
 
 /* The seed for the entry of a request with this digest. */
@@ -81,7 +85,7 @@ MUST_USE enum session_answer clients_look_number(const struct clients *clients, 
 void clients_note(struct clients *clients, const struct client_write *write, struct slice answer);
 size_t clients_memory(const struct clients *clients);
 
-/* Appends the one encoding of these contents; at most SESSION_CLIENTS_BYTES_MAX bytes. */
+/* Appends the one encoding of these contents. */
 void clients_encode(const struct clients *clients, struct buffer *to);
 /* Into an empty one, from untrusted bytes: the byte behind them, or NULL when they are no encoding:
  * then the contents are undefined, and clients_deinit is due. */

@@ -7,7 +7,7 @@
  * INLINE_BYTES (an OK, a number) lies in the array itself.
  *
  * Cost, for the bound on all sessions: SESSION_COST for each and RESULT_COST and its answer for
- * each result, which is at least what encoding takes.
+ * each result, which is at least what encoding takes.  Long answers are counted by themselves.
  *
  *   encoding   u8 format (1; 2: clients follow, clients.h)   varint sessions, each:
  *              u64 node   u64 boot   varint index   varint floor   varint results, each:
@@ -20,6 +20,7 @@
 
 #include "base/assert.h"
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/varint.h"
@@ -55,16 +56,17 @@ struct session {
     uint64_t index;                 /* of the last entry noted */
     struct session_result *results; /* owned; ascending by seq, all >= floor */
     uint32_t first, count, capacity;
-    uint32_t bytes; /* of the answers kept */
+    uint32_t bytes, long_bytes; /* of the answers kept */
 };
 
 _Static_assert(SESSION_COST >= 8 + 8 + 3 * VARINT_BYTES_MAX, "covers a session's encoding");
-_Static_assert(RESULT_COST >= VARINT_BYTES_MAX + 2, "covers a result's encoding");
-_Static_assert(SESSION_REPLY_BYTES_MAX < 1 << 14, "the varint of its size has two bytes");
+_Static_assert(RESULT_COST >= VARINT_BYTES_MAX + 4, "covers a result's encoding");
+_Static_assert(SESSIONS_LONG_BYTES_MAX < 1 << 28, "the varint of its size has four bytes");
 _Static_assert(SESSION_COST + SESSION_RESULTS_MAX * RESULT_COST + SESSION_BYTES_MAX <
                    SESSIONS_BYTES_MAX / 2,
                "one session never fills everything");
 
+static void note(struct sessions *sessions, const struct entry *entry, struct slice reply);
 static uint32_t session_place(const struct sessions *sessions, uint64_t node);
 static struct session *session_open(struct sessions *sessions, uint64_t node, uint64_t boot);
 static struct session *session_insert(struct sessions *sessions, uint32_t at);
@@ -74,6 +76,8 @@ static void session_evict(struct sessions *sessions);
 static uint32_t result_place(const struct session *session, uint64_t seq);
 static void result_insert(struct sessions *sessions, struct session *session, uint64_t seq,
                           uint32_t size, const char *bytes);
+static void result_forget(struct sessions *sessions, struct session *session,
+                          struct session_result *result);
 static void result_drop_first(struct sessions *sessions, struct session *session);
 static struct slice result_reply(const struct session_result *result);
 
@@ -96,7 +100,7 @@ void sessions_deinit(struct sessions *sessions)
 
 size_t sessions_memory(const struct sessions *sessions)
 {
-    return sessions->bytes + clients_memory(&sessions->clients);
+    return sessions->bytes + sessions->long_bytes + clients_memory(&sessions->clients);
 }
 
 /* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
@@ -127,9 +131,15 @@ void sessions_note_entry(struct sessions *sessions, const struct entry *entry, s
     if (client_write_of(entry, &write)) {
         clients_note(&sessions->clients, &write, reply);
     } else {
-        sessions_note(sessions, entry->index, entry->origin_node, entry->origin_boot,
-                      entry->origin_seq, entry->origin_floor, reply);
+        note(sessions, entry, reply);
     }
+}
+
+struct slice sessions_answer_to_log(struct slice reply, uint8_t cluster_version)
+{
+    size_t most = feature_is_on(cluster_version, FEATURE_LONG_ANSWERS) ? SESSIONS_LONG_BYTES_MAX
+                                                                       : SESSION_REPLY_BYTES_MAX;
+    return reply.size <= most ? reply : slice_from(SESSION_REPLY_TOO_LARGE);
 }
 
 /* ── looking and noting ──────────────────────────────────────────────────────────────────────── */
@@ -156,17 +166,66 @@ enum session_answer sessions_look(const struct sessions *sessions, uint64_t node
     return SESSION_DONE;
 }
 
+/* Forgets long answers until there is room for one of this size. */
+static void long_make_room(struct sessions *sessions, size_t size)
+{
+    while (sessions->long_bytes + size > SESSIONS_LONG_BYTES_MAX) {
+        struct session *oldest = NULL;
+        for (uint32_t i = 0; i < sessions->count; i++) {
+            struct session *session = &sessions->list[i];
+            if (session->long_bytes > 0 && (oldest == NULL || session->index < oldest->index)) {
+                oldest = session;
+            }
+        }
+        ASSERT(oldest != NULL);
+        struct session_result *result = &oldest->results[oldest->first];
+        for (; oldest->long_bytes > 0 && sessions->long_bytes + size > SESSIONS_LONG_BYTES_MAX;
+             result++) {
+            if (result->size > SESSION_REPLY_BYTES_MAX) {
+                result_forget(sessions, oldest, result);
+            }
+        }
+    }
+}
+
+/* Whether an answer of this size is kept; then there is room for it. */
+static bool room_take(struct sessions *sessions, const struct session *session, size_t size,
+                      uint8_t cluster_version)
+{
+    bool is_whole = feature_is_on(cluster_version, FEATURE_LONG_ANSWERS);
+    if (LIKELY(size <= SESSION_REPLY_BYTES_MAX)) {
+        return session->bytes + size <= SESSION_BYTES_MAX ||
+               (is_whole && sessions->bytes + size <= SESSIONS_SHARED_BYTES);
+    }
+    if (!is_whole || size > SESSIONS_LONG_BYTES_MAX) {
+        return false;
+    }
+    long_make_room(sessions, size);
+    return true;
+}
+
 void sessions_note(struct sessions *sessions, uint64_t index, uint64_t node, uint64_t boot,
                    uint64_t seq, uint64_t floor, struct slice reply)
 {
+    struct entry entry = { .index = index,
+                           .origin_node = node,
+                           .origin_boot = boot,
+                           .origin_seq = seq,
+                           .origin_floor = floor };
+    note(sessions, &entry, reply);
+}
+
+static void note(struct sessions *sessions, const struct entry *entry, struct slice reply)
+{
+    uint64_t seq = entry->origin_seq;
     struct slice known;
-    ASSERT(floor <= seq);
-    ASSERT(sessions_look(sessions, node, boot, seq, &known) == SESSION_NEW);
-    struct session *session = session_open(sessions, node, boot);
-    session->index = index;
-    session_settle(sessions, session, floor);
-    bool is_kept =
-        reply.size <= SESSION_REPLY_BYTES_MAX && reply.size <= SESSION_BYTES_MAX - session->bytes;
+    ASSERT(entry->origin_floor <= seq);
+    ASSERT(sessions_look(sessions, entry->origin_node, entry->origin_boot, seq, &known) ==
+           SESSION_NEW);
+    struct session *session = session_open(sessions, entry->origin_node, entry->origin_boot);
+    session->index = entry->index;
+    session_settle(sessions, session, entry->origin_floor);
+    bool is_kept = room_take(sessions, session, reply.size, entry->cluster_version);
     uint32_t size = is_kept ? (uint32_t)reply.size : SIZE_TOO_LARGE;
     result_insert(sessions, session, seq, size, reply.data);
     if (session->count > SESSION_RESULTS_MAX) {
@@ -253,7 +312,7 @@ static void session_clear(struct sessions *sessions, struct session *session)
     while (session->count > 0) {
         result_drop_first(sessions, session);
     }
-    ASSERT(session->bytes == 0 && session->first == 0);
+    ASSERT(session->bytes == 0 && session->long_bytes == 0 && session->first == 0);
     mem_free(session->results);
     session->results = NULL;
     session->capacity = 0;
@@ -332,20 +391,29 @@ static void result_insert(struct sessions *sessions, struct session *session, ui
         memcpy(result->bytes, bytes, kept);
     }
     session->count += 1;
-    session->bytes += kept;
-    sessions->bytes += RESULT_COST + kept;
+    sessions->bytes += RESULT_COST;
+    *(kept > SESSION_REPLY_BYTES_MAX ? &session->long_bytes : &session->bytes) += kept;
+    *(kept > SESSION_REPLY_BYTES_MAX ? &sessions->long_bytes : &sessions->bytes) += kept;
+}
+
+/* Only that it was answered stays. */
+static void result_forget(struct sessions *sessions, struct session *session,
+                          struct session_result *result)
+{
+    uint32_t size = result->size == SIZE_TOO_LARGE ? 0 : result->size;
+    if (size > INLINE_BYTES) {
+        mem_free(result->memory);
+    }
+    *(size > SESSION_REPLY_BYTES_MAX ? &session->long_bytes : &session->bytes) -= size;
+    *(size > SESSION_REPLY_BYTES_MAX ? &sessions->long_bytes : &sessions->bytes) -= size;
+    result->size = SIZE_TOO_LARGE;
 }
 
 static void result_drop_first(struct sessions *sessions, struct session *session)
 {
-    struct session_result *result = &session->results[session->first];
-    uint32_t size = result->size == SIZE_TOO_LARGE ? 0 : result->size;
-    ASSERT(session->bytes >= size && sessions->bytes >= RESULT_COST + size);
-    if (size > INLINE_BYTES) {
-        mem_free(result->memory);
-    }
-    session->bytes -= size;
-    sessions->bytes -= RESULT_COST + size;
+    result_forget(sessions, session, &session->results[session->first]);
+    ASSERT(sessions->bytes >= RESULT_COST);
+    sessions->bytes -= RESULT_COST;
     session->count -= 1;
     session->first = session->count > 0 ? session->first + 1 : 0;
 }
@@ -363,8 +431,8 @@ static struct slice result_reply(const struct session_result *result)
 
 static void session_encode(const struct session *session, struct buffer *to)
 {
-    char *start =
-        buffer_reserve(to, SESSION_COST + session->bytes + (size_t)session->count * RESULT_COST);
+    char *start = buffer_reserve(to, SESSION_COST + session->bytes + session->long_bytes +
+                                         (size_t)session->count * RESULT_COST);
     char *at = start;
     store_u64(at, session->node);
     store_u64(at + 8, session->boot);
@@ -396,8 +464,8 @@ void sessions_encode(const struct sessions *sessions, struct buffer *to)
     for (uint32_t i = 0; i < sessions->count; i++) {
         session_encode(&sessions->list[i], to);
     }
-    ASSERT(to->size - before <= FORMAT_COST + sessions->bytes);
-    ASSERT(to->size - before <= SESSIONS_BYTES_MAX);
+    ASSERT(to->size - before <= FORMAT_COST + sessions->bytes + sessions->long_bytes);
+    ASSERT(to->size - before <= SESSIONS_BYTES_MAX + SESSIONS_LONG_BYTES_MAX);
     if (sessions->clients.count > 0) {
         clients_encode(&sessions->clients, to);
     }
@@ -434,8 +502,8 @@ static const char *result_decode(struct sessions *sessions, struct session *sess
         return from;
     }
     size -= 1;
-    if (size > SESSION_REPLY_BYTES_MAX || size > SESSION_BYTES_MAX - session->bytes ||
-        size > (size_t)(end - from)) {
+    if (size > (size_t)(end - from) ||
+        (size > SESSION_REPLY_BYTES_MAX && size > SESSIONS_LONG_BYTES_MAX - sessions->long_bytes)) {
         return NULL;
     }
     result_insert(sessions, session, seq, (uint32_t)size, from);

@@ -19,8 +19,11 @@
  * Everything is bounded (base/limits.h):
  *   - A sender keeps at most SESSION_RESULTS_MAX writes to a partition unsettled.  If it has more,
  *     the floor rises over the lowest one, which then is STALE: not repeated, its answer unknown.
- *   - An answer that is too large, or for which its session has no room left, is kept as the error
+ *   - An answer that is too large, or for which there is no room left, is kept as the error
  *     SESSION_REPLY_TOO_LARGE.  It is known to have been given.
+ *   - Long answers (a job that was popped) have their own room, from FEATURE_LONG_ANSWERS on.
+ *     When it is full, those make way that have most likely arrived: of the sender that has been
+ *     silent longest, and with the lowest numbers.
  *   - When there are too many sessions, or they are too large together, the one goes whose last
  *     write is the most log entries ago.  Only then could a repetition run twice: a sender gives up
  *     repeating (seconds) long before SESSIONS_MAX others have written for the first time.
@@ -48,7 +51,8 @@ struct sessions {
     struct session *list; /* owned; ascending by node */
     uint32_t count;
     uint32_t capacity;
-    uint64_t bytes; /* what encoding takes, rounded up; at most SESSIONS_BYTES_MAX */
+    uint64_t bytes;      /* what encoding takes, rounded up; at most SESSIONS_BYTES_MAX */
+    uint64_t long_bytes; /* beside that */
     struct clients clients;
 };
 
@@ -67,15 +71,17 @@ MUST_USE enum session_answer sessions_look_entry(const struct sessions *sessions
 /* It was run and answered `reply` (RESP3 bytes, copied).  Only after SESSION_NEW. */
 void sessions_note_entry(struct sessions *sessions, const struct entry *entry, struct slice reply);
 
-/* The same two for a node's write. */
+/* The same two for a node's write, without FEATURE_LONG_ANSWERS. */
 MUST_USE enum session_answer sessions_look(const struct sessions *sessions, uint64_t node,
                                            uint64_t boot, uint64_t seq, struct slice *out_reply);
 /* The entry at `index` was run and answered `reply` (RESP3 bytes, copied).  Only for what
  * sessions_look just called SESSION_NEW; floor <= seq (entry_decode sees to that). */
 void sessions_note(struct sessions *sessions, uint64_t index, uint64_t node, uint64_t boot,
                    uint64_t seq, uint64_t floor, struct slice reply);
+/* What an entry that carries its answer is to carry: nothing that no session would keep. */
+struct slice sessions_answer_to_log(struct slice reply, uint8_t cluster_version);
 
-/* Appends the one encoding of these contents; at most SESSIONS_BYTES_MAX bytes. */
+/* Appends the one encoding of these contents. */
 void sessions_encode(const struct sessions *sessions, struct buffer *to);
 /* Replaces the contents.  Untrusted bytes: false, and empty, when they are no encoding. */
 MUST_USE bool sessions_decode(struct sessions *sessions, struct slice bytes);

@@ -259,7 +259,7 @@ TEST(a_newcomer_never_costs_another_its_answer)
     CHECK_EQ(clients_look_number(&clients, 3, 1, &answer), SESSION_DONE);
     struct buffer bytes = encode(&clients);
     buffer_free(&bytes);
-    CHECK(clients_memory(&clients) < 5 << 18);
+    CHECK(clients_memory(&clients) < 3 << 19);
     clients_deinit(&clients);
 }
 

@@ -7,9 +7,11 @@
 #include "storage/sessions/sessions.h"
 
 #include "base/endian.h"
+#include "base/features.h"
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/varint.h"
+#include "storage/wal/entry.h"
 #include "test.h"
 
 enum { SESSION_COST = 64, RESULT_COST = 16, FORMAT_COST = 11, REPLY_MAX = 3000 };
@@ -466,13 +468,152 @@ TEST(what_is_over_a_bound_is_refused)
     CHECK(!accepts_made(SESSIONS_MAX + 1, 1, 1));
     CHECK(accepts_made(2, SESSION_RESULTS_MAX, 1));
     CHECK(!accepts_made(2, SESSION_RESULTS_MAX + 1, 1));
-    CHECK(accepts_made(1, SESSION_BYTES_MAX / SESSION_REPLY_BYTES_MAX, SESSION_REPLY_BYTES_MAX));
-    CHECK(
-        !accepts_made(1, 1 + SESSION_BYTES_MAX / SESSION_REPLY_BYTES_MAX, SESSION_REPLY_BYTES_MAX));
-    CHECK(!accepts_made(1, 1, SESSION_REPLY_BYTES_MAX + 1));
+    CHECK(accepts_made(2, 2, SESSIONS_LONG_BYTES_MAX / 4));
+    CHECK(!accepts_made(2, 2, SESSIONS_LONG_BYTES_MAX / 4 + 1));
     enum { RESULTS = 32, SIZE = 1000, EACH = SESSION_COST + RESULTS * (RESULT_COST + SIZE) };
     CHECK(accepts_made((SESSIONS_BYTES_MAX - FORMAT_COST) / EACH, RESULTS, SIZE));
     CHECK(!accepts_made((SESSIONS_BYTES_MAX - FORMAT_COST) / EACH + 1, RESULTS, SIZE));
+}
+
+/* ── long answers ────────────────────────────────────────────────────────────────────────────── */
+
+struct long_world {
+    struct sessions sessions;
+    uint64_t index;
+    uint8_t version;
+    bool are_clients;
+    char bytes[SESSIONS_LONG_BYTES_MAX + 100];
+};
+
+static struct long_world *long_world_new(uint8_t version, bool are_clients)
+{
+    struct long_world *world = mem_zalloc(sizeof(*world));
+    world->version = version;
+    world->are_clients = are_clients;
+    for (size_t i = 0; i < sizeof(world->bytes); i++) {
+        world->bytes[i] = (char)(i % 251);
+    }
+    return world;
+}
+
+static void long_world_free(struct long_world *world)
+{
+    sessions_deinit(&world->sessions);
+    mem_free(world);
+}
+
+static struct entry long_entry(const struct long_world *world, uint64_t sender, uint64_t seq)
+{
+    return (struct entry){
+        .index = world->index,
+        .flags = ENTRY_HAS_ORIGIN,
+        .cluster_version = world->version,
+        .seed = world->are_clients ? client_seed(sender, seq, 5) : 0,
+        .origin_node = sender,
+        .origin_boot = SESSION_CLIENT_BOOT,
+        .origin_seq = seq,
+        .origin_floor = world->are_clients ? seq : 0,
+    };
+}
+
+/* Each write also goes through a snapshot, which has to change nothing. */
+static void long_note(struct long_world *world, uint64_t sender, uint64_t seq, size_t size)
+{
+    struct sessions loaded = { 0 };
+    struct buffer bytes = { 0 };
+    sessions_encode(&world->sessions, &bytes);
+    CHECK(sessions_decode(&loaded, buffer_slice(&bytes)));
+    world->index++;
+    struct entry entry = long_entry(world, sender, seq);
+    sessions_note_entry(&world->sessions, &entry, slice_make(world->bytes + seq % 64, size));
+    sessions_note_entry(&loaded, &entry, slice_make(world->bytes + seq % 64, size));
+    CHECK_EQ(sessions_digest(&loaded), sessions_digest(&world->sessions));
+    sessions_deinit(&loaded);
+    buffer_free(&bytes);
+}
+
+/* It is known to be done in any case. */
+static bool long_is_whole(const struct long_world *world, uint64_t sender, uint64_t seq,
+                          size_t size)
+{
+    struct entry entry = long_entry(world, sender, seq);
+    struct slice reply = { 0 };
+    CHECK_EQ(sessions_look_entry(&world->sessions, &entry, &reply), SESSION_DONE);
+    bool is_whole = slice_equal(reply, slice_make(world->bytes + seq % 64, size));
+    CHECK(is_whole || slice_equal(reply, slice_from(SESSION_REPLY_TOO_LARGE)));
+    return is_whole;
+}
+
+TEST(long_answers_are_kept_from_their_version_on)
+{
+    for (uint32_t i = 0; i < 4; i++) {
+        bool is_new = i / 2 == 1;
+        struct long_world *world = long_world_new(is_new ? VERSION_0_3 : VERSION_0_2, i % 2 == 1);
+        size_t most = world->are_clients ? SESSION_CLIENTS_LONG_BYTES_MAX : SESSIONS_LONG_BYTES_MAX;
+        long_note(world, 1, 1, most);
+        long_note(world, 2, 1, most + 1);
+        CHECK_EQ(long_is_whole(world, 1, 1, most), is_new);
+        CHECK(!long_is_whole(world, 2, 1, most + 1));
+        long_world_free(world);
+    }
+}
+
+TEST(many_short_answers_of_one_node_are_kept)
+{
+    struct long_world *world = long_world_new(VERSION_0_3, /* are_clients= */ false);
+    for (uint64_t seq = 1; seq <= 200; seq++) {
+        long_note(world, 1, seq, SESSION_REPLY_BYTES_MAX);
+    }
+    for (uint64_t seq = 1; seq <= 200; seq++) {
+        CHECK(long_is_whole(world, 1, seq, SESSION_REPLY_BYTES_MAX));
+    }
+    long_world_free(world);
+}
+
+TEST(long_answers_of_the_most_silent_node_make_way)
+{
+    const size_t size = SESSIONS_LONG_BYTES_MAX / 4;
+    struct long_world *world = long_world_new(VERSION_0_3, /* are_clients= */ false);
+    long_note(world, 1, 1, size);
+    long_note(world, 2, 1, 100);
+    long_note(world, 2, 2, size);
+    long_note(world, 2, 3, size);
+    long_note(world, 1, 2, size);
+    long_note(world, 3, 1, size);
+    CHECK(!long_is_whole(world, 2, 2, size));
+    CHECK(long_is_whole(world, 2, 1, 100) && long_is_whole(world, 2, 3, size));
+    long_note(world, 3, 2, 2 * size);
+    CHECK(!long_is_whole(world, 2, 3, size) && !long_is_whole(world, 1, 1, size));
+    CHECK(long_is_whole(world, 1, 2, size) && long_is_whole(world, 3, 1, size));
+    CHECK(long_is_whole(world, 3, 2, 2 * size));
+    long_world_free(world);
+}
+
+TEST(the_newest_long_answers_of_clients_stay)
+{
+    enum { CLIENTS = 12, FITTING = 4, SIZE = SESSION_CLIENTS_LONG_BYTES_MAX / FITTING };
+    struct long_world *world = long_world_new(VERSION_0_3, /* are_clients= */ true);
+    struct prng prng;
+    size_t sizes[CLIENTS] = { 0 };
+    uint64_t seqs[CLIENTS] = { 0 };
+    bool is_kept[CLIENTS] = { false };
+    prng_init(&prng, 3);
+    for (uint64_t seq = 1; seq <= 150; seq++) {
+        uint64_t at = prng_below(&prng, CLIENTS);
+        sizes[at] = prng_chance(&prng, 1, 3) ? 100 : SIZE;
+        seqs[at] = seq;
+        is_kept[at] = true;
+        long_note(world, at + 1, seq, sizes[at]);
+        for (uint32_t i = 0; i < CLIENTS; i++) {
+            uint32_t newer = 0;
+            for (uint32_t k = 0; k < CLIENTS; k++) {
+                newer += sizes[k] == SIZE && seqs[k] > seqs[i];
+            }
+            is_kept[i] = is_kept[i] && (sizes[i] != SIZE || newer < FITTING);
+            CHECK(seqs[i] == 0 || long_is_whole(world, i + 1, seqs[i], sizes[i]) == is_kept[i]);
+        }
+    }
+    long_world_free(world);
 }
 
 TEST_MAIN

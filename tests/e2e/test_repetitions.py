@@ -1,0 +1,46 @@
+#!/usr/bin/python3
+"""A write whose answer was lost is sent again, and gets the whole answer of the first time."""
+
+import cluster
+import harness
+
+JOB = "".join(f"{i:07} " for i in range(40000))
+
+
+class Repetitions(harness.TestCase):
+    def test_a_job_that_was_popped_outlives_the_leader(self):
+        with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes",
+                             "--request-timeout", "60000", is_steady=True) as nodes:
+            nodes[0].command("RPUSH", "jobs", JOB, "next")
+            leader = nodes.leader_of("jobs")
+            asked, third = (node for node in nodes.nodes if node is not leader)
+            self.assertEqual(asked.command("LLEN", "jobs"), 2)
+            leader.command("FAULT", "PARTITION", f"n{asked.number}", "OUT")
+            with cluster.Connection(asked, timeout_s=60) as worker:
+                worker.send("LPOP", "jobs")
+                cluster.await_true("the job is popped",
+                                   lambda: third.command("LLEN", "jobs", timeout_s=60) == 1)
+                leader.kill()
+                answer = worker.reply()
+                self.assertTrue(answer == JOB, answer[:100])
+                self.assertEqual(worker.command("LRANGE", "jobs", 0, -1), ["next"])
+
+    def test_a_numbered_write_across_restarts(self):
+        with harness.Server() as node:
+            node.command("RPUSH", "a", JOB, "next")
+            node.command("RPUSH", "b", JOB, "next")
+            requests = [("ONCE", "one", 1, "LPOP", "a"),
+                        ("ONCE", "two", 1, "LMOVE", "b", "taken", "LEFT", "LEFT")]
+            for is_saved in False, True, False:     # from the log, then from a snapshot
+                for request in requests:
+                    answer = node.command(*request)
+                    self.assertTrue(answer == JOB.encode(), answer[:100])
+                if is_saved:
+                    node.command("SAVE")
+                node.kill()
+                node.start()
+            self.assertEqual([node.command("LLEN", key) for key in ("a", "b", "taken")], [1, 1, 1])
+
+
+if __name__ == "__main__":
+    harness.main()
