@@ -721,8 +721,6 @@ class FullDisk(DurabilityCase):
             self.assertEqual(client.call("SET", "key:0", f"0:{self.value}"), b"OK")
             self.assertEqual(client.call("MSET", "one", "v", "two", "v"), b"OK")
             victims = ["one", "two"]
-            harness.await_true("what the log keeps for such a day", lambda: os.path.exists(
-                os.path.join(self.directory, "data", "aof-next.tmp")))
         self.assertEqual(server.stop(), 0)
         for _ in range(2):
             self.fill()

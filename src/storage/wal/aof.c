@@ -134,11 +134,12 @@ static struct batch *batch_flying(struct aof *aof)
 
 /* ── open and close ──────────────────────────────────────────────────────────────────────────── */
 
-/* Runs the segments' steps until nothing is left to do now, or the disk is full. */
+/* Runs the segments' steps until the log has a segment, and has taken the room that the next start
+ * may need; or the disk is full. */
 static void segments_drain(struct aof *aof)
 {
     struct aof_segments *segments = &aof->segments;
-    while (segments->rolling && segments->failure == 0 && !segments->no_space) {
+    while (!aof_segments_are_begun(segments) && segments->failure == 0 && !segments->no_space) {
         aof_segments_step(segments, io_clock_ns(aof->io));
     }
 }

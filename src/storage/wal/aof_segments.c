@@ -218,6 +218,12 @@ void aof_segments_on_done(struct aof_segments *segments, uint64_t now_ns)
     }
 }
 
+bool aof_segments_are_begun(const struct aof_segments *segments)
+{
+    return !segments->rolling &&
+           (segments->has_spare || segments->next.prepared >= next_first(segments));
+}
+
 bool aof_segments_has_room(const struct aof_segments *segments, uint64_t size)
 {
     const struct aof_segment *current = &segments->current;

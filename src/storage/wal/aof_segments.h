@@ -151,6 +151,8 @@ static inline bool aof_segments_are_full(const struct aof_segments *segments)
 {
     return segments->no_space || segments->is_low;
 }
+/* There is a segment to write to, and the next one has its first chunk. */
+bool aof_segments_are_begun(const struct aof_segments *segments);
 /* True when the next batch, of up to this size, stands where blocks on the disk are waiting. */
 bool aof_segments_has_room(const struct aof_segments *segments, uint64_t size);
 uint64_t aof_segments_disk_bytes(const struct aof_segments *segments);

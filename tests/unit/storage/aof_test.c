@@ -20,7 +20,7 @@ static const uint64_t SECOND = UINT64_C(1000000000);
 struct model {
     struct disk *disk;
     struct aof *aof;
-    uint64_t segment_bytes;
+    uint64_t segment_bytes, reserve_bytes;
     uint64_t seeds[RECORDS_MAX]; /* of the record's body; 0: none, or the log's own */
     bool more[RECORDS_MAX];
     uint64_t next_seed;
@@ -50,6 +50,7 @@ static void model_open(struct model *model, enum aof_sync sync, uint64_t sequenc
     struct aof_options options = {
         .dir = "d",
         .segment_bytes = model->segment_bytes,
+        .reserve_bytes = model->reserve_bytes,
         .sync = sync,
         .identity = IDENTITY,
         .next_sequence = sequence,
@@ -584,6 +585,23 @@ TEST(a_full_disk_refuses_and_heals)
     CHECK_EQ(aof_close(model->aof), 0);
     struct aof_end end;
     CHECK_EQ(read_back(model, &end), appended + 1);
+    model_free(model);
+}
+
+/* However soon the run before has ended: it has left room for the next one. */
+TEST(a_start_without_a_free_block_can_delete)
+{
+    struct model *model = model_new(1 << 20);
+    model->reserve_bytes = 1 << 20;
+    model_open(model, AOF_SYNC_ALWAYS, 1, 1);
+    for (uint64_t segment = 2; segment <= 3; segment++) {
+        CHECK_EQ(aof_close(model->aof), 0);
+        model->disk->space = disk_used(model->disk);
+        model_open(model, AOF_SYNC_ALWAYS, 1, segment);
+        CHECK_EQ(aof_room(model->aof, 100), AOF_ROOM_NONE);
+        CHECK_EQ(aof_room_to_free(model->aof, 100), AOF_ROOM_READY);
+    }
+    CHECK_EQ(aof_close(model->aof), 0);
     model_free(model);
 }
 
