@@ -32,7 +32,7 @@ enum {
     JOIN_FORMAT = 1,
     ASK_HEADER_BYTES = 1 + 4 + 2,
     WELCOME_HEADER_BYTES = 1 + 16 + 8 + 4,
-    REASON_BYTES_MAX = 320,
+    REASON_BYTES_MAX = 384,
     NS_PER_MS = 1000000,
     ASK_EVERY_MS = 1000,     /* a newcomer that was not welcomed asks the next seed */
     ANSWER_WAIT_MS = 6000,   /* a newcomer waits so long for an answer, connection included */
