@@ -183,6 +183,15 @@ enum {
     ASK_BYTES_MAX = KEY_BYTES_MAX + 4096,
     ASK_REPLY_BYTES_MAX = 4 << 20, /* one frame, which others wait behind */
 
+    /* Messages, invalidations and MONITOR (command/push, request/push). */
+    SUBSCRIPTIONS_BYTES_MAX = 256 << 20, /* of one kind on a node: a million with short names */
+    TRACKING_PREFIXES_MAX = 256,         /* of a client: each is compared with all others */
+    MONITOR_LINE_BYTES_MAX = 1 << 20,    /* of the arguments that a line shows */
+    PUSH_NODES_MAX = 20,                 /* all members, and some that come or go */
+    RELAY_BYTES_MAX = 128 << 20,         /* that wait for a link, or behind a commit */
+    RELAY_LINKS_MS = 2000,  /* missing links are waited for: more than between two dials */
+    RELAY_BEHIND_MS = 5000, /* a message waits for a commit: more than an election takes */
+
     /* Faults on purpose, and rates (src/chaos). */
     FAULTS_MAX = 32,                /* of a node at a time */
     FAULT_HELD_BYTES_MAX = 1 << 20, /* on their way late, a connection between nodes */

@@ -56,6 +56,9 @@ struct command_view command_view_of(const struct command *command)
     if ((command->flags & COMMAND_TRANSACTION) != 0) { /* what EXEC does, its commands say */
         view.flags &= ~(uint32_t)(COMMAND_READ | COMMAND_WRITE | COMMAND_MOVABLE_KEYS);
     }
+    if ((command->flags & COMMAND_PUBSUB) != 0) { /* it changes no key */
+        view.flags &= ~(uint32_t)COMMAND_WRITE;
+    }
     return view;
 }
 

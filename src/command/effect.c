@@ -33,6 +33,7 @@ enum effect_kind {
     EFFECT_DELETE_VOLATILE = 11,
     EFFECT_EVICT = 12,
     EFFECT_EVICT_VOLATILE = 13,
+    EFFECT_MESSAGES = 20,
 };
 
 struct effect {
@@ -66,6 +67,7 @@ void effects_deinit(struct effects *effects)
     mem_free(effects->parts);
     mem_free(effects->part_of);
     mem_free(effects->cleared);
+    buffer_free(&effects->messages);
     forget_keys(effects);
     *effects = (struct effects){ 0 };
 }
@@ -420,6 +422,16 @@ void effects_answer(struct effects *effects, uint32_t partition, struct slice re
     buffer_append_slice(body, resp);
 }
 
+/* With the last part: who gets one finds all that was written. */
+static void write_messages(struct effects *effects)
+{
+    struct buffer *body = effects->count > 0 ? &effects->parts[effects->count - 1].body
+                                             : body_of(effects, effects->range.first);
+    append_head(body, EFFECT_MESSAGES, (struct slice){ NULL, 0 });
+    append_varint(body, effects->messages.size);
+    buffer_append_slice(body, buffer_slice(&effects->messages));
+}
+
 static bool write_parts(struct effects *effects)
 {
     for (uint32_t p = 0; effects->cleared != NULL && p < effects->keyspace->count; p++) {
@@ -435,6 +447,9 @@ static bool write_parts(struct effects *effects)
             return false;
         }
         write_all(effects, effects->changed, write_put);
+    }
+    if (effects->messages.size > 0) {
+        write_messages(effects);
     }
     for (uint32_t i = 0; i < effects->count; i++) {
         if (effects->parts[i].body.size > ENTRY_BYTES_MAX) {
@@ -533,6 +548,8 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
         return out->key.size == 0 ? at : NULL;
     case EFFECT_CLEAR_DATABASE:
         return read_part(at, end, out);
+    case EFFECT_MESSAGES:
+        return out->key.size == 0 ? read_slice(at, end, &out->value) : NULL;
     case EFFECT_ANSWER:
         at = read_slice(at, end, &out->value);
         return at != NULL && out->key.size == 0 && out->value.size > 0 &&
@@ -625,6 +642,9 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t vers
         return run_more_items(kv, effect, hash, version);
     case EFFECT_CHANGE_ITEMS:
         return run_change(kv, effect, hash, version);
+    case EFFECT_MESSAGES:
+        kv_report_messages(kv, effect->value);
+        break;
     case EFFECT_ANSWER:
         break; /* the session's */
     }

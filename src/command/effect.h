@@ -10,7 +10,8 @@
  * EVICT is a DELETE for want of memory.  EVICT_VOLATILE (DELETE_VOLATILE before version 0.3) spares
  * a key that has no expiry by then.  All others are applied unconditionally.
  * An ANSWER (no key, varint size, a reply in RESP3) stands first, in the one entry that names the
- * request's origin: what the partition's session is to remember.
+ * request's origin: what the partition's session is to remember.  MESSAGES (no key, varint size,
+ * events as push/push.h has them) stands last in the last part, and changes nothing.
  *
  * CLEAR empties the partition.  Right behind a DELETE of the mark of database 0, which is no key
  * (base/database.h), it spares the other databases; programs without databases take both words.
@@ -35,12 +36,13 @@ struct effects {
         uint32_t first, count; /* 0: all */
     } range;                   /* the partitions that may be looked at or changed */
     bool is_outside;           /* another one was asked for: nothing of this may be logged */
-    bool is_abandoned;  /* set by the command: its reply counts, what it did is to be dropped */
-    struct kv *changed; /* owned: keys as they will be; NULL: none */
-    struct kv *gone;    /* owned: keys that will not be there; NULL: none */
-    bool is_too_large;  /* something had to be left out */
-    uint64_t steps;     /* numbers what was done: the version of entries in both */
-    uint64_t *cleared;  /* owned, by partition: the step that emptied it; NULL: none */
+    bool is_abandoned;      /* set by the command: its reply counts, what it did is to be dropped */
+    struct kv *changed;     /* owned: keys as they will be; NULL: none */
+    struct kv *gone;        /* owned: keys that will not be there; NULL: none */
+    bool is_too_large;      /* something had to be left out */
+    uint64_t steps;         /* numbers what was done: the version of entries in both */
+    uint64_t *cleared;      /* owned, by partition: the step that emptied it; NULL: none */
+    struct buffer messages; /* owned: what was published, in order (push/push.h) */
     struct effects_part {
         uint32_t partition;
         struct buffer body;

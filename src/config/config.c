@@ -476,8 +476,8 @@ static bool addresses_set(struct config_addresses *field, bool keep, struct slic
     return true;
 }
 
-/* Redis's form: groups of four words, class, hard limit, soft limit, seconds.  There are no replica
- * and no pubsub clients to which the other classes could apply. */
+/* Redis's form: groups of four words, class, hard limit, soft limit, seconds.  The limit of
+ * "normal" holds for all clients. */
 static bool output_limit_set(uint64_t *field, struct slice value, struct buffer *error)
 {
     uint64_t hard = *field;

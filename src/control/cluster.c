@@ -42,6 +42,7 @@
 #include "request/forward/forward.h"
 #include "request/forward/leader_hints.h"
 #include "request/pipeline.h"
+#include "request/push/relay.h"
 #include "request/read/quorum.h"
 #include "request/wait_replicas.h"
 
@@ -284,6 +285,7 @@ static void lend_to_pipeline(const struct cluster *cluster)
     cluster->pipeline->forward = cluster->forward;
     cluster->pipeline->acks = cluster->acks;
     cluster->pipeline->asks = cluster->asks;
+    cluster->pipeline->relay = cluster->relay;
     cluster->pipeline->hints = cluster->hints;
 }
 
@@ -325,6 +327,7 @@ void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint
     forward_set_pipeline(cluster->forward, cluster->pipeline);
     cluster->asks = asks_new(cluster->peers, &cluster->shard->answers, cluster->log);
     forward_set_asks(cluster->forward, cluster->asks);
+    cluster->relay = relay_new(cluster->shard, cluster->peers, &cluster->members, cluster->log);
     cluster->transfers = snapshot_transfers_new(
         cluster->shard, cluster->peers, consensus, &cluster->members, cluster->log,
         cluster->data_dir != NULL ? config->data_dir : NULL, cluster->meta.identity);
@@ -537,5 +540,6 @@ void cluster_end(struct cluster *cluster)
     leader_hints_free(cluster->hints);
     forward_free(cluster->forward);
     asks_free(cluster->asks);
+    relay_free(cluster->relay);
     consensus_free(cluster->consensus);
 }

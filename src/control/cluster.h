@@ -51,6 +51,7 @@ struct server;
 struct shard;
 struct snapshots;
 struct snapshot_transfers;
+struct relay;
 struct removal;
 struct trouble;
 struct vitals;
@@ -78,6 +79,7 @@ struct cluster {
     struct consensus *consensus;
     struct forward *forward;
     struct asks *asks;
+    struct relay *relay;
     struct snapshot_transfers *transfers;
     struct coordinator *coordinator;
     struct gossip *gossip;

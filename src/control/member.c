@@ -25,6 +25,7 @@
 #include "replication/consensus.h"
 #include "request/forward/ask.h"
 #include "request/forward/forward.h"
+#include "request/push/relay.h"
 #include "request/read/quorum.h"
 
 enum { NS_PER_MS = 1000000 };
@@ -74,6 +75,9 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
 
 static void on_client_event(struct cluster *cluster, const struct peer_event *event)
 {
+    if (relay_on_event(cluster->relay, event)) {
+        return;
+    }
     switch (event->kind) {
     case PEER_EVENT_UP:
         if (event->is_outgoing) {
@@ -197,6 +201,7 @@ void member_send(struct cluster *cluster, uint64_t now_ns)
         while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
             forward_leader_changed(cluster->forward, changed->group);
         }
+        relay_flush(cluster->relay); /* word of a commit goes before its answer */
         quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
         forward_flush(cluster->forward, cluster->consensus->now_ms);
         asks_step(cluster->asks, cluster->consensus->now_ms);
@@ -223,7 +228,7 @@ bool member_has_work(const struct cluster *cluster)
         return true;
     }
     return cluster->consensus != NULL &&
-           (consensus_has_work(cluster->consensus) ||
+           (consensus_has_work(cluster->consensus) || relay_has_work(cluster->relay) ||
             snapshot_transfers_has_work(cluster->transfers) ||
             shard_has_discarded(cluster->shard) || removal_has_work(cluster));
 }

@@ -8,6 +8,7 @@
 #include "base/version.h"
 #include "chaos/faults.h"
 #include "command/acl/acl.h"
+#include "command/push/push.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/linux/io_usage.h"
@@ -264,6 +265,7 @@ static void apply_options(struct node *node)
     node->snapshots.log_bytes_max = config->snapshot_log_size;
     node_tell_scrub(config, &node->scrub);
     rates_set(&node->pipeline.rates, config);
+    node->pipeline.push->tracked_keys_max = config->tracking_table_max_keys;
     node->host.password = config->requirepass;
     node->host.password_also = config->requirepass_also;
     node->acl->has_all_channels = config->acl_pubsub_default != 0;

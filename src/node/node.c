@@ -9,6 +9,7 @@
 #include "chaos/faults.h"
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
+#include "command/push/push.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
@@ -134,6 +135,7 @@ int node_run_once(struct node *node)
         host_users_follow(node);
     }
     pipeline_answer_waiting(&node->pipeline);
+    push_flush(node->pipeline.push);
     server_flush(node->server);
     trace_sent(shard->answers.tracer, shard->now_ms);
     if (aof_failure(shard->aof) != 0) {
@@ -601,6 +603,7 @@ void node_deinit(struct node *node)
         if (was_member) {
             cluster_end(&node->cluster);
         }
+        push_free(node->pipeline.push);
         shard_deinit(&node->shard);
         meter_deinit(&node->meter);
     }

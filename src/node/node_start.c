@@ -15,6 +15,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/version.h"
+#include "command/push/push.h"
 #include "config/config_tls.h"
 #include "control/coordinator.h"
 #include "control/join.h"
@@ -329,7 +330,9 @@ void node_open_pipeline(struct node *node)
             .config = node->config,
             .members = &node->cluster.members,
             .host = &node->host,
+            .push = push_new(&node->shard.keyspace, node->server),
         };
+        pipeline->push->tracked_keys_max = node->config->tracking_table_max_keys;
         rates_set(&pipeline->rates, node->config);
         host_init(node);
         host_users_init(node);
@@ -338,6 +341,7 @@ void node_open_pipeline(struct node *node)
     pipeline->forward = node->cluster.forward;
     pipeline->acks = node->cluster.acks;
     pipeline->asks = node->cluster.asks;
+    pipeline->relay = node->cluster.relay;
     pipeline->quorum = node->cluster.quorum;
     pipeline->hints = node->cluster.hints;
     pipeline->verify = node->cluster.verify;

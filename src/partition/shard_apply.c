@@ -17,6 +17,7 @@
 #include "base/varint.h"
 #include "cluster/raft/confchange.h"
 #include "command/fetch.h"
+#include "command/push/push.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/user_list.h"
@@ -483,6 +484,9 @@ static void apply_owned(struct shard *shard, struct shard_stage *stage)
     struct pending owner = { .asker = nobody };
     bool is_owned = take_owner(shard, stage, &owner);
     stage->asked = is_owned ? owner.command : stage->asked;
+    if (UNLIKELY(shard->keyspace.changes.kv != NULL) && is_owned) {
+        push_entry_by(shard->keyspace.push, asker_conn(&owner.asker));
+    }
     stage->is_metered = times_alone(shard, stage);
     bool is_good = false;
     if (LIKELY(!stage->is_metered)) {
@@ -536,6 +540,7 @@ static void apply_to_partition(struct shard *shard, struct shard_stage *stage)
         ASSERT(is_good);
     }
     keyspace_apply_end(&shard->keyspace);
+    push_entry_end(shard->keyspace.push, entry->group, entry->index);
 }
 
 static void apply_one(struct shard *shard, struct shard_stage *stage)

@@ -14,6 +14,7 @@
 #include "meta/members.h"
 #include "partition/memory/evict.h"
 #include "partition/settled.h"
+#include "request/push/pipeline_push.h"
 
 /* What an argument may take in the log beyond its bytes.  The records' own headers, at most one a
  * partition, are within what the log keeps in reserve. */
@@ -184,7 +185,8 @@ void pipeline_read(struct pipeline *pipeline, struct conn *conn)
         uint32_t traced = trace_pick(tracer, &tracer->clients, count);
         for (uint32_t i = 0; i < count; i++) {
             /* Large answers, or reads that must not find it: the rest when they are through. */
-            if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]))) {
+            if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]) ||
+                         push_must_wait(pipeline, &batch[i]))) {
                 conn_untake(conn, count - i);
                 count = i;
                 break;
@@ -377,6 +379,9 @@ void pipeline_run(struct pipeline *pipeline, struct staged *staged)
         return;
     }
     if (version_is_behind(pipeline) && version_refuses(pipeline, staged)) {
+        return;
+    }
+    if (push_takes(pipeline, staged)) {
         return;
     }
     bool is_plain_data = (command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&

@@ -25,6 +25,8 @@ struct forward;
 struct host;
 struct leader_hints;
 struct members;
+struct push;
+struct relay;
 struct relief;
 struct scrub;
 struct quorum;
@@ -63,6 +65,8 @@ struct pipeline {
     struct forward *forward; /* a member's, as `acks`; else NULL */
     struct wait_replicas *acks;
     struct asks *asks;
+    struct relay *relay; /* likewise */
+    struct push *push;
     struct quorum *quorum;            /* likewise */
     const struct leader_hints *hints; /* likewise */
     struct verify *verify;

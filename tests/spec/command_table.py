@@ -33,6 +33,9 @@ KNOWN = {
     b"lolwut": "reads no keys",
     b"zrank": "has WITHSCORE, as in Redis 7.2",
     b"zrevrank": "likewise",
+    b"spublish": "any node serves any shard channel, so it is no key",
+    b"ssubscribe": "likewise",
+    b"sunsubscribe": "likewise",
 }
 
 

@@ -6,7 +6,9 @@
 #include "base/assert.h"
 #include "base/hmac.h"
 #include "base/mem.h"
+#include "command/acl/check.h"
 #include "command/admin/admin.h"
+#include "command/push/topics.h"
 
 struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored)
 {
@@ -75,6 +77,19 @@ void acl_follow_options(struct host *host)
     options->is_default_checked = !acl_user_is_almighty(host->acl->default_user);
 }
 
+static bool may_stay_subscribed(const struct acl_user *user, const struct subscriber *subscriber)
+{
+    for (enum topic_kind kind = TOPIC_CHANNEL; subscriber != NULL && kind <= TOPIC_PATTERN;
+         kind++) {
+        for (const struct subscription *at = NULL; (at = subscriber_next(subscriber, kind, at));) {
+            if (!acl_allows_channel(user, topic_name(at->topic), kind == TOPIC_PATTERN)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
 void acl_adopt(struct host *host, struct acl_users *users)
 {
     struct acl *acl = host->acl;
@@ -90,7 +105,7 @@ void acl_adopt(struct host *host, struct acl_users *users)
             info->user != NULL ? acl_users_find(&acl->users, slice_from(info->user->name))
                                : acl->default_user;
         become(acl, info, user != NULL ? user : acl->default_user);
-        if (user == NULL) {
+        if (user == NULL || !may_stay_subscribed(user, info->subscriber)) {
             info->authenticated = false; /* what it has sent already does not run */
             conn_close_after_reply(conn);
         }

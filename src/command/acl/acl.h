@@ -34,7 +34,8 @@ struct acl *acl_new(void);
 void acl_free(struct acl *acl); /* NULL is allowed */
 struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored);
 
-/* These are the users from now on; takes them over.  Connections of those who are gone end. */
+/* These are the users from now on; takes them over.  Connections end whose user is gone, or
+ * has lost a channel that they subscribe to. */
 void acl_adopt(struct host *host, struct acl_users *users);
 /* Tells the server how new connections begin; `requirepass` has changed. */
 void acl_follow_options(struct host *host);

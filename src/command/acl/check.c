@@ -86,6 +86,45 @@ static bool key_next(const struct call *call, bool is_inner, struct key_walk *wa
                           command_key_next(call->command, call->argc, call->argv, walk);
 }
 
+static bool channel_is_allowed(const struct acl_selector *selector, struct slice name,
+                               bool is_pattern)
+{
+    for (uint32_t i = 0; i < selector->channels.count; i++) {
+        struct slice rule = acl_word_text(&selector->channels.items[i]);
+        if (is_pattern ? slice_equal(rule, name)
+                       : text_glob(rule, name, /* ignore_case= */ false)) {
+            return true;
+        }
+    }
+    return selector->all_channels;
+}
+
+bool acl_allows_channel(const struct acl_user *user, struct slice name, bool is_pattern)
+{
+    for (uint32_t i = 0; i < user->selectors_count; i++) {
+        if (channel_is_allowed(&user->selectors[i], name, is_pattern)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* As selector_check, of a command of pub/sub.  Anybody may unsubscribe. */
+static uint32_t channels_check(const struct acl_selector *selector, const struct call *call,
+                               struct acl_denial *out)
+{
+    const struct command *command = call->command;
+    uint32_t end = command->run == publish_command ? 2 : 1;
+    end = command->run == subscribe_command ? call->argc : end;
+    for (uint32_t i = 1; i < end && i < call->argc; i++) {
+        if (!channel_is_allowed(selector, call->argv[i], command->id == COMMAND_ID_psubscribe)) {
+            *out = (struct acl_denial){ .reason = ACL_DENIED_CHANNEL, .object = call->argv[i] };
+            return i - 1;
+        }
+    }
+    return UINT32_MAX;
+}
+
 /* Returns how many keys were allowed before the denial; UINT32_MAX: there is none. */
 static uint32_t selector_check(const struct acl_table *table, const struct acl_selector *selector,
                                const struct call *call, bool is_inner, struct acl_denial *out)
@@ -96,6 +135,9 @@ static uint32_t selector_check(const struct acl_table *table, const struct acl_s
         *out = (struct acl_denial){ .reason = ACL_DENIED_COMMAND,
                                     .object = slice_from(named->full_name) };
         return 0;
+    }
+    if (UNLIKELY((command->flags & COMMAND_PUBSUB) != 0)) {
+        return channels_check(selector, call, out);
     }
     if (selector->all_keys) {
         return UINT32_MAX;
@@ -154,6 +196,7 @@ bool acl_allows(const struct acl_table *table, const struct acl_user *user, cons
 void acl_denial_write(const struct acl_denial *denial, const struct acl_user *user, bool names_key,
                       struct buffer *out)
 {
+    const char *what = denial->reason == ACL_DENIED_CHANNEL ? "channel" : "key";
     if (denial->reason == ACL_DENIED_COMMAND) {
         buffer_printf(out, "User %s has no permissions to run the '%.*s' command", user->name,
                       ADMIN_QUOTED(denial->object));
@@ -162,9 +205,9 @@ void acl_denial_write(const struct acl_denial *denial, const struct acl_user *us
                       "User %s has no permissions to read all keys, which this '%.*s' may look at",
                       user->name, ADMIN_QUOTED(denial->object));
     } else if (names_key) {
-        buffer_printf(out, "User %s has no permissions to access the '%.*s' key", user->name,
-                      ADMIN_QUOTED(denial->object));
+        buffer_printf(out, "User %s has no permissions to access the '%.*s' %s", user->name,
+                      ADMIN_QUOTED(denial->object), what);
     } else {
-        buffer_append_text(out, "No permissions to access a key");
+        buffer_printf(out, "No permissions to access a %s", what);
     }
 }

@@ -15,13 +15,14 @@ enum acl_reason {
     ACL_DENIED_COMMAND,
     ACL_DENIED_KEY,
     ACL_DENIED_OTHER_KEYS,
+    ACL_DENIED_CHANNEL,
     ACL_DENIED_AUTH,
     ACL_REASONS,
 };
 
 struct acl_denial {
     enum acl_reason reason;
-    struct slice object; /* borrowed: the command's name, or the key */
+    struct slice object; /* borrowed: the command's name, the key or the channel */
     bool is_in_transaction;
 };
 
@@ -32,6 +33,8 @@ MUST_USE bool acl_allows(const struct acl_table *table, const struct acl_user *u
 /* A quick answer for most requests, which fit their command; false: acl_allows has to decide. */
 bool acl_plainly_allows(const struct acl_table *table, const struct acl_user *user,
                         const struct command *command, uint32_t argc, const struct slice *argv);
+/* Whether the user may subscribe to this.  A pattern has to stand in its rules as it is. */
+bool acl_allows_channel(const struct acl_user *user, struct slice name, bool is_pattern);
 /* Redis's words, without the code of the error.  Only ACL DRYRUN names the key. */
 void acl_denial_write(const struct acl_denial *denial, const struct acl_user *user, bool names_key,
                       struct buffer *out);

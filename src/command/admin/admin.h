@@ -51,8 +51,9 @@ enum admin_client_type {
     ADMIN_CLIENT_REPLICA,
     ADMIN_CLIENT_PUBSUB,
 };
-/* The types CLIENT LIST and KILL know by name; false for other words.  All clients are normal. */
+/* The types CLIENT LIST and KILL know by name; false for other words. */
 bool admin_client_type(struct slice name, enum admin_client_type *out);
+enum admin_client_type admin_client_type_of(const struct conn_info *info);
 void admin_client_name_set(struct conn_info *info, struct slice name);
 /* One line of CLIENT LIST, with Redis's names in Redis's order (tools parse it). */
 void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms);

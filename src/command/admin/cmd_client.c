@@ -1,19 +1,20 @@
 /*
  * cmd_client.c — CLIENT: who is connected, and what a connection says of itself.
  *
- * Everything is read from and written into struct conn_info; the server does the rest.  There is
- * one kind of client here (normal) and one user (default), so filters for others select nobody.
+ * Everything is read from and written into struct conn_info; the server does the rest.  No client
+ * is a master or a replica, so filters for those select nobody.
  *
  * Read next: network/server/server.h, cmd_client_kill.c.
  */
 #include "base/text.h"
 #include "command/acl/user.h"
 #include "command/admin/admin.h"
+#include "command/push/tracking.h"
 #include "network/server/transaction.h"
 
 #include <inttypes.h>
 
-static bool client_list_parse(struct command_ctx *ctx, bool *out_all, uint32_t *out_first_id);
+static bool client_list_parse(struct command_ctx *ctx, uint32_t *out_types, uint32_t *out_first_id);
 static void append_clean(struct buffer *out, struct slice text);
 static bool parse_on_off(struct command_ctx *ctx, bool *out);
 
@@ -51,9 +52,9 @@ void client_info_command(struct command_ctx *ctx)
 /* CLIENT LIST [TYPE type] [ID id [id ...]] */
 void client_list_command(struct command_ctx *ctx)
 {
-    bool all = true;
+    uint32_t types = UINT32_MAX;
     uint32_t first_id = 0;
-    if (!admin_args_bounded(ctx) || !client_list_parse(ctx, &all, &first_id)) {
+    if (!admin_args_bounded(ctx) || !client_list_parse(ctx, &types, &first_id)) {
         return;
     }
     struct server *server = ctx->host->server;
@@ -66,9 +67,11 @@ void client_list_command(struct command_ctx *ctx)
             admin_client_describe(&text, conn, ctx->now_ms);
         }
     }
-    struct conn *conn = all ? server_next_conn(server, NULL) : NULL;
+    struct conn *conn = types != 0 ? server_next_conn(server, NULL) : NULL;
     for (; conn != NULL; conn = server_next_conn(server, conn)) {
-        admin_client_describe(&text, conn, ctx->now_ms);
+        if ((types >> admin_client_type_of(conn_info(conn)) & 1) != 0) {
+            admin_client_describe(&text, conn, ctx->now_ms);
+        }
     }
     reply_verbatim_buffer(ctx->reply, &text);
 }
@@ -186,46 +189,11 @@ void client_unblock_command(struct command_ctx *ctx)
     }
 }
 
-/* ── client side caching: not offered, and said so ───────────────────────────────────────────── */
-
-void client_tracking_command(struct command_ctx *ctx)
-{
-    if (admin_word(ctx, 2, "on")) {
-        reply_error(ctx->reply, "ERR CLIENT TRACKING is not supported by this server");
-    } else if (admin_word(ctx, 2, "off")) {
-        reply_ok(ctx->reply);
-    } else {
-        reply_syntax_error(ctx->reply);
-    }
-}
-
-void client_trackinginfo_command(struct command_ctx *ctx)
-{
-    reply_map(ctx->reply, 3);
-    reply_text(ctx->reply, "flags");
-    reply_set(ctx->reply, 1);
-    reply_text(ctx->reply, "off");
-    reply_text(ctx->reply, "redirect");
-    reply_integer(ctx->reply, -1);
-    reply_text(ctx->reply, "prefixes");
-    reply_array(ctx->reply, 0);
-}
-
-void client_caching_command(struct command_ctx *ctx)
-{
-    reply_error(ctx->reply, "ERR CLIENT CACHING can be called only when the client is in tracking "
-                            "mode with OPTIN or OPTOUT mode enabled");
-}
-
-void client_getredir_command(struct command_ctx *ctx)
-{
-    reply_integer(ctx->reply, -1);
-}
-
 /* ── helpers ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* *out_all: list every client; *out_first_id != 0: the ids begin there.  All ids are checked. */
-static bool client_list_parse(struct command_ctx *ctx, bool *out_all, uint32_t *out_first_id)
+/* *out_types: a bit for each type to list; *out_first_id != 0: the ids begin there.  All ids are
+ * checked. */
+static bool client_list_parse(struct command_ctx *ctx, uint32_t *out_types, uint32_t *out_first_id)
 {
     if (ctx->argc == 2) {
         return true;
@@ -236,7 +204,7 @@ static bool client_list_parse(struct command_ctx *ctx, bool *out_all, uint32_t *
             reply_errorf(ctx->reply, "ERR Unknown client type '%.*s'", ADMIN_QUOTED(ctx->argv[3]));
             return false;
         }
-        *out_all = type == ADMIN_CLIENT_NORMAL;
+        *out_types = 1U << type;
         return true;
     }
     if (ctx->argc < 4 || !admin_word(ctx, 2, "id")) {
@@ -250,9 +218,30 @@ static bool client_list_parse(struct command_ctx *ctx, bool *out_all, uint32_t *
             return false;
         }
     }
-    *out_all = false;
+    *out_types = 0;
     *out_first_id = 3;
     return true;
+}
+
+static uint32_t subscriptions_of(const struct conn_info *info, enum topic_kind kind)
+{
+    return info->subscriber != NULL ? info->subscriber->counts[kind] : 0;
+}
+
+static void append_push_flags(struct buffer *out, const struct subscriber *subscriber)
+{
+    if (subscriber != NULL) {
+        buffer_append_text(out, subscriber->counts[TOPIC_MONITOR] > 0 ? "O" : "");
+        buffer_append_text(out, subscriber_has_channels(subscriber) ? "P" : "");
+        buffer_append_text(out, tracking_is_on(subscriber) ? "t" : "");
+        buffer_append_text(out, (subscriber->tracking & TRACKING_BROKEN) != 0 ? "R" : "");
+        buffer_append_text(out, (subscriber->tracking & TRACKING_BCAST) != 0 ? "B" : "");
+    }
+}
+
+enum admin_client_type admin_client_type_of(const struct conn_info *info)
+{
+    return subscriber_has_channels(info->subscriber) ? ADMIN_CLIENT_PUBSUB : ADMIN_CLIENT_NORMAL;
 }
 
 void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms)
@@ -265,6 +254,7 @@ void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_m
     append_clean(out, buffer_slice(&info->name));
     buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=", age_s, idle_s);
     size_t flags_at = out->size;
+    append_push_flags(out, info->subscriber);
     buffer_append_text(out, info->is_blocked ? "b" : "");
     buffer_append_text(out, info->read_only ? "r" : "");
     buffer_append_text(out, transaction_is_open(info) ? "x" : "");
@@ -276,17 +266,19 @@ void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_m
     bool is_pending = info->queued_output_bytes > 0;
     const struct transaction *transaction = info->transaction;
     bool is_open = transaction_is_open(info);
-    buffer_printf(out, " db=%u sub=0 psub=0 ssub=0 multi=%d qbuf=%u qbuf-free=0 argv-mem=0",
-                  info->database, is_open ? (int)transaction->calls : -1, info->queued_input_bytes);
+    buffer_printf(out, " db=%u sub=%u psub=%u ssub=%u multi=%d qbuf=%u qbuf-free=0 argv-mem=0",
+                  info->database, subscriptions_of(info, TOPIC_CHANNEL),
+                  subscriptions_of(info, TOPIC_PATTERN),
+                  subscriptions_of(info, TOPIC_SHARD_CHANNEL),
+                  is_open ? (int)transaction->calls : -1, info->queued_input_bytes);
     buffer_printf(out, " multi-mem=%zu rbs=0 rbp=0 obl=0 oll=%u omem=%u tot-mem=%" PRIu64,
                   transaction == NULL ? 0 : transaction->queue.capacity, info->owed,
                   info->queued_output_bytes,
                   (uint64_t)info->queued_input_bytes + info->queued_output_bytes);
-    buffer_printf(out,
-                  " events=%s cmd=%s user=%s redir=-1 resp=%d lib-name=", is_pending ? "rw" : "r",
-                  info->last_command == NULL ? "NULL" : info->last_command,
+    buffer_printf(out, " events=%s cmd=%s user=%s redir=%" PRId64 " resp=%d lib-name=",
+                  is_pending ? "rw" : "r", info->last_command == NULL ? "NULL" : info->last_command,
                   info->user != NULL ? info->user->name : "default",
-                  info->protocol == PROTOCOL_RESP3 ? 3 : 2);
+                  tracking_redirect_id(info->subscriber), info->protocol == PROTOCOL_RESP3 ? 3 : 2);
     append_clean(out, buffer_slice(&info->lib_name));
     buffer_append_text(out, " lib-ver=");
     append_clean(out, buffer_slice(&info->lib_version));

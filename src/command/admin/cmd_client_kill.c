@@ -15,7 +15,7 @@ struct kill_filter {
     struct slice address, local_address; /* no data: any */
     const struct acl_user *user;         /* NULL: any */
     uint64_t age_min_s;
-    bool nobody; /* a type of client that there is none of */
+    uint32_t other_types; /* a bit for each that is not meant */
     bool skip_me;
 };
 
@@ -79,7 +79,7 @@ static bool filter_parse_one(struct command_ctx *ctx, uint32_t at, struct kill_f
             unknown(ctx, "Unknown client type", value);
             return false;
         }
-        out->nobody = type != ADMIN_CLIENT_NORMAL;
+        out->other_types = ~(1U << type);
     } else if (admin_word(ctx, at, "addr")) {
         out->address = value;
     } else if (admin_word(ctx, at, "laddr")) {
@@ -111,7 +111,8 @@ static bool filter_matches(const struct kill_filter *filter, struct command_ctx 
 {
     const struct conn_info *info = conn_info(conn);
     uint64_t age_s = ctx->now_ms > info->created_ms ? (ctx->now_ms - info->created_ms) / 1000 : 0;
-    return !filter->nobody && (filter->id == 0 || filter->id == info->id) &&
+    return (filter->other_types >> admin_client_type_of(info) & 1) == 0 &&
+           (filter->id == 0 || filter->id == info->id) &&
            (filter->address.data == NULL ||
             slice_equal(filter->address, slice_from(info->address))) &&
            (filter->local_address.data == NULL ||

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
+#include "command/push/push.h"
 #include "network/server/transaction.h"
 
 enum auth_result { AUTH_RIGHT, AUTH_WRONG };
@@ -28,6 +29,10 @@ void ping_command(struct command_ctx *ctx)
 {
     if (ctx->argc > 2) {
         command_reply_arity(ctx->reply, ctx->command);
+    } else if (ctx->conn != NULL && push_restricts(conn_info(ctx->conn))) {
+        reply_array(ctx->reply, 2);
+        reply_text(ctx->reply, "pong");
+        reply_bulk(ctx->reply, ctx->argc == 2 ? ctx->argv[1] : slice_from(""));
     } else if (ctx->argc == 2) {
         reply_bulk(ctx->reply, ctx->argv[1]);
     } else {
@@ -125,6 +130,7 @@ void reset_command(struct command_ctx *ctx)
     info->name.size = 0;
     info->database = 0;
     transaction_end(info);
+    push_reset(info->subscriber);
     reply_status(ctx->reply, "RESET");
 }
 

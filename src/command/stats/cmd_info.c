@@ -10,6 +10,7 @@
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
 #include "command/catalog/catalog.h"
+#include "command/push/push.h"
 #include "network/server/transaction.h"
 
 #include <inttypes.h>
@@ -250,6 +251,23 @@ static void info_tls(struct info *info)
     }
 }
 
+static struct topics_count topics_of(const struct info *info, enum topic_kind kind)
+{
+    return info->ctx->keyspace->push->topics.counts[kind];
+}
+
+/* Channels and patterns are the cluster's. */
+static void lines_of_push(struct info *info)
+{
+    const struct topics *topics = &info->ctx->keyspace->push->topics;
+    line_number(info, "pubsub_channels", topics_subscribed(topics, TOPIC_CHANNEL));
+    line_number(info, "pubsub_patterns", topics_subscribed(topics, TOPIC_PATTERN));
+    line_number(info, "pubsubshard_channels", topics_subscribed(topics, TOPIC_SHARD_CHANNEL));
+    line_number(info, "tracking_total_keys", topics_of(info, TOPIC_KEY).topics);
+    line_number(info, "tracking_total_items", topics_of(info, TOPIC_KEY).subscriptions);
+    line_number(info, "tracking_total_prefixes", topics_of(info, TOPIC_PREFIX).topics);
+}
+
 static void info_clients(struct info *info)
 {
     struct server *server = info->ctx->host->server;
@@ -258,10 +276,12 @@ static void info_clients(struct info *info)
     uint32_t input_max = 0;
     uint32_t output_max = 0;
     uint32_t watching = 0;
+    uint32_t subscribers = 0;
     struct conn *conn = server_next_conn(server, NULL);
     for (; conn != NULL; conn = server_next_conn(server, conn)) {
         const struct conn_info *one = conn_info(conn);
         blocked += one->is_blocked;
+        subscribers += subscriber_has_channels(one->subscriber);
         watching += one->transaction != NULL && one->transaction->keys > 0;
         input_max = one->queued_input_bytes > input_max ? one->queued_input_bytes : input_max;
         output_max = one->queued_output_bytes > output_max ? one->queued_output_bytes : output_max;
@@ -276,9 +296,10 @@ static void info_clients(struct info *info)
     line_number(info, "clients_held_back", stats->paused);
     line_number(info, "blocked_clients", blocked);
     line_number(info, "watching_clients", watching);
-    line_number(info, "tracking_clients", 0);
+    line_number(info, "tracking_clients", topics_of(info, TOPIC_TRACKING).subscriptions);
     line_number(info, "clients_in_timeout_table", 0);
-    line_zeros(info, "total_blocking_keys total_blocking_keys_on_nokey pubsub_clients");
+    line_zeros(info, "total_blocking_keys total_blocking_keys_on_nokey");
+    line_number(info, "pubsub_clients", subscribers);
 }
 
 /* Those that are over their maxmemory: partitions that they hold take no more. */
@@ -432,18 +453,18 @@ static void info_stats(struct info *info)
     line_number(info, "evicted_clients", stats->evicted);
     line_number(info, "keyspace_hits", facts->hits);
     line_number(info, "keyspace_misses", facts->misses);
-    line_zeros(info, "pubsub_channels pubsub_patterns pubsubshard_channels latest_fork_usec "
-                     "total_forks migrate_cached_sockets slave_expires_tracked_keys "
-                     "tracking_total_keys tracking_total_items tracking_total_prefixes "
-                     "unexpected_error_replies io_threaded_reads_processed "
-                     "io_threaded_writes_processed");
+    lines_of_push(info);
+    line_zeros(info,
+               "latest_fork_usec total_forks migrate_cached_sockets "
+               "slave_expires_tracked_keys unexpected_error_replies io_threaded_reads_processed "
+               "io_threaded_writes_processed");
     line_number(info, "total_error_replies", host->error_stats->total);
     line_number(info, "acl_access_denied_auth", host->auth_failures);
     const uint64_t *denied = host->acl->denials.counts;
     line_number(info, "acl_access_denied_cmd", denied[ACL_DENIED_COMMAND]);
     line_number(info, "acl_access_denied_key",
                 denied[ACL_DENIED_KEY] + denied[ACL_DENIED_OTHER_KEYS]);
-    line_number(info, "acl_access_denied_channel", 0);
+    line_number(info, "acl_access_denied_channel", denied[ACL_DENIED_CHANNEL]);
     line_number(info, "client_output_buffer_limit_disconnections", stats->output_closed);
     line_number(info, "protocol_errors", stats->protocol_errors);
 }

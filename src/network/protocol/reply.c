@@ -379,6 +379,21 @@ void reply_set(struct reply *reply, uint32_t count)
     aggregate_begin(reply, '*', '~', /* is_map= */ false, count);
 }
 
+void reply_push(struct reply *reply, uint32_t count)
+{
+    ASSERT(!reply->is_kept);
+    aggregate_begin(reply, '*', '>', /* is_map= */ false, count);
+}
+
+void reply_by_pushes(struct reply *reply)
+{
+    if (is_json(reply)) {
+        reply_ok(reply);
+    } else {
+        (void)value_begin(reply);
+    }
+}
+
 /* Kept, pairs are "><count>" with the scalars behind it: either form can be made of that. */
 void reply_pairs(struct reply *reply, uint32_t count)
 {

@@ -83,6 +83,10 @@ void reply_verbatim(struct reply *reply, const char format[3], struct slice valu
 void reply_array(struct reply *reply, uint32_t count);
 void reply_map(struct reply *reply, uint32_t pairs); /* then key, value, key, value ... */
 void reply_set(struct reply *reply, uint32_t count);
+/* What answers no request (conn_push): an array but in RESP3.  Never in a kept reply. */
+void reply_push(struct reply *reply, uint32_t count);
+/* The whole reply of a command that pushes answer (SUBSCRIBE): no bytes in RESP, "OK" in JSON. */
+void reply_by_pushes(struct reply *reply);
 /* Pairs in order (ZRANGE WITHSCORES): one array in RESP2, else an array of arrays of two.  Each is
  * begun with reply_pair; two scalars follow. */
 void reply_pairs(struct reply *reply, uint32_t count);

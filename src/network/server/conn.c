@@ -130,6 +130,9 @@ void conn_kill(struct conn *conn)
     conn->socket = NULL;
     leave_lists(conn);
     conn_list_push(&server->detached, CONN_LIST_LIFE, conn);
+    if (conn->info.subscriber != NULL) {
+        server->options.on_subscriber_gone(conn->info.subscriber);
+    }
     if (conn->info.user != NULL) { /* which may go before the requests that are held */
         conn->info.user = NULL;
         conn->info.authenticated = false;

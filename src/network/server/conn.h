@@ -26,6 +26,8 @@
  *   slots         missing         answered early, 30 B        missing
  *   later                 [0 B]                [12 B]  ...            [5 B]     each slot's `after`
  *
+ * A push is appended to `output`, or to `later` while it has to stay behind a missing answer.
+ *
  * Gaps (gap.h) wait with the slot whose bytes surround them, then in `gaps`.  The output is sent up
  * to the first of those, then its slices, one at a time.  One is enough to block a connection.
  *
@@ -107,10 +109,12 @@ struct conn {
     bool is_blocked;   /* not read until it has drained or the hold ends */
     bool is_paused;    /* the io receives nothing for it */
     bool is_ended, is_closing;
-    bool is_send_blocked;  /* IO_EVENT_SEND_READY will come */
-    bool is_clogged;       /* in server->clogged */
-    bool sends_first;      /* takes no answers: it may be sending everything before it reads */
-    uint32_t silent_ticks; /* of a clogged one: housekeepings since it took something */
+    bool is_dropped;        /* conn_drop */
+    const char *overrun_of; /* the limit for which it was; NULL: for none */
+    bool is_send_blocked;   /* IO_EVENT_SEND_READY will come */
+    bool is_clogged;        /* in server->clogged */
+    bool sends_first;       /* takes no answers: it may be sending everything before it reads */
+    uint32_t silent_ticks;  /* of a clogged one: housekeepings since it took something */
 
     /* input */
     struct slice fresh;         /* not yet parsed bytes of this pass; not owned */
@@ -139,6 +143,7 @@ struct conn {
     size_t owed_bytes;               /* the large requests among them */
     uint64_t rest_until_ms;          /* conn_rest; 0: it does not */
     uint64_t answers_first;          /* nothing is taken while one with a lower ticket is owed */
+    uint64_t pushed_behind;          /* a push waits in `later` for the tickets below this */
     size_t early_bytes;              /* in the slots' own buffers */
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 

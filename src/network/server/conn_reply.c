@@ -329,6 +329,65 @@ bool conn_awaits(const struct conn *conn, uint64_t tickets)
     return conn->slots_head < tickets;
 }
 
+/* ── pushing ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool conn_drop(struct conn *conn)
+{
+    bool was_open = conn->socket != NULL && !conn->is_closing;
+    conn->is_dropped = true;
+    conn_close_after_reply(conn);
+    return was_open;
+}
+
+/* The limit that so much more would exceed, or NULL.  All connections together are brought within
+ * theirs by server_flush; but one message may go to thousands of them before that. */
+static const char *limit_in_the_way(struct conn *conn, size_t size)
+{
+    struct server *server = conn->server;
+    const struct server_options *options = &server->options;
+    size_t queued = conn_queued_bytes(conn) + size;
+    if (LIKELY(queued < SPARE_BYTES)) {
+        return NULL;
+    }
+    if (options->output_limit_bytes > 0 && queued > options->output_limit_bytes) {
+        server->stats.output_closed += 1;
+        return "client-output-buffer-limit";
+    }
+    conn_count(conn);
+    uint64_t all = server->stats.output_buffer_bytes + size;
+    if (options->buffers_limit_bytes > 0 && all / 2 > options->buffers_limit_bytes) {
+        server->stats.evicted += 1;
+        return "maxmemory-clients";
+    }
+    return NULL;
+}
+
+void conn_push(struct conn *conn, struct slice bytes)
+{
+    ASSERT(conn->server->reply_conn != conn);
+    if (UNLIKELY(conn->socket == NULL || conn->is_closing)) {
+        return;
+    }
+    conn->overrun_of = limit_in_the_way(conn, bytes.size);
+    if (UNLIKELY(conn->overrun_of != NULL)) {
+        (void)conn_drop(conn);
+        return;
+    }
+    struct buffer *out = &conn->output;
+    if (conn->slots_head != conn->slots_tail &&
+        (conn_awaits(conn, conn->info.pushes_behind) || conn_awaits(conn, conn->pushed_behind))) {
+        out = &conn->later;
+        slot_at(conn, conn->slots_tail - 1)->after += bytes.size;
+        conn->pushed_behind = conn->slots_tail;
+    }
+    buffer_equip(conn->server, out);
+    buffer_append_slice(out, bytes);
+    conn_mark_dirty(conn);
+    if (UNLIKELY(bytes.size >= SPARE_BYTES)) {
+        conn_count(conn);
+    }
+}
+
 /* ── sending ─────────────────────────────────────────────────────────────────────────────────── */
 
 size_t conn_queued_bytes(const struct conn *conn)
@@ -410,7 +469,11 @@ void conn_listen(struct conn *conn)
 void conn_flush(struct conn *conn)
 {
     struct server *server = conn->server;
-    if (!output_send(conn)) {
+    if (UNLIKELY(conn->overrun_of != NULL)) {
+        conn_overrun(conn, conn->overrun_of);
+        return;
+    }
+    if (!output_send(conn) || UNLIKELY(conn->is_dropped)) {
         conn_kill(conn);
         return;
     }

@@ -259,7 +259,7 @@ static void conn_tick(struct conn *conn)
     uint64_t idle_ms = server->now_ms - conn->info.active_ms;
     conn_reply_trim(conn);
     if (timeout_ms > 0 && server->now_ms > conn->info.active_ms && idle_ms > timeout_ms &&
-        conn->owed == 0 && !conn->is_in_pass) {
+        conn->owed == 0 && !conn->is_in_pass && !conn->info.is_subscribed) {
         conn_kill(conn);
     }
 }

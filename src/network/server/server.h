@@ -40,6 +40,7 @@ struct io_event;
 struct log;
 struct server;
 struct conn;
+struct subscriber;
 struct transaction;
 
 struct server_options {
@@ -54,6 +55,8 @@ struct server_options {
     /* Before the first request of a connection whose certificate has a name.  May be NULL. */
     void (*on_named)(void *owner, struct conn *conn, struct slice name);
     void *owner;
+    /* A connection with conn_info.subscriber is closed. */
+    void (*on_subscriber_gone)(struct subscriber *subscriber);
 };
 
 struct server_stats {
@@ -158,6 +161,15 @@ uint64_t conn_tickets(const struct conn *conn);
 /* True while an answer with a ticket below `tickets` is missing. */
 bool conn_awaits(const struct conn *conn, uint64_t tickets);
 
+/* ── pushes ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* Sends encoded bytes that answer no request, between two answers and in the order of the calls.
+ * They pass answers that are missing, but for those below conn_info.pushes_behind.  A connection
+ * for which that is too much is dropped. */
+void conn_push(struct conn *conn, struct slice bytes);
+/* It gets no further push, and is closed by server_flush.  False: it was ending anyway. */
+bool conn_drop(struct conn *conn);
+
 /* ── a connection's state, as CLIENT LIST shows it ───────────────────────────────────────────── */
 
 enum { CONN_SEEN = 16 };
@@ -199,7 +211,11 @@ struct conn_info {
     uint32_t queued_input_bytes, queued_output_bytes, owed;
     int descriptor;
     struct rate_limiter *rate; /* owned, of its requests (request/rates.h); NULL: no limit so far */
-    struct conn_seen *seen;    /* owned; CONN_SEEN of them, or NULL: nothing yet */
+    struct subscriber *subscriber; /* command/push/topics.h; NULL: it is told nothing */
+    uint64_t pushes_behind;        /* conn_push */
+    uint32_t publishing;           /* of `owed`: PUBLISHes that wait for other nodes */
+    bool is_subscribed;            /* it is never idle */
+    struct conn_seen *seen;        /* owned; CONN_SEEN of them, or NULL: nothing yet */
 };
 
 struct conn_info *conn_info(struct conn *conn); /* refreshes the counted fields */

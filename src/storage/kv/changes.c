@@ -59,3 +59,13 @@ void kv_report_flush(const struct kv *kv, uint32_t database)
         changes_report(to, &change);
     }
 }
+
+void kv_report_messages(const struct kv *kv, struct slice messages)
+{
+    const struct change_listener *at = kv->report_to != NULL ? kv->report_to->listeners : NULL;
+    for (; at != NULL; at = at->next) {
+        if (at->on_messages != NULL) {
+            at->on_messages(at->context, messages);
+        }
+    }
+}

@@ -38,6 +38,8 @@ struct key_change {
 struct change_listener {
     void (*on_change)(void *context, const struct key_change *change);
     void *context;
+    /* What the entry publishes (command/push/push.h); may be NULL. */
+    void (*on_messages)(void *context, struct slice messages);
     struct change_listener *next; /* the keyspace's */
 };
 

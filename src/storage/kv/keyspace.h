@@ -33,6 +33,7 @@ struct keyspace {
     struct keyspace_encodings encodings;
     struct readouts readouts;
     struct key_changes changes;
+    struct push *push;             /* borrowed: command/push/push.h; NULL: there are no clients */
     struct script_engine *scripts; /* borrowed: command/script/engine.h; NULL: none run here */
 };
 

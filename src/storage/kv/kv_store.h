@@ -80,6 +80,8 @@ void kv_prefetch_sums(const struct kv *kv, uint64_t hash);
 
 /* From now on its changes are reported (changes.h); NULL: no more. */
 void kv_report_to(struct kv *kv, const struct key_changes *changes);
+/* Passes on what the entry publishes; nothing of it is kept. */
+void kv_report_messages(const struct kv *kv, struct slice messages);
 
 /* About so many keys are going to be put into an empty kv. */
 void kv_reserve(struct kv *kv, uint64_t keys);

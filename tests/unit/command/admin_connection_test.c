@@ -283,7 +283,8 @@ TEST(client_modes)
     ANSWERS("CLIENT UNBLOCK 99 error", ":0\r\n");
     ANSWERS("CLIENT TRACKING foo", "-ERR syntax error\r\n");
     ANSWERS("CLIENT TRACKING off", "+OK\r\n");
-    ANSWERS("CLIENT TRACKING on bcast", "-ERR CLIENT TRACKING is not supported by this server\r\n");
+    ANSWERS("CLIENT TRACKING on bcast", "+OK\r\n");
+    ANSWERS("CLIENT TRACKING off", "+OK\r\n");
     ANSWERS("CLIENT TRACKINGINFO",
             "*6\r\n$5\r\nflags\r\n*1\r\n$3\r\noff\r\n$8\r\nredirect\r\n:-1\r\n"
             "$8\r\nprefixes\r\n*0\r\n");

@@ -125,7 +125,8 @@ TEST(only_flushes_go_to_every_partition)
         CHECK_EQ(command->spread == SPREAD_EVERYWHERE, is_flush);
         bool has_keys = command->first_key > 0 || (command->flags & COMMAND_MOVABLE_KEYS) != 0;
         if ((command->flags & COMMAND_WRITE) != 0 && !has_keys) {
-            CHECK(is_flush || strcmp(command->name, "swapdb") == 0);
+            CHECK(is_flush || strcmp(command->name, "swapdb") == 0 ||
+                  (command->flags & COMMAND_OTHER_KEYS) != 0);
         }
     }
 }

@@ -11,6 +11,7 @@
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
 #include "command/command.h"
+#include "command/push/push.h"
 #include "network/server/server.h"
 
 #include <stdio.h>
@@ -105,6 +106,18 @@ void conn_close_after_reply(struct conn *conn)
 void conn_kill(struct conn *conn)
 {
     conn->is_killed = true;
+}
+
+void conn_push(struct conn *conn, struct slice bytes)
+{
+    (void)conn;
+    (void)bytes;
+}
+
+bool conn_drop(struct conn *conn)
+{
+    conn->is_closing = true;
+    return true;
 }
 
 const struct server_stats *server_stats(const struct server *server)
@@ -450,6 +463,7 @@ static inline void fake_host_init(struct fake_host *fake, uint64_t now_ms)
         .debug = HOST_DEBUG_YES,
     };
     fake_host_functions(&fake->host);
+    (void)push_new(&fake->keyspace, &fake->server);
     (void)fake_conn_add(fake, 0);
     (void)fake_conn_add(fake, 1);
     fake->server.stats.clients = 2;
@@ -463,6 +477,7 @@ static inline void fake_host_deinit(struct fake_host *fake)
         buffer_free(&fake->server.conns[i].info.lib_name);
         buffer_free(&fake->server.conns[i].info.lib_version);
     }
+    push_free(fake->keyspace.push);
     slowlog_deinit(&fake->slowlog);
     acl_free(fake->host.acl);
     mem_free(fake->host.command_stats);

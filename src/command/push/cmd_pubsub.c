@@ -1,0 +1,211 @@
+/*
+ * cmd_pubsub.c — SUBSCRIBE and its relatives, PUBLISH, PUBSUB.
+ *
+ * Those that subscribe confirm each channel with a push, and reply OK to the pipeline, which holds
+ * the pushes back until all nodes know (request/push/pipeline_push.c).
+ *
+ * Read next: push.h.
+ */
+#include "base/text.h"
+#include "command/admin/admin.h"
+#include "command/push/push.h"
+
+/* ── subscribing ─────────────────────────────────────────────────────────────────────────────── */
+
+static enum topic_kind kind_of(const struct command *command)
+{
+    if (command->id == COMMAND_ID_psubscribe || command->id == COMMAND_ID_punsubscribe) {
+        return TOPIC_PATTERN;
+    }
+    bool is_shard = command->id == COMMAND_ID_ssubscribe || command->id == COMMAND_ID_sunsubscribe;
+    return is_shard ? TOPIC_SHARD_CHANNEL : TOPIC_CHANNEL;
+}
+
+struct confirmation {
+    const char *command;
+    const struct slice *name; /* NULL: there was nothing to end */
+    uint32_t count;
+};
+
+static void confirmation_write(struct reply *reply, const void *what)
+{
+    const struct confirmation *confirmation = what;
+    reply_push(reply, 3);
+    reply_text(reply, confirmation->command);
+    if (confirmation->name != NULL) {
+        reply_bulk(reply, *confirmation->name);
+    } else {
+        reply_null(reply);
+    }
+    reply_integer(reply, confirmation->count);
+}
+
+/* `ending`: of its subscriptions, so many are about to end. */
+static void confirm(const struct command_ctx *ctx, const struct subscriber *subscriber,
+                    const struct slice *name, uint32_t ending)
+{
+    const uint32_t *counts = subscriber->counts;
+    uint32_t count = kind_of(ctx->command) == TOPIC_SHARD_CHANNEL
+                         ? counts[TOPIC_SHARD_CHANNEL]
+                         : counts[TOPIC_CHANNEL] + counts[TOPIC_PATTERN];
+    struct confirmation confirmation = { ctx->command->name, name, count - ending };
+    push_send(subscriber,
+              &(struct push_value){ .write = confirmation_write, .what = &confirmation });
+}
+
+/* False: the error has been written. */
+static bool names_fit(struct command_ctx *ctx, enum topic_kind kind)
+{
+    size_t size_max = kind == TOPIC_PATTERN ? TEXT_GLOB_SURE_BYTES : KEY_BYTES_MAX;
+    uint64_t bytes = ctx->keyspace->push->topics.counts[kind].bytes;
+    for (uint32_t i = 1; i < ctx->argc; i++) {
+        if (ctx->argv[i].size > size_max) {
+            reply_errorf(ctx->reply, "ERR %s exceeds maximum allowed size (%zu bytes)",
+                         kind == TOPIC_PATTERN ? "pattern" : "channel", size_max);
+            return false;
+        }
+        bytes += sizeof(struct subscription) + sizeof(struct topic) + ctx->argv[i].size;
+    }
+    if (bytes > SUBSCRIPTIONS_BYTES_MAX) {
+        reply_error(ctx->reply, "OOM this node has no room for more subscriptions");
+    }
+    return bytes <= SUBSCRIPTIONS_BYTES_MAX;
+}
+
+void subscribe_command(struct command_ctx *ctx)
+{
+    enum topic_kind kind = kind_of(ctx->command);
+    if (command_lacks(ctx, FEATURE_PUSH_FRAME) || !names_fit(ctx, kind)) {
+        return;
+    }
+    struct push *push = ctx->keyspace->push;
+    struct subscriber *subscriber = push_subscriber(push, ctx->conn);
+    for (uint32_t i = 1; i < ctx->argc; i++) {
+        topics_subscribe(&push->topics, subscriber, kind, ctx->argv[i]);
+        confirm(ctx, subscriber, &ctx->argv[i], 0);
+    }
+    push_settle(subscriber);
+    reply_ok(ctx->reply);
+}
+
+void unsubscribe_command(struct command_ctx *ctx)
+{
+    enum topic_kind kind = kind_of(ctx->command);
+    struct push *push = ctx->keyspace->push;
+    struct subscriber *subscriber = push_subscriber(push, ctx->conn);
+    for (uint32_t i = 1; i < ctx->argc; i++) {
+        struct subscription *found =
+            topics_subscription(&push->topics, subscriber, kind, ctx->argv[i]);
+        if (found != NULL) {
+            topics_unsubscribe(&push->topics, found);
+        }
+        confirm(ctx, subscriber, &ctx->argv[i], 0);
+    }
+    if (ctx->argc == 1 && subscriber->counts[kind] == 0) {
+        confirm(ctx, subscriber, NULL, 0);
+    }
+    while (ctx->argc == 1 && subscriber->counts[kind] > 0) {
+        struct subscription *first = subscriber_next(subscriber, kind, NULL);
+        struct slice name = topic_name(first->topic);
+        confirm(ctx, subscriber, &name, 1);
+        topics_unsubscribe(&push->topics, first);
+    }
+    push_settle(subscriber);
+    reply_ok(ctx->reply);
+}
+
+/* ── publishing ──────────────────────────────────────────────────────────────────────────────── */
+
+/* Inside a transaction or script.  By itself it does not come here. */
+void publish_command(struct command_ctx *ctx)
+{
+    struct event event = event_published(ctx->command, ctx->argv);
+    const struct push *push = ctx->keyspace->push;
+    push_with_commit(ctx, &event);
+    reply_integer(ctx->reply, push == NULL ? 0 : push_audience(push, &event).count);
+}
+
+struct event event_published(const struct command *command, const struct slice *argv)
+{
+    bool is_shard = command->id == COMMAND_ID_spublish;
+    return (struct event){ is_shard ? EVENT_SHARD_MESSAGE : EVENT_MESSAGE, argv[1], argv[2] };
+}
+
+/* ── PUBSUB ──────────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t subscribers_of(const struct topic *topic)
+{
+    return topic == NULL ? 0 : topic->here + topic->elsewhere;
+}
+
+/* Counts the topics that have subscribers and match, and names them if there is a reply. */
+static uint32_t list_topics(const struct topics *topics, enum topic_kind kind,
+                            const struct slice *pattern, struct reply *reply)
+{
+    uint32_t count = 0;
+    for (const struct topic *at = NULL; (at = topics_next(topics, kind, at)) != NULL;) {
+        if (subscribers_of(at) == 0 ||
+            (pattern != NULL && !text_glob(*pattern, topic_name(at), /* ignore_case= */ false))) {
+            continue;
+        }
+        count++;
+        if (reply != NULL) {
+            reply_bulk(reply, topic_name(at));
+        }
+    }
+    return count;
+}
+
+static void channels_reply(struct command_ctx *ctx, enum topic_kind kind)
+{
+    const struct topics *topics = &ctx->keyspace->push->topics;
+    const struct slice *pattern = ctx->argc > 2 ? &ctx->argv[2] : NULL;
+    if (ctx->argc > 3) {
+        reply_errorf(ctx->reply,
+                     "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try PUBSUB "
+                     "HELP.",
+                     ADMIN_QUOTED(ctx->argv[1]));
+    } else if (pattern != NULL && pattern->size > TEXT_GLOB_SURE_BYTES) {
+        reply_errorf(ctx->reply, "ERR pattern exceeds maximum allowed size (%d bytes)",
+                     TEXT_GLOB_SURE_BYTES);
+    } else {
+        reply_array(ctx->reply, list_topics(topics, kind, pattern, NULL));
+        (void)list_topics(topics, kind, pattern, ctx->reply);
+    }
+}
+
+static void numsub_reply(struct command_ctx *ctx, enum topic_kind kind)
+{
+    const struct topics *topics = &ctx->keyspace->push->topics;
+    reply_array(ctx->reply, 2 * (ctx->argc - 2));
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        reply_bulk(ctx->reply, ctx->argv[i]);
+        reply_integer(ctx->reply, subscribers_of(topics_find(topics, kind, ctx->argv[i])));
+    }
+}
+
+void pubsub_channels_command(struct command_ctx *ctx)
+{
+    channels_reply(ctx, TOPIC_CHANNEL);
+}
+
+void pubsub_shardchannels_command(struct command_ctx *ctx)
+{
+    channels_reply(ctx, TOPIC_SHARD_CHANNEL);
+}
+
+void pubsub_numsub_command(struct command_ctx *ctx)
+{
+    numsub_reply(ctx, TOPIC_CHANNEL);
+}
+
+void pubsub_shardnumsub_command(struct command_ctx *ctx)
+{
+    numsub_reply(ctx, TOPIC_SHARD_CHANNEL);
+}
+
+void pubsub_numpat_command(struct command_ctx *ctx)
+{
+    reply_integer(ctx->reply,
+                  (int64_t)topics_subscribed(&ctx->keyspace->push->topics, TOPIC_PATTERN));
+}

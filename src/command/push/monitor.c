@@ -1,0 +1,107 @@
+/*
+ * monitor.c — see monitor.h.
+ */
+#include "command/push/monitor.h"
+
+#include "command/admin/admin.h"
+#include "command/push/push.h"
+
+#include <inttypes.h>
+
+enum { US_PER_S = 1000000 };
+
+void monitor_command(struct command_ctx *ctx)
+{
+    if (command_lacks(ctx, FEATURE_PUSH_FRAME)) {
+        return;
+    }
+    struct push *push = ctx->keyspace->push;
+    struct subscriber *subscriber = push_subscriber(push, ctx->conn);
+    topics_subscribe(&push->topics, subscriber, TOPIC_MONITOR, slice_from(""));
+    push_settle(subscriber);
+    reply_ok(ctx->reply);
+}
+
+static void append_quoted(struct buffer *out, struct slice word)
+{
+    static const char special[] = "\\\"\n\r\t\a\b";
+    static const char letters[] = "\\\"nrtab";
+    static const char hex[] = "0123456789abcdef";
+    buffer_append_text(out, " \"");
+    for (size_t i = 0; i < word.size; i++) {
+        unsigned char byte = (unsigned char)word.data[i];
+        const char *found = memchr(special, byte, sizeof(special) - 1);
+        if (found != NULL) {
+            buffer_append(out, (char[]){ '\\', letters[found - special] }, 2);
+        } else if (byte < ' ' || byte > '~') {
+            buffer_append(out, (char[]){ '\\', 'x', hex[byte >> 4], hex[byte & 15] }, 4);
+        } else {
+            buffer_append_byte(out, (char)byte);
+        }
+    }
+    buffer_append_byte(out, '"');
+}
+
+/* How many words may be shown.  What follows HELLO's version is hidden whole if it has a login, or
+ * may be meant as one. */
+static uint32_t public_words(const struct call *call)
+{
+    uint32_t id = call->command->id;
+    if (id == COMMAND_ID_auth) {
+        return 1;
+    }
+    bool may_log_in = id == COMMAND_ID_hello || id == COMMAND_ID_migrate;
+    for (uint32_t i = 1; may_log_in && i < call->argc; i++) {
+        if (slice_equal_nocase(call->argv[i], "auth") ||
+            slice_equal_nocase(call->argv[i], "auth2")) {
+            return i + 1;
+        }
+    }
+    return call->argc;
+}
+
+bool monitor_line(struct buffer *out, const struct call *call, uint32_t database,
+                  const char *address, uint64_t time_us)
+{
+    const struct command *command = call->command;
+    /* A container: its subcommand is mistyped, and may be one that takes a password. */
+    if (command == NULL || (command->flags & COMMAND_ADMIN) != 0 ||
+        command->run == subcommand_command || command->id == COMMAND_ID_once) {
+        return false;
+    }
+    const struct slice *key = command_first_key(command, call->argc, call->argv);
+    uint32_t argc = call->argc;
+    if ((command->flags & COMMAND_KEYSPACE) != 0) {
+        argc = command_scope(argc, call->argv, &database);
+    } else if (key != NULL) {
+        database = database_of(*key);
+    }
+    buffer_printf(out, "%" PRIu64 ".%06" PRIu64 " [%u %s]", time_us / US_PER_S, time_us % US_PER_S,
+                  database, address);
+    uint32_t shown = public_words(call);
+    size_t end = out->size + MONITOR_LINE_BYTES_MAX;
+    for (uint32_t i = 0; i < argc; i++) {
+        struct slice word = i < shown ? database_bare(call->argv[i]) : slice_from("(redacted)");
+        if (out->size + word.size > end) {
+            buffer_printf(out, " \"... (%u more arguments)\"", argc - i);
+            break;
+        }
+        append_quoted(out, word);
+    }
+    return true;
+}
+
+void monitor_write(struct reply *reply, struct slice line)
+{
+    if (reply->protocol == PROTOCOL_JSON) {
+        reply_push(reply, 2);
+        reply_text(reply, "monitor");
+        reply_bulk(reply, line);
+        return;
+    }
+    struct buffer text = { 0 };
+    buffer_append_slice(&text, line);
+    buffer_append_byte(&text, '\0');
+    reply_status(reply, text.data);
+    buffer_free(&text);
+}

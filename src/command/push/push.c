@@ -1,0 +1,403 @@
+/*
+ * push.c — see push.h.  Order: connections, events, delivery, entries, life.
+ */
+#include "command/push/push.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "base/varint.h"
+#include "command/effect.h"
+#include "command/push/monitor.h"
+#include "command/push/tracking.h"
+#include "network/server/server.h"
+
+enum { SCRATCH_BYTES_MAX = 64 << 10 }; /* a larger buffer is not kept */
+
+/* ── connections ─────────────────────────────────────────────────────────────────────────────── */
+
+struct subscriber *push_subscriber(struct push *push, struct conn *conn)
+{
+    struct conn_info *info = conn_info(conn);
+    if (info->subscriber != NULL) {
+        return info->subscriber;
+    }
+    struct subscriber *subscriber = mem_alloc(sizeof(*subscriber));
+    *subscriber = (struct subscriber){ .push = push, .conn = conn, .info = info };
+    for (uint32_t kind = 0; kind < TOPIC_KINDS; kind++) {
+        list_init(&subscriber->subscriptions[kind]);
+    }
+    list_push(&push->subscribers, &subscriber->of_push);
+    info->subscriber = subscriber;
+    push_refresh(push);
+    return subscriber;
+}
+
+void push_settle(struct subscriber *subscriber)
+{
+    struct push *push = subscriber->push;
+    struct conn_info *info = subscriber->info;
+    info->is_subscribed =
+        subscriber_has_channels(subscriber) || subscriber->counts[TOPIC_MONITOR] > 0;
+    if (!info->is_subscribed && !tracking_is_on(subscriber) && subscriber->redirected == 0) {
+        info->subscriber = NULL;
+        list_remove(&subscriber->of_push);
+        mem_free(subscriber);
+    }
+    push_refresh(push);
+}
+
+void push_reset(struct subscriber *subscriber)
+{
+    if (subscriber == NULL) {
+        return;
+    }
+    tracking_end(subscriber);
+    for (enum topic_kind kind = 0; kind < TOPIC_KINDS; kind++) {
+        topics_unsubscribe_all(&subscriber->push->topics, subscriber, kind);
+    }
+    push_settle(subscriber);
+}
+
+static void subscriber_gone(struct subscriber *subscriber)
+{
+    tracking_break_redirects(subscriber);
+    push_reset(subscriber);
+}
+
+uint32_t push_disconnect_all(struct push *push)
+{
+    uint32_t count = 0;
+    for (struct list *at = push->subscribers.next; at != &push->subscribers; at = at->next) {
+        count += conn_drop(OWNER_OF(at, struct subscriber, of_push)->conn);
+    }
+    return count;
+}
+
+bool push_restricts(const struct conn_info *info)
+{
+    return info->protocol == PROTOCOL_RESP2 && subscriber_has_channels(info->subscriber);
+}
+
+void push_send(const struct subscriber *to, struct push_value *value)
+{
+    enum protocol protocol = to->info->protocol;
+    if (protocol == PROTOCOL_UNKNOWN) {
+        return; /* one that others redirect to, and that has not said a word */
+    }
+    struct buffer *encoded = &to->push->encoded[protocol];
+    if ((value->encoded >> protocol & 1) == 0) {
+        struct reply reply;
+        encoded->size = 0;
+        buffer_append_text(encoded, protocol == PROTOCOL_JSON ? "{\"push\":" : "");
+        reply_begin_bare(&reply, protocol, encoded);
+        value->write(&reply, value->what);
+        reply_end(&reply);
+        buffer_append_text(encoded, protocol == PROTOCOL_JSON ? "}\n" : "");
+        value->encoded |= 1U << protocol;
+    }
+    conn_push(to->conn, buffer_slice(encoded));
+}
+
+/* ── events ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void append_sized(struct buffer *out, struct slice bytes)
+{
+    char *to = buffer_reserve(out, VARINT_BYTES_MAX);
+    out->size += (size_t)(varint_write(to, bytes.size) - to);
+    buffer_append_slice(out, bytes);
+}
+
+static bool take_sized(struct slice *from, struct slice *out)
+{
+    uint64_t size = 0;
+    const char *end = from->data + from->size;
+    const char *at = varint_read(from->data, end, &size);
+    if (at == NULL || size > (size_t)(end - at)) {
+        return false;
+    }
+    *out = slice_make(at, size);
+    *from = slice_make(at + size, (size_t)(end - at) - size);
+    return true;
+}
+
+void event_append(struct buffer *events, const struct event *event)
+{
+    buffer_append_byte(events, (char)event->kind);
+    append_sized(events, event->name);
+    append_sized(events, event->text);
+}
+
+bool event_next(struct slice *events, struct event *out)
+{
+    if (events->size == 0 || events->data[0] < EVENT_MESSAGE || events->data[0] > EVENT_MONITOR) {
+        return false;
+    }
+    struct slice rest = slice_make(events->data + 1, events->size - 1);
+    out->kind = (enum event_kind)events->data[0];
+    if (!take_sized(&rest, &out->name) || !take_sized(&rest, &out->text)) {
+        return false;
+    }
+    *events = rest;
+    return true;
+}
+
+/* ── delivery ────────────────────────────────────────────────────────────────────────────────── */
+
+/* Of those who get the event, but for patterns. */
+static const struct topic *topic_of(const struct push *push, const struct event *event)
+{
+    switch (event->kind) {
+    case EVENT_MESSAGE:
+        return topics_find(&push->topics, TOPIC_CHANNEL, event->name);
+    case EVENT_SHARD_MESSAGE:
+        return topics_find(&push->topics, TOPIC_SHARD_CHANNEL, event->name);
+    case EVENT_CHANGE:
+    case EVENT_FLUSH:
+        return topics_next(&push->topics, TOPIC_TRACKING, NULL);
+    case EVENT_MONITOR:
+        return topics_next(&push->topics, TOPIC_MONITOR, NULL);
+    }
+    UNREACHABLE();
+}
+
+/* The next pattern that matches.  None is so long that this could stay undecided. */
+static const struct topic *pattern_next(const struct push *push, const struct event *event,
+                                        const struct topic *at)
+{
+    if (event->kind != EVENT_MESSAGE) {
+        return NULL;
+    }
+    do {
+        at = topics_next(&push->topics, TOPIC_PATTERN, at);
+    } while (at != NULL && !text_glob(topic_name(at), event->name, /* ignore_case= */ false));
+    return at;
+}
+
+static void audience_add(struct audience *audience, const struct topic *topic)
+{
+    if (topic != NULL) {
+        audience->count += topic->here + topic->elsewhere;
+        audience->nodes |= topic->nodes;
+        audience->is_here |= topic->here > 0;
+    }
+}
+
+struct audience push_audience(const struct push *push, const struct event *event)
+{
+    struct audience audience = { .count = 0 };
+    audience_add(&audience, topic_of(push, event));
+    for (const struct topic *at = NULL; (at = pattern_next(push, event, at)) != NULL;) {
+        audience_add(&audience, at);
+    }
+    return audience;
+}
+
+struct message {
+    const struct event *event;
+    const struct topic *topic;
+};
+
+static void message_write(struct reply *reply, const void *what)
+{
+    const struct message *message = what;
+    if (message->topic->kind == TOPIC_MONITOR) {
+        monitor_write(reply, message->event->text);
+        return;
+    }
+    if (message->topic->kind == TOPIC_PATTERN) {
+        reply_push(reply, 4);
+        reply_text(reply, "pmessage");
+        reply_bulk(reply, topic_name(message->topic));
+    } else {
+        reply_push(reply, 3);
+        reply_text(reply, message->topic->kind == TOPIC_CHANNEL ? "message" : "smessage");
+    }
+    reply_bulk(reply, message->event->name);
+    reply_bulk(reply, message->event->text);
+}
+
+static void deliver_to(const struct topic *topic, const struct event *event)
+{
+    struct message message = { event, topic };
+    struct push_value value = { .write = message_write, .what = &message };
+    for (const struct subscription *at = NULL; (at = topic_next(topic, at)) != NULL;) {
+        push_send(at->subscriber, &value);
+    }
+}
+
+void push_deliver(struct push *push, const struct event *event)
+{
+    const struct topic *topic = topic_of(push, event);
+    if (event->kind == EVENT_CHANGE) {
+        tracking_changed(push, event->name);
+    } else if (event->kind == EVENT_FLUSH) {
+        push->is_flushed = true;
+    } else if (topic != NULL) {
+        deliver_to(topic, event);
+    }
+    for (const struct topic *at = NULL; (at = pattern_next(push, event, at)) != NULL;) {
+        deliver_to(at, event);
+    }
+}
+
+void push_soon(const struct keyspace *keyspace, const struct event *event)
+{
+    struct push *push = keyspace->push;
+    if (push != NULL && push->is_in_use && push->soon.size < RELAY_BYTES_MAX) {
+        event_append(&push->soon, event);
+    }
+}
+
+static void soon_flush(struct push *push)
+{
+    struct slice events = buffer_slice(&push->soon);
+    for (struct event event; event_next(&events, &event);) {
+        if (push->router != NULL) {
+            push->router->on_soon(push->router, &event);
+        } else {
+            push_deliver(push, &event);
+        }
+    }
+    push->soon.size = 0;
+}
+
+/* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
+
+void push_with_entry(const struct keyspace *keyspace, const struct event *event)
+{
+    struct push *push = keyspace->push;
+    if (keyspace->changes.kv != NULL && push != NULL && push->is_listening) {
+        event_append(&push->events, event);
+    }
+}
+
+void push_with_commit(const struct command_ctx *ctx, const struct event *event)
+{
+    struct effects *effects = ctx->effects;
+    if (effects == NULL) {
+        push_with_entry(ctx->keyspace, event);
+    } else if (effects->messages.size <= ENTRY_BYTES_MAX) { /* else effects_finish refuses all */
+        /* Also when nobody subscribes: somebody may begin to before the commit. */
+        event_append(&effects->messages, event);
+        effects->steps++;
+    }
+}
+
+static void on_messages(void *context, struct slice messages)
+{
+    struct push *push = context;
+    buffer_append_slice(&push->events, messages);
+}
+
+static void on_change(void *context, const struct key_change *change)
+{
+    struct push *push = context;
+    if (change->kind == CHANGE_REPLACED) {
+        push->is_flushed = true;
+        if (push->router != NULL) {
+            push->router->on_skipped(push->router, change->partition);
+        }
+    } else if (push->topics.counts[TOPIC_TRACKING].topics == 0) {
+        return;
+    } else if (change->kind == CHANGE_FLUSHED) {
+        event_append(&push->events, &(struct event){ .kind = EVENT_FLUSH });
+    } else {
+        event_append(&push->events,
+                     &(struct event){ .kind = EVENT_CHANGE, .name = database_bare(change->key) });
+    }
+}
+
+void push_entry_by(struct push *push, struct conn *conn)
+{
+    if (push != NULL && push->is_listening && conn != NULL) {
+        push->writer = conn_info(conn)->id;
+    }
+}
+
+void push_entry_events(struct push *push, uint32_t partition, uint64_t index)
+{
+    struct slice events = buffer_slice(&push->events);
+    if (push->router == NULL) {
+        for (struct event event; event_next(&events, &event);) {
+            push_deliver(push, &event);
+        }
+    } else if (events.size > 0) {
+        push->router->on_applied(push->router, partition, index, events);
+    }
+    push->events.size = 0;
+    push->writer = 0;
+}
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct push *push_new(struct keyspace *keyspace, struct server *server)
+{
+    struct push *push = mem_alloc(sizeof(*push));
+    *push = (struct push){
+        .keyspace = keyspace,
+        .server = server,
+        .listener = { .on_change = on_change, .on_messages = on_messages, .context = push },
+    };
+    topics_init(&push->topics, keyspace->hash_seed);
+    list_init(&push->subscribers);
+    server_options(server)->on_subscriber_gone = subscriber_gone;
+    keyspace->push = push;
+    return push;
+}
+
+void push_free(struct push *push)
+{
+    if (push == NULL) {
+        return;
+    }
+    while (!list_is_empty(&push->subscribers)) {
+        subscriber_gone(OWNER_OF(push->subscribers.next, struct subscriber, of_push));
+    }
+    changes_unlisten(&push->keyspace->changes, &push->listener);
+    push->keyspace->push = NULL;
+    topics_deinit(&push->topics);
+    buffer_free(&push->events);
+    buffer_free(&push->soon);
+    for (uint32_t i = 0; i < ARRAY_COUNT(push->encoded); i++) {
+        buffer_free(&push->encoded[i]);
+    }
+    mem_free(push);
+}
+
+void push_refresh(struct push *push)
+{
+    bool has_topics = push->topics.by_name.count > 0;
+    push->is_in_use = has_topics || !list_is_empty(&push->subscribers) || push->publishing > 0;
+    /* A connection may be closed in the middle of an entry: push_flush ends the listening. */
+    if (has_topics && !push->is_listening) {
+        changes_listen(&push->keyspace->changes, &push->listener);
+        push->is_listening = true;
+    }
+}
+
+static void scratch_trim(struct buffer *buffer)
+{
+    if (buffer->capacity > SCRATCH_BYTES_MAX) {
+        buffer_free(buffer);
+    }
+}
+
+void push_flush(struct push *push)
+{
+    if (LIKELY(!push->is_in_use && !push->is_listening)) {
+        return;
+    }
+    soon_flush(push);
+    tracking_flush(push);
+    scratch_trim(&push->soon);
+    scratch_trim(&push->events);
+    for (uint32_t i = 0; i < ARRAY_COUNT(push->encoded); i++) {
+        scratch_trim(&push->encoded[i]);
+    }
+    push_refresh(push);
+    if (push->topics.by_name.count == 0) {
+        changes_unlisten(&push->keyspace->changes, &push->listener);
+        push->is_listening = false;
+    }
+}

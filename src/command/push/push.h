@@ -1,0 +1,138 @@
+/*
+ * push.h — what clients are told without asking: messages, invalidations, the lines of MONITOR.
+ *
+ * A message takes one of two ways:
+ *
+ *   at once        PUBLISH by itself.  It is not logged.
+ *   with a commit  What a transaction or script publishes is an effect that no snapshot keeps.
+ *                  Each node collects the events of the entry that it applies, and delivers them
+ *                  when the entry is through: in commit order, once, and never at recovery.
+ *
+ * This folder knows one node's connections, and how many subscribers other nodes have.
+ * request/push/relay.h carries both between nodes.
+ *
+ * Read next: topics.h (who subscribes to what), tracking.h, monitor.h.
+ */
+#pragma once
+
+#include "command/command.h"
+#include "command/push/topics.h"
+
+struct server;
+
+/* Stand in the log and in frames: never renumber. */
+enum event_kind {
+    EVENT_MESSAGE = 1,
+    EVENT_SHARD_MESSAGE = 2,
+    EVENT_CHANGE = 3,  /* a key, without its database, has changed */
+    EVENT_FLUSH = 4,   /* any key may have */
+    EVENT_MONITOR = 5, /* a line */
+};
+
+/* Encoded: u8 kind, then each of the two with a varint size. */
+struct event {
+    enum event_kind kind;
+    struct slice name; /* the channel, or the key */
+    struct slice text;
+};
+
+/* How a member of a cluster takes over what concerns other nodes.  Stands inside of its owner. */
+struct push_router {
+    /* An entry was applied; delivering its events here is up to the router as well. */
+    void (*on_applied)(struct push_router *router, uint32_t partition, uint64_t index,
+                       struct slice events);
+    /* An event for the subscribers of all nodes, this one included. */
+    void (*on_soon)(struct push_router *router, const struct event *event);
+    /* Entries of the partition will never be applied here. */
+    void (*on_skipped)(struct push_router *router, uint32_t partition);
+};
+
+struct push {
+    struct keyspace *keyspace; /* borrowed, as the next two */
+    struct server *server;
+    struct push_router *router; /* NULL: a lone node */
+    struct topics topics;
+    struct list subscribers;
+    uint32_t publishing; /* PUBLISHes whose answers wait for other nodes */
+    bool is_in_use;      /* else only the commands of this folder have to do with it */
+    bool is_listening;   /* to the keyspace's changes */
+    struct change_listener listener;
+    struct buffer events;      /* of the entry that is being applied */
+    struct buffer soon;        /* push_soon */
+    uint64_t writer;           /* the client of this node that sent that entry; 0: not known */
+    bool is_flushed;           /* tracking clients have yet to be told */
+    uint64_t tracked_keys_max; /* 0: no limit */
+    uint32_t tracked_lately;   /* keys, in this iteration */
+    struct buffer encoded[PROTOCOL_JSON + 1]; /* scratch */
+};
+
+/* It becomes keyspace->push. */
+struct push *push_new(struct keyspace *keyspace, struct server *server);
+void push_free(struct push *push); /* NULL is allowed */
+
+/* ── publishing ──────────────────────────────────────────────────────────────────────────────── */
+
+/* From a write: the message arrives on every node if and when the write is committed.  In effects
+ * mode it is logged; at apply each replica makes it anew. */
+void push_with_commit(const struct command_ctx *ctx, const struct event *event);
+/* The same for who applies an entry without a command (expiry); a change's listener may call it. */
+void push_with_entry(const struct keyspace *keyspace, const struct event *event);
+/* From anywhere: it goes to all nodes at the end of this iteration.  Nobody waits for it, and a
+ * broken link may lose it. */
+void push_soon(const struct keyspace *keyspace, const struct event *event);
+/* To this node's subscribers, now.  Not while a reply to one of them is being written. */
+void push_deliver(struct push *push, const struct event *event);
+
+/* Who is there to get an event, in the whole cluster. */
+struct audience {
+    uint32_t count; /* of subscriptions */
+    uint32_t nodes; /* a bit for each other node that has some (topics.h) */
+    bool is_here;
+};
+struct audience push_audience(const struct push *push, const struct event *event);
+
+/* Of PUBLISH or SPUBLISH. */
+struct event event_published(const struct command *command, const struct slice *argv);
+void event_append(struct buffer *events, const struct event *event);
+/* Takes the first one off untrusted bytes; false: there is none, or it is malformed. */
+MUST_USE bool event_next(struct slice *events, struct event *out);
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+/* The entry that is applied next is the request of this connection.  Both may be NULL. */
+void push_entry_by(struct push *push, struct conn *conn);
+void push_entry_events(struct push *push, uint32_t partition, uint64_t index);
+/* Behind each entry that is applied, and its answer.  `push` may be NULL. */
+static inline void push_entry_end(struct push *push, uint32_t partition, uint64_t index)
+{
+    if (push != NULL && UNLIKELY(push->is_listening)) {
+        push_entry_events(push, partition, index);
+    }
+}
+/* Once per iteration, before the server sends. */
+void push_flush(struct push *push);
+/* Topics have changed, or `publishing` has. */
+void push_refresh(struct push *push);
+/* Disconnects all who are told anything, since something is missing; returns how many. */
+uint32_t push_disconnect_all(struct push *push);
+
+/* ── connections ─────────────────────────────────────────────────────────────────────────────── */
+
+/* Made at first use. */
+struct subscriber *push_subscriber(struct push *push, struct conn *conn);
+/* After its subscriptions have changed.  One that has no use any more is freed. */
+void push_settle(struct subscriber *subscriber);
+/* RESET: it subscribes to nothing, and is told nothing.  NULL is allowed. */
+void push_reset(struct subscriber *subscriber);
+
+/* In RESP2 a subscriber cannot tell replies from messages, and may send only few commands. */
+bool push_restricts(const struct conn_info *info);
+
+/* One value for any number of connections, which is encoded once for each protocol.  One at a
+ * time may be in use. */
+struct push_value {
+    void (*write)(struct reply *reply, const void *what);
+    const void *what;
+    uint32_t encoded; /* a bit for each protocol */
+};
+void push_send(const struct subscriber *to, struct push_value *value);

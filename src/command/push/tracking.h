@@ -1,0 +1,40 @@
+/*
+ * tracking.h — client-side caching: who has read a key is told when it changes.
+ *
+ * A key is noted on its client's node before it is read, wherever that happens, and the change is
+ * seen there when its entry is applied.  An invalidation never overtakes the reply to a read
+ * (conn_info.pushes_behind).  As in Redis, a key's database does not count.
+ *
+ * Read next: cmd_tracking.c, request/push/pipeline_push.c.
+ */
+#pragma once
+
+#include "command/calls.h"
+#include "command/push/push.h"
+
+/* NULL is allowed. */
+static inline bool tracking_is_on(const struct subscriber *subscriber)
+{
+    return subscriber != NULL && subscriber->counts[TOPIC_TRACKING] > 0;
+}
+
+/* As CLIENT GETREDIR tells it.  NULL is allowed. */
+static inline int64_t tracking_redirect_id(const struct subscriber *subscriber)
+{
+    return tracking_is_on(subscriber) ? (int64_t)subscriber->redirect_id : -1;
+}
+
+/* Its invalidations go to another connection, or with NULL to itself. */
+void tracking_redirect(struct subscriber *subscriber, struct subscriber *to);
+void tracking_end(struct subscriber *subscriber);
+/* Its connection is closed: nobody redirects to it any more. */
+void tracking_break_redirects(struct subscriber *gone);
+
+/* It is about to run a call that reads. */
+void tracking_note_read(struct subscriber *subscriber, const struct call *call);
+/* It is about to run one that writes, and is told now of those keys that it has read. */
+void tracking_note_write(struct subscriber *subscriber, const struct call *call);
+
+void tracking_changed(struct push *push, struct slice key);
+/* Tells what is told once per iteration: flushes, and the keys of each prefix together. */
+void tracking_flush(struct push *push);

@@ -1,0 +1,55 @@
+/*
+ * relay.h — makes the subscribers of all nodes those of one server.
+ *
+ * Over the CLIENT link that it dialed, a node tells each other one how many subscribers it has for
+ * each topic, and gets the events that they are to have.
+ *
+ *   SUBSCRIBE   is confirmed when all linked nodes know of it
+ *   PUBLISH     goes to the nodes that have subscribers, and is answered when they have delivered
+ *               it.  It stays behind the messages of the commits that its node has heard of
+ *   a commit    is delivered by each node that holds the partition, at apply.  Each holder also
+ *               sends it to the other nodes, which deliver the first copy
+ *
+ * A broken link alone disconnects nobody, since its other end may be dead.  A node that lives and
+ * publishes meanwhile says so: by way of the others, and before all else on the next link.  Then
+ * the subscribers are disconnected.  So they are when their node skips entries, or reaches less
+ * than half of the cluster; there nothing is published either.
+ *
+ * Read next: relay_wire.h, relay_internal.h.
+ */
+#pragma once
+
+#include "answer/answers.h"
+#include "command/push/push.h"
+
+struct log;
+struct members;
+struct peer_event;
+struct peers;
+struct relay;
+struct shard;
+
+/* All are borrowed; log may be NULL.  It begins to work when the keyspace has its `push`, and the
+ * cluster's version allows it. */
+struct relay *relay_new(struct shard *shard, struct peers *peers, const struct members *members,
+                        struct log *log);
+void relay_free(struct relay *relay); /* NULL is allowed; the askers get no answer */
+
+enum relay_state {
+    RELAY_READY,
+    RELAY_LINKING, /* it will be one of the others within RELAY_LINKS_MS */
+    RELAY_CUT_OFF,
+};
+enum relay_state relay_state(const struct relay *relay);
+
+/* The asker is a client of this node, and is answered with the number of subscribers. */
+void relay_publish(struct relay *relay, const struct event *event, const struct asker *asker);
+/* Calls `answer` when all nodes know this node's subscriptions as they are now. */
+typedef void relay_answer_fn(struct reply *reply);
+void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_fn *answer);
+
+/* Sees all events of the CLIENT links.  True: it was a frame of its own. */
+bool relay_on_event(struct relay *relay, const struct peer_event *event);
+/* Once per iteration, behind apply: delivers, answers and sends. */
+void relay_flush(struct relay *relay);
+bool relay_has_work(const struct relay *relay);
