@@ -68,6 +68,7 @@ enum {
     PARTITIONS_DEFAULT = 256,
     PARTITIONS_MIN = 16,
     PARTITIONS_MAX = 4096,
+    REMOVALS_MAX = 1 << 16, /* keys whose removal a node remembers for WATCH: 1.2 MiB */
 
     /* Log. */
     AOF_SEGMENT_BYTES = 64 << 20, /* one log file; the simulator and tests use smaller ones */

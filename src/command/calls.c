@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "base/varint.h"
 #include "command/command_table.h"
+#include "command/watch.h"
 #include "network/protocol/reply_check.h"
 
 enum { WORDS_FIRST = 64 };
@@ -185,15 +186,32 @@ bool exec_key_run(uint32_t argc, const struct slice *argv, struct key_walk *walk
     return false;
 }
 
+static bool needs_history(const struct call *call)
+{
+    for (uint32_t i = 2; is_watch(call) && i < call->argc; i += 2) {
+        uint64_t token = 0;
+        if (text_to_u64(call->argv[i], &token) && watch_needs_history(token)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A condition that only one node can judge takes the transaction out of the log.  But SETV answers
+ * with the index of its entry: beside it, conditions compare versions alone. */
 uint32_t exec_effect(uint32_t argc, const struct slice *argv)
 {
     uint32_t effect = 0;
+    bool runs_once = false;
+    bool needs_index = false;
     struct call call;
     for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
         bool has_effect = call.command != NULL && !is_nested(&call);
         effect |= has_effect ? command_effect(call.command, call.argc, call.argv) : 0;
+        runs_once |= needs_history(&call);
+        needs_index |= has_effect && call.command->id == COMMAND_ID_setv;
     }
-    return effect;
+    return effect | (runs_once && !needs_index ? (uint32_t)COMMAND_OTHER_KEYS : 0);
 }
 
 uint64_t exec_digest(uint32_t argc, const struct slice *argv, uint64_t digest)

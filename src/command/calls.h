@@ -12,7 +12,8 @@
  *                looks at the node or the connection (PING, INFO) has its place among the answers.
  *
  * WATCH key version ...: nothing runs unless each key still has the version it had (0: it did not
- * exist).  All conditions are looked at first, wherever they stand; they have no answer.
+ * exist; watch.h has other tokens).  All conditions are looked at first, wherever they stand; they
+ * have no answer.
  *
  * Read next: cmd_transaction.c (running them), request/pipeline_multi.c (MULTI ... EXEC).
  */

@@ -18,6 +18,8 @@
 #include "base/varint.h"
 #include "command/admin/admin.h"
 #include "command/calls.h"
+#include "command/effect.h"
+#include "command/watch.h"
 #include "network/server/transaction.h"
 
 /* ── the connection ──────────────────────────────────────────────────────────────────────────── */
@@ -58,29 +60,13 @@ static bool is_condition(const struct call *call)
     return call->command != NULL && call->command->id == COMMAND_ID_watch;
 }
 
-/* The log index of the key's last write; 0: it does not exist. */
-static uint64_t version_of(struct command_ctx *ctx, struct slice key)
-{
-    const struct kv_entry *entry = db_peek(ctx, key);
-    return entry == NULL ? 0 : kv_entry_version(entry);
-}
-
-/* WATCH key ...: the versions.  The pipeline keeps them for EXEC and answers OK. */
-void watch_command(struct command_ctx *ctx)
-{
-    reply_array(ctx->reply, ctx->argc - 1);
-    for (uint32_t i = 1; i < ctx->argc; i++) {
-        reply_integer(ctx->reply, (int64_t)version_of(ctx, ctx->argv[i]));
-    }
-}
-
 static bool condition_holds(struct command_ctx *ctx, const struct call *call)
 {
     for (uint32_t i = 1; i < call->argc; i += 2) {
         uint64_t seen = 0;
         bool is_version = text_to_u64(call->argv[i + 1], &seen);
         ASSERT(is_version);
-        if (version_of(ctx, call->argv[i]) != seen) {
+        if (!watch_holds(ctx, call->argv[i], seen)) {
             return false;
         }
     }
@@ -120,6 +106,9 @@ static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t 
     if (MUTANT(MUT_EXEC_IN_PART) && number > 1 && ctx->version % 16 == 1) {
         reply_null(ctx->reply);
         return;
+    }
+    if (ctx->effects != NULL) {
+        effects_reclaim(ctx->effects);
     }
     struct command_ctx inner = call_ctx(ctx, call, number);
     if (LIKELY(reply_size(ctx->reply) <= REPLY_VALUES_BYTES_MAX)) {

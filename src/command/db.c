@@ -7,7 +7,6 @@
  * Read next: command.h (the three ways a command runs), effect.h.
  */
 #include "base/assert.h"
-#include "base/mem.h"
 #include "command/command.h"
 #include "command/db_internal.h"
 #include "command/effect.h"
@@ -18,7 +17,7 @@ static inline const struct kv_entry *look(const struct command_ctx *ctx, struct 
                                           struct db_place place)
 {
     return UNLIKELY(ctx->effects != NULL)
-               ? effects_find(ctx->effects, place.partition, key, place.hash, ctx->now_ms)
+               ? effects_find(ctx->effects, db_key(key, place), ctx->now_ms)
                : kv_find(place.kv, key, place.hash, ctx->now_ms);
 }
 
@@ -87,7 +86,7 @@ void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint6
     ASSERT(expire_ms <= EXPIRE_MS_MAX);
     struct db_place place = db_place_of(ctx, key);
     if (ctx->effects != NULL) {
-        effects_put(ctx->effects, key, place.hash, value, expire_ms, /* raw= */ false);
+        effects_put(ctx->effects, db_key(key, place), value, expire_ms, /* raw= */ false);
     } else {
         kv_put(place.kv, key, place.hash, value, expire_ms, ctx->version);
     }
@@ -111,7 +110,7 @@ void db_put_raw(struct command_ctx *ctx, struct slice key, struct slice value, u
     ASSERT(expire_ms <= EXPIRE_MS_MAX);
     struct db_place place = db_place_of(ctx, key);
     if (ctx->effects != NULL) {
-        effects_put(ctx->effects, key, place.hash, value, expire_ms, /* raw= */ true);
+        effects_put(ctx->effects, db_key(key, place), value, expire_ms, /* raw= */ true);
     } else {
         kv_put_raw(place.kv, key, place.hash, value, expire_ms, ctx->version);
     }
@@ -122,21 +121,12 @@ void db_overwrite(struct command_ctx *ctx, struct slice key, size_t offset, stru
     ASSERT(db_may_write(ctx));
     struct db_place place = db_place_of(ctx, key);
     const struct kv_entry *entry = db_find(ctx, key, &place);
-    if (entry != NULL && ctx->effects == NULL &&
-        kv_overwrite(place.kv, key, place.hash, offset, part, ctx->version)) {
-        return;
+    ASSERT(offset + part.size <= VALUE_BYTES_MAX);
+    if (ctx->effects != NULL) {
+        effects_write(ctx->effects, db_key(key, place), entry, offset, part);
+    } else {
+        kv_write(place.kv, key, place.hash, entry, offset, part, ctx->version);
     }
-    struct kv_scratch scratch;
-    struct slice text = entry == NULL ? (struct slice){ "", 0 } : kv_entry_value(entry, &scratch);
-    size_t size = offset + part.size > text.size ? offset + part.size : text.size;
-    ASSERT(size <= VALUE_BYTES_MAX);
-    char *changed = mem_alloc(size + 1);
-    memcpy(changed, text.data, text.size);
-    memset(changed + text.size, 0, size - text.size);
-    memcpy(changed + offset, part.data, part.size);
-    db_put_raw(ctx, key, slice_make(changed, size),
-               entry == NULL ? KV_NO_EXPIRY : kv_entry_expire_ms(entry));
-    mem_free(changed);
 }
 
 bool db_set_expiry(struct command_ctx *ctx, struct slice key, uint64_t expire_ms)
@@ -149,7 +139,7 @@ bool db_set_expiry(struct command_ctx *ctx, struct slice key, uint64_t expire_ms
         return false;
     }
     if (ctx->effects != NULL) {
-        db_put_copy(ctx, key, entry, expire_ms);
+        effects_set_expiry(ctx->effects, db_key(key, place), entry, expire_ms);
         return true;
     }
     return kv_set_expiry(place.kv, key, place.hash, expire_ms, ctx->version);
@@ -161,11 +151,23 @@ bool db_delete(struct command_ctx *ctx, struct slice key)
     struct db_place place = db_place_of(ctx, key);
     bool is_live = db_find(ctx, key, &place) != NULL;
     if (ctx->effects == NULL) {
-        (void)kv_delete(place.kv, key, place.hash); /* an expired one goes too */
+        (void)kv_remove(place.kv, key, place.hash, is_live ? CHANGE_DELETED : CHANGE_EXPIRED);
     } else if (is_live) {
-        effects_delete(ctx->effects, key, place.hash);
+        effects_delete(ctx->effects, db_key(key, place));
     }
     return is_live;
+}
+
+void db_put_copy(struct command_ctx *ctx, struct slice key, const struct kv_entry *from,
+                 uint64_t expire_ms)
+{
+    ASSERT(db_may_write(ctx));
+    struct db_place place = db_place_of(ctx, key);
+    if (ctx->effects != NULL) {
+        effects_put_copy(ctx->effects, db_key(key, place), from, expire_ms);
+    } else {
+        kv_put_copy(place.kv, key, place.hash, from, expire_ms, ctx->version);
+    }
 }
 
 void db_clear(struct command_ctx *ctx, uint32_t partition)

@@ -1,5 +1,5 @@
 /*
- * db_internal.h — what db.c and db_items.c owe each other.
+ * db_internal.h — what db.c, db_items.c and watch.c owe each other.
  */
 #pragma once
 
@@ -29,11 +29,13 @@ static inline struct db_place db_place_of(const struct command_ctx *ctx, struct 
     uint32_t partition = keyspace_partition(ctx->keyspace, key);
     /* Elsewhere replicas differ: partitions are applied each at its own pace. */
     ASSERT(ctx->version == 0 || partition == ctx->partition);
-    if (UNLIKELY(ctx->effects != NULL)) {
-        (void)effects_reach(ctx->effects, partition);
-    }
     struct kv *kv = ctx->keyspace->partitions[partition];
     return (struct db_place){ .kv = kv, .hash = kv_hash(kv, key), .partition = partition };
+}
+
+static inline struct effects_key db_key(struct slice key, struct db_place place)
+{
+    return (struct effects_key){ key, place.hash, place.partition };
 }
 
 const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,

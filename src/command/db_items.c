@@ -1,11 +1,12 @@
 /*
  * db_items.c — how data commands touch collections, and the one place that answers WRONGTYPE.
  *
- * To change a small one is to put it anew.  A large one is changed where it is; in effects mode it
- * is a copy, which costs nothing until nodes change.
+ * To change a small one is to put it anew.  A large one is changed where it is; in effects mode the
+ * overlay first gets a copy, which costs nothing until nodes change.
  *
  * Read next: db.c, storage/collections/items.h.
  */
+#include "command/command_table.h"
 #include "command/db_internal.h"
 #include "command/effect.h"
 #include "storage/collections/items_large.h"
@@ -82,10 +83,13 @@ bool db_items_edit(struct command_ctx *ctx, struct slice key, enum kv_type type,
         struct kv_scratch scratch;
         items_take_text(out_items, kv_entry_value(entry, &scratch));
     } else if (ctx->effects != NULL) {
-        out_items->large = items_large_copy(large, heap);
-        out_items->is_new = true;
+        effects_edit_begin(ctx->effects, db_key(key, place), entry, out_items);
     } else {
         out_items->large = kv_edit_begin(place.kv, key, place.hash);
+    }
+    if (type == KV_STREAM) {
+        out_items->was_there = true;
+        out_items->entries_before = tree_count(&out_items->large->ranked);
     }
     return true;
 }
@@ -99,11 +103,32 @@ void db_items_new(struct command_ctx *ctx, struct slice key, enum kv_type type,
     out_items->is_changed = true;
 }
 
+/* As in Redis, WATCH sees of a stream only that entries come or go. */
+static bool is_touched(const struct command_ctx *ctx, const struct items *items)
+{
+    return !items->was_there || ctx->command->id == COMMAND_ID_xadd ||
+           tree_count(&items->large->ranked) != items->entries_before;
+}
+
+static void edit_end(struct command_ctx *ctx, struct slice key, struct db_place place,
+                     struct items *items)
+{
+    if (ctx->effects != NULL) {
+        effects_edit_end(ctx->effects, db_key(key, place), items->is_changed,
+                         is_touched(ctx, items));
+    } else if (items->is_changed && !is_touched(ctx, items)) {
+        kv_edit_end_quietly(place.kv, key, place.hash, ctx->version);
+    } else {
+        kv_edit_end(place.kv, key, place.hash, items->is_changed ? ctx->version : 0);
+    }
+    items->large = NULL;
+}
+
 static void put(struct command_ctx *ctx, struct slice key, struct db_place place,
                 struct items *items)
 {
     if (ctx->effects != NULL) {
-        effects_put_items(ctx->effects, key, place.hash, items);
+        effects_put_items(ctx->effects, db_key(key, place), items, is_touched(ctx, items));
     } else if (items->large != NULL) {
         kv_put_large(place.kv, key, place.hash, items->large, items->expire_ms, ctx->version);
         items->large = NULL;
@@ -118,8 +143,7 @@ void db_items_end(struct command_ctx *ctx, struct slice key, struct items *items
     struct db_place place = db_place_of(ctx, key);
     bool is_empty = items_count(items) == 0;
     if (items->large != NULL && !items->is_new) {
-        kv_edit_end(place.kv, key, place.hash, items->is_changed ? ctx->version : 0);
-        items->large = NULL;
+        edit_end(ctx, key, place, items);
     } else if (items->is_changed && !is_empty) {
         put(ctx, key, place, items);
     }
@@ -127,29 +151,4 @@ void db_items_end(struct command_ctx *ctx, struct slice key, struct items *items
     if (items->is_changed && is_empty) {
         (void)db_delete(ctx, key);
     }
-}
-
-void db_put_copy(struct command_ctx *ctx, struct slice key, const struct kv_entry *from,
-                 uint64_t expire_ms)
-{
-    struct kv_scratch scratch;
-    if (!kv_entry_check(from)) { /* one that a scan has found */
-        return;
-    }
-    struct items_large *large = kv_entry_large(from);
-    if (kv_entry_type(from) == KV_STRING) {
-        struct slice value = kv_entry_value(from, &scratch);
-        bool is_raw = kv_entry_encoding(from) == KV_ENCODING_RAW;
-        (is_raw ? db_put_raw : db_put)(ctx, key, value, expire_ms);
-        return;
-    }
-    struct items items;
-    db_items_new(ctx, key, kv_entry_type(from), &items);
-    items.expire_ms = expire_ms;
-    if (large != NULL) {
-        items.large = items_large_copy(large, items.heap);
-    } else {
-        items_take_text(&items, kv_entry_value(from, &scratch));
-    }
-    db_items_end(ctx, key, &items);
 }

@@ -1,12 +1,7 @@
 /*
- * effect.c — see effect.h.
- *
- * Within a partition the order is: emptied, deleted, written.  Between partitions there is none:
- * all parts enter the log as one atomic batch.
- *
- * Read next: effect.h (the layout), db.c (who collects).
+ * effect.c — effects as bytes (effect.h): writing, reading and applying them.
  */
-#include "command/effect.h"
+#include "command/effect_internal.h"
 
 #include "base/assert.h"
 #include "base/database.h"
@@ -17,13 +12,14 @@
 #include "storage/collections/items_change.h"
 #include "storage/collections/items_large.h"
 #include "storage/collections/packed.h"
+#include "storage/kv/kv_seal.h"
 
 /* Stand in the log: never renumber. */
 enum effect_kind {
     EFFECT_PUT = 1,
     EFFECT_PUT_RAW = 2,
     EFFECT_DELETE = 3,
-    EFFECT_EXPIRY = 4, /* nobody writes it any more */
+    EFFECT_EXPIRY = 4,
     EFFECT_CLEAR = 5,  /* with an empty key */
     EFFECT_ANSWER = 6, /* likewise */
     EFFECT_ITEMS = 7,
@@ -33,6 +29,10 @@ enum effect_kind {
     EFFECT_DELETE_VOLATILE = 11,
     EFFECT_EVICT = 12,
     EFFECT_EVICT_VOLATILE = 13,
+    EFFECT_RANGES = 14,
+    EFFECT_CHANGE_GROUPS = 15,
+    EFFECT_TAKE = 16,
+    EFFECT_PLACE = 17,
     EFFECT_MESSAGES = 20,
 };
 
@@ -44,220 +44,12 @@ struct effect {
     enum kv_type type;
     bool is_large;
     uint32_t part, bits; /* CLEAR_DATABASE */
+    uint64_t size;       /* RANGES */
 };
 
-enum { TYPE_IS_LARGE = 128, PART_BYTES = 64 << 10, PART_BITS_MAX = 16 };
+enum { TYPE_IS_LARGE = 128, PART_BITS_MAX = 16 };
 
-/* ── collecting ──────────────────────────────────────────────────────────────────────────────── */
-
-/* What is shared with the keyspace must be gone before that changes. */
-static void forget_keys(struct effects *effects)
-{
-    kv_free(effects->changed);
-    kv_free(effects->gone);
-    effects->changed = NULL;
-    effects->gone = NULL;
-}
-
-void effects_deinit(struct effects *effects)
-{
-    for (uint32_t i = 0; i < effects->count; i++) {
-        buffer_free(&effects->parts[i].body);
-    }
-    mem_free(effects->parts);
-    mem_free(effects->part_of);
-    mem_free(effects->cleared);
-    buffer_free(&effects->messages);
-    forget_keys(effects);
-    *effects = (struct effects){ 0 };
-}
-
-void effects_reset(struct effects *effects, const struct keyspace *keyspace)
-{
-    effects_deinit(effects);
-    effects->keyspace = keyspace;
-}
-
-bool effects_reach(struct effects *effects, uint32_t partition)
-{
-    bool is_inside =
-        effects->range.count == 0 || partition - effects->range.first < effects->range.count;
-    effects->is_outside |= !is_inside;
-    return is_inside;
-}
-
-/* An entry of `changed` or `gone` still counts when its partition was not cleared since. */
-static bool still_counts(const struct effects *effects, uint32_t partition,
-                         const struct kv_entry *entry)
-{
-    return effects->cleared == NULL || kv_entry_version(entry) > effects->cleared[partition] ||
-           database_is_catalog(kv_entry_key(entry));
-}
-
-static bool is_cleared(const struct effects *effects, uint32_t partition, struct slice key)
-{
-    return effects->cleared != NULL && effects->cleared[partition] > 0 && !database_is_catalog(key);
-}
-
-/* Whatever its expiry. */
-static const struct kv_entry *find_in(const struct effects *effects, const struct kv *kv,
-                                      uint32_t partition, struct slice key, uint64_t hash)
-{
-    const struct kv_entry *entry = kv == NULL ? NULL : kv_find(kv, key, hash, /* now_ms= */ 0);
-    return entry != NULL && still_counts(effects, partition, entry) ? entry : NULL;
-}
-
-const struct kv_entry *effects_find(struct effects *effects, uint32_t partition, struct slice key,
-                                    uint64_t hash, uint64_t now_ms)
-{
-    if (!effects_reach(effects, partition)) {
-        return NULL;
-    }
-    const struct kv_entry *entry = find_in(effects, effects->changed, partition, key, hash);
-    if (entry != NULL) {
-        return kv_entry_is_gone(entry, now_ms) ? NULL : entry;
-    }
-    bool is_gone = find_in(effects, effects->gone, partition, key, hash) != NULL ||
-                   is_cleared(effects, partition, key);
-    return is_gone ? NULL : kv_find(effects->keyspace->partitions[partition], key, hash, now_ms);
-}
-
-/* Above every index of a log: to who compares versions (IFVERSION) the key is another one now. */
-static uint64_t next_step(struct effects *effects)
-{
-    return UINT64_C(1) << 47 | ++effects->steps;
-}
-
-static struct kv *changed_of(struct effects *effects)
-{
-    if (effects->changed == NULL) {
-        effects->changed = kv_new(effects->keyspace->hash_seed);
-    }
-    return effects->changed;
-}
-
-/* effects_finish says so. */
-static bool is_too_much(const struct effects *effects)
-{
-    return effects->changed != NULL && kv_stats(effects->changed)->memory_bytes > EFFECTS_BYTES_MAX;
-}
-
-struct tree_heap *effects_heap(struct effects *effects)
-{
-    return kv_heap(changed_of(effects));
-}
-
-void effects_put_items(struct effects *effects, struct slice key, uint64_t hash,
-                       struct items *items)
-{
-    struct kv *kv = changed_of(effects);
-    uint64_t step = next_step(effects);
-    if (items->large != NULL) {
-        kv_put_large(kv, key, hash, items->large, items->expire_ms, step);
-        items->large = NULL;
-    } else {
-        kv_put_packed(kv, key, hash, items->type, items->text, items->expire_ms, step);
-    }
-}
-
-void effects_put(struct effects *effects, struct slice key, uint64_t hash, struct slice value,
-                 uint64_t expire_ms, bool raw)
-{
-    if (is_too_much(effects)) {
-        effects->is_too_large = true; /* also when what follows deletes enough */
-        return;
-    }
-    (void)changed_of(effects);
-    uint64_t step = next_step(effects);
-    if (raw) {
-        kv_put_raw(effects->changed, key, hash, value, expire_ms, step);
-    } else {
-        kv_put(effects->changed, key, hash, value, expire_ms, step);
-    }
-}
-
-void effects_delete(struct effects *effects, struct slice key, uint64_t hash)
-{
-    if (effects->changed != NULL) {
-        (void)kv_delete(effects->changed, key, hash);
-    }
-    if (effects->gone == NULL) {
-        effects->gone = kv_new(effects->keyspace->hash_seed);
-    }
-    kv_put(effects->gone, key, hash, (struct slice){ "", 0 }, KV_NO_EXPIRY, next_step(effects));
-}
-
-void effects_clear(struct effects *effects, uint32_t partition)
-{
-    if (!effects_reach(effects, partition)) {
-        return;
-    }
-    if (effects->cleared == NULL) {
-        effects->cleared = mem_zalloc(PARTITIONS_MAX * sizeof(effects->cleared[0]));
-    }
-    effects->cleared[partition] = next_step(effects);
-}
-
-/* The keys of a database in a kv that is not looked at any more while they are deleted. */
-static void delete_all(struct effects *effects, const struct kv *kv, uint32_t database)
-{
-    enum { STEP = 256 };
-    const struct kv_entry *entries[STEP + KV_SCAN_SLACK];
-    struct buffer key = { 0 };
-    uint64_t position = 0;
-    do {
-        uint32_t count = kv_scan(kv, &position, STEP, entries, ARRAY_COUNT(entries));
-        for (uint32_t i = 0; i < count; i++) {
-            if (database_of(kv_entry_key(entries[i])) == database) {
-                key.size = 0; /* the entry may go */
-                buffer_append_slice(&key, kv_entry_key(entries[i]));
-                effects_delete(effects, buffer_slice(&key), kv_hash(kv, buffer_slice(&key)));
-            }
-        }
-    } while (position != 0);
-    buffer_free(&key);
-}
-
-void effects_clear_database(struct effects *effects, uint32_t database)
-{
-    const struct keyspace *keyspace = effects->keyspace;
-    bool is_alone = effects->changed == NULL &&
-                    keyspace_database(keyspace, database).keys == keyspace_stats(keyspace).keys;
-    if (effects->changed != NULL) {
-        delete_all(effects, effects->changed, database);
-    }
-    for (uint32_t p = 0; p < keyspace->count; p++) {
-        const struct kv *kv = keyspace->partitions[p];
-        if (!effects_reach(effects, p)) {
-            continue;
-        }
-        if (is_alone) {
-            effects_clear(effects, p);
-        } else if (kv_database(kv, database).keys > 0) {
-            delete_all(effects, kv, database);
-        }
-    }
-}
-
-/* ── what the log is told ────────────────────────────────────────────────────────────────────── */
-
-static struct buffer *body_of(struct effects *effects, uint32_t partition)
-{
-    if (effects->part_of == NULL) {
-        effects->part_of = mem_zalloc(PARTITIONS_MAX * sizeof(effects->part_of[0]));
-    }
-    if (effects->part_of[partition] > 0) {
-        return &effects->parts[effects->part_of[partition] - 1u].body;
-    }
-    if (effects->count == effects->capacity) {
-        effects->capacity = effects->capacity == 0 ? 4 : effects->capacity * 2;
-        effects->parts = mem_realloc(effects->parts, effects->capacity * sizeof(effects->parts[0]));
-    }
-    struct effects_part *part = &effects->parts[effects->count++];
-    effects->part_of[partition] = (uint16_t)effects->count;
-    *part = (struct effects_part){ .partition = partition };
-    return &part->body;
-}
+/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 static void append_varint(struct buffer *body, uint64_t value)
 {
@@ -317,156 +109,58 @@ void effect_append_put(struct buffer *body, struct slice key, struct slice value
     buffer_append_slice(body, value);
 }
 
-static void append_items(struct buffer *body, enum effect_kind kind, const struct kv_entry *entry,
+void effect_append_answer(struct buffer *body, struct slice resp)
+{
+    append_head(body, EFFECT_ANSWER, (struct slice){ NULL, 0 });
+    append_varint(body, resp.size);
+    buffer_append_slice(body, resp);
+}
+
+void effect_append_messages(struct buffer *body, struct slice messages)
+{
+    append_head(body, EFFECT_MESSAGES, (struct slice){ NULL, 0 });
+    append_varint(body, messages.size);
+    buffer_append_slice(body, messages);
+}
+
+void effect_append_expiry(struct buffer *body, struct slice key, uint64_t expire_ms)
+{
+    append_head(body, EFFECT_EXPIRY, key);
+    append_varint(body, expire_ms);
+}
+
+void effect_append_key(struct buffer *body, enum key_effect which, struct slice key)
+{
+    append_head(body, which == KEY_TAKE ? EFFECT_TAKE : EFFECT_PLACE, key);
+}
+
+void effect_append_items(struct buffer *body, enum items_effect which, const struct kv_entry *entry,
                          struct slice text)
 {
+    static const enum effect_kind kinds[] = {
+        [ITEMS_FIRST] = EFFECT_ITEMS,
+        [ITEMS_MORE] = EFFECT_MORE_ITEMS,
+        [ITEMS_CHANGE] = EFFECT_CHANGE_ITEMS,
+        [ITEMS_CHANGE_GROUPS] = EFFECT_CHANGE_GROUPS,
+    };
     bool is_large = kv_entry_large(entry) != NULL;
-    append_head(body, kind, kv_entry_key(entry));
+    append_head(body, kinds[which], kv_entry_key(entry));
     append_varint(body, kv_entry_expire_ms(entry));
     buffer_append_byte(body, (char)(kv_entry_type(entry) | (is_large ? TYPE_IS_LARGE : 0)));
     append_varint(body, text.size);
     buffer_append_slice(body, text);
 }
 
-/* The large collection that this one was made of, if all that is to be written is what differs. */
-static const struct items_large *origin_of(const struct effects *effects, uint32_t partition,
-                                           const struct kv_entry *entry)
+void effect_append_ranges(struct buffer *body, const struct kv_entry *entry, struct slice ranges)
 {
-    const struct kv *kv = effects->keyspace->partitions[partition];
-    struct slice key = kv_entry_key(entry);
-    uint64_t hash = kv_hash(kv, key);
-    const struct kv_entry *old = kv_find(kv, key, hash, /* now_ms= */ 0);
-    bool is_gone = find_in(effects, effects->gone, partition, key, hash) != NULL ||
-                   is_cleared(effects, partition, key);
-    bool is_same_type = old != NULL && kv_entry_type(old) == kv_entry_type(entry);
-    return is_same_type && !is_gone && kv_entry_large(entry) != NULL ? kv_entry_large(old) : NULL;
+    append_head(body, EFFECT_RANGES, kv_entry_key(entry));
+    append_varint(body, kv_entry_expire_ms(entry));
+    append_varint(body, kv_entry_value_size(entry));
+    append_varint(body, ranges.size);
+    buffer_append_slice(body, ranges);
 }
 
-/* False, at once: it is too large for the log. */
-static bool write_items(struct buffer *body, const struct kv_entry *entry,
-                        const struct items_large *origin)
-{
-    const struct items_large *large = kv_entry_large(entry);
-    if (large == NULL) {
-        struct kv_scratch scratch;
-        append_items(body, EFFECT_ITEMS, entry, kv_entry_value(entry, &scratch));
-        return true;
-    }
-    struct buffer text = { 0 };
-    uint64_t rank = 0;
-    uint64_t bytes = items_large_bytes(large);
-    if (origin != NULL) {
-        size_t size_max = bytes < ENTRY_BYTES_MAX ? bytes : ENTRY_BYTES_MAX;
-        if (items_change_write(origin, large, size_max, &text)) {
-            append_items(body, EFFECT_CHANGE_ITEMS, entry, buffer_slice(&text));
-            buffer_free(&text);
-            return true;
-        }
-    }
-    bool is_small = bytes <= ENTRY_BYTES_MAX;
-    for (uint32_t count = is_small; count > 0 && body->size <= ENTRY_BYTES_MAX; rank += count) {
-        text.size = 0;
-        count = items_large_write(large, rank, PART_BYTES, &text);
-        if (count > 0) {
-            append_items(body, rank == 0 ? EFFECT_ITEMS : EFFECT_MORE_ITEMS, entry,
-                         buffer_slice(&text));
-        }
-    }
-    buffer_free(&text);
-    return is_small;
-}
-
-static void write_put(struct effects *effects, uint32_t partition, const struct kv_entry *entry)
-{
-    if (kv_entry_type(entry) != KV_STRING) {
-        bool is_written =
-            write_items(body_of(effects, partition), entry, origin_of(effects, partition, entry));
-        effects->is_too_large = effects->is_too_large || !is_written;
-        return;
-    }
-    struct kv_scratch scratch;
-    bool is_raw = kv_entry_encoding(entry) == KV_ENCODING_RAW;
-    effect_append_put(body_of(effects, partition), kv_entry_key(entry),
-                      kv_entry_value(entry, &scratch), kv_entry_expire_ms(entry), is_raw);
-}
-
-static void write_delete(struct effects *effects, uint32_t partition, const struct kv_entry *entry)
-{
-    effect_append_delete(body_of(effects, partition), kv_entry_key(entry));
-}
-
-typedef void write_fn(struct effects *effects, uint32_t partition, const struct kv_entry *entry);
-
-static void write_all(struct effects *effects, const struct kv *kv, write_fn *write)
-{
-    enum { STEP = 256 };
-    const struct kv_entry *entries[STEP + KV_SCAN_SLACK];
-    uint64_t position = 0;
-    do {
-        uint32_t count = kv_scan(kv, &position, STEP, entries, ARRAY_COUNT(entries));
-        for (uint32_t i = 0; i < count; i++) {
-            uint32_t partition = keyspace_partition(effects->keyspace, kv_entry_key(entries[i]));
-            if (still_counts(effects, partition, entries[i])) {
-                write(effects, partition, entries[i]);
-            }
-        }
-    } while (position != 0);
-}
-
-void effects_answer(struct effects *effects, uint32_t partition, struct slice resp)
-{
-    ASSERT(effects->count == 0);
-    struct buffer *body = body_of(effects, partition);
-    append_head(body, EFFECT_ANSWER, (struct slice){ NULL, 0 });
-    append_varint(body, resp.size);
-    buffer_append_slice(body, resp);
-}
-
-/* With the last part: who gets one finds all that was written. */
-static void write_messages(struct effects *effects)
-{
-    struct buffer *body = effects->count > 0 ? &effects->parts[effects->count - 1].body
-                                             : body_of(effects, effects->range.first);
-    append_head(body, EFFECT_MESSAGES, (struct slice){ NULL, 0 });
-    append_varint(body, effects->messages.size);
-    buffer_append_slice(body, buffer_slice(&effects->messages));
-}
-
-static bool write_parts(struct effects *effects)
-{
-    for (uint32_t p = 0; effects->cleared != NULL && p < effects->keyspace->count; p++) {
-        if (effects->cleared[p] > 0 && kv_stats(effects->keyspace->partitions[p])->keys > 0) {
-            effect_append_clear(body_of(effects, p)); /* before all else */
-        }
-    }
-    if (effects->gone != NULL) {
-        write_all(effects, effects->gone, write_delete); /* some come back: puts are behind */
-    }
-    if (effects->changed != NULL) {
-        if (is_too_much(effects)) {
-            return false;
-        }
-        write_all(effects, effects->changed, write_put);
-    }
-    if (effects->messages.size > 0) {
-        write_messages(effects);
-    }
-    for (uint32_t i = 0; i < effects->count; i++) {
-        if (effects->parts[i].body.size > ENTRY_BYTES_MAX) {
-            return false;
-        }
-    }
-    return !effects->is_too_large;
-}
-
-bool effects_finish(struct effects *effects)
-{
-    bool is_whole = write_parts(effects);
-    forget_keys(effects);
-    return is_whole;
-}
-
-/* ── applying ────────────────────────────────────────────────────────────────────────────────── */
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* varint size, then that many bytes; the byte after them, or NULL. */
 static const char *read_slice(const char *at, const char *end, struct slice *out)
@@ -497,7 +191,7 @@ static const char *read_items(const char *at, const char *end, struct effect *ou
     type &= ~(unsigned)TYPE_IS_LARGE;
     at = read_slice(at, end, &out->value);
     out->type = (enum kv_type)type;
-    if (out->kind == EFFECT_CHANGE_ITEMS) {
+    if (out->kind == EFFECT_CHANGE_ITEMS || out->kind == EFFECT_CHANGE_GROUPS) {
         return type > KV_STRING && type <= KV_TYPE_LAST && out->is_large ? at : NULL;
     }
     bool is_good =
@@ -520,6 +214,36 @@ static const char *read_part(const char *at, const char *end, struct effect *out
     return at != NULL && out->bits <= PART_BITS_MAX && part >> out->bits == 0 ? at : NULL;
 }
 
+/* The next range of a string of `size` bytes; *offset is where the last one has ended, and becomes
+ * where this one begins. */
+static const char *read_range(const char *at, const char *end, uint64_t size, uint64_t *offset,
+                              struct slice *out)
+{
+    uint64_t gap = 0;
+    at = varint_read(at, end, &gap);
+    at = at == NULL ? NULL : read_slice(at, end, out);
+    if (at == NULL || gap > size - *offset || out->size > size - *offset - gap) {
+        return NULL;
+    }
+    *offset += gap;
+    return at;
+}
+
+static const char *read_ranges(const char *at, const char *end, struct effect *out)
+{
+    at = read_expiry(at, end, &out->expire_ms);
+    at = at == NULL ? NULL : varint_read(at, end, &out->size);
+    at = at == NULL || out->size > VALUE_BYTES_MAX ? NULL : read_slice(at, end, &out->value);
+    uint64_t offset = 0;
+    for (const char *next = out->value.data; at != NULL && next != at;) {
+        struct slice range = { 0 };
+        next = read_range(next, at, out->size, &offset, &range);
+        offset += range.size;
+        at = next == NULL ? NULL : at;
+    }
+    return at;
+}
+
 /* One effect of untrusted bytes (at < end); the byte after it, or NULL when malformed. */
 static const char *effect_read(const char *at, const char *end, struct effect *out)
 {
@@ -539,10 +263,15 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
     case EFFECT_DELETE_VOLATILE:
     case EFFECT_EVICT:
     case EFFECT_EVICT_VOLATILE:
+    case EFFECT_TAKE:
+    case EFFECT_PLACE:
         return at;
+    case EFFECT_RANGES:
+        return read_ranges(at, end, out);
     case EFFECT_ITEMS:
     case EFFECT_MORE_ITEMS:
     case EFFECT_CHANGE_ITEMS:
+    case EFFECT_CHANGE_GROUPS:
         return read_items(at, end, out);
     case EFFECT_CLEAR:
         return out->key.size == 0 ? at : NULL;
@@ -560,6 +289,15 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
     return NULL; /* an unknown kind is never skipped */
 }
 
+/* ── applying ────────────────────────────────────────────────────────────────────────────────── */
+
+/* The values between TAKE and PLACE. */
+struct taken {
+    struct kv_entry **entries; /* owned; NULL among them: there was no such key */
+    size_t count, capacity;
+    size_t placed;
+};
+
 static void run_items(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version)
 {
     if (!effect->is_large) {
@@ -572,12 +310,15 @@ static void run_items(struct kv *kv, const struct effect *effect, uint64_t hash,
     kv_put_large(kv, effect->key, hash, large, effect->expire_ms, version);
 }
 
-/* False: there is no such collection. */
+static bool is_collection(const struct kv_entry *entry, enum kv_type type)
+{
+    return entry != NULL && kv_entry_large(entry) != NULL && kv_entry_type(entry) == type;
+}
+
 static bool run_more_items(struct kv *kv, const struct effect *effect, uint64_t hash,
                            uint64_t version)
 {
-    const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
-    if (entry == NULL || kv_entry_large(entry) == NULL || kv_entry_type(entry) != effect->type) {
+    if (!is_collection(kv_find(kv, effect->key, hash, /* now_ms= */ 0), effect->type)) {
         return false;
     }
     items_large_read(kv_edit_begin(kv, effect->key, hash), effect->value);
@@ -587,28 +328,81 @@ static bool run_more_items(struct kv *kv, const struct effect *effect, uint64_t 
 
 static bool run_change(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version)
 {
-    const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
-    if (entry == NULL || kv_entry_large(entry) == NULL || kv_entry_type(entry) != effect->type) {
+    const struct kv_entry *entry = kv_find(kv, effect->key, hash, /* now_ms= */ 0);
+    if (!is_collection(entry, effect->type)) {
         return false;
     }
     bool has_expiry = kv_entry_expire_ms(entry) == effect->expire_ms;
     bool is_good = items_change_apply(kv_edit_begin(kv, effect->key, hash), effect->value);
-    kv_edit_end(kv, effect->key, hash, version);
+    bool is_quiet = effect->kind == EFFECT_CHANGE_GROUPS;
+    (is_quiet ? kv_edit_end_quietly : kv_edit_end)(kv, effect->key, hash, version);
     return is_good &&
            (has_expiry || kv_set_expiry(kv, effect->key, hash, effect->expire_ms, version));
+}
+
+static bool run_ranges(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version)
+{
+    const struct kv_entry *entry = kv_find(kv, effect->key, hash, /* now_ms= */ 0);
+    if (entry == NULL || kv_entry_type(entry) != KV_STRING ||
+        kv_entry_value_size(entry) > effect->size) {
+        return false;
+    }
+    bool has_expiry = kv_entry_expire_ms(entry) == effect->expire_ms;
+    bool grows = kv_entry_value_size(entry) < effect->size;
+    kv_write(kv, effect->key, hash, entry, grows ? effect->size - 1 : 0, slice_make("", grows),
+             version);
+    const char *end = effect->value.data + effect->value.size;
+    uint64_t offset = 0;
+    for (const char *at = effect->value.data; at != end;) {
+        struct slice range = { 0 };
+        at = read_range(at, end, effect->size, &offset, &range);
+        ASSERT(at != NULL); /* read_ranges */
+        kv_write(kv, effect->key, hash, kv_peek(kv, effect->key, hash), offset, range, version);
+        offset += range.size;
+    }
+    return has_expiry || kv_set_expiry(kv, effect->key, hash, effect->expire_ms, version);
+}
+
+static void run_take(struct kv *kv, const struct effect *effect, uint64_t hash, struct taken *taken)
+{
+    if (taken->count == taken->capacity) {
+        taken->capacity = taken->capacity == 0 ? 4 : 2 * taken->capacity;
+        taken->entries = mem_realloc(taken->entries, taken->capacity * sizeof(struct kv_entry *));
+    }
+    const struct kv_entry *entry = kv_find(kv, effect->key, hash, /* now_ms= */ 0);
+    taken->entries[taken->count++] = entry == NULL ? NULL : kv_entry_share(entry);
+}
+
+static bool run_place(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version,
+                      struct taken *taken)
+{
+    struct kv_entry *entry = taken->placed < taken->count ? taken->entries[taken->placed++] : NULL;
+    if (entry != NULL) {
+        kv_put_copy(kv, effect->key, hash, entry, kv_entry_expire_ms(entry), version);
+        kv_entry_free(entry);
+    }
+    return entry != NULL;
 }
 
 static void run_evict_volatile(struct kv *kv, const struct effect *effect, uint64_t hash)
 {
     const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
     if (entry != NULL && kv_entry_expire_ms(entry) != KV_NO_EXPIRY) {
-        (void)kv_evict_key(kv, effect->key, hash);
+        (void)kv_remove(kv, effect->key, hash, CHANGE_EVICTED);
     }
 }
 
-static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t version)
+/* No key: that of database 0 which is empty has no mark. */
+static bool is_mark_of_0(const struct effect *effect)
 {
-    uint64_t hash = kv_hash(kv, effect->key);
+    return effect->kind == EFFECT_DELETE && effect->key.size == DATABASE_MARK_BYTES &&
+           database_is_marked(effect->key) && database_of(effect->key) == 0;
+}
+
+/* False: the key is not what it was where the effect was made. */
+static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version,
+                       struct taken *taken)
+{
     switch (effect->kind) {
     case EFFECT_PUT:
         kv_put(kv, effect->key, hash, effect->value, effect->expire_ms, version);
@@ -617,10 +411,12 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t vers
         kv_put_raw(kv, effect->key, hash, effect->value, effect->expire_ms, version);
         break;
     case EFFECT_DELETE:
-        (void)kv_delete(kv, effect->key, hash);
+        if (!is_mark_of_0(effect)) {
+            (void)kv_remove(kv, effect->key, hash, CHANGE_DELETED);
+        }
         break;
     case EFFECT_EVICT:
-        (void)kv_evict_key(kv, effect->key, hash);
+        (void)kv_remove(kv, effect->key, hash, CHANGE_EVICTED);
         break;
     case EFFECT_DELETE_VOLATILE:
     case EFFECT_EVICT_VOLATILE:
@@ -641,7 +437,15 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t vers
     case EFFECT_MORE_ITEMS:
         return run_more_items(kv, effect, hash, version);
     case EFFECT_CHANGE_ITEMS:
+    case EFFECT_CHANGE_GROUPS:
         return run_change(kv, effect, hash, version);
+    case EFFECT_RANGES:
+        return run_ranges(kv, effect, hash, version);
+    case EFFECT_TAKE:
+        run_take(kv, effect, hash, taken);
+        break;
+    case EFFECT_PLACE:
+        return run_place(kv, effect, hash, version, taken);
     case EFFECT_MESSAGES:
         kv_report_messages(kv, effect->value);
         break;
@@ -659,27 +463,43 @@ struct slice effects_read_answer(struct slice body)
     return is_answer ? first.value : (struct slice){ 0 };
 }
 
-/* No key: that of database 0 which is empty has no mark. */
-static bool is_mark_of_0(const struct effect *effect)
+/* What is made of a wrong or damaged value must not pass for a whole one. */
+static void run_checked(struct kv *kv, const struct effect *effect, uint64_t version,
+                        struct taken *taken)
 {
-    return effect->kind == EFFECT_DELETE && effect->key.size == DATABASE_MARK_BYTES &&
-           database_is_marked(effect->key) && database_of(effect->key) == 0;
+    uint64_t hash = kv_hash(kv, effect->key);
+    uint64_t broken = seals_broken;
+    if (UNLIKELY(!effect_run(kv, effect, hash, version, taken))) {
+        kv_put(kv, effect->key, hash, slice_from(""), KV_NO_EXPIRY, version);
+        kv_spoil(kv, hash);
+    } else if (UNLIKELY(seals_broken != broken)) {
+        kv_spoil(kv, hash);
+    }
 }
 
 bool effects_apply(struct kv *kv, struct slice body, uint64_t version)
 {
     const char *at = body.data;
     const char *end = body.data + body.size;
+    struct taken taken = { 0 };
     bool spares_others = false;
-    while (at < end) {
+    bool is_good = true;
+    while (is_good && at < end) {
         struct effect effect;
         at = effect_read(at, end, &effect);
-        if (at != NULL && effect.kind == EFFECT_CLEAR && spares_others) {
+        is_good = at != NULL;
+        if (is_good && effect.kind == EFFECT_CLEAR && spares_others) {
             kv_clear_database(kv, 0, 0, 0);
-        } else if (at == NULL || !effect_run(kv, &effect, version)) {
-            return false;
+        } else if (is_good) {
+            run_checked(kv, &effect, version, &taken);
         }
         spares_others = is_mark_of_0(&effect);
     }
-    return true;
+    for (size_t i = taken.placed; i < taken.count; i++) {
+        if (taken.entries[i] != NULL) {
+            kv_entry_free(taken.entries[i]);
+        }
+    }
+    mem_free(taken.entries);
+    return is_good;
 }

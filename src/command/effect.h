@@ -7,6 +7,11 @@
  * size, packed text (packed.h); a large one takes as many as it needs, one behind the
  * other.  CHANGE_ITEMS says in the same way what to change of a large one that there is
  * (storage/collections/items_change.h), so that a command costs what it does and not what is there.
+ * CHANGE_GROUPS is the same for a stream whose entries stay, which WATCH does not see.  RANGES
+ * writes over parts of a string: varint expiry, varint its new size (zeros fill it), varint size of
+ * what follows, and for each range varint bytes before it from the last one on, varint size, bytes.
+ * TAKE notes the value of a key as it is then, and PLACE puts the first that was taken and not yet
+ * placed under a key: so a value moves within its partition at no cost.
  * EVICT is a DELETE for want of memory.  EVICT_VOLATILE (DELETE_VOLATILE before version 0.3) spares
  * a key that has no expiry by then.  All others are applied unconditionally.
  * An ANSWER (no key, varint size, a reply in RESP3) stands first, in the one entry that names the
@@ -21,11 +26,14 @@
  * They are the difference between before and after.  While a command runs in effects mode nothing
  * is changed: what it does is kept here, over what is there, and the command reads it back.  When
  * it is done effects_finish says for each partition how it becomes what the command has seen.
+ *
+ * Read next: overlay/overlay.h.
  */
 #pragma once
 
 #include "base/buffer.h"
 #include "base/compiler.h"
+#include "base/prng.h"
 #include "storage/collections/items.h"
 #include "storage/kv/keyspace.h"
 
@@ -36,13 +44,11 @@ struct effects {
         uint32_t first, count; /* 0: all */
     } range;                   /* the partitions that may be looked at or changed */
     bool is_outside;           /* another one was asked for: nothing of this may be logged */
-    bool is_abandoned;      /* set by the command: its reply counts, what it did is to be dropped */
-    struct kv *changed;     /* owned: keys as they will be; NULL: none */
-    struct kv *gone;        /* owned: keys that will not be there; NULL: none */
-    bool is_too_large;      /* something had to be left out */
-    uint64_t steps;         /* numbers what was done: the version of entries in both */
-    uint64_t *cleared;      /* owned, by partition: the step that emptied it; NULL: none */
-    struct buffer messages; /* owned: what was published, in order (push/push.h) */
+    bool is_abandoned; /* set by the command: its reply counts, what it did is to be dropped */
+    bool is_too_large; /* more than effects_bytes_max: further puts are left out */
+    uint64_t steps;    /* numbers what was done */
+    struct overlay *overlay; /* owned; NULL until something is */
+    struct buffer messages;  /* owned: what was published, in order (push/push.h) */
     struct effects_part {
         uint32_t partition;
         struct buffer body;
@@ -61,21 +67,64 @@ static inline bool effects_are_none(const struct effects *effects)
 {
     return effects->steps == 0;
 }
+/* What one overlay may hold, and what it may log. */
+static inline uint64_t effects_bytes_max(const struct effects *effects)
+{
+    (void)effects;
+    return EFFECTS_BYTES_MAX;
+}
+/* Between two commands: frees the collections that earlier ones have dropped. */
+void effects_reclaim(struct effects *effects);
+
+/* ── for db.c and its like ───────────────────────────────────────────────────────────────────── */
+
+struct effects_key {
+    struct slice name;
+    uint64_t hash;
+    uint32_t partition;
+};
+
 /* The key as it is by now; NULL: missing, or expired at now_ms. */
-const struct kv_entry *effects_find(struct effects *effects, uint32_t partition, struct slice key,
-                                    uint64_t hash, uint64_t now_ms);
-/* `value` may point into what effects_find returned. */
-void effects_put(struct effects *effects, struct slice key, uint64_t hash, struct slice value,
+const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,
+                                    uint64_t now_ms);
+/* It was changed in a way that WATCH sees. */
+bool effects_have_touched(const struct effects *effects, struct effects_key key);
+/* As kv_put, kv_write and kv_put_copy.  `value` may point into what effects_find returned, and
+ * `from` and `entry` are what it did return. */
+void effects_put(struct effects *effects, struct effects_key key, struct slice value,
                  uint64_t expire_ms, bool raw);
-/* The same for a collection: `items` is left without it. */
-void effects_put_items(struct effects *effects, struct slice key, uint64_t hash,
-                       struct items *items);
-/* Where the trees of such a collection live. */
+void effects_write(struct effects *effects, struct effects_key key, const struct kv_entry *from,
+                   size_t offset, struct slice part);
+void effects_put_copy(struct effects *effects, struct effects_key key, const struct kv_entry *from,
+                      uint64_t expire_ms);
+void effects_set_expiry(struct effects *effects, struct effects_key key,
+                        const struct kv_entry *entry, uint64_t expire_ms);
+void effects_delete(struct effects *effects, struct effects_key key);
+/* Where the trees of the overlay's collections live. */
 struct tree_heap *effects_heap(struct effects *effects);
-void effects_delete(struct effects *effects, struct slice key, uint64_t hash);
+/* Sets items->large for changing the entry's large collection.  items->is_new: it is a copy, for
+ * effects_put_items; else it is the overlay's own, and effects_edit_end must follow. */
+void effects_edit_begin(struct effects *effects, struct effects_key key,
+                        const struct kv_entry *entry, struct items *items);
+void effects_edit_end(struct effects *effects, struct effects_key key, bool is_changed,
+                      bool is_touched);
+/* It may take items->large. */
+void effects_put_items(struct effects *effects, struct effects_key key, struct items *items,
+                       bool is_touched);
+
+/* As kv_database, kv_scan (with twice its out_max, and in no order) and kv_random. */
+uint64_t effects_count(struct effects *effects, uint32_t partition, uint32_t database);
+uint32_t effects_scan(struct effects *effects, uint32_t partition, uint64_t *position,
+                      uint32_t count, const struct kv_entry **out, uint32_t out_max);
+const struct kv_entry *effects_random(struct effects *effects, uint32_t partition,
+                                      struct prng *prng, uint32_t database, uint64_t now_ms);
 void effects_clear(struct effects *effects, uint32_t partition);
-/* Deletes all keys of one database. */
+/* In all partitions. */
 void effects_clear_database(struct effects *effects, uint32_t database);
+void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t other, uint64_t now_ms);
+
+/* ── the log ─────────────────────────────────────────────────────────────────────────────────── */
+
 /* Before effects_finish: the partition remembers this answer. */
 void effects_answer(struct effects *effects, uint32_t partition, struct slice resp);
 /* Makes `parts`, one for each partition that changes.  False: they are too large for the log. */
@@ -87,6 +136,7 @@ void effect_append_put(struct buffer *body, struct slice key, struct slice value
 void effect_append_delete(struct buffer *body, struct slice key);
 void effect_append_evict(struct buffer *body, struct slice key, bool only_volatile,
                          uint8_t cluster_version);
+void effect_append_answer(struct buffer *body, struct slice resp);
 void effect_append_clear(struct buffer *body);
 /* As kv_clear_database.  A partition that holds database 0 alone is emptied whole, in words that
  * programs without databases understand. */
@@ -95,5 +145,6 @@ void effect_append_clear_database(struct buffer *body, const struct kv *kv, uint
 /* The answer in an ENTRY_EFFECT body; size 0: there is none. */
 struct slice effects_read_answer(struct slice body);
 /* Applies an ENTRY_EFFECT body to its partition; false when malformed (nothing more is applied
- * behind the bad place: callers treat it as a fatal inconsistency). */
+ * behind the bad place: callers treat it as a fatal inconsistency).  A key that is not what an
+ * effect takes it for is spoiled (storage/kv/kv_seal.h). */
 bool effects_apply(struct kv *kv, struct slice body, uint64_t version);

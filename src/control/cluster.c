@@ -352,6 +352,7 @@ void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint
     cluster->loss = quorum_loss_new();
     cluster->gossip = gossip_new(cluster);
     cluster->shard->consensus = consensus;
+    cluster->shard->keyspace.applied.index = NULL; /* WATCH by history needs effects mode */
     verify_join(cluster->verify, cluster->peers);
     stand_by(cluster);
     cluster_begin_asking(cluster);

@@ -41,11 +41,18 @@ static void clocks_read(struct io *io, uint64_t *out_ns, uint64_t *out_wall_ms)
     }
 }
 
+static uint64_t applied_index(const void *shard, uint32_t partition)
+{
+    return ((const struct shard *)shard)->groups[partition].applied;
+}
+
 void shard_init(struct shard *shard, struct io *io, uint32_t partitions, uint64_t hash_seed,
                 struct meter *meter)
 {
     *shard = (struct shard){ .io = io, .meter = meter };
     keyspace_init(&shard->keyspace, partitions, hash_seed);
+    shard->keyspace.applied.index = applied_index;
+    shard->keyspace.applied.context = shard;
     shard->groups = mem_zalloc(partitions * sizeof(*shard->groups));
     shard->sessions = mem_zalloc(partitions * sizeof(*shard->sessions));
     for (uint32_t i = 0; i < partitions; i++) {
@@ -369,8 +376,7 @@ void shard_propose_effects(struct shard *shard, const struct command *command, u
     if (origin->node != 0 && shard_answer_again(shard, &first, asker, command)) {
         return;
     }
-    effects_deinit(&shard->effects);
-    shard->effects.keyspace = &shard->keyspace;
+    effects_reset(&shard->effects, &shard->keyspace);
     struct reply capture;
     shard->captured.size = 0;
     reply_begin_kept(&capture, &shard->captured);
@@ -404,7 +410,7 @@ void shard_propose_effects(struct shard *shard, const struct command *command, u
         spoiled_command(&ctx);
     }
     if (capture.is_error || shard->effects.count == 0) { /* nothing changes */
-        effects_deinit(&shard->effects);
+        effects_reset(&shard->effects, &shard->keyspace);
         answer_replay(&shard->answers, asker, command, buffer_slice(&shard->captured), 0);
         return;
     }

@@ -123,7 +123,7 @@ static void queue(struct pipeline *pipeline, struct staged *staged)
 /* What the calls do, all together. */
 struct exec {
     struct words words;
-    bool writes, reads_keyspace, clears;
+    bool reads_keyspace, clears;
 };
 
 /* Runs what looks at this node, now. */
@@ -159,7 +159,6 @@ static bool add_call(struct pipeline *pipeline, const struct staged *staged,
         add_answer(pipeline, staged, call, &exec->words);
         return true;
     }
-    exec->writes |= (effect & COMMAND_WRITE) != 0;
     exec->clears |= (effect & COMMAND_KEYSPACE) != 0 && (effect & COMMAND_WRITE) != 0;
     exec->reads_keyspace |= (effect & COMMAND_KEYSPACE) != 0 && (effect & COMMAND_WRITE) == 0;
     words_add_number(&exec->words, call->argc);
@@ -177,9 +176,6 @@ static const char *exec_trouble(const struct pipeline *pipeline, const struct ex
     }
     if (pipeline->shard->consensus != NULL && (exec->clears || exec->reads_keyspace)) {
         return route_crossslot;
-    }
-    if (exec->writes && exec->reads_keyspace) {
-        return "ERR KEYS, SCAN, DBSIZE and RANDOMKEY cannot stand in a transaction that writes";
     }
     return NULL;
 }
@@ -200,7 +196,7 @@ static void exec_run(struct pipeline *pipeline, struct staged *staged, uint32_t 
 {
     struct conn_info *info = conn_info(staged->conn);
     uint8_t database = info->database;
-    struct exec exec = { .writes = false };
+    struct exec exec = { .clears = false };
     words_begin(&exec.words, &pipeline->arena, staged->command->name);
     struct call call;
     /* Answers of this node may be large: enough is enough. */

@@ -78,7 +78,11 @@ class LoneNode(unittest.TestCase):
             right = self.node.command(*on("k", read))
             for words in (("SAVE",), ("RENAME", "k", "in another partition"), ("SWAPDB", 0, 1)):
                 self.assertEqual(self.node.command("DEBUG", "CORRUPT", "k"), "OK")
-                self.assertIsInstance(self.node.command(*words), cluster.Error, words)
+                reply = self.node.command(*words)
+                if words[0] == "SWAPDB" and reply == "OK":  # a large value moves without being read
+                    self.assertEqual(self.node.command(*words), "OK")
+                    reply = self.node.command("DUMP", "k")
+                self.assertIsInstance(reply, cluster.Error, words)
                 self.restart()
                 self.assertEqual(self.node.command(*on("k", read)), right)
 

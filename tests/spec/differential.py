@@ -6,7 +6,7 @@
 Every reply is compared, and at the end of each round every key: value, expiry, encoding.  Commands
 are mostly well-formed, over a few keys so that they meet, with wrong arguments among them.  What
 may differ is listed in `is_known_difference`, with reasons.  Without arguments it runs against the
-commands alone and against a server, in RESP2 and RESP3.
+commands alone and against a server, in RESP2 and RESP3; there also whether WATCH sees a command.
 """
 
 import argparse
@@ -34,6 +34,8 @@ ROUND_COMMANDS = 500
 DATABASES = 3            # of a server; the commands alone have no connection that could select one
 TIME_TOLERANCE_MS = 3000
 KEYS = [b"k%d" % i for i in range(8)] + [b"{t}a", b"{t}b", b"{t}c", b"", b"bin\x00\xff"]
+ALL_KEYS = (KEYS + random_items.ITEM_KEYS + random_streams.STREAMS + random_zsets.ZSET_KEYS
+            + random_bits.LOG_KEYS)
 ODD_WORDS = [b"", b"abc", b"1.5", b"-1", b"0", b" 1", b"1 ", b"007", b"+1", b"-0", b"1e3", b"inf",
              b"nan", b"9223372036854775807", b"-9223372036854775808", b"9223372036854775808",
              b"99999999999999999999999", b"NX", b"XX", b"GET", b"EX", b"PXAT", b"KEEPTTL", b"\x00",
@@ -342,6 +344,18 @@ class Pair:
             self.fail(argv, ours, theirs)
         return ours, theirs
 
+    def compare_watched(self, argv, rng):
+        """WATCH sees the command on both servers, or on neither."""
+        keys = [word for word in argv[1:] if word in ALL_KEYS]
+        self.compare([b"WATCH", rng.choice(keys or ALL_KEYS)])
+        replies = self.compare(argv)
+        self.ask([b"MULTI"])
+        ours, theirs = self.ask([b"EXEC"])
+        # Redis counts an LTRIM that removes nothing, and a PFCOUNT that renews its cached count.
+        if ours != theirs and not (argv[0].upper() in (b"LTRIM", b"PFCOUNT") and theirs is None):
+            self.fail([b"EXEC"], ours, theirs)
+        return replies
+
     def fail(self, argv, ours, theirs):
         recent = "\n".join(f"    {words!r}"[:300] for words in self.history[-12:])
         text = f"{argv!r}\n  minidb {ours!r}\n  redis  {theirs!r}\n  after\n{recent}"
@@ -437,9 +451,12 @@ def run(pair, seed, commands, has_databases):
         argv = between_databases(generator) if is_between else generator.next()
         if random_newer.is_left_out(pair.witness, argv):
             argv = [b"DBSIZE"]
-        ours, _ = pair.compare(argv)
+        is_watched = has_databases and number % 3 == 0  # only a server has connections
+        ours, _ = pair.compare_watched(argv, generator.rng) if is_watched else pair.compare(argv)
         kind = (argv[0].upper(), "error" if isinstance(ours, wire.Error) else "ok")
         counts[kind] = counts.get(kind, 0) + 1
+        if argv[0].upper() in (b"SETBIT", b"BITFIELD"):
+            pair.ask([b"APPEND"] + argv[1:2] + [b""])  # Redis makes it raw even if no bit changes
         if number % ROUND_COMMANDS == 0:
             pair.compare_all()
     for number in range(DATABASES if has_databases else 0):

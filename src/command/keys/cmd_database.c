@@ -4,7 +4,7 @@
  *   MOVE SWAPDB    (COPY ... DB: cmd_key.c; SELECT: cmd_connection.c; FLUSHDB: cmd_keyspace.c)
  *
  * A key has the same slot in every database, so MOVE stays in its partition.  SWAPDB rewrites all
- * keys of both databases, as one batch of effects: a lone node can, a cluster has no such batch.
+ * keys of both databases, as one batch of effects.
  *
  * Read next: base/database.h.
  */
@@ -14,7 +14,6 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/effect.h"
-#include "storage/kv/kv_entry.h"
 
 static const char out_of_range[] = "ERR DB index is out of range";
 
@@ -93,43 +92,6 @@ int swapdb_prepare(struct command_ctx *ctx)
     return 0;
 }
 
-/* What is there stays as it is while effects are collected, so it can be walked. */
-static void put_into(struct command_ctx *ctx, const struct kv_entry *entry, uint32_t to)
-{
-    struct slice bare = database_bare(kv_entry_key(entry));
-    char *room = mem_alloc(bare.size + DATABASE_MARK_BYTES);
-    db_put_copy(ctx, database_key(room, to, bare), entry, kv_entry_expire_ms(entry));
-    mem_free(room);
-}
-
-/* How many bytes both databases have, up to about EFFECTS_BYTES_MAX; `puts`: each entry is put
- * where it goes, too. */
-static size_t swap_each(struct command_ctx *ctx, const uint32_t *databases, bool puts)
-{
-    enum { STEP = 256 };
-    const struct kv_entry *entries[STEP + KV_SCAN_SLACK];
-    size_t bytes = 0;
-    for (uint32_t p = 0; p < ctx->keyspace->count && bytes <= EFFECTS_BYTES_MAX; p++) {
-        uint64_t position = 0;
-        do {
-            uint32_t count = kv_scan(ctx->keyspace->partitions[p], &position, STEP, entries,
-                                     ARRAY_COUNT(entries));
-            for (uint32_t i = 0; i < count; i++) {
-                uint32_t database = database_of(kv_entry_key(entries[i]));
-                bool is_first = database == databases[0];
-                if (!is_first && database != databases[1]) {
-                    continue;
-                }
-                bytes += kv_entry_memory(entries[i]) + kv_entry_value_size(entries[i]);
-                if (puts) {
-                    put_into(ctx, entries[i], databases[is_first]);
-                }
-            }
-        } while (position != 0 && bytes <= EFFECTS_BYTES_MAX);
-    }
-    return bytes;
-}
-
 void swapdb_command(struct command_ctx *ctx)
 {
     uint32_t databases[2];
@@ -137,19 +99,6 @@ void swapdb_command(struct command_ctx *ctx)
         return;
     }
     ASSERT(ctx->effects != NULL);
-    if (!effects_are_none(ctx->effects)) {
-        reply_error(ctx->reply, "ERR SWAPDB has to stand before all writes of a transaction");
-        return;
-    }
-    if (swap_each(ctx, databases, /* puts= */ false) > EFFECTS_BYTES_MAX) {
-        reply_errorf(ctx->reply,
-                     "ERR databases of more than %d MiB together cannot be swapped; nothing was "
-                     "changed",
-                     EFFECTS_BYTES_MAX >> 20);
-        return;
-    }
-    db_clear_database(ctx, databases[0]);
-    db_clear_database(ctx, databases[1]);
-    (void)swap_each(ctx, databases, /* puts= */ true);
+    effects_swap_databases(ctx->effects, databases[0], databases[1], ctx->now_ms);
     reply_ok(ctx->reply);
 }

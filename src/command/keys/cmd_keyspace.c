@@ -18,12 +18,14 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/effect.h"
 #include "command/keys/encoding.h"
 #include "command/keys/scan_request.h"
 #include "storage/kv/kv_random.h"
 
 enum {
-    WALK_STEP = 1024,    /* entries taken from a partition at once */
+    WALK_STEP = 1024, /* entries taken from a partition at once */
+    WALK_ROOM = 2 * (WALK_STEP + KV_SCAN_SLACK),
     OTHERS_MAX = 32768,  /* entries of other databases that one SCAN passes */
     KEY_FRAME_BYTES = 8, /* around a key in a reply, about */
 };
@@ -57,7 +59,16 @@ static uint32_t range_end(const struct command_ctx *ctx)
 
 static uint64_t keys_in(const struct command_ctx *ctx, uint32_t database, uint32_t partition)
 {
-    return kv_database(ctx->keyspace->partitions[partition], database).keys;
+    return ctx->effects != NULL ? effects_count(ctx->effects, partition, database)
+                                : kv_database(ctx->keyspace->partitions[partition], database).keys;
+}
+
+static uint32_t scan_in(const struct command_ctx *ctx, uint32_t partition, uint64_t *position,
+                        uint32_t count, const struct kv_entry *out[WALK_ROOM])
+{
+    return ctx->effects != NULL
+               ? effects_scan(ctx->effects, partition, position, count, out, WALK_ROOM)
+               : kv_scan(ctx->keyspace->partitions[partition], position, count, out, WALK_ROOM);
 }
 
 static uint64_t keys_in_range(const struct command_ctx *ctx, uint32_t database)
@@ -100,8 +111,7 @@ static void walk_keep(struct walk *walk, const struct kv_entry *entry)
 /* Looks at about `count` more keys of the database, unless the reply becomes too large. */
 static void walk_on(struct walk *walk, uint64_t count)
 {
-    const struct keyspace *keyspace = walk->ctx->keyspace;
-    const struct kv_entry *batch[WALK_STEP + KV_SCAN_SLACK];
+    const struct kv_entry *batch[WALK_ROOM];
     uint32_t end = range_end(walk->ctx);
     uint64_t seen = 0;
     uint64_t others = 0;
@@ -114,8 +124,7 @@ static void walk_on(struct walk *walk, uint64_t count)
             continue;
         }
         uint32_t step = count - seen < WALK_STEP ? (uint32_t)(count - seen) : WALK_STEP;
-        uint32_t got = kv_scan(keyspace->partitions[walk->partition], &walk->position, step, batch,
-                               ARRAY_COUNT(batch));
+        uint32_t got = scan_in(walk->ctx, walk->partition, &walk->position, step, batch);
         for (uint32_t i = 0; i < got && !walk->is_undecided; i++) {
             if (database_of(kv_entry_key(batch[i])) != walk->database) {
                 others++;
@@ -218,7 +227,9 @@ static const struct kv_entry *random_entry(const struct command_ctx *ctx, uint32
     /* What was counted may have expired: then the next partition that has a key answers. */
     for (uint32_t i = 0; total > 0 && i < count && entry == NULL; i++) {
         uint32_t at = begin + (start + i) % count;
-        entry = kv_random(ctx->keyspace->partitions[at], &prng, database, ctx->now_ms);
+        entry = ctx->effects != NULL
+                    ? effects_random(ctx->effects, at, &prng, database, ctx->now_ms)
+                    : kv_random(ctx->keyspace->partitions[at], &prng, database, ctx->now_ms);
     }
     return entry;
 }

@@ -212,18 +212,18 @@ static void run_operation(struct command_ctx *ctx, const struct operation *opera
     }
     char bytes[FIELD_BYTES_MAX];
     size_t size = field_bytes(text, operation, value, bytes);
-    db_overwrite(ctx, ctx->argv[1], (size_t)(operation->offset / 8), slice_make(bytes, size));
+    bits_write(ctx, text, (size_t)(operation->offset / 8), slice_make(bytes, size));
     reply_integer(ctx->reply, (int64_t)(operation->kind == FIELD_SET ? before : value));
 }
 
-/* Redis makes room for all fields first, even if nothing is set then, and the value counts as
- * modified. */
+/* Redis makes room for all fields first, even if nothing is set then. */
 static void make_room(struct command_ctx *ctx, const struct summary *summary)
 {
     struct kv_scratch scratch;
     size_t last = (size_t)(summary->last_bit / 8);
-    bool is_missing = last >= text_now(ctx, summary->last_bit, &scratch).size;
-    db_overwrite(ctx, ctx->argv[1], is_missing ? last : 0, slice_make("", is_missing));
+    struct slice text = text_now(ctx, summary->last_bit, &scratch);
+    bool is_missing = last >= text.size;
+    bits_write(ctx, text, is_missing ? last : 0, slice_make("", is_missing));
 }
 
 int bitfield_prepare(struct command_ctx *ctx)

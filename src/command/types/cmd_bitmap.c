@@ -35,6 +35,15 @@ bool bits_read_offset(struct command_ctx *ctx, uint32_t at, uint32_t width, uint
     return false;
 }
 
+void bits_write(struct command_ctx *ctx, struct slice text, size_t offset, struct slice part)
+{
+    bool is_same =
+        offset + part.size <= text.size && memcmp(text.data + offset, part.data, part.size) == 0;
+    if (!is_same || !command_has(ctx, FEATURE_EXACT_WATCH)) {
+        db_overwrite(ctx, ctx->argv[1], offset, part);
+    }
+}
+
 /* ── one bit ─────────────────────────────────────────────────────────────────────────────────── */
 
 static bool setbit_read(struct command_ctx *ctx, uint64_t *out_offset, bool *out_bit)
@@ -64,15 +73,19 @@ void setbit_command(struct command_ctx *ctx)
     bool bit = false;
     struct kv_scratch scratch;
     struct slice text;
-    if (!setbit_read(ctx, &offset, &bit) ||
-        !db_text_unchecked(ctx, db_peek(ctx, ctx->argv[1]), &scratch, &text)) {
+    if (!setbit_read(ctx, &offset, &bit)) {
+        return;
+    }
+    const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
+    if (!db_text_unchecked(ctx, entry, &scratch, &text)) {
         return;
     }
     size_t at = (size_t)(offset / 8);
+    kv_entry_check_part(entry, at, 1);
     bool before = bits_get(text, offset);
     char byte = (char)(at < text.size ? text.data[at] : 0);
     byte = (char)(before != bit ? byte ^ 0x80 >> offset % 8 : byte);
-    db_overwrite(ctx, ctx->argv[1], at, slice_make(&byte, 1));
+    bits_write(ctx, text, at, slice_make(&byte, 1));
     reply_integer(ctx->reply, before);
 }
 
@@ -204,6 +217,21 @@ static int64_t find_between(struct slice text, uint64_t first, uint64_t last, bo
     return -1;
 }
 
+/* The same a page at a time, so that little more is checked than is looked at. */
+static int64_t find_checked(const struct kv_entry *entry, struct slice text, uint64_t first,
+                            uint64_t last, bool is_set)
+{
+    enum { STEP_BITS = 8 << 10 };
+    int64_t found = -1;
+    while (found < 0 && first <= last) {
+        uint64_t end = (first | (STEP_BITS - 1)) < last ? first | (STEP_BITS - 1) : last;
+        kv_entry_check_part(entry, first / 8, end / 8 - first / 8 + 1);
+        found = find_between(text, first, end, is_set);
+        first = end + 1;
+    }
+    return found;
+}
+
 /* BITPOS key bit [start [end [BYTE | BIT]]] */
 void bitpos_command(struct command_ctx *ctx)
 {
@@ -229,9 +257,7 @@ void bitpos_command(struct command_ctx *ctx)
     uint64_t last = 0;
     int64_t found = entry == NULL && bit == 0 ? 0 : -1;
     if (range_bits(&range, text.size, &first, &last)) {
-        found = find_between(text, first, last, bit == 1);
-        last = found < 0 ? last : (uint64_t)found;
-        kv_entry_check_part(entry, first / 8, last / 8 - first / 8 + 1);
+        found = find_checked(entry, text, first, last, bit == 1);
         if (found < 0 && bit == 0 && !range.has_end) {
             found = (int64_t)text.size * 8; /* behind the end there are zeros */
         }

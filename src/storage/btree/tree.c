@@ -11,6 +11,8 @@
 #include "storage/btree/tree_inner.h"
 #include "storage/btree/tree_leaf.h"
 
+#include <stdlib.h>
+
 /* A node that nobody points to any more. */
 struct tree_trash {
     struct tree_node node;
@@ -326,47 +328,64 @@ uint64_t tree_skip_shared(struct tree_walk *a, struct tree_walk *b)
     return 0;
 }
 
-/* A walk at the beginnings of some leaves, one behind the other. */
 enum { NEAR_LEAVES = 8 };
-struct near {
-    struct tree_walk walks[NEAR_LEAVES];
-    uint64_t items[NEAR_LEAVES]; /* before each */
+
+struct seen_leaf {
+    uintptr_t leaf;
+    uint64_t items; /* before it */
 };
 
-static void near_look(struct near *near, const struct tree_walk *from)
+static int seen_compare(const void *one, const void *other)
 {
-    near->walks[0] = *from;
-    near->items[0] = 0;
-    for (uint32_t i = 1; i < NEAR_LEAVES; i++) {
-        const struct tree_node *leaf = walk_node(&near->walks[i - 1], 0);
-        near->walks[i] = near->walks[i - 1];
-        near->items[i] = near->items[i - 1] + (leaf == NULL ? 0 : leaf->count);
-        if (leaf != NULL) {
-            walk_skip(&near->walks[i], 0);
+    uintptr_t a = ((const struct seen_leaf *)one)->leaf;
+    uintptr_t b = ((const struct seen_leaf *)other)->leaf;
+    return (a > b) - (a < b);
+}
+
+/* Up to `max` leaves from the walk's on, and its end as one more; returns how many. */
+static size_t leaves_see(struct tree_walk walk, size_t max, struct seen_leaf *out)
+{
+    uint64_t items = 0;
+    for (size_t count = 0; count < max; count++) {
+        const struct tree_node *leaf = walk_node(&walk, 0);
+        out[count] = (struct seen_leaf){ (uintptr_t)leaf, items };
+        if (leaf == NULL) {
+            return count + 1;
         }
+        items += leaf->count;
+        walk_skip(&walk, 0);
+    }
+    return max;
+}
+
+static void leaves_skip(struct tree_walk *walk, uint64_t items)
+{
+    while (items > 0) {
+        items -= walk_node(walk, 0)->count;
+        walk_skip(walk, 0);
     }
 }
 
-bool tree_find_shared(struct tree_walk *a, struct tree_walk *b, uint64_t *out_a, uint64_t *out_b)
+/* Looks twice as far each time; the two ends count as shared. */
+void tree_find_shared(struct tree_walk *a, struct tree_walk *b, uint64_t *out_a, uint64_t *out_b)
 {
-    struct near nears[2];
-    near_look(&nears[0], a);
-    near_look(&nears[1], b);
-    for (uint32_t sum = 0; sum <= 2 * (NEAR_LEAVES - 1); sum++) {
-        for (uint32_t i = sum < NEAR_LEAVES ? 0 : sum - NEAR_LEAVES + 1;
-             i <= sum && i < NEAR_LEAVES; i++) {
-            const struct tree_walk *found = &nears[0].walks[i];
-            const struct tree_walk *other = &nears[1].walks[sum - i];
-            if (walk_node(found, 0) == walk_node(other, 0)) {
-                *a = *found;
-                *b = *other;
-                *out_a = nears[0].items[i];
-                *out_b = nears[1].items[sum - i];
-                return true;
-            }
+    bool is_found = false;
+    for (size_t max = NEAR_LEAVES; !is_found; max *= 2) {
+        struct seen_leaf *seen = mem_alloc(2 * max * sizeof(*seen));
+        size_t count_a = leaves_see(*a, max, seen);
+        size_t count_b = leaves_see(*b, max, seen + max);
+        qsort(seen + max, count_b, sizeof(*seen), seen_compare);
+        for (size_t i = 0; i < count_a && !is_found; i++) {
+            const struct seen_leaf *found =
+                bsearch(&seen[i], seen + max, count_b, sizeof(*seen), seen_compare);
+            *out_a = seen[i].items;
+            is_found = found != NULL;
+            *out_b = is_found ? found->items : 0;
         }
+        mem_free(seen);
     }
-    return false;
+    leaves_skip(a, *out_a);
+    leaves_skip(b, *out_b);
 }
 
 /* ── changing ────────────────────────────────────────────────────────────────────────────────── */

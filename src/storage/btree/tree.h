@@ -96,9 +96,9 @@ MUST_USE bool tree_previous(struct tree_walk *walk, struct tree_item *out_item);
  * none. */
 uint64_t tree_skip_shared(struct tree_walk *a, struct tree_walk *b);
 /* Moves both to the next leaf that the trees share, or to both ends.  They stand at the beginning
- * of leaves, or have ended.  *out_a, *out_b: how many items stood before.  False: there is none
- * close by, and they stay. */
-bool tree_find_shared(struct tree_walk *a, struct tree_walk *b, uint64_t *out_a, uint64_t *out_b);
+ * of leaves, or have ended.  *out_a, *out_b: how many items stood before.  It costs by the leaves
+ * that are passed. */
+void tree_find_shared(struct tree_walk *a, struct tree_walk *b, uint64_t *out_a, uint64_t *out_b);
 
 /* ── changing: arguments may not point into the tree ─────────────────────────────────────────── */
 

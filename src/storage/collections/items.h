@@ -49,6 +49,8 @@ struct items {
     enum kv_type type;
     bool is_changed;
     bool is_new;               /* no entry has it yet, or another value is replaced */
+    bool was_there;            /* a stream that is changed: it is not a new one, and had ... */
+    uint64_t entries_before;   /* ... so many entries */
     struct slice text;         /* small: packed; of an entry, or in `room` */
     struct items_large *large; /* or NULL: it is small */
     struct tree_heap *heap;    /* for changes; NULL: only for reading */

@@ -158,14 +158,13 @@ static void write_hunk(const struct writing *writing, const struct tree *from,
     put_number(writing->out, hunk->gone - before - behind);
     put_number(writing->out, come);
     tree_walk_begin(&walk, to, hunk->new_rank + before);
-    while (come-- > 0 && tree_next(&walk, &item)) {
+    while (come-- > 0 && writing->out->size <= writing->size_max && tree_next(&walk, &item)) {
         put_slice(writing->out, item.key);
     }
     *hunk = (struct hunk){ .old_rank = old_end, .new_rank = new_end, .kept = behind };
 }
 
-/* False: they are too different. */
-static bool write_list(const struct writing *writing, const struct tree *from,
+static void write_list(const struct writing *writing, const struct tree *from,
                        const struct tree *to)
 {
     struct tree_walk old;
@@ -173,21 +172,16 @@ static bool write_list(const struct writing *writing, const struct tree *from,
     struct hunk hunk = { .kept = 0 };
     tree_walk_begin(&old, from, 0);
     tree_walk_begin(&new, to, 0);
-    while (old.depth != 0 || new.depth != 0) {
+    while ((old.depth != 0 || new.depth != 0) && writing->out->size <= writing->size_max) {
         uint64_t shared = tree_skip_shared(&old, &new);
         hunk.old_rank += shared;
         hunk.new_rank += shared;
         hunk.kept += shared;
-        if (shared > 0) {
-            continue;
+        if (shared == 0) {
+            tree_find_shared(&old, &new, &hunk.gone, &hunk.come);
+            write_hunk(writing, from, to, &hunk);
         }
-        if (writing->out->size > writing->size_max ||
-            !tree_find_shared(&old, &new, &hunk.gone, &hunk.come)) {
-            return false;
-        }
-        write_hunk(writing, from, to, &hunk);
     }
-    return true;
 }
 
 bool items_change_write(const struct items_large *from, const struct items_large *to,
@@ -196,7 +190,8 @@ bool items_change_write(const struct items_large *from, const struct items_large
     const struct writing writing = { from->type, out, size_max, to };
     ASSERT(from->type == to->type);
     if (from->type == KV_LIST) {
-        return write_list(&writing, &from->ranked, &to->ranked) && out->size <= size_max;
+        write_list(&writing, &from->ranked, &to->ranked);
+        return out->size <= size_max;
     }
     write_sorted(&writing, 0, &from->ranked, &to->ranked);
     if (from->type == KV_STREAM || fields_expire(from) || fields_expire(to)) {

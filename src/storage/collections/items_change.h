@@ -19,8 +19,8 @@
 #include "base/compiler.h"
 #include "storage/collections/items_large.h"
 
-/* Both have the same type.  False: they are too different, or `out` became longer than size_max;
- * then the text is good for nothing. */
+/* Both have the same type.  False: `out` became longer than size_max; then the text is good for
+ * nothing. */
 MUST_USE bool items_change_write(const struct items_large *from, const struct items_large *to,
                                  size_t size_max, struct buffer *out);
 /* Untrusted bytes: false when they are no such text, or leave nothing; the collection is good for

@@ -28,6 +28,7 @@ struct items_large {
     struct tree ranked, members;
     struct stale *stale;  /* sorted sets: owned; NULL when `members` has only members (stale.h) */
     uint64_t trees_bytes; /* as items_large_measure found them last */
+    uint64_t touched;     /* kv_entry_touched, if that is not the entry's version; else 0 */
 };
 
 /* With one reference, the caller's. */

@@ -11,6 +11,9 @@ void changes_listen(struct key_changes *changes, struct change_listener *listene
     changes_unlisten(changes, listener);
     listener->next = changes->listeners;
     changes->listeners = listener;
+    if (changes->kv != NULL) { /* reads that waited are answered just before an entry runs */
+        changes_attach(changes);
+    }
 }
 
 void changes_unlisten(struct key_changes *changes, struct change_listener *listener)
@@ -31,18 +34,34 @@ void changes_report(const struct key_changes *changes, const struct key_change *
     }
 }
 
-void kv_report_to(struct kv *kv, const struct key_changes *changes)
+void changes_attach(struct key_changes *changes)
 {
-    kv->report_to = changes;
+    changes->kv->report_to = changes;
+    changes->is_attached = true;
 }
 
-void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash)
+void changes_detach(struct key_changes *changes)
+{
+    changes->kv->report_to = NULL;
+    changes->is_attached = false;
+}
+
+void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash,
+                   const struct kv_entry *removed)
 {
     const struct key_changes *to = kv->report_to;
     if (database_is_catalog(key)) {
         return;
     }
-    struct key_change change = { kind, to->partition, database_of(key), key, hash, to->version };
+    struct key_change change = {
+        .kind = kind,
+        .partition = to->partition,
+        .database = database_of(key),
+        .key = key,
+        .hash = hash,
+        .version = to->version,
+        .written = removed != NULL ? kv_entry_version(removed) : 0,
+    };
     changes_report(to, &change);
 }
 

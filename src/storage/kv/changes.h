@@ -33,6 +33,7 @@ struct key_change {
     struct slice key;  /* with the mark of its database (base/database.h); only for this call */
     uint64_t hash;     /* keyspace_hash of the key */
     uint64_t version;  /* of the entry that is applied; CHANGE_REPLACED: 0 */
+    uint64_t written;  /* EXPIRED, EVICTED: the version that the key had */
 };
 
 struct change_listener {
@@ -46,7 +47,8 @@ struct change_listener {
 /* The keyspace's side. */
 struct key_changes {
     struct change_listener *listeners; /* borrowed */
-    struct kv *kv;                     /* that reports now; NULL: none */
+    struct kv *kv;                     /* to which an entry is being applied; NULL: none */
+    bool is_attached;                  /* it reports */
     uint32_t partition;
     uint64_t version;
 };
@@ -57,3 +59,6 @@ void changes_listen(struct key_changes *changes, struct change_listener *listene
 /* Nothing happens to one that does not listen. */
 void changes_unlisten(struct key_changes *changes, struct change_listener *listener);
 void changes_report(const struct key_changes *changes, const struct key_change *change);
+/* For keyspace.h: `kv` reports from now on, or no more. */
+void changes_attach(struct key_changes *changes);
+void changes_detach(struct key_changes *changes);

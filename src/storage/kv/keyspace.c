@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/database.h"
+#include "storage/kv/removals.h"
 
 void keyspace_init(struct keyspace *keyspace, uint32_t count, uint64_t hash_seed)
 {
@@ -37,6 +38,16 @@ void keyspace_deinit(struct keyspace *keyspace)
         kv_free(keyspace->partitions[i]);
     }
     keyspace->count = 0;
+    removals_free(keyspace);
+}
+
+uint64_t keyspace_applied(const struct keyspace *keyspace, uint32_t partition)
+{
+    const struct key_changes *changes = &keyspace->changes;
+    if (changes->kv != NULL && changes->partition == partition) {
+        return changes->version - 1;
+    }
+    return keyspace->applied.index(keyspace->applied.context, partition);
 }
 
 void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition)

@@ -33,6 +33,11 @@ struct keyspace {
     struct keyspace_encodings encodings;
     struct readouts readouts;
     struct key_changes changes;
+    struct removals *removals; /* owned; NULL until WATCH needs them (removals.h) */
+    struct {                   /* whoever applies entries tells the index of a partition's latest */
+        uint64_t (*index)(const void *context, uint32_t partition);
+        const void *context;
+    } applied;
     struct push *push;             /* borrowed: command/push/push.h; NULL: there are no clients */
     struct script_engine *scripts; /* borrowed: command/script/engine.h; NULL: none run here */
 };
@@ -56,21 +61,24 @@ static inline void keyspace_apply_begin(struct keyspace *keyspace, uint32_t part
                                         uint64_t version)
 {
     struct key_changes *changes = &keyspace->changes;
+    changes->kv = keyspace->partitions[partition];
+    changes->partition = partition;
+    changes->version = version;
     if (UNLIKELY(changes->listeners != NULL)) {
-        changes->kv = keyspace->partitions[partition];
-        changes->partition = partition;
-        changes->version = version;
-        kv_report_to(changes->kv, changes);
+        changes_attach(changes);
     }
 }
 
 static inline void keyspace_apply_end(struct keyspace *keyspace)
 {
-    if (UNLIKELY(keyspace->changes.kv != NULL)) {
-        kv_report_to(keyspace->changes.kv, NULL);
-        keyspace->changes.kv = NULL;
+    if (UNLIKELY(keyspace->changes.is_attached)) {
+        changes_detach(&keyspace->changes);
     }
+    keyspace->changes.kv = NULL;
 }
+
+/* The index of the last entry that the partition has applied whole. */
+uint64_t keyspace_applied(const struct keyspace *keyspace, uint32_t partition);
 
 /* The partition has got other contents than its log gave it: a snapshot, a repair, or none. */
 void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition);

@@ -7,7 +7,12 @@
 #include "base/mem.h"
 #include "base/seal.h"
 
-enum { PAGE_BYTES = 1024 };
+enum { PAGE_BYTES = KV_PAGE_BYTES };
+
+struct kv_lazy {
+    struct kv_block *origin; /* a share of one that is not lazy, and not longer; NULL: none */
+    uint64_t made[];         /* a bit for each page that the block has room for */
+};
 
 static size_t pages_of(size_t size)
 {
@@ -25,11 +30,24 @@ static size_t seal_at(const struct kv_block *block, size_t page)
     return kv_block_memory(block->size) - sizeof(*block) - (page + 1) * sizeof(uint16_t);
 }
 
+static size_t page_size(const struct kv_block *block, size_t page)
+{
+    size_t left = block->size > page * PAGE_BYTES ? block->size - page * PAGE_BYTES : 0;
+    return left < PAGE_BYTES ? left : PAGE_BYTES;
+}
+
 static uint16_t seal_of(const struct kv_block *block, size_t page)
 {
-    size_t left = block->size - page * PAGE_BYTES;
-    return seal_16(seal_sum(
-        page, slice_make(block->bytes + page * PAGE_BYTES, left < PAGE_BYTES ? left : PAGE_BYTES)));
+    return seal_16(
+        seal_sum(page, slice_make(block->bytes + page * PAGE_BYTES, page_size(block, page))));
+}
+
+/* By which bits the seal is wrong; a broken one is counted. */
+static uint16_t page_check(const struct kv_block *block, size_t page)
+{
+    uint16_t flaw = load_u16(block->bytes + seal_at(block, page)) ^ seal_of(block, page);
+    seals_broken += flaw != 0;
+    return flaw;
 }
 
 static void seal_pages(struct kv_block *block, size_t begin, size_t end)
@@ -44,6 +62,7 @@ struct kv_block *kv_block_new(struct slice text)
     struct kv_block *block = mem_alloc(kv_block_memory(text.size));
     block->shared.refs = 1;
     block->size = (uint32_t)text.size;
+    block->lazy = NULL;
     memcpy(block->bytes, text.data, text.size);
     seal_pages(block, 0, text.size);
     return block;
@@ -51,17 +70,120 @@ struct kv_block *kv_block_new(struct slice text)
 
 struct kv_block *kv_block_copy(const struct kv_block *block)
 {
+    ASSERT(block->lazy == NULL);
     struct kv_block *copy = mem_alloc(kv_block_memory(block->size));
     memcpy(copy, block, kv_block_memory(block->size));
     copy->shared.refs = 1;
     return copy;
 }
 
+/* ── lazy blocks ─────────────────────────────────────────────────────────────────────────────── */
+
+/* The first page from this one on that a lazy block has made; none: any that it does not have. */
+static size_t next_made(const struct kv_block *block, size_t page)
+{
+    for (; page < pages_of(block->size); page += 64 - page % 64) {
+        uint64_t bits = block->lazy->made[page / 64] >> page % 64;
+        if (bits != 0) {
+            return page + (size_t)__builtin_ctzll(bits);
+        }
+    }
+    return page;
+}
+
+static bool is_made(const struct kv_block *block, size_t page)
+{
+    return block->lazy == NULL || (block->lazy->made[page / 64] >> page % 64 & 1) != 0;
+}
+
+/* What is damaged in `from` is so in the copy. */
+static void page_make(struct kv_block *block, size_t page, const struct kv_block *from)
+{
+    char *to = block->bytes + page * PAGE_BYTES;
+    size_t size = from == NULL ? 0 : page_size(from, page);
+    uint16_t flaw = 0;
+    if (size > 0) {
+        flaw = page_check(from, page);
+        memcpy(to, from->bytes + page * PAGE_BYTES, size);
+    }
+    memset(to + size, 0, page_size(block, page) - size);
+    store_u16(block->bytes + seal_at(block, page), seal_of(block, page) ^ flaw);
+    block->lazy->made[page / 64] |= UINT64_C(1) << page % 64;
+}
+
+struct kv_block *kv_block_fork(struct kv_block *block, size_t size)
+{
+    ASSERT(size <= UINT32_MAX && (block == NULL || block->size <= size));
+    size_t memory = kv_block_memory(size);
+    struct kv_block *copy = mem_alloc(memory);
+    copy->shared.refs = 1;
+    copy->size = (uint32_t)size;
+    copy->lazy =
+        mem_zalloc(sizeof(struct kv_lazy) + (pages_of(memory) / 64 + 1) * sizeof(uint64_t));
+    bool is_lazy = block != NULL && block->lazy != NULL;
+    copy->lazy->origin = is_lazy ? block->lazy->origin : block;
+    if (copy->lazy->origin != NULL) {
+        copy->lazy->origin->shared.refs += 1;
+    }
+    for (size_t page = 0; is_lazy && (page = next_made(block, page)) < pages_of(block->size);
+         page++) {
+        page_make(copy, page, block);
+    }
+    return copy;
+}
+
+static void lazy_free(struct kv_block *block)
+{
+    if (block->lazy != NULL && block->lazy->origin != NULL) {
+        kv_block_unref(block->lazy->origin);
+    }
+    mem_free(block->lazy);
+    block->lazy = NULL;
+}
+
+void kv_block_complete(struct kv_block *block)
+{
+    for (size_t page = 0; page < pages_of(block->size); page++) {
+        if (!is_made(block, page)) {
+            page_make(block, page, block->lazy->origin);
+        }
+    }
+    lazy_free(block);
+}
+
+size_t kv_block_skip_same(const struct kv_block *block, size_t offset, const struct kv_block *other,
+                          size_t other_size)
+{
+    if (block == other) {
+        return block->size;
+    }
+    const struct kv_block *origin = block->lazy == NULL ? NULL : block->lazy->origin;
+    bool are_zeros = offset >= other_size && (origin == NULL || offset >= origin->size);
+    if (block->lazy != NULL && (are_zeros || (origin != NULL && origin == other))) {
+        offset = next_made(block, offset / PAGE_BYTES) * PAGE_BYTES;
+    }
+    return offset < block->size ? offset : block->size;
+}
+
+/* Only the page in which the text has ended has to be told. */
+static void lazy_grow(struct kv_block *block, size_t size)
+{
+    size_t old_size = block->size;
+    size_t page = (old_size - 1) / PAGE_BYTES;
+    kv_block_check(block, old_size - 1, 1);
+    block->size = (uint32_t)size;
+    memset(block->bytes + old_size, 0, page * PAGE_BYTES + page_size(block, page) - old_size);
+    seal_pages(block, old_size - 1, old_size);
+}
+
+/* ── any block ───────────────────────────────────────────────────────────────────────────────── */
+
 void kv_block_unref(struct kv_block *block)
 {
     ASSERT(block->shared.refs > 0);
     block->shared.refs -= 1;
     if (block->shared.refs == 0) {
+        lazy_free(block);
         mem_free_sized(block, kv_block_memory(block->size));
     }
 }
@@ -70,17 +192,24 @@ void kv_block_check(const struct kv_block *block, size_t offset, size_t size)
 {
     size_t end = offset + size < block->size ? offset + size : block->size;
     for (size_t page = offset / PAGE_BYTES; page < pages_of(end); page++) {
-        seals_broken += load_u16(block->bytes + seal_at(block, page)) != seal_of(block, page);
+        if (LIKELY(is_made(block, page))) {
+            (void)page_check(block, page);
+        } else { /* what it means stays the same */
+            page_make((struct kv_block *)(uintptr_t)block, page, block->lazy->origin);
+        }
     }
 }
 
 void kv_block_write(struct kv_block *block, size_t offset, struct slice part)
 {
-    size_t begin = offset < block->size ? offset : block->size;
     size_t end = offset + part.size;
+    ASSERT(end <= block->size || kv_block_memory(end) == kv_block_memory(block->size));
+    if (UNLIKELY(block->lazy != NULL) && end > block->size) {
+        lazy_grow(block, end);
+    }
+    size_t begin = offset < block->size ? offset : block->size;
     kv_block_check(block, begin, end - begin);
     if (end > block->size) {
-        ASSERT(kv_block_memory(end) == kv_block_memory(block->size));
         memset(block->bytes + begin, 0, offset - begin);
         block->size = (uint32_t)end;
     }

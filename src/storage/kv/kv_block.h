@@ -5,15 +5,21 @@
  *
  * A command that reads or changes a few bytes of a long text checks only their pages (base/seal.h).
  *
+ * A *lazy* block is a copy whose pages are made when they are first checked, of its origin or of
+ * zeros.  So an overlay changes a few bytes of a long text at the cost of a few pages.
+ *
  * Read next: kv_entry.h.
  */
 #pragma once
 
 #include "storage/kv/kv_entry.h"
 
+enum { KV_PAGE_BYTES = 1024 };
+
 struct kv_block {
     struct kv_shared shared;
     uint32_t size;
+    struct kv_lazy *lazy; /* owned; NULL: all pages are there */
     char bytes[];
 };
 
@@ -22,11 +28,20 @@ size_t kv_block_memory(size_t size);
 
 /* With one reference, the caller's. */
 struct kv_block *kv_block_new(struct slice text);
+/* Of one that is not lazy. */
 struct kv_block *kv_block_copy(const struct kv_block *block);
+/* A lazy copy, with zeros behind the text up to `size`.  `block` NULL: only zeros. */
+struct kv_block *kv_block_fork(struct kv_block *block, size_t size);
+/* Makes all pages: it is lazy no more. */
+void kv_block_complete(struct kv_block *block);
 void kv_block_unref(struct kv_block *block);
 
-/* Checks the seals of these bytes, as far as the text has them. */
+/* Checks the seals of these bytes, as far as the text has them.  Only then may they be read. */
 void kv_block_check(const struct kv_block *block, size_t offset, size_t size);
 /* Writes over part of the text or behind it, zeros in between; its memory has room for that.  The
  * pages get new seals, after the old ones were checked. */
 void kv_block_write(struct kv_block *block, size_t offset, struct slice part);
+/* The first page from `offset` on, which begins one, that may differ from a text of `other_size`
+ * bytes with zeros behind it; block->size: none.  `other`: its block, or NULL if it has none. */
+size_t kv_block_skip_same(const struct kv_block *block, size_t offset, const struct kv_block *other,
+                          size_t other_size);

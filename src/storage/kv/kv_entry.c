@@ -69,6 +69,20 @@ void kv_entry_plan_large(struct kv_entry_plan *plan, struct slice key, struct it
     plan_finish(plan);
 }
 
+void kv_entry_plan_block(struct kv_entry_plan *plan, struct slice key, struct kv_block *block,
+                         uint64_t expire_ms, uint64_t version, unsigned flags)
+{
+    ASSERT(version <= KV_U48_MAX);
+    *plan = (struct kv_entry_plan){
+        .key = key,
+        .shared = &block->shared,
+        .expire_ms = expire_ms,
+        .version = version,
+        .flags = KV_ENTRY_WORD | KV_ENTRY_SHARED | flags,
+    };
+    plan_finish(plan);
+}
+
 void kv_entry_plan_from(struct kv_entry_plan *plan, const struct kv_entry *entry,
                         uint64_t expire_ms, uint64_t version)
 {
@@ -137,6 +151,13 @@ struct kv_entry *kv_entry_new(const struct kv_entry_plan *plan)
     kv_entry_seal(entry, plan->flaw);
     ASSERT_SLOW(entry_size(entry) == plan->size);
     return entry;
+}
+
+struct kv_entry *kv_entry_share(const struct kv_entry *entry)
+{
+    struct kv_entry_plan plan;
+    kv_entry_plan_from(&plan, entry, kv_entry_expiry(entry), kv_entry_version(entry));
+    return kv_entry_new(&plan);
 }
 
 static void plan_write(const struct kv_entry_plan *plan, struct kv_entry *entry)
@@ -358,6 +379,13 @@ static struct kv_block *entry_block(const struct kv_entry *entry)
     return (struct kv_block *)entry_shared(entry);
 }
 
+struct kv_block *kv_entry_block(const struct kv_entry *entry)
+{
+    bool is_long =
+        (kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0 && kv_entry_type(entry) == KV_STRING;
+    return is_long ? entry_block(entry) : NULL;
+}
+
 struct items_large *kv_entry_large(const struct kv_entry *entry)
 {
     bool is_large =
@@ -453,6 +481,12 @@ struct slice kv_entry_value_unchecked(const struct kv_entry *entry, struct kv_sc
 uint64_t kv_entry_version(const struct kv_entry *entry)
 {
     return kv_word_version(entry->word);
+}
+
+uint64_t kv_entry_touched(const struct kv_entry *entry)
+{
+    const struct items_large *large = kv_entry_large(entry);
+    return large != NULL && large->touched != 0 ? large->touched : kv_entry_version(entry);
 }
 
 uint64_t kv_entry_expire_ms(const struct kv_entry *entry)

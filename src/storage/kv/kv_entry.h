@@ -209,6 +209,8 @@ static inline bool kv_entry_has_key(const struct kv_entry *entry, struct slice k
 
 /* ── making and changing entries ─────────────────────────────────────────────────────────────── */
 
+struct kv_block;
+
 struct kv_entry_plan {
     struct slice key;            /* borrowed */
     struct slice text;           /* borrowed: what goes inline or into a new block */
@@ -233,6 +235,13 @@ void kv_entry_plan_from(struct kv_entry_plan *plan, const struct kv_entry *entry
 /* A collection in trees; the entry gets a share of it. */
 void kv_entry_plan_large(struct kv_entry_plan *plan, struct slice key, struct items_large *large,
                          uint64_t expire_ms, uint64_t version);
+/* Likewise a long text.  `flags`: KV_ENTRY_RAW or 0. */
+void kv_entry_plan_block(struct kv_entry_plan *plan, struct slice key, struct kv_block *block,
+                         uint64_t expire_ms, uint64_t version, unsigned flags);
+/* The block of a long text; NULL: it is none. */
+struct kv_block *kv_entry_block(const struct kv_entry *entry);
+/* An entry of no table that has the same value, and keeps it as it is; for kv_entry_free. */
+struct kv_entry *kv_entry_share(const struct kv_entry *entry);
 struct kv_entry *kv_entry_new(const struct kv_entry_plan *plan);
 /* Frees the entry and its share of what it points to. */
 void kv_entry_free(struct kv_entry *entry);

@@ -57,6 +57,9 @@ void kv_expiry_entry_set(struct kv *kv, uint64_t hash, struct kv_entry *entry,
 {
     uint64_t expire_ms = kv_entry_due_ms(entry);
     ASSERT(expire_ms != KV_NO_EXPIRY);
+    if (UNLIKELY(kv_is_overlay(kv))) {
+        return;
+    }
     if (old_expire_ms != KV_NO_EXPIRY && expire_ms >= old_expire_ms &&
         (old_marks & KV_ENTRY_COLLECTED) == 0) {
         kv_entry_set_marks(entry, old_marks); /* its item comes early enough */

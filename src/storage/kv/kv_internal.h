@@ -3,6 +3,7 @@
  *
  *   kv_store.c    finding, putting, deleting, clearing, scanning
  *   kv_items.c    collections
+ *   kv_text.c     texts that change in part
  *   kv_defrag.c   moving entries to other memory
  *   kv_evict.c    which entries of a cache go
  *   kv_idle.c     for how long they were not used
@@ -31,17 +32,18 @@ struct kv {
     uint64_t changes;                    /* counts whatever may make a walk's group stale */
     uint64_t now_s, first_s;             /* of kv_set_time: the latest and the first; 0: none */
     const struct key_changes *report_to; /* while an entry is applied and somebody listens */
+    bool is_wheel_ahead; /* the clock was set back: `wheel` finds what is due too late */
+    uint16_t generation; /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
     uint32_t views_count;
     struct kv_view *views[KV_VIEWS_MAX]; /* [0, views_count) */
     struct kv_table *detached;           /* tables that nobody reads any more, for kv_reclaim */
     struct tree_heap heap;               /* of large collections */
+    struct kv *trees;                    /* an overlay: whose heap it uses instead; else NULL */
 
     /* kv_expiry.c */
     struct kv_wheel *wheel;     /* NULL until a key with an expiry comes */
     struct kv_wheel *wheel_old; /* being swept into `wheel`, or NULL */
     uint64_t expiry_now_ms;     /* the latest time kv_expiry_collect has seen */
-    bool is_wheel_ahead;        /* the clock was set back: `wheel` finds what is due too late */
-    unsigned generation;        /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
 
     uint64_t spoiled;        /* for kv_take_spoiled */
     struct kv_entry *edited; /* between kv_edit_begin and kv_edit_end ... */
@@ -66,6 +68,13 @@ static inline void kv_count_entry(struct kv *kv, uint64_t bytes)
     kv->entries_bytes += bytes;
 }
 
+static inline bool kv_is_overlay(const struct kv *kv)
+{
+    return kv->trees != NULL;
+}
+
+/* The entry under this key, which is there; a copy of it, if a view has taken it over. */
+struct kv_entry *kv_entry_to_change(struct kv *kv, struct slice key, uint64_t hash);
 /* Puts a table nobody reads any more on the list for kv_reclaim; takes over its contents. */
 void kv_table_detach(struct kv *kv, struct kv_table *table);
 /* Inserts or replaces what the plan says. */
@@ -77,14 +86,16 @@ void kv_remove_all(struct kv *kv);
 
 /* ── reports (changes.h) ─────────────────────────────────────────────────────────────────────── */
 
-void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash);
+/* `removed`: the entry that goes, or NULL. */
+void kv_report_key(const struct kv *kv, enum change_kind kind, struct slice key, uint64_t hash,
+                   const struct kv_entry *removed);
 void kv_report_flush(const struct kv *kv, uint32_t database);
 
 static inline void kv_report(const struct kv *kv, enum change_kind kind, struct slice key,
                              uint64_t hash)
 {
     if (UNLIKELY(kv->report_to != NULL)) {
-        kv_report_key(kv, kind, key, hash);
+        kv_report_key(kv, kind, key, hash, NULL);
     }
 }
 

@@ -1,5 +1,5 @@
 /*
- * kv_items.c — collections in the keyspace, and long texts that change in part.
+ * kv_items.c — collections in the keyspace.
  *
  * A small one is put anew whenever it changes, like a text.  A large one is changed where it is:
  * before that, views keep their own entry of it, whose trees share their nodes with the one that
@@ -13,7 +13,7 @@
 
 struct tree_heap *kv_heap(struct kv *kv)
 {
-    return &kv->heap;
+    return kv_is_overlay(kv) ? &kv->trees->heap : &kv->heap;
 }
 
 void kv_put_packed(struct kv *kv, struct slice key, uint64_t hash, enum kv_type type,
@@ -28,7 +28,7 @@ void kv_put_packed(struct kv *kv, struct slice key, uint64_t hash, enum kv_type 
 void kv_put_large(struct kv *kv, struct slice key, uint64_t hash, struct items_large *large,
                   uint64_t expire_ms, uint64_t version)
 {
-    ASSERT(large->heap == &kv->heap);
+    ASSERT(large->heap == kv_heap(kv));
     struct kv_entry_plan plan;
     large->key_hash = hash;
     if (large->shared.refs == 1) { /* else an entry counts it as it is */
@@ -39,8 +39,7 @@ void kv_put_large(struct kv *kv, struct slice key, uint64_t hash, struct items_l
     items_large_unref(large);
 }
 
-/* The entry under this key once more, if a view has taken over the one there was. */
-static struct kv_entry *entry_to_change(struct kv *kv, struct slice key, uint64_t hash)
+struct kv_entry *kv_entry_to_change(struct kv *kv, struct slice key, uint64_t hash)
 {
     struct kv_place place = kv_table_find(&kv->table, key, hash);
     ASSERT(place.bucket != NULL);
@@ -48,9 +47,7 @@ static struct kv_entry *entry_to_change(struct kv *kv, struct slice key, uint64_
     if (LIKELY(kv->views_count == 0) || !kv_views_keep(kv, key, hash, entry)) {
         return entry;
     }
-    struct kv_entry_plan plan;
-    kv_entry_plan_from(&plan, entry, kv_entry_expiry(entry), kv_entry_version(entry));
-    struct kv_entry *copy = kv_entry_new(&plan);
+    struct kv_entry *copy = kv_entry_share(entry);
     kv_entry_set_marks(copy, kv_entry_flags(entry) & KV_ENTRY_MARKS);
     kv_table_replace(&kv->table, place, hash, copy);
     kv_count_entry(kv, kv_entry_memory(copy) - kv_entry_memory(entry));
@@ -61,13 +58,15 @@ static struct kv_entry *entry_to_change(struct kv *kv, struct slice key, uint64_
 struct items_large *kv_edit_begin(struct kv *kv, struct slice key, uint64_t hash)
 {
     kv->changes += 1;
-    struct kv_entry *entry = entry_to_change(kv, key, hash);
+    struct kv_entry *entry = kv_entry_to_change(kv, key, hash);
     kv_digest_add(kv, hash, -kv_entry_digest(entry, hash));
     struct items_large *large = kv_entry_large(entry);
     ASSERT(large != NULL);
     kv->stats.data_bytes -= large->trees_bytes;
     if (large->shared.refs > 1) {
-        large = items_large_copy(large, &kv->heap);
+        uint64_t touched = large->touched;
+        large = items_large_copy(large, kv_heap(kv));
+        large->touched = touched;
         kv_entry_set_large(entry, large);
     }
     kv->stats.value_bytes -= items_large_bytes(large);
@@ -86,6 +85,7 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
     if (version != 0) {
         kv_report(kv, CHANGE_WRITTEN, key, hash);
         kv_entry_set_version(entry, version);
+        kv_entry_large(entry)->touched = 0;
     }
     kv_entry_stamp(entry, kv->now_s);
     struct items_large *large = kv_entry_large(entry);
@@ -106,21 +106,10 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
     }
 }
 
-bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset, struct slice part,
-                  uint64_t version)
+void kv_edit_end_quietly(struct kv *kv, struct slice key, uint64_t hash, uint64_t version)
 {
-    ASSERT(version <= KV_U48_MAX);
-    struct kv_place place = kv_table_find(&kv->table, key, hash);
-    if (place.bucket == NULL || !kv_entry_has_room(kv_place_entry(place), offset + part.size)) {
-        return false;
-    }
-    kv->changes += 1;
-    kv_report(kv, CHANGE_WRITTEN, key, hash);
-    struct kv_entry *entry = entry_to_change(kv, key, hash);
-    uint64_t old_digest = kv_entry_digest(entry, hash);
-    kv->stats.value_bytes += kv_entry_write(entry, offset, part);
-    kv_entry_set_version(entry, version);
-    kv_entry_stamp(entry, kv->now_s);
-    kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
-    return true;
+    struct items_large *large = kv_entry_large(kv->edited);
+    uint64_t touched = kv_entry_touched(kv->edited);
+    kv_edit_end(kv, key, hash, version);
+    large->touched = touched;
 }

@@ -14,6 +14,7 @@
 #include "base/assert.h"
 #include "base/database.h"
 #include "base/mem.h"
+#include "storage/collections/items_large.h"
 #include "storage/collections/stale.h"
 #include "storage/kv/kv_internal.h"
 
@@ -33,6 +34,13 @@ struct kv *kv_new(uint64_t hash_seed)
     kv->stats.memory_bytes = sizeof(*kv);
     kv->heap.memory_bytes = &kv->stats.memory_bytes;
     kv_table_init(&kv->table, hash_seed, &kv->stats.memory_bytes);
+    return kv;
+}
+
+struct kv *kv_new_overlay(struct kv *trees)
+{
+    struct kv *kv = kv_new(trees->table.seed);
+    kv->trees = trees;
     return kv;
 }
 
@@ -119,6 +127,25 @@ void kv_put_raw(struct kv *kv, struct slice key, uint64_t hash, struct slice val
     kv_put_plan(kv, &plan, hash);
 }
 
+void kv_put_copy(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
+                 uint64_t expire_ms, uint64_t version)
+{
+    const struct items_large *large = kv_entry_large(from);
+    if (large != NULL) {
+        kv_put_large(kv, key, hash, items_large_copy(large, kv_heap(kv)), expire_ms, version);
+        return;
+    }
+    struct kv_entry_plan plan;
+    struct kv_scratch scratch;
+    unsigned flags = kv_entry_flags(from) & (KV_ENTRY_RAW | KV_ENTRY_TYPE);
+    if (kv_entry_block(from) != NULL) {
+        kv_entry_plan_block(&plan, key, kv_entry_block(from), expire_ms, version, flags);
+    } else {
+        kv_entry_plan(&plan, key, kv_entry_value(from, &scratch), expire_ms, version, flags);
+    }
+    kv_put_plan(kv, &plan, hash);
+}
+
 void kv_put_plan(struct kv *kv, struct kv_entry_plan *plan, uint64_t hash)
 {
     kv->changes += 1;
@@ -197,6 +224,10 @@ bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expi
     }
     kv->changes += 1;
     kv_report(kv, CHANGE_WRITTEN, key, hash);
+    struct items_large *large = kv_entry_large(kv_place_entry(place));
+    if (large != NULL) {
+        large->touched = 0;
+    }
     struct kv_entry_plan plan;
     kv_entry_plan_from(&plan, kv_place_entry(place), clamp_expiry(expire_ms), version);
     kv_replace(kv, place, &plan, hash);
@@ -226,16 +257,20 @@ bool kv_delete(struct kv *kv, struct slice key, uint64_t hash)
     return remove_key(kv, key, hash, CHANGE_DELETED);
 }
 
-bool kv_evict_key(struct kv *kv, struct slice key, uint64_t hash)
+bool kv_remove(struct kv *kv, struct slice key, uint64_t hash, enum change_kind why)
 {
-    return remove_key(kv, key, hash, CHANGE_EVICTED);
+    bool was_there = remove_key(kv, key, hash, why);
+    if (!was_there && why == CHANGE_DELETED) {
+        kv_report(kv, why, key, hash);
+    }
+    return was_there;
 }
 
 void kv_remove_place(struct kv *kv, struct kv_place place, uint64_t hash, enum change_kind why)
 {
     struct kv_entry *entry = kv_place_entry(place);
-    if (why != CHANGE_FLUSHED) {
-        kv_report(kv, why, kv_entry_key_slice(entry), hash);
+    if (UNLIKELY(kv->report_to != NULL) && why != CHANGE_FLUSHED) {
+        kv_report_key(kv, why, kv_entry_key_slice(entry), hash, entry);
     }
     bool had_expiry = kv_entry_due_ms(entry) != KV_NO_EXPIRY;
     kv->changes += 1;

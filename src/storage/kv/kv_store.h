@@ -16,11 +16,11 @@
 
 #include "base/compiler.h"
 #include "base/slice.h"
+#include "storage/kv/changes.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
-struct key_changes;
 struct kv;
 struct kv_entry; /* opaque; valid until the next mutating call on its kv */
 struct items_large;
@@ -57,6 +57,9 @@ struct kv_database {
 };
 
 struct kv *kv_new(uint64_t hash_seed);
+/* For changes that are not logged yet: nothing expires in it, and its long texts may be lazy copies
+ * (kv_block.h).  Its trees live in the heap of `trees`, which outlives it. */
+struct kv *kv_new_overlay(struct kv *trees);
 void kv_free(struct kv *kv); /* NULL is allowed */
 /* A view or a long reply still reads from it: it cannot be freed yet. */
 bool kv_is_shown(const struct kv *kv);
@@ -78,8 +81,6 @@ void kv_prefetch(const struct kv_wanted *keys, uint32_t count);
 /* Fetches the counts and the digest that a change of this key goes into. */
 void kv_prefetch_sums(const struct kv *kv, uint64_t hash);
 
-/* From now on its changes are reported (changes.h); NULL: no more. */
-void kv_report_to(struct kv *kv, const struct key_changes *changes);
 /* Passes on what the entry publishes; nothing of it is kept. */
 void kv_report_messages(const struct kv *kv, struct slice messages);
 
@@ -104,6 +105,13 @@ void kv_put_raw(struct kv *kv, struct slice key, uint64_t hash, struct slice val
  * value is short, or has no room for that, and kv_put_raw has to do it. */
 MUST_USE bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
                            struct slice part, uint64_t version);
+/* The key becomes the text of `from` (NULL: an empty one) with `part` written over it, and zeros up
+ * to there; it gets its expiry, too.  `from` is the key's entry, here or below an overlay. */
+void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
+              size_t offset, struct slice part, uint64_t version);
+/* Puts the value of an entry, in constant time.  It is this kv's, unless that is an overlay. */
+void kv_put_copy(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
+                 uint64_t expire_ms, uint64_t version);
 /* As kv_put, for a collection: packed text (packed.h), or one in trees, of which the entry takes
  * over the caller's share. */
 void kv_put_packed(struct kv *kv, struct slice key, uint64_t hash, enum kv_type type,
@@ -115,6 +123,8 @@ void kv_put_large(struct kv *kv, struct slice key, uint64_t hash, struct items_l
 struct items_large *kv_edit_begin(struct kv *kv, struct slice key, uint64_t hash);
 /* version 0: it stays what it was. */
 void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t version);
+/* The same when only the groups of a stream have changed: kv_entry_touched stays. */
+void kv_edit_end_quietly(struct kv *kv, struct slice key, uint64_t hash, uint64_t version);
 /* Where this kv's trees live. */
 struct tree_heap *kv_heap(struct kv *kv);
 /* Changes only expiry and version of an existing entry; false when there is none. */
@@ -122,8 +132,9 @@ bool kv_set_expiry(struct kv *kv, struct slice key, uint64_t hash, uint64_t expi
                    uint64_t version);
 /* Removes; false when there was none.  Does not look at the expiry. */
 bool kv_delete(struct kv *kv, struct slice key, uint64_t hash);
-/* The same for want of memory. */
-bool kv_evict_key(struct kv *kv, struct slice key, uint64_t hash);
+/* The same, and it is reported for what it is: CHANGE_EXPIRED, CHANGE_EVICTED.  CHANGE_DELETED is
+ * reported even if there is no such key: an overlay has made and deleted it. */
+bool kv_remove(struct kv *kv, struct slice key, uint64_t hash, enum change_kind why);
 /* Removes whatever has this hash; returns how many keys. */
 uint32_t kv_delete_hash(struct kv *kv, uint64_t hash);
 /* Removes all but the catalog (base/database.h).  The memory is given back in steps of kv_reclaim
@@ -182,11 +193,19 @@ struct slice kv_entry_key(const struct kv_entry *entry);
 /* The value's text; points into the entry or into `scratch`.  Of a collection its packed text; a
  * large one has none. */
 struct slice kv_entry_value(const struct kv_entry *entry, struct kv_scratch *scratch);
-/* The same in constant time: the seals of a long text are left to kv_entry_check_part, for the
- * bytes that are used.  There `entry` may be NULL, and the bytes may lie behind the end. */
+/* The same in constant time: the seals of a long text are left to kv_entry_check_part, before
+ * bytes are used.  There `entry` may be NULL, and the bytes may lie behind the end. */
 struct slice kv_entry_value_unchecked(const struct kv_entry *entry, struct kv_scratch *scratch);
 void kv_entry_check_part(const struct kv_entry *entry, size_t offset, size_t size);
 uint64_t kv_entry_version(const struct kv_entry *entry);
+/* The version of its last change that WATCH sees.  A hint: where that is not known (after a
+ * snapshot) it is the version. */
+uint64_t kv_entry_touched(const struct kv_entry *entry);
+/* Calls `fn` for the parts in which the text of `entry` differs from that of `old` (NULL: an empty
+ * one) with zeros behind it, in order.  Pages that a lazy copy has not made cost nothing. */
+typedef void kv_part_fn(void *context, size_t offset, struct slice part);
+void kv_entry_differences(const struct kv_entry *old, const struct kv_entry *entry, kv_part_fn *fn,
+                          void *context);
 uint64_t kv_entry_expire_ms(const struct kv_entry *entry); /* KV_NO_EXPIRY when none */
 /* Expired, or a hash all of whose fields have. */
 bool kv_entry_is_gone(const struct kv_entry *entry, uint64_t now_ms);

@@ -412,8 +412,7 @@ TEST(malformed_effects_are_refused)
     CHECK(!effects_apply(kv, slice_make("\x05\x01k", 3), 1));
     /* An expiry of more than 48 bits. */
     CHECK(!effects_apply(kv, slice_make("\x04\x01k\xff\xff\xff\xff\xff\xff\xff\x01", 11), 1));
-    /* A change of a hash that is not there, and one that is too small to be told so. */
-    CHECK(!effects_apply(kv, slice_make("\x0a\x01k\0\x84\0", 6), 1));
+    /* A change of a hash that is too small to be told so. */
     CHECK(!effects_apply(kv, slice_make("\x0a\x01k\0\x04\0", 6), 1));
     CHECK(effects_apply(kv, slice_make("", 0), 1));
     struct prng prng;

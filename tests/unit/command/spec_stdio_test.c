@@ -6,8 +6,9 @@
  *
  * Requests of one argument that begins with '@' steer: "@advance ms", "@time ms",
  * "@protocol resp2|resp3|json", "@effects 1" (conditional writes always by effects), "@version 2"
- * (the cluster's).  Their reply is empty.  Without an argument the program only checks that it can
- * do that.
+ * (the cluster's), "@overlay 1" (all commands over one overlay, which "@overlay 0" applies),
+ * "@seed n" (of all commands from now on), "@expire 1" (removes what has expired).  Their reply is
+ * empty.  Without an argument the program only checks that it can do that.
  */
 #include "test_db.h"
 
@@ -26,6 +27,20 @@ static bool read_u32(uint32_t *out)
     return read_all((char *)out, sizeof(*out));
 }
 
+static void remove_expired(struct test_db *db)
+{
+    for (uint32_t i = 0; i < db->keyspace.count; i++) {
+        struct kv *kv = db->keyspace.partitions[i];
+        uint64_t hash = 0;
+        while (kv_expiry_next_ms(kv) <= db->now_ms) {
+            if (kv_expiry_collect(kv, db->now_ms, &hash, 1) > 0) {
+                (void)kv_expire_hash(kv, hash, db->now_ms);
+                (void)kv_expire_fields(kv, hash, db->now_ms, ++db->index, UINT32_MAX);
+            }
+        }
+    }
+}
+
 /* "@name value" */
 static void steer(struct test_db *db, struct slice text)
 {
@@ -42,6 +57,14 @@ static void steer(struct test_db *db, struct slice text)
         db->keyspace.cluster_version = (uint8_t)strtoul(value, NULL, 10);
     } else if (strcmp(line, "@effects") == 0) {
         db->is_effects_always = value[0] == '1';
+    } else if (strcmp(line, "@overlay") == 0) {
+        test_db_commit(db);
+        db->keeps_overlay = value[0] == '1';
+    } else if (strcmp(line, "@seed") == 0) {
+        db->seed = strtoull(value, NULL, 10);
+        db->is_seed_fixed = true;
+    } else if (strcmp(line, "@expire") == 0) {
+        remove_expired(db);
     } else {
         ASSERT(strcmp(line, "@protocol") == 0);
         db->protocol = strcmp(value, "resp2") == 0   ? PROTOCOL_RESP2

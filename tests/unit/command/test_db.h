@@ -18,21 +18,35 @@ struct test_db {
     uint64_t now_ms;
     uint64_t index; /* of the newest entry */
     uint64_t seed;
+    bool is_seed_fixed; /* else each use moves it on */
     enum protocol protocol;
     bool is_effects_always; /* run SPREAD_EFFECTS commands by effects even within a partition */
     struct command_args args;
     struct command_stats_delta stats;
-    struct buffer out; /* the reply to the last command */
+    struct effects effects;
+    bool keeps_overlay;  /* all commands run over it, until test_db_commit */
+    size_t logged_bytes; /* of effects, so far */
+    struct buffer out;   /* the reply to the last command */
 };
+
+static inline uint64_t test_db_applied(const void *db, uint32_t partition)
+{
+    (void)partition;
+    return ((const struct test_db *)db)->index;
+}
 
 static inline void test_db_init(struct test_db *db)
 {
     *db = (struct test_db){ .now_ms = 1700000000000, .protocol = PROTOCOL_RESP2 };
     keyspace_init(&db->keyspace, PARTITIONS_MIN, 7);
+    db->effects.keyspace = &db->keyspace;
+    db->keyspace.applied.index = test_db_applied;
+    db->keyspace.applied.context = db;
 }
 
 static inline void test_db_deinit(struct test_db *db)
 {
+    effects_deinit(&db->effects);
     keyspace_deinit(&db->keyspace);
     mem_free(db->args.argv);
     buffer_free(&db->out);
@@ -49,7 +63,7 @@ static inline struct command_ctx test_db_ctx(struct test_db *db, const struct co
         .reply = reply,
         .keyspace = &db->keyspace,
         .now_ms = db->now_ms,
-        .seed = db->seed += 0x9e3779b97f4a7c15,
+        .seed = db->seed += db->is_seed_fixed ? 0 : 0x9e3779b97f4a7c15,
         .stats = &db->stats,
     };
 }
@@ -78,7 +92,9 @@ static inline void test_db_apply(struct test_db *db, const struct command *comma
         ctx.first_key_partition = keyspace_partition(&db->keyspace, first);
         ctx.first_key_hash = kv_hash(db->keyspace.partitions[ctx.first_key_partition], first);
     }
+    keyspace_apply_begin(&db->keyspace, ctx.partition, db->index);
     decoded.command->run(&ctx);
+    keyspace_apply_end(&db->keyspace);
     mem_free(body);
 }
 
@@ -114,22 +130,33 @@ static inline void test_db_split(struct test_db *db, const struct command *comma
     }
 }
 
+/* Logs and applies what the overlay holds. */
+static inline void test_db_commit(struct test_db *db)
+{
+    struct effects *effects = &db->effects;
+    bool fits = effects_finish(effects);
+    ASSERT(fits);
+    for (uint32_t i = 0; i < effects->count; i++) {
+        const struct effects_part *part = &effects->parts[i];
+        keyspace_apply_begin(&db->keyspace, part->partition, ++db->index);
+        bool ok = effects_apply(db->keyspace.partitions[part->partition], buffer_slice(&part->body),
+                                db->index);
+        keyspace_apply_end(&db->keyspace);
+        ASSERT(ok);
+        db->logged_bytes += part->body.size;
+    }
+    effects_reset(effects, &db->keyspace);
+}
+
 static inline void test_db_effects(struct test_db *db, const struct command *command, uint32_t argc,
                                    const struct slice *argv, struct reply *reply)
 {
-    struct effects effects = { .keyspace = &db->keyspace };
     struct command_ctx ctx = test_db_ctx(db, command, argc, argv, reply);
-    ctx.effects = &effects;
+    ctx.effects = &db->effects;
     command->run(&ctx);
-    bool fits = effects_finish(&effects);
-    ASSERT(fits);
-    for (uint32_t i = 0; i < effects.count; i++) {
-        db->index++;
-        bool ok = effects_apply(db->keyspace.partitions[effects.parts[i].partition],
-                                buffer_slice(&effects.parts[i].body), db->index);
-        ASSERT(ok);
+    if (!db->keeps_overlay) {
+        test_db_commit(db);
     }
-    effects_deinit(&effects);
 }
 
 static inline bool test_db_is_one_partition(struct test_db *db, const struct command *command,
@@ -178,7 +205,9 @@ static inline void test_db_run(struct test_db *db, uint32_t argc, const struct s
         struct arena arena = { 0 };
         ctx.arena = &arena;
         if (command_prepare(&ctx) == 0) {
-            if ((command_effect(ctx.command, ctx.argc, ctx.argv) & COMMAND_WRITE) != 0) {
+            if (db->keeps_overlay) {
+                test_db_effects(db, ctx.command, ctx.argc, ctx.argv, &reply);
+            } else if ((command_effect(ctx.command, ctx.argc, ctx.argv) & COMMAND_WRITE) != 0) {
                 test_db_write(db, ctx.command, ctx.argc, ctx.argv, &reply);
             } else {
                 ctx.command->run(&ctx);

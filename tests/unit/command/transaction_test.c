@@ -162,7 +162,6 @@ static void check_conditions(bool by_effects)
     db.is_effects_always = by_effects;
     run(&db, "SET a 1", "+OK\r\n");
     int version = version_of(&db, "a");
-    CHECK_EQ(version_of(&db, "b"), 0);
     run_with(&db, version, "EXEC 5 WATCH a %d b 0 2 INCR a", "*1\r\n:2\r\n");
     run_with(&db, version, "EXEC 2 INCR a 3 WATCH a %d", "*-1\r\n"); /* wherever it stands */
     version = version_of(&db, "a");

@@ -56,7 +56,7 @@ static void change_values(struct kv *kv, struct heard *heard)
         kv_edit_end(kv, key, hash, version);
     }
     expect(heard, CHANGE_WRITTEN, "k", 0);
-    CHECK(kv_evict_key(kv, key, hash));
+    CHECK(kv_remove(kv, key, hash, CHANGE_EVICTED));
     expect(heard, CHANGE_EVICTED, "k", 0);
     kv_put(kv, key, hash, key, KV_NO_EXPIRY, VERSION);
     expect(heard, CHANGE_WRITTEN, "k", 0);

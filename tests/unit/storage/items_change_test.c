@@ -124,13 +124,10 @@ static void check_changes(enum kv_type type)
             change(&items, &prng);
         }
         text.size = 0;
-        bool is_written = items_change_write(old.large, items.large, SIZE_MAX, &text);
-        if (is_written) {
-            CHECK(text.size <= 6 + changes * 200 || type == KV_LIST);
-            CHECK(items_change_apply(other.large, buffer_slice(&text)));
-            check_same(&items, &other);
-        }
-        CHECK(is_written || (type == KV_LIST && changes > 5));
+        CHECK(items_change_write(old.large, items.large, SIZE_MAX, &text));
+        CHECK(text.size <= 6 + changes * 200 || type == KV_LIST);
+        CHECK(items_change_apply(other.large, buffer_slice(&text)));
+        check_same(&items, &other);
         items_large_unref(old.large);
         items_large_unref(other.large);
         (void)tree_reclaim(&heap, 1000);

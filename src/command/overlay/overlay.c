@@ -1,0 +1,388 @@
+/*
+ * overlay.c — finding and changing keys in effects mode (overlay.h).
+ */
+#include "command/overlay/overlay.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "storage/collections/items_large.h"
+#include "storage/kv/kv_block.h"
+#include "storage/kv/kv_seal.h"
+
+enum {
+    NOTES_FIRST = 64,
+    NOTES_KEPT = 4096,          /* tables for more are not kept for the next use */
+    BODY_KEPT_BYTES = 16 << 10, /* likewise */
+    NOTE_BYTES = 128,           /* with its places in tables, about */
+};
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+static struct overlay *overlay_of(struct effects *effects)
+{
+    if (UNLIKELY(effects->overlay == NULL)) {
+        uint32_t partitions = effects->keyspace->count;
+        struct overlay *overlay = mem_zalloc(sizeof(*overlay) + partitions * sizeof(struct layer));
+        overlay->trees = kv_new(effects->keyspace->hash_seed);
+        overlay->used = mem_alloc(partitions * sizeof(overlay->used[0]));
+        overlay->partitions = partitions;
+        effects->overlay = overlay;
+    }
+    return effects->overlay;
+}
+
+static void overlay_free(struct effects *effects)
+{
+    struct overlay *overlay = effects->overlay;
+    if (overlay == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < overlay->partitions; i++) {
+        kv_free(overlay->layers[i].kv);
+    }
+    kv_free(overlay->trees);
+    mem_free(overlay->notes);
+    mem_free(overlay->index);
+    mem_free(overlay->used);
+    arena_free(&overlay->arena);
+    mem_free(overlay);
+    effects->overlay = NULL;
+}
+
+static uint32_t *index_place(const struct overlay *overlay, struct slice key, uint64_t hash)
+{
+    uint32_t mask = 2 * overlay->capacity - 1;
+    for (uint32_t at = (uint32_t)hash & mask;; at = (at + 1) & mask) {
+        const struct note *note = note_at(overlay, overlay->index[at]);
+        if (note == NULL || (note->hash == hash && slice_equal(note->key, key))) {
+            return &overlay->index[at];
+        }
+    }
+}
+
+void overlay_release(struct effects *effects)
+{
+    struct overlay *overlay = effects->overlay;
+    if (overlay == NULL || overlay->count > NOTES_KEPT) {
+        overlay_free(effects);
+        return;
+    }
+    while (overlay->count > 0) { /* the newest first, so that the others are still found */
+        const struct note *note = &overlay->notes[--overlay->count];
+        *index_place(overlay, note->key, note->hash) = 0;
+        (void)kv_delete(overlay->layers[note->partition].kv, note->key, note->hash);
+    }
+    while (overlay->used_count > 0) {
+        struct layer *layer = &overlay->layers[overlay->used[--overlay->used_count]];
+        *layer = (struct layer){ .kv = layer->kv };
+    }
+    effects_reclaim(effects);
+    arena_reset(&overlay->arena);
+    overlay->bytes = 0;
+}
+
+void effects_reclaim(struct effects *effects)
+{
+    while (effects->overlay != NULL && tree_reclaim(kv_heap(effects->overlay->trees), UINT32_MAX)) {
+    }
+}
+
+void effects_deinit(struct effects *effects)
+{
+    for (uint32_t i = 0; i < effects->capacity; i++) {
+        buffer_free(&effects->parts[i].body);
+    }
+    mem_free(effects->parts);
+    mem_free(effects->part_of);
+    buffer_free(&effects->messages);
+    overlay_free(effects);
+    *effects = (struct effects){ 0 };
+}
+
+void effects_reset(struct effects *effects, const struct keyspace *keyspace)
+{
+    if (effects->keyspace != keyspace) {
+        effects_deinit(effects);
+    }
+    overlay_release(effects);
+    for (uint32_t i = 0; i < effects->count; i++) {
+        struct effects_part *part = &effects->parts[i];
+        effects->part_of[part->partition] = 0;
+        part->body.size = 0;
+        if (part->body.capacity > BODY_KEPT_BYTES) {
+            buffer_free(&part->body);
+        }
+    }
+    buffer_free(&effects->messages);
+    *effects = (struct effects){
+        .keyspace = keyspace,
+        .overlay = effects->overlay,
+        .parts = effects->parts,
+        .capacity = effects->capacity,
+        .part_of = effects->part_of,
+    };
+}
+
+/* ── notes ───────────────────────────────────────────────────────────────────────────────────── */
+
+struct layer *layer_use(struct effects *effects, uint32_t partition)
+{
+    struct overlay *overlay = overlay_of(effects);
+    struct layer *layer = &overlay->layers[partition];
+    if (!layer->is_used) {
+        layer->is_used = true;
+        overlay->used[overlay->used_count++] = (uint16_t)partition;
+    }
+    effects->steps += 1;
+    return layer;
+}
+
+struct note *note_find(const struct overlay *overlay, struct slice key, uint64_t hash)
+{
+    return overlay->count == 0 ? NULL : note_at(overlay, *index_place(overlay, key, hash));
+}
+
+static void notes_grow(struct overlay *overlay)
+{
+    overlay->capacity = overlay->capacity == 0 ? NOTES_FIRST : 2 * overlay->capacity;
+    overlay->notes = mem_realloc(overlay->notes, overlay->capacity * sizeof(struct note));
+    mem_free(overlay->index);
+    overlay->index = mem_zalloc(overlay->capacity * (2 * sizeof(overlay->index[0])));
+    for (uint32_t i = 0; i < overlay->count; i++) {
+        *index_place(overlay, overlay->notes[i].key, overlay->notes[i].hash) = i + 1;
+    }
+}
+
+static struct note *note_new(struct effects *effects, struct layer *layer, struct effects_key key)
+{
+    struct overlay *overlay = effects->overlay;
+    if (overlay->count == overlay->capacity) {
+        notes_grow(overlay);
+    }
+    char *name = arena_alloc(&overlay->arena, key.name.size + 1);
+    if (key.name.size > 0) {
+        memcpy(name, key.name.data, key.name.size);
+    }
+    const struct kv_entry *stored =
+        kv_peek(effects->keyspace->partitions[key.partition], key.name, key.hash);
+    uint32_t database = database_of(key.name);
+    bool is_origin =
+        stored != NULL && !layer_is_cleared(layer, database) && kv_entry_flaw(stored) == 0;
+    *index_place(overlay, key.name, key.hash) = overlay->count + 1;
+    overlay->notes[overlay->count++] = (struct note){
+        .key = slice_make(name, key.name.size),
+        .hash = key.hash,
+        .stored = stored,
+        .origin = is_origin ? stored : NULL,
+        .partition = key.partition,
+    };
+    *(layer->last == 0 ? &layer->first : &note_at(overlay, layer->last)->next) = overlay->count;
+    layer->last = overlay->count;
+    layer->hidden[database] += stored != NULL;
+    overlay->bytes += NOTE_BYTES + key.name.size;
+    return note_at(overlay, overlay->count);
+}
+
+/* A key that is about to be written into `kv`, with `version`. */
+struct writing {
+    struct note *note;
+    struct kv *kv;
+    uint64_t version;
+};
+
+static struct writing write_begin(struct effects *effects, struct effects_key key)
+{
+    (void)effects_reach(effects, key.partition);
+    struct layer *layer = layer_use(effects, key.partition);
+    if (UNLIKELY(layer->kv == NULL)) {
+        layer->kv = kv_new_overlay(effects->overlay->trees);
+    }
+    struct note *note = note_find(effects->overlay, key.name, key.hash);
+    return (struct writing){
+        .note = note != NULL ? note : note_new(effects, layer, key),
+        .kv = layer->kv,
+        /* Above every index of a log: to who compares versions the key is another one now. */
+        .version = UINT64_C(1) << 47 | effects->steps,
+    };
+}
+
+/* The value now takes `bytes` of its own. */
+static void write_end(struct effects *effects, struct note *note, uint64_t bytes, bool is_touched)
+{
+    struct overlay *overlay = effects->overlay;
+    overlay->bytes += bytes - note->bytes;
+    note->bytes = bytes;
+    note->is_touched |= is_touched;
+    effects->is_too_large |=
+        overlay->bytes + kv_heap(overlay->trees)->nodes_bytes > effects_bytes_max(effects);
+}
+
+void note_delete(struct overlay *overlay, struct note *note)
+{
+    (void)kv_delete(overlay->layers[note->partition].kv, note->key, note->hash);
+    overlay->bytes -= note->bytes;
+    note->bytes = 0;
+    note->origin = NULL;
+    note->is_touched = true;
+}
+
+/* ── finding ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool effects_reach(struct effects *effects, uint32_t partition)
+{
+    bool is_inside =
+        effects->range.count == 0 || partition - effects->range.first < effects->range.count;
+    effects->is_outside |= !is_inside;
+    return is_inside;
+}
+
+const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,
+                                    uint64_t now_ms)
+{
+    if (!effects_reach(effects, key.partition)) {
+        return NULL;
+    }
+    const struct kv *kv = effects->keyspace->partitions[key.partition];
+    const struct layer *layer = layer_look(effects, key.partition);
+    if (layer != NULL && note_find(effects->overlay, key.name, key.hash) != NULL) {
+        kv = layer->kv;
+    } else if (layer != NULL && layer_is_cleared(layer, database_of(key.name))) {
+        return NULL;
+    }
+    return kv_find(kv, key.name, key.hash, now_ms);
+}
+
+bool effects_have_touched(const struct effects *effects, struct effects_key key)
+{
+    const struct note *note =
+        effects->overlay == NULL ? NULL : note_find(effects->overlay, key.name, key.hash);
+    return note != NULL && note->is_touched;
+}
+
+const struct kv_entry *overlay_origin(const struct effects *effects, uint32_t partition,
+                                      const struct kv_entry *entry)
+{
+    struct slice key = kv_entry_key(entry);
+    if (keyspace_partition(effects->keyspace, key) != partition) {
+        return NULL;
+    }
+    uint64_t hash = keyspace_hash(effects->keyspace, key);
+    const struct note *note =
+        effects->overlay == NULL ? NULL : note_find(effects->overlay, key, hash);
+    return note != NULL ? note->origin : entry;
+}
+
+/* ── changing ────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t own_bytes(const struct kv_entry *entry)
+{
+    return (kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0 ? NOTE_BYTES : kv_entry_memory(entry);
+}
+
+void effects_put(struct effects *effects, struct effects_key key, struct slice value,
+                 uint64_t expire_ms, bool raw)
+{
+    if (effects->is_too_large) {
+        return;
+    }
+    struct writing to = write_begin(effects, key);
+    (raw ? kv_put_raw : kv_put)(to.kv, to.note->key, key.hash, value, expire_ms, to.version);
+    write_end(effects, to.note, key.name.size + value.size, /* is_touched= */ true);
+}
+
+void effects_write(struct effects *effects, struct effects_key key, const struct kv_entry *from,
+                   size_t offset, struct slice part)
+{
+    if (effects->is_too_large) {
+        return;
+    }
+    struct writing to = write_begin(effects, key);
+    kv_write(to.kv, to.note->key, key.hash, from, offset, part, to.version);
+    uint64_t most = kv_entry_memory(kv_peek(to.kv, to.note->key, key.hash));
+    uint64_t bytes = to.note->bytes + part.size + KV_INLINE_VALUE_MAX;
+    write_end(effects, to.note, bytes < most ? bytes : most, /* is_touched= */ true);
+}
+
+void overlay_put_copy(struct effects *effects, struct effects_key key, const struct kv_entry *from,
+                      const struct kv_entry *origin, uint64_t expire_ms)
+{
+    if (effects->is_too_large) {
+        return;
+    }
+    uint64_t bytes = own_bytes(from);
+    struct writing to = write_begin(effects, key);
+    if (origin != NULL && (kv_entry_flags(origin) & KV_ENTRY_SHARED) != 0) {
+        to.note->origin = origin; /* a small one is not worth taking from another key */
+    }
+    kv_put_copy(to.kv, to.note->key, key.hash, from, expire_ms, to.version);
+    write_end(effects, to.note, bytes, /* is_touched= */ true);
+}
+
+void effects_put_copy(struct effects *effects, struct effects_key key, const struct kv_entry *from,
+                      uint64_t expire_ms)
+{
+    overlay_put_copy(effects, key, from, overlay_origin(effects, key.partition, from), expire_ms);
+}
+
+void effects_set_expiry(struct effects *effects, struct effects_key key,
+                        const struct kv_entry *entry, uint64_t expire_ms)
+{
+    struct writing to = write_begin(effects, key);
+    uint64_t bytes = to.note->bytes;
+    if (!kv_set_expiry(to.kv, to.note->key, key.hash, expire_ms, to.version)) {
+        kv_put_copy(to.kv, to.note->key, key.hash, entry, expire_ms, to.version);
+        bytes = own_bytes(entry);
+    }
+    write_end(effects, to.note, bytes, /* is_touched= */ true);
+}
+
+void effects_delete(struct effects *effects, struct effects_key key)
+{
+    struct writing to = write_begin(effects, key);
+    note_delete(effects->overlay, to.note);
+}
+
+struct tree_heap *effects_heap(struct effects *effects)
+{
+    return kv_heap(overlay_of(effects)->trees);
+}
+
+void effects_edit_begin(struct effects *effects, struct effects_key key,
+                        const struct kv_entry *entry, struct items *items)
+{
+    const struct layer *layer = layer_look(effects, key.partition);
+    items->is_new =
+        layer == NULL || layer->kv == NULL || kv_peek(layer->kv, key.name, key.hash) != entry;
+    items->large = items->is_new ? items_large_copy(kv_entry_large(entry), effects_heap(effects))
+                                 : kv_edit_begin(layer->kv, key.name, key.hash);
+}
+
+void effects_edit_end(struct effects *effects, struct effects_key key, bool is_changed,
+                      bool is_touched)
+{
+    if (!is_changed) {
+        kv_edit_end(layer_look(effects, key.partition)->kv, key.name, key.hash, /* version= */ 0);
+        return;
+    }
+    struct writing to = write_begin(effects, key);
+    kv_edit_end(to.kv, key.name, key.hash, to.version);
+    write_end(effects, to.note, to.note->bytes, is_touched);
+}
+
+void effects_put_items(struct effects *effects, struct effects_key key, struct items *items,
+                       bool is_touched)
+{
+    if (effects->is_too_large) {
+        return;
+    }
+    struct writing to = write_begin(effects, key);
+    uint64_t bytes = key.name.size + (items->large != NULL ? NOTE_BYTES : items->text.size);
+    if (items->large != NULL) {
+        kv_put_large(to.kv, to.note->key, key.hash, items->large, items->expire_ms, to.version);
+        items->large = NULL;
+    } else {
+        kv_put_packed(to.kv, to.note->key, key.hash, items->type, items->text, items->expire_ms,
+                      to.version);
+    }
+    write_end(effects, to.note, bytes, is_touched);
+}

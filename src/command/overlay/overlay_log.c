@@ -1,0 +1,283 @@
+/*
+ * overlay_log.c — how each partition becomes what the overlay shows: its effects.
+ *
+ * In a body the order is: the answer, values that go to other keys, what is emptied, then key by
+ * key.  Between partitions there is none: all parts enter the log as one atomic batch.
+ *
+ * A key that has an origin is told by how it differs from that, unless the whole value is shorter.
+ *
+ * Read next: command/effect.h (the layout).
+ */
+#include "command/overlay/overlay.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/varint.h"
+#include "command/effect_internal.h"
+#include "storage/collections/items_change.h"
+#include "storage/kv/kv_block.h"
+
+enum {
+    ITEMS_PIECE_BYTES = 64 << 10,
+    SHORT_BYTES = 64, /* such a value is put whatever it was */
+};
+
+struct logging {
+    struct effects *effects;
+    struct buffer *body;
+    struct buffer text; /* scratch */
+    uint64_t room;      /* for this body and those that follow */
+    bool has_parts;     /* FEATURE_SMALL_EFFECTS */
+    size_t end;         /* of the last range in `text` */
+};
+
+static struct buffer *body_of(struct effects *effects, uint32_t partition)
+{
+    if (effects->part_of == NULL) {
+        effects->part_of = mem_zalloc(effects->keyspace->count * sizeof(effects->part_of[0]));
+    }
+    if (effects->part_of[partition] > 0) {
+        return &effects->parts[effects->part_of[partition] - 1u].body;
+    }
+    if (effects->count == effects->capacity) {
+        effects->capacity = effects->capacity == 0 ? 4 : effects->capacity * 2;
+        effects->parts = mem_realloc(effects->parts, effects->capacity * sizeof(effects->parts[0]));
+        memset(&effects->parts[effects->count], 0,
+               (effects->capacity - effects->count) * sizeof(effects->parts[0]));
+    }
+    struct effects_part *part = &effects->parts[effects->count++];
+    effects->part_of[partition] = (uint16_t)effects->count;
+    part->partition = partition;
+    return &part->body;
+}
+
+void effects_answer(struct effects *effects, uint32_t partition, struct slice resp)
+{
+    ASSERT(effects->count == 0);
+    effect_append_answer(body_of(effects, partition), resp);
+}
+
+static uint64_t room_left(const struct logging *logging)
+{
+    return logging->room > logging->body->size ? logging->room - logging->body->size : 0;
+}
+
+/* ── one key ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void add_range(void *context, size_t offset, struct slice part)
+{
+    struct logging *logging = context;
+    char *to = buffer_reserve(&logging->text, 2 * VARINT_BYTES_MAX);
+    char *end = varint_write(varint_write(to, offset - logging->end), part.size);
+    logging->text.size += (size_t)(end - to);
+    buffer_append_slice(&logging->text, part);
+    logging->end = offset + part.size;
+}
+
+/* Of two entries of one type that have no trees. */
+static bool is_same_text(const struct kv_entry *one, const struct kv_entry *other)
+{
+    if (kv_entry_block(one) != NULL || kv_entry_block(other) != NULL) {
+        return kv_entry_block(one) == kv_entry_block(other);
+    }
+    struct kv_scratch scratch[2];
+    return kv_entry_value_size(one) > SHORT_BYTES &&
+           slice_equal(kv_entry_value(one, &scratch[0]), kv_entry_value(other, &scratch[1]));
+}
+
+/* False: it has to be put whole. */
+static bool log_ranges(struct logging *logging, const struct kv_entry *entry,
+                       const struct kv_entry *origin)
+{
+    size_t size = kv_entry_value_size(entry);
+    const struct kv_block *block = kv_entry_block(entry);
+    origin = origin != NULL && kv_entry_value_size(origin) <= size ? origin : NULL;
+    if (!logging->has_parts || (kv_entry_flags(entry) & KV_ENTRY_RAW) == 0 || size <= SHORT_BYTES ||
+        (origin == NULL && (block == NULL || block->lazy == NULL))) {
+        return false;
+    }
+    logging->text.size = 0;
+    logging->end = 0;
+    kv_entry_differences(origin, entry, add_range, logging);
+    if (logging->text.size >= size) {
+        return false;
+    }
+    if (origin == NULL) {
+        effect_append_put(logging->body, kv_entry_key(entry), slice_from(""), KV_NO_EXPIRY, true);
+    }
+    effect_append_ranges(logging->body, entry, buffer_slice(&logging->text));
+    return true;
+}
+
+static void log_text(struct logging *logging, const struct kv_entry *entry,
+                     const struct kv_entry *origin)
+{
+    struct kv_scratch scratch;
+    struct slice key = kv_entry_key(entry);
+    if (origin != NULL && kv_entry_large(origin) == NULL && is_same_text(entry, origin)) {
+        effect_append_expiry(logging->body, key, kv_entry_expiry(entry));
+    } else if (kv_entry_type(entry) != KV_STRING) {
+        effect_append_items(logging->body, ITEMS_FIRST, entry, kv_entry_value(entry, &scratch));
+    } else if (log_ranges(logging, entry, origin)) {
+        return;
+    } else if (kv_entry_value_size(entry) > room_left(logging)) {
+        logging->effects->is_too_large = true;
+    } else {
+        effect_append_put(logging->body, key, kv_entry_value(entry, &scratch),
+                          kv_entry_expiry(entry), kv_entry_encoding(entry) == KV_ENCODING_RAW);
+    }
+}
+
+static void log_large(struct logging *logging, const struct kv_entry *entry,
+                      const struct kv_entry *origin, bool is_touched)
+{
+    const struct items_large *large = kv_entry_large(entry);
+    const struct items_large *before = origin == NULL ? NULL : kv_entry_large(origin);
+    struct buffer *text = &logging->text;
+    uint64_t bytes = items_large_bytes(large);
+    uint64_t room = room_left(logging);
+    bool is_quiet = !is_touched && logging->has_parts;
+    text->size = 0;
+    if (before != NULL &&
+        items_change_write(before, large, bytes < room && !is_quiet ? bytes : room, text)) {
+        effect_append_items(logging->body, is_quiet ? ITEMS_CHANGE_GROUPS : ITEMS_CHANGE, entry,
+                            buffer_slice(text));
+        return;
+    }
+    logging->effects->is_too_large |= bytes > room;
+    for (uint64_t rank = 0; !logging->effects->is_too_large;) {
+        text->size = 0;
+        uint32_t count = items_large_write(large, rank, ITEMS_PIECE_BYTES, text);
+        if (count == 0) {
+            return;
+        }
+        effect_append_items(logging->body, rank == 0 ? ITEMS_FIRST : ITEMS_MORE, entry,
+                            buffer_slice(text));
+        logging->effects->is_too_large |= logging->body->size > logging->room;
+        rank += count;
+    }
+}
+
+/* ── one partition ───────────────────────────────────────────────────────────────────────────── */
+
+/* What the key's value can be told from; NULL: nothing. */
+static const struct kv_entry *origin_of(const struct note *note, const struct kv_entry *entry)
+{
+    bool is_alike = entry != NULL && note->origin != NULL &&
+                    kv_entry_type(note->origin) == kv_entry_type(entry);
+    return is_alike ? note->origin : NULL;
+}
+
+/* The origin is not under this key when its turn comes. */
+static bool is_elsewhere(const struct layer *layer, const struct note *note)
+{
+    return note->origin != note->stored || layer_is_cleared(layer, database_of(note->key));
+}
+
+static void log_takes(struct logging *logging, const struct layer *layer)
+{
+    const struct overlay *overlay = logging->effects->overlay;
+    for (struct note *note = note_at(overlay, layer->first); note != NULL;
+         note = note_at(overlay, note->next)) {
+        if (note->origin == NULL || !is_elsewhere(layer, note)) {
+            continue;
+        }
+        const struct kv_entry *entry = kv_peek(layer->kv, note->key, note->hash);
+        note->origin = logging->has_parts ? origin_of(note, entry) : NULL;
+        if (note->origin != NULL) {
+            effect_append_key(logging->body, KEY_TAKE, kv_entry_key(note->origin));
+        }
+    }
+}
+
+/* Whether emptying removes anything. */
+static bool clears_keys(const struct layer *layer, const struct kv *kv)
+{
+    for (uint32_t database = 0; layer->cleared >> database != 0; database++) {
+        if (layer_is_cleared(layer, database) && kv_database(kv, database).keys > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void log_clears(struct logging *logging, const struct layer *layer, const struct kv *kv)
+{
+    if (layer->cleared == ALL_DATABASES) {
+        effect_append_clear(logging->body);
+        return;
+    }
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        if (layer_is_cleared(layer, database) && kv_database(kv, database).keys > 0) {
+            effect_append_clear_database(logging->body, kv, database, /* part= */ 0, /* bits= */ 0);
+        }
+    }
+}
+
+static void log_key(struct logging *logging, const struct layer *layer, const struct note *note)
+{
+    const struct kv_entry *entry = kv_peek(layer->kv, note->key, note->hash);
+    const struct kv_entry *origin = origin_of(note, entry);
+    if (entry == NULL) { /* also one that was not there: WATCH has to learn of it */
+        effect_append_delete(logging->body, note->key);
+        return;
+    }
+    if (origin != NULL && is_elsewhere(layer, note)) {
+        effect_append_key(logging->body, KEY_PLACE, note->key);
+    }
+    if (kv_entry_large(entry) != NULL) {
+        log_large(logging, entry, origin, note->is_touched);
+    } else {
+        log_text(logging, entry, origin);
+    }
+}
+
+static void log_partition(struct logging *logging, uint32_t partition)
+{
+    struct effects *effects = logging->effects;
+    const struct overlay *overlay = effects->overlay;
+    const struct layer *layer = &overlay->layers[partition];
+    const struct kv *kv = effects->keyspace->partitions[partition];
+    bool clears = clears_keys(layer, kv);
+    if (!clears && layer->first == 0) {
+        return;
+    }
+    logging->body = body_of(effects, partition);
+    logging->room += logging->body->size; /* an answer is not counted */
+    log_takes(logging, layer);
+    if (clears) {
+        log_clears(logging, layer, kv);
+    }
+    for (const struct note *note = note_at(overlay, layer->first);
+         note != NULL && !effects->is_too_large; note = note_at(overlay, note->next)) {
+        log_key(logging, layer, note);
+    }
+    effects->is_too_large |= logging->body->size > logging->room;
+    logging->room = room_left(logging);
+}
+
+bool effects_finish(struct effects *effects)
+{
+    const struct overlay *overlay = effects->overlay;
+    struct logging logging = {
+        .effects = effects,
+        .room = effects_bytes_max(effects),
+        .has_parts = feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS),
+    };
+    for (uint32_t i = 0; overlay != NULL && i < overlay->used_count && !effects->is_too_large;
+         i++) {
+        log_partition(&logging, overlay->used[i]);
+    }
+    if (effects->messages.size >
+        0) { /* with the last part: who gets one finds all that was written */
+        effect_append_messages(effects->count > 0 ? &effects->parts[effects->count - 1].body
+                                                  : body_of(effects, effects->range.first),
+                               buffer_slice(&effects->messages));
+    }
+    for (uint32_t i = 0; i < effects->count; i++) {
+        effects->is_too_large |= effects->parts[i].body.size > ENTRY_BYTES_MAX;
+    }
+    buffer_free(&logging.text);
+    overlay_release(effects);
+    return !effects->is_too_large;
+}

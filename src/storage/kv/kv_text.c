@@ -1,0 +1,123 @@
+/*
+ * kv_text.c — texts that change in part, and in which parts they have changed.
+ *
+ * A short one is put anew.  A long one is written where it is while its block has room; else it
+ * gets a larger block.  In an overlay that block is lazy, and so is the one that takes the place of
+ * a shared block.
+ *
+ * Read next: kv_block.h.
+ */
+#include "base/assert.h"
+#include "storage/kv/kv_block.h"
+#include "storage/kv/kv_internal.h"
+
+enum { SAME_BYTES_MIN = 8 }; /* fewer between two differences are taken along */
+
+/* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset, struct slice part,
+                  uint64_t version)
+{
+    ASSERT(version <= KV_U48_MAX);
+    struct kv_place place = kv_table_find(&kv->table, key, hash);
+    if (place.bucket == NULL || !kv_entry_has_room(kv_place_entry(place), offset + part.size)) {
+        return false;
+    }
+    kv->changes += 1;
+    kv_report(kv, CHANGE_WRITTEN, key, hash);
+    struct kv_entry *entry = kv_entry_to_change(kv, key, hash);
+    uint64_t old_digest = kv_entry_digest(entry, hash);
+    kv->stats.value_bytes += kv_entry_write(entry, offset, part);
+    kv_entry_set_version(entry, version);
+    kv_entry_stamp(entry, kv->now_s);
+    kv_digest_add(kv, hash, kv_entry_digest(entry, hash) - old_digest);
+    return true;
+}
+
+void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
+              size_t offset, struct slice part, uint64_t version)
+{
+    struct kv_block *old = from == NULL ? NULL : kv_entry_block(from);
+    bool may_change = old != NULL && (!kv_is_overlay(kv) ||
+                                      (old->shared.refs == 1 && from == kv_peek(kv, key, hash)));
+    if (may_change && kv_overwrite(kv, key, hash, offset, part, version)) {
+        return;
+    }
+    struct kv_scratch scratch;
+    struct slice text = from == NULL ? slice_from("") : kv_entry_value_unchecked(from, &scratch);
+    size_t size = offset + part.size > text.size ? offset + part.size : text.size;
+    uint64_t expire_ms = from == NULL ? KV_NO_EXPIRY : kv_entry_expiry(from);
+    if (size <= KV_INLINE_VALUE_MAX) {
+        char changed[KV_INLINE_VALUE_MAX];
+        memcpy(changed, text.data, text.size);
+        memset(changed + text.size, 0, size - text.size);
+        memcpy(changed + offset, part.data, part.size);
+        kv_put_raw(kv, key, hash, slice_make(changed, size), expire_ms, version);
+        return;
+    }
+    struct kv_block *block = kv_block_fork(old, size);
+    if (old == NULL) {
+        kv_block_write(block, 0, text);
+    }
+    kv_block_write(block, offset, part);
+    if (!kv_is_overlay(kv)) {
+        kv_block_complete(block);
+    }
+    struct kv_entry_plan plan;
+    kv_entry_plan_block(&plan, key, block, expire_ms, version, KV_ENTRY_RAW);
+    kv_put_plan(kv, &plan, hash);
+    kv_block_unref(block);
+}
+
+/* ── comparing ───────────────────────────────────────────────────────────────────────────────── */
+
+/* `was` is as long as the page. */
+static void page_differences(const char *was, struct slice page, size_t offset, kv_part_fn *fn,
+                             void *context)
+{
+    if (memcmp(was, page.data, page.size) == 0) {
+        return;
+    }
+    for (size_t at = 0; at < page.size; at++) {
+        if (was[at] == page.data[at]) {
+            continue;
+        }
+        size_t begin = at;
+        size_t end = at + 1;
+        for (; at < page.size && at < end + SAME_BYTES_MIN; at++) {
+            end = was[at] != page.data[at] ? at + 1 : end;
+        }
+        fn(context, offset + begin, slice_make(page.data + begin, end - begin));
+        at -= 1;
+    }
+}
+
+static size_t page_part(struct slice text, size_t offset)
+{
+    size_t left = text.size > offset ? text.size - offset : 0;
+    return left < KV_PAGE_BYTES ? left : KV_PAGE_BYTES;
+}
+
+void kv_entry_differences(const struct kv_entry *old, const struct kv_entry *entry, kv_part_fn *fn,
+                          void *context)
+{
+    struct kv_scratch scratch[2];
+    struct slice was = old == NULL ? slice_from("") : kv_entry_value_unchecked(old, &scratch[0]);
+    struct slice text = kv_entry_value_unchecked(entry, &scratch[1]);
+    const struct kv_block *old_block = old == NULL ? NULL : kv_entry_block(old);
+    const struct kv_block *block = kv_entry_block(entry);
+    for (size_t offset = 0;; offset += KV_PAGE_BYTES) {
+        offset = block == NULL ? offset : kv_block_skip_same(block, offset, old_block, was.size);
+        if (offset >= text.size) {
+            return;
+        }
+        char page[KV_PAGE_BYTES] = { 0 };
+        if (offset < was.size) {
+            kv_entry_check_part(old, offset, KV_PAGE_BYTES);
+            memcpy(page, was.data + offset, page_part(was, offset));
+        }
+        kv_entry_check_part(entry, offset, KV_PAGE_BYTES);
+        page_differences(page, slice_make(text.data + offset, page_part(text, offset)), offset, fn,
+                         context);
+    }
+}

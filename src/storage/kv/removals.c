@@ -1,0 +1,125 @@
+/*
+ * removals.c — see removals.h.
+ *
+ * A ring of removals; those of one bucket of hashes are chained, the newest first.
+ */
+#include "storage/kv/removals.h"
+
+#include "base/mem.h"
+
+enum { BUCKETS = REMOVALS_MAX / 4 };
+
+/* A partition was replaced, and has applied nothing since. */
+static const uint64_t UNKNOWN = UINT64_MAX;
+
+struct removal {
+    uint64_t written : 48; /* the key was last written by this entry, or before */
+    uint64_t partition : 16;
+    uint32_t hash;  /* the bits that do not choose the bucket */
+    uint32_t older; /* by how many places the one before it in its bucket; 0: there is none */
+};
+
+struct removals {
+    struct change_listener listener;
+    uint64_t count;                     /* so far; number n stands at n % REMOVALS_MAX, from 1 on */
+    uint64_t forgotten[PARTITIONS_MAX]; /* keys written up to this entry may be gone unnoted */
+    uint64_t written[PARTITIONS_MAX];   /* the last entry that has written any key */
+    uint64_t newest[BUCKETS];           /* its number; 0: none */
+    struct removal ring[REMOVALS_MAX];
+};
+
+static bool is_kept(const struct removals *removals, uint64_t number)
+{
+    return number != 0 && removals->count - number < REMOVALS_MAX;
+}
+
+static void forget(struct removals *removals, uint32_t partition, uint64_t written)
+{
+    uint64_t *forgotten = &removals->forgotten[partition];
+    *forgotten = written > *forgotten ? written : *forgotten;
+}
+
+static void note(struct removals *removals, const struct key_change *change, uint64_t written)
+{
+    uint64_t *newest = &removals->newest[change->hash % BUCKETS];
+    struct removal *removal = &removals->ring[++removals->count % REMOVALS_MAX];
+    forget(removals, removal->partition, removal->written);
+    *removal = (struct removal){
+        .written = written & ((UINT64_C(1) << 48) - 1),
+        .partition = change->partition & UINT16_MAX,
+        .hash = (uint32_t)(change->hash >> 32),
+        .older = is_kept(removals, *newest) ? (uint32_t)(removals->count - *newest) : 0,
+    };
+    *newest = removals->count;
+}
+
+static void on_change(void *context, const struct key_change *change)
+{
+    struct removals *removals = context;
+    uint64_t *forgotten = &removals->forgotten[change->partition];
+    if (UNLIKELY(*forgotten == UNKNOWN) && change->kind != CHANGE_REPLACED) {
+        *forgotten = change->version - 1;
+    }
+    switch (change->kind) {
+    case CHANGE_WRITTEN:
+        removals->written[change->partition] = change->version;
+        break;
+    case CHANGE_DELETED: /* the same entry may have written it, in an overlay */
+        note(removals, change, change->version);
+        break;
+    case CHANGE_EXPIRED:
+    case CHANGE_EVICTED:
+        note(removals, change, change->written);
+        break;
+    case CHANGE_FLUSHED: /* what its own entry has written is deleted by name */
+        forget(removals, change->partition, removals->written[change->partition]);
+        break;
+    case CHANGE_REPLACED:
+        *forgotten = UNKNOWN;
+        break;
+    }
+}
+
+void removals_begin(struct keyspace *keyspace)
+{
+    if (keyspace->removals != NULL) {
+        return;
+    }
+    struct removals *removals = mem_zalloc(sizeof(*removals));
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        removals->forgotten[i] = keyspace_applied(keyspace, i);
+    }
+    removals->listener = (struct change_listener){ .on_change = on_change, .context = removals };
+    changes_listen(&keyspace->changes, &removals->listener);
+    keyspace->removals = removals;
+}
+
+bool removals_since(struct keyspace *keyspace, uint32_t partition, uint64_t hash, uint64_t index)
+{
+    removals_begin(keyspace);
+    struct removals *removals = keyspace->removals;
+    if (removals->forgotten[partition] == UNKNOWN) {
+        removals->forgotten[partition] = keyspace_applied(keyspace, partition);
+    }
+    if (removals->forgotten[partition] > index) {
+        return true;
+    }
+    for (uint64_t number = removals->newest[hash % BUCKETS]; is_kept(removals, number);) {
+        const struct removal *removal = &removals->ring[number % REMOVALS_MAX];
+        if (removal->hash == hash >> 32 && removal->partition == partition &&
+            removal->written > index) {
+            return true;
+        }
+        number = removal->older == 0 ? 0 : number - removal->older;
+    }
+    return false;
+}
+
+void removals_free(struct keyspace *keyspace)
+{
+    if (keyspace->removals != NULL) {
+        changes_unlisten(&keyspace->changes, &keyspace->removals->listener);
+        mem_free(keyspace->removals);
+        keyspace->removals = NULL;
+    }
+}

@@ -1,0 +1,18 @@
+/*
+ * removals.h — which keys have gone lately, so that WATCH sees one that came and went.
+ *
+ * A node remembers the hashes of its last REMOVALS_MAX removed keys, from the first time that it is
+ * asked.  What it does not know counts as removed.  That is the node's own knowledge, and no state
+ * of a partition: nothing that runs from the log may ask.
+ *
+ * Read next: changes.h, command/watch.h.
+ */
+#pragma once
+
+#include "storage/kv/keyspace.h"
+
+/* It remembers from now on. */
+void removals_begin(struct keyspace *keyspace);
+/* False: no key with this hash that was written behind `index` has left the partition. */
+bool removals_since(struct keyspace *keyspace, uint32_t partition, uint64_t hash, uint64_t index);
+void removals_free(struct keyspace *keyspace);
