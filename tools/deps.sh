@@ -8,7 +8,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-libraries="libjansson-dev libxxhash-dev libjemalloc-dev libedit-dev libssl-dev liblzf-dev"
+libraries="libjansson-dev libxxhash-dev libjemalloc-dev libedit-dev libssl-dev liblzf-dev
+           liblua5.1-0-dev lua-cjson-dev lua-bitop-dev"
 build_packages="gcc make libc6-dev $libraries"
 arm64_packages="make gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
 manual_packages="help2man"
@@ -115,7 +116,7 @@ unpack_arm64() {
     "${apt[@]}" update </dev/null >&2 || say "apt-get update failed; trying with what is known"
     "${apt[@]}" install -y --download-only --no-install-recommends $libraries </dev/null >&2
     rm -f "$to"/apt/archives/{libc6,libc-dev,libcrypt,linux-libc-dev}*.deb
-    for file in "$to"/apt/archives/lib*.deb; do
+    for file in "$to"/apt/archives/{lib,lua-}*.deb; do
         dpkg-deb --fsys-tarfile "$file" |
             tar -x -C "$to" --no-same-owner --transform 's,^\./usr/,./,S'
     done

@@ -38,6 +38,10 @@ enum {
         1024, /* a client's name and its library's: CLIENT LIST prints them all */
 
     /* Scripts and functions that a cluster keeps (command/catalog/catalog.h). */
+    SCRIPT_MEMORY_BYTES_MAX = 1 << 30,   /* script-memory-limit: Lua and cjson count in ints */
+    SCRIPT_KEPT_BYTES_MAX = 32 << 20,    /* compiled code, and what libraries hold between calls */
+    SCRIPT_ERROR_BYTES_MAX = 64 << 10,   /* of the text that a script raises */
+    SCRIPT_LOAD_MS_MAX = 500,            /* a library's code while it registers, as in Redis */
     SCRIPTS_LOADED_BYTES_MAX = 64 << 20, /* by SCRIPT LOAD: they stay */
     SCRIPTS_CACHED_MAX = 500,            /* by EVAL, as in Redis 7.4: the oldest makes way */
     SCRIPTS_CACHED_BYTES_MAX = 16 << 20,

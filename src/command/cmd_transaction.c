@@ -124,6 +124,17 @@ static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t 
     reply_error(ctx->reply, "ERR values exceed maximum allowed size of a reply");
 }
 
+/* A script was stopped, and takes the whole transaction with it. */
+COLD static void reply_aborted(struct reply *reply)
+{
+    struct buffer why = { 0 };
+    buffer_append_slice(&why, reply_error_text(reply));
+    reply_retract(reply);
+    reply_errorf(reply, "EXECABORT Transaction discarded because of: %.*s", (int)why.size,
+                 why.size > 0 ? why.data : "");
+    buffer_free(&why);
+}
+
 void exec_command(struct command_ctx *ctx)
 {
     struct call call;
@@ -141,6 +152,10 @@ void exec_command(struct command_ctx *ctx)
     for (uint32_t at = 1; calls_next(ctx->argc, ctx->argv, &at, &call);) {
         if (!is_condition(&call)) {
             call_run(ctx, &call, ++number);
+        }
+        if (ctx->effects != NULL && UNLIKELY(ctx->effects->is_abandoned)) {
+            reply_aborted(ctx->reply);
+            return;
         }
     }
     reply_version(ctx->reply, ctx->version);

@@ -224,8 +224,8 @@ static bool arity_fits(int arity, uint32_t argc)
 static uint32_t typed_argc(const struct command *command, uint32_t argc, const struct slice *argv)
 {
     uint32_t database = 0;
-    return LIKELY((command->flags & COMMAND_KEYSPACE) == 0) ? argc
-                                                            : command_scope(argc, argv, &database);
+    bool may_have_scope = (command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0;
+    return LIKELY(!may_have_scope) ? argc : command_scope(argc, argv, &database);
 }
 
 static bool key_fits(struct slice key)
@@ -284,7 +284,7 @@ uint32_t command_counted_keys(const struct command *command, uint32_t argc,
 }
 
 /* What is wrong with a count the command says itself, and has to get there: then one word is a key
- * all the same. */
+ * all the same.  Only a script may have none. */
 static bool counted_key_run(const struct command *command, uint32_t argc, const struct slice *argv,
                             struct key_walk *walk)
 {
@@ -297,6 +297,9 @@ static bool counted_key_run(const struct command *command, uint32_t argc, const 
         return false;
     }
     uint32_t count = command_counted_keys(command, argc, argv);
+    if (count == 0 && (command->flags & COMMAND_SCRIPT) != 0) {
+        return false;
+    }
     walk->at = first;
     walk->step = counted_step(command);
     walk->last = count == 0 ? first : first + (count - 1) * walk->step;
@@ -330,13 +333,14 @@ uint32_t command_effect(const struct command *command, uint32_t argc, const stru
     if (command->id == COMMAND_ID_exec) {
         return exec_effect(argc, argv);
     }
-    bool leaves = sort_reach(command, argc, argv) == SORT_ANY_SLOT;
+    bool leaves =
+        (command->flags & COMMAND_SCRIPT) != 0 || sort_reach(command, argc, argv) == SORT_ANY_SLOT;
     return command->flags | (leaves ? (uint32_t)COMMAND_OTHER_KEYS : 0);
 }
 
 bool command_names_its_keys(const struct command *command, uint32_t argc, const struct slice *argv)
 {
-    return (command->flags & COMMAND_KEYSPACE) == 0 &&
+    return (command_effect(command, argc, argv) & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) == 0 &&
            (sort_reach(command, argc, argv) == SORT_NAMED_KEYS || MUTANT(MUT_PATTERNS_UNSEEN));
 }
 

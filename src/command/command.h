@@ -63,6 +63,7 @@ enum command_flag {
     COMMAND_FOR_NODES = 1 << 21,   /* one node may run it for another (admin_on_nodes, ask.h):
                                     it does without a connection */
     COMMAND_PREPARES_OPTIONS = 1 << 22, /* without optional arguments `prepare` has nothing to do */
+    COMMAND_SCRIPT = 1 << 29, /* runs a script: it has one more argument (script/caller.h) */
 };
 
 /* What happens when the keys of a command lie in different partitions. */
@@ -151,7 +152,7 @@ bool command_key_run(const struct command *command, uint32_t argc, const struct 
  * fixed places. */
 static inline uint32_t command_count_at(const struct command *command)
 {
-    return (uint32_t)command->last_key + 1;
+    return (command->flags & COMMAND_SCRIPT) != 0 ? 2 : (uint32_t)command->last_key + 1;
 }
 /* What it is told; 0 when that is no number, or there are not so many arguments. */
 uint32_t command_counted_keys(const struct command *command, uint32_t argc,

@@ -56,7 +56,7 @@ struct command_view command_view_of(const struct command *command)
     if ((command->flags & COMMAND_TRANSACTION) != 0) { /* what EXEC does, its commands say */
         view.flags &= ~(uint32_t)(COMMAND_READ | COMMAND_WRITE | COMMAND_MOVABLE_KEYS);
     }
-    if ((command->flags & COMMAND_PUBSUB) != 0) { /* it changes no key */
+    if ((command->flags & (COMMAND_PUBSUB | COMMAND_SCRIPT)) != 0) { /* it changes no key itself */
         view.flags &= ~(uint32_t)COMMAND_WRITE;
     }
     return view;
@@ -118,6 +118,7 @@ uint32_t acl_categories_of(const struct command_view *view)
         { "geo", ACL_GEO },
         { "stream", ACL_STREAM },
         { "transactions", ACL_TRANSACTION },
+        { "scripting", ACL_SCRIPTING },
     };
     /* Where Redis knows better than flags and group. */
     static const struct {
@@ -125,6 +126,7 @@ uint32_t acl_categories_of(const struct command_view *view)
         uint32_t also, not ;
     } by_name[] = {
         { " lolwut ", 1u << ACL_READ, 0 },
+        { " eval_ro evalsha_ro fcall_ro ", 0, 1u << ACL_READ },
         { " xread xreadgroup ", 1u << ACL_BLOCKING, 0 },
         { " keys flushall flushdb restore info role swapdb client|kill client|list ",
           1u << ACL_DANGEROUS, 0 },

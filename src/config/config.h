@@ -163,6 +163,8 @@ struct config {
     enum log_level log_level;
     enum log_format log_format;
     char *log_file;
+    uint32_t busy_reply_threshold, script_time_limit; /* milliseconds; 0: none */
+    uint64_t script_memory_limit;
     int64_t slowlog_log_slower_than; /* microseconds; negative: off */
     uint32_t slowlog_max_len;
     uint32_t latency_monitor_threshold; /* milliseconds; 0: off */

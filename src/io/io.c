@@ -72,6 +72,12 @@ bool io_next(struct io *io, struct io_event *out_event)
     return io->backend->next(io, out_event);
 }
 
+bool io_poll(struct io *io, struct io_socket *socket, struct buffer *room,
+             struct io_event *out_event)
+{
+    return io->backend->poll != NULL && io->backend->poll(io, socket, room, out_event);
+}
+
 void io_wake(struct io *io)
 {
     io->backend->wake(io);

@@ -86,6 +86,12 @@ void io_wait(struct io *io, uint64_t deadline_ns);
 void io_yield(struct io *io);
 /* The next event; false when there is none left before the next io_wait. */
 bool io_next(struct io *io, struct io_event *out_event);
+/* Asks one listener for an IO_EVENT_ACCEPT, or one connection for an IO_EVENT_RECV, at once and
+ * apart from io_wait and io_next: what those have lent stays valid.  The data lies in `room`.
+ * False: there is none, or the backend cannot tell. */
+struct buffer;
+bool io_poll(struct io *io, struct io_socket *socket, struct buffer *room,
+             struct io_event *out_event);
 /* Makes io_wait return.  Safe from any thread and from a signal handler. */
 void io_wake(struct io *io);
 
@@ -135,7 +141,6 @@ enum io_role {
 /* Of a listener, or right after io_connect. */
 void io_socket_role(struct io *io, struct io_socket *socket, enum io_role role);
 
-struct buffer;
 struct io_security {
     bool is_encrypted;
     bool has_name;       /* the common name of its certificate was appended to `out_name` */

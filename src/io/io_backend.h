@@ -23,6 +23,8 @@ struct io_backend {
     void (*wait)(struct io *io, uint64_t deadline_ns);
     void (*yield)(struct io *io);
     bool (*next)(struct io *io, struct io_event *out_event);
+    bool (*poll)(struct io *io, struct io_socket *socket, struct buffer *room,
+                 struct io_event *out_event); /* NULL: false */
     void (*wake)(struct io *io);
     int (*listen)(struct io *io, const char *host, uint16_t port, void *owner,
                   struct io_socket **out_socket);

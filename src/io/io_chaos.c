@@ -538,6 +538,13 @@ static bool chaos_next(struct io *io, struct io_event *out_event)
     return false;
 }
 
+/* For clients, whose sockets have no faults. */
+static bool chaos_poll(struct io *io, struct io_socket *socket, struct buffer *room,
+                       struct io_event *out_event)
+{
+    return io_poll(chaos_of(io)->inner, socket, room, out_event);
+}
+
 static void chaos_free(struct io *io)
 {
     struct chaos_io *chaos = chaos_of(io);
@@ -695,6 +702,7 @@ static const struct io_backend chaos_backend = {
     .wait = chaos_wait,
     .yield = chaos_yield,
     .next = chaos_next,
+    .poll = chaos_poll,
     .wake = chaos_wake,
     .listen = chaos_listen,
     .connect = chaos_connect,

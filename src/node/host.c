@@ -272,6 +272,7 @@ static void apply_options(struct node *node)
     node->acl->takes_certificates = config->tls_auth_clients_user != 0;
     node->acl->denials.length_max = config->acllog_max_len;
     acl_follow_options(&node->host);
+    host_scripts_follow(node);
     node->host.consistency_default = config->consistency;
     aof_set_sync(node->shard.aof, config->appendfsync);
     node_tell_keyspace(config, &node->shard.keyspace);

@@ -10,6 +10,7 @@
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
 #include "command/push/push.h"
+#include "command/script/engine.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
@@ -604,6 +605,7 @@ void node_deinit(struct node *node)
             cluster_end(&node->cluster);
         }
         push_free(node->pipeline.push);
+        script_engine_free(node->shard.keyspace.scripts);
         shard_deinit(&node->shard);
         meter_deinit(&node->meter);
     }

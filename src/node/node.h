@@ -140,6 +140,10 @@ void host_cluster_facts(const struct node *node, struct host_facts *out);
 /* host_membership.c: who belongs to the cluster. */
 void host_membership_init(struct host *host);
 
+/* host_scripts.c: gives the keyspace its engine of scripts, with the limits of the options. */
+void host_scripts_init(struct node *node);
+void host_scripts_follow(struct node *node);
+
 /* host_users.c.  Reads the users of the options; then, with the data directory, looks at those that
  * count.  < 0: the node must not start, and `error` says why. */
 MUST_USE int node_users_read(struct node *node, char *error, size_t error_size);

@@ -336,6 +336,7 @@ void node_open_pipeline(struct node *node)
         rates_set(&pipeline->rates, node->config);
         host_init(node);
         host_users_init(node);
+        host_scripts_init(node);
     }
     host_users_follow(node);
     pipeline->forward = node->cluster.forward;

@@ -397,19 +397,22 @@ void shard_propose_effects(struct shard *shard, const struct command *command, u
     meter_one(shard->meter, command, argv, argc, conn, shard->now_ms,
               io_clock_ns(shard->io) - start_ns);
     reply_end(&capture);
-    if (origin->node != 0 && !capture.is_error) {
+    bool is_kept = !shard->effects.is_abandoned &&
+                   (!capture.is_error || (command->flags & COMMAND_SCRIPT) != 0);
+    if (origin->node != 0 && is_kept) {
         remember(shard, home);
     }
     uint64_t broken = seals_broken;
-    if (!capture.is_error && !effects_finish(&shard->effects)) {
+    if (is_kept && !effects_finish(&shard->effects)) {
         answer_error(&shard->answers, asker, command,
                      "ERR what it would change is too large for the log; nothing was written");
         return;
     }
     if (UNLIKELY(seals_broken != broken)) { /* damage would go into the log */
         spoiled_command(&ctx);
+        is_kept = false;
     }
-    if (capture.is_error || shard->effects.count == 0) { /* nothing changes */
+    if (!is_kept || shard->effects.count == 0) { /* nothing changes */
         effects_reset(&shard->effects, &shard->keyspace);
         answer_replay(&shard->answers, asker, command, buffer_slice(&shard->captured), 0);
         return;

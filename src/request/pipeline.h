@@ -93,6 +93,8 @@ struct pipeline {
 void pipeline_deinit(struct pipeline *pipeline);
 /* Takes and runs the complete requests a connection has. */
 void pipeline_read(struct pipeline *pipeline, struct conn *conn);
+/* While a script runs: answers other clients with BUSY, and runs SCRIPT KILL and the like. */
+void pipeline_serve_busy(struct pipeline *pipeline);
 /* Once per iteration, after apply: lifts holds that are over and runs what was kept. */
 void pipeline_resume(struct pipeline *pipeline);
 /* CLIENT PAUSE / UNPAUSE (until_ms 0). */

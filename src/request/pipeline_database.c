@@ -10,12 +10,20 @@
 #include "request/pipeline_internal.h"
 
 #include "base/text.h"
+#include "command/acl/acl.h"
+#include "command/admin/host.h"
 #include "command/calls.h"
 #include "command/command_table.h"
 
 static bool looks_at_all(const struct command *command)
 {
-    return (command->flags & COMMAND_KEYSPACE) != 0;
+    return (command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0;
+}
+
+/* Whose rules hold for what a script calls (command/script/caller.h); "": it may do everything. */
+static const char *user_name(const struct pipeline *pipeline, struct conn *conn)
+{
+    return conn_is_checked(conn) ? acl_user_of(pipeline->host->acl, conn_info(conn))->name : "";
 }
 
 /* True when nothing has to change in database 0. */
@@ -24,6 +32,9 @@ __attribute__((noinline)) static bool stays(const struct staged *staged)
     const struct command *command = staged->command;
     if (command->id == COMMAND_ID_exec) {
         return staged->argc == 1;
+    }
+    if ((command->flags & COMMAND_SCRIPT) != 0 && conn_is_checked(staged->conn)) {
+        return false;
     }
     for (struct key_walk walk = { 0 };
          command_key_next(command, staged->argc, staged->argv, &walk);) {
@@ -41,14 +52,16 @@ static void mark_key(struct arena *arena, uint32_t database, struct slice *key)
 
 /* Adds what command_scope reads, if it has to be there. */
 static uint32_t add_scope(struct arena *arena, const struct command *command, uint32_t database,
-                          uint32_t argc, struct slice *argv)
+                          const char *user, uint32_t argc, struct slice *argv)
 {
-    if (!looks_at_all(command) || !database_must_mark(database, argv[argc - 1])) {
+    size_t name_size = (command->flags & COMMAND_SCRIPT) != 0 ? strlen(user) : 0;
+    if (!looks_at_all(command) ||
+        (name_size == 0 && !database_must_mark(database, argv[argc - 1]))) {
         return argc;
     }
-    char *mark = arena_alloc(arena, DATABASE_MARK_BYTES);
-    (void)database_mark(mark, database);
-    argv[argc] = slice_make(mark, DATABASE_MARK_BYTES);
+    char *mark = arena_alloc(arena, DATABASE_MARK_BYTES + name_size);
+    memcpy(database_mark(mark, database), user, name_size);
+    argv[argc] = slice_make(mark, DATABASE_MARK_BYTES + name_size);
     return argc + 1;
 }
 
@@ -66,7 +79,7 @@ bool database_selected(const struct command *command, uint32_t argc, const struc
 
 /* EXEC with its calls; what is malformed stays, and is refused later. */
 __attribute__((noinline)) static void enter_calls(struct arena *arena, struct staged *staged,
-                                                  uint32_t database)
+                                                  uint32_t database, const char *user)
 {
     struct slice *argv = arena_alloc(arena, 2 * staged->argc * sizeof(*argv));
     uint32_t argc = 1;
@@ -83,7 +96,7 @@ __attribute__((noinline)) static void enter_calls(struct arena *arena, struct st
             mark_key(arena, database, &to[walk.at]);
         }
         if (call.command != NULL) {
-            size = add_scope(arena, call.command, database, size, to);
+            size = add_scope(arena, call.command, database, user, size, to);
         }
         if (size > call.argc) {
             char *text = arena_alloc(arena, TEXT_I64_BYTES_MAX);
@@ -99,7 +112,7 @@ __attribute__((noinline)) static void enter_calls(struct arena *arena, struct st
 }
 
 __attribute__((noinline)) static void enter_one(struct arena *arena, struct staged *staged,
-                                                uint32_t database)
+                                                uint32_t database, const char *user)
 {
     struct slice *argv = arena_alloc(arena, (staged->argc + 1) * sizeof(*argv));
     memcpy(argv, staged->argv, staged->argc * sizeof(*argv));
@@ -107,7 +120,7 @@ __attribute__((noinline)) static void enter_one(struct arena *arena, struct stag
          command_key_next(staged->command, staged->argc, staged->argv, &walk);) {
         mark_key(arena, database, &argv[walk.at]);
     }
-    staged->argc = add_scope(arena, staged->command, database, staged->argc, argv);
+    staged->argc = add_scope(arena, staged->command, database, user, staged->argc, argv);
     staged->argv = argv;
 }
 
@@ -128,8 +141,8 @@ void database_enter(struct pipeline *pipeline, struct staged *staged)
         return;
     }
     if (staged->command->id == COMMAND_ID_exec) {
-        enter_calls(&pipeline->names, staged, database);
+        enter_calls(&pipeline->names, staged, database, user_name(pipeline, staged->conn));
     } else {
-        enter_one(&pipeline->names, staged, database);
+        enter_one(&pipeline->names, staged, database, user_name(pipeline, staged->conn));
     }
 }

@@ -5,6 +5,7 @@
  *   pipeline_wait.c    answers that wait for the disk or for other nodes
  *   pipeline_multi.c   MULTI ... EXEC, WATCH
  *   pipeline_database.c  the keys of a request get their database
+ *   pipeline_busy.c    what other clients get while a script runs long
  *   pipeline_once.c    a write that its client numbers, over RESP
  *   pipeline_flush.c   FLUSHDB where other databases have keys: step by step
  *   pipeline_sync.c    SYNC: all keys as one RDB file

@@ -606,7 +606,7 @@ void route_write(struct pipeline *pipeline, struct staged *staged)
         route_everywhere(pipeline, staged);
     } else if (staged->command->id == COMMAND_ID_swapdb) {
         refuse_swapdb(pipeline, staged);
-    } else {
+    } else if (!refuse_other_keys(pipeline, staged)) {
         route_keys(pipeline, staged, /* is_write= */ true);
     }
 }

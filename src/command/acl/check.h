@@ -23,7 +23,7 @@ enum acl_reason {
 struct acl_denial {
     enum acl_reason reason;
     struct slice object; /* borrowed: the command's name, the key or the channel */
-    bool is_in_transaction;
+    bool is_in_transaction, is_in_script;
 };
 
 /* The keys of `call` stand with their databases.  Of EXEC only the command itself is looked at.

@@ -15,10 +15,15 @@ enum {
 struct acl_logged {
     struct acl_logged *next;
     enum acl_reason reason;
-    bool is_in_transaction;
+    const char *context;
     uint64_t id, count, created_ms, updated_ms;
     struct buffer object, user, client;
 };
+
+static const char *context_of(const struct acl_denial *denial)
+{
+    return denial->is_in_script ? "lua" : denial->is_in_transaction ? "multi" : "toplevel";
+}
 
 static struct slice cut(struct slice text)
 {
@@ -53,8 +58,7 @@ static struct acl_logged *same_take(struct acl_denials *denials, const struct ac
     struct acl_logged **at = &denials->newest;
     for (uint32_t i = 0; *at != NULL && i < SAME_AMONG; i++, at = &(*at)->next) {
         struct acl_logged *entry = *at;
-        if (entry->reason == denial->reason &&
-            entry->is_in_transaction == denial->is_in_transaction &&
+        if (entry->reason == denial->reason && strcmp(entry->context, context_of(denial)) == 0 &&
             now_ms - entry->updated_ms <= SAME_WITHIN_MS &&
             slice_equal(buffer_slice(&entry->object), cut(denial->object)) &&
             slice_equal(buffer_slice(&entry->user), cut(user))) {
@@ -73,7 +77,7 @@ void acl_denials_note(struct acl_denials *denials, const struct acl_denial *deni
     if (entry == NULL) {
         entry = mem_zalloc(sizeof(*entry));
         entry->reason = denial->reason;
-        entry->is_in_transaction = denial->is_in_transaction;
+        entry->context = context_of(denial);
         entry->id = denials->next_id++;
         entry->created_ms = now_ms;
         buffer_append_slice(&entry->object, cut(denial->object));
@@ -82,8 +86,10 @@ void acl_denials_note(struct acl_denials *denials, const struct acl_denial *deni
     entry->count++;
     entry->updated_ms = now_ms;
     entry->client.size = 0;
-    admin_client_describe(&entry->client, conn, now_ms);
-    entry->client.size--; /* the end of the line */
+    if (conn != NULL) { /* a script's may be on another node */
+        admin_client_describe(&entry->client, conn, now_ms);
+        entry->client.size--; /* the end of the line */
+    }
     entry->next = denials->newest;
     denials->newest = entry;
     keep_newest(denials, denials->length_max);
@@ -109,7 +115,7 @@ void acl_denials_reply(const struct acl_denials *denials, uint64_t count, uint64
         reply_map(reply, 10);
         reply_field_integer(reply, "count", at->count);
         reply_field_text(reply, "reason", reasons[at->reason]);
-        reply_field_text(reply, "context", at->is_in_transaction ? "multi" : "toplevel");
+        reply_field_text(reply, "context", at->context);
         field_reply(reply, "object", &at->object);
         field_reply(reply, "username", &at->user);
         reply_field_double(reply, "age-seconds", (double)(int64_t)(now_ms - at->updated_ms) / 1000);

@@ -15,9 +15,8 @@ static const char unknown_name[] = "Unknown command or category name in ACL";
 
 /* Commands that minidb lacks.  A rule may name them, so that the files of Redis load. */
 static const char absent_commands[] =
-    " bgrewriteaof blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin eval eval_ro "
-    "evalsha evalsha_ro fcall fcall_ro function pfdebug pfselftest psync restore-asking script "
-    "sentinel ";
+    " bgrewriteaof blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin "
+    "function pfdebug pfselftest psync restore-asking script sentinel ";
 
 void acl_table_init(struct acl_table *table)
 {

@@ -298,7 +298,7 @@ static void getkeys(struct command_ctx *ctx, bool with_flags)
         reply_error(ctx->reply, "ERR The command has no key arguments");
     } else if (!command_arity_ok(&fits, argc)) {
         reply_error(ctx->reply, "ERR Invalid number of arguments specified for command");
-    } else if (getkeys_count(command, argc, argv) == 0) {
+    } else if (getkeys_count(command, argc, argv) == 0 && (view.flags & COMMAND_SCRIPT) == 0) {
         reply_error(ctx->reply, "ERR Invalid arguments specified for command");
     } else {
         reply_array(ctx->reply, getkeys_count(command, argc, argv));

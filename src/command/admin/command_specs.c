@@ -60,6 +60,7 @@ static const struct key_use key_uses[] = {
     { .names = " setex psetex mset msetex restore ", .first = { "OW", "update" } },
     { .names = " del unlink ", .first = { "RM", "delete" } },
     { .names = " copy ", .first = { "RO", "access" }, .second = { "OW", "update" } },
+    { .names = " eval evalsha fcall ", .first = { "RW", "access", "update" } },
     { .names = " pfcount ", .first = { "RW", "access" } },
     { .names = " pfmerge ", .first = { "RW", "access", "insert" }, .second = { "RO", "access" } },
     { .names = " sinterstore ", .first = { "RW", "update" }, .second = { "RO", "access" } },
@@ -281,7 +282,8 @@ void command_key_specs_reply(struct reply *reply, const struct command_view *vie
         range_spec_reply(reply, use->first, first, has_second ? 0 : rest, view->key_step);
     }
     if (is_counted) {
-        count_spec_reply(reply, has_second ? use->second : use->first, (uint32_t)last + 1,
+        count_spec_reply(reply, has_second ? use->second : use->first,
+                         (view->flags & COMMAND_SCRIPT) != 0 ? 2 : (uint32_t)last + 1,
                          strcmp(view->name, "msetex") == 0 ? 2 : 1);
     } else if (has_second) {
         range_spec_reply(reply, use->second, first + 1, last < 0 ? last : 0, view->key_step);

@@ -1,10 +1,15 @@
 /*
- * engine.h — the Lua interpreter of a node, as those see it who keep scripts and functions.
+ * engine.h — the Lua interpreter of a node.
+ *
+ * A script is a data command that runs commands.  One that may write runs once, in effects mode, so
+ * Lua need not be deterministic, and one that is stopped leaves nothing behind.
  *
  * The engine holds compiled code only as a cache.  It compiles a script or a library when a call
  * first needs it, and may forget it at any time.
  *
  * Errors are appended to `error` as whole reply texts in Redis's words, with their code.
+ *
+ * Read next: cmd_eval.c (a call), interpreter.h (the parts), catalog/catalog.h (the code).
  */
 #pragma once
 
@@ -15,7 +20,36 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct command_ctx;
+struct host;
+struct reply;
 struct script_engine; /* keyspace->scripts */
+
+/* What a script needs of its node.  Each function may be NULL. */
+struct script_node {
+    void *node;
+    struct host *host; /* for users, statistics and commands like INFO; may be NULL */
+    uint64_t (*clock_ns)(void *node);
+    /* A replica of the partition is over maxmemory: commands that need more are refused. */
+    bool (*is_full)(void *node, uint32_t partition);
+    /* Answers other clients, while a script has run for longer than busy_ms. */
+    void (*serve_busy)(void *node, struct slice name, bool is_first);
+    /* Runs a command that looks at the node and not at data. */
+    void (*run_on_node)(void *node, struct command_ctx *ctx);
+    /* A command has met damage in memory: it takes its reply back (partition/spoiled.h). */
+    void (*spoil)(const struct command_ctx *ctx);
+    /* level: from 0, redis.LOG_DEBUG, to 3, redis.LOG_WARNING. */
+    void (*log)(void *node, uint32_t level, struct slice text);
+};
+
+/* 0: no such limit of time. */
+struct script_limits {
+    uint64_t busy_ms, time_ms, memory_bytes;
+};
+
+struct script_engine *script_engine_new(const struct script_node *node);
+void script_engine_free(struct script_engine *engine); /* NULL is allowed */
+void script_engine_limit(struct script_engine *engine, struct script_limits limits);
 
 enum { SCRIPT_SHA_DIGITS = 40 };
 
@@ -62,9 +96,11 @@ void script_forget_libraries(struct script_engine *engine);
 uint64_t script_engine_bytes(const struct script_engine *engine);
 
 /* SCRIPT KILL and FUNCTION KILL, for the rows of the command table. */
-struct command_ctx;
 void script_kill_command(struct command_ctx *ctx);
 void function_kill_command(struct command_ctx *ctx);
 /* FUNCTION STATS: writes the value of "running_script", a null unless a function runs. */
-struct reply;
 void script_reply_running(const struct script_engine *engine, struct reply *reply);
+/* The error for other clients while a script runs. */
+const char *script_busy_error(const struct script_engine *engine);
+/* Stops what runs, if anything does: the node is shutting down. */
+void script_shut_down(struct script_engine *engine);

@@ -11,6 +11,7 @@
 #include "command/admin/admin.h"
 #include "command/catalog/catalog.h"
 #include "command/push/push.h"
+#include "command/script/engine.h"
 #include "network/server/transaction.h"
 
 #include <inttypes.h>
@@ -205,7 +206,7 @@ static void info_server(struct info *info)
     line_text(info, "redis_git_sha1", facts->git_revision);
     line_number(info, "redis_git_dirty", 0);
     line_text(info, "redis_build_id", facts->build_id);
-    bool by_slots = conn_info(info->ctx->conn)->by_slots;
+    bool by_slots = info->ctx->conn != NULL && conn_info(info->ctx->conn)->by_slots;
     line_text(info, "redis_mode", by_slots ? "cluster" : "standalone");
     line_text(info, "server_name", "minidb");
     info_versions(info);
@@ -335,7 +336,7 @@ static void info_memory(struct info *info)
     line_number(info, "allocator_active", facts->memory_active);
     line_number(info, "allocator_resident", facts->memory_resident);
     line_bytes(info, "total_system_memory", facts->system_memory);
-    line_bytes(info, "used_memory_lua", 0);
+    line_bytes(info, "used_memory_lua", script_engine_bytes(info->ctx->keyspace->scripts));
     struct catalog_counts catalog = catalog_counts(info->ctx);
     line_bytes(info, "used_memory_scripts", catalog.script_bytes);
     line_number(info, "number_of_cached_scripts", catalog.scripts);
@@ -551,7 +552,8 @@ static void info_latencystats(struct info *info)
 
 static void info_cluster(struct info *info)
 {
-    line_number(info, "cluster_enabled", conn_info(info->ctx->conn)->by_slots);
+    line_number(info, "cluster_enabled",
+                info->ctx->conn != NULL && conn_info(info->ctx->conn)->by_slots);
 }
 
 /* The nodes with replicas that stand still: n2=85,n3=1. */

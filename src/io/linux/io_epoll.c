@@ -29,6 +29,7 @@
 #include "io/io_backend.h"
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -125,7 +126,7 @@ static bool socket_next(struct epoll_io *epoll, struct epoll_event *ready, struc
 static bool accept_next(struct epoll_io *epoll, struct io_socket *listener, struct io_event *out);
 static bool connect_next(struct epoll_io *epoll, struct io_socket *socket, struct io_event *out);
 static bool open_next(struct epoll_io *epoll, struct epoll_event *ready, struct io_event *out);
-static bool recv_next(struct epoll_io *epoll, struct io_socket *socket, struct io_event *out);
+static bool recv_next(struct io_socket *socket, char *to, struct io_event *out);
 static bool datagram_next(struct epoll_io *epoll, struct io_socket *socket, struct io_event *out);
 static int socket_register(struct epoll_io *epoll, int fd, enum socket_state state,
                            uint32_t interest, struct io_socket **out_socket);
@@ -477,7 +478,7 @@ static bool open_next(struct epoll_io *epoll, struct epoll_event *ready, struct 
     if ((ready->events & EPOLLIN) != 0) {
         ready->events &= ~(uint32_t)EPOLLIN;
         if (!socket->recv_paused && !socket->recv_ended) {
-            return recv_next(epoll, socket, out);
+            return recv_next(socket, epoll->recv_buffer, out);
         }
         unwanted = true;
     }
@@ -487,11 +488,11 @@ static bool open_next(struct epoll_io *epoll, struct epoll_event *ready, struct 
     return false;
 }
 
-static bool recv_next(struct epoll_io *epoll, struct io_socket *socket, struct io_event *out)
+static bool recv_next(struct io_socket *socket, char *to, struct io_event *out)
 {
     ssize_t got = 0;
     do {
-        got = recv(socket->fd, epoll->recv_buffer, sizeof(epoll->recv_buffer), 0);
+        got = recv(socket->fd, to, CONN_RECV_BYTES, 0);
     } while (got < 0 && errno == EINTR);
     if (got < 0 && errno == EAGAIN) {
         return false;
@@ -501,8 +502,20 @@ static bool recv_next(struct epoll_io *epoll, struct io_socket *socket, struct i
                               .result = got < 0 ? -errno : got,
                               .owner = socket->owner,
                               .socket = socket,
-                              .data = epoll->recv_buffer };
+                              .data = to };
     return true;
+}
+
+static bool epoll_poll(struct io *io, struct io_socket *socket, struct buffer *room,
+                       struct io_event *out_event)
+{
+    if (socket->state == SOCKET_LISTENING) {
+        epoll_from(io)->accepts_left = ACCEPTS_MAX;
+        return accept_next(epoll_from(io), socket, out_event);
+    }
+    room->size = 0;
+    return socket->state == SOCKET_OPEN && !socket->recv_paused && !socket->recv_ended &&
+           recv_next(socket, buffer_reserve(room, CONN_RECV_BYTES), out_event);
 }
 
 /* One packet after the other, until there are no more or it is the others' turn. */
@@ -936,6 +949,7 @@ static const struct io_backend epoll_backend = {
     .wait = epoll_wait_events,
     .yield = epoll_yield,
     .next = epoll_next,
+    .poll = epoll_poll,
     .wake = epoll_wake,
     .listen = epoll_listen,
     .connect = epoll_connect,

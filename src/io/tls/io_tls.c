@@ -436,6 +436,24 @@ static bool tls_next(struct io *io, struct io_event *out_event)
     return queued_next(tls, out_event);
 }
 
+/* What was decrypted last is lent, so `room` takes its place meanwhile. */
+static bool tls_poll(struct io *io, struct io_socket *socket, struct buffer *room,
+                     struct io_event *out_event)
+{
+    struct io_tls *tls = tls_of(io);
+    struct buffer lent = tls->plain;
+    struct buffer received = { 0 };
+    tls->plain = *room;
+    bool is_event = io_poll(tls->inner, socket->inner, &received, out_event);
+    tls->steps_left = TLS_HANDSHAKE_STEPS_PER_TURN;
+    is_event = is_event && on_event(out_event);
+    bool is_plain = is_event && out_event->data == received.data;
+    *room = is_plain ? received : tls->plain;
+    buffer_free(is_plain ? &tls->plain : &received);
+    tls->plain = lent;
+    return is_event;
+}
+
 /* Returns until when the loop may sleep. */
 static uint64_t turn_begin(struct io_tls *tls)
 {
@@ -691,6 +709,7 @@ static const struct io_backend tls_backend = {
     .wait = tls_wait,
     .yield = tls_yield,
     .next = tls_next,
+    .poll = tls_poll,
     .wake = tls_wake,
     .listen = tls_listen,
     .connect = tls_connect,

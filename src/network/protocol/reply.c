@@ -208,6 +208,17 @@ void reply_verbatim(struct reply *reply, const char format[3], struct slice valu
     }
 }
 
+void reply_big_number(struct reply *reply, struct slice digits)
+{
+    if (reply->protocol != PROTOCOL_RESP3) {
+        reply_bulk(reply, digits);
+    } else if (value_begin(reply)) {
+        buffer_append_byte(reply->out, '(');
+        buffer_append_slice(reply->out, digits);
+        buffer_append(reply->out, "\r\n", 2);
+    }
+}
+
 static void reply_nothing(struct reply *reply, const char *resp2)
 {
     if (UNLIKELY(!value_begin(reply))) {

@@ -79,6 +79,7 @@ void reply_null_array(struct reply *reply); /* RESP2 *-1, else null */
 void reply_boolean(struct reply *reply, bool value);
 void reply_double(struct reply *reply, double value);
 void reply_number(struct reply *reply, struct slice digits); /* a double written in its own way */
+void reply_big_number(struct reply *reply, struct slice digits); /* one line; else a bulk */
 void reply_verbatim(struct reply *reply, const char format[3], struct slice value);
 void reply_array(struct reply *reply, uint32_t count);
 void reply_map(struct reply *reply, uint32_t pairs); /* then key, value, key, value ... */

@@ -68,6 +68,7 @@ static bool value_take(struct value_walk *walk)
         return line.size > 0 && !is_key;
     case '+':
     case ',':
+    case '(':
         return true;
     case ':':
         return text_to_i64(line, &number);

@@ -157,6 +157,9 @@ static void replay_one(struct reply *reply, struct encoded *value)
     case '#':
         reply_boolean(reply, value->line.data[0] == 't');
         break;
+    case '(':
+        reply_big_number(reply, value->line);
+        break;
     case ',':
         reply_number(reply, value->line);
         break;

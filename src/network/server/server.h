@@ -94,6 +94,10 @@ struct conn *server_next_resumable(struct server *server);
 void server_hold(struct server *server, bool hold);
 /* Sends output of all connections that have any; closes those that asked to be closed. */
 void server_flush(struct server *server);
+/* For a command that runs long, wherever it was called: lets connections that wait for no answer
+ * have a pass by `read`, and sends their output.  What is open or borrowed stays as it is. */
+void server_serve_aside(struct server *server, void (*read)(void *owner, struct conn *conn),
+                        void *owner);
 /* Slow housekeeping, about ten times a second: idle timeouts, buffer trimming. */
 void server_tick(struct server *server, uint64_t now_ms);
 /* now_ms is going to differ by so much from what it would have been: the clock was set. */

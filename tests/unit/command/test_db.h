@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "command/command.h"
 #include "command/effect.h"
+#include "command/script/engine.h"
 
 struct test_db {
     struct keyspace keyspace;
@@ -42,11 +43,13 @@ static inline void test_db_init(struct test_db *db)
     db->effects.keyspace = &db->keyspace;
     db->keyspace.applied.index = test_db_applied;
     db->keyspace.applied.context = db;
+    db->keyspace.scripts = script_engine_new(&(struct script_node){ .node = NULL });
 }
 
 static inline void test_db_deinit(struct test_db *db)
 {
     effects_deinit(&db->effects);
+    script_engine_free(db->keyspace.scripts);
     keyspace_deinit(&db->keyspace);
     mem_free(db->args.argv);
     buffer_free(&db->out);
@@ -154,7 +157,9 @@ static inline void test_db_effects(struct test_db *db, const struct command *com
     struct command_ctx ctx = test_db_ctx(db, command, argc, argv, reply);
     ctx.effects = &db->effects;
     command->run(&ctx);
-    if (!db->keeps_overlay) {
+    if (db->effects.is_abandoned) {
+        effects_reset(&db->effects, &db->keyspace);
+    } else if (!db->keeps_overlay) {
         test_db_commit(db);
     }
 }

@@ -1,0 +1,390 @@
+/*
+ * interpreter.c — see interpreter.h.  Order: limits, the state, calls, who looks on.
+ *
+ * Limits are looked at every few instructions, after each megabyte that Lua allocates, and where C
+ * does a script's work (script_work).
+ */
+#include "command/script/interpreter.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+
+/* EVP takes longer to find SHA-1 than a short script takes to run. */
+#define OPENSSL_SUPPRESS_DEPRECATED
+#include <openssl/sha.h>
+#include <stdio.h>
+
+enum {
+    NS_PER_MS = 1000000,
+    HOOK_INSTRUCTIONS = 256,
+    ALLOWANCE_BYTES = 1 << 20,
+    SERVE_EVERY_MS = 2,
+    SERVE_SHARE = 10, /* other clients take at most one part in so many of the time */
+    BUFFER_KEPT_BYTES = 256 << 10,
+};
+
+/* These stay at the bottom of the stack. */
+enum { AT_HANDLER = 1, AT_TASK = 2 };
+
+/* ── limits ──────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t clock_ns(const struct script_engine *engine)
+{
+    return engine->node.clock_ns != NULL ? engine->node.clock_ns(engine->node.node) : 0;
+}
+
+static void halt(struct script_engine *engine, enum script_stop why)
+{
+    if (engine->run->stop == SCRIPT_GOES_ON) {
+        engine->run->stop = why;
+    }
+    engine->allowance = -1;
+}
+
+static void look_at_clock(struct script_engine *engine)
+{
+    struct script_run *run = engine->run;
+    uint64_t now_ns = clock_ns(engine);
+    uint64_t passed_ms = (now_ns - run->began_ns) / NS_PER_MS;
+    if (run->limit_ms != 0 && passed_ms >= run->limit_ms) {
+        halt(engine, SCRIPT_OUT_OF_TIME);
+        return;
+    }
+    bool is_busy = engine->limits.busy_ms != 0 && passed_ms >= engine->limits.busy_ms;
+    if (UNLIKELY(is_busy) && run->ctx != NULL && engine->node.serve_busy != NULL &&
+        now_ns >= run->serve_at_ns) {
+        engine->node.serve_busy(engine->node.node, run->name, run->serve_at_ns == 0);
+        uint64_t pause_ns = (clock_ns(engine) - now_ns) * SERVE_SHARE;
+        run->serve_at_ns = now_ns + pause_ns + (uint64_t)SERVE_EVERY_MS * NS_PER_MS;
+    }
+}
+
+/* Whether the script may go on, with so many bytes more.  Does not use Lua. */
+static bool may_go_on(struct script_engine *engine, uint64_t bytes)
+{
+    if (engine->run == NULL) {
+        engine->allowance = ALLOWANCE_BYTES;
+        return true;
+    }
+    if (bytes > engine->bytes_max || engine->bytes > engine->bytes_max - bytes) {
+        halt(engine, SCRIPT_OUT_OF_MEMORY);
+    }
+    if (engine->run->stop == SCRIPT_GOES_ON) {
+        look_at_clock(engine);
+    }
+    bool goes_on = engine->run->stop == SCRIPT_GOES_ON;
+    engine->allowance = goes_on ? ALLOWANCE_BYTES : -1;
+    return goes_on;
+}
+
+static void *allocate(void *owner, void *memory, size_t old_size, size_t size)
+{
+    struct script_engine *engine = owner;
+    if (size > old_size) {
+        size_t more = size - old_size;
+        if (LIKELY(engine->allowance > 0 && more <= (uint64_t)engine->allowance)) {
+            engine->allowance -= (int64_t)more;
+        } else if (!may_go_on(engine, more)) {
+            return NULL;
+        }
+    }
+    engine->bytes += size - old_size;
+    if (size > 0) {
+        return memory == NULL ? mem_alloc(size) : mem_realloc(memory, size);
+    }
+    if (memory != NULL) {
+        mem_free_sized(memory, old_size);
+    }
+    return NULL;
+}
+
+static void on_hook(lua_State *lua, lua_Debug *where)
+{
+    (void)where;
+    script_poll(lua);
+}
+
+void script_stop(lua_State *lua, enum script_stop why)
+{
+    halt(engine_of(lua), why);
+    (void)lua_sethook(lua, on_hook, LUA_MASKCOUNT, 1);
+    (void)lua_newuserdata(lua, 1);
+    UNREACHABLE();
+}
+
+void script_poll(lua_State *lua)
+{
+    if (UNLIKELY(!may_go_on(engine_of(lua), 0))) {
+        script_stop(lua, SCRIPT_GOES_ON);
+    }
+}
+
+void script_reserve(lua_State *lua, uint64_t bytes)
+{
+    struct script_engine *engine = engine_of(lua);
+    if (!may_go_on(engine, bytes)) {
+        script_stop(lua, SCRIPT_GOES_ON);
+    }
+    engine->allowance += (int64_t)bytes;
+}
+
+/* ── the state ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Notes where an error was raised: at the innermost line of Lua. */
+static int on_error(lua_State *lua)
+{
+    struct script_run *run = engine_of(lua)->run;
+    lua_Debug where;
+    for (int level = 1; run != NULL && lua_getstack(lua, level, &where) != 0; level++) {
+        if (lua_getinfo(lua, "Sl", &where) != 0 && where.currentline > 0) {
+            (void)snprintf(run->source, sizeof(run->source), "%s", where.source);
+            run->line = where.currentline;
+            break;
+        }
+    }
+    if (lua_istable(lua, 1)) {
+        lua_pushliteral(lua, "err");
+        lua_rawget(lua, 1);
+        if (!lua_isstring(lua, -1) || lua_objlen(lua, -1) == 0) {
+            lua_pushliteral(lua, "ERR unknown error");
+        }
+        return 1;
+    }
+    const char *text = lua_isstring(lua, 1)    ? lua_tostring(lua, 1)
+                       : lua_isboolean(lua, 1) ? (lua_toboolean(lua, 1) ? "true" : "false")
+                                               : luaL_typename(lua, 1);
+    (void)lua_pushfstring(lua, "ERR %s", text);
+    return 1;
+}
+
+static int run_task(lua_State *lua)
+{
+    struct script_engine *engine = engine_of(lua);
+    if (UNLIKELY(engine->is_json_changed)) {
+        json_reset(lua);
+    }
+    return engine->task(lua);
+}
+
+static int on_panic(lua_State *lua)
+{
+    (void)lua;
+    UNREACHABLE();
+}
+
+static void state_open(struct script_engine *engine)
+{
+    lua_State *lua = lua_newstate(allocate, engine);
+    ASSERT(lua != NULL);
+    (void)lua_atpanic(lua, on_panic);
+    for (enum script_slot slot = 0; slot < SLOTS; slot++) {
+        lua_newtable(lua);
+        slot_set(lua, slot);
+    }
+    sandbox_open(lua);
+    lua_settop(lua, 0);
+    lua_pushcfunction(lua, on_error);
+    lua_pushcfunction(lua, run_task);
+    (void)lua_sethook(lua, on_hook, LUA_MASKCOUNT, HOOK_INSTRUCTIONS);
+    engine->lua = lua;
+}
+
+static void state_close(struct script_engine *engine)
+{
+    if (engine->lua != NULL) {
+        lua_close(engine->lua);
+    }
+    engine->lua = NULL;
+    engine->is_json_changed = false;
+    engine->is_json_sparse = false;
+}
+
+/* Compiled code and what libraries hold on to are bounded together. */
+static void state_trim(struct script_engine *engine)
+{
+    if (UNLIKELY(engine->bytes > 2 * (uint64_t)SCRIPT_KEPT_BYTES_MAX)) {
+        (void)lua_gc(engine->lua, LUA_GCCOLLECT, 0);
+        if (engine->bytes > SCRIPT_KEPT_BYTES_MAX) {
+            state_close(engine);
+        }
+    }
+    if (UNLIKELY(engine->scratch.capacity > BUFFER_KEPT_BYTES)) {
+        buffer_free(&engine->scratch);
+    }
+}
+
+struct script_engine *script_engine_new(const struct script_node *node)
+{
+    struct script_engine *engine = mem_zalloc(sizeof(*engine));
+    engine->node = *node;
+    engine->limits.memory_bytes = SCRIPT_MEMORY_BYTES_MAX;
+    return engine;
+}
+
+void script_engine_free(struct script_engine *engine)
+{
+    if (engine == NULL) {
+        return;
+    }
+    state_close(engine);
+    buffer_free(&engine->scratch);
+    buffer_free(&engine->answer);
+    arena_free(&engine->arena);
+    mem_free(engine);
+}
+
+void script_engine_limit(struct script_engine *engine, struct script_limits limits)
+{
+    engine->limits = limits;
+}
+
+uint64_t script_engine_bytes(const struct script_engine *engine)
+{
+    return engine != NULL ? engine->bytes : 0;
+}
+
+static void forget(struct script_engine *engine, enum script_slot slot)
+{
+    ASSERT(engine->run == NULL);
+    if (engine->lua != NULL) {
+        lua_newtable(engine->lua);
+        slot_set(engine->lua, slot);
+        (void)lua_gc(engine->lua, LUA_GCCOLLECT, 0);
+    }
+}
+
+void script_forget_scripts(struct script_engine *engine)
+{
+    forget(engine, SLOT_SCRIPTS);
+}
+
+void script_forget_libraries(struct script_engine *engine)
+{
+    forget(engine, SLOT_LIBRARIES);
+}
+
+/* ── calls ───────────────────────────────────────────────────────────────────────────────────── */
+
+bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_CFunction task,
+                      void *argument, struct buffer *error)
+{
+    ASSERT(engine->run == NULL);
+    if (UNLIKELY(engine->lua == NULL)) {
+        state_open(engine);
+    }
+    lua_State *lua = engine->lua;
+    lua_pushvalue(lua, AT_TASK);
+    lua_pushlightuserdata(lua, argument);
+    run->began_ns = clock_ns(engine);
+    engine->run = run;
+    engine->task = task;
+    engine->bytes_max = engine->bytes + engine->limits.memory_bytes;
+    engine->allowance = ALLOWANCE_BYTES;
+    int status = lua_pcall(lua, 1, 0, AT_HANDLER);
+    engine->run = NULL;
+    if (UNLIKELY(run->stop != SCRIPT_GOES_ON)) {
+        state_close(engine);
+    } else if (UNLIKELY(status != 0)) {
+        struct slice text = script_text(lua, -1);
+        buffer_append_text(error, status == LUA_ERRRUN ? "" : "ERR ");
+        buffer_append(error, text.data, strnlen(text.data, SCRIPT_ERROR_BYTES_MAX));
+        lua_settop(lua, AT_TASK);
+        sandbox_show(lua, SLOT_GLOBALS);
+    }
+    state_trim(engine);
+    return status == 0 && run->stop == SCRIPT_GOES_ON;
+}
+
+bool script_compile(lua_State *lua, struct slice code, const char *chunk_name)
+{
+    if (code.size > 0 && code.data[0] == LUA_SIGNATURE[0]) {
+        lua_pushliteral(lua, "bytecode cannot be loaded");
+        return false;
+    }
+    if (code.size > VALUE_BYTES_MAX) { /* the lexer counts in ints */
+        lua_pushliteral(lua, "chunk is too large");
+        return false;
+    }
+    /* The parser does not keep its chunk's name from being collected. */
+    lua_pushstring(lua, chunk_name);
+    int status = luaL_loadbuffer(lua, code.data, code.size, lua_tostring(lua, -1));
+    if (status == LUA_ERRMEM) {
+        script_stop(lua, SCRIPT_OUT_OF_MEMORY);
+    }
+    lua_remove(lua, -2);
+    return status == 0;
+}
+
+void script_sha(struct slice body, char out[SCRIPT_SHA_DIGITS])
+{
+    static const char digits[] = "0123456789abcdef";
+    unsigned char hash[SHA_DIGEST_LENGTH];
+    SHA_CTX context;
+    bool is_done = SHA1_Init(&context) == 1 && SHA1_Update(&context, body.data, body.size) == 1 &&
+                   SHA1_Final(hash, &context) == 1;
+    ASSERT(is_done);
+    for (size_t i = 0; i < sizeof(hash); i++) {
+        out[2 * i] = digits[hash[i] >> 4];
+        out[2 * i + 1] = digits[hash[i] & 15];
+    }
+}
+
+/* ── who looks on ────────────────────────────────────────────────────────────────────────────── */
+
+const char *script_busy_error(const struct script_engine *engine)
+{
+    return engine->run != NULL && engine->run->is_function
+               ? "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN "
+                 "NOSAVE."
+               : "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN "
+                 "NOSAVE.";
+}
+
+static void kill_command(struct command_ctx *ctx, bool is_function)
+{
+    struct script_engine *engine = ctx->keyspace->scripts;
+    if (engine == NULL || engine->run == NULL) {
+        reply_error(ctx->reply, "NOTBUSY No scripts in execution right now.");
+    } else if (engine->run->is_function != is_function) {
+        reply_error(ctx->reply, script_busy_error(engine));
+    } else {
+        halt(engine, SCRIPT_KILLED);
+        reply_ok(ctx->reply);
+    }
+}
+
+void script_kill_command(struct command_ctx *ctx)
+{
+    kill_command(ctx, /* is_function= */ false);
+}
+
+void function_kill_command(struct command_ctx *ctx)
+{
+    kill_command(ctx, /* is_function= */ true);
+}
+
+void script_shut_down(struct script_engine *engine)
+{
+    if (engine->run != NULL) {
+        halt(engine, SCRIPT_SHUT_DOWN);
+    }
+}
+
+void script_reply_running(const struct script_engine *engine, struct reply *reply)
+{
+    const struct script_run *run = engine != NULL ? engine->run : NULL;
+    if (run == NULL || !run->is_function || run->ctx == NULL) {
+        reply_null(reply);
+        return;
+    }
+    reply_map(reply, 3);
+    reply_text(reply, "name");
+    reply_bulk(reply, run->name);
+    reply_text(reply, "command");
+    reply_array(reply, run->argc);
+    for (uint32_t i = 0; i < run->argc; i++) {
+        reply_bulk(reply, i == 1 ? run->name : database_bare(run->ctx->argv[i]));
+    }
+    reply_text(reply, "duration_ms");
+    reply_integer(reply, (int64_t)((clock_ns(engine) - run->began_ns) / NS_PER_MS));
+}

@@ -1,0 +1,87 @@
+/*
+ * host_scripts.c — the node as a running script needs it (command/script/engine.h).
+ *
+ * While a script runs, sockets and links are lent to the standby thread, which keeps the other
+ * nodes patient (io/linux/io_standby.h).  Whatever looks at them takes them back for that time.
+ */
+#include "command/script/engine.h"
+#include "io/io.h"
+#include "io/log.h"
+#include "node/node.h"
+#include "partition/spoiled.h"
+#include "replication/consensus.h"
+#include "request/forward/leader_hints.h"
+
+static uint64_t scripts_clock_ns(void *context)
+{
+    const struct node *node = context;
+    return io_clock_ns(node->io);
+}
+
+static bool scripts_is_full(void *context, uint32_t partition)
+{
+    struct node *node = context;
+    const struct consensus *consensus = node->shard.consensus;
+    if (evict_is_full(&node->evict) || consensus == NULL) {
+        return evict_is_full(&node->evict);
+    }
+    const struct replica *replica = consensus_replica(consensus, partition);
+    uint64_t at = 0;
+    uint64_t full = leader_hints_full_member(node->cluster.hints, raft_config(replica->raft, &at));
+    return full != 0 && full != consensus->options.node &&
+           !budget_has_room(&node->evict.budget, full);
+}
+
+static void scripts_serve_busy(void *context, struct slice name, bool is_first)
+{
+    struct node *node = context;
+    if (is_first) {
+        log_event(node->log, LOG_WARN, "script_busy", LOG_SELDOM, LOG_SLICE("script", name));
+    }
+    io_standby_take_back(&node->shard.standby);
+    pipeline_serve_busy(&node->pipeline);
+    io_standby_lend(&node->shard.standby);
+    if (node->cluster.is_stopping) {
+        script_shut_down(node->shard.keyspace.scripts);
+    }
+}
+
+static void scripts_run_on_node(void *context, struct command_ctx *ctx)
+{
+    struct node *node = context;
+    io_standby_take_back(&node->shard.standby);
+    ctx->command->run(ctx);
+    io_standby_lend(&node->shard.standby);
+}
+
+static void scripts_log(void *context, uint32_t level, struct slice text)
+{
+    static const enum log_level levels[] = { LOG_DEBUG, LOG_DEBUG, LOG_INFO, LOG_WARN };
+    const struct node *node = context;
+    log_event(node->log, levels[level], "script_log", LOG_SLICE("text", text));
+}
+
+void host_scripts_init(struct node *node)
+{
+    struct script_node services = {
+        .node = node,
+        .host = &node->host,
+        .clock_ns = scripts_clock_ns,
+        .is_full = scripts_is_full,
+        .serve_busy = scripts_serve_busy,
+        .run_on_node = scripts_run_on_node,
+        .spoil = spoiled_command,
+        .log = scripts_log,
+    };
+    node->shard.keyspace.scripts = script_engine_new(&services);
+    host_scripts_follow(node);
+}
+
+void host_scripts_follow(struct node *node)
+{
+    const struct config *config = node->config;
+    script_engine_limit(node->shard.keyspace.scripts,
+                        (struct script_limits){ .busy_ms = config->busy_reply_threshold,
+                                                .time_ms = config->script_time_limit,
+                                                .memory_bytes = config->script_memory_limit });
+}
