@@ -7,6 +7,7 @@ enum {
     /* Protocol: what one client may make us hold. */
     VALUE_BYTES_MAX = 8 << 20, /* one argument: with its key it is a log entry, which stays whole in
                                   memory, in a Raft message and in a frame between nodes */
+    STRING_BYTES_MAX = 512 << 20,        /* that grows part by part: Redis's bound, 2^32 bits */
     REQUEST_BYTES_MAX = 128 << 20,       /* of many keys (DEL of a million): an entry a partition */
     REQUEST_ARGS_MAX = 1 << 20,          /* Redis's own bound on a multibulk count */
     REQUEST_NOAUTH_BYTES_MAX = 16 << 10, /* before AUTH: nobody's memory for nobody's request */
@@ -82,8 +83,11 @@ enum {
         VALUE_BYTES_MAX + KEY_BYTES_MAX + 4096,       /* a value, the longest key, some options */
     ENTRY_BYTES_MAX = COMMAND_BYTES_MAX + (60 << 10), /* a command and its framing */
 
-    FLUSH_PARTS_MAX = 1 << 16,    /* of a partition, each emptied of one database by itself */
-    EFFECTS_BYTES_MAX = 32 << 20, /* what one command may change in several partitions at once */
+    FLUSH_PARTS_MAX = 1 << 16, /* of a partition, each emptied of one database by itself */
+    EFFECTS_BYTES_MAX =
+        1 << 30, /* what a script, or a command over several partitions, may change */
+    EFFECTS_0_2_BYTES_MAX = 32 << 20, /* the same before cluster version 0.3, without pieces */
+    EFFECTS_PIECE_BYTES = 1 << 20,    /* of effects that are too large for one entry */
 
     /* Snapshot. */
     SNAPSHOT_BLOCK_BYTES = 128 << 10,

@@ -121,7 +121,7 @@ void db_overwrite(struct command_ctx *ctx, struct slice key, size_t offset, stru
     ASSERT(db_may_write(ctx));
     struct db_place place = db_place_of(ctx, key);
     const struct kv_entry *entry = db_find(ctx, key, &place);
-    ASSERT(offset + part.size <= VALUE_BYTES_MAX);
+    ASSERT(offset + part.size <= STRING_BYTES_MAX);
     if (ctx->effects != NULL) {
         effects_write(ctx->effects, db_key(key, place), entry, offset, part);
     } else {

@@ -233,7 +233,7 @@ static const char *read_ranges(const char *at, const char *end, struct effect *o
 {
     at = read_expiry(at, end, &out->expire_ms);
     at = at == NULL ? NULL : varint_read(at, end, &out->size);
-    at = at == NULL || out->size > VALUE_BYTES_MAX ? NULL : read_slice(at, end, &out->value);
+    at = at == NULL || out->size > STRING_BYTES_MAX ? NULL : read_slice(at, end, &out->value);
     uint64_t offset = 0;
     for (const char *next = out->value.data; at != NULL && next != at;) {
         struct slice range = { 0 };

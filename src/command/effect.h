@@ -70,8 +70,8 @@ static inline bool effects_are_none(const struct effects *effects)
 /* What one overlay may hold, and what it may log. */
 static inline uint64_t effects_bytes_max(const struct effects *effects)
 {
-    (void)effects;
-    return EFFECTS_BYTES_MAX;
+    bool has_pieces = feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS);
+    return has_pieces ? EFFECTS_BYTES_MAX : EFFECTS_0_2_BYTES_MAX;
 }
 /* Between two commands: frees the collections that earlier ones have dropped. */
 void effects_reclaim(struct effects *effects);

@@ -113,7 +113,7 @@ static enum rdb_result result_of(const struct rdb_reader *reader, bool is_read)
 enum rdb_result rdb_take_text(struct rdb_reader *reader, struct buffer *room, struct slice *out)
 {
     bool is_read = rdb_take_string(reader, room, out);
-    return is_read && out->size > VALUE_BYTES_MAX ? RDB_TOO_LARGE : result_of(reader, is_read);
+    return is_read && out->size > STRING_BYTES_MAX ? RDB_TOO_LARGE : result_of(reader, is_read);
 }
 
 /* A collection that is being read. */

@@ -240,7 +240,7 @@ class Import(harness.TestCase):
             redis.command("SET", "before", 1)
             redis.command("FUNCTION", "LOAD",
                           "#!lua name=l\nredis.register_function('f', function() return 1 end)")
-            redis.command("SET", "long", "x" * (9 << 20))
+            redis.command("RPUSH", "long", "x" * (9 << 20))
             redis.command("SET", "behind", 2)
             redis.command("SAVE")
             file = os.path.join(redis.directory, "dump.rdb")

@@ -263,9 +263,6 @@ def is_known_difference(argv, ours, theirs):
     # Small collections have had other names since Redis 7.2.
     if name == b"OBJECT":
         return ours == b"int" and theirs == b"embstr" or theirs in COLLECTION_ENCODINGS
-    # Values are limited to what one request can hold; numbers of 20 digits are added exactly.
-    if name == b"SETRANGE":
-        return isinstance(ours, wire.Error) and "maximum allowed size" in ours
     # One database, not 16; GET knows a level; cursors are strict as in Redis 7.2.
     if name == b"COPY":
         return isinstance(ours, wire.Error) and "DB index" in ours

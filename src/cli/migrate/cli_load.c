@@ -545,10 +545,11 @@ bool cli_load_write(struct cli_load *load, const struct rdb_record *record, uint
         return true;
     }
     if (is_text && !text_of(load, record, &text)) {
-        cli_load_refuse(load, slice_from("a value of more than 8 MiB, or malformed"), record->key);
+        cli_load_refuse(load, slice_from("a string of more than 512 MiB, or malformed"),
+                        record->key);
         return true;
     }
-    if (!is_text && load_is_large(record)) {
+    if (is_text ? text.size > VALUE_BYTES_MAX : load_is_large(record)) {
         return load_large(load, record);
     }
     struct load_lane *lane = lane_next(load);

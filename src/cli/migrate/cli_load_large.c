@@ -1,7 +1,7 @@
 /*
- * cli_load_large.c — collections that no single request can carry.
+ * cli_load_large.c — values that no single request can carry.
  *
- * Such a collection is put together piece by piece under a name of its own that lies in the same
+ * Such a value is put together piece by piece under a name of its own that lies in the same
  * partition, and then renamed: nobody sees half of it.  When something goes wrong in between it is
  * begun anew.  The name follows from the key, so what an interrupted run has left is found again.
  */
@@ -145,6 +145,24 @@ static void item_add(void *context, const struct item *item)
     }
 }
 
+/* The end comes first, so that the server makes room once. */
+static enum rdb_result text_send(struct large *large, struct rdb_reader *reader)
+{
+    struct slice text;
+    enum rdb_result read = rdb_take_text(reader, &large->body, &text);
+    for (size_t end = read == RDB_OK ? text.size : 0; end > 0 && !large->is_failed;) {
+        char number[TEXT_I64_BYTES_MAX];
+        size_t begin = end > WHOLE_BYTES_MAX ? end - WHOLE_BYTES_MAX : 0;
+        struct slice args[] = { slice_from("SETRANGE"), slice_from(large->name),
+                                slice_make(number, text_from_u64(begin, number)),
+                                slice_make(text.data + begin, end - begin) };
+        large->is_failed = cli_conn_command(large->conn, args, ARRAY_COUNT(args)) != 0 ||
+                           large->conn->link.parser.reply.nodes[0].kind == CLI_ERROR;
+        end = begin;
+    }
+    return read;
+}
+
 /* A name of the same slot. */
 static void name_make(struct large *large)
 {
@@ -226,6 +244,8 @@ static bool try_once(struct large *large, const struct rdb_record *record, struc
     if (form.type == KV_STREAM) {
         large->is_failed = !load_stream_send(large->conn, slice_from(large->name), record->value,
                                              form, out_read, &large->unanswered);
+    } else if (form.type == KV_STRING) {
+        *out_read = text_send(large, &reader);
     } else {
         *out_read = rdb_visit_items(&reader, form, item_add, large);
         items_send(large);

@@ -115,7 +115,7 @@ void replay_put(struct replay *replay, const struct rdb_record *record)
     arena_reset(&replay->arena);
     const char *why = load_unfit(record);
     if (why == NULL && value_put(replay, record) != RDB_OK) {
-        why = "a value of more than 8 MiB, or malformed";
+        why = "a value that is too large, or malformed";
     }
     if (why != NULL && record->database < DATABASES) {
         (void)key_set_add(&replay->refused, replay->places[record->database], record->key);

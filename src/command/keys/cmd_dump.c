@@ -25,8 +25,11 @@ static bool dump_value(const struct kv_entry *entry, uint64_t now_ms, struct buf
 {
     struct kv_scratch scratch;
     if (kv_entry_type(entry) == KV_STRING) {
-        rdb_put_text(payload, kv_entry_value(entry, &scratch));
-        return true;
+        bool fits = kv_entry_value_unchecked(entry, &scratch).size <= REPLY_VALUES_BYTES_MAX;
+        if (fits) {
+            rdb_put_text(payload, kv_entry_value(entry, &scratch));
+        }
+        return fits;
     }
     struct items items;
     items_of(&items, entry);
@@ -135,6 +138,7 @@ static enum rdb_result check_value(struct slice value, bool is_0_2)
         struct buffer room = { 0 };
         struct slice text;
         result = rdb_take_text(&reader, &room, &text);
+        result = result == RDB_OK && text.size > VALUE_BYTES_MAX ? RDB_TOO_LARGE : result;
         buffer_free(&room);
     } else if (result == RDB_OK) {
         result = rdb_take_items(&reader, form, NULL);

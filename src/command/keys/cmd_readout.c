@@ -71,13 +71,32 @@ static void put_head(struct readout *readout, const struct kv_entry *entry, stru
     rdb_put_string(out, database_bare(key));
 }
 
-/* More of the large collection that is open; false: none is. */
+/* More of a long string, from *offset on; false: that was the rest. */
+static bool put_text_part(const struct kv_entry *entry, uint64_t *offset, struct buffer *out)
+{
+    struct kv_scratch scratch;
+    struct slice text = kv_entry_value_unchecked(entry, &scratch);
+    size_t size =
+        text.size - *offset < READOUT_PIECE_BYTES ? text.size - *offset : READOUT_PIECE_BYTES;
+    kv_entry_check_part(entry, *offset, size);
+    buffer_append(out, text.data + *offset, size);
+    *offset += size;
+    return *offset < text.size;
+}
+
+/* More of the large value that is open; false: none is. */
 static bool put_part(struct kv_view *view, struct buffer *out)
 {
     uint64_t *rank = NULL;
     const struct kv_entry *entry = kv_view_part(view, &rank);
     if (entry == NULL) {
         return false;
+    }
+    if (kv_entry_type(entry) == KV_STRING) {
+        if (!put_text_part(entry, rank, out)) {
+            kv_view_part_end(view);
+        }
+        return true;
     }
     struct items items;
     items_of(&items, entry);
@@ -93,7 +112,13 @@ static void put_entry(struct readout *readout, const struct kv_entry *entry, str
     put_head(readout, entry, out);
     if (kv_entry_type(entry) == KV_STRING) {
         struct kv_scratch scratch;
-        rdb_put_string(out, kv_entry_value(entry, &scratch));
+        size_t size = kv_entry_value_unchecked(entry, &scratch).size;
+        if (size > VALUE_BYTES_MAX) {
+            rdb_put_length(out, size);
+            kv_view_part_begin(readout->view, entry);
+        } else {
+            rdb_put_string(out, kv_entry_value(entry, &scratch));
+        }
         return;
     }
     struct items items;

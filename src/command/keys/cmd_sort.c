@@ -348,6 +348,7 @@ static void sort_answer(struct sort *sort)
     struct answer *answers = mem_alloc((count + 1) * sizeof(*answers));
     struct answer *to = answers;
     uint64_t bytes = 0;
+    size_t longest = 0;
     collect_gets(sort);
     for (uint32_t i = sort->begin; i < sort->end; i++) {
         to = answer_element(sort, sort->elements[i].value, to);
@@ -355,8 +356,12 @@ static void sort_answer(struct sort *sort)
     ASSERT(to == answers + count);
     for (uint32_t i = 0; i < count; i++) {
         bytes += answers[i].value.size;
+        longest = answers[i].value.size > longest ? answers[i].value.size : longest;
     }
-    if (items_reply_fits(sort->ctx, count, bytes)) {
+    if (sort->request.store != 0 && longest > VALUE_BYTES_MAX) {
+        reply_errorf(sort->ctx->reply, "ERR an element of a list has at most %d bytes",
+                     VALUE_BYTES_MAX);
+    } else if (items_reply_fits(sort->ctx, count, bytes)) {
         if (sort->request.store != 0) {
             sort_store(sort, answers, count);
         } else {

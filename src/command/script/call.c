@@ -256,6 +256,9 @@ static void run_data(lua_State *lua, struct script_engine *engine, struct comman
     if (command_needs_prepare(inner->command, inner->argc) && command_prepare(inner) != 0) {
         return;
     }
+    if (inner->effects != NULL) {
+        effects_reclaim(inner->effects);
+    }
     inner->command->run(inner);
     if (UNLIKELY(seals_broken != broken)) {
         if (engine->node.spoil != NULL) {

@@ -10,6 +10,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/types/bits.h"
+#include "command/types/text_reply.h"
 
 enum overflow { OVERFLOW_WRAP, OVERFLOW_SAT, OVERFLOW_FAIL };
 
@@ -122,7 +123,7 @@ static bool summary_read(struct command_ctx *ctx, struct summary *out)
         reply_error(ctx->reply, "ERR BITFIELD_RO only supports the GET subcommand");
         return false;
     }
-    if (out->last_bit / 8 >= VALUE_BYTES_MAX) {
+    if (out->last_bit / 8 >= text_bytes_max(ctx)) {
         reply_error(ctx->reply, "ERR bit offset is not an integer or out of range");
         return false;
     }

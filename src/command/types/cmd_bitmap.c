@@ -12,6 +12,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/types/bits.h"
+#include "command/types/text_reply.h"
 
 /* ── bits.h ──────────────────────────────────────────────────────────────────────────────────── */
 
@@ -27,7 +28,7 @@ bool bits_read_offset(struct command_ctx *ctx, uint32_t at, uint32_t width, uint
     int64_t offset = 0;
     if (text_to_i64(slice_make(text.data + is_nth, text.size - is_nth), &offset) && offset >= 0 &&
         !__builtin_mul_overflow(offset, is_nth ? (int64_t)width : 1, &offset) &&
-        offset / 8 < VALUE_BYTES_MAX) {
+        (uint64_t)offset / 8 < text_bytes_max(ctx)) {
         *out = (uint64_t)offset;
         return true;
     }

@@ -11,6 +11,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/types/condition.h"
+#include "command/types/text_reply.h"
 
 /* A value and its version, for IFVERSION: nil and 0 when there is none. */
 void getv_command(struct command_ctx *ctx)
@@ -25,8 +26,7 @@ void getv_command(struct command_ctx *ctx)
     if (entry == NULL) {
         reply_null(ctx->reply);
     } else {
-        struct kv_scratch scratch;
-        reply_bulk(ctx->reply, kv_entry_value(entry, &scratch));
+        text_reply(ctx, entry);
     }
     reply_integer(ctx->reply, (int64_t)version);
 }

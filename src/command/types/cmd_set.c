@@ -20,6 +20,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/types/condition.h"
+#include "command/types/text_reply.h"
 
 enum expiry_kind {
     EXPIRY_NONE,
@@ -66,9 +67,15 @@ static bool reply_value(struct command_ctx *ctx, const struct kv_entry *entry)
         reply_null(ctx->reply);
         return true;
     }
-    struct kv_scratch scratch;
-    reply_bulk(ctx->reply, kv_entry_value(entry, &scratch));
+    text_reply(ctx, entry);
     return true;
+}
+
+/* The same for a write.  False: it is not to be done. */
+static bool reply_old_value(struct command_ctx *ctx, const struct kv_entry *entry)
+{
+    return db_has_type(ctx, entry, KV_STRING) && text_reply_fits(ctx, entry) &&
+           reply_value(ctx, entry);
 }
 
 /* ── GET ─────────────────────────────────────────────────────────────────────────────────────── */
@@ -203,7 +210,8 @@ static void set_if(struct command_ctx *ctx, const struct set_options *options)
     bool is_read = options->answer == SET_ANSWERS_OLD;
     const struct kv_entry *old = is_read ? db_read(ctx, key) : db_peek(ctx, key);
     bool is_compared = is_read || condition_compares(&options->condition);
-    if (is_compared && !db_has_type(ctx, old, KV_STRING)) {
+    if ((is_compared && !db_has_type(ctx, old, KV_STRING)) ||
+        (is_read && !text_reply_fits(ctx, old))) {
         return;
     }
     bool is_refused = !condition_holds(&options->condition, old);
@@ -262,14 +270,14 @@ void setnx_command(struct command_ctx *ctx)
 
 void getset_command(struct command_ctx *ctx)
 {
-    if (reply_value(ctx, db_read(ctx, ctx->argv[1]))) {
+    if (reply_old_value(ctx, db_read(ctx, ctx->argv[1]))) {
         db_put(ctx, ctx->argv[1], ctx->argv[2], KV_NO_EXPIRY);
     }
 }
 
 void getdel_command(struct command_ctx *ctx)
 {
-    if (reply_value(ctx, db_read(ctx, ctx->argv[1]))) {
+    if (reply_old_value(ctx, db_read(ctx, ctx->argv[1]))) {
         (void)db_delete(ctx, ctx->argv[1]);
     }
 }
@@ -367,7 +375,7 @@ void getex_command(struct command_ctx *ctx)
     }
     struct slice key = ctx->argv[1];
     const struct kv_entry *entry = db_read(ctx, key);
-    if (!reply_value(ctx, entry) || entry == NULL || options.expiry == EXPIRY_NONE) {
+    if (!reply_old_value(ctx, entry) || entry == NULL || options.expiry == EXPIRY_NONE) {
         return;
     }
     if (options.expiry != EXPIRY_PERSIST && expire_ms <= ctx->now_ms) {

@@ -3,7 +3,7 @@
  *
  *   MGET MSET MSETNX STRLEN APPEND GETRANGE SUBSTR SETRANGE
  *
- * A value never grows past VALUE_BYTES_MAX: what is in the keyspace must fit into a log entry.
+ * A value never grows past text_bytes_max.
  *
  * Read next: cmd_counter.c.
  */
@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/types/text_reply.h"
 
 /* ── several keys ────────────────────────────────────────────────────────────────────────────── */
 
@@ -19,8 +20,8 @@ static bool is_string(const struct kv_entry *entry)
     return entry != NULL && kv_entry_type(entry) == KV_STRING;
 }
 
-/* A short request may name a long value many times.  Few keys cannot be too much, and are not
- * looked up twice. */
+/* A short request may name a long value many times.  Few keys are not looked up twice:
+ * text_reply sees to those that are longer than an argument. */
 static bool mget_is_bounded(struct command_ctx *ctx)
 {
     if (LIKELY(ctx->argc - 1 <= REPLY_VALUES_BYTES_MAX / VALUE_BYTES_MAX)) {
@@ -48,8 +49,7 @@ void mget_command(struct command_ctx *ctx)
         if (!is_string(entry)) {
             reply_null(ctx->reply);
         } else {
-            struct kv_scratch scratch;
-            reply_bulk(ctx->reply, kv_entry_value(entry, &scratch));
+            text_reply(ctx, entry);
         }
     }
 }
@@ -119,6 +119,10 @@ void getrange_command(struct command_ctx *ctx)
     const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
     if (db_text_unchecked(ctx, entry, &scratch, &value)) {
         struct slice part = slice_range(value, start, end);
+        if (UNLIKELY(part.size > VALUE_BYTES_MAX)) {
+            text_reply_long(ctx, entry, part);
+            return;
+        }
         kv_entry_check_part(entry, (size_t)(part.data - value.data), part.size);
         reply_bulk(ctx->reply, part);
     }
@@ -130,7 +134,7 @@ void getrange_command(struct command_ctx *ctx)
 static bool check_size(struct command_ctx *ctx, uint64_t offset, uint64_t size)
 {
     uint64_t sum = 0;
-    if (__builtin_add_overflow(offset, size, &sum) || sum > VALUE_BYTES_MAX) {
+    if (__builtin_add_overflow(offset, size, &sum) || sum > text_bytes_max(ctx)) {
         reply_error(ctx->reply, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
         return false;
     }

@@ -434,6 +434,21 @@ void reply_name(struct reply *reply, struct slice name)
     reply_bulk(reply, name);
 }
 
+void reply_bulk_slice(struct buffer *out, enum protocol protocol, struct slice slice, size_t offset,
+                      size_t size)
+{
+    bool is_last = offset + slice.size == size;
+    if (protocol == PROTOCOL_JSON) {
+        reply_json_slice(out, slice, offset == 0, is_last);
+        return;
+    }
+    if (offset == 0) {
+        buffer_printf(out, "$%zu\r\n", size);
+    }
+    buffer_append_slice(out, slice);
+    buffer_append_text(out, is_last ? "\r\n" : "");
+}
+
 void reply_gap(struct reply *reply, struct gap *gap)
 {
     bool is_encoded = value_begin(reply);

@@ -99,6 +99,11 @@ void reply_name(struct reply *reply, struct slice name);
 /* A value that is written later (gap.h), while gaps_left allows.  Takes it over.  In a kept reply
  * it leaves the mark "&<bytes>". */
 void reply_gap(struct reply *reply, struct gap *gap);
+/* For what fills a gap with one string of `size` bytes: its slice at `offset`, which unless it is
+ * the last has REPLY_SLICE_BYTES.  JSON shows it in base64, whatever it holds. */
+enum { REPLY_SLICE_BYTES = GAP_SLICE_BYTES / 3 * 3 };
+void reply_bulk_slice(struct buffer *out, enum protocol protocol, struct slice slice, size_t offset,
+                      size_t size);
 /* JSON: the version to show beside the data.  RESP: nothing. */
 void reply_version(struct reply *reply, uint64_t version);
 

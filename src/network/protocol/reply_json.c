@@ -97,6 +97,13 @@ size_t reply_json_gap(struct reply *reply)
     return at;
 }
 
+void reply_json_slice(struct buffer *out, struct slice slice, bool is_first, bool is_last)
+{
+    buffer_append_text(out, is_first ? "{\"base64\":\"" : "");
+    json_base64(out, slice);
+    buffer_append_text(out, is_last ? "\"}" : "");
+}
+
 void reply_json_end(struct reply *reply)
 {
     ASSERT(reply->depth == 0);

@@ -16,3 +16,5 @@ void reply_json_token(struct reply *reply, struct slice token);
 void reply_json_aggregate(struct reply *reply, bool is_map, uint64_t values);
 /* What stands around a value that is left out; returns where that belongs in the reply. */
 size_t reply_json_gap(struct reply *reply);
+/* No value by itself: a slice of one (reply_bulk_slice). */
+void reply_json_slice(struct buffer *out, struct slice slice, bool is_first, bool is_last);

@@ -35,7 +35,7 @@ struct tree_heap {
     uint64_t nodes_bytes;    /* the same by itself: that count may have more in it */
     struct tree_node *trash; /* nodes that nobody points to any more */
     struct stale *stale;     /* what sorted sets have yet to sweep */
-    uint64_t frozen; /* collections that replies still read (items_large_freeze): it has to stay */
+    uint64_t frozen; /* values that replies still read (items_large_freeze): it has to stay */
 };
 
 enum tree_kind { TREE_LIST, TREE_SORTED };

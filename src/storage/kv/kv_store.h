@@ -248,14 +248,14 @@ struct kv_view *kv_view_begin(struct kv *kv);
 /* The next entry in order of hash, or NULL at the end.  Valid until the next call on this kv.
  * Includes expired entries that had not been removed. */
 const struct kv_entry *kv_view_next(struct kv_view *view);
-/* A large collection that is read in parts: the view keeps a copy of its entry until the next
+/* A large value that is read in parts: the view keeps a copy of its entry until the next
  * kv_view_part_end.  *out_rank: where to go on; the caller's to change.  NULL: there is none. */
 void kv_view_part_begin(struct kv_view *view, const struct kv_entry *entry);
 const struct kv_entry *kv_view_part(struct kv_view *view, uint64_t **out_rank);
 void kv_view_part_end(struct kv_view *view);
 /* What the view has shown of this key was damaged: kv_spoil. */
 void kv_view_spoil(struct kv_view *view, struct slice key);
-/* Bytes kept for this view only. */
+/* Bytes kept for this view only; of one key at most twice VALUE_BYTES_MAX count. */
 uint64_t kv_view_kept_bytes(const struct kv_view *view);
 void kv_view_end(struct kv_view *view);
 uint32_t kv_views_count(const struct kv *kv); /* open ones */

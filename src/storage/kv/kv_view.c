@@ -14,6 +14,7 @@
  * not, that counts as a broken seal: so a snapshot fails rather than lack a key.
  */
 #include "base/assert.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "storage/kv/kv_internal.h"
 
@@ -195,10 +196,17 @@ static bool view_needs(const struct kv_view *view, struct slice key, uint64_t ha
            kv_table_find(&view->kept, key, hash).bucket == NULL;
 }
 
+/* One long string that is written all the time must not end every view. */
+static uint64_t kept_size(const struct kv_entry *entry)
+{
+    size_t size = kv_entry_memory(entry);
+    return size < 2 * VALUE_BYTES_MAX ? size : 2 * VALUE_BYTES_MAX;
+}
+
 static void view_keep(struct kv_view *view, uint64_t hash, struct kv_entry *entry)
 {
     kv_table_insert(&view->kept, hash, entry);
-    view->kept_bytes += kv_entry_memory(entry);
+    view->kept_bytes += kept_size(entry);
     kv_count_entry(view->kv, kv_entry_memory(entry));
 }
 
@@ -294,7 +302,7 @@ static void view_trim(struct kv_view *view)
         struct kv_entry *entry = item->entry;
         struct kv_place place = kv_table_find(&view->kept, kv_entry_key_slice(entry), item->hash);
         kv_table_remove(&view->kept, place, item->hash);
-        view->kept_bytes -= kv_entry_memory(entry);
+        view->kept_bytes -= kept_size(entry);
         kv_count_entry(view->kv, -kv_entry_memory(entry));
         kv_entry_free(entry);
         kv_walk_advance(&walk);

@@ -13,7 +13,7 @@
 #include "storage/kv/kv_seal.h"
 #include "storage/snapshot/snapshot_format.h"
 
-enum { PART_BYTES = 64 << 10 }; /* of a large collection, about, in one entry */
+enum { PART_BYTES = 64 << 10 }; /* of a large collection, about, or a long string, in one entry */
 
 static void write_entry(const struct kv_entry *entry, struct slice value, bool goes_on,
                         struct buffer *out)
@@ -38,7 +38,48 @@ static bool write_items(const struct kv_entry *entry, uint64_t *rank, struct buf
     return count > 0;
 }
 
-/* Writes more of the collection that is open, and closes it at its end.  False: none is open, or
+/* A string that no argument can be. */
+static bool is_long_text(const struct kv_entry *entry)
+{
+    return kv_entry_block(entry) != NULL && kv_entry_value_size(entry) > VALUE_BYTES_MAX;
+}
+
+static bool has_parts(const struct kv_entry *entry)
+{
+    return (kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0 &&
+           (kv_entry_large(entry) != NULL || is_long_text(entry));
+}
+
+/* Likewise of a long string: an empty one, then its parts, each behind its offset.  The last comes
+ * first, so that who loads it makes room once. */
+static bool write_text(const struct kv_entry *entry, uint64_t *rank, struct buffer *out)
+{
+    struct kv_scratch scratch;
+    struct slice text = kv_entry_value_unchecked(entry, &scratch);
+    uint64_t parts = (text.size + PART_BYTES - 1) / PART_BYTES;
+    if (*rank > parts) {
+        return false;
+    }
+    struct buffer part = { 0 };
+    if (*rank > 0) {
+        uint32_t offset = (uint32_t)((parts - *rank) * PART_BYTES);
+        size_t size = *rank == 1 ? text.size - offset : PART_BYTES;
+        kv_entry_check_part(entry, offset, size);
+        buffer_append(&part, &offset, sizeof(offset));
+        buffer_append(&part, text.data + offset, size);
+    }
+    write_entry(entry, *rank > 0 ? buffer_slice(&part) : slice_from(""), *rank > 0, out);
+    *rank += 1;
+    buffer_free(&part);
+    return true;
+}
+
+static bool write_more(const struct kv_entry *entry, uint64_t *rank, struct buffer *out)
+{
+    return (kv_entry_type(entry) == KV_STRING ? write_text : write_items)(entry, rank, out);
+}
+
+/* Writes more of the value that is open, and closes it at its end.  False: none is open, or
  * there was nothing left. */
 static bool write_part(struct kv_view *view, struct buffer *out)
 {
@@ -48,7 +89,7 @@ static bool write_part(struct kv_view *view, struct buffer *out)
         return false;
     }
     uint64_t broken = seals_broken;
-    bool has_written = write_items(entry, rank, out);
+    bool has_written = write_more(entry, rank, out);
     if (UNLIKELY(seals_broken != broken)) {
         kv_view_spoil(view, kv_entry_key(entry));
     }
@@ -71,7 +112,7 @@ bool snapshot_block_fill(struct kv_view *view, uint32_t budget_entries, size_t b
         if (entry == NULL) {
             return false;
         }
-        if (UNLIKELY(kv_entry_large(entry) != NULL)) {
+        if (UNLIKELY(has_parts(entry))) {
             kv_view_part_begin(view, entry);
             bool has_any = write_part(view, out);
             ASSERT(has_any);
@@ -139,15 +180,15 @@ bool snapshot_pick_fill(struct snapshot_pick *pick, size_t bytes_target, struct 
     size_t before = out->size;
     while (pick->at < pick->count && out->size - before < bytes_target) {
         const struct kv_entry *entry = pick->entries[pick->at];
-        if (kv_entry_large(entry) == NULL) {
+        if (!has_parts(entry)) {
             struct kv_scratch scratch;
             write_entry(entry, kv_entry_value(entry, &scratch), /* goes_on= */ false, out);
-        } else if (!write_items(entry, &pick->rank, out)) {
+        } else if (!write_more(entry, &pick->rank, out)) {
             pick->rank = 0;
             pick->at += 1;
             continue;
         }
-        pick->at += kv_entry_large(entry) == NULL;
+        pick->at += !has_parts(entry);
         *out_entries += 1;
     }
     return pick->at < pick->count;
@@ -204,6 +245,25 @@ static void load_string(struct kv *kv, const struct snapshot_entry *entry)
     }
 }
 
+/* False: it is no part of the string that there is. */
+static bool load_text_part(struct kv *kv, const struct snapshot_entry *entry)
+{
+    uint64_t hash = kv_hash(kv, entry->key);
+    const struct kv_entry *begun = kv_find(kv, entry->key, hash, /* now_ms= */ 0);
+    if (begun == NULL || kv_entry_type(begun) != KV_STRING ||
+        kv_entry_version(begun) != entry->version || entry->value.size < sizeof(uint32_t)) {
+        return false;
+    }
+    size_t offset = load_u32(entry->value.data);
+    struct slice part =
+        slice_make(entry->value.data + sizeof(uint32_t), entry->value.size - sizeof(uint32_t));
+    if (offset + part.size > STRING_BYTES_MAX) {
+        return false;
+    }
+    kv_write(kv, entry->key, hash, begun, offset, part, entry->version);
+    return true;
+}
+
 enum snapshot_check snapshot_block_check_load(struct kv *kv, struct slice body, uint32_t entries,
                                               uint64_t *parts, const char **out_detail)
 {
@@ -222,7 +282,7 @@ enum snapshot_check snapshot_block_check_load(struct kv *kv, struct slice body, 
         }
         if (entry.type == KV_STRING && !entry.goes_on) {
             load_string(kv, &entry);
-        } else if (entry.type == KV_STRING || !load_items(kv, &entry)) {
+        } else if (!(entry.type == KV_STRING ? load_text_part : load_items)(kv, &entry)) {
             *out_detail = "a block holds a malformed collection";
             return SNAPSHOT_DAMAGED;
         }

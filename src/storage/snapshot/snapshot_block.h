@@ -37,7 +37,7 @@ MUST_USE bool snapshot_pick_fill(struct snapshot_pick *pick, size_t bytes_target
 MUST_USE bool snapshot_block_load(struct kv *kv, struct slice body, uint32_t entries);
 /* The same, for a reader that says what is wrong: SNAPSHOT_GOOD, or SNAPSHOT_DAMAGED or
  * SNAPSHOT_TOO_NEW with a text in *out_detail.  Adds to *parts how many of the entries were further
- * parts of a collection: no keys of their own. */
+ * parts of a value: no keys of their own. */
 MUST_USE enum snapshot_check snapshot_block_check_load(struct kv *kv, struct slice body,
                                                        uint32_t entries, uint64_t *parts,
                                                        const char **out_detail);

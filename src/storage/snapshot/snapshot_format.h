@@ -102,7 +102,7 @@ struct snapshot_entry {
     uint64_t version;
     uint64_t expire_ms;
     bool is_raw;  /* of a collection: it is a large one */
-    bool goes_on; /* with the one before: more of the same collection */
+    bool goes_on; /* with the one before: more of the same value */
     uint8_t type;
 };
 

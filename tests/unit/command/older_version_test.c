@@ -44,6 +44,10 @@ TEST(answers_that_have_been_corrected_stay)
         { "ZUNION 2 aggregate count", "*0" },
         { "GEOSEARCH none FROMMEMBER bypolygon BYRADIUS 1 km", "*0" },
         { "XREAD STREAMS + 0", "*-1" },
+        { "SETRANGE long 8388607 x", ":8388608" },
+        { "APPEND long y", "-ERR string exceeds maximum allowed size (proto-max-bulk-len)" },
+        { "SETBIT long 67108864 1", "-ERR bit offset is not an integer or out of range" },
+        { "BITFIELD long SET u8 67108860 1", "-ERR bit offset is not an integer or out of range" },
     };
     struct test_db db;
     begin(&db);

@@ -3,8 +3,10 @@
  */
 #include "storage/snapshot/snapshot_block.h"
 
+#include "base/limits.h"
+#include "base/mem.h"
 #include "base/prng.h"
-#include "storage/kv/kv_store.h"
+#include "storage/kv/kv_digest.h"
 #include "storage/snapshot/snapshot_format.h"
 #include "test.h"
 
@@ -193,6 +195,45 @@ TEST(a_type_of_later_times)
     bytes[0] = 64;
     CHECK_EQ(snapshot_block_check_load(kv, body, 1, &parts, &detail), SNAPSHOT_DAMAGED);
     kv_free(kv);
+}
+
+/* For a snapshot, and for a repair; the key is written meanwhile. */
+TEST(a_long_string_goes_in_parts)
+{
+    enum { SIZE = VALUE_BYTES_MAX + 70001, STEP = 128 << 10 };
+    struct slice key = slice_from("k");
+    char *text = mem_alloc(SIZE);
+    for (size_t i = 0; i < SIZE; i++) {
+        text[i] = (char)(i % 251);
+    }
+    for (unsigned is_picked = 0; is_picked < 2; is_picked++) {
+        struct kv *kv = kv_new(HASH_SEED);
+        struct kv *copy = kv_new(HASH_SEED);
+        uint64_t hash = kv_hash(kv, key);
+        kv_put(kv, key, hash, slice_make(text, SIZE), /* expire_ms= */ 77, /* version= */ 5);
+        uint64_t digest = kv_digests(kv)[hash >> (64 - KV_DIGEST_BITS)];
+        struct kv_view *view = kv_view_begin(kv);
+        struct snapshot_pick *pick = snapshot_pick_new();
+        snapshot_pick_add(pick, kv, hash);
+        for (bool has_more = true; has_more;) {
+            struct buffer out = { 0 };
+            uint32_t entries = 0;
+            has_more = is_picked ? snapshot_pick_fill(pick, STEP, &out, &entries)
+                                 : snapshot_block_fill(view, UINT32_MAX, STEP, &out, &entries);
+            CHECK(out.size < 2 * STEP && snapshot_block_load(copy, buffer_slice(&out), entries));
+            kv_write(kv, key, hash, kv_peek(kv, key, hash), 3, key, /* version= */ 6);
+            buffer_free(&out);
+        }
+        struct kv_scratch scratch;
+        CHECK(slice_equal(kv_entry_value(kv_peek(copy, key, hash), &scratch),
+                          slice_make(text, SIZE)));
+        CHECK_EQ(kv_digests(copy)[hash >> (64 - KV_DIGEST_BITS)], digest);
+        snapshot_pick_free(pick);
+        kv_view_end(view);
+        kv_free(copy);
+        kv_free(kv);
+    }
+    mem_free(text);
 }
 
 TEST_MAIN

@@ -1,0 +1,83 @@
+#!/usr/bin/python3
+"""Values that are larger than a request or an entry of the log: wherever they have to go."""
+
+import base64
+import os
+import random
+import subprocess
+import tempfile
+
+import cluster
+import harness
+import wire
+
+MIB = 1 << 20
+LONG = random.Random(1).randbytes(MIB + 7) * 19
+
+
+def write_long(client: wire.Client, key: str) -> None:
+    for at in range(0, len(LONG), 4 * MIB):
+        client.call("APPEND", key, LONG[at:at + 4 * MIB])
+
+
+def run_cli(port: int, *words: str) -> None:
+    done = subprocess.run([harness.MINIDB_CLI, "-p", str(port), *words], capture_output=True,
+                          text=True, timeout=harness.WAIT_S, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+class Strings(harness.TestCase):
+    def check(self, got: object, expected: object) -> None:
+        self.assertTrue(got == expected, repr(got)[:200])
+
+    def test_the_last_bit(self) -> None:
+        with harness.Server() as server, wire.Client(server.port) as client:
+            self.assertEqual(client.call("SETBIT", "k", 2**32 - 1, 1), 0)
+            self.assertEqual(client.call("STRLEN", "k"), 512 * MIB)
+            self.assertEqual(client.call("BITFIELD", "k", "INCRBY", "u8", 2**32 - 8, 2), [3])
+            self.assertEqual(client.call("BITPOS", "k", 1, -9), 2**32 - 2)
+            self.assertRegex(str(client.call("APPEND", "k", "x")), "maximum allowed size")
+            # No reply that has to be kept takes it, and so it stays.
+            for words in (("GETDEL", "k"), ("SET", "k", "v", "GET"), ("DUMP", "k"),
+                          ("EVAL", "return #redis.call('GET', 'k')", 0)):
+                self.assertRegex(str(client.call(*words)), "size of a reply")
+            self.assertEqual(client.call("GETRANGE", "k", -2, -1), b"\0\3")
+            client.call("DEL", "k")
+
+    def test_it_is_sent_as_it_was_and_comes_back_from_files(self) -> None:
+        with tempfile.TemporaryDirectory() as folder, cluster.Cluster(1) as nodes:
+            node, backup = nodes[0], os.path.join(folder, "backup")
+            with wire.Client(node.port) as client, wire.Client(node.port) as slow:
+                write_long(client, "k")
+                client.call("PEXPIREAT", "k", 4102444800000)
+                slow.send(wire.encode("GET", "k"))
+                self.assertEqual(slow.file.peek(1)[:1], b"$")
+                client.call("SETRANGE", "k", len(LONG) - 3, "new")
+                self.check(slow.reply(), LONG)
+                client.call("SADD", "set", "k")
+                self.assertRegex(str(client.call("SORT", "set", "BY", "no", "GET", "*", "STORE",
+                                                 "list")), "an element of a list")
+                self.assertEqual(client.call("SAVE"), b"OK")
+            node.kill()
+            node.start()
+            run_cli(node.port, "backup", backup)
+            with harness.Server() as other, wire.Client(other.port) as client:
+                run_cli(other.port, "restore", backup)
+                self.check(client.call("MGET", "no", "k"), [None, LONG[:-3] + b"new"])
+                self.assertEqual(client.call("PEXPIRETIME", "k"), 4102444800000)
+                self.assertEqual(client.call("DBSIZE"), 2)
+
+    def test_through_any_node(self) -> None:
+        with cluster.Calm(3) as nodes:
+            other = next(node for node in nodes.nodes if node is not nodes.leader_of("k"))
+            with wire.Client(other.port) as client:
+                write_long(client, "k")
+                for level in ("STRONG", "ALL"):
+                    self.check(client.call("GET", "k", level), LONG)
+                self.check(client.call("GETRANGE", "k", 5, -6), LONG[5:-5])
+            answer = other.json({"type": "CLIENT", "args": ["GET", "k"]})
+            self.check(base64.b64decode(answer["data"]["base64"]), LONG)
+
+
+if __name__ == "__main__":
+    harness.main()
