@@ -196,6 +196,7 @@ struct conn *asker_conn(const struct asker *asker)
     return whole.kind == ASKER_CLIENT      ? whole.client.conn
            : whole.kind == ASKER_WATCHING  ? watching_conn(whole.watching)
            : whole.kind == ASKER_SELECTING ? selecting_conn(whole.selecting)
+           : whole.kind == ASKER_TAKER     ? whole.taker->conn
                                            : NULL;
 }
 

@@ -35,6 +35,7 @@ enum asker_kind {
 struct answer_taker {
     /* A reply in RESP3; an empty one: there will be none.  It must not begin another answer. */
     void (*take)(struct answer_taker *taker, struct slice resp);
+    struct conn *conn; /* of the client that it asks for; NULL: none */
 };
 
 /* A bit of the number that another node gives its request: the answer may have gaps. */

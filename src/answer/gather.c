@@ -14,7 +14,7 @@
 #include "base/mutant.h"
 #include "base/prng.h"
 #include "base/text.h"
-#include "command/command.h"
+#include "command/command_table.h"
 #include "command/keys/scan_request.h"
 #include "network/protocol/reply_check.h"
 
@@ -483,8 +483,50 @@ static void write_randomkey(const struct gather *gather, struct reply *reply)
     }
 }
 
+/* Adds the lines of a verbatim string, each with the node's name; false: it is none. */
+static bool lines_add(struct buffer *text, struct slice resp, const char *name)
+{
+    uint64_t size = 0;
+    const size_t format = sizeof("txt:") - 1;
+    if (!head_take(&resp, '=', &size) || size < format || size > resp.size) {
+        return false;
+    }
+    const char *end = resp.data + size;
+    for (const char *at = resp.data + format, *stop = NULL;
+         (stop = memchr(at, '\n', (size_t)(end - at))) != NULL; at = stop + 1) {
+        buffer_append(text, at, (size_t)(stop - at));
+        buffer_printf(text, " node=%s\n", name);
+    }
+    return true;
+}
+
+static bool begins(struct slice resp, const char *with)
+{
+    return resp.size >= strlen(with) && memcmp(resp.data, with, strlen(with)) == 0;
+}
+
+static void write_clients(const struct gather *gather, struct reply *reply)
+{
+    struct buffer text = { 0 };
+    for (uint32_t i = 0; i < gather->parts; i++) {
+        struct slice said = buffer_slice(&gather->pieces[i].answer);
+        if (!begins(said, "-NOQUORUM ") && !begins(said, "-UNKNOWN ") &&
+            !lines_add(&text, said, gather->names[i])) {
+            reply_replay(reply, said);
+            buffer_free(&text);
+            return;
+        }
+    }
+    reply_verbatim(reply, "txt", buffer_slice(&text));
+    buffer_free(&text);
+}
+
 static void write_nodes(const struct gather *gather, struct reply *reply)
 {
+    if (gather->command->run == client_list_command) {
+        write_clients(gather, reply);
+        return;
+    }
     reply_map(reply, gather->parts);
     for (uint32_t i = 0; i < gather->parts; i++) {
         reply_text(reply, gather->names[i]);

@@ -68,6 +68,12 @@ enum {
     LOAN_SLICES_MAX = 8,        /* of one gap, on their way from another node */
     LOAN_SILENT_MS = 30000,
 
+    /* Clients that wait (request/block/block.h). */
+    BLOCKED_BYTES_MAX = 256 << 20, /* their requests, on one node */
+    BLOCKED_KEY_BYTES = 256,       /* what each of their keys counts beside its name */
+    BLOCKED_KEYS_MAX = BLOCKED_BYTES_MAX / BLOCKED_KEY_BYTES,
+    BLOCK_GRANT_MS = 250, /* an element is kept so long for the client whose turn it is */
+
     /* Keyspace. */
     SLOTS_COUNT = 16384,
     PARTITIONS_DEFAULT = 256,

@@ -257,7 +257,9 @@ static bool fixed_key_run(const struct command *command, uint32_t argc, struct k
     if (last >= argc) {
         last = (int64_t)argc - 1;
     }
-    ASSERT(last >= command->first_key);
+    if (last < command->first_key) { /* BLPOP without its timeout, before the arity is checked */
+        return false;
+    }
     uint32_t first = (uint32_t)command->first_key;
     uint32_t step = (uint32_t)command->key_step;
     walk->at = first;

@@ -149,10 +149,11 @@ struct key_walk {
 bool command_key_run(const struct command *command, uint32_t argc, const struct slice *argv,
                      struct key_walk *walk);
 /* Where a command of movable keys is told how many they are (LMPOP 2 a b LEFT): behind those with
- * fixed places. */
+ * fixed places, or behind its script or timeout. */
 static inline uint32_t command_count_at(const struct command *command)
 {
-    return (command->flags & COMMAND_SCRIPT) != 0 ? 2 : (uint32_t)command->last_key + 1;
+    bool is_second = (command->flags & (COMMAND_SCRIPT | COMMAND_BLOCKING)) != 0;
+    return is_second ? 2 : (uint32_t)command->last_key + 1;
 }
 /* What it is told; 0 when that is no number, or there are not so many arguments. */
 uint32_t command_counted_keys(const struct command *command, uint32_t argc,

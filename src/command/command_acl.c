@@ -127,7 +127,6 @@ uint32_t acl_categories_of(const struct command_view *view)
     } by_name[] = {
         { " lolwut ", 1u << ACL_READ, 0 },
         { " eval_ro evalsha_ro fcall_ro ", 0, 1u << ACL_READ },
-        { " xread xreadgroup ", 1u << ACL_BLOCKING, 0 },
         { " keys flushall flushdb restore info role swapdb client|kill client|list ",
           1u << ACL_DANGEROUS, 0 },
         /* minidb's own, which show keys of any name, or what INFO shows */

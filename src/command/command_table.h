@@ -53,7 +53,7 @@ command_prepare_fn hset_prepare, hincrby_prepare, hincrbyfloat_prepare, spop_pre
 command_prepare_fn hexpire_prepare, hpexpire_prepare, hexpireat_prepare, hpexpireat_prepare;
 command_prepare_fn hfields_prepare, hgetex_prepare, hsetex_prepare;
 command_prepare_fn pop_prepare, lmpop_prepare, linsert_prepare, lrem_prepare, ltrim_prepare;
-command_prepare_fn lmove_prepare;
+command_prepare_fn lmove_prepare, bpop_prepare;
 command_prepare_fn xadd_prepare, xtrim_prepare, xsetid_prepare, xreadgroup_prepare;
 command_prepare_fn xautoclaim_prepare, xread_prepare;
 command_prepare_fn setbit_prepare, bitop_prepare, bitfield_prepare, bitcount_prepare;

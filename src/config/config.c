@@ -45,6 +45,9 @@ static const struct config_word tls_cluster_words[] = {
 static const struct config_word channels_words[] = { { "resetchannels", 0 },
                                                      { "allchannels", 1 },
                                                      { NULL, 0 } };
+static const struct config_word client_list_words[] = { { "node", CLIENT_LIST_NODE },
+                                                        { "cluster", CLIENT_LIST_CLUSTER },
+                                                        { NULL, 0 } };
 static const struct config_word strong_reads_words[] = { { "lease", STRONG_READS_LEASE },
                                                          { "readindex", STRONG_READS_READINDEX },
                                                          { NULL, 0 } };

@@ -45,6 +45,7 @@ enum config_maxmemory_policy {
     MAXMEMORY_VOLATILE_RANDOM,
     MAXMEMORY_VOLATILE_TTL,
 };
+enum config_client_list { CLIENT_LIST_NODE, CLIENT_LIST_CLUSTER };
 enum config_strong_reads { STRONG_READS_LEASE, STRONG_READS_READINDEX };
 enum config_debug_command { DEBUG_COMMAND_NO, DEBUG_COMMAND_LOCAL, DEBUG_COMMAND_YES };
 
@@ -110,6 +111,8 @@ struct config {
     uint32_t migrate_rate;       /* MiB a second; 0: no limit */
     uint32_t request_timeout;    /* milliseconds */
     enum config_strong_reads strong_reads;
+    char *sentinel_master_name;
+    enum config_client_list client_list;
     uint32_t heartbeat_ms, election_timeout_ms;
     /* durability */
     bool appendonly; /* no: nothing is kept on disk at all */

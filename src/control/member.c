@@ -23,8 +23,10 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "request/block/block.h"
 #include "request/forward/ask.h"
 #include "request/forward/forward.h"
+#include "request/pipeline.h"
 #include "request/push/relay.h"
 #include "request/read/quorum.h"
 
@@ -75,7 +77,8 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
 
 static void on_client_event(struct cluster *cluster, const struct peer_event *event)
 {
-    if (relay_on_event(cluster->relay, event)) {
+    if (block_on_peer_event(cluster->pipeline->block, event) ||
+        relay_on_event(cluster->relay, event)) {
         return;
     }
     switch (event->kind) {

@@ -274,6 +274,8 @@ static void apply_options(struct node *node)
     acl_follow_options(&node->host);
     host_scripts_follow(node);
     node->host.consistency_default = config->consistency;
+    node->host.sentinel_master_name = config->sentinel_master_name;
+    node->host.lists_all_clients = config->client_list == CLIENT_LIST_CLUSTER;
     aof_set_sync(node->shard.aof, config->appendfsync);
     node_tell_keyspace(config, &node->shard.keyspace);
     if (node->cluster.consensus != NULL) {
@@ -426,6 +428,8 @@ void host_init(struct node *node)
         .latency = &node->meter.latency,
         .password = node->config->requirepass,
         .password_also = node->config->requirepass_also,
+        .sentinel_master_name = node->config->sentinel_master_name,
+        .lists_all_clients = node->config->client_list == CLIENT_LIST_CLUSTER,
         .consistency_default = node->config->consistency,
         .debug = (enum host_debug)node->config->debug_command,
         .faults = io_faults(node->io),

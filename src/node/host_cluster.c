@@ -68,7 +68,7 @@ static void member_self(const struct node *node, struct host_member *out)
     struct member self;
     cluster_self(&node->cluster, &self);
     const char *host = self.host[0] != '\0' ? self.host : node->config->host.items[0];
-    out->is_self = true;
+    out->is_self = out->is_linked = true;
     out->memory_percent = node->memory_percent;
     out->version = MINIDB_VERSION;
     out->uptime_s = (node->shard.timer_ms - node->started_ms) / 1000;
@@ -133,6 +133,7 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
                      ? "LEFT"
                      : coordinator_state_name(coordinator_state(&node->cluster, member->number)),
         .membership = member_state_name(member->state),
+        .is_linked = is_member && peers_link(node->cluster.peers, member->number, PEER_RAFT) != 0,
         .weight = member->weight,
         .version = coordinator_version(&node->cluster, member->number),
         .number = member->number,

@@ -27,6 +27,7 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "request/block/block.h"
 #include "request/forward/forward.h"
 #include "request/forward/leader_hints.h"
 #include "request/wait_replicas.h"
@@ -494,6 +495,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     note_disk_full(node);
     note_faults(node);
     upgrade_step(&node->cluster);
+    sentinel_tick(node);
     tend_files(node);
 }
 
@@ -522,6 +524,7 @@ void node_stop(struct node *node)
     if (node->server != NULL) { /* none yet while joining */
         server_stop_accepting(node->server);
     }
+    block_stop(node->pipeline.block);
     log_event(node->log, LOG_INFO, "stopping");
     if (node->meet_seed[0] == '\0') { /* else the process goes on, as one that joins */
         node_tell(node, "STOPPING=1\nSTATUS=stopping");
@@ -609,6 +612,7 @@ void node_deinit(struct node *node)
         shard_deinit(&node->shard);
         meter_deinit(&node->meter);
     }
+    block_free(node->pipeline.block);
     vitals_free(node->cluster.vitals);
     targets_deinit(&node->cluster.targets);
     join_free(node->cluster.join);

@@ -21,6 +21,7 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "node/container.h"
+#include "node/sentinel.h"
 #include "partition/memory/defrag.h"
 #include "partition/memory/evict.h"
 #include "partition/memory/relief.h"
@@ -55,6 +56,7 @@ struct node {
     struct meter meter;
     struct shard shard;
     struct pipeline pipeline;
+    struct sentinel sentinel;
     struct snapshots snapshots;
     struct scrub scrub;
     struct acl *acl;              /* owned */

@@ -28,6 +28,7 @@
 #include "partition/recovery/recovery.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "request/block/block.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -333,6 +334,7 @@ void node_open_pipeline(struct node *node)
             .push = push_new(&node->shard.keyspace, node->server),
         };
         pipeline->push->tracked_keys_max = node->config->tracking_table_max_keys;
+        pipeline->block = block_new(pipeline);
         rates_set(&pipeline->rates, node->config);
         host_init(node);
         host_users_init(node);

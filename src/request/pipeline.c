@@ -14,6 +14,7 @@
 #include "meta/members.h"
 #include "partition/memory/evict.h"
 #include "partition/settled.h"
+#include "request/block/block.h"
 #include "request/push/pipeline_push.h"
 
 /* What an argument may take in the log beyond its bytes.  The records' own headers, at most one a
@@ -94,7 +95,7 @@ static uint32_t take_batch(struct pipeline *pipeline, struct conn *conn, struct 
         staged->wire_bytes = request.wire_bytes;
         stage(pipeline, staged);
         const struct command *command = staged->command;
-        if (command == NULL || command->spread >= SPREAD_EFFECTS ||
+        if (command == NULL || command->spread >= SPREAD_EFFECTS || block_is_for(command) ||
             (command->flags & (COMMAND_WRITE | COMMAND_READ)) == 0) {
             if (command != NULL && (command->flags & COMMAND_NOAUTH) != 0 &&
                 acl_login_waits(pipeline, staged)) {
@@ -185,8 +186,11 @@ void pipeline_read(struct pipeline *pipeline, struct conn *conn)
         uint32_t traced = trace_pick(tracer, &tracer->clients, count);
         for (uint32_t i = 0; i < count; i++) {
             /* Large answers, or reads that must not find it: the rest when they are through. */
+            bool is_alone =
+                block_is_for(batch[i].command) && block_may_wait(pipeline->block, &batch[i]);
             if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]) ||
-                         push_must_wait(pipeline, &batch[i]))) {
+                         push_must_wait(pipeline, &batch[i]) ||
+                         (is_alone && block_must_follow(conn)))) {
                 conn_untake(conn, count - i);
                 count = i;
                 break;
@@ -194,8 +198,9 @@ void pipeline_read(struct pipeline *pipeline, struct conn *conn)
             if (UNLIKELY(pipeline->rates.is_on) && refuse_hasty(pipeline, &batch[i], start_ns)) {
                 continue;
             }
-            struct trace *trace =
-                UNLIKELY(i == traced) ? pipeline_trace(pipeline, &batch[i], count) : NULL;
+            struct trace *trace = UNLIKELY(i == traced && !is_alone)
+                                      ? pipeline_trace(pipeline, &batch[i], count)
+                                      : NULL;
             if (UNLIKELY(must_hold(pipeline, &batch[i]))) {
                 hold(pipeline, &batch[i]);
             } else {
@@ -203,6 +208,9 @@ void pipeline_read(struct pipeline *pipeline, struct conn *conn)
             }
             if (UNLIKELY(trace != NULL)) {
                 trace_dispatched(tracer, trace);
+            }
+            if (is_alone) {
+                conn_await_answers(conn);
             }
         }
         tracer->clients.requests += count;
@@ -303,7 +311,8 @@ static bool is_usual(const struct pipeline *pipeline, const struct staged *stage
 static bool must_load_first(const struct pipeline *pipeline, const struct command *command)
 {
     return UNLIKELY(pipeline->is_loading) &&
-           ((command->flags & COMMAND_LOADING) == 0 || (command->flags & COMMAND_FOR_NODES) != 0 ||
+           ((command->flags & COMMAND_LOADING) == 0 ||
+            ((command->flags & COMMAND_FOR_NODES) != 0 && command->run != client_list_command) ||
             ((command->flags & COMMAND_WRITE) != 0 && command->id != COMMAND_ID_exec));
 }
 
@@ -381,7 +390,8 @@ void pipeline_run(struct pipeline *pipeline, struct staged *staged)
     if (version_is_behind(pipeline) && version_refuses(pipeline, staged)) {
         return;
     }
-    if (push_takes(pipeline, staged)) {
+    if (push_takes(pipeline, staged) ||
+        (block_is_for(command) && block_takes(pipeline->block, staged))) {
         return;
     }
     bool is_plain_data = (command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
@@ -782,6 +792,13 @@ static bool waits_for_room(const struct pipeline *pipeline, struct conn *conn,
            logs_writes(pipeline->shard);
 }
 
+bool pipeline_may_begin(const struct pipeline *pipeline, const struct staged *staged)
+{
+    bool is_write = (staged->command->flags & COMMAND_WRITE) != 0;
+    return pipeline->holds == 0 && !(is_write && pipeline->pause_until_ms != 0) &&
+           !waits_for_room(pipeline, staged->conn, staged->command, staged->argc, staged->argv);
+}
+
 static bool held_waits_for_room(const struct pipeline *pipeline)
 {
     const struct late_request *late = pipeline->held_first;
@@ -947,6 +964,7 @@ void pipeline_resume(struct pipeline *pipeline)
     if ((pipeline->holds & HOLD_FORWARD) != 0 && !forward_is_full(pipeline->forward)) {
         set_hold(pipeline, HOLD_FORWARD, false);
     }
+    block_step(pipeline->block);
     held_run(pipeline);
     flush_resume(pipeline);
     sync_resume(pipeline);
@@ -967,6 +985,8 @@ uint64_t pipeline_deadline_ms(const struct pipeline *pipeline)
     uint64_t pause_ms = pipeline->pause_until_ms != 0 ? pipeline->pause_until_ms : UINT64_MAX;
     uint64_t waiting_ms = waiting_deadline_ms(pipeline);
     uint64_t sync_ms = sync_deadline_ms(pipeline);
+    uint64_t block_ms = block_deadline_ms(pipeline->block);
     waiting_ms = sync_ms < waiting_ms ? sync_ms : waiting_ms;
+    waiting_ms = block_ms < waiting_ms ? block_ms : waiting_ms;
     return pause_ms < waiting_ms ? pause_ms : waiting_ms;
 }

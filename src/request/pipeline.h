@@ -18,6 +18,7 @@
 #include "request/rates.h"
 
 struct asks;
+struct block;
 struct wait_replicas;
 struct config;
 struct evict;
@@ -70,6 +71,7 @@ struct pipeline {
     struct quorum *quorum;            /* likewise */
     const struct leader_hints *hints; /* likewise */
     struct verify *verify;
+    struct block *block;
     struct large_writes large;
     bool is_loading;              /* the data is not there yet: only what needs none runs */
     uint32_t holds;               /* enum pipeline_hold */

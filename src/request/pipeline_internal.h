@@ -67,6 +67,8 @@ const struct asker *pipeline_asker(struct staged *staged);
 bool pipeline_prepare(struct pipeline *pipeline, struct staged *staged, struct command_ctx *ctx);
 /* Runs what was checked: a read, a write, or what looks at the node. */
 void pipeline_run(struct pipeline *pipeline, struct staged *staged);
+/* Of a request that this node makes up: nothing holds it back right now. */
+bool pipeline_may_begin(const struct pipeline *pipeline, const struct staged *staged);
 /* A write that is refused over maxmemory. */
 bool pipeline_needs_memory(const struct staged *staged);
 /* Why writes are refused right now, or NULL. */

@@ -15,8 +15,7 @@ static const char unknown_name[] = "Unknown command or category name in ACL";
 
 /* Commands that minidb lacks.  A rule may name them, so that the files of Redis load. */
 static const char absent_commands[] =
-    " bgrewriteaof blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin "
-    "function pfdebug pfselftest psync restore-asking script sentinel ";
+    " bgrewriteaof function pfdebug pfselftest psync restore-asking script ";
 
 void acl_table_init(struct acl_table *table)
 {

@@ -49,12 +49,34 @@ void client_info_command(struct command_ctx *ctx)
     reply_verbatim_buffer(ctx->reply, &text);
 }
 
+/* True: every node lists its clients, and the lists are joined (answer/gather.h). */
+static bool asks_all_nodes(struct command_ctx *ctx)
+{
+    struct host *host = ctx->host;
+    if (!host->lists_all_clients || ctx->conn == NULL) {
+        return false;
+    }
+    struct host_facts facts = { .now_ms = 0 };
+    host->facts(host, &facts);
+    if (facts.loading) {
+        return false;
+    }
+    ctx->wait = COMMAND_WAIT_NODES;
+    ctx->asked.member = HOST_ALL;
+    ctx->asked.argc = ctx->argc;
+    ctx->asked.argv = ctx->argv;
+    return true;
+}
+
 /* CLIENT LIST [TYPE type] [ID id [id ...]] */
 void client_list_command(struct command_ctx *ctx)
 {
     uint32_t types = UINT32_MAX;
     uint32_t first_id = 0;
     if (!admin_args_bounded(ctx) || !client_list_parse(ctx, &types, &first_id)) {
+        return;
+    }
+    if (first_id == 0 && asks_all_nodes(ctx)) {
         return;
     }
     struct server *server = ctx->host->server;
@@ -176,7 +198,7 @@ void client_unpause_command(struct command_ctx *ctx)
     reply_ok(ctx->reply);
 }
 
-/* No command blocks on data here, so there is nobody to unblock. */
+/* CLIENT UNBLOCK client-id [TIMEOUT | ERROR] */
 void client_unblock_command(struct command_ctx *ctx)
 {
     int64_t id = 0;
@@ -185,7 +207,10 @@ void client_unblock_command(struct command_ctx *ctx)
     } else if (ctx->argc == 4 && !admin_word(ctx, 3, "timeout") && !admin_word(ctx, 3, "error")) {
         reply_error(ctx->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
     } else if (admin_integer(ctx, 2, &id)) {
-        reply_integer(ctx->reply, 0);
+        struct conn *conn = server_find_conn(ctx->host->server, (uint64_t)id);
+        struct conn_waiter *waiter = conn == NULL ? NULL : conn_info(conn)->waiter;
+        enum conn_interruption why = admin_word(ctx, 3, "error") ? CONN_UNBLOCKED : CONN_TIMED_OUT;
+        reply_integer(ctx->reply, waiter != NULL && waiter->interrupt(waiter, why));
     }
 }
 

@@ -51,7 +51,7 @@ static const struct key_use key_uses[] = {
     { .names = " set setv bitfield ", .first = { "RW", "access", "update", "variable_flags" } },
     { .names = " getset getex incr decr incrby decrby incrbyfloat hincrby hincrbyfloat setbit ",
       .first = { "RW", "access", "update" } },
-    { .names = " getdel hgetdel delex delifeq spop lpop rpop lmpop ",
+    { .names = " getdel hgetdel delex delifeq spop lpop rpop lmpop blpop brpop blmpop ",
       .first = { "RW", "access", "delete" } },
     { .names = " append pfadd hsetnx sadd lpush rpush lpushx rpushx linsert ",
       .first = { "RW", "insert" } },
@@ -67,14 +67,15 @@ static const struct key_use key_uses[] = {
     { .names = " sunionstore sdiffstore bitop ",
       .first = { "OW", "update" },
       .second = { "RO", "access" } },
-    { .names = " smove lmove rpoplpush ",
+    { .names = " smove lmove rpoplpush blmove brpoplpush ",
       .first = { "RW", "access", "delete" },
       .second = { "RW", "insert" } },
     { .names = " zcard ", .first = { "RO" } },
     { .names = " zincrby move increx hgetex ", .first = { "RW", "access", "update" } },
     { .names = " zrem zremrangebyrank zremrangebyscore zremrangebylex ",
       .first = { "RW", "delete" } },
-    { .names = " zpopmin zpopmax zmpop ", .first = { "RW", "access", "delete" } },
+    { .names = " zpopmin zpopmax zmpop bzpopmin bzpopmax bzmpop ",
+      .first = { "RW", "access", "delete" } },
     { .names = " zunionstore zinterstore zdiffstore zrangestore geosearchstore ",
       .first = { "OW", "update" },
       .second = { "RO", "access" } },
@@ -274,6 +275,7 @@ void command_key_specs_reply(struct reply *reply, const struct command_view *vie
     }
     bool is_counted = (view->flags & COMMAND_MOVABLE_KEYS) != 0;
     bool has_second = use->second[0] != NULL;
+    bool is_second = (view->flags & (COMMAND_SCRIPT | COMMAND_BLOCKING)) != 0; /* the count */
     int first = view->first_key;
     int last = view->last_key;
     reply_set(reply, (uint32_t)(first != 0) + (is_counted || has_second));
@@ -283,7 +285,7 @@ void command_key_specs_reply(struct reply *reply, const struct command_view *vie
     }
     if (is_counted) {
         count_spec_reply(reply, has_second ? use->second : use->first,
-                         (view->flags & COMMAND_SCRIPT) != 0 ? 2 : (uint32_t)last + 1,
+                         is_second ? 2 : (uint32_t)last + 1,
                          strcmp(view->name, "msetex") == 0 ? 2 : 1);
     } else if (has_second) {
         range_spec_reply(reply, use->second, first + 1, last < 0 ? last : 0, view->key_step);

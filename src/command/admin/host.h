@@ -175,6 +175,7 @@ struct host_member {
     char no_majority_since[32]; /* of a partition that it holds, a time; "": all have one */
     uint64_t uptime_s;
     bool is_self;
+    bool is_linked; /* this node can talk to it right now, or is it */
 };
 
 /* One partition as SHARDS, ROUTE, REPLICAS and LEADER show it.  Members are meant by position. */
@@ -249,6 +250,8 @@ struct host {
     const char *version;       /* of minidb: HELLO shows it without asking for all facts */
     const char *password;      /* requirepass; NULL or "" when none */
     const char *password_also; /* as good; likewise */
+    const char *sentinel_master_name;
+    bool lists_all_clients; /* client-list cluster */
     enum consistency consistency_default;
     enum host_debug debug;
     struct faults *faults;  /* NULL: the node was not started with `chaos yes` */

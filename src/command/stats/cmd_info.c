@@ -7,6 +7,7 @@
  *
  * Read next: host.h (host_facts), cmd_stats.c (the same as a map).
  */
+#include "base/sort.h"
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
 #include "command/catalog/catalog.h"
@@ -38,6 +39,38 @@ static void info_faults(struct info *info)
 }
 
 static void info_server(struct info *info);
+static int hash_compare(const void *a, const void *b, void *context)
+{
+    (void)context;
+    uint64_t x = *(const uint64_t *)a;
+    uint64_t y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* How many keys the blocked clients wait for; only_needed: those whose deletion ends a wait. */
+static uint64_t blocking_keys(const struct host *host, bool only_needed)
+{
+    struct buffer hashes = { 0 };
+    struct conn *conn = server_next_conn(host->server, NULL);
+    for (; conn != NULL; conn = server_next_conn(host->server, conn)) {
+        const struct conn_info *one = conn_info(conn);
+        bool counts = one->is_blocked && (one->waiter->needs_keys || !only_needed);
+        for (uint32_t i = 0; counts && i < one->waiter->keys_count; i++) {
+            uint64_t hash = keyspace_hash(host->keyspace, one->waiter->keys[i]);
+            buffer_append(&hashes, &hash, sizeof(hash));
+        }
+    }
+    uint64_t *sorted = (void *)hashes.data;
+    size_t count = hashes.size / sizeof(*sorted);
+    uint64_t distinct = 0;
+    sort_first(sorted, count, sizeof(*sorted), count, hash_compare, NULL);
+    for (size_t i = 0; i < count; i++) {
+        distinct += i == 0 || sorted[i] != sorted[i - 1];
+    }
+    buffer_free(&hashes);
+    return distinct;
+}
+
 static void info_clients(struct info *info);
 static void info_memory(struct info *info);
 static void info_persistence(struct info *info);
@@ -274,6 +307,7 @@ static void info_clients(struct info *info)
     struct server *server = info->ctx->host->server;
     const struct server_stats *stats = server_stats(server);
     uint32_t blocked = 0;
+    uint32_t timed = 0;
     uint32_t input_max = 0;
     uint32_t output_max = 0;
     uint32_t watching = 0;
@@ -283,6 +317,7 @@ static void info_clients(struct info *info)
         const struct conn_info *one = conn_info(conn);
         blocked += one->is_blocked;
         subscribers += subscriber_has_channels(one->subscriber);
+        timed += one->is_blocked && one->waiter->has_timeout;
         watching += one->transaction != NULL && one->transaction->keys > 0;
         input_max = one->queued_input_bytes > input_max ? one->queued_input_bytes : input_max;
         output_max = one->queued_output_bytes > output_max ? one->queued_output_bytes : output_max;
@@ -298,8 +333,10 @@ static void info_clients(struct info *info)
     line_number(info, "blocked_clients", blocked);
     line_number(info, "watching_clients", watching);
     line_number(info, "tracking_clients", topics_of(info, TOPIC_TRACKING).subscriptions);
-    line_number(info, "clients_in_timeout_table", 0);
-    line_zeros(info, "total_blocking_keys total_blocking_keys_on_nokey");
+    line_number(info, "clients_in_timeout_table", timed);
+    const struct host *host = info->ctx->host;
+    line_number(info, "total_blocking_keys", blocked > 0 ? blocking_keys(host, false) : 0);
+    line_number(info, "total_blocking_keys_on_nokey", blocked > 0 ? blocking_keys(host, true) : 0);
     line_number(info, "pubsub_clients", subscribers);
 }
 

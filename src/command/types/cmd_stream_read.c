@@ -1,7 +1,7 @@
 /*
  * cmd_stream_read.c — XREAD and XREADGROUP.
  *
- * Nobody waits yet: with BLOCK they answer at once, as Redis does in a transaction.
+ * Here they answer at once; who waits for BLOCK is told in blocking.h.
  *
  * XREADGROUP is a write: what it hands out is pending until it is acknowledged.  All streams are
  * checked before the first one changes.  With CLAIM it first hands out what has been pending for
@@ -15,6 +15,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/types/blocking.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
 #include "command/types/stream_keys.h"
@@ -26,14 +27,15 @@ struct read_request {
     uint32_t first, streams; /* keys; as many ids behind them */
     uint32_t group;          /* place of its name, before the consumer's; 0: none */
     uint64_t limit;          /* 0: none */
+    bool blocks;
+    uint64_t timeout_ms; /* BLOCK */
     bool no_ack;
     bool claims;
     int64_t min_idle_ms;  /* CLAIM */
     uint64_t claim_bytes; /* what the answer has room for, of each stream */
 };
 
-/* BLOCK's milliseconds are checked, and not used. */
-static bool block_read(struct command_ctx *ctx, uint32_t at)
+static bool block_read(struct command_ctx *ctx, uint32_t at, struct read_request *out)
 {
     int64_t timeout = 0;
     if (!text_to_i64(ctx->argv[at], &timeout)) {
@@ -44,6 +46,8 @@ static bool block_read(struct command_ctx *ctx, uint32_t at)
         reply_error(ctx->reply, "ERR timeout is negative");
         return false;
     }
+    out->blocks = true;
+    out->timeout_ms = (uint64_t)timeout;
     return true;
 }
 
@@ -115,7 +119,7 @@ static bool read_request_read(struct command_ctx *ctx, struct read_request *out)
         uint32_t more = ctx->argc - at - 1;
         bool is_ok = true;
         if (more > 0 && args_is(ctx, at, "block")) {
-            is_ok = block_read(ctx, ++at);
+            is_ok = block_read(ctx, ++at, out);
         } else if (more > 0 && args_is(ctx, at, "count")) {
             is_ok = limit_read(ctx, ++at, out);
         } else if (more > 0 && is_group_read(ctx) && args_is(ctx, at, "claim")) {
@@ -168,6 +172,45 @@ static struct part part_after(const struct items_large *stream, struct stream_id
 static bool is_word(const struct command_ctx *ctx, uint32_t at, const char *word)
 {
     return slice_equal(ctx->argv[at], slice_from(word));
+}
+
+/* False for an id that is wrong, and for a consumer's history, which is answered as it is. */
+static bool may_wait_for(const struct command_ctx *ctx, uint32_t at)
+{
+    struct stream_id id;
+    return is_group_read(ctx) ? is_word(ctx, at, ">")
+                              : is_word(ctx, at, "$") || is_word(ctx, at, "+") ||
+                                    stream_id_from_text(ctx->argv[at], 0, &id);
+}
+
+bool xread_blocking_read(struct command_ctx *ctx, struct blocking *out)
+{
+    struct read_request request;
+    if (!read_request_read(ctx, &request) || !request.blocks) {
+        return false;
+    }
+    for (uint32_t at = request.first + request.streams; at < ctx->argc; at++) {
+        if (!may_wait_for(ctx, at)) {
+            return false;
+        }
+    }
+    *out = (struct blocking){
+        .timeout_ms = request.timeout_ms,
+        .first_key = request.first,
+        .keys = request.streams,
+        .condition = { .kind = WAIT_STREAM },
+    };
+    if (is_group_read(ctx)) {
+        out->condition = (struct wait_condition){
+            .kind = WAIT_GROUP,
+            .count = request.limit,
+            .group = ctx->argv[request.group],
+            .consumer = ctx->argv[request.group + 1],
+            .claims = request.claims,
+            .min_idle_ms = (uint64_t)request.min_idle_ms,
+        };
+    }
+    return true;
 }
 
 /* ── XREAD ───────────────────────────────────────────────────────────────────────────────────── */

@@ -120,6 +120,13 @@ static void leave_lists(struct conn *conn)
     server->stats.clients -= 1;
 }
 
+static void tell_waiter(const struct conn *conn)
+{
+    if (UNLIKELY(conn->info.waiter != NULL)) {
+        (void)conn->info.waiter->interrupt(conn->info.waiter, CONN_GONE);
+    }
+}
+
 void conn_kill(struct conn *conn)
 {
     if (conn->socket == NULL) {
@@ -128,6 +135,7 @@ void conn_kill(struct conn *conn)
     struct server *server = conn->server;
     io_close(server->io, conn->socket);
     conn->socket = NULL;
+    tell_waiter(conn);
     leave_lists(conn);
     conn_list_push(&server->detached, CONN_LIST_LIFE, conn);
     if (conn->info.subscriber != NULL) {
@@ -164,6 +172,7 @@ static size_t input_waiting(const struct conn *conn)
 void conn_end(struct conn *conn)
 {
     conn->is_ended = true;
+    tell_waiter(conn);
     bool may_be_json = conn->is_json || conn->info.protocol == PROTOCOL_UNKNOWN;
     if (may_be_json && input_waiting(conn) > 0 && !conn->is_closing) {
         /* The end ends a line as well: `printf '{...}' | nc` is answered. */
@@ -180,7 +189,8 @@ void conn_end(struct conn *conn)
 void conn_steer(struct conn *conn)
 {
     struct server *server = conn->server;
-    bool is_read = !conn->is_blocked || (conn->sends_first && !server->is_held);
+    bool is_read = !conn->is_blocked || (conn->sends_first && !server->is_held) ||
+                   (conn->info.waiter != NULL && input_waiting(conn) < CONN_RECV_BYTES);
     bool is_paused = conn->is_ended || !is_read;
     if (is_paused == conn->is_paused) {
         return;
@@ -190,6 +200,15 @@ void conn_steer(struct conn *conn)
         io_recv_pause(server->io, conn->socket);
     } else {
         io_recv_resume(server->io, conn->socket);
+    }
+}
+
+void conn_set_waiter(struct conn *conn, struct conn_waiter *waiter)
+{
+    conn->info.waiter = waiter;
+    conn->info.is_blocked = false;
+    if (conn->socket != NULL && waiter != NULL) {
+        conn_steer(conn);
     }
 }
 
@@ -378,6 +397,9 @@ static bool may_parse(struct conn *conn)
         return false;
     }
     if (UNLIKELY(conn->server->is_held || is_over(conn, 1))) {
+        if (conn->info.waiter != NULL && unparsed(conn).size == 0) {
+            return false; /* it has sent nothing that would be held back */
+        }
         conn_block(conn); /* until conn_unblock finds it drained, perhaps at the end of this pass */
         return false;
     }

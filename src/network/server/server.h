@@ -190,6 +190,19 @@ struct conn_seen {
     uint32_t partition; /* the last of them that it was told of */
 };
 
+enum conn_interruption { CONN_UNINTERRUPTED, CONN_GONE, CONN_TIMED_OUT, CONN_UNBLOCKED };
+
+/* A blocking command whose answer is owed (request/block/block.h).  Meanwhile the connection is
+ * read on, so that its end is noticed. */
+struct conn_waiter {
+    /* It only takes note.  True: the wait is going to end for this reason. */
+    bool (*interrupt)(struct conn_waiter *waiter, enum conn_interruption why);
+    const struct slice *keys;
+    uint32_t keys_count;
+    bool has_timeout;
+    bool needs_keys; /* it ends when one of them is deleted */
+};
+
 enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN_REPLY_SKIP };
 
 struct conn_info {
@@ -211,6 +224,7 @@ struct conn_info {
     char address[64], local_address[64];
     struct buffer name, lib_name, lib_version; /* owned by the connection */
     struct transaction *transaction;           /* owned; NULL: nothing queued, nothing watched */
+    struct conn_waiter *waiter;                /* borrowed; NULL: none */
     const char *last_command;                  /* static; NULL at first */
     uint32_t queued_input_bytes, queued_output_bytes, owed;
     int descriptor;
@@ -237,6 +251,8 @@ bool conn_is_selecting(const struct conn *conn);
 uint32_t conn_database(const struct conn *conn);
 /* The CONSISTENCY command's level; DEFAULT: the node's. */
 enum consistency conn_consistency(const struct conn *conn);
+/* NULL: the wait is over. */
+void conn_set_waiter(struct conn *conn, struct conn_waiter *waiter);
 /* Sets last_command (the name must be static). */
 void conn_note_command(struct conn *conn, const char *name);
 struct server *conn_server(struct conn *conn);

@@ -459,6 +459,7 @@ static inline void fake_host_init(struct fake_host *fake, uint64_t now_ms)
         .samples = &fake->samples,
         .latency = &fake->latency,
         .version = "0.1.0",
+        .sentinel_master_name = "mymaster",
         .consistency_default = CONSISTENCY_STRONG,
         .debug = HOST_DEBUG_YES,
     };

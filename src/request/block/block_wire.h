@@ -1,0 +1,57 @@
+/*
+ * block_wire.h — what a node with waiting clients and the leader of their keys tell each other.
+ *
+ * A frame holds messages, one behind the other.  Each begins with its type (u8) and the id (varint)
+ * that the client's node gave to one key of one waiter:
+ *
+ *   to the leader   ENTER    a place in the key's queue, with the condition
+ *                   AGAIN    READY came to nothing: it goes back to its place
+ *                   LEAVE
+ *   from it         EMPTY    the answer to ENTER: the key has nothing
+ *                   BEHIND   the answer to ENTER: what the key has is kept for others
+ *                   READY    the answer to ENTER, or later: now is the time to run the command
+ *
+ * The lower half of an id is its slot, which a node uses again only after LEAVE.
+ *
+ * Pure.  The bytes: docs/FORMAT-WIRE.md.
+ */
+#pragma once
+
+#include "base/buffer.h"
+#include "command/types/blocking.h"
+
+enum { PEER_FRAME_BLOCK = 70 }; /* CLIENT channel */
+
+enum block_message_type {
+    BLOCK_ENTER = 1,
+    BLOCK_AGAIN = 2,
+    BLOCK_LEAVE = 3,
+    BLOCK_EMPTY = 4,
+    BLOCK_BEHIND = 5,
+    BLOCK_READY = 6,
+};
+
+struct block_message {
+    enum block_message_type type;
+    uint64_t id;
+    /* ENTER */
+    struct wait_condition condition; /* borrows from the frame */
+    bool is_first;                   /* no leader has answered for this key so far */
+    uint64_t client, seq;            /* of a request that its client numbers; else 0 */
+    /* from the leader */
+    struct stream_id after; /* the condition's, with "$" resolved */
+};
+
+static inline uint32_t block_slot(uint64_t id)
+{
+    return (uint32_t)id;
+}
+
+static inline bool block_is_for_leader(const struct block_message *message)
+{
+    return message->type <= BLOCK_LEAVE;
+}
+
+void block_message_write(const struct block_message *message, struct buffer *to);
+/* Takes the first message off untrusted bytes; false: they do not begin with one. */
+MUST_USE bool block_message_read(struct slice *bytes, struct block_message *out);

@@ -1,0 +1,103 @@
+#!/usr/bin/python3
+"""Every node answers as a Sentinel, and can list the clients of all.  Libraries that find their
+server this way: test_applications.py."""
+
+import os
+import subprocess
+import tempfile
+
+import cluster
+import harness
+import wire
+
+
+def fields(reply):
+    return dict(zip(reply[::2], reply[1::2]))
+
+
+def master_port(node):
+    with wire.Client(node.port) as client:
+        address = client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "jobs")
+    return address and int(address[1])
+
+
+class OneNode(harness.TestCase):
+    @harness.needs("redis-server")
+    def test_it_describes_itself_as_redis_sentinel_describes_it(self):
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        server = self.enterContext(harness.Server("--sentinel-master-name", "jobs"))
+        port, path = harness.free_port(), os.path.join(directory, "sentinel.conf")
+        with open(path, "w", encoding="ascii") as conf:
+            conf.write(f"port {port}\nbind 127.0.0.1\ndir {directory}\n"
+                       f"sentinel monitor jobs 127.0.0.1 {server.port} 1\n")
+        witness = self.enterContext(subprocess.Popen(["redis-server", path, "--sentinel"],
+                                                     stdout=subprocess.DEVNULL))
+        self.addCleanup(witness.kill)
+        harness.await_true("Sentinel listens", lambda: wire.Client(port).close() is None,
+                           despite=(OSError,))
+        ours, theirs = [self.enterContext(wire.Client(at)) for at in (server.port, port)]
+        for words in (("GET-MASTER-ADDR-BY-NAME", "jobs"), ("GET-MASTER-ADDR-BY-NAME", "other"),
+                      ("MASTER", "other"), ("REPLICAS", "jobs"), ("SLAVES", "jobs"),
+                      ("SENTINELS", "jobs"), ("SENTINELS", "other"), ("MASTER",)):
+            self.assertEqual(ours.call("SENTINEL", *words), theirs.call("SENTINEL", *words), words)
+        [mine], [real] = ours.call("SENTINEL", "MASTERS"), theirs.call("SENTINEL", "MASTERS")
+        mine, real = fields(mine), fields(real)
+        self.assertLessEqual(set(mine), set(real))
+        for name in set(mine) - {b"runid", b"config-epoch", b"flags"}:
+            self.assertEqual(mine[name], real[name], name)
+        self.assertEqual(mine[b"flags"], b"master")
+
+    def test_a_client_is_told_the_port_that_it_came_by(self):
+        port = harness.free_port()
+        with harness.Server("--slot-port", str(port)), wire.Client(port) as client:
+            self.assertEqual(client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"),
+                             [b"127.0.0.1", b"%d" % port])
+
+
+class ThreeNodes(harness.TestCase):
+    def assert_all_clients_are_listed(self, alive):
+        for node in alive:
+            client = self.enterContext(wire.Client(node.port))
+            client.call("CLIENT", "SETNAME", f"at{len(alive)}-n{node.number}")
+        self.assertEqual(client.call("CLIENT", "LIST").count(b" name=at%d-" % len(alive)), 1)
+        client.call("CONFIG", "SET", "client-list", "cluster")
+        listed = client.call("CLIENT", "LIST", "TYPE", "NORMAL").decode()
+        for node in alive:
+            name = f"n{node.number}"
+            self.assertRegex(listed, f" name=at{len(alive)}-{name} .* node={name}\n")
+        client.call("CONFIG", "SET", "client-list", "node")
+
+    def test_the_master_is_followed_while_nodes_die(self):
+        nodes = self.enterContext(cluster.Cluster(3, "--partitions", "16", "--sentinel-master-name",
+                                                  "jobs", is_steady=True)).nodes
+        cluster.await_true("all agree", lambda: len(set(map(master_port, nodes))) == 1)
+        [master] = [node for node in nodes if node.port == master_port(nodes[0])]
+        alive = [node for node in nodes if node is not master]
+        self.assertEqual(master.command("ROLE")[0], "master")
+        for what, named in (("REPLICAS", alive), ("SENTINELS", [master, alive[1]])):
+            said = [fields(one) for one in alive[0].command("SENTINEL", what, "jobs")]
+            self.assertCountEqual([int(one["port"]) for one in said], [node.port for node in named])
+        self.assert_all_clients_are_listed(nodes)
+
+        subscriber = self.enterContext(wire.Client(alive[0].port))
+        subscriber.call("SUBSCRIBE", "+switch-master")
+        master.kill()
+        self.assertIn(subscriber.reply()[2].decode(), [
+            f"jobs 127.0.0.1 {master.port} 127.0.0.1 {node.port}" for node in alive])
+        cluster.await_true("a living master", lambda: set(map(master_port, alive)) in (
+            {alive[0].port}, {alive[1].port}))
+        said = map(fields, alive[0].command("SENTINEL", "SENTINELS", "jobs"))
+        self.assertEqual({int(one["port"]): "s_down" in one["flags"] for one in said},
+                         {master.port: True, alive[1].port: False})
+        self.assertRegex(alive[0].command("SENTINEL", "CKQUORUM", "jobs"), "^OK 2 usable")
+        self.assert_all_clients_are_listed(alive)
+
+        alive[1].kill()
+        cluster.await_true("a node without a majority names nobody",
+                           lambda: master_port(alive[0]) is None)
+        self.assertIn("o_down", fields(alive[0].command("SENTINEL", "MASTER", "jobs"))["flags"])
+        self.assertRegex(alive[0].command("SENTINEL", "CKQUORUM", "jobs"), "^NOQUORUM 1 usable")
+
+
+if __name__ == "__main__":
+    harness.main()
