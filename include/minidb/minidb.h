@@ -20,6 +20,9 @@
  * later requests are under way is reported instead of repeated behind them.  Only when a connection
  * breaks before that was heard can it take effect behind later ones.
  *
+ * The time that a blocking command (BLPOP, XREAD BLOCK) waits at its node is added to the timeout
+ * of that request and of those behind it.
+ *
  * It speaks to Redis as well.  Redis does not know numbers: there a write whose connection breaks
  * is MINIDB_UNKNOWN at once, and replicas are passed over.
  *

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "client/client_block.h"
 
 enum { RING_FIRST = 64, WIRE_KEPT_BYTES = 64 << 10 };
 
@@ -187,6 +188,7 @@ void client_queue_add(struct client_queue *queue, const struct minidb_request *r
         .done = request->done,
         .context = request->context,
         .deadline_ms = deadline_ms,
+        .block_ms = client_block_ms(request),
         .words = (uint32_t)request->count,
         .kind = reads        ? CLIENT_READ
                 : has_number ? CLIENT_NUMBERED
@@ -213,6 +215,14 @@ uint64_t client_queue_deadline_ms(const struct client_queue *queue)
         }
     }
     return UINT64_MAX;
+}
+
+void client_queue_postpone(struct client_queue *queue, uint64_t deadline_ms)
+{
+    for (uint64_t at = queue->head;
+         at != queue->tail && waiting_at(queue, at)->deadline_ms < deadline_ms; at++) {
+        waiting_at(queue, at)->deadline_ms = deadline_ms;
+    }
 }
 
 /* ── leaving ─────────────────────────────────────────────────────────────────────────────────── */

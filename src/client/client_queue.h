@@ -38,8 +38,10 @@ struct client_waiting {
     minidb_done *done;
     void *context;
     uint64_t deadline_ms;
-    size_t size;   /* on the wire */
-    size_t prefix; /* of these, before the command's own words; 0: not numbered */
+    uint64_t block_ms;         /* see client_block.h */
+    uint64_t blocked_until_ms; /* when that is over; 0: it has not begun */
+    size_t size;               /* on the wire */
+    size_t prefix;             /* of these, before the command's own words; 0: not numbered */
     uint32_t words;
     uint8_t kind;
     uint8_t level; /* in force when it is read */
@@ -108,6 +110,9 @@ static inline bool client_queue_is_single(const struct client_queue *queue)
 const char *client_queue_level(const struct client_queue *queue);
 /* When the next one is given up; UINT64_MAX: never. */
 uint64_t client_queue_deadline_ms(const struct client_queue *queue);
+
+/* None is given up before this time. */
+void client_queue_postpone(struct client_queue *queue, uint64_t deadline_ms);
 
 /* The answer of the oldest one came: it leaves. */
 void client_queue_pop(struct client_queue *queue);

@@ -100,6 +100,40 @@ static bool is_answered(const struct minidb *db)
     return db->awaited != NULL && db->awaited->is_over;
 }
 
+static uint64_t earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* ── blocking commands ───────────────────────────────────────────────────────────────────────── */
+
+/* The blocking command that the node is at; NULL: none. */
+static struct client_waiting *blocked(const struct minidb *db)
+{
+    if (db->state != CLIENT_SERVED || !client_queue_is_waiting(&db->queue)) {
+        return NULL;
+    }
+    struct client_waiting *first = client_queue_first(&db->queue);
+    return first->block_ms != 0 && !first->is_over ? first : NULL;
+}
+
+/* While a node waits as it was asked to, its silence counts neither against it nor against any
+ * request's timeout. */
+static void excuse_silence(struct minidb *db, uint64_t now_ms)
+{
+    struct client_waiting *first = blocked(db);
+    if (LIKELY(first == NULL)) {
+        return;
+    }
+    if (first->blocked_until_ms == 0) {
+        first->blocked_until_ms =
+            first->block_ms == UINT64_MAX ? UINT64_MAX : now_ms + first->block_ms;
+    }
+    uint64_t until_ms = earlier(now_ms, first->blocked_until_ms);
+    db->heard_ms = until_ms > db->heard_ms ? until_ms : db->heard_ms;
+    client_queue_postpone(&db->queue, until_ms + db->timeout_ms);
+}
+
 /* ── leaving ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* The connection is of no use any more.  `why` may be NULL: db->trouble says it. */
@@ -108,6 +142,9 @@ static void leave(struct minidb *db, uint64_t now_ms, const char *why)
     struct client_endings endings = { 0 };
     if (why != NULL) {
         (void)snprintf(db->trouble, sizeof(db->trouble), "%s: %s", db->node, why);
+    }
+    if (why != NULL && blocked(db) != NULL) {
+        blocked(db)->blocked_until_ms = 0; /* the next node waits anew */
     }
     client_link_close(&db->link);
     client_nodes_failed(&db->nodes, now_ms);
@@ -397,6 +434,7 @@ static void serve(struct minidb *db, uint64_t now_ms)
 void client_step(struct minidb *db, uint64_t now_ms)
 {
     struct client_endings endings = { 0 };
+    excuse_silence(db, now_ms);
     client_queue_expire(&db->queue, now_ms, &endings);
     client_tell(db, &endings);
     if (db->state == CLIENT_CONNECTING) {
@@ -413,6 +451,7 @@ void client_step(struct minidb *db, uint64_t now_ms)
     if (is_answered(db)) {
         return;
     }
+    excuse_silence(db, now_ms); /* of one that has just been sent */
     if (now_ms >= patience_end_ms(db)) {
         leave(db, now_ms, "no answer");
         db->patience_ms *= 2;
@@ -420,11 +459,6 @@ void client_step(struct minidb *db, uint64_t now_ms)
     if (db->state == CLIENT_AWAY && db->queue.pending > 0) {
         dial(db, now_ms);
     }
-}
-
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 uint64_t client_due_ms(const struct minidb *db)
@@ -435,6 +469,9 @@ uint64_t client_due_ms(const struct minidb *db)
     }
     if (db->state == CLIENT_AWAY) {
         return db->queue.pending == 0 ? due_ms : earlier(due_ms, db->dial_ms);
+    }
+    if (blocked(db) != NULL && blocked(db)->blocked_until_ms > db->heard_ms) {
+        return blocked(db)->blocked_until_ms;
     }
     bool sends = db->state == CLIENT_SERVED && db->queue.ready > db->queue.sent;
     due_ms = sends && db->send_ms > db->heard_ms ? earlier(due_ms, db->send_ms) : due_ms;

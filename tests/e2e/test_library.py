@@ -119,6 +119,18 @@ class Library(harness.TestCase):
         unknown = sum(said.startswith("unknown") for said, _ in failures)
         self.assertIn(final - len(numbers), range(unknown + 1))
 
+    def test_a_blocking_pop_outlasts_the_timeouts_and_its_node(self):
+        program = os.path.join(self.home, "blocking")
+        compile_c(os.path.join(harness.ROOT, "tests", "e2e", "clients", "blocking.c"),
+                  f"-L{self.home}", "-lminidb", "-o", program)
+        with cluster.Cluster(3, "--partitions", "16") as nodes:
+            process = self.start("blocking", f"127.0.0.1:{nodes[0].port}")
+            self.assertEqual(process.stdout.readline(), "nothing, over 1 connection\n")
+            cluster.await_true("it waits", lambda: "blocked_clients:1" in nodes[0].command("INFO"))
+            nodes[0].kill()
+            cluster.ask_until(nodes, "RPUSH", "jobs", "first")
+            self.assertEqual(process.stdout.read(), "first\n")
+
     def test_the_archive_shows_its_own_names_only(self):
         archive = os.path.join(LIBRARY, "libminidb.a")
         names = subprocess.run(["nm", "-g", "--defined-only", archive], check=True, text=True,
