@@ -142,5 +142,29 @@ class TestFailover(harness.TestCase):
             self.assertEqual(len(marks), THREADS * self.UPDATES)
 
 
+class TestJobQueue(harness.TestCase):
+    JOBS = 60
+
+    def test_no_job_is_lost_when_the_node_of_producer_and_worker_is_killed(self):
+        with cluster.Cluster(3, "--partitions", "16", is_steady=True) as nodes:
+            program = [sys.executable, os.path.join(EXAMPLES, "job_queue.py"),
+                       ",".join(str(node.port) for node in nodes.nodes)]
+            worker = self.enterContext(
+                subprocess.Popen([*program, "work", "alice"], stdout=subprocess.PIPE, text=True))
+            self.addCleanup(worker.kill)
+            watchdog = threading.Timer(harness.WAIT_S, worker.kill)
+            watchdog.start()
+            self.addCleanup(watchdog.cancel)
+            _, port = nodes[0].command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+            jobs = {f"job{number}" for number in range(self.JOBS)}
+            producer = self.enterContext(subprocess.Popen([*program, "add", *sorted(jobs)]))
+            done = {worker.stdout.readline().strip()}
+            next(node for node in nodes.nodes if node.port == int(port)).kill()
+            while done != jobs and "" not in done:
+                done.add(worker.stdout.readline().strip())
+            self.assertEqual(done, jobs)
+            self.assertEqual(producer.wait(harness.WAIT_S), 0)
+
+
 if __name__ == "__main__":
     harness.main()
