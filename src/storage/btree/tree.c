@@ -361,7 +361,7 @@ static size_t leaves_see(struct tree_walk walk, size_t max, struct seen_leaf *ou
 static void leaves_skip(struct tree_walk *walk, uint64_t items)
 {
     while (items > 0) {
-        items -= walk_node(walk, 0)->count;
+        items -= walk->nodes[walk->depth - 1]->count;
         walk_skip(walk, 0);
     }
 }
