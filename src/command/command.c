@@ -29,6 +29,12 @@ enum {
 
 enum { ROWS_COUNT = COMMANDS_COUNT + SUBCOMMANDS_COUNT };
 
+/* A subcommand has at most one key, unless its flags say that it finds its keys by itself. */
+#define SUBCOMMAND_SPREAD(FLAGS)                                                                   \
+    (((FLAGS)&COMMAND_OTHER_KEYS) == 0 ? SPREAD_NONE                                               \
+     : ((FLAGS)&COMMAND_WRITE) != 0    ? SPREAD_EFFECTS                                            \
+                                       : SPREAD_READ)
+
 static const struct command command_table[ROWS_COUNT] = {
 #define COMMAND(NAME, RUN, PREPARE, ARITY, OPCODE, FLAGS, SPREAD, FIRST, LAST, STEP, GROUP, SINCE, \
                 COMPLEXITY, ARGUMENTS, SUMMARY)                                                    \
@@ -61,6 +67,7 @@ static const struct command command_table[ROWS_COUNT] = {
         .run = (RUN),                                                                              \
         .arity = (ARITY),                                                                          \
         .flags = (FLAGS),                                                                          \
+        .spread = SUBCOMMAND_SPREAD(FLAGS),                                                        \
         .first_key = (FIRST),                                                                      \
         .last_key = (LAST),                                                                        \
         .key_step = (STEP),                                                                        \

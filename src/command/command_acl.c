@@ -6,6 +6,7 @@
 #include "command/command_acl.h"
 
 #include "base/assert.h"
+#include "command/command_table.h"
 
 #include <stdio.h>
 
@@ -58,6 +59,11 @@ struct command_view command_view_of(const struct command *command)
     }
     if ((command->flags & (COMMAND_PUBSUB | COMMAND_SCRIPT)) != 0) { /* it changes no key itself */
         view.flags &= ~(uint32_t)COMMAND_WRITE;
+    }
+    if (command->parent != NULL && (command->flags & COMMAND_OTHER_KEYS) != 0) {
+        /* To clients the catalog is no data, and only libraries are written. */
+        bool is_library = command->parent->id == COMMAND_ID_function;
+        view.flags &= ~(uint32_t)(COMMAND_READ | (is_library ? 0 : COMMAND_WRITE));
     }
     return view;
 }

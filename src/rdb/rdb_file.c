@@ -7,6 +7,7 @@
 #include "base/endian.h"
 #include "base/hash.h"
 #include "base/text.h"
+#include "rdb/rdb_payload.h"
 #include "rdb/rdb_skip.h"
 #include "rdb/rdb_value.h"
 
@@ -29,6 +30,8 @@ enum opcode {
 };
 
 enum { HEAD_BYTES = 9, CRC_BYTES = 8, CRC_VERSION_MIN = 5 };
+
+static const char script_name[] = "\003lua"; /* as a string of the file */
 
 /* How to pass over a value (rdb_skip.h), by its first byte. */
 static const char *const shapes[] = {
@@ -104,6 +107,7 @@ void rdb_file_free(struct rdb_file *file)
 {
     buffer_free(&file->room);
     buffer_free(&file->libraries);
+    buffer_free(&file->scripts);
 }
 
 struct slice rdb_library_name(struct slice code)
@@ -115,6 +119,32 @@ struct slice rdb_library_name(struct slice code)
         name.size += 1;
     }
     return name.size > 0 ? name : slice_from("?");
+}
+
+const char *rdb_take_libraries(struct slice payload, struct buffer *codes)
+{
+    if (!rdb_payload_is_whole(payload)) {
+        return "DUMP payload version or checksum are wrong";
+    }
+    struct rdb_reader reader = { .rest = rdb_payload_value(payload),
+                                 .bytes_left = RESTORE_BYTES_MAX };
+    struct buffer room = { 0 };
+    struct slice opcode;
+    struct slice code;
+    const char *wrong = NULL;
+    while (wrong == NULL && rdb_take(&reader.rest, 1, &opcode)) {
+        if ((unsigned char)opcode.data[0] == OPCODE_FUNCTION_OLD) {
+            wrong = "Pre-GA function format not supported";
+        } else if ((unsigned char)opcode.data[0] != OPCODE_FUNCTION) {
+            wrong = "given type is not a function";
+        } else if (!rdb_take_string(&reader, &room, &code)) {
+            wrong = "Failed loading library payload";
+        } else {
+            rdb_texts_add(codes, code);
+        }
+    }
+    buffer_free(&room);
+    return wrong;
 }
 
 uint64_t rdb_file_offset(const struct rdb_file *file)
@@ -141,17 +171,25 @@ static bool take_database(struct rdb_file *file, struct slice *rest)
     return is_good;
 }
 
-static bool take_library(struct rdb_file *file, struct slice *rest)
+static bool take_code(struct rdb_file *file, struct slice *rest, struct buffer *codes)
 {
     struct rdb_reader reader = { .rest = *rest, .bytes_left = UINT32_MAX };
     struct slice code;
     if (!rdb_take_string(&reader, &file->room, &code)) {
         return false;
     }
-    buffer_append_slice(&file->libraries, rdb_library_name(code));
-    buffer_append_byte(&file->libraries, ' ');
+    rdb_texts_add(codes, code);
     *rest = reader.rest;
     return true;
+}
+
+static bool take_about(struct rdb_file *file, struct slice *rest)
+{
+    struct slice name;
+    if (!begins_with(*rest, script_name)) {
+        return rdb_skip(rest, "ss");
+    }
+    return rdb_take(rest, strlen(script_name), &name) && take_code(file, rest, &file->scripts);
 }
 
 /* The name of a migration, and its ranges of slots. */
@@ -180,7 +218,7 @@ static bool take_opcode(struct rdb_file *file, struct slice *rest, unsigned opco
     case OPCODE_DATABASE:
         return take_database(file, rest);
     case OPCODE_ABOUT:
-        return rdb_skip(rest, "ss");
+        return take_about(file, rest);
     case OPCODE_SIZES:
         return rdb_skip(rest, "ll");
     case OPCODE_SLOT_INFO:
@@ -190,7 +228,7 @@ static bool take_opcode(struct rdb_file *file, struct slice *rest, unsigned opco
     case OPCODE_FREQUENCY:
         return rdb_take(rest, 1, &byte);
     case OPCODE_FUNCTION:
-        return take_library(file, rest);
+        return take_code(file, rest, &file->libraries);
     case OPCODE_MODULE:
         file->modules += 1;
         return rdb_skip(rest, "lllm");
@@ -311,6 +349,19 @@ void rdb_put_database(struct buffer *out, uint32_t database)
 {
     buffer_append_byte(out, (char)OPCODE_DATABASE);
     rdb_put_length(out, database);
+}
+
+void rdb_put_library(struct buffer *out, struct slice code)
+{
+    buffer_append_byte(out, (char)OPCODE_FUNCTION);
+    rdb_put_string(out, code);
+}
+
+void rdb_put_script(struct buffer *out, struct slice body)
+{
+    buffer_append_byte(out, (char)OPCODE_ABOUT);
+    buffer_append_text(out, script_name);
+    rdb_put_string(out, body);
 }
 
 void rdb_put_expiry(struct buffer *out, uint64_t expire_ms)

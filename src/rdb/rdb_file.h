@@ -40,8 +40,8 @@ struct rdb_file {
     uint32_t version;
     uint32_t database;
     bool is_valkey;
+    struct buffer libraries, scripts; /* their code so far (rdb_texts_next); owned */
     /* Seen, and there is no place for them: */
-    struct buffer libraries; /* of functions: names, a space behind each; owned */
     uint32_t modules;
     uint64_t keys_with_metadata;
     bool has_arriving;
@@ -67,11 +67,17 @@ MUST_USE bool rdb_file_is_whole(const struct rdb_file *file);
 struct slice rdb_file_behind(const struct rdb_file *file);
 /* What the first line of a library of functions calls it. */
 struct slice rdb_library_name(struct slice code);
+/* Adds the libraries in a payload of FUNCTION DUMP to `codes` (rdb_texts_add).  NULL, or why it is
+ * no such payload. */
+const char *rdb_take_libraries(struct slice payload, struct buffer *codes);
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 void rdb_put_head(struct buffer *out, const struct rdb_dialect *dialect);
 void rdb_put_database(struct buffer *out, uint32_t database);
+void rdb_put_library(struct buffer *out, struct slice code);
+/* As Redis 4 to 6 kept one: a text about the file, named "lua".  Later ones pass over it. */
+void rdb_put_script(struct buffer *out, struct slice body);
 void rdb_put_expiry(struct buffer *out, uint64_t expire_ms);
 /* `crc`: of all bytes before (crc64.h). */
 void rdb_put_end(struct buffer *out, uint64_t crc);

@@ -183,3 +183,15 @@ bool rdb_take_string(struct rdb_reader *reader, struct buffer *room, struct slic
                rdb_take(&reader->rest, size, out);
     }
 }
+
+void rdb_texts_add(struct buffer *texts, struct slice text)
+{
+    rdb_put_length(texts, text.size);
+    buffer_append_slice(texts, text);
+}
+
+bool rdb_texts_next(struct slice *rest, struct slice *out)
+{
+    uint64_t size = 0;
+    return rdb_take_length(rest, &size) && rdb_take(rest, size, out);
+}

@@ -42,3 +42,7 @@ MUST_USE bool rdb_take_string(struct rdb_reader *reader, struct buffer *room, st
 
 void rdb_put_length(struct buffer *out, uint64_t length);
 void rdb_put_string(struct buffer *out, struct slice string);
+
+/* A list of texts in memory: each with its length before it. */
+void rdb_texts_add(struct buffer *texts, struct slice text);
+MUST_USE bool rdb_texts_next(struct slice *rest, struct slice *out);

@@ -40,6 +40,7 @@ void pipeline_deinit(struct pipeline *pipeline)
     arena_free(&pipeline->names);
     flush_free(pipeline);
     sync_free(pipeline);
+    catalog_free(pipeline);
     rates_deinit(&pipeline->rates);
     while (pipeline->held_first != NULL) {
         struct late_request *next = pipeline->held_first->next;
@@ -374,7 +375,9 @@ static void dispatch(struct pipeline *pipeline, struct staged *staged)
     if ((LIKELY(!pipeline->is_loading) && LIKELY(is_usual(pipeline, staged))) ||
         admit(pipeline, staged)) {
         conn_note_command(staged->conn, staged->command->full_name);
-        pipeline_run(pipeline, staged);
+        if (!catalog_takes(pipeline, staged)) {
+            pipeline_run(pipeline, staged);
+        }
     }
 }
 
@@ -879,7 +882,7 @@ static bool held_may_run(const struct pipeline *pipeline)
         pipeline->pause_until_ms != 0) {
         return false;
     }
-    return route_may_follow(late) ||
+    return (route_may_follow(late) && !conn_is_selecting(late->asker.client.conn)) ||
            conn_is_next(late->asker.client.conn, late->asker.client.ticket);
 }
 
@@ -965,6 +968,7 @@ void pipeline_resume(struct pipeline *pipeline)
         set_hold(pipeline, HOLD_FORWARD, false);
     }
     block_step(pipeline->block);
+    catalog_resume(pipeline);
     held_run(pipeline);
     flush_resume(pipeline);
     sync_resume(pipeline);
@@ -979,7 +983,8 @@ void pipeline_pause(struct pipeline *pipeline, uint64_t until_ms, bool writes_on
 uint64_t pipeline_deadline_ms(const struct pipeline *pipeline)
 {
     /* The log may drain within aof_flush, after this iteration's resume: no event will tell. */
-    if (barrier_is_over(pipeline) || log_hold_is_over(pipeline) || held_may_run(pipeline)) {
+    if (barrier_is_over(pipeline) || log_hold_is_over(pipeline) || held_may_run(pipeline) ||
+        catalog_has_work(pipeline)) {
         return 0;
     }
     uint64_t pause_ms = pipeline->pause_until_ms != 0 ? pipeline->pause_until_ms : UINT64_MAX;

@@ -86,6 +86,7 @@ struct pipeline {
     struct arena arena;             /* scratch: the arguments of an EXEC */
     struct arena names;             /* scratch: keys with their database, of a batch */
     struct flushing *flushings;     /* owned list: FLUSHDBs under way */
+    struct lookup *lookups;         /* owned: the catalog has answered them (pipeline_catalog.c) */
     struct sync *syncs;             /* list: RDB files on their way to clients */
     uint64_t commands_processed;
     uint64_t writes_refused;

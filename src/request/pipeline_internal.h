@@ -8,6 +8,7 @@
  *   pipeline_busy.c    what other clients get while a script runs long
  *   pipeline_once.c    a write that its client numbers, over RESP
  *   pipeline_flush.c   FLUSHDB where other databases have keys: step by step
+ *   pipeline_catalog.c  scripts that need the catalog before they can run
  *   pipeline_sync.c    SYNC: all keys as one RDB file
  *   pipeline_route.c   the ways on a member of a cluster: here, or to the group's leader
  *   pipeline_keyspace.c  KEYS, SCAN, DBSIZE, RANDOMKEY there: a part for each partition
@@ -159,6 +160,21 @@ void flush_resume(struct pipeline *pipeline);
 /* True while the connection's next requests have to wait for one. */
 bool flush_holds(const struct pipeline *pipeline, const struct conn *conn);
 void flush_free(struct pipeline *pipeline);
+
+/* ── pipeline_catalog.c ──────────────────────────────────────────────────────────────────────── */
+
+/* True: it is answered, or runs when the catalog has answered.  Else it is to run now, perhaps with
+ * other arguments. */
+bool catalog_takes_any(struct pipeline *pipeline, struct staged *staged);
+/* The same, quicker for most commands but EXEC. */
+static inline bool catalog_takes(struct pipeline *pipeline, struct staged *staged)
+{
+    return UNLIKELY((staged->command->flags & COMMAND_NOSCRIPT) != 0) &&
+           catalog_takes_any(pipeline, staged);
+}
+bool catalog_has_work(const struct pipeline *pipeline);
+void catalog_resume(struct pipeline *pipeline);
+void catalog_free(struct pipeline *pipeline);
 
 /* ── pipeline_sync.c ─────────────────────────────────────────────────────────────────────────── */
 

@@ -187,7 +187,9 @@ static void exec_send(struct pipeline *pipeline, struct staged *whole, uint8_t d
         const struct asker *client = pipeline_asker(whole);
         whole->asker = selecting_asker(whole->conn, client->client.ticket, database_before);
     }
-    pipeline_run(pipeline, whole);
+    if (!catalog_takes_any(pipeline, whole)) {
+        pipeline_run(pipeline, whole);
+    }
 }
 
 /* `given`: the calls, as arguments of EXEC. */

@@ -523,7 +523,7 @@ static bool are_any_here(const struct pipeline *pipeline, const struct staged *s
 /* True when it looks at keys that may lie anywhere (SORT k BY w_*): then it answers. */
 static bool refuse_other_keys(struct pipeline *pipeline, struct staged *staged)
 {
-    if (LIKELY((staged->command->flags & COMMAND_MOVABLE_KEYS) == 0) ||
+    if (LIKELY((staged->command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS)) == 0) ||
         (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_OTHER_KEYS) == 0) {
         return false;
     }

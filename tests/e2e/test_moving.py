@@ -238,8 +238,6 @@ class Import(harness.TestCase):
     def test_what_has_no_place_is_named(self):
         with harness.Server(kind="redis") as redis:
             redis.command("SET", "before", 1)
-            redis.command("FUNCTION", "LOAD",
-                          "#!lua name=l\nredis.register_function('f', function() return 1 end)")
             redis.command("RPUSH", "long", "x" * (9 << 20))
             redis.command("SET", "behind", 2)
             redis.command("SAVE")
@@ -249,7 +247,6 @@ class Import(harness.TestCase):
                 status, out, err = run(NODES[0].port, "import", source)
                 self.assertEqual((status, err), (1, ""))
                 self.assertRegex(out, 'not taken: 1 keys, the first is "long"')
-                self.assertIn("not taken: 1 libraries of functions", out)
                 self.assertEqual(ask("MGET", "before", "behind"), [b"1", b"2"])
 
     def test_keys_that_exist(self):

@@ -37,6 +37,11 @@ def text(data):
     return b"\x80" + struct.pack(">I", len(data)) + data
 
 
+def libraries(server):
+    with wire.Client(server.port) as client:
+        return client.call("FUNCTION", "LIST", "WITHCODE")
+
+
 class Case(harness.TestCase):
     name = "redis-7.0"
 
@@ -291,12 +296,21 @@ class EveryServer(Case):
 
     def test_functions(self):
         source = self.source("--appendonly", "yes", "--appendfsync", "always")
-        send(source.port, [("FUNCTION", "LOAD", sources.LIBRARY), ("SET", "k", "v"), ("SAVE",)])
+        self.addCleanup(NODE.command, "FUNCTION", "FLUSH")
+        gone = sources.LIBRARY.replace("mine", "gone").replace("'f'", "'g'")
+        send(source.port, [("FUNCTION", "LOAD", sources.LIBRARY)])
+        payload = source.command("FUNCTION", "DUMP")
+        send(source.port, [("FUNCTION", "LOAD", gone), ("FUNCTION", "RESTORE", payload, "FLUSH"),
+                           ("FUNCTION", "LOAD", gone), ("FUNCTION", "DELETE", "gone"),
+                           ("SET", "k", "v"), ("SAVE",)])
         for origin in (os.path.join(source.directory, "dump.rdb"), source.address,
                        os.path.join(source.directory, "appendonlydir")):
-            self.assertIn("not taken: 1 libraries of functions (mine); --skip-functions",
-                          self.cli("import", "--replace", origin, status=1))
-            self.assertIn("(mine)\n", self.cli("import", "--replace", "--skip-functions", origin))
+            NODE.command("FUNCTION", "FLUSH")
+            self.assertIn("(mine)\n", self.cli("import", "--skip-functions", origin))
+            self.assertEqual(libraries(NODE), [])
+            self.assertEqual(NODE.command("GETDEL", "k"), b"v")
+            self.assertIn("loaded: 1 libraries of functions", self.cli("import", origin))
+            self.assertEqual(libraries(NODE), libraries(source))
             self.assertEqual(NODE.command("GETDEL", "k"), b"v")
 
     def check_following(self, source):

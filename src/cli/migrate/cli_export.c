@@ -36,7 +36,7 @@ struct export
     struct buffer out, value;
     uint64_t crc, keys;
     uint32_t database;
-    struct loss streams, expiries;
+    struct loss streams, expiries, libraries;
     uint64_t memory_bytes;
     struct tree_heap heap;
     struct buffer error;
@@ -123,6 +123,23 @@ static bool put_one(void *context, const struct rdb_record *record, uint64_t pos
     return export->out.size < WRITE_BYTES || flush(export);
 }
 
+/* Servers before Redis 4 read no scripts, and those before 7 no functions. */
+static void code_put(struct export *export, const struct rdb_file *rdb)
+{
+    struct slice code;
+    for (struct slice rest = buffer_slice(&rdb->libraries); rdb_texts_next(&rest, &code);) {
+        if (export->dialect->streams >= RDB_STREAM_7_0) {
+            rdb_put_library(&export->out, code);
+        } else {
+            lose(&export->libraries, rdb_library_name(code));
+        }
+    }
+    for (struct slice rest = buffer_slice(&rdb->scripts);
+         export->dialect->streams != RDB_STREAM_NONE && rdb_texts_next(&rest, &code);) {
+        rdb_put_script(&export->out, code);
+    }
+}
+
 static bool files_put(struct export *export, struct files *files)
 {
     bool is_good = true;
@@ -132,10 +149,10 @@ static bool files_put(struct export *export, struct files *files)
         struct rdb_file rdb;
         uint64_t keys = 0;
         is_good = files_check(files, i, 0, &rdb, &keys, &export->error);
-        if (is_good && (mapped_goes_on(&rdb) ||
-                        rdb.libraries.size + rdb.modules + rdb.keys_with_metadata > 0)) {
+        if (is_good && (mapped_goes_on(&rdb) || rdb.modules + rdb.keys_with_metadata > 0)) {
             is_good = cli_fail(&export->error, "%s: minidb has not written it", files->file.path);
         }
+        code_put(export, &rdb);
         is_good = is_good && mapped_walk(&files->file, put_one, export, &export->error);
         rdb_file_free(&rdb);
     }
@@ -223,6 +240,10 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
         printf("%s: %" PRIu64 " keys for %s\n", path, export.keys, options->server);
         loss_print(&export.streams, options->server, "streams are left out");
         loss_print(&export.expiries, options->server, "their fields will not expire");
+        if (export.libraries.keys > 0) {
+            printf("%s has no functions: %" PRIu64 " libraries are left out, the first is %s\n",
+                   options->server, export.libraries.keys, export.libraries.first);
+        }
     } else if (export.error.size > 0) { /* else the backup has said why */
         (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)export.error.size, export.error.data);
     }
@@ -233,5 +254,6 @@ int cli_export_run(struct cli *cli, const struct cli_move_options *options, cons
     buffer_free(&export.out);
     buffer_free(&export.value);
     buffer_free(&export.error);
-    return is_good && export.streams.keys + export.expiries.keys == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    uint64_t lost = export.streams.keys + export.expiries.keys + export.libraries.keys;
+    return is_good && lost == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

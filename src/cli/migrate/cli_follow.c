@@ -395,7 +395,8 @@ bool follow_run(struct redis *redis)
     follow->is_copied = true;
     import->load.is_mirror = true;
     import->progress.is_shown = false;
-    bool is_good = follow_note(redis) && round_run(redis, /* is_last= */ false);
+    bool is_good = follow_note(redis) && round_run(redis, /* is_last= */ false) &&
+                   cli_catalog_write(&import->catalog, &import->load, import->options);
     if (is_good) {
         (void)import_say_left(import); /* while there is time to think again */
         printf("follows: all is here; stop the clients of the old server, then press Ctrl-C\n");

@@ -162,29 +162,12 @@ bool import_compare(struct import *import, const struct rdb_record *record)
     return cli_load_compare(&import->load, record);
 }
 
-/* ── what has no place here ──────────────────────────────────────────────────────────────────── */
-
-void import_note_library(struct import *import, struct slice name, bool is_there)
-{
-    struct buffer names = { 0 };
-    for (struct slice rest = buffer_slice(&import->libraries); rest.size > 0;) {
-        struct slice other = cli_word_next(&rest);
-        if (!slice_equal(other, name)) {
-            buffer_printf(&names, "%.*s ", (int)other.size, other.data);
-        }
-    }
-    if (is_there) {
-        buffer_printf(&names, "%.*s ", (int)name.size, name.data);
-    }
-    buffer_free(&import->libraries);
-    import->libraries = names;
-}
+/* ── beside keys ─────────────────────────────────────────────────────────────────────────────── */
 
 void import_note_file(struct import *import, const struct rdb_file *file)
 {
-    for (struct slice rest = buffer_slice(&file->libraries); rest.size > 0;) {
-        import_note_library(import, cli_word_next(&rest), true);
-    }
+    cli_catalog_add_all(&import->catalog, buffer_slice(&file->libraries));
+    buffer_append_slice(&import->catalog.scripts, buffer_slice(&file->scripts));
     import->modules += file->modules;
     import->keys_with_metadata += file->keys_with_metadata;
 }
@@ -210,15 +193,7 @@ bool import_say_left(const struct import *import)
         printf("not taken: %" PRIu64 " keys%s%s: %s\n", refusal->keys,
                refusal->key[0] != '\0' ? ", the first is " : "", refusal->key, refusal->why);
     }
-    uint32_t libraries = 0;
-    for (size_t i = 0; i < import->libraries.size; i++) {
-        libraries += import->libraries.data[i] == ' ';
-    }
-    if (libraries > 0) {
-        printf("not taken: %u libraries of functions (%.*s)%s\n", libraries,
-               (int)import->libraries.size - 1, import->libraries.data,
-               options->skips_functions ? "" : "; --skip-functions leaves them behind");
-    }
+    bool has_all_code = cli_catalog_say(&import->catalog);
     const char *hint = options->skips_modules ? "" : "; --skip-module-data leaves it behind";
     if (import->modules > 0) {
         printf("not taken: data of %u modules%s\n", import->modules, hint);
@@ -227,7 +202,7 @@ bool import_say_left(const struct import *import)
         printf("not taken: what modules keep about %" PRIu64 " keys%s\n",
                import->keys_with_metadata, hint);
     }
-    return load->refusals_count == 0 && (libraries == 0 || options->skips_functions) &&
+    return load->refusals_count == 0 && has_all_code &&
            (import->modules + import->keys_with_metadata == 0 || options->skips_modules);
 }
 
@@ -261,6 +236,7 @@ int import_end(struct import *import, bool is_good)
 {
     const struct cli_load *load = &import->load;
     cli_progress_clear(&import->progress);
+    is_good = is_good && cli_catalog_write(&import->catalog, &import->load, import->options);
     if (!is_good) {
         bool has_begun = load->written + load->kept > 0;
         (void)fprintf(stderr, "minidb-cli: %.*s%s\n", (int)import->error.size, import->error.data,
@@ -279,7 +255,7 @@ int import_end(struct import *import, bool is_good)
         cli_resume_remove(&import->resume);
     }
     buffer_free(&import->error);
-    buffer_free(&import->libraries);
+    cli_catalog_free(&import->catalog);
     cli_resume_free(&import->resume);
     cli_load_free(&import->load);
     cli_nodes_deinit(&import->nodes);

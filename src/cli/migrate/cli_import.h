@@ -8,6 +8,7 @@
 #pragma once
 
 #include "cli/cli_progress.h"
+#include "cli/migrate/cli_catalog.h"
 #include "cli/migrate/cli_load.h"
 #include "cli/migrate/cli_resume.h"
 
@@ -24,8 +25,8 @@ struct import {
     struct cli_progress progress;
     uint64_t keys;  /* given to the loader in this run */
     uint64_t total; /* keys that there are to be taken, about */
+    struct cli_catalog catalog;
     /* Of the source, and left behind: */
-    struct buffer libraries; /* of functions: names, a space behind each */
     uint32_t modules;
     uint64_t keys_with_metadata;
     uint64_t foreign;    /* keys that the cluster had before, and the source has not */
@@ -51,8 +52,6 @@ MUST_USE bool import_compare(struct import *import, const struct rdb_record *rec
 void import_save(struct import *import, uint64_t part, uint64_t position);
 bool import_is_due(const struct import *import);
 
-/* The source has a library of functions, or has it no more. */
-void import_note_library(struct import *import, struct slice name, bool is_there);
 /* What a file that was read to its end has beside keys. */
 void import_note_file(struct import *import, const struct rdb_file *file);
 

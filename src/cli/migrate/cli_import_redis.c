@@ -380,7 +380,8 @@ static bool sources_count(struct redis *redis)
     struct import *import = &redis->import;
     import->total = 0;
     import->keys = 0;
-    import->libraries.size = 0;
+    import->catalog.libraries.size = 0;
+    import->catalog.has_untold = false;
     for (uint32_t at = 0; at < redis->sources.count; at++) {
         struct source *source = &redis->sources.all[at];
         uint64_t keys = 0;

@@ -181,17 +181,26 @@ static const char *databases_swap(struct replay *replay, struct slice first, str
 
 static const char *function_note(struct replay *replay, uint32_t argc, const struct slice *argv)
 {
-    struct import *import = replay->import;
+    struct cli_catalog *catalog = &replay->import->catalog;
+    const char *why = NULL;
     if (argc >= 3 && slice_equal_nocase(argv[1], "load")) {
-        import_note_library(import, rdb_library_name(argv[argc - 1]), true);
+        cli_catalog_add(catalog, argv[argc - 1]);
     } else if (argc == 3 && slice_equal_nocase(argv[1], "delete")) {
-        import_note_library(import, argv[2], false);
+        cli_catalog_remove(catalog, argv[2]);
     } else if (argc >= 2 && slice_equal_nocase(argv[1], "flush")) {
-        import->libraries.size = 0;
-    } else { /* RESTORE: their names are in a payload */
-        import_note_library(import, slice_from("?"), true);
+        catalog->libraries.size = 0;
+    } else if (argc >= 3 && slice_equal_nocase(argv[1], "restore")) {
+        struct buffer codes = { 0 };
+        why = rdb_take_libraries(argv[2], &codes);
+        if (argc > 3 && slice_equal_nocase(argv[3], "flush")) {
+            catalog->libraries.size = 0;
+        }
+        cli_catalog_add_all(catalog, buffer_slice(&codes));
+        buffer_free(&codes);
+    } else {
+        why = "it is unknown";
     }
-    return NULL;
+    return why;
 }
 
 static bool is_special(struct replay *replay, uint32_t argc, const struct slice *argv,
@@ -327,7 +336,8 @@ static const char *command_run(struct replay *replay, uint32_t argc, struct slic
             command == NULL || (command->id != COMMAND_ID_move && command->id != COMMAND_ID_copy);
         return stays && !import_wants(replay->import, replay->database) ? NULL : few_databases;
     }
-    if (command == NULL || command_container(command)->opcode == 0) {
+    if (command == NULL || command_container(command)->opcode == 0 ||
+        strcmp(command_container(command)->group, "scripting") == 0) {
         return "it is unknown";
     }
     argc = command->id == COMMAND_ID_xadd ? producer_drop(argc, argv) : argc;

@@ -188,21 +188,22 @@ static bool clock_check(struct source *source, uint64_t asked_ms)
 
 bool source_note_functions(struct source *source)
 {
-    const struct cli_reply *reply = source_try(source, "FUNCTION LIST");
+    struct cli_catalog *catalog = &source->import->catalog;
+    const struct cli_reply *reply = source_try(source, "FUNCTION LIST WITHCODE");
     if (reply == NULL) {
         return false;
     }
     if (reply->nodes[0].kind != CLI_ARRAY) { /* it has none, or must not tell them */
         struct slice count = source_field(source, "number_of_libraries");
-        if (count.size > 0 && !slice_equal(count, slice_from("0"))) {
-            import_note_library(source->import, slice_from("?"), true);
-        }
+        catalog->has_untold |= count.size > 0 && !slice_equal(count, slice_from("0"));
         return true;
     }
     for (uint32_t at = 1; at < reply->count; at = reply->nodes[at].end) {
-        uint32_t name = cli_map_find(reply, at, "library_name");
-        import_note_library(source->import, name != 0 ? cli_text(reply, name) : slice_from("?"),
-                            true);
+        uint32_t code = cli_map_find(reply, at, "library_code");
+        catalog->has_untold |= code == 0;
+        if (code != 0) {
+            cli_catalog_add(catalog, cli_text(reply, code));
+        }
     }
     return true;
 }

@@ -14,8 +14,7 @@ static const char syntax_error[] = "Syntax error";
 static const char unknown_name[] = "Unknown command or category name in ACL";
 
 /* Commands that minidb lacks.  A rule may name them, so that the files of Redis load. */
-static const char absent_commands[] =
-    " bgrewriteaof function pfdebug pfselftest psync restore-asking script ";
+static const char absent_commands[] = " bgrewriteaof pfdebug pfselftest psync restore-asking ";
 
 void acl_table_init(struct acl_table *table)
 {

@@ -7,7 +7,7 @@
  * The answer is a map: `partition` and how many `partitions` there are, the `ticket`, 0 with the
  * last piece, how many `keys` begin in the piece, and the piece as `data`.  The pieces of a
  * partition, one behind the other, are what stands in an RDB file between its head and its end.  A
- * piece ends anywhere.
+ * piece ends anywhere.  Partition 0 has the libraries and the loaded scripts, too.
  *
  * It is answered like any read of the key: by the partition's leader, whichever node is asked, and
  * showing all that was acknowledged before.  A piece can be had once: when an answer was lost, or
@@ -17,6 +17,7 @@
  */
 #include "base/text.h"
 #include "command/args.h"
+#include "command/catalog/catalog.h"
 #include "command/command_table.h"
 #include "rdb/rdb_file.h"
 #include "rdb/rdb_value.h"
@@ -100,7 +101,9 @@ static bool put_part(struct kv_view *view, struct buffer *out)
     }
     struct items items;
     items_of(&items, entry);
-    *rank = rdb_put_part(out, &items, *rank, READOUT_PIECE_BYTES - out->size);
+    *rank = database_is_catalog(kv_entry_key(entry))
+                ? catalog_put_records(entry, *rank, READOUT_PIECE_BYTES, out)
+                : rdb_put_part(out, &items, *rank, READOUT_PIECE_BYTES - out->size);
     if (*rank == items_count(&items)) {
         kv_view_part_end(view);
     }
@@ -142,8 +145,14 @@ static bool put_piece(struct readout *readout, struct buffer *out, uint32_t *key
         if (entry == NULL || !kv_entry_check(entry)) {
             return false;
         }
-        put_entry(readout, entry, out);
-        *keys += 1;
+        if (!database_is_catalog(kv_entry_key(entry))) {
+            put_entry(readout, entry, out);
+            *keys += 1;
+        } else if (kv_entry_large(entry) != NULL) {
+            kv_view_part_begin(readout->view, entry);
+        } else {
+            (void)catalog_put_records(entry, 0, SIZE_MAX, out);
+        }
     }
     return true;
 }

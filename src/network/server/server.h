@@ -216,7 +216,7 @@ struct conn_info {
     bool by_slots;      /* came by the slot port: wants to be told where a key's leader is */
     bool wants_rdb;     /* REPLCONF rdb-only: SYNC is for a file, and no replica */
     uint8_t database;   /* SELECT */
-    uint32_t selecting; /* EXECs with a SELECT that are not answered */
+    uint32_t selecting; /* EXECs with a SELECT that are not answered, and lookups of scripts */
     enum conn_reply_mode reply_mode; /* CLIENT REPLY; SKIP_NEXT becomes SKIP at the next request */
     enum consistency consistency;    /* CONSISTENCY command; DEFAULT: the node's */
     uint64_t created_ms, active_ms;

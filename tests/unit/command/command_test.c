@@ -103,6 +103,10 @@ TEST(rows_are_sound)
         CHECK(command->summary[0] != '\0' && command->group[0] != '\0');
         /* What touches keys may stand in a transaction, and so in the log.  (MEMORY: by USAGE.) */
         bool is_data = (command->flags & (COMMAND_WRITE | COMMAND_READ)) != 0;
+        const struct command *inner = NULL;
+        for (uint32_t at = 0; (inner = command_subcommand_at(command, at)) != NULL; at++) {
+            is_data |= (inner->flags & (COMMAND_WRITE | COMMAND_READ)) != 0;
+        }
         CHECK_EQ(is_data || command->first_key > 0, command->opcode != 0);
         CHECK(command->opcode == 0 || command_by_opcode(command->opcode) == command);
         if (command->spread == SPREAD_SPLIT) {

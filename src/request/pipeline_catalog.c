@@ -1,0 +1,329 @@
+/*
+ * pipeline_catalog.c — calls of scripts that cannot reach the catalog from where they run.
+ *
+ * The catalog belongs to the group of partition 0 (command/catalog/catalog.h).  A write in that
+ * group looks there, and caches its script there, by itself.  For other requests the client's node
+ * does it first, with one transaction of its own:
+ *
+ *   EVAL in another group, EVAL_RO anywhere   SCRIPT CACHE
+ *   EVALSHA in another group                  SCRIPT SHOW: the body is attached to the call
+ *   FCALL in another group                    FUNCTION SHOW: likewise its library
+ *
+ * Meanwhile the connection's later requests wait.  A script never changes, so one that this node's
+ * own replica has needs no such step.
+ */
+#include "request/pipeline_internal.h"
+
+#include "base/mem.h"
+#include "base/seal.h"
+#include "base/text.h"
+#include "command/calls.h"
+#include "command/catalog/catalog.h"
+#include "command/script/engine.h"
+#include "network/protocol/reply_check.h"
+#include "request/read/seen.h"
+
+/* A request that waits for the catalog's answer. */
+struct lookup {
+    struct answer_taker taker;
+    struct lookup *next;
+    struct pipeline *pipeline;
+    struct conn *conn;
+    struct late_request *late; /* owned */
+    bool by_slots;
+    bool needs_code; /* else it runs whatever the answer is */
+    struct buffer answer;
+};
+
+/* ── the calls of a request ──────────────────────────────────────────────────────────────────── */
+
+enum need { NEED_NOTHING, NEED_CACHE, NEED_SCRIPT, NEED_LIBRARY };
+
+static enum need need_of(const struct call *call, bool is_far)
+{
+    uint32_t id = call->command != NULL && call->argc > 1 ? call->command->id : COMMAND_ID_exec;
+    if (id == COMMAND_ID_eval_ro || (is_far && id == COMMAND_ID_eval)) {
+        return call->argv[1].size <= SCRIPT_CACHED_BYTES_MAX ? NEED_CACHE : NEED_NOTHING;
+    }
+    return !is_far                                                   ? NEED_NOTHING
+           : id == COMMAND_ID_evalsha || id == COMMAND_ID_evalsha_ro ? NEED_SCRIPT
+           : id == COMMAND_ID_fcall || id == COMMAND_ID_fcall_ro     ? NEED_LIBRARY
+                                                                     : NEED_NOTHING;
+}
+
+/* The request itself, or each call of its transaction; *at is 0 to begin. */
+static bool call_next(const struct staged *staged, uint32_t *at, struct call *out)
+{
+    bool is_first = *at == 0;
+    *at += is_first;
+    if (staged->command->id == COMMAND_ID_exec) {
+        return calls_next(staged->argc, staged->argv, at, out);
+    }
+    *out = (struct call){ .command = staged->command, .argc = staged->argc, .argv = staged->argv };
+    return is_first;
+}
+
+static bool is_far_away(const struct pipeline *pipeline, const struct staged *staged)
+{
+    const struct shard *shard = pipeline->shard;
+    const struct slice *key = shard->consensus == NULL
+                                  ? NULL
+                                  : command_first_key(staged->command, staged->argc, staged->argv);
+    return key != NULL &&
+           consensus_replica(shard->consensus, keyspace_partition(&shard->keyspace, *key)) !=
+               consensus_replica(shard->consensus, 0);
+}
+
+/* ── running with the answer ─────────────────────────────────────────────────────────────────── */
+
+/* Takes one value off an answer; false: it is no text. */
+static bool text_take(struct slice *rest, struct slice *out)
+{
+    struct slice value = slice_make(rest->data, reply_value_size(*rest));
+    *rest = slice_make(rest->data + value.size, rest->size - value.size);
+    const char *line_end = value.size > 0 ? memchr(value.data, '\n', value.size) : NULL;
+    size_t head = line_end != NULL ? (size_t)(line_end + 1 - value.data) : value.size;
+    if (value.size < head + 2 || value.data[0] != '$') {
+        return false;
+    }
+    *out = slice_make(value.data + head, value.size - head - 2);
+    return true;
+}
+
+static struct slice attached(struct arena *arena, const struct call *call, enum need need,
+                             const struct slice *code)
+{
+    char sha[CATALOG_SHA_DIGITS] = { 0 };
+    struct slice argument = call->argv[1];
+    if (code != NULL && need == NEED_LIBRARY) {
+        script_sha(*code, sha);
+    }
+    for (size_t i = 0; code != NULL && need == NEED_SCRIPT && i < argument.size && i < sizeof(sha);
+         i++) {
+        sha[i] = text_lower(argument.data[i]);
+    }
+    return catalog_attach(arena, argument, sha, code != NULL ? *code : slice_from(""));
+}
+
+/* `values`: one for each call that needs something. */
+static void attach_all(struct arena *arena, struct staged *staged, struct slice values)
+{
+    struct slice *argv = arena_alloc(arena, staged->argc * sizeof(*argv));
+    struct call call;
+    memcpy(argv, staged->argv, staged->argc * sizeof(*argv));
+    for (uint32_t at = 0; call_next(staged, &at, &call);) {
+        enum need need = need_of(&call, /* is_far= */ true);
+        struct slice code;
+        bool is_text = need != NEED_NOTHING && text_take(&values, &code);
+        if (need == NEED_SCRIPT || need == NEED_LIBRARY) {
+            argv[call.argv + 1 - staged->argv] =
+                attached(arena, &call, need, is_text ? &code : NULL);
+        }
+    }
+    staged->argv = argv;
+    staged->wire_bytes = command_encode_max(staged->argc, argv);
+}
+
+static void lookup_free(struct lookup *lookup)
+{
+    late_request_free(lookup->late);
+    buffer_free(&lookup->answer);
+    mem_free(lookup);
+}
+
+static void lookup_finish(struct pipeline *pipeline, struct lookup *lookup)
+{
+    const struct late_request *late = lookup->late;
+    struct slice answer = buffer_slice(&lookup->answer);
+    struct staged staged = {
+        .conn = lookup->conn,
+        .command = late->command,
+        .argc = late->argc,
+        .argv = late->argv,
+        .consistency = late->consistency,
+        .origin_node = late->origin_node,
+        .origin_seq = late->origin_seq,
+        .by_slots = lookup->by_slots,
+        .has_asker = true,
+        .asker = late->asker,
+        .wire_bytes = command_encode_max(late->argc, late->argv),
+    };
+    conn_info(lookup->conn)->selecting--;
+    if (lookup->needs_code && answer.data[0] != '*') {
+        pipeline_note_rejected(pipeline, &staged);
+        struct reply *reply = pipeline_answer_begin(pipeline, &staged);
+        reply_replay(reply, answer);
+        pipeline_answer_end(pipeline, &staged, reply);
+        return;
+    }
+    if (lookup->needs_code) {
+        const char *first = (const char *)memchr(answer.data, '\n', answer.size) + 1;
+        attach_all(&pipeline->arena, &staged,
+                   slice_make(first, answer.size - (size_t)(first - answer.data)));
+    }
+    pipeline_run(pipeline, &staged);
+    arena_reset(&pipeline->arena);
+}
+
+bool catalog_has_work(const struct pipeline *pipeline)
+{
+    return pipeline->lookups != NULL && (pipeline->holds & ~(uint32_t)HOLD_KEPT) == 0;
+}
+
+void catalog_resume(struct pipeline *pipeline)
+{
+    while (catalog_has_work(pipeline)) {
+        struct lookup *lookup = pipeline->lookups;
+        pipeline->lookups = lookup->next;
+        lookup_finish(pipeline, lookup);
+        lookup_free(lookup);
+    }
+}
+
+static void lookup_drop(struct lookup *lookup)
+{
+    answer_drop(&lookup->late->asker);
+    lookup_free(lookup);
+}
+
+void catalog_free(struct pipeline *pipeline)
+{
+    while (pipeline->lookups != NULL) {
+        struct lookup *lookup = pipeline->lookups;
+        pipeline->lookups = lookup->next;
+        lookup_drop(lookup);
+    }
+}
+
+/* ── asking ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void answer_take(struct answer_taker *taker, struct slice resp)
+{
+    struct lookup *lookup = (struct lookup *)taker;
+    if (resp.size == 0) {
+        lookup_drop(lookup);
+        return;
+    }
+    buffer_append_slice(&lookup->answer, resp);
+    lookup->next = lookup->pipeline->lookups;
+    lookup->pipeline->lookups = lookup;
+}
+
+static void lookup_begin(struct pipeline *pipeline, struct staged *staged, bool is_far)
+{
+    struct lookup *lookup = mem_alloc(sizeof(*lookup));
+    *lookup = (struct lookup){
+        .taker = { .take = answer_take },
+        .pipeline = pipeline,
+        .conn = staged->conn,
+        .late = pipeline_late(pipeline, staged),
+        .by_slots = staged->by_slots,
+    };
+    lookup->late->consistency = (uint8_t)staged->consistency;
+    lookup->late->origin_node = staged->origin_node;
+    lookup->late->origin_seq = staged->origin_seq;
+    conn_info(staged->conn)->selecting++;
+    struct words words;
+    struct call call;
+    words_begin(&words, &pipeline->arena, "exec");
+    for (uint32_t at = 0; call_next(staged, &at, &call);) {
+        enum need need = need_of(&call, is_far);
+        if (need != NEED_NOTHING) {
+            words_add_number(&words, 3);
+            words_add(&words, slice_from(need == NEED_LIBRARY ? "function" : "script"));
+            words_add(&words, slice_from(need == NEED_CACHE ? "cache" : "show"));
+            words_add(&words, call.argv[1]);
+            lookup->needs_code |= need != NEED_CACHE;
+        }
+    }
+    struct staged question = {
+        .conn = staged->conn,
+        .command = command_at(COMMAND_ID_exec),
+        .argc = words.argc,
+        .argv = words.argv,
+        .has_asker = true,
+        .asker = { .kind = ASKER_TAKER, .taker = &lookup->taker },
+        .wire_bytes = command_encode_max(words.argc, words.argv),
+    };
+    pipeline_run(pipeline, &question);
+}
+
+/* Writes what the catalog would answer.  False: this node's replica cannot tell. */
+static bool answer_here(struct pipeline *pipeline, const struct staged *staged, bool is_far,
+                        struct buffer *values)
+{
+    struct shard *shard = pipeline->shard;
+    if (shard->consensus != NULL &&
+        !seen_may_read(consensus_replica(shard->consensus, 0), staged->conn)) {
+        return false;
+    }
+    struct command_ctx ctx = { .keyspace = &shard->keyspace };
+    struct call call;
+    for (uint32_t at = 0; call_next(staged, &at, &call);) {
+        enum need need = need_of(&call, is_far);
+        if (need == NEED_NOTHING) {
+            continue;
+        }
+        char digits[CATALOG_SHA_DIGITS];
+        char sha[CATALOG_SHA_DIGITS];
+        struct slice name = call.argv[1];
+        struct slice body;
+        uint64_t broken = seals_broken;
+        if (need == NEED_CACHE) {
+            script_sha(call.argv[1], digits);
+            name = slice_make(digits, sizeof(digits));
+        }
+        if (need == NEED_LIBRARY || !catalog_script(&ctx, name, sha, &body) ||
+            seals_broken != broken || values->size > VALUE_BYTES_MAX) {
+            return false;
+        }
+        struct reply reply;
+        reply_begin_kept(&reply, values);
+        reply_bulk(&reply, need == NEED_SCRIPT ? body : name);
+        reply_end(&reply);
+    }
+    return true;
+}
+
+bool catalog_takes_any(struct pipeline *pipeline, struct staged *staged)
+{
+    bool has_scripts = false;
+    struct call call;
+    for (uint32_t at = 0; call_next(staged, &at, &call);) {
+        enum need need = need_of(&call, /* is_far= */ true);
+        has_scripts |= need != NEED_NOTHING;
+        if (need > NEED_CACHE && catalog_is_attached(call.argv[1])) { /* only nodes attach code */
+            pipeline_note_rejected(pipeline, staged);
+            pipeline_answer_error(pipeline, staged, "ERR no script or function has such a name");
+            return true;
+        }
+        if (call.command != NULL && call.command->run == script_flush_command) {
+            (void)pipeline_asker(staged);
+            conn_await_answers(staged->conn); /* or they would find what it is to remove */
+        }
+    }
+    if (!has_scripts ||
+        !feature_is_on(pipeline->shard->keyspace.cluster_version, FEATURE_KEPT_SCRIPTS)) {
+        return false;
+    }
+    bool is_far = is_far_away(pipeline, staged);
+    if (!is_far && pipeline->pause_until_ms != 0) {
+        return false; /* a read goes on while writes are paused */
+    }
+    bool has_needs = false;
+    for (uint32_t at = 0; !has_needs && call_next(staged, &at, &call);) {
+        has_needs = need_of(&call, is_far) != NEED_NOTHING;
+    }
+    if (LIKELY(!has_needs)) {
+        return false;
+    }
+    struct buffer values = { 0 };
+    bool is_known = answer_here(pipeline, staged, is_far, &values);
+    if (!is_known) {
+        lookup_begin(pipeline, staged, is_far);
+    } else if (is_far) {
+        attach_all(&pipeline->arena, staged, buffer_slice(&values));
+    }
+    buffer_free(&values);
+    return !is_known;
+}
