@@ -70,20 +70,18 @@ void pending_push(struct pending_queue *queue, const struct pending *pending)
     *pending_at(queue, queue->tail++) = item;
 }
 
-static void pending_drop(struct pending *pending)
+void pending_free(const struct pending *pending)
 {
     switch (pending->kind) {
     case PENDING_READ:
-        answer_drop(&pending->read->asker);
         late_request_free(pending->read);
         break;
     case PENDING_EFFECTS:
-        answer_drop(&pending->asker);
+    case PENDING_ANSWER:
         buffer_free(pending->answer);
         mem_free(pending->answer);
         break;
     case PENDING_WRITE:
-        answer_drop(&pending->asker);
         mem_free(pending->typed);
         break;
     }
@@ -92,7 +90,9 @@ static void pending_drop(struct pending *pending)
 void pending_queue_deinit(struct pending_queue *queue)
 {
     for (uint64_t at = queue->head; at != queue->tail; at++) {
-        pending_drop(pending_at(queue, at));
+        const struct pending *pending = pending_at(queue, at);
+        answer_drop(pending->kind == PENDING_READ ? &pending->read->asker : &pending->asker);
+        pending_free(pending);
     }
     mem_free(queue->items);
     *queue = (struct pending_queue){ 0 };

@@ -20,7 +20,9 @@ struct late_request {
     const struct command *command;
     uint32_t argc;
     struct slice *argv; /* lies behind the struct, in the same allocation */
-    uint64_t since_ms;  /* shard time at which it came */
+    bool is_part;       /* of KEYS, SCAN ...: about this partition alone */
+    uint32_t partition;
+    uint64_t since_ms; /* shard time at which it came */
     /* Of requests that the pipeline keeps: */
     uint64_t origin_node, origin_seq; /* JSON client and seq; node 0: none */
     uint8_t consistency;              /* enum consistency */
@@ -36,6 +38,7 @@ void late_request_free(struct late_request *late);
 enum pending_kind {
     PENDING_WRITE,   /* the entry's own asker: answered by apply */
     PENDING_EFFECTS, /* the answer is known, and given when the effects are applied */
+    PENDING_ANSWER,  /* the answer is known and nothing was logged: given like that of a read */
     PENDING_READ,    /* runs when everything before it has been applied */
 };
 
@@ -52,7 +55,7 @@ struct pending {
     const struct command *command; /* PENDING_WRITE: for errors */
     union {
         struct late_request *read; /* PENDING_READ: owned */
-        struct buffer *answer;     /* PENDING_EFFECTS: the reply in RESP3; owned */
+        struct buffer *answer;     /* PENDING_EFFECTS, _ANSWER: the reply in RESP3; owned */
     };
 };
 
@@ -61,6 +64,14 @@ struct pending_queue {
     uint32_t capacity;     /* 0 or a power of two */
     uint64_t head, tail;   /* counters; slot = counter & (capacity - 1) */
 };
+
+static inline bool pending_is_write(const struct pending *pending)
+{
+    return pending->kind == PENDING_WRITE || pending->kind == PENDING_EFFECTS;
+}
+
+/* Frees what it owns. */
+void pending_free(const struct pending *pending);
 
 void pending_push(struct pending_queue *queue, const struct pending *pending);
 /* The next one that waits for `position` or an earlier one; NULL when there is none. */

@@ -79,6 +79,7 @@ enum {
     PARTITIONS_DEFAULT = 256,
     PARTITIONS_MIN = 16,
     PARTITIONS_MAX = 4096,
+    GROUPS_AUTO = 1 << 16,  /* one while each node holds everything anyway, else one a partition */
     REMOVALS_MAX = 1 << 16, /* keys whose removal a node remembers for WATCH: 1.2 MiB */
 
     /* Log. */

@@ -125,8 +125,6 @@ void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t othe
 
 /* ── the log ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Before effects_finish: the partition remembers this answer. */
-void effects_answer(struct effects *effects, uint32_t partition, struct slice resp);
 /* Makes `parts`, one for each partition that changes.  False: they are too large for the log. */
 MUST_USE bool effects_finish(struct effects *effects);
 

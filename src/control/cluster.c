@@ -289,11 +289,10 @@ static void lend_to_pipeline(const struct cluster *cluster)
     cluster->pipeline->hints = cluster->hints;
 }
 
-void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint32_t count)
+static struct consensus_options options_of(const struct cluster *cluster)
 {
     const struct config *config = cluster->config;
-    choose_reads(cluster);
-    struct consensus_options options = {
+    return (struct consensus_options){
         .cluster = load_u64(cluster->meta.cluster_id),
         .node = members_number(cluster->meta.node_id),
         .incarnation = cluster->meta.incarnation,
@@ -308,17 +307,26 @@ void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint
         .lease_reads = config->strong_reads == STRONG_READS_LEASE,
         .request_timeout_ms = config->request_timeout,
     };
+}
+
+void cluster_start(struct cluster *cluster, const struct layout *layout,
+                   const struct replica_log *logs, uint32_t count)
+{
+    const struct config *config = cluster->config;
+    choose_reads(cluster);
+    struct consensus_options options = options_of(cluster);
     struct consensus_ground ground = {
         .io = cluster->io,
         .aof = cluster->shard->aof,
         .groups = cluster->shard->groups,
+        .layout = *layout,
+        .partitions = cluster->shard->keyspace.count,
         .answers = &cluster->shard->answers,
         .peers = cluster->peers,
         .members = &cluster->members,
         .users = &cluster->users,
         .log = cluster->log,
     };
-    ASSERT(count == cluster->shard->keyspace.count + 1);
     struct consensus *consensus = consensus_new(&ground, &options, logs, count);
     cluster->consensus = consensus;
     cluster->forward =
@@ -332,7 +340,7 @@ void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint
         cluster->shard, cluster->peers, consensus, &cluster->members, cluster->log,
         cluster->data_dir != NULL ? config->data_dir : NULL, cluster->meta.identity);
     snapshot_transfers_set_rate(cluster->transfers, (uint64_t)config->migrate_rate << 20);
-    cluster->moves = rebalance_new(count);
+    cluster->moves = rebalance_new(ground.partitions + 1);
     cluster->hints = leader_hints_new(consensus, cluster->peers, &cluster->members);
     cluster->acks = wait_replicas_new(consensus, cluster->peers, &cluster->members, cluster->hints);
     struct quorum_ground quorum = {
@@ -346,16 +354,18 @@ void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint
     };
     cluster->quorum = quorum_new(&quorum);
     lend_to_pipeline(cluster);
-    cluster->removal = removal_new(cluster->data_dir != NULL ? config->data_dir : NULL, count);
+    cluster->removal =
+        removal_new(cluster->data_dir != NULL ? config->data_dir : NULL, ground.partitions + 1);
     cluster->coordinator = coordinator_new(cluster->members.index, recovery_is_settled(consensus));
-    cluster->trouble = trouble_new(count);
+    cluster->trouble = trouble_new(ground.partitions + 1);
     cluster->loss = quorum_loss_new();
     cluster->gossip = gossip_new(cluster);
     cluster->shard->consensus = consensus;
-    cluster->shard->keyspace.applied.index = NULL; /* WATCH by history needs effects mode */
     verify_join(cluster->verify, cluster->peers);
     stand_by(cluster);
     cluster_begin_asking(cluster);
+    consensus->is_held = !cluster->has_asked_around;
+    regrouping_follow(cluster);
     cluster_say_hello(cluster);
     cluster_dial(cluster);
 }
@@ -510,6 +520,8 @@ int cluster_begin(struct cluster *cluster)
     members_found(&cluster->members, &self);
     cluster->members.settings.values[SETTING_REPLICATION_FACTOR] =
         cluster->config->replication_factor;
+    regrouping_found(cluster);
+    cluster->targets.epoch = 0; /* they were those of the same epoch without a layout */
     cluster_choose_sync(cluster);
     aof_set_sync(cluster->shard->aof,
                  cluster->config->appendfsync); /* the next sync covers all there is */
@@ -521,7 +533,7 @@ int cluster_begin(struct cluster *cluster)
         return status;
     }
     struct replica_log *logs = logs_of_lone(cluster);
-    cluster_start(cluster, logs, cluster->shard->keyspace.count + 1);
+    cluster_start(cluster, &(struct layout){ 0 }, logs, cluster->shard->keyspace.count + 1);
     mem_free(logs);
     log_event(cluster->log, LOG_INFO, "cluster_begun",
               LOG_U64("partitions", cluster->shard->keyspace.count));

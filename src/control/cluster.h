@@ -8,6 +8,7 @@
  *   join           takes newcomers in, and asks for oneself
  *   coordinator    a few times a second: the list of members, leaders, moves, removals
  *   gossip         who is there
+ *   regrouping     groups are split and merged
  *   disk_watch     whether its disk lets a node lead
  *   seek           where the others are now, when nobody knows
  *   quorum_loss    groups whose majority is lost for good go on, when an operator says so
@@ -22,6 +23,7 @@
 
 #include "base/compiler.h"
 #include "control/disk_watch.h"
+#include "control/regrouping.h"
 #include "control/seek.h"
 #include "control/upgrade.h"
 #include "meta/members.h"
@@ -95,6 +97,7 @@ struct cluster {
     struct seek seek;
     struct disk_watch disk;
     struct upgrade upgrade;
+    struct regrouping regrouping;
     uint64_t promised_until_ns; /* meta.promised_ms may fall to what the options say */
     uint64_t members_seen;      /* the epoch that peers and meta file know */
     bool is_catching_up;        /* it has joined, and does not hold all of its partitions yet */
@@ -121,7 +124,8 @@ void cluster_choose_sync(struct cluster *cluster);
 /* Says in the log what it means when a member acknowledges more than that. */
 void cluster_warn_of_sync(const struct cluster *cluster);
 /* Raft and all it needs, over what recovery found (or a lone node has): `count` replicas. */
-void cluster_start(struct cluster *cluster, const struct replica_log *logs, uint32_t count);
+void cluster_start(struct cluster *cluster, const struct layout *layout,
+                   const struct replica_log *logs, uint32_t count);
 /* Frees what cluster_start made, once the log is closed. */
 void cluster_end(struct cluster *cluster);
 /* Tells other nodes what has become of us: addresses, cluster. */

@@ -280,7 +280,7 @@ static void note_leading(struct cluster *cluster)
     if (rests && leading != coordinator->leading) {
         coordinator->leading = leading;
         log_event(cluster->log, LOG_INFO, "leading", LOG_U64("partitions", leading),
-                  LOG_U64("of", consensus->count - 1));
+                  LOG_U64("of", consensus->partitions));
     }
 }
 
@@ -295,7 +295,7 @@ bool coordinator_peer_is_close(const struct cluster *cluster, const struct repli
     struct raft_peer_view view;
     return raft_peer(replica->raft, number, &view) && view.answered_ms != 0 && !view.is_suspect &&
            view.answered_ms + recent_ms >= cluster->consensus->now_ms &&
-           view.match + entries >= raft_last_index(replica->raft);
+           view.match + entries * replica_scale(replica) >= raft_last_index(replica->raft);
 }
 
 static bool hand_over(struct cluster *cluster, struct replica *replica, uint64_t target)
@@ -315,7 +315,7 @@ static bool hand_over(struct cluster *cluster, struct replica *replica, uint64_t
 static bool is_last(const struct cluster *cluster, const struct replica *replica)
 {
     const struct consensus *consensus = cluster->consensus;
-    bool is_alone = replica->group != GROUP_META &&
+    bool is_alone = replica->group != GROUP_META && consensus->count > 2 &&
                     consensus->now_ms < cluster->coordinator->handed_ms + LAST_MS;
     for (uint32_t i = 0; is_alone && i + 1 < consensus->count; i++) {
         const struct replica *other = consensus->replicas[i];
@@ -331,6 +331,15 @@ void coordinator_hand_over(struct cluster *cluster, struct replica *replica, uin
     }
 }
 
+/* 0: anybody.  One group has no load to be shared out, and is not worth a pause of its clients. */
+static uint64_t leader_wanted(struct cluster *cluster, const struct replica *replica,
+                              const struct raft_config *config)
+{
+    return replica->width == cluster->consensus->partitions
+               ? 0
+               : members_home(&cluster_targets(cluster)->placement, config, replica->group);
+}
+
 /* Who should lead the group and could do so right now; 0: this node, or nobody better. */
 static uint64_t home_of(struct cluster *cluster, const struct replica *replica)
 {
@@ -339,21 +348,22 @@ static uint64_t home_of(struct cluster *cluster, const struct replica *replica)
     const struct raft_config *config = raft_config(replica->raft, &at);
     bool may_move = replica_is_leader(replica) && now_ms >= replica->transfer_until_ms &&
                     !raft_config_is_joint(config);
-    uint64_t home =
-        may_move ? members_home(&cluster_targets(cluster)->placement, config, replica->group) : 0;
+    uint64_t home = may_move ? leader_wanted(cluster, replica, config) : 0;
     bool is_settled = home != 0 && coordinator_alive_ms(cluster, home) >= SETTLED_MS &&
                       trouble_disk(cluster, home) == DISK_OK;
     return is_settled && coordinator_peer_is_close(cluster, replica, home, CLOSE_ENTRIES) ? home
                                                                                           : 0;
 }
 
-/* The disk does not let this node lead: whoever has a better one takes over. */
+/* The disk does not let this node lead, or has lost a partition: whoever has a better one takes
+ * over. */
 static void give_up(struct cluster *cluster)
 {
     const struct consensus *consensus = cluster->consensus;
     for (uint32_t i = 0; i < consensus->count; i++) {
         struct replica *replica = consensus->replicas[i];
-        if (replica_is_leader(replica) && consensus->now_ms >= replica->transfer_until_ms) {
+        if (replica_is_leader(replica) && consensus->now_ms >= replica->transfer_until_ms &&
+            (cluster->disk.state != DISK_OK || shard_lacks_partition(cluster->shard, replica))) {
             uint64_t successor = successor_of(cluster, replica, 0, /* needs_disk= */ true);
             (void)(successor != 0 && hand_over(cluster, replica, successor));
         }
@@ -365,7 +375,7 @@ static void leadership_step(struct cluster *cluster)
     struct coordinator *coordinator = cluster->coordinator;
     const struct consensus *consensus = cluster->consensus;
     uint32_t budget = HANDOVERS_PER_STEP;
-    if (cluster->disk.state != DISK_OK) {
+    if (cluster->disk.state != DISK_OK || cluster->shard->damaged_count > 0) {
         give_up(cluster);
         return;
     }
@@ -467,7 +477,7 @@ enum failover_result coordinator_failover(struct cluster *cluster, uint32_t grou
     stay(cluster, STAY_MS);
     for (uint32_t i = 0; i < consensus->count; i++) {
         struct replica *replica = consensus->replicas[i];
-        bool is_meant = group == UINT32_MAX || replica->group == group;
+        bool is_meant = group == UINT32_MAX || replica == consensus_replica(consensus, group);
         if (!is_meant || !replica_is_leader(replica)) {
             continue;
         }
@@ -508,7 +518,6 @@ static void last_step(struct cluster *cluster)
 
 uint32_t coordinator_rebalance(struct cluster *cluster)
 {
-    const struct placement *placement = &cluster_targets(cluster)->placement;
     uint32_t away = 0;
     cluster->coordinator->last_ms = 0;
     stay(cluster, 0);
@@ -516,8 +525,8 @@ uint32_t coordinator_rebalance(struct cluster *cluster)
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         const struct replica *replica = cluster->consensus->replicas[i];
         const struct raft_config *config = rebalance_config(cluster, replica);
-        uint64_t home = config != NULL ? members_home(placement, config, replica->group) : 0;
-        away += home != 0 && replica->leader != home;
+        uint64_t home = config != NULL ? leader_wanted(cluster, replica, config) : 0;
+        away += home != 0 && replica->leader != home ? replica->width + (replica->width == 0) : 0;
     }
     log_event(cluster->log, LOG_INFO, "rebalance", LOG_U64("leaders", away));
     return away;

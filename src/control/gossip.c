@@ -362,7 +362,7 @@ static void advice_make(const struct cluster *cluster, struct membership_advice 
         .port = self.port,
         .slot_port = self.slot_port,
         .partitions_led = consensus->leaders_count - leads_meta,
-        .partitions_held = consensus->count - 1,
+        .partitions_held = consensus->partitions,
         .memory_bytes = keyspace_stats(&cluster->shard->keyspace).memory_bytes,
     };
     memcpy(out->host, self.host, sizeof(out->host));

@@ -164,6 +164,8 @@ int cluster_refound(struct cluster *cluster)
     members_found(&cluster->members, &self);
     cluster->members.epoch = before.epoch + 1;
     cluster->members.settings = before.settings;
+    cluster->members.layout = before.layout;
+    cluster->members.attempt.number = before.attempt.number;
     cluster->members.upgraded_to = before.upgraded_to;
     cluster->members.index = before.index;
     cluster->members.term = before.term;

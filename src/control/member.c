@@ -62,7 +62,8 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
             break; /* as if it had come before the link was up: it is said again */
         }
         if (uphold_on_frame(cluster->consensus, event) ||
-            timing_on_frame(cluster->consensus, event) || quorum_loss_on_frame(cluster, event)) {
+            timing_on_frame(cluster->consensus, event) || quorum_loss_on_frame(cluster, event) ||
+            regrouping_on_frame(cluster, event)) {
             break;
         }
         if (event->frame_kind != PEER_FRAME_RAFT ||
@@ -178,6 +179,7 @@ void member_step(struct cluster *cluster)
     consensus_flush(consensus);
     shard_apply_committed(cluster->shard);
     (void)upgrade_follow(cluster);
+    regrouping_follow(cluster);
     if (cluster->members.epoch != cluster->members_seen) {
         cluster_members_changed(cluster);
     }
@@ -187,6 +189,7 @@ void member_step(struct cluster *cluster)
     }
     coordinator_step(cluster); /* writes a list of members that was received before the log does */
     quorum_loss_step(cluster);
+    regrouping_step(cluster);
     shard_reclaim(cluster->shard);
     consensus_flush(consensus); /* what the steps above proposed */
 }
@@ -200,6 +203,7 @@ void member_send(struct cluster *cluster, uint64_t now_ns)
         peers_set_synced(cluster->peers, aof_synced(cluster->shard->aof));
         shard_apply_committed(cluster->shard);
         (void)upgrade_follow(cluster); /* before CLUSTER UPGRADE is answered */
+        regrouping_follow(cluster);
         struct replica *changed = NULL;
         while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
             forward_leader_changed(cluster->forward, changed->group);
@@ -250,6 +254,7 @@ uint64_t member_deadline_ns(const struct cluster *cluster)
     if (cluster->consensus != NULL) {
         uint64_t forward_ms =
             earlier(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
+        forward_ms = earlier(forward_ms, regrouping_deadline_ms(cluster));
         forward_ms = earlier(forward_ms, quorum_deadline_ms(cluster->quorum));
         deadline_ns = earlier(deadline_ns, consensus_deadline_ns(cluster->consensus));
         deadline_ns = earlier(deadline_ns, snapshot_transfers_deadline_ns(cluster->transfers));

@@ -109,7 +109,8 @@ static void replicas_write(const struct cluster *cluster, struct buffer *out)
             .leads = replica_is_leader(replica),
             .is_suspect = raft_is_suspect(replica->raft),
             .is_unfit = replica->is_contradicted || replica->is_fetching ||
-                        (replica->group != GROUP_META && cluster->shard->groups[i].is_damaged),
+                        !replica_is_whole(replica) ||
+                        shard_lacks_partition(cluster->shard, replica),
             .term = replica->hint_term > term ? replica->hint_term : term,
             .last_term = raft_last_term(replica->raft),
             .last_index = raft_last_index(replica->raft),
@@ -157,6 +158,9 @@ static bool order_follow(struct cluster *cluster, const struct loss_replica *ord
     if (raft_last_index(replica->raft) != order->last_index ||
         raft_last_term(replica->raft) != order->last_term) {
         return false;
+    }
+    if (replica->is_frozen) {
+        return true; /* until the meta group goes on, and says what has become of its attempt */
     }
     consensus_step(
         consensus, replica,
@@ -329,7 +333,7 @@ static bool plan_make(struct cluster *cluster, struct buffer *orders)
     const struct placement *placement = &cluster_targets(cluster)->placement;
     uint32_t voters = placement->members_count < MEMBERS_SAFE ? 1 : placement->replicas_count;
     mem_free(loss->plan);
-    loss->plan = mem_zalloc(cluster->consensus->count * sizeof(*loss->plan));
+    loss->plan = mem_zalloc((cluster->consensus->partitions + 1) * sizeof(*loss->plan));
     for (uint32_t i = 0; i < loss->witnesses_count; i++) {
         survivors[i].node = loss->witnesses[i].node;
         survivors[i].incarnation = loss->witnesses[i].incarnation;
@@ -351,6 +355,11 @@ static bool plan_make(struct cluster *cluster, struct buffer *orders)
             loss_replica_write(&order, &orders[best]);
         }
     }
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        if (reports[i].size > 0) {
+            return false; /* its groups are others */
+        }
+    }
     return true;
 }
 
@@ -365,14 +374,20 @@ static uint32_t plan_count(const struct quorum_loss *loss, uint32_t slots,
     return count;
 }
 
+static uint32_t partitions_count(const struct cluster *cluster, enum loss_outcome outcome)
+{
+    const struct consensus *consensus = cluster->consensus;
+    return plan_count(cluster->loss, consensus->count - 1, outcome) << consensus->shift;
+}
+
 /* The reply may never come.  As many lines as it takes. */
 static void partitions_log(const struct cluster *cluster, enum loss_outcome outcome,
                            const char *name)
 {
-    uint32_t partitions = cluster->consensus->count - 1;
+    uint32_t partitions = cluster->consensus->partitions;
     struct buffer list = { 0 };
     for (uint32_t i = 0; i < partitions; i++) {
-        if (cluster->loss->plan[i].outcome == outcome) {
+        if (cluster->loss->plan[i >> cluster->consensus->shift].outcome == outcome) {
             buffer_printf(&list, "%s%u", list.size > 0 ? "," : "", i);
         }
         bool is_full = list.size + NUMBER_BYTES_MAX >= LOG_TEXT_BYTES_MAX;
@@ -407,11 +422,10 @@ static void orders_send(struct cluster *cluster, const struct buffer *orders)
         }
     }
     buffer_free(&body);
-    uint32_t partitions = cluster->consensus->count - 1;
     log_event(cluster->log, LOG_WARN, "loss_accepted", LOG_U64("disks", loss->lost.count),
-              LOG_U64("complete", plan_count(loss, partitions, LOSS_COMPLETE)),
-              LOG_U64("incomplete", plan_count(loss, partitions, LOSS_INCOMPLETE)),
-              LOG_U64("empty", plan_count(loss, partitions, LOSS_EMPTY)));
+              LOG_U64("complete", partitions_count(cluster, LOSS_COMPLETE)),
+              LOG_U64("incomplete", partitions_count(cluster, LOSS_INCOMPLETE)),
+              LOG_U64("empty", partitions_count(cluster, LOSS_EMPTY)));
     partitions_log(cluster, LOSS_INCOMPLETE, "incomplete");
     partitions_log(cluster, LOSS_EMPTY, "empty");
     loss->state = LOSS_ORDERED;
@@ -512,11 +526,11 @@ bool quorum_loss_is_over(const struct cluster *cluster)
 static void partitions_answer(const struct cluster *cluster, enum loss_outcome outcome,
                               const char *name, struct reply *reply)
 {
-    uint32_t partitions = cluster->consensus->count - 1;
+    uint32_t partitions = cluster->consensus->partitions;
     reply_text(reply, name);
-    reply_array(reply, plan_count(cluster->loss, partitions, outcome));
+    reply_array(reply, partitions_count(cluster, outcome));
     for (uint32_t i = 0; i < partitions; i++) {
-        if (cluster->loss->plan[i].outcome == outcome) {
+        if (cluster->loss->plan[i >> cluster->consensus->shift].outcome == outcome) {
             reply_integer(reply, i);
         }
     }
@@ -531,7 +545,7 @@ void quorum_loss_answer(const struct cluster *cluster, struct reply *reply)
     }
     reply_map(reply, 3);
     reply_text(reply, "complete");
-    reply_integer(reply, plan_count(loss, cluster->consensus->count - 1, LOSS_COMPLETE));
+    reply_integer(reply, partitions_count(cluster, LOSS_COMPLETE));
     partitions_answer(cluster, LOSS_INCOMPLETE, "incomplete", reply);
     partitions_answer(cluster, LOSS_EMPTY, "empty", reply);
 }

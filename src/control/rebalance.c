@@ -63,13 +63,22 @@ void rebalance_free(struct rebalance *moves)
     }
 }
 
+void rebalance_regroup(struct cluster *cluster)
+{
+    size_t slots = cluster->consensus->partitions + 1;
+    memset(cluster->moves->phases, 0, slots);
+    memset(cluster->moves->settled, 0, slots * sizeof(*cluster->moves->settled));
+}
+
 /* ── what migration has to know ──────────────────────────────────────────────────────────────── */
 
 static uint64_t bytes_of(const struct cluster *cluster, const struct replica *replica)
 {
-    return replica->group == GROUP_META
-               ? 0
-               : kv_stats(cluster->shard->keyspace.partitions[replica->group])->memory_bytes;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < replica->width; i++) {
+        bytes += kv_stats(cluster->shard->keyspace.partitions[replica->first + i])->memory_bytes;
+    }
+    return bytes;
 }
 
 static struct migration_node *node_add(struct migration *migration,
@@ -189,8 +198,11 @@ static bool is_disputed_by_learners(const struct cluster *cluster, const struct 
 {
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
-    return replica->group != GROUP_META && cluster->shard->groups[replica->group].disputed != 0 &&
-           config->members_count > 1 &&
+    bool is_disputed = false;
+    for (uint32_t i = 0; i < replica->width; i++) {
+        is_disputed |= cluster->shard->groups[replica->first + i].disputed != 0;
+    }
+    return is_disputed && config->members_count > 1 &&
            raft_config_is_alone(config, cluster->consensus->options.node);
 }
 
@@ -321,7 +333,7 @@ static void note_moves(struct cluster *cluster)
     uint32_t partitions = 0;
     struct move move;
     for (uint32_t at = 0; rebalance_next(cluster, &at, &move);) {
-        partitions += move.group != GROUP_META;
+        partitions += group_width(move.group);
         movers_add(&gaining, move.to, move.to_count);
         movers_add(&losing, move.from, move.from_count);
     }
@@ -477,9 +489,12 @@ void rebalance_sum(struct cluster *cluster, struct rebalance_sum *out_sum)
     const struct rebalance *moves = cluster->moves;
     *out_sum = (struct rebalance_sum){ .running = 0 };
     for (uint32_t at = 0; rebalance_next(cluster, &at, &move);) {
-        out_sum->waiting += is_waiting(&move);
-        out_sum->running += !is_waiting(&move);
+        uint32_t partitions = group_width(move.group) + (move.group == GROUP_META);
+        *(is_waiting(&move) ? &out_sum->waiting : &out_sum->running) += partitions;
         out_sum->bytes_left += move.bytes_left;
+    }
+    if (out_sum->running + out_sum->waiting == 0 && regrouping_is_due(cluster)) {
+        out_sum->waiting = cluster->meta.partitions; /* for their new groups */
     }
     if (moves != NULL && moves->samples > 1) {
         uint64_t before = moves->left[moves->samples - 1];

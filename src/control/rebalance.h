@@ -37,6 +37,9 @@ struct rebalance_sum {
 
 struct rebalance *rebalance_new(uint32_t groups);
 void rebalance_free(struct rebalance *moves); /* NULL is allowed */
+/* The groups are others now. */
+void rebalance_regroup(struct cluster *cluster);
+
 /* One step of each group this node leads. */
 void rebalance_step(struct cluster *cluster);
 /* A group's configuration, as far as this node knows: from its own log, or as the leader says

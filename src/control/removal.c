@@ -127,15 +127,15 @@ static uint64_t leader_of(const struct replica *replica)
 /* The list of members wants this node to hold the group: if it does not belong to it now, it will
  * in a moment (its log has just taken the place of another one), and what it holds saves fetching
  * that. */
-static bool is_wanted_here(struct cluster *cluster, uint32_t slot)
+static bool is_wanted_here(struct cluster *cluster, const struct replica *replica)
 {
     const struct placement *placement = &cluster_targets(cluster)->placement;
     const struct member *self = members_find(&cluster->members, cluster->consensus->options.node);
     bool is_wanted = placement->members_count < MEMBERS_SAFE && self != NULL &&
                      self->state == MEMBER_ACTIVE; /* then everybody has everything */
     for (uint32_t r = 0; r < placement->replicas_count && !is_wanted; r++) {
-        is_wanted =
-            placement->nodes[placement->replicas[slot][r]] == cluster->consensus->options.node;
+        is_wanted = placement->nodes[placement->replicas[replica->first][r]] ==
+                    cluster->consensus->options.node;
     }
     return is_wanted;
 }
@@ -148,7 +148,8 @@ static uint32_t asking_collect(struct cluster *cluster)
     uint32_t count = 0;
     for (uint32_t i = 0; i < consensus->count; i++) {
         if (consensus->now_ms >= removal->asked_ms[i] + ASK_AGAIN_MS &&
-            may_be_gone(consensus, consensus->replicas[i]) && !is_wanted_here(cluster, i)) {
+            may_be_gone(consensus, consensus->replicas[i]) &&
+            !is_wanted_here(cluster, consensus->replicas[i])) {
             removal->asking[count++] = i;
         }
     }
@@ -193,7 +194,8 @@ static void vacate_unasked(struct cluster *cluster)
         struct replica *replica = cluster->consensus->replicas[i];
         const struct member *other = &cluster->members.items[0];
         other += other->number == cluster->consensus->options.node;
-        if (!is_wanted_here(cluster, i) && !replica->is_vacant && !replica_is_leader(replica)) {
+        if (!is_wanted_here(cluster, replica) && !replica->is_vacant &&
+            !replica_is_leader(replica)) {
             forget(cluster, replica, other, replica->term, UINT64_MAX);
         }
     }
@@ -249,7 +251,7 @@ static void tell(struct cluster *cluster, uint64_t asker, struct slice groups)
     char *at = to;
     uint32_t group = 0;
     while (to != NULL && removal_ask_read(&groups, &group)) {
-        const struct replica *replica = consensus_replica(cluster->consensus, group);
+        const struct replica *replica = consensus_group(cluster->consensus, group);
         struct removal_gone gone = { .group = group };
         if (replica != NULL && raft_is_gone(replica->raft, asker, &gone.index)) {
             gone.term = raft_term(replica->raft);
@@ -266,7 +268,33 @@ static void tell(struct cluster *cluster, uint64_t asker, struct slice groups)
 /* A file of the group is being written. */
 static bool has_open_file(const struct cluster *cluster, uint32_t group)
 {
-    return cluster->snapshots->view != NULL && cluster->snapshots->group == group;
+    return cluster->snapshots->view != NULL && group_owns(group, cluster->snapshots->group);
+}
+
+/* The log says that the replica is vacated: its partitions and their files go. */
+static void empty(struct cluster *cluster, struct replica *replica)
+{
+    struct removal *removal = cluster->removal;
+    replica->is_purging = removal->dir != NULL;
+    for (uint32_t i = 0; i < replica->width; i++) {
+        shard_vacate(cluster->shard, replica->first + i);
+    }
+    removal->in_round[replica->slot] = false; /* this reset is not synced yet: the next one */
+    removal->reset_sequence = aof_recorded(cluster->shard->aof);
+    removal->purging++;
+}
+
+void removal_regroup(struct cluster *cluster)
+{
+    const struct consensus *consensus = cluster->consensus;
+    for (uint32_t i = 0; i <= consensus->partitions; i++) {
+        cluster->removal->in_round[i] = false;
+    }
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        if (consensus->replicas[i]->is_vacated) {
+            empty(cluster, consensus->replicas[i]);
+        }
+    }
 }
 
 static void forget(struct cluster *cluster, struct replica *replica, const struct member *leader,
@@ -276,7 +304,7 @@ static void forget(struct cluster *cluster, struct replica *replica, const struc
     bool added = raft_config_add(&config, leader->number, leader->incarnation, RAFT_VOTER);
     ASSERT(added);
     uint64_t entries = replica->applied;
-    if (has_open_file(cluster, replica->group) ||
+    if (has_open_file(cluster, replica->group) || replica->is_repairing ||
         consensus_vacate(cluster->consensus, replica, term, index, &config) != RAFT_OK) {
         return; /* another time, if it is still so */
     }
@@ -287,12 +315,9 @@ static void forget(struct cluster *cluster, struct replica *replica, const struc
     replica->read_index = 0;
     replica->any_floor = entries > replica->any_floor ? entries : replica->any_floor;
     replica->is_vacated = true;
-    replica->is_purging = cluster->removal->dir != NULL;
-    shard_vacate(cluster->shard, replica->group);
-    cluster->removal->in_round[replica->slot] =
-        false; /* this reset is not synced yet: the next one */
-    cluster->removal->reset_sequence = aof_recorded(cluster->shard->aof);
-    cluster->removal->purging++;
+    replica->whole_index = 0;
+    replica->applied_end = (struct log_end){ 0 };
+    empty(cluster, replica);
     log_event(cluster->log, LOG_DEBUG, "replica_vacated", LOG_U64("group", replica->group),
               LOG_U64("entries", entries), LOG_U64("term", term));
 }
@@ -302,8 +327,9 @@ static void told_gone(struct cluster *cluster, uint64_t from, struct slice body)
     const struct member *leader = members_find(&cluster->members, from);
     struct removal_gone gone;
     while (leader != NULL && removal_gone_read(&body, &gone)) {
-        struct replica *replica = consensus_replica(cluster->consensus, gone.group);
-        if (replica != NULL && may_be_gone(cluster->consensus, replica)) {
+        struct replica *replica = consensus_group(cluster->consensus, gone.group);
+        if (replica != NULL && may_be_gone(cluster->consensus, replica) &&
+            consensus_is_its_term(cluster->consensus, replica, gone.term)) {
             forget(cluster, replica, leader, gone.term, gone.index);
         }
     }
@@ -387,7 +413,8 @@ static void purge_next(struct cluster *cluster)
         bool is_temporary = false;
         removal->name_at += strlen(name) + 1;
         if (snapshot_name_parse(name, &file, &is_temporary) &&
-            file.group + 1 < cluster->consensus->count && removal->in_round[file.group]) {
+            file.group < cluster->consensus->partitions &&
+            removal->in_round[consensus_replica(cluster->consensus, file.group)->slot]) {
             (void)snprintf(removal->path, sizeof(removal->path), "%s/%s", removal->dir, name);
             log_event(cluster->log, LOG_DEBUG, "file_deleting", LOG_STR("file", name));
             submit(cluster, PURGE_UNLINK, IO_FILE_UNLINK, removal->path);

@@ -38,6 +38,9 @@ struct removal *removal_new(const char *dir, uint32_t replicas);
 /* Waits for what is under way; before snapshots and transfers wait for theirs. */
 void removal_free(struct cluster *cluster);
 
+/* The groups are others now: those that hold nothing lose what was there. */
+void removal_regroup(struct cluster *cluster);
+
 /* Once per iteration: files that go. */
 void removal_step(struct cluster *cluster);
 /* A few times a second: asks where this node may be removed. */

@@ -60,7 +60,6 @@ struct notice {
 };
 
 struct trouble {
-    uint32_t replicas;
     struct group_watch *groups; /* owned, by slot */
     uint64_t look_ms, tell_ms;  /* not before */
     uint64_t loaded_bytes;      /* of snapshots, so far */
@@ -79,9 +78,13 @@ struct trouble {
 struct trouble *trouble_new(uint32_t replicas)
 {
     struct trouble *trouble = mem_zalloc(sizeof(*trouble));
-    trouble->replicas = replicas;
     trouble->groups = mem_zalloc(replicas * sizeof(*trouble->groups));
     return trouble;
+}
+
+void trouble_regroup(struct cluster *cluster)
+{
+    memset(cluster->trouble->groups, 0, cluster->consensus->count * sizeof(struct group_watch));
 }
 
 void trouble_free(struct trouble *trouble)
@@ -113,7 +116,7 @@ static bool is_loading(const struct trouble *trouble, uint64_t node, uint64_t no
     return word != NULL && word->is_loading;
 }
 
-static void stuck_count(struct trouble_word *word, uint64_t node)
+static void stuck_count(struct trouble_word *word, uint64_t node, uint32_t replicas)
 {
     uint32_t at = 0;
     while (at < word->count && word->stuck[at].node != node) {
@@ -126,7 +129,7 @@ static void stuck_count(struct trouble_word *word, uint64_t node)
         word->stuck[word->count++].node = node;
         word->stuck[at].replicas = 0;
     }
-    word->stuck[at].replicas++;
+    word->stuck[at].replicas += replicas;
 }
 
 /* Whether the follower is well, or not to be judged: then the time begins anew. */
@@ -161,7 +164,7 @@ static void followers_look(struct cluster *cluster, uint32_t slot)
             is_excused(cluster, replica, node, &view)) {
             *follower = (struct follower){ (uint32_t)view.match, now_ms };
         } else if (now_ms - follower->moved_ms >= STUCK_MS) {
-            stuck_count(&trouble->own, node);
+            stuck_count(&trouble->own, node, replica->width + (replica->width == 0));
         }
     }
 }
@@ -234,7 +237,7 @@ struct trouble_quorum trouble_quorum(const struct cluster *cluster, uint64_t nod
 {
     const struct trouble *trouble = cluster->trouble;
     struct trouble_quorum quorum = { .since_ms = 0 };
-    for (uint32_t i = 0; trouble != NULL && i < trouble->replicas; i++) {
+    for (uint32_t i = 0; trouble != NULL && i < cluster->consensus->count; i++) {
         const struct replica *replica = cluster->consensus->replicas[i];
         uint64_t since_ms = trouble->groups[i].leaderless_ms;
         if (since_ms == 0 || cluster->consensus->now_ms < since_ms + LEADERLESS_MS) {
@@ -245,7 +248,7 @@ struct trouble_quorum trouble_quorum(const struct cluster *cluster, uint64_t nod
             continue;
         }
         quorum.is_meta = quorum.is_meta || replica->group == GROUP_META;
-        quorum.partitions += replica->group != GROUP_META;
+        quorum.partitions += replica->width;
         bool is_first = quorum.since_ms == 0 || since_ms < quorum.since_ms;
         quorum.since_ms = is_first ? since_ms : quorum.since_ms;
     }
@@ -387,7 +390,7 @@ static bool is_copy(const struct cluster *cluster, const struct member *member)
 static bool is_lost_disk(const struct cluster *cluster, const struct member *member)
 {
     bool is_claimed = join_claimant(cluster, member) == CLAIMANT_EMPTY;
-    for (uint32_t i = 0; i < cluster->trouble->replicas; i++) {
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         uint64_t since_ms = cluster->trouble->groups[i].leaderless_ms;
         const struct raft_config *config =
             since_ms != 0 && cluster->consensus->now_ms >= since_ms + LEADERLESS_MS
@@ -468,8 +471,9 @@ static void quorum_log(struct cluster *cluster)
     log_time_write(io_wall_ms(cluster->io) - (now_ms - quorum.since_ms), since);
     trouble->leaderless_ms = quorum.since_ms;
     log_event(cluster->log, LOG_ERROR, "no_majority", LOG_STR("since", since),
-              LOG_U64("partitions", quorum.partitions), LOG_U64("of", trouble->replicas - 1),
-              LOG_STR("no_answer_from", absent), LOG_U64("round_trip_ms", round_trip_ms(cluster)),
+              LOG_U64("partitions", quorum.partitions),
+              LOG_U64("of", cluster->consensus->partitions), LOG_STR("no_answer_from", absent),
+              LOG_U64("round_trip_ms", round_trip_ms(cluster)),
               LOG_STR("meaning",
                       "too few of their replicas answer in time: their writes and STRONG reads "
                       "fail until more do. If disks are lost for good, see CLUSTER RECOVER"));
@@ -498,7 +502,7 @@ void trouble_step(struct cluster *cluster)
     trouble->own = (struct trouble_word){ .is_loading = loads(cluster),
                                           .has_faults = has_own_faults(cluster),
                                           .disk = cluster->disk.state };
-    for (uint32_t i = 0; i < trouble->replicas; i++) {
+    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         leader_look(cluster, i);
         if (replica_is_leader(cluster->consensus->replicas[i])) {
             followers_look(cluster, i);

@@ -53,3 +53,6 @@ struct trouble_quorum {
 };
 /* Of the groups that the node holds; node 0: of all. */
 struct trouble_quorum trouble_quorum(const struct cluster *cluster, uint64_t node);
+
+/* The groups are others now. */
+void trouble_regroup(struct cluster *cluster);

@@ -11,6 +11,9 @@
  *            (cluster/raft/confchange.h), u8 count, members in the order in which they joined,
  *            u8 count, u64 settings, u8 count, (u64 number, u64 incarnation) of the removed
  *
+ * Behind all that, unless it is all zero: u8 format (5), u64 the setting groups, the layout, the
+ * latest attempt (layout.h).  A step of an attempt is u8 format (5) and the step.
+ *
  * A member's number is not written: it follows from its id.
  */
 #include "meta/members.h"
@@ -24,13 +27,16 @@
 
 enum {
     MEMBERS_FORMAT = 3,
+    LAYOUT_FORMAT = 5,
+    FIRST_SETTINGS = SETTING_GROUPS, /* those that every release knows */
+    LAYOUT_PART_BYTES = 1 + 8 + LAYOUT_BYTES + LAYOUT_ATTEMPT_BYTES,
     MEMBER_FIXED_BYTES = 8 + 2 + 2 + 2 + 1 + 1, /* behind the texts */
     MEMBER_BYTES_MAX = 3 * (1 + MEMBER_TEXT_MAX) + MEMBER_FIXED_BYTES,
     SETTINGS_CHANGE_HEADER_BYTES = 1 + 1,
     SETTING_VALUE_BYTES = 1 + 8,
     SETTING_UPGRADE = 255, /* the form of a setting, which release 0.2.0 passes over */
     MEMBERS_HEADER_BYTES = 1 + 3 * 8 + 2,
-    MEMBERS_TAIL_BYTES_MAX = 1 + SETTINGS_COUNT * 8 + 1 + MEMBERS_GONE_MAX * 16,
+    MEMBERS_TAIL_BYTES_MAX = 1 + FIRST_SETTINGS * 8 + 1 + MEMBERS_GONE_MAX * 16 + LAYOUT_PART_BYTES,
 };
 
 _Static_assert(MEMBERS_HEADER_BYTES + RAFT_CONFIG_BYTES_MAX + 1 + MEMBERS_MAX * MEMBER_BYTES_MAX +
@@ -188,6 +194,13 @@ void members_upgrade_encode(uint8_t version, struct buffer *out)
     buffer_append(out, bytes, sizeof(bytes));
 }
 
+void members_layout_encode(const struct layout_step *step, struct buffer *out)
+{
+    char bytes[1 + LAYOUT_STEP_BYTES] = { LAYOUT_FORMAT };
+    layout_step_write(step, bytes + 1);
+    buffer_append(out, bytes, sizeof(bytes));
+}
+
 static bool is_settings_change(struct slice body)
 {
     return body.size > SETTINGS_CHANGE_HEADER_BYTES && body.data[0] == MEMBERS_FORMAT &&
@@ -219,12 +232,20 @@ bool members_apply(struct members *members, struct slice body, uint64_t index, u
     struct member member;
     ASSERT(index > members->index);
     ASSERT(term >= members->term);
+    struct layout_step step;
+    uint64_t epoch = members->epoch;
     if (is_settings_change(body)) {
         settings_change(members, body);
     } else if (members_change_decode(body, &change, &member)) {
         member_change(members, change, &member);
+    } else if (body.size > 0 && body.data[0] == LAYOUT_FORMAT &&
+               layout_step_read(slice_make(body.data + 1, body.size - 1), &step)) {
+        members->epoch += layout_step_apply(&step, epoch, &members->layout, &members->attempt);
     } else {
         return false;
+    }
+    if (members->epoch != epoch) { /* an attempt counts on who holds what */
+        members->attempt = (struct layout_attempt){ .number = members->attempt.number };
     }
     members->index = index;
     members->term = term;
@@ -437,8 +458,8 @@ static bool member_read(struct slice *left, struct member *out)
 
 static char *tail_write(const struct members *members, char *to)
 {
-    *to++ = SETTINGS_COUNT;
-    for (uint32_t i = 0; i < SETTINGS_COUNT; i++, to += 8) {
+    *to++ = FIRST_SETTINGS;
+    for (uint32_t i = 0; i < FIRST_SETTINGS; i++, to += 8) {
         store_u64(to, members->settings.values[i]);
     }
     *to++ = (char)members->gone_count;
@@ -446,16 +467,36 @@ static char *tail_write(const struct members *members, char *to)
         store_u64(to, members->gone[i].number);
         store_u64(to + 8, members->gone[i].incarnation);
     }
-    return to;
+    if (members->settings.values[SETTING_GROUPS] == 0 && members->attempt.number == 0) {
+        return to;
+    }
+    to[0] = LAYOUT_FORMAT;
+    store_u64(to + 1, members->settings.values[SETTING_GROUPS]);
+    layout_write(&members->layout, to + 9);
+    layout_attempt_write(&members->attempt, to + 9 + LAYOUT_BYTES);
+    return to + LAYOUT_PART_BYTES;
+}
+
+static bool layout_part_read(struct slice *left, struct members *out)
+{
+    const char *from = take(left, LAYOUT_PART_BYTES);
+    if (from == NULL || from[0] != LAYOUT_FORMAT) {
+        return false;
+    }
+    out->settings.values[SETTING_GROUPS] = load_u64(from + 1);
+    return layout_read(from + 9, &out->layout) &&
+           layout_attempt_read(from + 9 + LAYOUT_BYTES, &out->attempt) &&
+           out->layout.generation <= layout_attempts_over(&out->attempt) &&
+           (out->settings.values[SETTING_GROUPS] != 0 || out->attempt.number != 0);
 }
 
 static bool tail_read(struct slice *left, struct members *out)
 {
     const char *count = take(left, 1);
-    if (count == NULL || *count != SETTINGS_COUNT) {
+    if (count == NULL || *count != FIRST_SETTINGS) {
         return false;
     }
-    for (uint32_t i = 0; i < SETTINGS_COUNT; i++) {
+    for (uint32_t i = 0; i < FIRST_SETTINGS; i++) {
         const char *value = take(left, 8);
         if (value == NULL) {
             return false;
@@ -474,7 +515,7 @@ static bool tail_read(struct slice *left, struct members *out)
         }
         out->gone[i] = (struct member_gone){ load_u64(gone), load_u64(gone + 8) };
     }
-    return settings_are_sane(&out->settings);
+    return (left->size == 0 || layout_part_read(left, out)) && settings_are_sane(&out->settings);
 }
 
 void members_encode(const struct members *members, struct buffer *out)
@@ -547,6 +588,16 @@ static bool members_are_sane(const struct members *members)
 
 /* ── who should hold and lead what ───────────────────────────────────────────────────────────── */
 
+uint32_t members_groups_wanted(const struct members *members, uint32_t partitions,
+                               uint32_t replication_factor)
+{
+    uint64_t setting = members->settings.values[SETTING_GROUPS];
+    if (setting == GROUPS_AUTO) {
+        return members_active(members) <= replication_factor ? 1 : partitions;
+    }
+    return setting == 0 || setting > partitions ? partitions : (uint32_t)setting;
+}
+
 void members_target(const struct members *members, const struct placement *placement,
                     uint32_t group, const struct raft_config *current,
                     struct raft_config *out_target)
@@ -580,8 +631,8 @@ void members_target(const struct members *members, const struct placement *place
 
 static const uint8_t *replicas_of(const struct placement *placement, uint32_t group)
 {
-    ASSERT(group == GROUP_META || group < placement->partitions);
-    return group == GROUP_META ? placement->meta : placement->replicas[group];
+    ASSERT(group == GROUP_META || group_exists(group, placement->partitions));
+    return group == GROUP_META ? placement->meta : placement->replicas[group_first(group)];
 }
 
 /* Of two members one votes: with two voters, either one's death would stop the group. */

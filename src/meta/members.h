@@ -27,7 +27,9 @@
 #include "base/compiler.h"
 #include "base/slice.h"
 #include "cluster/raft/quorum.h"
+#include "meta/layout.h"
 #include "meta/settings.h"
+#include "sharding/group_number.h"
 #include "sharding/placement.h"
 
 #include <stdbool.h>
@@ -40,9 +42,6 @@ enum {
     MEMBERS_SAFE = 3,         /* with fewer to place on, a partition has one voter */
     MEMBERS_BYTES_MAX = 4096, /* of the whole list, encoded */
 };
-
-/* The group in whose log the list of members stands; partitions are groups 0, 1, 2 ... */
-enum { GROUP_META = 0xFFFF };
 
 enum member_state {
     MEMBER_ACTIVE = 1,
@@ -74,6 +73,8 @@ struct members {
     uint32_t count;
     struct member items[MEMBERS_MAX]; /* as they joined: the placement depends on it */
     struct settings settings;
+    struct layout layout;
+    struct layout_attempt attempt;
     uint32_t gone_count;
     struct member_gone gone[MEMBERS_GONE_MAX]; /* the latest last */
     uint8_t upgraded_to; /* the cluster version that an entry has decided; 0: none has.  It is no
@@ -120,6 +121,13 @@ void members_settings_encode(const struct setting_value *values, uint32_t count,
                              struct buffer *out);
 /* The body of a META entry that raises the cluster version. */
 void members_upgrade_encode(uint8_t version, struct buffer *out);
+/* The body of a META entry that is a step towards another layout. */
+void members_layout_encode(const struct layout_step *step, struct buffer *out);
+
+/* How many groups the setting asks for, with these members. */
+uint32_t members_groups_wanted(const struct members *members, uint32_t partitions,
+                               uint32_t replication_factor);
+
 /* Applies one; false when malformed (fatal).  A change that makes no sense any more (a node id that
  * is taken by another incarnation, a full list, a state it cannot come to) changes nothing. */
 MUST_USE bool members_apply(struct members *members, struct slice body, uint64_t index,

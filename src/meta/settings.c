@@ -20,6 +20,7 @@ struct row {
 static const struct row rows[SETTINGS_COUNT] = {
     { "replication-factor", 0, 1, RAFT_VOTERS_MAX },
     { "down-replace-after", DOWN_REPLACE_AFTER_S, 0, DOWN_REPLACE_AFTER_S_MAX },
+    { "groups", 0, 1, PARTITIONS_MAX },
 };
 
 void settings_default(struct settings *settings)
@@ -49,6 +50,9 @@ bool setting_find(struct slice name, enum setting *out_setting)
 bool setting_takes(enum setting setting, uint64_t value)
 {
     ASSERT(setting < SETTINGS_COUNT);
+    if (setting == SETTING_GROUPS && (value == GROUPS_AUTO || (value & (value - 1)) != 0)) {
+        return value == GROUPS_AUTO;
+    }
     return value >= rows[setting].least && value <= rows[setting].most;
 }
 

@@ -17,6 +17,7 @@
 enum setting {
     SETTING_REPLICATION_FACTOR, /* voters of every partition; 0: not fixed yet */
     SETTING_DOWN_REPLACE_AFTER, /* seconds a node is dead until others take its place; 0: never */
+    SETTING_GROUPS, /* Raft groups: a power of two, or GROUPS_AUTO; 0: one a partition */
     SETTINGS_COUNT,
 };
 

@@ -22,6 +22,30 @@ static struct ring_member ring_member_of(const struct member *member)
     };
 }
 
+/* The partitions of a group lie together.  Groups that are to be merged go where the merged one
+ * will be; one that is to be split stays with the oldest members until it is. */
+static void place_groups(const struct members *members, const struct ring_member *list,
+                         uint32_t replication_factor, struct placement_work *work,
+                         struct placement *placement)
+{
+    uint32_t partitions = placement->partitions;
+    uint32_t now = layout_groups(&members->layout, partitions);
+    uint32_t wanted = members_groups_wanted(members, partitions, replication_factor);
+    uint32_t groups = now < wanted ? now : wanted;
+    if (groups == partitions) {
+        return;
+    }
+    bool stays = groups == 1 && members->settings.values[SETTING_GROUPS] == GROUPS_AUTO;
+    struct placement *wide = mem_alloc(sizeof(*wide));
+    placement_compute(list, stays ? placement->replicas_count : placement->members_count, groups,
+                      replication_factor, work, wide);
+    for (uint32_t p = 0; p < partitions; p++) {
+        memcpy(placement->replicas[p], wide->replicas[p / (partitions / groups)],
+               sizeof(placement->replicas[p]));
+    }
+    mem_free(wide);
+}
+
 void targets_follow(struct targets *targets, const struct members *members, uint32_t partitions,
                     uint32_t replication_factor)
 {
@@ -43,6 +67,7 @@ void targets_follow(struct targets *targets, const struct members *members, uint
     ASSERT(count >= 1);
     struct placement_work *work = mem_alloc(sizeof(*work));
     placement_compute(list, count, partitions, replication_factor, work, &targets->placement);
+    place_groups(members, list, replication_factor, work, &targets->placement);
     mem_free(work);
     mem_free(targets->points);
     targets->points_count = ring_size(list, count);

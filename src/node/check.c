@@ -21,6 +21,8 @@
 #include "command/command.h"
 #include "meta/members.h"
 #include "partition/snapshot/group_aux.h"
+#include "replication/group.h"
+#include "replication/log_begin.h"
 #include "replication/replica.h"
 #include "storage/data_dir.h"
 #include "storage/snapshot/snapshot.h"
@@ -32,9 +34,10 @@
 #include <jansson.h>
 #include <stdio.h>
 
-enum { GROUPS_MAX = PARTITIONS_MAX + 1 }; /* the last one stands for the meta group */
+enum { GROUPS_MAX = 2 * PARTITIONS_MAX }; /* by group_row */
 
 struct check_group {            /* what is known about one group */
+    bool is_known;              /* a record has named it */
     uint64_t snapshot_index;    /* of the newest good snapshot; 0: none */
     uint64_t snapshot_sequence; /* of the log when it was begun */
     uint64_t first_index;       /* in the log; 0: none */
@@ -371,6 +374,10 @@ static const char *entry_kind_name(enum entry_kind kind)
         return "verify";
     case ENTRY_META:
         return "meta";
+    case ENTRY_BATCH:
+        return "batch";
+    case ENTRY_END:
+        return "end";
     }
     UNREACHABLE();
 }
@@ -398,6 +405,10 @@ static const char *record_name(enum aof_type type)
         return "mark";
     case AOF_LOG_RESET:
         return "log reset";
+    case AOF_LAYOUT:
+        return "layout";
+    case AOF_LOG_BEGIN:
+        return "log begin";
     }
     return "unknown";
 }
@@ -494,13 +505,25 @@ static void record_print(struct check *check, const struct aof_record *record,
     buffer_append_text(check->out, "\n");
 }
 
-/* Of a partition or the meta group; NULL: of neither. */
-static struct check_group *group_of(struct check *check, uint32_t group)
+/* NULL: there is no such group.  A wide one has the oldest snapshot of its partitions. */
+static struct check_group *group_of(struct check *check, uint32_t which)
 {
-    if (group == GROUP_META) {
-        return &check->groups[PARTITIONS_MAX];
+    if (which != GROUP_META && !group_exists(which, PARTITIONS_MAX)) {
+        return NULL;
     }
-    return group < PARTITIONS_MAX ? &check->groups[group] : NULL;
+    struct check_group *group = &check->groups[group_row(which, PARTITIONS_MAX)];
+    for (uint32_t i = 0; group_width(which) > 1 && !group->is_known && i < group_width(which);
+         i++) {
+        const struct check_group *part = &check->groups[group_first(which) + i];
+        /* Those that have moved away have no file; damaged files are reported by themselves. */
+        if (part->snapshot_index > 0 &&
+            (group->snapshot_index == 0 || part->snapshot_index < group->snapshot_index)) {
+            group->snapshot_index = part->snapshot_index;
+            group->snapshot_sequence = part->snapshot_sequence;
+        }
+    }
+    group->is_known = true;
+    return group;
 }
 
 /* The group's log goes on at `index`: what should lie before it and does not is missing.  A
@@ -516,9 +539,9 @@ static void place_count(const struct check *check, struct check_group *group, ui
     }
 }
 
-static void entry_count(struct check *check, const struct entry *entry)
+static void entry_count(struct check *check, uint32_t which, const struct entry *entry)
 {
-    struct check_group *group = group_of(check, entry->group);
+    struct check_group *group = group_of(check, which);
     place_count(check, group, entry->index);
     if (group->entries == 0) {
         group->first_index = entry->index;
@@ -556,8 +579,17 @@ static bool state_count(struct check *check, const struct aof_record *record)
     if (record->type == AOF_LOG_RESET) {
         return reset_count(check, record);
     }
-    return record->type == AOF_HARD_STATE && group_of(check, record->group) != NULL &&
-           hard_state_read(record->body, &state);
+    if (record->type == AOF_LAYOUT) {
+        return record->body.size == LAYOUT_BYTES &&
+               layout_read(record->body.data, &(struct layout){ 0 });
+    }
+    struct check_group *group = group_of(check, record->group);
+    struct log_begin begin;
+    if (record->type == AOF_LOG_BEGIN && group != NULL && log_begin_read(record->body, &begin)) {
+        group->last_index = begin.base.index;
+        return true;
+    }
+    return record->type == AOF_HARD_STATE && group != NULL && hard_state_read(record->body, &state);
 }
 
 static void segments_begin(struct check *check, const struct aof_reader *reader)
@@ -618,12 +650,13 @@ static void look_at_record(struct check *check, struct aof_reader *reader,
     segment->records += 1;
     struct entry entry;
     bool is_entry = record->type == AOF_ENTRY && entry_decode(record->body, &entry) &&
-                    entry.group == record->group && group_of(check, entry.group) != NULL;
-    if (record->group < PARTITIONS_MAX) {
-        segment->groups[record->group / 8] |= (uint8_t)(1u << record->group % 8);
+                    group_of(check, record->group) != NULL && entry_belongs(&entry, record->group);
+    uint32_t partition = is_entry ? entry.group : record->group;
+    if (partition < PARTITIONS_MAX) {
+        segment->groups[partition / 8] |= (uint8_t)(1u << partition % 8);
     }
     if (is_entry) {
-        entry_count(check, &entry);
+        entry_count(check, record->group, &entry);
     } else if (record->type == AOF_ENTRY || !state_count(check, record)) {
         json_t *item = json_object();
         (void)json_object_set_new(item, "offset", number(position.offset));
@@ -716,13 +749,13 @@ static void look_at_groups(struct check *check)
     json_t *rows = json_array();
     (void)json_object_set_new(check->report, "groups", rows);
     for (uint32_t i = 0; i < GROUPS_MAX; i++) {
-        uint32_t group_number = i == PARTITIONS_MAX ? (uint32_t)GROUP_META : i;
+        uint32_t which = group_of_row(i, PARTITIONS_MAX);
         const struct check_group *group = &check->groups[i];
         if (group->entries == 0 && group->snapshot_index == 0) {
             continue;
         }
         json_t *row = json_object();
-        (void)json_object_set_new(row, "group", number(group_number));
+        (void)json_object_set_new(row, "group", number(which));
         (void)json_object_set_new(row, "snapshot_index", number(group->snapshot_index));
         (void)json_object_set_new(row, "first_index", number(group->first_index));
         (void)json_object_set_new(row, "last_index", number(group->last_index));
@@ -736,7 +769,7 @@ static void look_at_groups(struct check *check)
                            "nor in the log",
                            group->missing);
             json_t *item = json_object();
-            (void)json_object_set_new(item, "group", number(group_number));
+            (void)json_object_set_new(item, "group", number(which));
             damaged(check, item, "log", what);
         }
     }

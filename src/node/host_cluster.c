@@ -50,7 +50,7 @@ static uint32_t groups_led_by(const struct node *node, uint64_t number)
 {
     uint32_t led = 0;
     for (uint32_t i = 0; i < node->shard.keyspace.count; i++) {
-        led += node->cluster.consensus->replicas[i]->leader == number;
+        led += consensus_replica(node->cluster.consensus, i)->leader == number;
     }
     return led;
 }
@@ -90,7 +90,7 @@ static uint32_t groups_held_by(const struct node *node, uint64_t number)
         return leader_hints_held(node->cluster.hints, number).partitions;
     }
     for (uint32_t i = 0; i < node->shard.keyspace.count; i++) {
-        held += !replica_is_empty(node->cluster.consensus->replicas[i]);
+        held += !replica_is_empty(consensus_replica(node->cluster.consensus, i));
     }
     return held;
 }
@@ -235,13 +235,15 @@ static void host_partition(struct host *host, uint32_t partition, struct host_pa
         consensus_replica(node->cluster.consensus, partition == HOST_META ? GROUP_META : partition);
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
-    const struct leader_hint *hint = leader_hints_of(node->cluster.hints, partition);
+    const struct leader_hint *hint = leader_hints_of(node->cluster.hints, replica->group);
     if (replica->is_vacant) { /* what its leader says, if it has said anything */
         static const struct raft_config unknown;
         config = hint != NULL ? &hint->members : &unknown;
     }
+    bool is_damaged = partition != HOST_META && node->shard.groups[partition].is_damaged;
     *out = (struct host_partition){
-        .state = state_of(node, replica),
+        .group = replica->slot,
+        .state = is_damaged ? "DAMAGED" : state_of(node, replica),
         .leader = position_of(node, replica->leader),
         .term = replica->term,
         .first_index = raft_first_index(replica->raft),
@@ -277,13 +279,13 @@ static void facts_of_groups(const struct node *node, struct host_facts *out)
     out->raft_no_majority = quorum.partitions + quorum.is_meta;
     since_write(node, &quorum, out->raft_no_majority_since);
     out->raft_groups = consensus->count;
-    out->raft_groups_led = consensus->leaders_count;
     out->raft_elections = consensus->elections;
     out->raft_leader_changes = consensus->leader_changes;
     for (uint32_t i = 0; i < consensus->count; i++) {
         const struct replica *replica = consensus->replicas[i];
         uint64_t lag = follower_lag(replica, consensus->options.node);
         out->term = replica->term > out->term ? replica->term : out->term;
+        out->raft_groups_led += replica_is_leader(replica);
         out->raft_suspects += is_doubtful(replica);
         /* What raft knows: a hint may name a leader that is gone with the majority. */
         out->raft_leaderless += raft_leader(replica->raft) == 0 && !replica->is_vacant;

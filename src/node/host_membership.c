@@ -111,7 +111,7 @@ static enum host_change host_forget(struct host *host, uint32_t at, struct buffe
         buffer_printf(error,
                       "ERR without that node partition %u would have no majority any more: bring "
                       "it, or others, back first",
-                      needing->group);
+                      needing->first);
         return HOST_CHANGE_REFUSED;
     }
     if (!members_can_spare(&node->cluster.members, member)) {
@@ -179,7 +179,7 @@ static enum host_change host_meet(struct host *host, const char *seed, struct bu
     if (node->cluster.data_dir == NULL || node->cluster.peers == NULL) {
         return refused(error, "ERR this node has no cluster port (its log says why)");
     }
-    if (keys > 0 || shard_is_busy(&node->shard)) {
+    if (keys > 0 || pipeline_is_busy(&node->pipeline)) {
         return refused(error, "ERR this node has data of its own: only an empty one can join");
     }
     if (node->cluster.users.size > 0) {
@@ -250,7 +250,7 @@ static bool host_move_next(struct host *host, uint32_t *at, struct host_move *ou
         return false;
     }
     *out = (struct host_move){
-        .partition = move.group == GROUP_META ? HOST_META : move.group,
+        .partition = move.group == GROUP_META ? HOST_META : group_first(move.group),
         .phase = move.is_known ? migration_phase_name(move.phase) : "",
         .bytes = move.bytes,
         .bytes_left = move.bytes_left,
@@ -286,18 +286,41 @@ static const char *host_setting_name(struct host *host, uint32_t at)
     return at < SETTINGS_COUNT ? setting_name((enum setting)at) : NULL;
 }
 
-static uint64_t host_setting_get(struct host *host, uint32_t at)
+static void host_setting_get(struct host *host, uint32_t at, struct buffer *out)
 {
     const struct node *node = node_of(host);
     ASSERT(at < SETTINGS_COUNT);
     uint64_t value = node->cluster.members.settings.values[at];
-    bool is_unfixed = at == SETTING_REPLICATION_FACTOR && value == 0;
-    return is_unfixed ? node->config->replication_factor : value;
+    if (value == 0 && at == SETTING_REPLICATION_FACTOR) {
+        value = node->config->replication_factor;
+    } else if (value == 0 && at == SETTING_GROUPS) {
+        value = node->cluster.consensus == NULL ? node->config->groups : node->shard.keyspace.count;
+    }
+    if (at == SETTING_GROUPS && value == GROUPS_AUTO) {
+        buffer_append_text(out, "auto");
+    } else {
+        buffer_printf(out, "%" PRIu64, value);
+    }
+}
+
+static bool groups_parse(struct slice text, uint32_t partitions, uint64_t *out,
+                         struct buffer *error)
+{
+    *out = GROUPS_AUTO;
+    if (slice_equal_nocase(text, "auto") ||
+        (text_to_u64(text, out) && *out <= partitions && setting_takes(SETTING_GROUPS, *out))) {
+        return true;
+    }
+    buffer_printf(error,
+                  "ERR CONFIG SET failed (possibly related to argument 'groups') - argument must "
+                  "be auto, or a power of two up to %u",
+                  partitions);
+    return false;
 }
 
 /* Adds a pair to the change; false: `error` says what is wrong. */
-static bool setting_parse(const struct slice *pair, struct roster_change *change,
-                          struct buffer *error)
+static bool setting_parse(const struct slice *pair, uint32_t partitions,
+                          struct roster_change *change, struct buffer *error)
 {
     int name_size = pair[0].size > 128 ? 128 : (int)pair[0].size;
     struct setting_value set;
@@ -318,9 +341,12 @@ static bool setting_parse(const struct slice *pair, struct roster_change *change
         }
     }
     setting_range(set.setting, &least, &most);
+    if (set.setting == SETTING_GROUPS && !groups_parse(pair[1], partitions, &set.value, error)) {
+        return false;
+    }
     bool is_number = set.setting == SETTING_DOWN_REPLACE_AFTER
                          ? duration_parse(pair[1], DURATION_S, DURATION_S, &set.value)
-                         : text_to_u64(pair[1], &set.value);
+                         : set.setting == SETTING_GROUPS || text_to_u64(pair[1], &set.value);
     if (!is_number || !setting_takes(set.setting, set.value)) {
         buffer_printf(error,
                       "ERR CONFIG SET failed (possibly related to argument '%s') - argument must "
@@ -338,7 +364,7 @@ static enum host_change host_settings_set(struct host *host, const struct slice 
     struct node *node = node_of(host);
     struct roster_change change = { .change = MEMBER_SETTING };
     for (uint32_t i = 0; i < count; i += 2) {
-        if (!setting_parse(&pairs[i], &change, error)) {
+        if (!setting_parse(&pairs[i], node->shard.keyspace.count, &change, error)) {
             return HOST_CHANGE_REFUSED;
         }
     }

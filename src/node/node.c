@@ -326,7 +326,8 @@ static bool configure_eviction(struct node *node)
 static bool may_evict(const struct node *node)
 {
     return node->evict.is_on &&
-           (node->shard.consensus != NULL || pipeline_lets_log(&node->pipeline));
+           (node->shard.consensus != NULL ? pipeline_lets_evict
+                                          : pipeline_lets_log)(&node->pipeline);
 }
 
 /* Lets keys go if this is a cache.  It is one without a limit, too: other members may have one. */
@@ -537,7 +538,7 @@ static bool stop_is_complete(struct node *node)
         return false;
     }
     bool is_idle =
-        !shard_is_busy(&node->shard) && !server_has_work(node->server) &&
+        !pipeline_is_busy(&node->pipeline) && !server_has_work(node->server) &&
         (node->cluster.consensus == NULL ||
          (coordinator_may_stop(&node->cluster) && !forward_has_lent(node->cluster.forward))) &&
         !server_has_gaps(node->server);

@@ -366,7 +366,7 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     buffer_free(&result->users);
     node->cluster.verify = status == 0 ? verify_new(&node->shard, node->log) : NULL;
     if (status == 0 && node->cluster.meta.is_clustered) {
-        cluster_start(&node->cluster, result->logs, result->logs_count);
+        cluster_start(&node->cluster, &result->layout, result->logs, result->logs_count);
         recovery_logs_free(result);
     } else {
         recovery_logs_drop(result);

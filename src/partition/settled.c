@@ -42,6 +42,29 @@ static bool reads_hash(const struct read *read, uint64_t hash)
     return false;
 }
 
+static bool reads_partition(const struct read *read, uint32_t partition)
+{
+    for (struct key_walk walk = { 0 };
+         command_key_next(read->command, read->argc, read->argv, &walk);) {
+        if (keyspace_partition(&read->shard->keyspace, read->argv[walk.at]) == partition) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool batch_concerns(const struct read *read, struct slice left)
+{
+    struct slice bytes;
+    struct entry part;
+    while (entry_next_part(&left, &bytes)) {
+        if (!entry_decode(bytes, &part) || reads_partition(read, part.group)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool command_concerns(const struct read *read, const struct command_decoded *write)
 {
     uint32_t unclear = COMMAND_TRANSACTION | COMMAND_KEYSPACE | COMMAND_MOVABLE_KEYS;
@@ -79,14 +102,20 @@ static bool entry_concerns(const struct read *read, struct slice bytes, struct c
     if (!entry_decode(bytes, &entry)) {
         return true;
     }
+    if (entry_is_of_keys(entry.kind) && !reads_partition(read, entry.group)) {
+        return false;
+    }
     switch (entry.kind) {
     case ENTRY_NOOP:
+    case ENTRY_END:
     case ENTRY_CONFIG:
         return false;
     case ENTRY_COMMAND:
         return !command_decode(entry.body, args, &write) || command_concerns(read, &write);
     case ENTRY_EXPIRE:
         return expiry_concerns(read, entry.body);
+    case ENTRY_BATCH:
+        return batch_concerns(read, entry.body);
     case ENTRY_EFFECT:
     case ENTRY_VERIFY:
     case ENTRY_META:
@@ -116,6 +145,16 @@ bool shard_is_settled(const struct shard *shard, const struct replica *replica,
     return is_settled;
 }
 
+static bool keyspace_has_expiries(const struct keyspace *keyspace)
+{
+    for (uint32_t i = 0; i < keyspace->count; i++) {
+        if (kv_has_expiries(keyspace->partitions[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool shard_meets_due(const struct shard *shard, const struct command *command, uint32_t argc,
                      const struct slice *argv, struct key_place place, uint64_t now_ms)
 {
@@ -125,6 +164,9 @@ bool shard_meets_due(const struct shard *shard, const struct command *command, u
     }
     if (LIKELY(place.is_known && command->first_key == 1 && command->last_key == 1)) {
         return kv_is_due(keyspace->partitions[place.partition], argv[1], place.hash, now_ms);
+    }
+    if ((command_effect(command, argc, argv) & COMMAND_OTHER_KEYS) != 0) {
+        return keyspace_has_expiries(keyspace);
     }
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
         const struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, argv[walk.at])];

@@ -1,18 +1,14 @@
 /*
- * shard.c — see shard.h.  Order of this file: life, propose (lone node, member), expiry, reads.
+ * shard.c — see shard.h.  Order of this file: life, expiry, splitting keys, reads.
  *
- * Read next: shard_apply.c.
+ * Read next: shard_propose.c, shard_apply.c.
  */
 #include "partition/shard.h"
 
-#include "answer/gather.h"
 #include "answer/trace.h"
 #include "base/assert.h"
-#include "base/hash.h"
 #include "base/mem.h"
 #include "base/varint.h"
-#include "command/calls.h"
-#include "command/command_table.h"
 #include "io/io.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
@@ -198,359 +194,7 @@ void shard_compare_clock(struct shard *shard, uint64_t newest_ms)
     }
 }
 
-/* ── propose: a lone node ────────────────────────────────────────────────────────────────────── */
-
-void shard_seal_origin(struct request_origin *origin, const struct command *command, uint32_t argc,
-                       const struct slice *argv)
-{
-    if (LIKELY(origin->node == 0) || origin->boot != SESSION_CLIENT_BOOT ||
-        origin->floor != origin->seq) {
-        return;
-    }
-    uint64_t digest = hash_key(slice_from(command->name), /* seed= */ 0);
-    if (command->id == COMMAND_ID_exec) {
-        digest = exec_digest(argc, argv, digest);
-    }
-    for (uint32_t i = 1; command->id != COMMAND_ID_exec && i < argc; i++) {
-        digest = hash_key(argv[i], digest);
-    }
-    origin->digest = digest | 1ull << 63; /* never 0 */
-}
-
-static struct entry entry_new(struct shard *shard, enum entry_kind kind)
-{
-    return (struct entry){
-        .kind = kind,
-        .cluster_version = shard->keyspace.cluster_version,
-        .seed = (uint32_t)prng_next(&shard->prng),
-    };
-}
-
-static void set_origin(struct entry *entry, const struct request_origin *origin)
-{
-    if (origin == NULL || origin->node == 0) {
-        return;
-    }
-    entry->flags |= ENTRY_HAS_ORIGIN;
-    entry->origin_node = origin->node;
-    entry->origin_boot = origin->boot;
-    entry->origin_seq = origin->seq;
-    entry->origin_floor = origin->floor;
-    if (origin->digest != 0) {
-        entry->seed = client_seed(origin->node, origin->seq, origin->digest);
-    }
-}
-
-/* Opens a record for an entry of the group; returns where its body goes. */
-static char *lone_begin(struct shard *shard, uint32_t partition, struct entry *entry,
-                        size_t body_max)
-{
-    struct group *group = &shard->groups[partition];
-    ASSERT(shard->consensus == NULL);
-    ASSERT(group->applied <= group->last_index);
-    entry->index = ++group->last_index;
-    entry->term = group->term;
-    entry->time_ms = shard->now_ms;
-    entry->group = (uint16_t)partition;
-    size_t header = entry_header_size(entry);
-    char *to = aof_record_begin(shard->aof, header + body_max);
-    entry_header_write(entry, to);
-    return to + header;
-}
-
-static void lone_end(struct shard *shard, const struct entry *entry, size_t body_size, bool more)
-{
-    uint64_t sequence = aof_record_end(shard->aof, entry_header_size(entry) + body_size, AOF_ENTRY,
-                                       entry->group, more);
-    ASSERT(sequence > shard->proposed_sequence); /* the log takes numbers for its own marks */
-    shard->proposed_sequence = sequence;
-    struct group *group = &shard->groups[entry->group];
-    group_logged(group, sequence);
-}
-
-/* The proposer of the newest record waits for it. */
-static void lone_await(struct shard *shard, const struct proposal *proposal)
-{
-    struct pending pending = {
-        .position = shard->proposed_sequence,
-        .kind = PENDING_WRITE,
-        .is_partial = proposal->is_partial,
-        .typed = proposal->typed,
-        .asker = proposal->asker,
-        .command = proposal->asked,
-    };
-    trace_enter(shard->answers.tracer, &proposal->asker, PART_DISK);
-    pending_push(&shard->pending, &pending);
-}
-
-static void lone_command(struct shard *shard, uint32_t partition, const struct proposal *proposal,
-                         bool more)
-{
-    struct entry entry = entry_new(shard, ENTRY_COMMAND);
-    set_origin(&entry, proposal->origin);
-    size_t body_max = command_encode_max(proposal->argc, proposal->argv);
-    char *to = lone_begin(shard, partition, &entry, body_max);
-    size_t size = command_encode(proposal->command, proposal->argc, proposal->argv, to);
-    lone_end(shard, &entry, size, more);
-    lone_await(shard, proposal);
-}
-
-void shard_propose_split(struct shard *shard, const struct proposal *proposal)
-{
-    const struct key_parts *parts =
-        shard_split_keys(shard, proposal->command, proposal->argc, proposal->argv);
-    struct gather *gather =
-        gather_new(&proposal->asker, proposal->command, parts->count, /* order= */ NULL, 0);
-    uint32_t key_step = (uint32_t)proposal->command->key_step;
-    uint32_t start = 0;
-    for (uint32_t i = 0; i < parts->count; start = parts->ends[i], i++) {
-        bool is_last = i + 1 == parts->count;
-        uint32_t size = parts->ends[i] - start;
-        shard->part_argv[0] = proposal->argv[0];
-        memcpy(shard->part_argv + 1, parts->argv + start, size * sizeof(struct slice));
-        struct request_origin origin = *proposal->origin;
-        shard_seal_origin(&origin, proposal->asked, size + 1, shard->part_argv);
-        struct proposal part = {
-            .command = proposal->command,
-            .asked = proposal->asked,
-            .argc = size + 1,
-            .argv = shard->part_argv,
-            .origin = &origin,
-            .typed = is_last ? proposal->typed : NULL,
-            .is_partial = !is_last,
-            .asker = gather_part(gather, i, size / key_step),
-        };
-        lone_command(shard, parts->partitions[i], &part, /* more= */ !is_last);
-    }
-}
-
-/* Logs the collected effects of one command as one batch. */
-static void propose_effects_batch(struct shard *shard, uint32_t home,
-                                  const struct request_origin *origin)
-{
-    struct effects *effects = &shard->effects;
-    for (uint32_t i = 0; i < effects->count; i++) {
-        const struct effects_part *part = &effects->parts[i];
-        struct entry entry = entry_new(shard, ENTRY_EFFECT);
-        if (part->partition == home) {
-            set_origin(&entry, origin);
-        }
-        char *to = lone_begin(shard, part->partition, &entry, part->body.size);
-        memcpy(to, part->body.data, part->body.size);
-        lone_end(shard, &entry, part->body.size, /* more= */ i + 1 < effects->count);
-    }
-}
-
-/* The partition that remembers a command over several: the first key's.  Not a watched one's: a
- * repetition may come without the WATCH of its connection. */
-static uint32_t home_of(const struct shard *shard, const struct command *command, uint32_t argc,
-                        const struct slice *argv)
-{
-    bool is_exec = command->id == COMMAND_ID_exec;
-    const struct slice *key = is_exec ? NULL : command_first_key(command, argc, argv);
-    struct call call;
-    for (uint32_t at = 1; is_exec && key == NULL && calls_next(argc, argv, &at, &call);) {
-        if (call.command != NULL && call.command->id != COMMAND_ID_watch) {
-            key = command_first_key(call.command, call.argc, call.argv);
-        }
-    }
-    return key == NULL ? 0 : keyspace_partition(&shard->keyspace, *key);
-}
-
-/* A repetition gets the same answer, unless that is too large to be kept. */
-static void remember(struct shard *shard, uint32_t home)
-{
-    effects_answer(
-        &shard->effects, home,
-        sessions_answer_to_log(buffer_slice(&shard->captured), shard->keyspace.cluster_version));
-}
-
-void shard_propose_effects(struct shard *shard, const struct command *command, uint32_t argc,
-                           const struct slice *argv, const struct asker *asker,
-                           const struct request_origin *origin)
-{
-    ASSERT(!shard_is_busy(shard));
-    uint32_t home = home_of(shard, command, argc, argv);
-    struct entry first = { .group = (uint16_t)home };
-    set_origin(&first, origin);
-    if (origin->node != 0 && shard_answer_again(shard, &first, asker, command)) {
-        return;
-    }
-    effects_reset(&shard->effects, &shard->keyspace);
-    struct reply capture;
-    shard->captured.size = 0;
-    reply_begin_kept(&capture, &shard->captured);
-    struct command_ctx ctx = {
-        .command = command,
-        .argv = argv,
-        .argc = argc,
-        .reply = &capture,
-        .keyspace = &shard->keyspace,
-        .now_ms = shard->now_ms,
-        .seed = prng_next(&shard->prng),
-        .effects = &shard->effects,
-        .stats = &shard->delta,
-    };
-    uint64_t start_ns = io_clock_ns(shard->io);
-    run_sealed(&shard->standby, &ctx);
-    struct conn *conn = asker->kind == ASKER_CLIENT ? asker->client.conn : NULL;
-    meter_one(shard->meter, command, argv, argc, conn, shard->now_ms,
-              io_clock_ns(shard->io) - start_ns);
-    reply_end(&capture);
-    bool is_kept = !shard->effects.is_abandoned &&
-                   (!capture.is_error || (command->flags & COMMAND_SCRIPT) != 0);
-    if (origin->node != 0 && is_kept) {
-        remember(shard, home);
-    }
-    uint64_t broken = seals_broken;
-    if (is_kept && !effects_finish(&shard->effects)) {
-        answer_error(&shard->answers, asker, command,
-                     "ERR what it would change is too large for the log; nothing was written");
-        return;
-    }
-    if (UNLIKELY(seals_broken != broken)) { /* damage would go into the log */
-        spoiled_command(&ctx);
-        is_kept = false;
-    }
-    if (!is_kept || shard->effects.count == 0) { /* nothing changes */
-        effects_reset(&shard->effects, &shard->keyspace);
-        answer_replay(&shard->answers, asker, command, buffer_slice(&shard->captured), 0);
-        return;
-    }
-    struct buffer *answer = mem_zalloc(sizeof(*answer));
-    buffer_append_slice(answer, buffer_slice(&shard->captured));
-    propose_effects_batch(shard, home, origin);
-    struct pending pending = {
-        .position = shard->proposed_sequence,
-        .kind = PENDING_EFFECTS,
-        .asker = *asker,
-        .command = command,
-        .answer = answer,
-    };
-    trace_enter(shard->answers.tracer, asker, PART_DISK);
-    pending_push(&shard->pending, &pending);
-}
-
-/* ── propose: a member of a cluster ──────────────────────────────────────────────────────────── */
-
-static enum propose_result result_of(enum raft_result result)
-{
-    return result == RAFT_FULL ? PROPOSE_BUSY : PROPOSE_NOT_LEADER;
-}
-
-/* The proposer of the newest entry waits for it. */
-static void await(struct shard *shard, struct replica *replica, const struct proposal *proposal)
-{
-    struct pending pending = {
-        .position = replica->window_last,
-        .term = replica->term,
-        .until_ms = consensus_patience_ms(shard->consensus),
-        .kind = PENDING_WRITE,
-        .is_partial = proposal->is_partial,
-        .typed = proposal->typed,
-        .asker = proposal->asker,
-        .command = proposal->asked,
-    };
-    trace_enter(shard->answers.tracer, &proposal->asker, PART_DISK);
-    pending_push(&replica->pending, &pending);
-}
-
-static enum propose_result member_command(struct shard *shard, uint32_t partition,
-                                          const struct proposal *proposal)
-{
-    struct consensus *consensus = shard->consensus;
-    struct replica *replica = consensus_replica(consensus, partition);
-    struct entry entry = entry_new(shard, ENTRY_COMMAND);
-    set_origin(&entry, proposal->origin);
-    size_t body_max = command_encode_max(proposal->argc, proposal->argv);
-    enum raft_result result = RAFT_OK;
-    char *to = consensus_propose_begin(consensus, replica, &entry, body_max, &result);
-    if (to == NULL) {
-        return result_of(result);
-    }
-    size_t size = command_encode(proposal->command, proposal->argc, proposal->argv, to);
-    consensus_propose_end(consensus, replica, &entry, to, size);
-    await(shard, replica, proposal);
-    return PROPOSE_OK;
-}
-
-enum propose_result shard_propose_command(struct shard *shard, uint32_t partition,
-                                          const struct proposal *proposal)
-{
-    if (UNLIKELY(shard->consensus != NULL)) {
-        return member_command(shard, partition, proposal);
-    }
-    lone_command(shard, partition, proposal, /* more= */ false);
-    return PROPOSE_OK;
-}
-
-/* What FLUSHALL or FLUSHDB does to a partition. */
-static struct slice clear_body(struct shard *shard, uint32_t partition,
-                               const struct proposal *proposal)
-{
-    struct flush_part flush;
-    shard->captured.size = 0;
-    if (proposal->command->id == COMMAND_ID_flushdb &&
-        command_flush_part(proposal->argc, proposal->argv, &flush)) {
-        effect_append_clear_database(&shard->captured, shard->keyspace.partitions[partition],
-                                     flush.database, flush.part, flush.bits);
-    } else {
-        effect_append_clear(&shard->captured);
-    }
-    return buffer_slice(&shard->captured);
-}
-
-enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
-                                        const struct proposal *proposal)
-{
-    struct consensus *consensus = shard->consensus;
-    struct slice body = clear_body(shard, partition, proposal);
-    struct entry entry = entry_new(shard, ENTRY_EFFECT);
-    set_origin(&entry, proposal->origin);
-    if (consensus == NULL) {
-        memcpy(lone_begin(shard, partition, &entry, body.size), body.data, body.size);
-        lone_end(shard, &entry, body.size, /* more= */ false);
-        lone_await(shard, proposal);
-        return PROPOSE_OK;
-    }
-    struct replica *replica = consensus_replica(consensus, partition);
-    enum raft_result result = RAFT_OK;
-    char *to = consensus_propose_begin(consensus, replica, &entry, body.size, &result);
-    if (to == NULL) {
-        return result_of(result);
-    }
-    memcpy(to, body.data, body.size);
-    consensus_propose_end(consensus, replica, &entry, to, body.size);
-    await(shard, replica, proposal);
-    return PROPOSE_OK;
-}
-
-/* ── propose: what no client waits for ───────────────────────────────────────────────────────── */
-
-bool shard_propose_entry(struct shard *shard, uint32_t group, enum entry_kind kind,
-                         struct slice body)
-{
-    struct entry entry = entry_new(shard, kind);
-    if (shard->consensus == NULL) {
-        char *to = lone_begin(shard, group, &entry, body.size);
-        if (body.size > 0) {
-            memcpy(to, body.data, body.size);
-        }
-        lone_end(shard, &entry, body.size, /* more= */ false);
-        return true;
-    }
-    struct replica *replica = consensus_replica(shard->consensus, group);
-    enum raft_result result = RAFT_OK;
-    char *to = consensus_propose_begin(shard->consensus, replica, &entry, body.size, &result);
-    if (to == NULL) {
-        return false;
-    }
-    if (body.size > 0) {
-        memcpy(to, body.data, body.size);
-    }
-    consensus_propose_end(shard->consensus, replica, &entry, to, body.size);
-    return true;
-}
+/* ── expiry ──────────────────────────────────────────────────────────────────────────────────── */
 
 static bool propose_expire(struct shard *shard, uint32_t partition, const uint64_t *hashes,
                            uint32_t count)
@@ -570,7 +214,7 @@ bool shard_may_remove(const struct shard *shard, uint32_t partition)
     if (UNLIKELY(aof_is_full(shard->aof)) && aof_room_to_free(shard->aof, 0) != AOF_ROOM_READY) {
         return false;
     }
-    if (shard->consensus == NULL) {
+    if (shard->consensus == NULL || shard->groups[partition].is_damaged) {
         return !shard->groups[partition].is_damaged;
     }
     const struct replica *replica = consensus_replica(shard->consensus, partition);
@@ -697,32 +341,63 @@ const struct key_parts *shard_split_keys(struct shard *shard, const struct comma
 
 /* ── reads ───────────────────────────────────────────────────────────────────────────────────── */
 
-void shard_read_later(struct shard *shard, struct late_request *late)
-{
-    ASSERT(shard_is_busy(shard));
-    struct pending pending = {
-        .position = shard->proposed_sequence,
-        .kind = PENDING_READ,
-        .asker = late->asker,
-        .command = late->command,
-        .read = late,
-    };
-    pending_push(&shard->pending, &pending);
-}
-
 void shard_read_behind(struct shard *shard, struct replica *replica, struct late_request *late)
 {
     struct pending pending = {
-        .position = replica->window_last,
-        .term = replica->term,
-        .until_ms = consensus_patience_ms(shard->consensus),
         .kind = PENDING_READ,
         .asker = late->asker,
         .command = late->command,
         .read = late,
     };
-    pending_push(&replica->pending, &pending);
-    consensus_touch(shard->consensus, replica);
+    shard_await(shard, replica, &pending);
+    if (replica != NULL) {
+        consensus_touch(shard->consensus, replica);
+    }
+}
+
+bool shard_is_drained(const struct shard *shard, const struct replica *replica)
+{
+    return replica != NULL ? replica_is_drained(replica) : !shard_is_busy(shard);
+}
+
+uint32_t shard_unfit_partition(const struct shard *shard, uint32_t scope,
+                               const struct command *command, uint32_t argc,
+                               const struct slice *argv, bool (*is_unfit)(const struct group *))
+{
+    uint32_t effect = command_effect(command, argc, argv);
+    bool shows_all = (effect & COMMAND_WRITE) == 0 && shard->consensus == NULL;
+    bool needs_all =
+        (effect & COMMAND_OTHER_KEYS) != 0 || ((effect & COMMAND_KEYSPACE) != 0 && !shows_all);
+    for (uint32_t p = group_first(scope); needs_all && group_owns(scope, p); p++) {
+        if (is_unfit(&shard->groups[p])) {
+            return p;
+        }
+    }
+    for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
+        uint32_t partition = keyspace_partition(&shard->keyspace, argv[walk.at]);
+        if (is_unfit(&shard->groups[partition])) {
+            return partition;
+        }
+    }
+    return UINT32_MAX;
+}
+
+bool shard_lacks_partition(const struct shard *shard, const struct replica *replica)
+{
+    for (uint32_t i = 0; UNLIKELY(shard->damaged_count > 0) && i < replica->width; i++) {
+        if (shard->groups[replica->first + i].is_damaged) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t shard_applied(const struct shard *shard, uint32_t partition)
+{
+    uint64_t own = shard->groups[partition].applied;
+    uint64_t group =
+        shard->consensus != NULL ? consensus_replica(shard->consensus, partition)->applied : 0;
+    return own > group ? own : group;
 }
 
 void shard_run_read(struct shard *shard, const struct command *command, uint32_t argc,

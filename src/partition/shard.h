@@ -1,19 +1,21 @@
 /*
  * shard.h — one data thread's partitions: propose -> log -> apply.
  *
- * Every write takes one path: it is encoded once as a log entry (shard_propose_*), it goes to the
+ * Every write takes one path: it is encoded once as a log entry (shard_propose.c), it goes to the
  * AOF in this iteration's batch, and when it is committed it is applied to its partition, and only
  * then answered.  Who commits depends on how many there are:
  *
  *   a lone node    is a Raft group with a quorum of one: what the AOF hands back as durable is
  *                  committed, in log order.  What waits, waits in one queue by sequence number.
- *   a member       `consensus` is set: each partition is a Raft group of its own (consensus.h),
+ *   a member       `consensus` is set: each Raft group owns some partitions, or all (consensus.h),
  *                  commits on its own, and has its own queue, by index (replica.h).
  *
+ * Where a function takes a replica, NULL stands for a lone node's one group.
+ *
  * Reads run against what has been applied; a read that follows a write of its own connection waits
- * behind that write.  On a lone node a command that must see the state of several partitions before
- * it can be logged (RENAME over two partitions) raises a barrier: nothing more is admitted until
- * the queue has drained, then it runs and its effects are logged.
+ * behind that write.  A command that must see several partitions before it can be logged (RENAME,
+ * a script) runs over an overlay while nothing is under way, and its effects are logged
+ * (overlay.h).
  *
  * A write that carries an origin is applied once however often it is sent: its partition's sessions
  * remember the answer (storage/sessions/sessions.h).
@@ -125,6 +127,7 @@ static inline bool shard_is_busy(const struct shard *shard)
 enum propose_result {
     PROPOSE_OK,         /* the asker is answered at apply */
     PROPOSE_NOT_LEADER, /* nothing was done, nobody was answered: another node leads */
+    PROPOSE_TOO_LARGE,  /* nothing was done, nobody was answered: no entry takes so much */
     PROPOSE_BUSY,       /* nothing was done, nobody was answered: too much is under way */
 };
 
@@ -150,13 +153,44 @@ enum propose_result shard_propose_command(struct shard *shard, uint32_t partitio
 /* Removes what FLUSHALL or FLUSHDB means in the partition. */
 enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
                                         const struct proposal *proposal);
-/* Lone node: logs one part per partition as one all-or-nothing batch (SPREAD_SPLIT). */
-void shard_propose_split(struct shard *shard, const struct proposal *proposal);
-/* Lone node: runs a conditional write against the applied state and logs its effects as one batch;
- * requires !shard_is_busy.  Answers at once when there are none (an error, nothing to do). */
-void shard_propose_effects(struct shard *shard, const struct command *command, uint32_t argc,
-                           const struct slice *argv, const struct asker *asker,
-                           const struct request_origin *origin);
+/* Logs one part for each partition, all or nothing (SPREAD_SPLIT). */
+enum propose_result shard_propose_split(struct shard *shard, struct replica *replica,
+                                        const struct proposal *proposal);
+
+/* The body of an ENTRY_EFFECT. */
+struct effect_record {
+    uint32_t partition;
+    const struct request_origin *origin; /* NULL: none */
+    struct slice body;
+};
+
+/* Logs at least one, all or nothing. */
+enum propose_result shard_propose_effects(struct shard *shard, struct replica *replica,
+                                          const struct effect_record *records, uint32_t count);
+
+/* Has it wait for what was logged last. */
+void shard_await(struct shard *shard, struct replica *replica, struct pending *pending);
+
+/* The first partition that a request needs and that is unfit; UINT32_MAX: none.  scope: the one
+ * partition that it is about, or its group.  On a lone node KEYS and the like need none: they show
+ * what is there. */
+uint32_t shard_unfit_partition(const struct shard *shard, uint32_t scope,
+                               const struct command *command, uint32_t argc,
+                               const struct slice *argv, bool (*is_unfit)(const struct group *));
+
+/* Whether one of the replica's partitions is damaged. */
+bool shard_lacks_partition(const struct shard *shard, const struct replica *replica);
+
+/* Whether nothing is under way in the group. */
+bool shard_is_drained(const struct shard *shard, const struct replica *replica);
+
+/* The index of its log as of which the partition is. */
+uint64_t shard_applied(const struct shard *shard, uint32_t partition);
+
+/* An entry as this origin's would be, for its sessions. */
+struct entry shard_entry_of_origin(const struct shard *shard, uint32_t partition,
+                                   const struct request_origin *origin);
+
 /* Answers when the entry's partition remembers that its origin has sent the same before. */
 bool shard_answer_again(struct shard *shard, const struct entry *entry, const struct asker *asker,
                         const struct command *command);
@@ -203,7 +237,8 @@ uint64_t shard_sequence_of(const struct shard *shard, uint32_t group, uint64_t i
 /* A received snapshot becomes the partition: takes over kv and the contents of *sessions; the old
  * ones are discarded.  meta: index, term and time it stands at. */
 void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct sessions *sessions,
-                 const struct snapshot_meta *meta, const struct raft_config *config);
+                 const struct snapshot_meta *meta);
+
 /* The partition holds nothing any more, and has no snapshots; the replica is the caller's. */
 void shard_vacate(struct shard *shard, uint32_t partition);
 /* See struct group. */
@@ -216,10 +251,9 @@ bool shard_has_discarded(const struct shard *shard); /* something can be freed r
 
 /* ── reads ───────────────────────────────────────────────────────────────────────────────────── */
 
-/* Lone node: runs the read when everything logged so far has been applied.  Takes ownership. */
-void shard_read_later(struct shard *shard, struct late_request *late);
-/* Member: runs it when everything this leader has logged in the group has been applied. */
+/* Runs the read when everything logged in the group so far has been applied.  Takes ownership. */
 void shard_read_behind(struct shard *shard, struct replica *replica, struct late_request *late);
+
 /* Where a request's first key lies, when somebody already knows.  Of a part of a COMMAND_KEYSPACE:
  * which partition it is about. */
 struct key_place {

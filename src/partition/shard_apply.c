@@ -42,6 +42,7 @@ struct shard_stage {
     struct command_args args; /* owned */
     uint64_t hash;
     bool has_key;
+    bool is_part;    /* of the ENTRY_BATCH that follows */
     bool is_metered; /* was timed by itself */
 };
 
@@ -98,7 +99,31 @@ void shard_apply_durable(struct shard *shard)
 
 static void run_waiting_reads(struct shard *shard, struct replica *replica);
 
-/* Stages a replica's committed entries; returns how many lie in the stages now. */
+/* A partition that is being fetched must not be behind when it comes.  A leader logs nothing for
+ * it. */
+static bool is_repairing(const struct replica *replica)
+{
+    return UNLIKELY(replica->is_repairing) && !replica_is_leader(replica);
+}
+
+/* The entry takes the next stage; returns how many lie in the stages now. */
+static inline uint32_t stage_add(struct shard *shard, struct replica *replica, struct slice bytes,
+                                 bool is_part, uint32_t count)
+{
+    struct shard_stage *stage = &shard->stage[count];
+    stage->replica = replica;
+    stage->sequence = 0;
+    stage->is_part = is_part;
+    bool is_entry = entry_decode(bytes, &stage->entry);
+    ASSERT(is_entry);
+    if (++count < PIPELINE_BATCH) {
+        return count;
+    }
+    apply_staged(shard, count);
+    return 0;
+}
+
+/* Stages a replica's committed entries, those in a batch before the batch itself. */
 static uint32_t stage_replica(struct shard *shard, struct replica *replica, uint32_t count)
 {
     uint64_t end =
@@ -109,16 +134,17 @@ static uint32_t stage_replica(struct shard *shard, struct replica *replica, uint
     if (UNLIKELY(replica->halt_index != 0) && end > replica->halt_index) {
         end = replica->halt_index;
     }
-    for (uint64_t index = replica->applied + 1; index <= end; index++) {
-        struct shard_stage *stage = &shard->stage[count];
-        stage->replica = replica;
-        stage->sequence = 0;
-        bool is_entry = entry_decode(replica_bytes(replica, index), &stage->entry);
-        ASSERT(is_entry && stage->entry.index == index);
-        if (++count == PIPELINE_BATCH) {
-            apply_staged(shard, count);
-            count = 0;
+    for (uint64_t index = replica->applied + 1; index <= end && !is_repairing(replica); index++) {
+        struct slice bytes = replica_bytes(replica, index);
+        struct slice left = { 0 };
+        struct slice part;
+        if (bytes.data[ENTRY_KIND_AT] == ENTRY_BATCH) {
+            left = slice_make(bytes.data + ENTRY_HEADER_BYTES, bytes.size - ENTRY_HEADER_BYTES);
         }
+        while (UNLIKELY(left.size > 0) && entry_next_part(&left, &part)) {
+            count = stage_add(shard, replica, part, /* is_part= */ true, count);
+        }
+        count = stage_add(shard, replica, bytes, /* is_part= */ false, count);
     }
     return count;
 }
@@ -159,8 +185,8 @@ void shard_apply_committed(struct shard *shard)
     for (uint32_t i = 0; i < taken_count; i++) {
         struct replica *replica = consensus->replicas[taken[i]];
         run_waiting_reads(shard, replica);
-        bool may_apply =
-            replica->commit_index > replica->applied && replica->applied != replica->halt_index;
+        bool may_apply = replica->commit_index > replica->applied &&
+                         replica->applied != replica->halt_index && !is_repairing(replica);
         if (may_apply || replica_has_queued(replica) ||
             replica->next_read_id > replica->sent_read_id) {
             consensus_touch(consensus, replica);
@@ -329,6 +355,9 @@ static bool apply_other(struct shard *shard, const struct entry *entry)
     switch (entry->kind) {
     case ENTRY_NOOP:
         return entry->body.size == 0;
+    case ENTRY_BATCH:
+    case ENTRY_END:
+        return true; /* the group's business */
     case ENTRY_EXPIRE:
         return apply_expire(shard, entry);
     case ENTRY_CONFIG:
@@ -349,7 +378,7 @@ static bool apply_other(struct shard *shard, const struct entry *entry)
 static uint64_t time_of_read(const struct shard *shard, const struct replica *replica,
                              const struct late_request *late)
 {
-    uint64_t applied_ms = replica != NULL ? shard->groups[replica->group].time_ms : 0;
+    uint64_t applied_ms = replica != NULL ? replica->applied_ms : 0;
     uint64_t time_ms = late->since_ms > applied_ms ? late->since_ms : applied_ms;
     return time_ms < shard->now_ms && !MUTANT(MUT_READ_GOES_BY_NOW) ? time_ms : shard->now_ms;
 }
@@ -359,8 +388,8 @@ static void answer_read(struct shard *shard, const struct replica *replica,
 {
     struct reply *reply = answer_begin(&shard->answers, &late->asker);
     uint64_t start_ns = io_clock_ns(shard->io);
-    bool is_part = replica != NULL && (late->command->flags & COMMAND_KEYSPACE) != 0;
-    struct key_place place = { .is_known = is_part, .partition = is_part ? replica->group : 0 };
+    bool is_part = late->is_part;
+    struct key_place place = { .is_known = is_part, .partition = late->partition };
     struct read_moment moment = { time_of_read(shard, replica, late), prng_next(&shard->prng) };
     shard_run_read_as_of(shard, late->command, late->argc, late->argv, place, moment, &shard->delta,
                          reply);
@@ -373,12 +402,18 @@ static void answer_read(struct shard *shard, const struct replica *replica,
     late_request_free(late);
 }
 
-static void answer_effects(struct shard *shard, const struct pending *pending)
+/* Its time has come; it is out of its queue. */
+static void answer_pending(struct shard *shard, const struct replica *replica,
+                           const struct pending *pending)
 {
+    if (pending->kind == PENDING_READ) {
+        answer_read(shard, replica, pending->read);
+        return;
+    }
+    ASSERT(pending->kind != PENDING_WRITE);
     answer_replay(&shard->answers, &pending->asker, pending->command, buffer_slice(pending->answer),
                   0);
-    buffer_free(pending->answer);
-    mem_free(pending->answer);
+    pending_free(pending);
 }
 
 /* Lone node: answers everything that waited for records up to this one. */
@@ -388,12 +423,7 @@ static void answer_waiting(struct shard *shard, uint64_t sequence)
     while ((front = pending_front(&shard->pending, sequence)) != NULL) {
         struct pending pending = *front; /* answering may push */
         shard->pending.head++;
-        if (pending.kind == PENDING_EFFECTS) {
-            answer_effects(shard, &pending);
-        } else {
-            ASSERT(pending.kind == PENDING_READ);
-            answer_read(shard, /* replica= */ NULL, pending.read);
-        }
+        answer_pending(shard, /* replica= */ NULL, &pending);
     }
 }
 
@@ -415,7 +445,7 @@ static void settle(struct shard *shard, struct replica *replica, uint64_t index,
         if (is_read) {
             answer_read(shard, replica, pending.read);
         } else {
-            mem_free(pending.typed);
+            pending_free(&pending);
             answer_error(&shard->answers, &pending.asker, pending.command, consensus_not_done);
         }
     }
@@ -426,13 +456,12 @@ static void settle(struct shard *shard, struct replica *replica, uint64_t index,
 static bool is_behind_its_writes(const struct shard *shard, const struct replica *replica,
                                  const struct pending *read)
 {
-    const struct late_request *late = read->read;
     if (replica->applied_term > read->term || replica->applied >= read->logged) {
         return true;
     }
+    const struct late_request *late = read->read; /* a known answer came while all was applied */
     return replica->applied >= read->behind &&
-           !(kv_has_expiries(shard->keyspace.partitions[replica->group]) &&
-             shard_meets_due(shard, late->command, late->argc, late->argv, (struct key_place){ 0 },
+           !(shard_meets_due(shard, late->command, late->argc, late->argv, (struct key_place){ 0 },
                              time_of_read(shard, replica, late)));
 }
 
@@ -440,12 +469,30 @@ static void run_waiting_reads(struct shard *shard, struct replica *replica)
 {
     settle(shard, replica, replica->applied + 1, /* term= */ 0);
     const struct pending *front = NULL;
-    while (replica->applied >= replica->read_index &&
+    while (replica->applied >= replica->read_index && replica_is_whole(replica) &&
            (front = pending_front(&replica->reads, replica->confirmed_read_id)) != NULL &&
            is_behind_its_writes(shard, replica, front)) {
-        struct late_request *late = front->read;
+        struct pending pending = *front;
         replica->reads.head++;
-        answer_read(shard, replica, late);
+        answer_pending(shard, replica, &pending);
+    }
+}
+
+/* The entry is committed, and comes next.  A read that reached this node before it made the entry
+ * needs no other confirmation: whatever was committed then stands before the entry.  And it must
+ * run now, for the entry may be a write that its connection sent behind it. */
+static void run_proved_reads(struct shard *shard, struct replica *replica,
+                             const struct entry *entry)
+{
+    bool is_ours = replica_is_leader(replica) && entry->term == replica->term;
+    const struct pending *front = NULL;
+    while (
+        (front = pending_front(&replica->reads, UINT64_MAX)) != NULL && replica_is_whole(replica) &&
+        (entry->term == front->term ? entry->index > front->logged || MUTANT(MUT_READ_PROVED_EARLY)
+                                    : is_ours && entry->term > front->term)) {
+        struct pending pending = *front;
+        replica->reads.head++;
+        answer_pending(shard, replica, &pending);
     }
 }
 
@@ -456,7 +503,6 @@ static bool take_owner(struct shard *shard, const struct shard_stage *stage,
     struct pending_queue *queue = &shard->pending;
     uint64_t position = stage->sequence;
     if (stage->replica != NULL) {
-        settle(shard, stage->replica, stage->entry.index, stage->entry.term);
         queue = &stage->replica->pending;
         position = stage->entry.index;
     }
@@ -526,16 +572,14 @@ static void apply_to_partition(struct shard *shard, struct shard_stage *stage)
 {
     const struct entry *entry = &stage->entry;
     struct group *group = &shard->groups[entry->group];
-    ASSERT(entry->index == group->applied + 1);
+    ASSERT(stage->replica != NULL ? entry->index >= group->applied
+                                  : entry->index == group->applied + 1);
     group->applied = entry->index;
     group->time_ms = entry->time_ms;
     keyspace_apply_begin(&shard->keyspace, entry->group, entry->index);
     if (entry->kind == ENTRY_COMMAND || entry->kind == ENTRY_EFFECT) {
         apply_owned(shard, stage);
     } else {
-        if (stage->replica != NULL) {
-            settle(shard, stage->replica, entry->index, entry->term);
-        }
         bool is_good = apply_other(shard, entry);
         ASSERT(is_good);
     }
@@ -543,33 +587,82 @@ static void apply_to_partition(struct shard *shard, struct shard_stage *stage)
     push_entry_end(shard->keyspace.push, entry->group, entry->index);
 }
 
+/* The partition has the entry already, or is fetched with it. */
+COLD static void pass_over(struct shard *shard, struct shard_stage *stage)
+{
+    const struct entry *entry = &stage->entry;
+    struct group *group = &shard->groups[entry->group];
+    struct pending owner;
+    stage->is_metered = true;
+    if (group->is_damaged) {
+        group->missed_index = entry->index;
+    } else if (entry->term > group->base_term) { /* that snapshot is of another history */
+        stage->replica->is_contradicted = true;
+    }
+    if (entry_is_of_keys(entry->kind) && take_owner(shard, stage, &owner)) {
+        pending_free(&owner);
+        answer_error(&shard->answers, &owner.asker, owner.command,
+                     "UNKNOWN the write is in the log, but its result is not known on this node");
+    }
+}
+
+/* What the entry says of the group itself. */
+static void apply_to_group(struct shard *shard, struct replica *replica, const struct entry *entry)
+{
+    const struct pending *front = NULL;
+    bool is_good = true;
+    if (entry->kind == ENTRY_CONFIG) {
+        is_good = raft_config_decode(entry->body, &replica->applied_config);
+        log_event(shard->consensus->log, LOG_DEBUG, "config_applied",
+                  LOG_U64("group", replica->group), LOG_U64("index", entry->index),
+                  LOG_BOOL("joint", raft_config_is_joint(&replica->applied_config)));
+    } else if (entry->kind == ENTRY_END) {
+        is_good = log_end_read(entry->body, &replica->applied_end);
+    }
+    ASSERT(is_good);
+    while ((front = pending_front(&replica->pending, entry->index)) != NULL &&
+           front->kind == PENDING_EFFECTS) {
+        struct pending pending = *front;
+        replica->pending.head++;
+        answer_pending(shard, replica, &pending);
+    }
+}
+
 static void apply_one(struct shard *shard, struct shard_stage *stage)
 {
     const struct entry *entry = &stage->entry;
     struct replica *replica = stage->replica;
-    shard->entries_applied++;
     if (LIKELY(replica == NULL)) {
         ASSERT(stage->sequence > shard->applied_sequence);
+        shard->entries_applied++;
         shard->applied_sequence = stage->sequence;
         apply_to_partition(shard, stage);
         answer_waiting(shard, stage->sequence);
         return;
     }
     ASSERT(entry->index == replica->applied + 1);
+    settle(shard, replica, entry->index, entry->term);
+    if (UNLIKELY(replica_has_waiting_reads(replica)) && !MUTANT(MUT_WRITE_BEFORE_READ)) {
+        run_proved_reads(shard, replica, entry);
+    }
     if (entry->group == GROUP_META) {
         apply_meta(shard, entry);
-    } else {
-        apply_to_partition(shard, stage);
+    } else if (entry->group < shard->keyspace.count) {
+        const struct group *group = &shard->groups[entry->group];
+        bool is_passed = group->is_damaged ||
+                         (entry->index <= group->base_index && !MUTANT(MUT_AHEAD_APPLIED_AGAIN));
+        (UNLIKELY(is_passed) ? pass_over : apply_to_partition)(shard, stage);
     }
-    if (entry->kind == ENTRY_CONFIG) {
-        bool is_config = raft_config_decode(entry->body, &replica->applied_config);
-        ASSERT(is_config);
-        log_event(shard->consensus->log, LOG_DEBUG, "config_applied",
-                  LOG_U64("group", replica->group), LOG_U64("index", entry->index),
-                  LOG_BOOL("joint", raft_config_is_joint(&replica->applied_config)));
+    if (stage->is_part) {
+        return;
     }
+    if (UNLIKELY(!entry_is_of_keys(entry->kind))) {
+        apply_to_group(shard, replica, entry);
+    }
+    shard->entries_applied++;
     replica->applied = entry->index;
     replica->applied_term = entry->term;
+    replica->applied_ms = entry->time_ms;
 }
 
 static void apply_staged(struct shard *shard, uint32_t count)
@@ -664,26 +757,24 @@ uint64_t shard_sequence_of(const struct shard *shard, uint32_t group, uint64_t i
 }
 
 void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct sessions *sessions,
-                 const struct snapshot_meta *meta, const struct raft_config *config)
+                 const struct snapshot_meta *meta)
 {
     struct replica *replica = consensus_replica(shard->consensus, partition);
     struct group *group = &shard->groups[partition];
     shard_discard(shard, shard->keyspace.partitions[partition]);
     shard->keyspace.partitions[partition] = kv;
-    keyspace_report_replaced(&shard->keyspace, partition);
     sessions_deinit(&shard->sessions[partition]);
     kv_set_time(shard->keyspace.partitions[partition], shard->now_ms);
     shard->sessions[partition] = *sessions;
     sessions_init(sessions);
-    replica->applied = meta->index;
-    replica->applied_term = meta->term;
-    replica->applied_config = *config;
-    group->applied = meta->index;
-    group->last_index = meta->index;
-    group->term = meta->term;
+    group->applied = group->base_index = group->last_index = meta->index;
+    group->term = group->base_term = meta->term;
     group->time_ms = meta->time_ms;
     shard->damaged_count -= group->is_damaged;
     group->is_damaged = false;
+    replica->whole_index = meta->index > replica->whole_index ? meta->index : replica->whole_index;
+    replica->any_floor = meta->index > replica->any_floor ? meta->index : replica->any_floor;
+    keyspace_report_replaced(&shard->keyspace, partition);
 }
 
 void shard_vacate(struct shard *shard, uint32_t partition)
@@ -697,6 +788,9 @@ void shard_vacate(struct shard *shard, uint32_t partition)
     shard->damaged_count -= group->is_damaged;
     shard_set_disputed(shard, partition, 0);
     *group = (struct group){ .needed_sequence = UINT64_MAX };
+    if (shard->consensus != NULL && shard->consensus->shift > 0) {
+        group_logged(group, aof_recorded(shard->aof) + 1); /* a wide group always needs its log */
+    }
 }
 
 void shard_set_disputed(struct shard *shard, uint32_t partition, uint64_t disputed)

@@ -1,8 +1,8 @@
 /*
  * consensus.c — see consensus.h.  Order: life, one step and its output, the loop, proposing, reads,
- * what may be forgotten, members.
+ * members.
  */
-#include "replication/consensus.h"
+#include "replication/consensus_internal.h"
 
 #include "base/assert.h"
 #include "base/endian.h"
@@ -20,25 +20,19 @@
 
 enum {
     NS_PER_MS = 1000000,
-    TICK_GRID_MS = 10,        /* timers fire on a grid, so that heartbeats share frames */
-    BUSY_ENTRIES = 16,        /* proposed in one iteration: then COMMIT messages are left out ... */
-    BUSY_FOR_MS = 20,         /* ... for so long */
-    MARKS_FIRST = 256,        /* ring slots at the start; doubled on demand */
-    HINT_ENTRIES = 256,       /* a commit hint is written at least so often ... */
-    HINT_BYTES = 1 << 20,     /* ... or after so many bytes of a group's entries */
-    OWN_ENTRIES = 4,          /* a step may append so many by itself */
-    KEEP_ENTRIES = 4,         /* kept in memory when everybody has them: few, so that the */
-    KEEP_BYTES = 8 << 10,     /* windows of all groups stay in the processor's cache */
-    LAG_BYTES_MAX = 32 << 20, /* kept for peers: well over what may be in flight ... */
-    LAG_BYTES_SHORT = 512 << 10, /* ... but so much when all windows together are large */
-    WINDOWS_BYTES_MAX = 64 << 20,
-    LOG_CAPACITY_MAX = 64 << 10,      /* slots of raft's log */
+    TICK_GRID_MS = 10,    /* timers fire on a grid, so that heartbeats share frames */
+    BUSY_ENTRIES = 16,    /* proposed in one iteration: then COMMIT messages are left out ... */
+    BUSY_FOR_MS = 20,     /* ... for so long */
+    MARKS_FIRST = 256,    /* ring slots at the start; doubled on demand */
+    HINT_ENTRIES = 256,   /* a commit hint is written at least so often ... */
+    HINT_BYTES = 1 << 20, /* ... or after so many bytes of a group's entries */
+    OWN_ENTRIES = 4,      /* a step may append so many by itself */
     APPEND_BYTES_MAX = 64 << 10,      /* entries of one APPEND message */
     INFLIGHT_BYTES_MAX = 1 << 20,     /* unacknowledged bytes to one peer, a group */
+    WIDE_TIMES = 4,                   /* both, of a group of several partitions */
     UNCOMMITTED_BYTES_MAX = 16 << 20, /* proposals of a group beyond it are refused */
 };
 
-static void append_hard_state(struct consensus *consensus, struct replica *replica);
 static void flush_queued(struct consensus *consensus, struct replica *replica);
 static void take_output(struct consensus *consensus, struct replica *replica, bool is_proposal);
 
@@ -46,6 +40,7 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
 
 static struct raft_options raft_options_of(const struct consensus_options *options, uint32_t group)
 {
+    uint32_t times = group_width(group) > 1 ? WIDE_TIMES : 1;
     return (struct raft_options){
         .cluster = options->cluster,
         .node = options->node,
@@ -60,10 +55,45 @@ static struct raft_options raft_options_of(const struct consensus_options *optio
         .lease_reads = options->lease_reads,
         .promised_ms = options->promised_ms,
         .entry_overhead_bytes = ENTRY_HEADER_BYTES,
-        .append_bytes_max = APPEND_BYTES_MAX,
-        .inflight_bytes_max = INFLIGHT_BYTES_MAX,
+        .append_bytes_max = APPEND_BYTES_MAX * times,
+        .inflight_bytes_max = (uint64_t)INFLIGHT_BYTES_MAX * times,
         .uncommitted_bytes_max = UNCOMMITTED_BYTES_MAX,
     };
+}
+
+struct replica *consensus_replica_new(const struct consensus *consensus, uint32_t group,
+                                      const struct replica_log *log)
+{
+    struct raft_options raft = raft_options_of(&consensus->options, group);
+    return replica_new(group, &raft, &log->boot, consensus->now_ms, log->entries,
+                       log->entries_count);
+}
+
+static void replica_start(struct consensus *consensus, uint32_t slot, const struct replica_log *log)
+{
+    uint32_t width = 1u << consensus->shift;
+    uint32_t group = slot + 1 == consensus->count ? GROUP_META : group_number(slot * width, width);
+    struct replica *replica = consensus_replica_new(consensus, group, log);
+    if (replica == NULL) { /* its log contradicts its snapshot: what peers have counts */
+        struct replica_log bare = { .boot = log->boot };
+        bare.boot.is_suspect = true;
+        log_event(consensus->log, LOG_ERROR, "replica_log_invalid", LOG_U64("group", group));
+        replica = consensus_replica_new(consensus, group, &bare);
+    }
+    replica->slot = slot;
+    consensus->replicas[slot] = replica;
+    consensus_freeze_follow(consensus, replica);
+    consensus_touch(consensus, replica);
+    if (replica->width > 1 || log->boot.is_base_new) {
+        consensus_need_log(consensus, replica, aof_recorded(consensus->aof) + 1);
+    }
+    if (log->boot.is_base_new) {
+        struct log_begin begin = { .base = log->boot.base, .width_before = replica->width };
+        consensus_log_begin(consensus, replica, &begin, /* more= */ false);
+    }
+    if (raft_is_suspect(replica->raft)) { /* should what shows it be lost as well */
+        consensus_log_hard_state(consensus, replica, /* more= */ false);
+    }
 }
 
 struct consensus *consensus_new(const struct consensus_ground *ground,
@@ -83,14 +113,18 @@ struct consensus *consensus_new(const struct consensus_ground *ground,
     consensus->options = *options;
     consensus->lag_entries = LAG_ENTRIES_MAX;
     consensus->count = count;
-    consensus->replicas = mem_zalloc(count * sizeof(struct replica *));
-    consensus->dirty = mem_alloc(count * sizeof(*consensus->dirty));
-    consensus->deadlines_ms = mem_zalloc(count * sizeof(*consensus->deadlines_ms));
-    consensus->taken = mem_alloc(count * sizeof(*consensus->taken));
-    consensus->changed = mem_alloc(count * sizeof(*consensus->changed));
-    consensus->wanted = mem_alloc(count * sizeof(*consensus->wanted));
+    consensus->layout = ground->layout;
+    consensus->partitions = ground->partitions;
+    consensus->shift = (uint32_t)__builtin_ctz(ground->partitions / (count - 1));
+    uint32_t most = ground->partitions + 1; /* replicas, under any layout */
+    consensus->replicas = mem_zalloc(most * sizeof(struct replica *));
+    consensus->dirty = mem_alloc(most * sizeof(*consensus->dirty));
+    consensus->deadlines_ms = mem_zalloc(most * sizeof(*consensus->deadlines_ms));
+    consensus->taken = mem_alloc(most * sizeof(*consensus->taken));
+    consensus->changed = mem_alloc(most * sizeof(*consensus->changed));
+    consensus->wanted = mem_alloc(most * sizeof(*consensus->wanted));
     consensus->uphold.word = options->start;
-    consensus->uphold.reading = mem_alloc(count * sizeof(*consensus->uphold.reading));
+    consensus->uphold.reading = mem_alloc(most * sizeof(*consensus->uphold.reading));
     consensus->marks_capacity = MARKS_FIRST;
     consensus->marks = mem_alloc(MARKS_FIRST * sizeof(*consensus->marks));
     consensus->output = mem_zalloc(sizeof(*consensus->output));
@@ -99,22 +133,7 @@ struct consensus *consensus_new(const struct consensus_ground *ground,
     consensus->now_ms = io_clock_ns(ground->io) / NS_PER_MS;
     consensus->wall_ms = io_wall_ms(ground->io);
     for (uint32_t slot = 0; slot < count; slot++) {
-        uint32_t group = slot == count - 1 ? (uint32_t)GROUP_META : slot;
-        struct raft_options raft = raft_options_of(options, group);
-        struct replica *replica = replica_new(group, &raft, &logs[slot].boot, consensus->now_ms,
-                                              logs[slot].entries, logs[slot].entries_count);
-        if (replica == NULL) { /* its log contradicts its snapshot: what peers have counts */
-            struct replica_boot boot = logs[slot].boot;
-            boot.is_suspect = true;
-            log_event(ground->log, LOG_ERROR, "replica_log_invalid", LOG_U64("group", group));
-            replica = replica_new(group, &raft, &boot, consensus->now_ms, NULL, 0);
-        }
-        replica->slot = slot;
-        consensus->replicas[slot] = replica;
-        consensus_touch(consensus, replica);
-        if (raft_is_suspect(replica->raft)) {
-            append_hard_state(consensus, replica); /* should what shows it be lost as well */
-        }
+        replica_start(consensus, slot, &logs[slot]);
     }
     return consensus;
 }
@@ -142,14 +161,6 @@ void consensus_free(struct consensus *consensus)
     mem_free(consensus);
 }
 
-struct replica *consensus_replica(const struct consensus *consensus, uint32_t group)
-{
-    if (group == GROUP_META) {
-        return consensus->replicas[consensus->count - 1];
-    }
-    return group < consensus->count - 1 ? consensus->replicas[group] : NULL;
-}
-
 void consensus_touch(struct consensus *consensus, struct replica *replica)
 {
     if (!replica->is_dirty) {
@@ -159,26 +170,6 @@ void consensus_touch(struct consensus *consensus, struct replica *replica)
 }
 
 /* ── one step ────────────────────────────────────────────────────────────────────────────────── */
-
-/* Raft's log in memory grows when it has to take so many entries more: that of most groups is
- * short, and stays in the processor's cache. */
-static void make_room(struct replica *replica, uint64_t entries)
-{
-    uint64_t space = raft_log_space(replica->raft);
-    if (LIKELY(space >= entries) || replica->log_capacity >= LOG_CAPACITY_MAX) {
-        return;
-    }
-    uint32_t capacity = replica->log_capacity * 2;
-    while (capacity - replica->log_capacity + space < entries) {
-        capacity *= 2;
-    }
-    void *memory = mem_alloc(raft_log_memory_bytes(capacity));
-    void *old = raft_log_resize(replica->raft, memory, capacity);
-    ASSERT(old == replica->log_memory);
-    mem_free(old);
-    replica->log_memory = memory;
-    replica->log_capacity = capacity;
-}
 
 /* Inputs that make no entries: what is queued may be given to raft later, as it is. */
 static bool leaves_log_alone(const struct replica *replica, const struct raft_input *input)
@@ -197,8 +188,9 @@ void consensus_step(struct consensus *consensus, struct replica *replica, struct
     if (UNLIKELY(replica_has_queued(replica)) && !leaves_log_alone(replica, &input)) {
         flush_queued(consensus, replica);
     }
-    make_room(replica,
-              OWN_ENTRIES + (input.kind == RAFT_INPUT_MESSAGE ? input.message->entries_count : 0u));
+    retention_make_room(replica,
+                        OWN_ENTRIES +
+                            (input.kind == RAFT_INPUT_MESSAGE ? input.message->entries_count : 0u));
     uint64_t term = replica->term;
     input.now_ms = consensus->now_ms;
     input.read_seq = consensus->uphold.asked_seq + 1;
@@ -215,7 +207,7 @@ static void flush_queued(struct consensus *consensus, struct replica *replica)
 {
     replica->queued_bytes = 0;
     while (replica_has_queued(replica)) {
-        make_room(replica, replica->window_last + 1 - replica->queued_first);
+        retention_make_room(replica, replica->window_last + 1 - replica->queued_first);
         uint64_t first = replica->queued_first;
         uint64_t term = load_u64(replica_bytes(replica, first).data + 8); /* theirs, maybe past */
         uint64_t left = replica->window_last + 1 - first;
@@ -251,7 +243,7 @@ static void flush_queued(struct consensus *consensus, struct replica *replica)
 
 /* ── what a step wants done ──────────────────────────────────────────────────────────────────── */
 
-static void append_hard_state(struct consensus *consensus, struct replica *replica)
+void consensus_log_hard_state(struct consensus *consensus, struct replica *replica, bool more)
 {
     uint64_t durable = raft_durable_index(replica->raft);
     uint64_t commit = raft_commit_index(replica->raft);
@@ -265,7 +257,7 @@ static void append_hard_state(struct consensus *consensus, struct replica *repli
     struct aof *aof = consensus->aof;
     size_t size = hard_state_write(&state, aof_record_begin(aof, HARD_STATE_BYTES_MAX));
     replica->hard_state_sequence =
-        aof_record_end(aof, size, AOF_HARD_STATE, (uint16_t)replica->group, /* more= */ false);
+        aof_record_end(aof, size, AOF_HARD_STATE, (uint16_t)replica->group, more);
     replica->hinted_commit = hint;
     replica->unhinted_bytes = 0;
 }
@@ -336,11 +328,19 @@ static void window_take(struct consensus *consensus, struct replica *replica,
 static void note_appended(struct consensus *consensus, const struct replica *replica,
                           uint64_t first)
 {
-    if (replica->group != GROUP_META) {
+    if (replica->width == 1) { /* a wide group always needs it */
         struct group *group = &consensus->groups[replica->group];
         group_logged(group, replica_window_at(replica, first)->sequence);
         group->last_index = replica->window_last;
         group->term = replica->term;
+    }
+}
+
+void consensus_need_log(struct consensus *consensus, const struct replica *replica,
+                        uint64_t sequence)
+{
+    for (uint32_t i = 0; i < replica->width; i++) {
+        group_logged(&consensus->groups[replica->first + i], sequence);
     }
 }
 
@@ -366,6 +366,7 @@ static void append_entries(struct consensus *consensus, struct replica *replica,
     }
     if (output->entries_count > 0) {
         note_appended(consensus, replica, output->entries[0].index);
+        consensus_freeze_follow(consensus, replica);
     }
 }
 
@@ -384,10 +385,12 @@ static void push_mark(struct consensus *consensus, struct persist_mark mark)
     consensus->marks[consensus->marks_tail++ & (consensus->marks_capacity - 1)] = mark;
 }
 
-/* That something was committed: under load the next entries and heartbeats say it as well. */
-static bool is_spare(const struct consensus *consensus, const struct raft_message *message)
+/* That something was committed: under load the next entries and heartbeats say it as well.  A wide
+ * group says it once for many entries, and clients that wait on other nodes depend on it. */
+static bool is_spare(const struct consensus *consensus, const struct replica *replica,
+                     const struct raft_message *message)
 {
-    return message->kind == RAFT_MESSAGE_COMMIT &&
+    return message->kind == RAFT_MESSAGE_COMMIT && replica->width == 1 && !replica->is_frozen &&
            consensus->now_ms < consensus->busy_ms + BUSY_FOR_MS;
 }
 
@@ -398,13 +401,15 @@ static void note_leadership(struct consensus *consensus, struct replica *replica
     bool was_leader = role == RAFT_LEADER;
     bool is_leader = replica->role == RAFT_LEADER;
     consensus->leadership_changes++;
-    consensus->leaders_count += (is_leader ? 1u : 0u) - (was_leader ? 1u : 0u);
+    uint32_t weight = replica->width + (replica->group == GROUP_META);
+    consensus->leaders_count += (is_leader ? weight : 0u) - (was_leader ? weight : 0u);
     if (replica->role == RAFT_CANDIDATE && role != RAFT_CANDIDATE) {
         consensus->elections++;
     }
     if (replica->leader != leader && replica->leader != 0) {
         consensus->leader_changes++;
-        log_event(consensus->log, replica->group == GROUP_META ? LOG_INFO : LOG_DEBUG,
+        log_event(consensus->log,
+                  replica->group == GROUP_META || consensus->count == 2 ? LOG_INFO : LOG_DEBUG,
                   "leader_changed", LOG_U64("group", replica->group),
                   LOG_U64("term", replica->term),
                   LOG_STR("leader", members_id(consensus->members, replica->leader)),
@@ -440,7 +445,7 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
                                      "what this node has of the group is fetched anew"));
     }
     if (output->hard_state_changed) {
-        append_hard_state(consensus, replica);
+        consensus_log_hard_state(consensus, replica, /* more= */ false);
     }
     if (output->log_reset) {
         append_log_reset(consensus, replica);
@@ -451,7 +456,7 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
                                                     output->persist });
     }
     for (uint32_t i = 0; i < output->messages_count; i++) {
-        if (!is_spare(consensus, &output->messages[i])) {
+        if (!is_spare(consensus, replica, &output->messages[i])) {
             outboxes_post(&consensus->outboxes, replica, &output->messages[i]);
         }
     }
@@ -488,6 +493,15 @@ static void look_at_clock(struct consensus *consensus)
     consensus_set_clock(consensus, io_clock_ns(consensus->io));
 }
 
+static void replica_tick(struct consensus *consensus, struct replica *replica)
+{
+    if (LIKELY(!replica->is_frozen) || raft_term(replica->raft) + 1 < replica->end.term) {
+        consensus_step(consensus, replica, (struct raft_input){ .kind = RAFT_INPUT_TICK });
+    } else { /* the next term is another group's */
+        consensus->deadlines_ms[replica->slot] = consensus->now_ms + TICK_GRID_MS;
+    }
+}
+
 void consensus_tick(struct consensus *consensus)
 {
     look_at_clock(consensus);
@@ -504,8 +518,7 @@ void consensus_tick(struct consensus *consensus)
     uint64_t earliest_ms = UINT64_MAX;
     for (uint32_t i = 0; i < consensus->count; i++) {
         if (consensus->deadlines_ms[i] <= consensus->now_ms) {
-            consensus_step(consensus, consensus->replicas[i],
-                           (struct raft_input){ .kind = RAFT_INPUT_TICK });
+            replica_tick(consensus, consensus->replicas[i]);
         }
         if (consensus->deadlines_ms[i] < earliest_ms) {
             earliest_ms = consensus->deadlines_ms[i];
@@ -525,7 +538,7 @@ struct raft_source *consensus_source(struct consensus *consensus, uint64_t link)
 }
 
 /* All groups keep to the smallest values of all members. */
-static void pace_follow(struct consensus *consensus)
+void consensus_pace_follow(struct consensus *consensus)
 {
     uint32_t heartbeat_ms = consensus->options.heartbeat_ms;
     uint32_t promise_ms = consensus->options.election_timeout_ms;
@@ -562,7 +575,7 @@ static void pace_note(struct consensus *consensus, const struct peer_hello *hell
         return;
     }
     *place = now;
-    pace_follow(consensus);
+    consensus_pace_follow(consensus);
     if (now.heartbeat_ms != consensus->options.heartbeat_ms ||
         now.election_timeout_ms != consensus->options.election_timeout_ms) {
         log_event(consensus->log, LOG_WARN, "timing_differs", LOG_SELDOM,
@@ -647,8 +660,10 @@ bool consensus_on_frame(struct consensus *consensus, uint64_t link, struct slice
         }
         consensus->message->message.pledge = source->word;
         prefetch_group(consensus, raft_wire_group(body));
-        struct replica *replica = consensus_replica(consensus, consensus->message->message.group);
-        if (replica != NULL && takes_in(consensus, replica)) {
+        struct replica *replica = consensus_group(consensus, consensus->message->message.group);
+        if (replica != NULL && takes_in(consensus, replica) &&
+            (consensus_is_its_term(consensus, replica, consensus->message->message.term) ||
+             MUTANT(MUT_OLD_GROUP_HEARD))) {
             consensus_step(consensus, replica,
                            (struct raft_input){ .kind = RAFT_INPUT_MESSAGE,
                                                 .message = &consensus->message->message });
@@ -684,7 +699,7 @@ void consensus_flush(struct consensus *consensus)
                 (struct raft_input){ .kind = RAFT_INPUT_READ, .read = { replica->next_read_id } });
         }
         if (needs_hint(replica)) {
-            append_hard_state(consensus, replica);
+            consensus_log_hard_state(consensus, replica, /* more= */ false);
         }
     }
     if (proposed >= BUSY_ENTRIES) {
@@ -695,12 +710,16 @@ void consensus_flush(struct consensus *consensus)
 void consensus_hint_all(struct consensus *consensus)
 {
     for (uint32_t i = 0; i < consensus->count; i++) {
-        struct replica *replica = consensus->replicas[i];
-        uint64_t durable = raft_durable_index(replica->raft);
-        uint64_t commit = replica->commit_index < durable ? replica->commit_index : durable;
-        if (commit > replica->hinted_commit) {
-            append_hard_state(consensus, replica);
-        }
+        consensus_hint_applied(consensus, consensus->replicas[i]);
+    }
+}
+
+void consensus_hint_applied(struct consensus *consensus, struct replica *replica)
+{
+    uint64_t durable = raft_durable_index(replica->raft);
+    uint64_t commit = replica->commit_index < durable ? replica->commit_index : durable;
+    if (commit > replica->hinted_commit) {
+        consensus_log_hard_state(consensus, replica, /* more= */ false);
     }
 }
 
@@ -802,7 +821,7 @@ char *consensus_propose_begin(struct consensus *consensus, struct replica *repli
     }
     size_t header = entry_header_size(entry);
     uint64_t queued = replica->window_last + 1 - replica->queued_first;
-    make_room(replica, queued + 1);
+    retention_make_room(replica, queued + 1);
     uint64_t uncommitted = raft_uncommitted_bytes(replica->raft) + replica->queued_bytes;
     if (uncommitted + header + body_max > UNCOMMITTED_BYTES_MAX ||
         raft_log_space(replica->raft) <= queued) {
@@ -812,7 +831,6 @@ char *consensus_propose_begin(struct consensus *consensus, struct replica *repli
     entry->index = replica->window_last + 1;
     entry->term = replica->term;
     entry->time_ms = consensus->wall_ms;
-    entry->group = (uint16_t)replica->group;
     *out_result = RAFT_OK;
     char *bytes = mem_alloc(header + body_max);
     entry_header_write(entry, bytes);
@@ -827,92 +845,32 @@ void consensus_propose_end(struct consensus *consensus, struct replica *replica,
     replica_window_append(replica, body - header, (uint32_t)(header + body_size),
                           /* queued= */ true);
     consensus_touch(consensus, replica);
+    if (UNLIKELY(entry->kind == ENTRY_END)) {
+        consensus_freeze_follow(consensus, replica);
+    }
+}
+
+void consensus_confirm(struct consensus *consensus, struct replica *replica, struct pending pending)
+{
+    pending.position = ++replica->next_read_id;
+    pending.term = replica->term;
+    pending.until_ms = consensus_patience_ms(consensus);
+    pending.logged = replica->window_last;
+    pending_push(&replica->reads, &pending);
+    consensus_touch(consensus, replica);
 }
 
 void consensus_read(struct consensus *consensus, struct replica *replica, struct late_request *late,
                     uint64_t behind)
 {
     struct pending pending = {
-        .position = ++replica->next_read_id,
-        .term = replica->term,
-        .until_ms = consensus_patience_ms(consensus),
         .behind = behind,
-        .logged = replica->window_last,
         .kind = PENDING_READ,
         .asker = late->asker,
         .command = late->command,
         .read = late,
     };
-    pending_push(&replica->reads, &pending);
-    consensus_touch(consensus, replica);
-}
-
-/* ── what may be forgotten ───────────────────────────────────────────────────────────────────── */
-
-/* The newest applied entry that every member has. */
-static uint64_t everybody_has(const struct replica *replica)
-{
-    uint64_t shared = raft_shared_index(replica->raft);
-    return shared < replica->applied ? shared : replica->applied;
-}
-
-/* How much of a window is kept: of what everybody has, and of what somebody lacks. */
-struct keep {
-    uint64_t entries, bytes;
-};
-
-static struct keep keep_for_laggards(const struct consensus *consensus)
-{
-    bool is_short = consensus->window_bytes > WINDOWS_BYTES_MAX;
-    return (struct keep){ consensus->lag_entries, is_short ? LAG_BYTES_SHORT : LAG_BYTES_MAX };
-}
-
-static void count_window(struct consensus *consensus, struct replica *replica)
-{
-    consensus->window_bytes += replica->window_bytes - replica->counted_bytes;
-    replica->counted_bytes = replica->window_bytes;
-}
-
-/* The last entry to be forgotten: nobody needs it, or only those who are too far behind: they get a
- * snapshot.  What is not applied always stays. */
-static uint64_t forget_until(const struct consensus *consensus, const struct replica *replica)
-{
-    struct keep all = { KEEP_ENTRIES, KEEP_BYTES };
-    struct keep laggards = keep_for_laggards(consensus);
-    uint64_t matched = everybody_has(replica);
-    uint64_t forget = replica->window_first - 1;
-    uint64_t uncommitted = raft_uncommitted_bytes(replica->raft) + replica->queued_bytes;
-    uint64_t bytes = replica->window_bytes - uncommitted; /* of the committed ones behind it */
-    while (forget < replica->applied) {
-        const struct keep *keep = forget + 1 > matched ? &laggards : &all;
-        if (replica->applied - forget <= keep->entries && bytes <= keep->bytes) {
-            break;
-        }
-        bytes -= replica_window_at(replica, ++forget)->size;
-    }
-    return forget;
-}
-
-void consensus_applied(struct consensus *consensus, struct replica *replica)
-{
-    count_window(consensus, replica);
-    uint64_t count = replica->window_last + 1 - replica->window_first;
-    if (LIKELY(count < 2 * KEEP_ENTRIES && replica->window_bytes < 2 * KEEP_BYTES)) {
-        return;
-    }
-    uint64_t forget = forget_until(consensus, replica);
-    if (forget < replica->window_first) {
-        return;
-    }
-    struct raft_snapshot snapshot;
-    snapshot.index = replica->applied;
-    snapshot.term = replica->applied_term;
-    raft_config_copy(&snapshot.config, &replica->applied_config);
-    consensus_step(
-        consensus, replica,
-        (struct raft_input){ .kind = RAFT_INPUT_COMPACT, .compact = { forget, &snapshot } });
-    replica_window_forget(replica, forget);
-    count_window(consensus, replica);
+    consensus_confirm(consensus, replica, pending);
 }
 
 /* ── members, leadership, snapshots ──────────────────────────────────────────────────────────── */
@@ -932,6 +890,9 @@ enum raft_result consensus_transfer(struct consensus *consensus, struct replica 
 enum raft_result consensus_change(struct consensus *consensus, struct replica *replica,
                                   const struct raft_config *wanted)
 {
+    if (replica->is_frozen) {
+        return RAFT_CONFIG_PENDING;
+    }
     consensus_step(consensus, replica,
                    (struct raft_input){ .kind = RAFT_INPUT_CONFCHANGE, .confchange = wanted });
     return consensus->output->result;
@@ -975,10 +936,13 @@ enum raft_result consensus_vacate(struct consensus *consensus, struct replica *r
 
 uint64_t consensus_rewrite_hard_states(struct consensus *consensus, uint64_t sequence)
 {
+    if (consensus->layout.generation != 0) {
+        consensus_log_layout(consensus, /* more= */ false);
+    }
     for (uint32_t i = 0; i < consensus->count; i++) {
         struct replica *replica = consensus->replicas[i];
         if (replica->hard_state_sequence < sequence && !MUTANT(MUT_COMPACT_FORGETS_VOTE)) {
-            append_hard_state(consensus, replica);
+            consensus_log_hard_state(consensus, replica, /* more= */ false);
         }
     }
     return aof_recorded(consensus->aof);

@@ -72,6 +72,8 @@ struct consensus_ground {
     struct io *io;
     struct aof *aof;
     struct group *groups; /* of the partitions */
+    struct layout layout; /* of the replicas that it begins with */
+    uint32_t partitions;
     struct answers *answers;
     struct peers *peers;
     struct members *members; /* the meta group's state */
@@ -97,8 +99,11 @@ struct consensus {
     struct log *log;
     struct consensus_options options;
 
-    struct replica **replicas; /* owned, and each of them: partitions, then the meta group */
-    uint32_t count;            /* partitions + 1 */
+    struct replica **replicas;  /* owned, and each of them: by partitions, then the meta group */
+    uint32_t count;             /* groups + 1 */
+    uint32_t partitions, shift; /* partition >> shift: the slot of its replica */
+    struct layout layout;       /* of the replicas; the list of members may be further */
+    uint64_t attempts_over;     /* to change it, as far as the replicas have followed */
 
     struct persist_mark *marks; /* owned ring */
     uint32_t marks_capacity;
@@ -125,7 +130,7 @@ struct consensus {
     uint64_t deadline_ms;   /* a lower bound of them */
     bool is_held;           /* no timer fires: a replica that votes alone would elect itself */
     uint64_t next_sweep_ms; /* all replicas: what waited too long, what may be forgotten */
-    uint32_t leaders_count; /* replicas this node leads */
+    uint32_t leaders_count; /* partitions this node leads, and the meta group */
     uint64_t window_bytes;  /* of all windows, as of each replica's last apply */
     uint64_t lag_entries;   /* of a group, kept for peers that are behind; tests lower it */
 
@@ -138,7 +143,7 @@ struct consensus {
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
-/* `boots` and `entries`: for each replica (partitions, then meta), as recovery found them, or as a
+/* `boots` and `entries`: for each replica (groups, then meta), as recovery found them, or as a
  * lone node stands at the moment it becomes two. */
 struct replica_log {
     struct replica_boot boot;
@@ -194,10 +199,38 @@ struct raft_source *consensus_source(struct consensus *consensus, uint64_t link)
 
 /* ── proposing and reading ───────────────────────────────────────────────────────────────────── */
 
-struct replica *consensus_replica(const struct consensus *consensus, uint32_t group);
+/* The replica that owns this partition, or all of the group with this number; NULL: none does. */
+static inline struct replica *consensus_replica(const struct consensus *consensus, uint32_t number)
+{
+    if (LIKELY(number < consensus->partitions)) {
+        return consensus->replicas[number >> consensus->shift];
+    }
+    if (number == GROUP_META) {
+        return consensus->replicas[consensus->count - 1];
+    }
+    struct replica *replica = group_exists(number, consensus->partitions)
+                                  ? consensus->replicas[group_first(number) >> consensus->shift]
+                                  : NULL;
+    return replica != NULL && replica->group == number ? replica : NULL;
+}
 
-/* Opens an entry of a group this node leads: the caller fills kind, flags, time, seed and origin of
- * *entry; index, term and group are set here.  Returns where the body goes, or NULL: not the
+/* The replica of just this group; NULL: the layout has no such one. */
+static inline struct replica *consensus_group(const struct consensus *consensus, uint32_t number)
+{
+    struct replica *replica = consensus_replica(consensus, number);
+    return replica != NULL && replica->group == number ? replica : NULL;
+}
+
+/* Whether what is said in this term is about this replica's group, and not one before or after. */
+static inline bool consensus_is_its_term(const struct consensus *consensus,
+                                         const struct replica *replica, uint64_t term)
+{
+    return (term >= consensus->layout.term || replica->group == GROUP_META) &&
+           (LIKELY(!replica->is_frozen) || term < replica->end.term);
+}
+
+/* Opens an entry of a group this node leads: the caller fills kind, flags, group, seed and origin
+ * of *entry; index, term and time are set here.  Returns where the body goes, or NULL: not the
  * leader, or too much is under way (*out_result).  One at a time. */
 char *consensus_propose_begin(struct consensus *consensus, struct replica *replica,
                               struct entry *entry, size_t body_max, enum raft_result *out_result);
@@ -231,7 +264,14 @@ uint64_t consensus_patience_ms(struct consensus *consensus);
 void consensus_read(struct consensus *consensus, struct replica *replica, struct late_request *late,
                     uint64_t behind);
 
+/* The same for what its kind, asker and command say. */
+void consensus_confirm(struct consensus *consensus, struct replica *replica,
+                       struct pending pending);
+
 /* ── members, leadership, snapshots ──────────────────────────────────────────────────────────── */
+
+/* Has the disk say that what is applied is committed. */
+void consensus_hint_applied(struct consensus *consensus, struct replica *replica);
 
 /* The answer to a write that surely did not and will not happen.
  * Other nodes know it by these very words, and send the write again (request/forward/forward.h). */

@@ -3,10 +3,12 @@
  *
  *   applied <= last_index; what lies between is under way
  *
- * A lone node proposes and applies by this record alone.  Of a replicated group the replica knows
- * term and last index as well; `applied` is kept in both.
+ * A lone node proposes and applies by this record alone.  On a member indexes are those of the Raft
+ * group that owns the partition, and its replica knows how far that is (shard_applied).
  */
 #pragma once
+
+#include "storage/wal/entry.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -16,6 +18,12 @@ struct group {
     uint64_t last_index; /* newest entry proposed */
     uint64_t applied;    /* newest entry applied */
     uint64_t time_ms;    /* of the newest entry applied */
+
+    /* The snapshot that its keys were loaded from.  It may be ahead of the rest of its group: then
+     * entries up to here are passed over. */
+    uint64_t base_index, base_term;
+    uint64_t missed_index; /* of a member's damaged partition: the newest entry that it lacks */
+
     /* Snapshots: the newest and the one before.  0: none.  The log from `needed_sequence` on must
      * be kept so that the older of two generations could still be rolled forward. */
     uint64_t snapshot_index;
@@ -23,10 +31,20 @@ struct group {
     uint64_t snapshot_sequence; /* the snapshot holds every record of the group up to here */
     uint64_t needed_sequence;   /* UINT64_MAX: the log is not needed for this group */
     bool wants_snapshot;        /* though nothing may have changed: a file has gone bad */
-    bool is_damaged;            /* refused to clients: its files did not verify */
+    bool is_damaged;   /* refused to clients: its files did not verify; a member fetches it */
     uint64_t disputed; /* ranges of hashes (bits) about which its replicas do not agree, and no
                           majority does: nothing above ANY is read (repair/anti_entropy/verify.h) */
 };
+
+static inline bool group_is_damaged(const struct group *group)
+{
+    return group->is_damaged;
+}
+
+static inline bool group_is_disputed(const struct group *group)
+{
+    return group->disputed != 0;
+}
 
 /* An entry stands in the log at `sequence`: the log is needed from the first such on. */
 static inline void group_logged(struct group *group, uint64_t sequence)
@@ -35,3 +53,7 @@ static inline void group_logged(struct group *group, uint64_t sequence)
         group->needed_sequence = sequence;
     }
 }
+
+/* Whether a decoded entry may stand in the log of the group with this number, with all its
+ * parts. */
+bool entry_belongs(const struct entry *entry, uint32_t number);

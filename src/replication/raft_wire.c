@@ -9,6 +9,7 @@
 #include "base/endian.h"
 #include "base/varint.h"
 #include "cluster/raft/raft_log.h"
+#include "replication/group.h"
 #include "storage/wal/entry.h"
 
 enum {
@@ -39,7 +40,7 @@ enum {
 
 _Static_assert((int)ENTRY_NOOP == (int)RAFT_ENTRY_NOOP, "raft knows an empty entry");
 _Static_assert((int)ENTRY_CONFIG == (int)RAFT_ENTRY_CONFIG, "raft knows a configuration");
-_Static_assert((int)ENTRY_META < (int)RAFT_ENTRY_KINDS, "raft passes every other kind through");
+_Static_assert((int)ENTRY_END < (int)RAFT_ENTRY_KINDS, "raft passes every other kind through");
 _Static_assert(RAFT_WIRE_HEAD_BYTES_MAX ==
                    HEAD_BYTES + FIELDS_COUNT * VARINT_BYTES_MAX + 2 + RAFT_CONFIG_BYTES_MAX,
                "the head fits");
@@ -232,7 +233,7 @@ static bool read_entry(struct slice *left, struct raft_wire_message *out, uint32
     if (bytes == NULL || !entry_decode(slice_make(bytes, load_u32(size)), &entry)) {
         return false;
     }
-    if (entry.index != message->index + 1 + at || entry.group != message->group ||
+    if (entry.index != message->index + 1 + at || !entry_belongs(&entry, message->group) ||
         entry.term < term_before || entry.term > message->term) {
         return false;
     }

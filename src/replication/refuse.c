@@ -24,12 +24,8 @@ static const char no_read[] = "NOQUORUM no majority confirmed the read in time";
 
 static void answer_pending(struct consensus *consensus, struct pending *pending, const char *text)
 {
-    ASSERT(pending->kind != PENDING_EFFECTS);
     answer_error(consensus->answers, &pending->asker, pending->command, text);
-    mem_free(pending->typed);
-    if (pending->kind == PENDING_READ) {
-        late_request_free(pending->read);
-    }
+    pending_free(pending);
 }
 
 /* The entries of this term queued from `from` on were refused by raft: nobody has seen them. */
@@ -41,7 +37,7 @@ void refuse_queued(struct consensus *consensus, struct replica *replica, uint64_
     for (uint64_t at = queue->head; at != queue->tail; at++) {
         struct pending pending = *pending_at(queue, at);
         bool is_refused = pending.position >= from && pending.term == term;
-        if (is_refused && pending.kind == PENDING_WRITE) {
+        if (is_refused && pending_is_write(&pending)) {
             answer_pending(consensus, &pending, consensus_not_done);
             continue;
         }
@@ -58,7 +54,7 @@ static void fail_queue(struct consensus *consensus, struct pending_queue *queue)
 {
     while (queue->head != queue->tail) {
         struct pending pending = *pending_at(queue, queue->head++);
-        answer_pending(consensus, &pending, pending.kind == PENDING_READ ? no_read : unknown);
+        answer_pending(consensus, &pending, pending_is_write(&pending) ? unknown : no_read);
     }
 }
 
@@ -69,6 +65,12 @@ void refuse_unknown(struct consensus *consensus, struct replica *replica)
     if (raft_last_index(replica->raft) == 0) {
         fail_queue(consensus, &replica->reads);
     }
+}
+
+void refuse_all(struct consensus *consensus, struct replica *replica)
+{
+    fail_queue(consensus, &replica->pending);
+    fail_queue(consensus, &replica->reads);
 }
 
 /* Answers what has waited longer than clients should, and sees to it that the next one is. */
@@ -82,7 +84,7 @@ static void sweep_queue(struct consensus *consensus, struct pending_queue *queue
             return;
         }
         queue->head++;
-        bool is_sure = pending.kind == PENDING_READ || MUTANT(MUT_TIMEOUT_IS_DEFINITE);
+        bool is_sure = !pending_is_write(&pending) || MUTANT(MUT_TIMEOUT_IS_DEFINITE);
         answer_pending(consensus, &pending, is_sure ? no_read : unknown);
     }
 }

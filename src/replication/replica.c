@@ -24,6 +24,10 @@ struct replica *replica_new(uint32_t group, const struct raft_options *options,
 {
     struct replica *replica = mem_zalloc_aligned(CACHE_LINE_BYTES, REPLICA_RAFT_AT + raft_sizeof());
     replica->group = group;
+    replica->first = group_first(group);
+    replica->width = group_width(group);
+    replica->whole_index = replica->any_floor = boot->whole_index;
+    replica->end = replica->applied_end = boot->end;
     replica->raft = (struct raft *)(void *)((char *)replica + REPLICA_RAFT_AT);
     replica->log_capacity = LOG_CAPACITY_FIRST;
     while (replica->log_capacity < 2 * entries_count) {
@@ -125,9 +129,9 @@ struct slice replica_bytes(const struct replica *replica, uint64_t index)
     return slice_make(at->bytes, at->size);
 }
 
-static void window_grow(struct replica *replica)
+void replica_window_resize(struct replica *replica, uint32_t capacity)
 {
-    uint32_t capacity = replica->window_capacity * 2;
+    ASSERT(replica->window_last + 1 - replica->window_first <= capacity);
     struct window_entry *ring = mem_zalloc(capacity * sizeof(*ring));
     for (uint64_t i = replica->window_first; i <= replica->window_last; i++) {
         ring[i & (capacity - 1)] = *replica_window_slot(replica, i);
@@ -137,15 +141,29 @@ static void window_grow(struct replica *replica)
     replica->window_capacity = capacity;
 }
 
+/* It stays frozen though the entry may be replaced: only the attempt's end thaws it. */
+static void end_note(struct replica *replica, struct slice bytes)
+{
+    struct entry entry;
+    struct log_end end;
+    if (entry_decode(bytes, &entry) && log_end_read(entry.body, &end) &&
+        end.attempt > replica->end.attempt) {
+        replica->end = end;
+    }
+}
+
 void replica_window_append(struct replica *replica, char *bytes, uint32_t size, bool queued)
 {
     if (replica->window_last + 1 - replica->window_first == replica->window_capacity) {
-        window_grow(replica);
+        replica_window_resize(replica, replica->window_capacity * 2);
     }
     ASSERT(queued || !replica_has_queued(replica));
     replica->window_last += 1;
     *replica_window_slot(replica, replica->window_last) = (struct window_entry){ bytes, size, 0 };
     replica->window_bytes += size;
+    if (UNLIKELY(bytes[ENTRY_KIND_AT] == ENTRY_END)) {
+        end_note(replica, slice_make(bytes, size));
+    }
     if (!queued) {
         replica->queued_first = replica->window_last + 1;
     }
@@ -221,6 +239,6 @@ void replica_refresh(struct replica *replica)
     replica->is_vacated = replica->is_vacated && replica->is_vacant;
     take_hint(replica);
     replica->is_lease_known = false;
-    replica->has_transfer = raft_has_transfer(raft);
+    replica->has_transfer = raft_has_transfer(raft) || replica->is_frozen;
     replica->has_invited = raft_has_invited(raft);
 }

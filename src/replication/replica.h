@@ -17,6 +17,7 @@
 #include "base/slice.h"
 #include "cluster/raft/raft.h"
 #include "meta/members.h"
+#include "replication/log_begin.h"
 
 /* An entry's encoded bytes. */
 struct window_entry {
@@ -32,14 +33,18 @@ struct replica_boot {
     uint64_t commit_index;     /* known to be committed; 0: base.index */
     bool is_suspect;           /* durable state may have been lost */
     bool is_vacated;           /* it holds nothing, and the disk knows that it is suspect */
+    struct log_end end;        /* the newest that is applied */
+    uint64_t whole_index;      /* see struct replica */
+    bool is_base_new;          /* by an operator's word: the log does not say so yet */
 };
 
 struct replica {
     struct raft *raft; /* behind this struct (REPLICA_RAFT_AT) */
     void *log_memory;  /* owned */
     uint32_t log_capacity;
-    uint32_t group; /* partition number, or GROUP_META */
-    uint32_t slot;  /* its place among the node's replicas */
+    uint32_t group;        /* its number (sharding/group_number.h) */
+    uint32_t first, width; /* the partitions that it owns */
+    uint32_t slot;         /* its place among the node's replicas */
 
     struct window_entry *window; /* owned ring by index */
     uint32_t window_capacity;
@@ -48,6 +53,8 @@ struct replica {
     uint64_t queued_first; /* first index not yet given to raft; window_last + 1: none */
 
     uint64_t applied, applied_term;
+    uint64_t applied_ms;    /* the time of that entry */
+    uint64_t whole_index;   /* some partitions are ahead of the others until it is applied */
     uint64_t halt_index;    /* nothing behind it is applied for now (verify.h); 0: no halt */
     uint64_t hinted_commit; /* the commit index last written to the AOF */
 
@@ -72,8 +79,8 @@ struct replica {
     uint64_t counted_bytes;        /* of the window, as counted in consensus->window_bytes */
     uint64_t unhinted_bytes;       /* of entries appended since the last commit hint */
     uint64_t hard_state_sequence; /* of the newest AOF_HARD_STATE record; 0: none in this process */
-    bool has_transfer;            /* leadership is being handed over: nothing is proposed */
-    bool has_invited;             /* a successor, which may take over at any moment */
+    bool has_transfer; /* is_frozen, or leadership is being handed over: it takes nothing */
+    bool has_invited;  /* a successor, which may take over at any moment */
 
     uint64_t follows, follows_term; /* the leader that this node's word stands for (uphold.h) */
     bool is_reading;                /* in uphold.reading */
@@ -82,8 +89,12 @@ struct replica {
     bool is_fetching;               /* a snapshot */
     bool is_vacated;                /* vacant, and suspect as the disk knows (replica_boot) */
     bool is_contradicted;           /* what is committed here is not what its leader has */
-    bool is_purging;                /* vacated: its files are still to be deleted (removal.h) */
-    uint64_t transfer_until_ms;     /* leadership is being handed over: do not ask again before */
+    bool is_repairing; /* a damaged partition is being fetched: a follower applies nothing */
+    bool is_frozen;    /* `end` is of an attempt that is not over: other groups may have begun */
+    struct log_end end, applied_end;      /* the newest that was in its log; that was applied */
+    uint64_t keeps_until_ms, keeps_bytes; /* of its log, for a peer that is being sent a snapshot */
+    bool is_purging;            /* vacated: its files are still to be deleted (removal.h) */
+    uint64_t transfer_until_ms; /* leadership is being handed over: do not ask again before */
     struct raft_config applied_config; /* of the last CONFIG entry applied */
 };
 
@@ -119,6 +130,9 @@ static inline struct window_entry *replica_window_slot(const struct replica *rep
     return &replica->window[index & (replica->window_capacity - 1)];
 }
 struct window_entry *replica_window_at(const struct replica *replica, uint64_t index);
+/* capacity: a power of two that its entries fit into. */
+void replica_window_resize(struct replica *replica, uint32_t capacity);
+
 /* Drops the entries from `index` on. */
 void replica_window_truncate(struct replica *replica, uint64_t index);
 /* Drops the entries up to `index`. */
@@ -133,7 +147,7 @@ static inline uint64_t replica_lease_until_ms(struct replica *replica)
 {
     if (!replica->is_lease_known) {
         replica->is_lease_known = true;
-        replica->lease_ms = raft_lease_until_ms(replica->raft);
+        replica->lease_ms = replica->is_frozen ? 0 : raft_lease_until_ms(replica->raft);
     }
     return replica->lease_ms;
 }
@@ -144,9 +158,28 @@ static inline bool replica_is_leader(const struct replica *replica)
 /* Nothing of the group is here nor on its way, and nothing that was here is missed. */
 static inline bool replica_is_empty(const struct replica *replica)
 {
-    return replica->is_vacant && !replica->is_fetching &&
+    return replica->is_vacant && !replica->is_fetching && replica->whole_index == 0 &&
            (replica->is_vacated || !raft_is_suspect(replica->raft));
 }
+/* A wide group carries the load of many: so many times the bounds of a group of one. */
+static inline uint32_t replica_scale(const struct replica *replica)
+{
+    enum { SCALE_MAX = 32 };
+    return replica->width > SCALE_MAX ? SCALE_MAX : replica->width + (replica->width == 0);
+}
+
+/* All of its partitions are as of the same entry. */
+static inline bool replica_is_whole(const struct replica *replica)
+{
+    return replica->applied >= replica->whole_index;
+}
+
+/* Nothing is under way: what is applied is what the next entry will find. */
+static inline bool replica_is_drained(const struct replica *replica)
+{
+    return replica->applied == replica->window_last;
+}
+
 /* Linearizable reads wait for their confirmation. */
 static inline bool replica_has_waiting_reads(const struct replica *replica)
 {

@@ -1,5 +1,6 @@
 /*
- * pipeline.c — see pipeline.h.  Order: reading, dispatch, the four ways, holding.
+ * pipeline.c — see pipeline.h.  Order: reading, dispatch, reads, room for writes, admin commands,
+ * holding.
  */
 #include "request/pipeline_internal.h"
 
@@ -34,7 +35,7 @@ static void set_hold(struct pipeline *pipeline, enum pipeline_hold reason, bool 
 
 void pipeline_deinit(struct pipeline *pipeline)
 {
-    late_request_free(pipeline->barrier);
+    queues_free(pipeline);
     buffer_free(&pipeline->captured);
     arena_free(&pipeline->arena);
     arena_free(&pipeline->names);
@@ -116,7 +117,8 @@ static void fetch_routes(const struct consensus *consensus, const struct staged 
     for (uint32_t i = 0; i < count; i++) {
         if (batch[i].place.is_known) {
             prefetch_line(&consensus_replica(consensus, batch[i].place.partition)->role);
-            prefetch_line(conn_seen_of(batch[i].conn, batch[i].place.partition));
+            prefetch_line(conn_seen_of(batch[i].conn, batch[i].place.partition >>
+                                                          consensus->shift << consensus->shift));
         }
     }
 }
@@ -367,7 +369,6 @@ COLD static bool refuse_large(struct pipeline *pipeline, struct staged *staged)
 }
 
 static void run_read(struct pipeline *pipeline, struct staged *staged);
-static void run_write(struct pipeline *pipeline, struct staged *staged);
 
 static void dispatch(struct pipeline *pipeline, struct staged *staged)
 {
@@ -402,58 +403,12 @@ void pipeline_run(struct pipeline *pipeline, struct staged *staged)
     uint32_t effect = LIKELY(is_plain_data) ? command->flags
                                             : command_effect(command, staged->argc, staged->argv);
     if ((effect & COMMAND_WRITE) != 0) {
-        run_write(pipeline, staged);
+        route_write(pipeline, staged);
     } else if ((effect & COMMAND_READ) != 0 || command->id == COMMAND_ID_exec) {
         run_read(pipeline, staged);
     } else if (command->id != COMMAND_ID_sync || !sync_takes(pipeline, staged)) {
         pipeline_run_admin(pipeline, staged);
     }
-}
-
-uint32_t pipeline_unfit_partition(const struct shard *shard, const struct staged *staged,
-                                  bool (*is_unfit)(const struct group *))
-{
-    uint32_t effect = command_effect(staged->command, staged->argc, staged->argv);
-    bool needs_all = (effect & COMMAND_OTHER_KEYS) != 0 ||
-                     ((effect & COMMAND_KEYSPACE) != 0 && (effect & COMMAND_WRITE) != 0);
-    for (uint32_t partition = 0; needs_all && partition < shard->keyspace.count; partition++) {
-        if (is_unfit(&shard->groups[partition])) {
-            return partition;
-        }
-    }
-    for (struct key_walk walk = { 0 };
-         command_key_next(staged->command, staged->argc, staged->argv, &walk);) {
-        uint32_t partition = keyspace_partition(&shard->keyspace, staged->argv[walk.at]);
-        if (is_unfit(&shard->groups[partition])) {
-            return partition;
-        }
-    }
-    return UINT32_MAX;
-}
-
-static bool is_damaged(const struct group *group)
-{
-    return group->is_damaged;
-}
-
-/* True when every partition that it needs may be served; else answers. */
-static bool partitions_serve(struct pipeline *pipeline, struct staged *staged)
-{
-    const struct shard *shard = pipeline->shard;
-    uint32_t partition = LIKELY(shard->damaged_count == 0)
-                             ? UINT32_MAX
-                             : pipeline_unfit_partition(shard, staged, is_damaged);
-    if (LIKELY(partition == UINT32_MAX)) {
-        return true;
-    }
-    pipeline_note_rejected(pipeline, staged);
-    struct reply *reply = pipeline_answer_begin(pipeline, staged);
-    reply_errorf(reply,
-                 "CLUSTERDOWN partition %u is damaged on disk and not served; see the log and "
-                 "minidb --check",
-                 partition);
-    pipeline_answer_end(pipeline, staged, reply);
-    return false;
 }
 
 /* ── reads ───────────────────────────────────────────────────────────────────────────────────── */
@@ -505,6 +460,9 @@ struct late_request *pipeline_late(const struct pipeline *pipeline, struct stage
     struct late_request *late =
         late_request_new(pipeline_asker(staged), staged->command, staged->argc, staged->argv);
     late->since_ms = pipeline->shard->now_ms;
+    late->is_part = staged->place.is_known && staged->command != NULL &&
+                    (staged->command->flags & COMMAND_KEYSPACE) != 0;
+    late->partition = late->is_part ? staged->place.partition : 0;
     return late;
 }
 
@@ -520,32 +478,22 @@ static void run_read(struct pipeline *pipeline, struct staged *staged)
     const struct command *command = staged->command;
     struct command_ctx ctx;
     ctx.consistency = staged->consistency;
-    if (!partitions_serve(pipeline, staged) || (command_needs_prepare(command, staged->argc) &&
-                                                !pipeline_prepare(pipeline, staged, &ctx))) {
+    if (command_needs_prepare(command, staged->argc) && !pipeline_prepare(pipeline, staged, &ctx)) {
         return;
     }
     if (UNLIKELY(command->id == COMMAND_ID_exec)) {
         staged->argc = ctx.argc;
         staged->argv = ctx.argv;
     }
-    if (UNLIKELY(shard->consensus != NULL)) {
-        staged->consistency = ctx.consistency;
-        route_read(pipeline, staged);
-        return;
-    }
     staged->consistency = ctx.consistency;
-    if (UNLIKELY(shard->disputed_count > 0) &&
-        pipeline_level(pipeline, staged) != CONSISTENCY_ANY &&
-        !pipeline_replicas_agree(pipeline, staged)) {
-        return;
+    bool is_plain = shard->consensus == NULL && shard->damaged_count + shard->disputed_count == 0;
+    if (LIKELY(is_plain) &&
+        (!pipeline_is_busy(pipeline) ||
+         (conn_owed(staged->conn) == 0 && !pipeline_meets_due(pipeline, staged)))) {
+        pipeline_read_now(pipeline, staged);
+    } else {
+        route_read(pipeline, staged);
     }
-    if (shard_is_busy(shard) &&
-        (conn_owed(staged->conn) > 0 || pipeline_meets_due(pipeline, staged))) {
-        /* Behind the writes that this connection sent before it, or that may have renewed a key. */
-        shard_read_later(shard, pipeline_late(pipeline, staged));
-        return;
-    }
-    pipeline_read_now(pipeline, staged);
 }
 
 /* ── writes ──────────────────────────────────────────────────────────────────────────────────── */
@@ -580,103 +528,6 @@ const char *pipeline_refusal(const struct pipeline *pipeline, const struct stage
         return "OOM command not allowed when used memory > 'maxmemory'.";
     }
     return NULL;
-}
-
-bool pipeline_is_one_partition(const struct shard *shard, const struct command *command,
-                               uint32_t argc, const struct slice *argv)
-{
-    struct key_walk walk = { 0 };
-    if (!command_key_next(command, argc, argv, &walk) ||
-        (command_effect(command, argc, argv) & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) != 0) {
-        return false;
-    }
-    uint32_t partition = keyspace_partition(&shard->keyspace, argv[walk.at]);
-    while (command_key_next(command, argc, argv, &walk)) {
-        if (keyspace_partition(&shard->keyspace, argv[walk.at]) != partition) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Effects are made of what memory holds, and a restart would not put them right.  False: that was
- * the answer. */
-static bool may_log_effects(struct pipeline *pipeline, struct staged *staged)
-{
-    return LIKELY(pipeline->shard->disputed_count == 0) ||
-           staged->command->spread == SPREAD_EVERYWHERE ||
-           pipeline_replicas_agree(pipeline, staged);
-}
-
-/* Puts a prepared write into the log, or behind the barrier. */
-static void propose(struct pipeline *pipeline, struct staged *staged, const struct command *command,
-                    uint32_t argc, const struct slice *argv)
-{
-    struct shard *shard = pipeline->shard;
-    struct request_origin origin = pipeline_origin(staged);
-    shard_seal_origin(&origin, staged->command, staged->argc, staged->argv);
-    struct proposal proposal = {
-        .command = command,
-        .asked = staged->command,
-        .argc = argc,
-        .argv = argv,
-        .origin = &origin,
-        .asker = *pipeline_asker(staged),
-    };
-    bool is_one =
-        command->spread == SPREAD_NONE || pipeline_is_one_partition(shard, command, argc, argv);
-    if (is_one && (!staged_is_large(staged) || command->spread != SPREAD_SPLIT)) {
-        proposal.typed = meter_type(shard->meter, command, staged->argv, staged->argc);
-        uint32_t partition = staged->place.partition;
-        if (UNLIKELY(command->first_key != 1)) {
-            const struct slice *key = command_first_key(command, argc, argv);
-            ASSERT(key != NULL); /* who has none spreads over all partitions */
-            partition = keyspace_partition(&shard->keyspace, *key);
-        }
-        enum propose_result result = shard_propose_command(shard, partition, &proposal);
-        ASSERT(result == PROPOSE_OK);
-    } else if (command->spread == SPREAD_SPLIT) {
-        proposal.typed = meter_type(shard->meter, command, staged->argv, staged->argc);
-        shard_propose_split(shard, &proposal);
-    } else if (flush_takes(pipeline, staged) || !may_log_effects(pipeline, staged)) {
-        return;
-    } else if (!shard_is_busy(shard)) {
-        shard_propose_effects(shard, command, argc, argv, &staged->asker, &origin);
-    } else {
-        ASSERT(pipeline->barrier == NULL);
-        pipeline->barrier = late_request_new(&staged->asker, command, argc, argv);
-        pipeline->barrier_origin = origin;
-        pipeline->barrier_ns = shard->now_sampled_ns;
-        set_hold(pipeline, HOLD_BARRIER, true);
-    }
-}
-
-static void run_write(struct pipeline *pipeline, struct staged *staged)
-{
-    const struct command *command = staged->command;
-    if (UNLIKELY(pipeline->shard->consensus != NULL)) {
-        route_write(pipeline, staged);
-        return;
-    }
-    const char *refused = pipeline_refusal(pipeline, staged);
-    if (refused != NULL) {
-        pipeline->writes_refused++;
-        pipeline_note_rejected(pipeline, staged);
-        pipeline_answer_error(pipeline, staged, refused);
-        return;
-    }
-    if (!partitions_serve(pipeline, staged)) {
-        return;
-    }
-    if (!command_needs_prepare(command, staged->argc)) {
-        propose(pipeline, staged, command, staged->argc, staged->argv);
-        return;
-    }
-    struct command_ctx ctx;
-    if (!pipeline_prepare(pipeline, staged, &ctx)) {
-        return;
-    }
-    propose(pipeline, staged, ctx.command, ctx.argc, ctx.argv);
 }
 
 /* ── admin ───────────────────────────────────────────────────────────────────────────────────── */
@@ -768,7 +619,7 @@ static bool follows_own_writes(const struct pipeline *pipeline, const struct sta
     if (staged->command == NULL || (staged->command->flags & others) != 0) {
         return false;
     }
-    return pipeline->shard->consensus != NULL || shard_is_busy(pipeline->shard);
+    return pipeline->shard->consensus != NULL || pipeline_is_busy(pipeline);
 }
 
 /* A member that leads nothing, as when its disk has stalled, passes all writes on. */
@@ -925,15 +776,9 @@ static void held_run(struct pipeline *pipeline)
     }
 }
 
-static bool barrier_is_over(const struct pipeline *pipeline)
-{
-    return pipeline->barrier != NULL && !shard_is_busy(pipeline->shard);
-}
-
 bool pipeline_lets_log(const struct pipeline *pipeline)
 {
-    return pipeline->pause_until_ms == 0 &&
-           (pipeline->barrier == NULL || pipeline->barrier_ns == pipeline->shard->now_sampled_ns);
+    return pipeline->pause_until_ms == 0 && pipeline_lets_evict(pipeline);
 }
 
 static bool log_hold_is_over(const struct pipeline *pipeline)
@@ -949,18 +794,6 @@ void pipeline_resume(struct pipeline *pipeline)
     if (pipeline->pause_until_ms != 0 && shard->timer_ms >= pipeline->pause_until_ms) {
         pipeline_pause(pipeline, 0, false);
     }
-    if (barrier_is_over(pipeline)) {
-        struct late_request *late = pipeline->barrier;
-        pipeline->barrier = NULL;
-        if (shard->consensus == NULL) {
-            shard_propose_effects(shard, late->command, late->argc, late->argv, &late->asker,
-                                  &pipeline->barrier_origin);
-        } else { /* the cluster began meanwhile */
-            answer_error(&shard->answers, &late->asker, late->command, route_crossslot);
-        }
-        late_request_free(late);
-        set_hold(pipeline, HOLD_BARRIER, false);
-    }
     if (log_hold_is_over(pipeline)) {
         set_hold(pipeline, HOLD_LOG, false);
     }
@@ -971,6 +804,7 @@ void pipeline_resume(struct pipeline *pipeline)
     catalog_resume(pipeline);
     held_run(pipeline);
     flush_resume(pipeline);
+    queues_resume(pipeline);
     sync_resume(pipeline);
 }
 
@@ -983,14 +817,15 @@ void pipeline_pause(struct pipeline *pipeline, uint64_t until_ms, bool writes_on
 uint64_t pipeline_deadline_ms(const struct pipeline *pipeline)
 {
     /* The log may drain within aof_flush, after this iteration's resume: no event will tell. */
-    if (barrier_is_over(pipeline) || log_hold_is_over(pipeline) || held_may_run(pipeline) ||
-        catalog_has_work(pipeline)) {
+    if (log_hold_is_over(pipeline) || held_may_run(pipeline) || catalog_has_work(pipeline)) {
         return 0;
     }
     uint64_t pause_ms = pipeline->pause_until_ms != 0 ? pipeline->pause_until_ms : UINT64_MAX;
     uint64_t waiting_ms = waiting_deadline_ms(pipeline);
     uint64_t sync_ms = sync_deadline_ms(pipeline);
     uint64_t block_ms = block_deadline_ms(pipeline->block);
+    uint64_t queues_ms = queues_deadline_ms(pipeline);
+    waiting_ms = queues_ms < waiting_ms ? queues_ms : waiting_ms;
     waiting_ms = sync_ms < waiting_ms ? sync_ms : waiting_ms;
     waiting_ms = block_ms < waiting_ms ? block_ms : waiting_ms;
     return pause_ms < waiting_ms ? pause_ms : waiting_ms;

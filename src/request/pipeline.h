@@ -3,12 +3,12 @@
  *
  * For each request: find the command, check authentication and arity, then send it one of four
  * ways: an admin command answers here; a read runs against the shard now, or behind the writes its
- * connection still has under way; a write is prepared and proposed; a conditional write over
- * several partitions waits for the barrier.  Requests of a pipeline are taken in batches so that
- * the memory their keys need is fetched while others run.
+ * connection still has under way; a write is prepared and proposed; a transaction over several
+ * partitions, or a script, waits until its group's log has drained.  Requests of a pipeline are
+ * taken in batches so that the memory their keys need is fetched while others run.
  *
- * While something holds the pipeline (a barrier, CLIENT PAUSE, a log without room) requests that
- * may not run are kept in arrival order and run when it is over; meanwhile no more are read.
+ * While something holds the pipeline (CLIENT PAUSE, a log without room) requests that may not run
+ * are kept in arrival order and run when it is over; meanwhile no more are read.
  */
 #pragma once
 
@@ -37,7 +37,6 @@ struct verify;
 
 /* Why requests are not being read.  A set. */
 enum pipeline_hold {
-    HOLD_BARRIER = 1 << 0, /* a conditional write waits for the log to drain */
     HOLD_LOG = 1 << 1,     /* more is appended than may be pending, or than there is room for */
     HOLD_PAUSE = 1 << 2,   /* CLIENT PAUSE ALL */
     HOLD_KEPT = 1 << 3,    /* too many requests are kept already */
@@ -49,6 +48,14 @@ struct large_writes {
     uint64_t began_ms;       /* when the last one went into the log; 0: it is through */
     uint64_t rest_until_ms;  /* no other one before */
     uint64_t applied_before; /* entries_applied when it began */
+};
+
+/* Requests that wait for a group's log to drain (pipeline_queue.c). */
+struct request_queues {
+    struct request_queue *of; /* owned, by the slot of the group; NULL until one waits */
+    uint32_t *busy;           /* owned: the slots with requests */
+    uint32_t count;           /* of those */
+    uint64_t ran_ns;          /* the turn in which one of them was last served, or began to wait */
 };
 
 struct pipeline {
@@ -73,11 +80,9 @@ struct pipeline {
     struct verify *verify;
     struct block *block;
     struct large_writes large;
-    bool is_loading;              /* the data is not there yet: only what needs none runs */
-    uint32_t holds;               /* enum pipeline_hold */
-    struct late_request *barrier; /* owned: the conditional write that waits for the log to drain */
-    struct request_origin barrier_origin;
-    uint64_t barrier_ns;                         /* the turn in which it was raised */
+    bool is_loading; /* the data is not there yet: only what needs none runs */
+    uint32_t holds;  /* enum pipeline_hold */
+    struct request_queues queues;
     struct late_request *held_first, *held_last; /* owned, in arrival order */
     uint32_t held_count;
     uint64_t pause_until_ms;        /* CLIENT PAUSE; 0: none */
@@ -106,6 +111,18 @@ void pipeline_pause(struct pipeline *pipeline, uint64_t until_ms, bool writes_on
 void pipeline_answer_waiting(struct pipeline *pipeline);
 /* Wants pipeline_resume by this time, in shard time; UINT64_MAX: never. */
 uint64_t pipeline_deadline_ms(const struct pipeline *pipeline);
-/* Whether keys may expire or be evicted now.  Not during CLIENT PAUSE, and only once for each
- * barrier: that waits until nothing is under way. */
+/* A lone node has writes under way, or requests that wait for them. */
+static inline bool pipeline_is_busy(const struct pipeline *pipeline)
+{
+    return shard_is_busy(pipeline->shard) || UNLIKELY(pipeline->queues.count > 0);
+}
+
+/* The groups are about to be others: what waits for one of them goes back to whoever sent it. */
+void pipeline_leave_groups(struct pipeline *pipeline);
+
+/* Whether keys may be evicted now: while requests wait for the log to drain, only behind those that
+ * have just run. */
+bool pipeline_lets_evict(const struct pipeline *pipeline);
+
+/* Whether they may expire: likewise, and not during CLIENT PAUSE. */
 bool pipeline_lets_log(const struct pipeline *pipeline);

@@ -19,7 +19,7 @@
 #include <stdio.h>
 
 enum {
-    AT_ONCE_KEYS = 16384, /* a lone node deletes so many as one batch */
+    AT_ONCE_KEYS = 16384, /* one group deletes so many as one batch */
     STEP_KEYS = 2048,     /* looked at in a step */
     STEPS_MAX = 32,       /* under way */
     BITS_MAX = 10,        /* a partition has at most 2^10 steps */
@@ -50,28 +50,6 @@ static uint32_t bits_for(const struct keyspace *keyspace)
     return bits;
 }
 
-static void propose_alone(struct pipeline *pipeline, struct routed *part)
-{
-    struct staged *staged = &part->staged;
-    const char *refused = pipeline_refusal(pipeline, staged);
-    if (refused != NULL) {
-        pipeline_answer_error(pipeline, staged, refused);
-        return;
-    }
-    shard_seal_origin(&part->origin, staged->command, staged->argc, staged->argv);
-    struct proposal proposal = {
-        .command = staged->command,
-        .asked = staged->command,
-        .argc = staged->argc,
-        .argv = staged->argv,
-        .origin = &part->origin,
-        .is_partial = part->is_partial,
-        .asker = staged->asker,
-    };
-    enum propose_result result = shard_propose_clear(pipeline->shard, part->partition, &proposal);
-    ASSERT(result == PROPOSE_OK);
-}
-
 static void ask_next(struct pipeline *pipeline, struct flushing *flushing)
 {
     uint32_t at = flushing->asked++;
@@ -87,13 +65,9 @@ static void ask_next(struct pipeline *pipeline, struct flushing *flushing)
     part.staged.argv = argv;
     part.staged.argc = ARRAY_COUNT(argv);
     part.staged.asker = gather_part(flushing->gather, at, 0);
-    part.partition = at >> flushing->bits;
+    part.scope = at >> flushing->bits;
     part.is_partial = flushing->asked < flushing->steps;
-    if (pipeline->shard->consensus == NULL) {
-        propose_alone(pipeline, &part);
-    } else {
-        route_one(pipeline, &part);
-    }
+    route_one(pipeline, &part);
 }
 
 /* False when all steps are on their way. */
@@ -109,8 +83,9 @@ static bool go_on(struct pipeline *pipeline, struct flushing *flushing)
     return false;
 }
 
-bool flush_takes(struct pipeline *pipeline, struct staged *staged)
+bool flush_takes(struct pipeline *pipeline, const struct routed *whole)
 {
+    const struct staged *staged = &whole->staged;
     const struct shard *shard = pipeline->shard;
     if (staged->command->id != COMMAND_ID_flushdb) {
         return false;
@@ -119,13 +94,16 @@ bool flush_takes(struct pipeline *pipeline, struct staged *staged)
     (void)command_scope(staged->argc, staged->argv, &database);
     uint64_t keys = keyspace_database(&shard->keyspace, database).keys;
     bool is_alone = keys == keyspace_stats(&shard->keyspace).keys;
-    bool is_little =
-        shard->consensus == NULL ? is_alone || keys <= AT_ONCE_KEYS : is_alone && database == 0;
+    const struct consensus *consensus = shard->consensus;
+    bool holds_all =
+        consensus == NULL || (consensus->count == 2 && !consensus->replicas[0]->is_vacant);
+    bool is_little = holds_all ? is_alone || keys <= AT_ONCE_KEYS
+                               : is_alone && database == 0 && consensus->count > 2;
     if (is_little) {
         return false;
     }
     struct flushing *flushing = mem_zalloc(sizeof(*flushing));
-    flushing->whole = routed_of(pipeline, staged, /* is_write= */ true);
+    flushing->whole = *whole;
     flushing->database = database;
     /* A partition remembers one answer to a client's number. */
     flushing->bits = flushing->whole.origin.node != 0 ? 0 : bits_for(&shard->keyspace);

@@ -1,7 +1,7 @@
 /*
  * pipeline_internal.h — one request on its way, for the files of the pipeline.
  *
- *   pipeline.c         reading, dispatch, the ways on a lone node, holding back
+ *   pipeline.c         reading, dispatch, holding back
  *   pipeline_wait.c    answers that wait for the disk or for other nodes
  *   pipeline_multi.c   MULTI ... EXEC, WATCH
  *   pipeline_database.c  the keys of a request get their database
@@ -10,7 +10,9 @@
  *   pipeline_flush.c   FLUSHDB where other databases have keys: step by step
  *   pipeline_catalog.c  scripts that need the catalog before they can run
  *   pipeline_sync.c    SYNC: all keys as one RDB file
- *   pipeline_route.c   the ways on a member of a cluster: here, or to the group's leader
+ *   pipeline_route.c   which group a request is for, and who leads that: this node or another
+ *   pipeline_here.c    it runs on the group's leader, or on a lone node
+ *   pipeline_queue.c   ... once the group's log has drained
  *   pipeline_keyspace.c  KEYS, SCAN, DBSIZE, RANDOMKEY there: a part for each partition
  *   pipeline_ask.c     admin commands that run on other nodes
  *   pipeline_slots.c   what cluster-aware clients are told: MOVED, CROSSSLOT, CLUSTERDOWN
@@ -74,13 +76,6 @@ bool pipeline_may_begin(const struct pipeline *pipeline, const struct staged *st
 bool pipeline_needs_memory(const struct staged *staged);
 /* Why writes are refused right now, or NULL. */
 const char *pipeline_refusal(const struct pipeline *pipeline, const struct staged *staged);
-/* True when all keys lie in the partition of the first, and nothing else is touched. */
-bool pipeline_is_one_partition(const struct shard *shard, const struct command *command,
-                               uint32_t argc, const struct slice *argv);
-/* The first partition that the request needs and that is unfit; UINT32_MAX: none.  KEYS, SCAN and
- * the like need none: they show what is there. */
-uint32_t pipeline_unfit_partition(const struct shard *shard, const struct staged *staged,
-                                  bool (*is_unfit)(const struct group *));
 /* Runs a read against what is applied here, and answers. */
 void pipeline_read_now(struct pipeline *pipeline, struct staged *staged);
 /* Runs what looks at the node or the cluster, and answers, or sees to it that it is answered. */
@@ -154,7 +149,8 @@ static inline void once_enter(struct staged *staged)
 /* ── pipeline_flush.c ────────────────────────────────────────────────────────────────────────── */
 
 /* Takes a FLUSHDB that is too much for one moment; false: it is to run like any other write. */
-bool flush_takes(struct pipeline *pipeline, struct staged *staged);
+struct routed;
+bool flush_takes(struct pipeline *pipeline, const struct routed *whole);
 /* Goes on with all of them. */
 void flush_resume(struct pipeline *pipeline);
 /* True while the connection's next requests have to wait for one. */
@@ -187,22 +183,23 @@ void sync_free(struct pipeline *pipeline);
 /* ── pipeline_route.c ────────────────────────────────────────────────────────────────────────── */
 
 extern const char route_crossslot[];
-/* A prepared read, and a write that is not prepared yet, on a member of a cluster. */
+/* A prepared read, and a write that is not prepared yet. */
 void route_read(struct pipeline *pipeline, struct staged *staged);
 void route_write(struct pipeline *pipeline, struct staged *staged);
 /* What the leader of the cluster decides, and this node does not, or not yet. */
 void route_to_leader(struct pipeline *pipeline, struct staged *staged);
-/* A request for one partition, or a part of one. */
+/* A request for one group, or a part of one. */
 struct routed {
     struct staged staged; /* with an asker */
-    uint32_t partition;
+    uint32_t scope;       /* the one partition that it is about; else the number of its group */
     bool is_write;
     bool follows_writes;
     bool is_partial;
+    bool is_again; /* it was with forward.c when the groups changed, and goes there again */
     enum consistency level; /* of a read */
     struct request_origin origin;
 };
-/* Gives the answer a place; the partition is still to be set. */
+/* Gives the answer a place; the scope is still to be set. */
 struct routed routed_of(const struct pipeline *pipeline, struct staged *staged, bool is_write);
 /* Here, or to the partition's leader. */
 void route_one(struct pipeline *pipeline, struct routed *routed);
@@ -211,16 +208,55 @@ void route_one(struct pipeline *pipeline, struct routed *routed);
 bool route_must_wait(const struct pipeline *pipeline, const struct staged *staged);
 /* The same of a request that was kept; false: when it is its turn. */
 bool route_may_follow(const struct late_request *late);
-/* False when some key is of another partition: what is run there may touch nothing else. */
+/* False when some key is outside the scope: what is run there may touch nothing else. */
 bool route_keys_belong(const struct shard *shard, const struct command *command, uint32_t argc,
-                       const struct slice *argv, uint32_t partition);
-/* On a lone node: false when what the node holds is not what was written (struct group,
- * `disputed`); then that was the answer. */
-bool pipeline_replicas_agree(struct pipeline *pipeline, struct staged *staged);
+                       const struct slice *argv, uint32_t scope);
+
+/* Whether this node's replica may answer the connection's reads at level ANY. */
+bool route_may_read_replica(const struct pipeline *pipeline, const struct replica *replica,
+                            const struct conn *conn);
+
+/* Nothing was done here: it goes back to the node that sent it, or waits for a leader. */
+void route_not_now(struct pipeline *pipeline, const struct routed *routed);
+
+/* The group takes nothing more right now.  The request waits here, also that of another node, and
+ * runs when there is room (forward.h). */
+void route_wait_for_room(struct pipeline *pipeline, const struct routed *routed);
+
 /* The level at which a client's read is to be answered. */
 enum consistency pipeline_level(const struct pipeline *pipeline, const struct staged *staged);
 /* The number under which a client's requests are remembered: never that of a node. */
 uint64_t pipeline_session(struct slice client);
+
+/* ── pipeline_here.c: `replica` leads, or is NULL on a lone node ─────────────────────────────── */
+
+void here_run(struct pipeline *pipeline, struct replica *replica, struct routed *routed);
+
+/* The same for what needs no overlay and whose turn it is.  Nothing was done unless PROPOSE_OK. */
+enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
+                             struct routed *routed);
+
+/* False, and it is answered: memory, the disk or a partition that it needs do not let it run. */
+bool here_admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed);
+
+/* The same for the partitions alone. */
+bool here_serves(struct pipeline *pipeline, struct routed *routed);
+
+/* ── pipeline_queue.c ────────────────────────────────────────────────────────────────────────── */
+
+/* Whether requests wait in the group: then writes, and what follows one, wait behind them. */
+bool queue_holds(const struct pipeline *pipeline, const struct replica *replica);
+
+/* Keeps a copy. */
+void queue_add(struct pipeline *pipeline, const struct replica *replica,
+               const struct routed *routed, bool needs_overlay);
+
+/* Gives back what waits for a term that is over, so that nothing overtakes it. */
+void queues_give_back(struct pipeline *pipeline);
+
+void queues_resume(struct pipeline *pipeline);
+uint64_t queues_deadline_ms(const struct pipeline *pipeline);
+void queues_free(struct pipeline *pipeline);
 
 /* ── pipeline_ask.c ──────────────────────────────────────────────────────────────────────────── */
 

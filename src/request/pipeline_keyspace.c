@@ -1,6 +1,6 @@
 /*
- * pipeline_keyspace.c — KEYS, SCAN, DBSIZE and RANDOMKEY on a member of a cluster: they cover all
- * of it, whatever this node holds.
+ * pipeline_keyspace.c — KEYS, SCAN, DBSIZE and RANDOMKEY in a cluster of several groups: they cover
+ * all of it, whatever this node holds.
  *
  * Each partition is asked by itself, at its leader, like any read of a key: linearizable, behind
  * the connection's own writes.  The parts for one node leave in one frame.  With level ANY
@@ -25,7 +25,6 @@
 #include "meta/members.h"
 #include "partition/snapshot/snapshots.h"
 #include "request/pipeline_internal.h"
-#include "request/read/seen.h"
 
 enum { SCAN_PARTS_MAX = 256 }; /* partitions asked in one call, however few keys they hold */
 
@@ -59,9 +58,10 @@ static void part_route(struct pipeline *pipeline, const struct routed *whole, ui
     struct routed part = *whole;
     part.staged.asker = asker;
     part.staged.place = (struct key_place){ .is_known = true, .partition = partition };
-    part.partition = partition;
+    part.scope = partition;
     const struct replica *replica = consensus_replica(pipeline->shard->consensus, partition);
-    if ((whole->level == CONSISTENCY_ANY && seen_may_read(replica, part.staged.conn)) ||
+    if ((whole->level == CONSISTENCY_ANY &&
+         route_may_read_replica(pipeline, replica, part.staged.conn)) ||
         MUTANT(MUT_READ_LOCAL)) {
         pipeline_read_now(pipeline, &part.staged);
     } else {

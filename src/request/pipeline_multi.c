@@ -6,8 +6,8 @@
  * write: to its partition's leader, into the log as one entry, and exactly once.  A client may also
  * send that one command itself.
  *
- *   lone node            any keys: one entry, or all effects in one all-or-nothing batch
- *   member of a cluster  keys of one partition; else CROSSSLOT, and nothing was done
+ *   one group, or a lone node   any keys: one entry, or all effects in one append
+ *   several groups              keys of one of them; else CROSSSLOT, and nothing was done
  *
  * What looks at the node or the connection (PING, INFO, CLIENT ID) runs here, when EXEC comes, and
  * its answer travels along to take its place among the others.
@@ -174,7 +174,8 @@ static const char *exec_trouble(const struct pipeline *pipeline, const struct ex
     if (exec->words.bytes > VALUE_BYTES_MAX || exec->words.argc >= REQUEST_ARGS_MAX) {
         return calls_too_large;
     }
-    if (pipeline->shard->consensus != NULL && (exec->clears || exec->reads_keyspace)) {
+    if (pipeline->shard->consensus != NULL && pipeline->shard->consensus->count > 2 &&
+        (exec->clears || exec->reads_keyspace)) {
         return route_crossslot;
     }
     return NULL;

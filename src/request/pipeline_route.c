@@ -1,18 +1,15 @@
 /*
- * pipeline_route.c — on a member of a cluster: a request runs here when this node leads its group,
- * and goes to the leader otherwise.
+ * pipeline_route.c — a request runs here when this node leads its group, or is alone, and goes to
+ * the leader otherwise.
  *
- *   one partition     run_here, or forward_send
- *   several           a part for each (MGET, EXISTS, DEL, MSET ...), gathered again: each part is
- *                     atomic, the whole is not; commands that cannot be split get CROSSSLOT
+ *   one group         here_run, or forward_send
+ *   several           a part for each partition (MGET, EXISTS, DEL, MSET ...), gathered again: each
+ *                     part is atomic, the whole is not; commands that cannot be split get CROSSSLOT
  *   QUORUM, ALL       the partition's replicas (quorum.h)
  *   ANY reads         this node's own replicas, unless their connection has seen more; of a
  *                     partition that is not held here its leader (seen.h)
- *   KEYS, SCAN ...    a part for each partition (pipeline_keyspace.c)
+ *   KEYS, SCAN ...    with several groups a part for each partition (pipeline_keyspace.c)
  *   CLUSTER DRAIN ... the meta group's leader, who runs the command (pipeline_run_admin)
- *
- * A read runs at once under the leader's lease; without one it waits for a confirmed read point
- * (consensus_read).  It also waits for the writes its connection sent before it.
  *
  * Requests of one connection keep their order within a group: while earlier ones are with
  * forward.c, later ones follow them there.  So do reads that wait for a confirmed read point.
@@ -27,24 +24,13 @@
 #include "base/prefetch.h"
 #include "command/command_table.h"
 #include "config/config.h"
-#include "meta/members.h"
-#include "partition/memory/evict.h"
-#include "partition/snapshot/snapshots.h"
-#include "request/forward/leader_hints.h"
+#include "partition/overlay.h"
 #include "request/read/quorum.h"
 #include "request/read/seen.h"
 
 const char route_crossslot[] = "CROSSSLOT Keys in request don't hash to the same slot";
 
-enum {
-    LARGE_WRITE_BYTES = 32 << 10,
-    VERY_LARGE_WRITE_BYTES = 1 << 20,
-    REST_MS_MAX = 100,
-    ALONE_ENTRIES = 2,             /* applied while a very large write was: itself and another */
-    GROUP_BACKLOG_BYTES = 1 << 20, /* not yet committed: then no large write joins it */
-    LOG_BACKLOG_BYTES = 4 << 20,   /* not yet durable, of all groups: likewise */
-};
-
+static const uint32_t SCOPE_NONE = UINT32_MAX;
 static const uint64_t SESSION_BIT = 1ull << 63; /* a client's number is never 0 */
 
 uint64_t pipeline_session(struct slice client)
@@ -52,42 +38,12 @@ uint64_t pipeline_session(struct slice client)
     return hash_key(client, /* seed= */ 0) | SESSION_BIT;
 }
 
-/* ── replicas that differ ────────────────────────────────────────────────────────────────────── */
-
-static void refuse_disputed(struct pipeline *pipeline, struct staged *staged, uint32_t partition)
-{
-    pipeline_note_rejected(pipeline, staged);
-    struct reply *reply = pipeline_answer_begin(pipeline, staged);
-    reply_errorf(
-        reply,
-        "CLUSTERDOWN the replicas of partition %u differ and no majority agrees: only reads "
-        "at ANY are answered; see VERIFY %u and the log",
-        partition, partition);
-    pipeline_answer_end(pipeline, staged, reply);
-}
-
-static bool is_disputed(const struct group *group)
-{
-    return group->disputed != 0;
-}
-
-/* A lone node: what it holds of a key's partition is not what it has written; else answers. */
-bool pipeline_replicas_agree(struct pipeline *pipeline, struct staged *staged)
-{
-    const struct shard *shard = pipeline->shard;
-    uint32_t partition = pipeline_unfit_partition(shard, staged, is_disputed);
-    if (partition != UINT32_MAX) {
-        refuse_disputed(pipeline, staged, partition);
-    }
-    return partition == UINT32_MAX;
-}
-
-/* ── here ────────────────────────────────────────────────────────────────────────────────────── */
+/* ── to the leader ───────────────────────────────────────────────────────────────────────────── */
 
 static void send_on(struct pipeline *pipeline, const struct routed *routed)
 {
     struct forward_request request = {
-        .group = routed->partition,
+        .group = routed->scope,
         .command = routed->staged.command,
         .argc = routed->staged.argc,
         .argv = routed->staged.argv,
@@ -106,8 +62,7 @@ static void send_on(struct pipeline *pipeline, const struct routed *routed)
     forward_send(pipeline->forward, &request, pipeline->shard->consensus->now_ms);
 }
 
-/* Another leader was elected since the caller looked, or it is too early: nothing was done. */
-static void not_now(struct pipeline *pipeline, const struct routed *routed)
+void route_not_now(struct pipeline *pipeline, const struct routed *routed)
 {
     const struct asker *asker = &routed->staged.asker;
     if (asker->kind == ASKER_REMOTE) {
@@ -117,9 +72,7 @@ static void not_now(struct pipeline *pipeline, const struct routed *routed)
     }
 }
 
-/* The group takes nothing more right now.  The request waits here, also that of another node, and
- * runs when there is room (forward.h). */
-static void wait_for_room(struct pipeline *pipeline, const struct routed *routed)
+void route_wait_for_room(struct pipeline *pipeline, const struct routed *routed)
 {
     struct forward *forward = pipeline->forward;
     const struct asker *asker = &routed->staged.asker;
@@ -128,194 +81,6 @@ static void wait_for_room(struct pipeline *pipeline, const struct routed *routed
         forward_refuse(forward, asker->remote.link, asker->remote.request);
     } else {
         send_on(pipeline, routed);
-    }
-}
-
-/* Between two very large writes all others have the disks for themselves, if there are any: for as
- * long as the last one took. */
-static bool very_large_may_begin(struct pipeline *pipeline)
-{
-    struct large_writes *large = &pipeline->large;
-    uint64_t now_ms = pipeline->shard->consensus->now_ms;
-    if (large->began_ms != 0) {
-        uint64_t took_ms = now_ms - large->began_ms;
-        bool is_alone = pipeline->shard->entries_applied <= large->applied_before + ALONE_ENTRIES;
-        took_ms = took_ms < REST_MS_MAX ? took_ms : REST_MS_MAX;
-        large->rest_until_ms = is_alone ? 0 : large->began_ms + 2 * took_ms;
-        large->began_ms = 0;
-    }
-    if (now_ms < large->rest_until_ms) {
-        return false;
-    }
-    large->began_ms = now_ms;
-    large->applied_before = pipeline->shard->entries_applied;
-    return true;
-}
-
-/* True when the write may go into the log now.  Large ones do so one by one and in turn, so that
- * what is small never waits behind many of them: for the disk, the peers, or its own group.  And
- * while no majority answers none does: clients give up and try again, and each attempt would be
- * carried out in the end. */
-static bool has_room(struct pipeline *pipeline, const struct replica *replica,
-                     const struct routed *routed)
-{
-    const struct staged *staged = &routed->staged;
-    if (UNLIKELY(consensus_is_stuck(pipeline->shard->consensus, replica))) {
-        return false;
-    }
-    size_t size = command_encode_max(staged->argc, staged->argv);
-    if (LIKELY(size < LARGE_WRITE_BYTES)) {
-        return true;
-    }
-    bool is_its_turn = staged->asker.kind == ASKER_REMOTE && staged->asker.remote.link == 0;
-    return (is_its_turn || !forward_holds(pipeline->forward, replica->group)) &&
-           raft_uncommitted_bytes(replica->raft) + replica->queued_bytes < GROUP_BACKLOG_BYTES &&
-           aof_stats(pipeline->shard->aof).pending_bytes < LOG_BACKLOG_BYTES &&
-           (size < VERY_LARGE_WRITE_BYTES || very_large_may_begin(pipeline));
-}
-
-static void read_here(struct pipeline *pipeline, struct replica *replica, struct routed *routed)
-{
-    struct shard *shard = pipeline->shard;
-    struct staged *staged = &routed->staged;
-    uint64_t now_ms = shard->consensus->now_ms;
-    if (UNLIKELY(shard->disputed_count > 0) && routed->level != CONSISTENCY_ANY &&
-        shard->groups[replica->group].disputed != 0 && !MUTANT(MUT_DISPUTE_SERVED)) {
-        refuse_disputed(pipeline, staged, replica->group);
-        return;
-    }
-    bool has_lease = now_ms < replica_lease_until_ms(replica);
-    if (!has_lease || (routed->follows_writes && replica_has_waiting_reads(replica))) {
-        uint64_t behind = routed->follows_writes ? replica->window_last : 0;
-        consensus_read(shard->consensus, replica, pipeline_late(pipeline, staged), behind);
-        trace_enter(shard->answers.tracer, &staged->asker, PART_MAJORITY);
-    } else if ((replica->window_last > replica->applied &&
-                (routed->follows_writes || pipeline_meets_due(pipeline, staged))) ||
-               replica->commit_index > replica->applied) {
-        shard_read_behind(shard, replica, pipeline_late(pipeline, staged));
-    } else {
-        pipeline_read_now(pipeline, staged);
-    }
-}
-
-static void propose_here(struct pipeline *pipeline, struct routed *routed,
-                         const struct command *command, uint32_t argc, const struct slice *argv)
-{
-    struct shard *shard = pipeline->shard;
-    struct staged *staged = &routed->staged;
-    shard_seal_origin(&routed->origin, staged->command, staged->argc, staged->argv);
-    struct proposal proposal = {
-        .command = command,
-        .asked = staged->command,
-        .argc = argc,
-        .argv = argv,
-        .origin = &routed->origin,
-        .typed = routed->is_partial ? NULL
-                                    : meter_type(shard->meter, command, staged->argv, staged->argc),
-        .is_partial = routed->is_partial,
-        .asker = staged->asker,
-    };
-    enum propose_result result = command->spread == SPREAD_EVERYWHERE
-                                     ? shard_propose_clear(shard, routed->partition, &proposal)
-                                     : shard_propose_command(shard, routed->partition, &proposal);
-    if (result == PROPOSE_OK) {
-        return;
-    }
-    mem_free(proposal.typed);
-    if (result == PROPOSE_BUSY) {
-        wait_for_room(pipeline, routed);
-    } else {
-        not_now(pipeline, routed);
-    }
-}
-
-/* Reads that came over the same way are not confirmed yet: they must not find this write. */
-static bool overtakes_reads(const struct replica *replica, const struct routed *routed)
-{
-    const struct asker *asker = &routed->staged.asker;
-    const struct pending_queue *reads = &replica->reads;
-    /* Those of our own clients' connections are with forward.c, and so is what follows them. */
-    if (LIKELY(reads->head == reads->tail) || !routed->follows_writes ||
-        asker->kind != ASKER_REMOTE || MUTANT(MUT_WRITE_BEFORE_READ)) {
-        return false;
-    }
-    for (uint64_t at = reads->head; at != reads->tail; at++) {
-        const struct asker *before = &pending_at(reads, at)->asker;
-        if (before->kind == ASKER_REMOTE && before->remote.link == asker->remote.link) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Answers and returns true when a replica of the partition has no room for what the write needs. */
-static bool refuse_over_memory(struct pipeline *pipeline, const struct replica *replica,
-                               struct staged *staged)
-{
-    uint64_t at = 0;
-    uint64_t full = leader_hints_full_member(pipeline->hints, raft_config(replica->raft, &at));
-    if (UNLIKELY(evict_is_full(pipeline->evict))) { /* the hints hear of it with the next sample */
-        full = pipeline->shard->consensus->options.node;
-    }
-    const struct member *member = full != 0 ? members_find(pipeline->members, full) : NULL;
-    if (LIKELY(member == NULL) || !pipeline_needs_memory(staged)) {
-        return false;
-    }
-    bool is_self = full == pipeline->shard->consensus->options.node;
-    if (is_self ? !evict_is_full(pipeline->evict)
-                : budget_has_room(&pipeline->evict->budget, full)) {
-        return false; /* enough was deleted since it said so */
-    }
-    pipeline->writes_refused++;
-    pipeline_note_rejected(pipeline, staged);
-    struct reply *reply = pipeline_answer_begin(pipeline, staged);
-    reply_errorf(reply,
-                 "OOM command not allowed when used memory > 'maxmemory'. Node %s is full, which "
-                 "holds this partition",
-                 member->id);
-    pipeline_answer_end(pipeline, staged, reply);
-    return true;
-}
-
-static void write_here(struct pipeline *pipeline, struct replica *replica, struct routed *routed)
-{
-    struct staged *staged = &routed->staged;
-    const struct command *command = staged->command;
-    if (UNLIKELY(overtakes_reads(replica, routed))) {
-        not_now(pipeline, routed); /* the asker tries again in a moment, in order */
-        return;
-    }
-    if (UNLIKELY(!has_room(pipeline, replica, routed))) {
-        wait_for_room(pipeline, routed);
-        return;
-    }
-    if (UNLIKELY(refuse_over_memory(pipeline, replica, staged))) {
-        return;
-    }
-    const char *refused = pipeline_refusal(pipeline, staged);
-    if (refused != NULL) {
-        pipeline->writes_refused++;
-        pipeline_note_rejected(pipeline, staged);
-        pipeline_answer_error(pipeline, staged, refused);
-        return;
-    }
-    if (!command_needs_prepare(command, staged->argc)) {
-        propose_here(pipeline, routed, command, staged->argc, staged->argv);
-        return;
-    }
-    struct command_ctx ctx;
-    if (!pipeline_prepare(pipeline, staged, &ctx)) {
-        return;
-    }
-    propose_here(pipeline, routed, ctx.command, ctx.argc, ctx.argv);
-}
-
-static void run_here(struct pipeline *pipeline, struct replica *replica, struct routed *routed)
-{
-    if (routed->is_write) {
-        write_here(pipeline, replica, routed);
-    } else {
-        read_here(pipeline, replica, routed);
     }
 }
 
@@ -328,9 +93,11 @@ bool route_must_wait(const struct pipeline *pipeline, const struct staged *stage
     }
     const struct command *command = staged->command;
     uint32_t flags = command == NULL ? 0 : command->flags;
+    uint32_t shift = pipeline->shard->consensus->shift;
     bool is_of_one =
         command != NULL && command->first_key == 1 && command->last_key == 1 && staged->argc > 1;
-    if (LIKELY(!quorum_holds(staged->conn, is_of_one ? staged->place.partition : UINT32_MAX,
+    if (LIKELY(!quorum_holds(staged->conn,
+                             is_of_one ? staged->place.partition >> shift << shift : UINT32_MAX,
                              (flags & (COMMAND_WRITE | COMMAND_TRANSACTION)) != 0))) {
         return false;
     }
@@ -345,6 +112,19 @@ bool route_may_follow(const struct late_request *late)
 }
 
 /* ── here or there ───────────────────────────────────────────────────────────────────────────── */
+
+/* A lone node, or a cluster of one group. */
+static bool is_one_group(const struct shard *shard)
+{
+    return shard->consensus == NULL || shard->consensus->count == 2;
+}
+
+/* It may look at keys of other groups: only an overlay can keep it from that. */
+static bool may_leave_group(const struct shard *shard, const struct staged *staged)
+{
+    return !is_one_group(shard) &&
+           (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_OTHER_KEYS) != 0;
+}
 
 static bool leads(const struct pipeline *pipeline, const struct replica *replica,
                   bool follows_others)
@@ -368,18 +148,20 @@ static bool is_to_be_kept(const struct pipeline *pipeline, struct replica *repli
 
 /* Reads at QUORUM and ALL ask the replicas; behind such a one, others of its connection do so as
  * well, and stay in order.  False: the leader is to be asked. */
-static bool ask_replicas(struct pipeline *pipeline, const struct routed *routed)
+static bool ask_replicas(struct pipeline *pipeline, const struct replica *replica,
+                         const struct routed *routed)
 {
     const struct staged *staged = &routed->staged;
     if (routed->is_write || pipeline->quorum == NULL) {
         return false;
     }
     bool is_level = routed->level == CONSISTENCY_QUORUM || routed->level == CONSISTENCY_ALL;
-    if (LIKELY(!is_level) && !seen_compares(staged->conn, routed->partition)) {
+    if ((LIKELY(!is_level) && !seen_compares(staged->conn, replica->first)) ||
+        may_leave_group(pipeline->shard, staged)) {
         return false;
     }
     struct quorum_request request = {
-        .group = routed->partition,
+        .group = (staged->command->flags & COMMAND_KEYSPACE) != 0 ? routed->scope : replica->group,
         .command = staged->command,
         .argc = staged->argc,
         .argv = staged->argv,
@@ -392,14 +174,26 @@ static bool ask_replicas(struct pipeline *pipeline, const struct routed *routed)
 
 void route_one(struct pipeline *pipeline, struct routed *routed)
 {
-    if (ask_replicas(pipeline, routed)) {
+    const struct consensus *consensus = pipeline->shard->consensus;
+    if (consensus == NULL) {
+        here_run(pipeline, NULL, routed);
         return;
     }
-    struct replica *replica = consensus_replica(pipeline->shard->consensus, routed->partition);
-    seen_ask(routed->staged.conn, routed->partition);
+    struct replica *replica = consensus_replica(consensus, routed->scope);
+    if (UNLIKELY(pipeline->queues.count > 0)) {
+        queues_give_back(pipeline);
+    }
+    if (UNLIKELY(routed->is_again)) {
+        send_on(pipeline, routed);
+        return;
+    }
+    if (ask_replicas(pipeline, replica, routed)) {
+        return;
+    }
+    seen_ask(routed->staged.conn, replica->first);
     if (leads(pipeline, replica, routed->follows_writes) &&
         !is_to_be_kept(pipeline, replica, routed)) {
-        run_here(pipeline, replica, routed);
+        here_run(pipeline, replica, routed);
     } else {
         send_on(pipeline, routed);
     }
@@ -419,24 +213,24 @@ struct routed routed_of(const struct pipeline *pipeline, struct staged *staged, 
 }
 
 /* One part for each partition that the keys lie in. */
-static void route_split(struct pipeline *pipeline, struct staged *staged, bool is_write)
+static void route_split(struct pipeline *pipeline, struct routed *whole)
 {
+    struct staged *staged = &whole->staged;
     struct shard *shard = pipeline->shard;
     const struct command *command = staged->command;
     const struct key_parts *parts = shard_split_keys(shard, command, staged->argc, staged->argv);
-    if (UNLIKELY(is_write && parts->has_chunks)) { /* a partition's part would not be atomic */
+    if (UNLIKELY(whole->is_write &&
+                 parts->has_chunks)) { /* a partition's part would not be atomic */
         pipeline_note_rejected(pipeline, staged);
         pipeline_answer_error(pipeline, staged, pipeline_too_large);
         return;
     }
-    struct routed whole = routed_of(pipeline, staged, is_write);
     uint32_t *order = NULL;
     if ((command->flags & COMMAND_BY_KEY) != 0) {
         order = mem_alloc(parts->keys * sizeof(*order));
         memcpy(order, parts->order, parts->keys * sizeof(*order));
     }
-    struct gather *gather =
-        gather_new(&whole.staged.asker, command, parts->count, order, parts->keys);
+    struct gather *gather = gather_new(&staged->asker, command, parts->count, order, parts->keys);
     uint32_t key_step = (uint32_t)command->key_step;
     struct slice *argv = mem_alloc(staged->argc * sizeof(*argv));
     uint32_t start = 0;
@@ -444,13 +238,13 @@ static void route_split(struct pipeline *pipeline, struct staged *staged, bool i
     for (uint32_t i = 0; i < parts->count; i++) {
         uint32_t size = parts->ends[i] - start;
         memcpy(argv + 1, parts->argv + start, size * sizeof(*argv));
-        struct routed part = whole;
+        struct routed part = *whole;
         part.staged.argv = argv;
         part.staged.argc = size + 1;
         part.staged.place = (struct key_place){ 0 };
         part.staged.has_asker = true;
         part.staged.asker = gather_part(gather, i, size / key_step);
-        part.partition = parts->partitions[i];
+        part.scope = parts->partitions[i];
         part.is_partial = i + 1 < parts->count;
         start = parts->ends[i];
         route_one(pipeline, &part);
@@ -465,29 +259,55 @@ static bool has_one_key(const struct command *command)
            (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0;
 }
 
+/* Whether a command that can be split fits into one entry, and one frame, all the same. */
+static bool fits_whole(const struct shard *shard, const struct staged *staged)
+{
+    enum { PART_BYTES = 128 }; /* what a record takes beside its arguments, at most */
+    size_t parts = staged->argc < shard->keyspace.count ? staged->argc : shard->keyspace.count;
+    return shard->consensus == NULL ||
+           command_encode_max(staged->argc, staged->argv) + parts * PART_BYTES <= VALUE_BYTES_MAX;
+}
+
+/* The one partition that the request is about; else its group; SCOPE_NONE: there are several. */
+static uint32_t scope_of(const struct shard *shard, const struct staged *staged)
+{
+    const struct command *command = staged->command;
+    uint32_t effect = command_effect(command, staged->argc, staged->argv);
+    uint32_t first = 0, differing = 0, keys = 0;
+    for (struct key_walk walk = { 0 };
+         command_key_next(command, staged->argc, staged->argv, &walk);) {
+        uint32_t partition = keyspace_partition(&shard->keyspace, staged->argv[walk.at]);
+        first = keys++ == 0 ? partition : first;
+        differing |= first ^ partition;
+    }
+    bool is_wider = (effect & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) != 0 ||
+                    (staged_is_large(staged) && command->spread == SPREAD_SPLIT);
+    if (differing == 0 && keys > 0 && !is_wider) {
+        return first;
+    }
+    uint32_t width =
+        shard->consensus != NULL ? 1u << shard->consensus->shift : shard->keyspace.count;
+    bool has_overlay = feature_is_on(shard->keyspace.cluster_version, FEATURE_BATCHES);
+    bool is_within = is_one_group(shard) ||
+                     (differing < width && (effect & COMMAND_KEYSPACE) == 0 && has_overlay);
+    return is_within && (command->spread != SPREAD_SPLIT || fits_whole(shard, staged))
+               ? group_number(first / width * width, width)
+               : SCOPE_NONE;
+}
+
 static void route_keys(struct pipeline *pipeline, struct staged *staged, bool is_write)
 {
     const struct command *command = staged->command;
-    if (LIKELY(has_one_key(command))) {
-        struct routed routed = routed_of(pipeline, staged, is_write);
-        routed.partition = staged->place.partition;
-        route_one(pipeline, &routed);
-        return;
-    }
-    const struct slice *key = command_first_key(command, staged->argc, staged->argv);
-    ASSERT(key != NULL);
-    bool is_whole = !staged_is_large(staged) || command->spread != SPREAD_SPLIT;
-    if (is_whole &&
-        pipeline_is_one_partition(pipeline->shard, command, staged->argc, staged->argv)) {
-        struct routed routed = routed_of(pipeline, staged, is_write);
-        routed.partition = keyspace_partition(&pipeline->shard->keyspace, *key);
-        route_one(pipeline, &routed);
-    } else if (command->spread == SPREAD_SPLIT) {
-        route_split(pipeline, staged, is_write);
-    } else {
+    uint32_t scope =
+        LIKELY(has_one_key(command)) ? staged->place.partition : scope_of(pipeline->shard, staged);
+    if (UNLIKELY(scope == SCOPE_NONE) && command->spread != SPREAD_SPLIT) {
         pipeline_note_rejected(pipeline, staged);
         pipeline_answer_error(pipeline, staged, route_crossslot);
+        return;
     }
+    struct routed routed = routed_of(pipeline, staged, is_write);
+    routed.scope = scope;
+    (LIKELY(scope != SCOPE_NONE) ? route_one : route_split)(pipeline, &routed);
 }
 
 /* ── reads ───────────────────────────────────────────────────────────────────────────────────── */
@@ -508,52 +328,58 @@ enum consistency pipeline_level(const struct pipeline *pipeline, const struct st
     return is_watching ? CONSISTENCY_STRONG : level;
 }
 
+bool route_may_read_replica(const struct pipeline *pipeline, const struct replica *replica,
+                            const struct conn *conn)
+{
+    return seen_may_read(replica, conn) && !shard_lacks_partition(pipeline->shard, replica);
+}
+
 static bool are_any_here(const struct pipeline *pipeline, const struct staged *staged)
 {
     const struct shard *shard = pipeline->shard;
-    bool are_here = true;
+    if (is_one_group(shard)) {
+        return route_may_read_replica(pipeline, shard->consensus->replicas[0], staged->conn);
+    }
+    bool are_here = !may_leave_group(shard, staged);
     for (struct key_walk walk = { 0 };
          command_key_next(staged->command, staged->argc, staged->argv, &walk);) {
         uint32_t partition = keyspace_partition(&shard->keyspace, staged->argv[walk.at]);
-        are_here &= seen_may_read(consensus_replica(shard->consensus, partition), staged->conn);
+        are_here &= route_may_read_replica(pipeline, consensus_replica(shard->consensus, partition),
+                                           staged->conn);
     }
     return are_here;
 }
 
-/* True when it looks at keys that may lie anywhere (SORT k BY w_*): then it answers. */
-static bool refuse_other_keys(struct pipeline *pipeline, struct staged *staged)
+/* An EXEC of answers that are known. */
+static bool needs_no_keys(const struct staged *staged)
 {
-    if (LIKELY((staged->command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS)) == 0) ||
-        (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_OTHER_KEYS) == 0) {
-        return false;
-    }
-    pipeline_note_rejected(pipeline, staged);
-    pipeline_answer_error(pipeline, staged, route_crossslot);
-    return true;
+    return command_first_key(staged->command, staged->argc, staged->argv) == NULL &&
+           (command_effect(staged->command, staged->argc, staged->argv) &
+            (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) == 0;
 }
 
 void route_read(struct pipeline *pipeline, struct staged *staged)
 {
     const struct command *command = staged->command;
-    if (refuse_other_keys(pipeline, staged)) {
+    if (pipeline->shard->consensus == NULL) {
+        route_keys(pipeline, staged, /* is_write= */ false);
         return;
     }
-    if ((command->flags & COMMAND_KEYSPACE) != 0) {
+    if ((command->flags & COMMAND_KEYSPACE) != 0 && !is_one_group(pipeline->shard)) {
         route_keyspace(pipeline, staged, /* shown= */ NULL);
         return;
     }
     enum consistency level = pipeline_level(pipeline, staged);
-    bool is_local = command_first_key(command, staged->argc, staged->argv) == NULL ||
-                    MUTANT(MUT_READ_LOCAL) ||
-                    (level == CONSISTENCY_ANY && are_any_here(pipeline, staged));
-    if (is_local) {
+    if (needs_no_keys(staged) || MUTANT(MUT_READ_LOCAL) ||
+        (level == CONSISTENCY_ANY && are_any_here(pipeline, staged))) {
         pipeline_read_now(pipeline, staged);
         return;
     }
     /* The common case without copies: one key, led here, under a lease, nothing before it. */
     bool is_strong = level == CONSISTENCY_STRONG || level == CONSISTENCY_ANY;
-    if (staged->place.is_known && conn_owed(staged->conn) == 0 && command->last_key == 1 &&
-        is_strong && LIKELY(pipeline->shard->disputed_count == 0)) {
+    if (staged->place.is_known && conn_owed(staged->conn) == 0 && is_strong &&
+        has_one_key(command) &&
+        LIKELY(pipeline->shard->disputed_count + pipeline->shard->damaged_count == 0)) {
         struct replica *replica =
             consensus_replica(pipeline->shard->consensus, staged->place.partition);
         if (replica_may_read(replica, pipeline->shard->consensus->now_ms) &&
@@ -567,30 +393,37 @@ void route_read(struct pipeline *pipeline, struct staged *staged)
 
 /* ── writes ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* FLUSHALL: every partition by itself. */
+static void route_each_partition(struct pipeline *pipeline, struct routed *whole)
+{
+    uint32_t count = pipeline->shard->keyspace.count;
+    struct gather *gather =
+        gather_new(&whole->staged.asker, whole->staged.command, count, /* order= */ NULL, 0);
+    for (uint32_t p = 0; p < count; p++) {
+        struct routed part = *whole;
+        part.staged.asker = gather_part(gather, p, 0);
+        part.scope = p;
+        part.is_partial = p + 1 < count;
+        route_one(pipeline, &part);
+    }
+}
+
+/* FLUSHALL, FLUSHDB: one moment in one group, else every partition by itself. */
 static void route_everywhere(struct pipeline *pipeline, struct staged *staged)
 {
     struct command_ctx ctx;
     if (staged->command->prepare != NULL && !pipeline_prepare(pipeline, staged, &ctx)) {
         return;
     }
-    if (flush_takes(pipeline, staged)) {
+    struct routed whole = routed_of(pipeline, staged, /* is_write= */ true);
+    whole.scope = group_number(0, pipeline->shard->keyspace.count);
+    if ((pipeline->shard->consensus == NULL && !here_serves(pipeline, &whole)) ||
+        flush_takes(pipeline, &whole)) {
         return;
     }
-    uint32_t count = pipeline->shard->keyspace.count;
-    struct routed whole = routed_of(pipeline, staged, /* is_write= */ true);
-    struct gather *gather =
-        gather_new(&whole.staged.asker, staged->command, count, /* order= */ NULL, 0);
-    for (uint32_t p = 0; p < count; p++) {
-        struct routed part = whole;
-        part.staged.asker = gather_part(gather, p, 0);
-        part.partition = p;
-        part.is_partial = p + 1 < count;
-        route_one(pipeline, &part);
-    }
+    (is_one_group(pipeline->shard) ? route_one : route_each_partition)(pipeline, &whole);
 }
 
-/* Partitions have no moment in common at which all of them could change. */
+/* Groups have no moment in common at which all of them could change. */
 static void refuse_swapdb(struct pipeline *pipeline, struct staged *staged)
 {
     struct command_ctx ctx;
@@ -604,9 +437,10 @@ void route_write(struct pipeline *pipeline, struct staged *staged)
 {
     if (staged->command->spread == SPREAD_EVERYWHERE) {
         route_everywhere(pipeline, staged);
-    } else if (staged->command->id == COMMAND_ID_swapdb) {
+    } else if (UNLIKELY(staged->command->id == COMMAND_ID_swapdb) &&
+               !is_one_group(pipeline->shard)) {
         refuse_swapdb(pipeline, staged);
-    } else if (!refuse_other_keys(pipeline, staged)) {
+    } else {
         route_keys(pipeline, staged, /* is_write= */ true);
     }
 }
@@ -614,8 +448,56 @@ void route_write(struct pipeline *pipeline, struct staged *staged)
 void route_to_leader(struct pipeline *pipeline, struct staged *staged)
 {
     (void)pipeline_asker(staged);
-    struct routed routed = { .staged = *staged, .partition = GROUP_META, .is_write = true };
-    not_now(pipeline, &routed);
+    struct routed routed = { .staged = *staged, .scope = GROUP_META, .is_write = true };
+    route_not_now(pipeline, &routed);
+}
+
+/* ── when the groups have changed ────────────────────────────────────────────────────────────── */
+
+uint32_t pipeline_scope_again(const struct pipeline *pipeline,
+                              const struct forward_request *request)
+{
+    const struct shard *shard = pipeline->shard;
+    const struct command *command = request->command;
+    struct staged staged = { .command = command, .argc = request->argc, .argv = request->argv };
+    bool is_keyspace = (command->flags & COMMAND_KEYSPACE) != 0;
+    uint32_t scope = is_keyspace && request->group < GROUP_WIDE ? request->group /* a part */
+                                                                : scope_of(shard, &staged);
+    bool has_parts =
+        command->spread == SPREAD_SPLIT || (is_keyspace && command->id != COMMAND_ID_swapdb);
+    /* Who remembers it knows whether it was carried out before. */
+    return scope == SCOPE_NONE && !has_parts
+               ? overlay_home(shard, command, request->argc, request->argv)
+               : scope;
+}
+
+void pipeline_split_again(struct pipeline *pipeline, const struct forward_request *request,
+                          bool may_be_done)
+{
+    struct routed whole = {
+        .staged = { .conn = asker_conn(&request->asker),
+                    .command = request->command,
+                    .argc = request->argc,
+                    .argv = request->argv,
+                    .consistency = CONSISTENCY_STRONG,
+                    .has_asker = true,
+                    .asker = request->asker },
+        .is_write = request->is_write,
+        .follows_writes = true,
+        .is_again = true,
+        .origin = request->origin,
+    };
+    if (request->command->spread == SPREAD_SPLIT) {
+        route_split(pipeline, &whole);
+    } else if (!request->is_write) {
+        route_keyspace(pipeline, &whole.staged, /* shown= */ NULL);
+    } else if (!may_be_done) {
+        route_each_partition(pipeline, &whole);
+    } else { /* only one partition would know */
+        pipeline_answer_error(pipeline, &whole.staged,
+                              "UNKNOWN the group was split before the write was acknowledged; it "
+                              "may or may not have taken effect");
+    }
 }
 
 /* ── for other nodes ─────────────────────────────────────────────────────────────────────────── */
@@ -633,22 +515,44 @@ static void run_for_cluster(struct pipeline *pipeline, struct staged *staged)
 }
 
 bool route_keys_belong(const struct shard *shard, const struct command *command, uint32_t argc,
-                       const struct slice *argv, uint32_t partition)
+                       const struct slice *argv, uint32_t scope)
 {
     if (LIKELY(has_one_key(command))) {
-        return keyspace_partition(&shard->keyspace, argv[1]) == partition;
+        return group_owns(scope, keyspace_partition(&shard->keyspace, argv[1]));
     }
     uint32_t effect = command_effect(command, argc, argv);
     bool has_keys = false;
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk);) {
-        if (keyspace_partition(&shard->keyspace, argv[walk.at]) != partition) {
+        if (!group_owns(scope, keyspace_partition(&shard->keyspace, argv[walk.at]))) {
             return false;
         }
         has_keys = true;
     }
-    /* A command about the whole partition has none. */
-    bool is_about_all = (effect & COMMAND_KEYSPACE) != 0;
-    return has_keys != is_about_all && (effect & COMMAND_OTHER_KEYS) == 0;
+    if (group_width(scope) == shard->keyspace.count) {
+        return true;
+    }
+    if ((effect & COMMAND_KEYSPACE) != 0) { /* a part, which is about the whole partition */
+        return !has_keys && scope < GROUP_WIDE && (command->flags & COMMAND_KEYSPACE) != 0 &&
+               command->id != COMMAND_ID_swapdb;
+    }
+    return (effect & COMMAND_OTHER_KEYS) != 0
+               ? feature_is_on(shard->keyspace.cluster_version, FEATURE_BATCHES)
+               : has_keys;
+}
+
+/* It may have been carried out before the groups changed. */
+static void refuse_strange_keys(struct pipeline *pipeline, const struct remote_request *request,
+                                struct routed *routed)
+{
+    struct shard *shard = pipeline->shard;
+    if (request->origin.node != 0 && request->group < GROUP_WIDE) {
+        shard_seal_origin(&routed->origin, request->command, request->argc, request->argv);
+        struct entry entry = shard_entry_of_origin(shard, request->group, &routed->origin);
+        if (shard_answer_again(shard, &entry, &routed->staged.asker, request->command)) {
+            return;
+        }
+    }
+    pipeline_answer_error(pipeline, &routed->staged, route_crossslot);
 }
 
 void pipeline_fetch_remote(const struct pipeline *pipeline, const struct remote_key *keys,
@@ -658,10 +562,13 @@ void pipeline_fetch_remote(const struct pipeline *pipeline, const struct remote_
     struct kv_wanted wanted[PIPELINE_BATCH];
     ASSERT(count <= PIPELINE_BATCH);
     for (uint32_t i = 0; i < count; i++) {
-        wanted[i].kv = keyspace->partitions[keys[i].partition];
+        uint32_t partition = keys[i].partition < GROUP_WIDE
+                                 ? keys[i].partition
+                                 : keyspace_partition(keyspace, keys[i].key);
+        wanted[i].kv = keyspace->partitions[partition];
         wanted[i].hash = keyspace_hash(keyspace, keys[i].key);
         prefetch_line(wanted[i].kv);
-        prefetch_line(&consensus_replica(pipeline->shard->consensus, keys[i].partition)->role);
+        prefetch_line(&consensus_replica(pipeline->shard->consensus, partition)->role);
     }
     kv_prefetch(wanted, count);
 }
@@ -670,6 +577,9 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
 {
     struct shard *shard = pipeline->shard;
     struct replica *replica = consensus_replica(shard->consensus, request->group);
+    if (UNLIKELY(pipeline->queues.count > 0)) {
+        queues_give_back(pipeline);
+    }
     if (replica == NULL || !leads(pipeline, replica, /* follows_others= */ false) ||
         replica->term != request->term) {
         forward_refuse(pipeline->forward, request->link, request->request);
@@ -687,12 +597,12 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
                 .remote = { request->link, request->request },
             },
         },
-        .partition = request->group,
+        .scope = request->group,
         .is_write = request->is_write,
         .follows_writes = request->follows_writes,
         .origin = request->origin,
     };
-    if ((request->command->flags & COMMAND_KEYSPACE) != 0) {
+    if ((request->command->flags & COMMAND_KEYSPACE) != 0 && request->group < GROUP_WIDE) {
         routed.staged.place = (struct key_place){ .is_known = true, .partition = request->group };
     }
     pipeline->commands_processed++;
@@ -701,13 +611,13 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
         return;
     }
     if (!route_keys_belong(shard, request->command, request->argc, request->argv, request->group)) {
-        pipeline_answer_error(pipeline, &routed.staged, route_crossslot);
+        refuse_strange_keys(pipeline, request, &routed);
         return;
     }
     /* What its connection sent before may be waiting for room. */
     if (request->link != 0 && request->follows_writes &&
         UNLIKELY(forward_holds(pipeline->forward, request->group))) {
-        wait_for_room(pipeline, &routed);
+        route_wait_for_room(pipeline, &routed);
         return;
     }
     struct tracer *tracer = shard->answers.tracer;
@@ -715,6 +625,6 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
         (void)pipeline_trace(pipeline, &routed.staged, 1);
     }
     tracer->peers.requests += request->link != 0;
-    run_here(pipeline, replica, &routed);
+    here_run(pipeline, replica, &routed);
     arena_reset(&pipeline->arena); /* as behind a batch */
 }

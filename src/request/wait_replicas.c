@@ -104,6 +104,20 @@ void wait_replicas_free(struct wait_replicas *acks)
     mem_free(acks);
 }
 
+void wait_replicas_regroup(struct wait_replicas *acks)
+{
+    for (uint32_t i = 0; i < WATCHES_MAX; i++) {
+        if (acks->watches[i].asker != 0) {
+            watch_free(acks, &acks->watches[i]);
+        }
+    }
+    for (uint32_t i = 0; i < WAITS_MAX; i++) {
+        if (acks->waits[i].id != 0) {
+            memset(acks->waits[i].covered, 0, PARTITIONS_MAX / 8 + 1);
+        }
+    }
+}
+
 static uint32_t bitmap_bytes(struct wait_replicas *acks)
 {
     return (acks->consensus->count + 7) / 8;
@@ -128,8 +142,8 @@ uint64_t wait_replicas_begin(struct wait_replicas *acks)
         if (wait->id != 0) {
             continue;
         }
-        *wait =
-            (struct ack_wait){ .id = ++acks->last_id, .covered = mem_zalloc(bitmap_bytes(acks)) };
+        *wait = (struct ack_wait){ .id = ++acks->last_id,
+                                   .covered = mem_zalloc(PARTITIONS_MAX / 8 + 1) };
         acks->waits_count++;
         ask(acks, wait);
         return wait->id;

@@ -51,3 +51,6 @@ void wait_replicas_end(struct wait_replicas *acks, uint64_t id);
 void wait_replicas_step(struct wait_replicas *acks);
 /* A frame of a RAFT link: true when it was for us. */
 bool wait_replicas_on_frame(struct wait_replicas *acks, const struct peer_event *event);
+
+/* The groups are others now: whoever still waits asks again. */
+void wait_replicas_regroup(struct wait_replicas *acks);

@@ -40,9 +40,9 @@ static inline uint32_t partition_first_slot(uint32_t partition, uint32_t count)
     return partition * partition_slots(count);
 }
 
+/* Or a group of them, among `count` groups. */
 static inline uint64_t partition_position(uint32_t partition, uint32_t count)
 {
-    ASSERT(partition_count_is_valid(count));
     ASSERT(partition < count);
     uint64_t step = (UINT64_MAX >> 1) / count * 2 + 2; /* 2^64 / count, a power of two */
     return partition * step;

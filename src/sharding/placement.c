@@ -29,7 +29,7 @@ void placement_compute(const struct ring_member *members, uint32_t count, uint32
 {
     ASSERT(count >= 1);
     ASSERT(count <= RAFT_PEERS_MAX);
-    ASSERT(partition_count_is_valid(partitions));
+    ASSERT(partitions >= 1 && partitions <= PARTITIONS_MAX && (partitions & (partitions - 1)) == 0);
     ASSERT(replication_factor >= 1);
     ASSERT(replication_factor <= RAFT_VOTERS_MAX);
     *out = (struct placement){

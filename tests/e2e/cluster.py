@@ -61,11 +61,17 @@ class Node:
             line += ["--seed", f"{self.cluster.nodes[0].host}:{self.cluster.nodes[0].cluster_port}"]
         return line
 
+    def environment(self):
+        """Not a flag: released programs, which have no choice of groups, pass over this."""
+        if not self.cluster.is_sharded:
+            return None
+        return dict(os.environ, MINIDB_GROUPS=str(self.cluster.option("--partitions", 256)))
+
     def start(self, wait=True):
         self.log_path = os.path.join(self.cluster.directory, f"n{self.number}.log")
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(self.command_line(), stdin=subprocess.DEVNULL,
-                                            stdout=log, stderr=log)
+                                            stdout=log, stderr=log, env=self.environment())
         if wait:
             self.wait_serving()
 
@@ -163,10 +169,12 @@ class Connection:
 
 class Cluster:
     """spare: nodes more than that, which clients know and which somebody else starts, or never.
-    is_steady: it is handed out when leaders have stopped moving, some seconds later."""
+    is_steady: it is handed out when leaders have stopped moving, some seconds later.
+    is_sharded: a group for each partition, however few the nodes are."""
 
-    def __init__(self, count, *options, has_slot_ports=False, spare=0, is_steady=False):
-        self.is_steady = is_steady
+    def __init__(self, count, *options, has_slot_ports=False, spare=0, is_steady=False,
+                 is_sharded=True):
+        self.is_steady, self.is_sharded = is_steady, is_sharded
         self.directory = tempfile.mkdtemp(prefix="minidb-cluster-")
         self.options = list(options)
         self.has_slot_ports = has_slot_ports
@@ -177,6 +185,10 @@ class Cluster:
 
     def make_node(self, number):
         return Node(self, number)
+
+    def option(self, name, default):
+        """The number that all nodes were given."""
+        return int(self.options[self.options.index(name) + 1]) if name in self.options else default
 
     def running(self):
         """Those that have been started and have not left."""
@@ -209,11 +221,12 @@ class Cluster:
 
     def wait_settled(self, timeout_s=60):
         """Until every partition has a leader, all its voters and no learner, and all nodes lead
-        some; returns how many each leads.  Of two nodes one leads all, and the other one learns."""
-        copies = 3
-        if "--replication-factor" in self.options:
-            copies = int(self.options[self.options.index("--replication-factor") + 1])
+        some, or one leads the only group; returns how many each leads.  Of two nodes one leads
+        all, and the other one learns."""
+        copies = self.option("--replication-factor", 3)
         learners = int(len(self.nodes) == len(self.running()) == 2)
+        is_one = not self.is_sharded and len(self.running()) <= copies
+        leading = 1 if is_one else len(self.running()) - learners
         copies = 2 if learners else min(copies, len(self.running()))
         deadline = time.monotonic() + timeout_s
         while time.monotonic() < deadline:
@@ -222,7 +235,7 @@ class Cluster:
                 leaders = [shard["leader"] for shard in shards]
                 roles = [[one["role"] for one in shard["replicas"]] for shard in shards]
                 spread = {leader: leaders.count(leader) for leader in set(leaders)}
-                if (None not in spread and len(spread) == len(self.running()) - learners
+                if (None not in spread and len(spread) == leading
                         and all(len(role) == copies and role.count("learner") == learners
                                 for role in roles)):
                     return spread

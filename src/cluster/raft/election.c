@@ -504,6 +504,15 @@ void raft_transfer_go(struct raft *raft)
 }
 
 /* Pitfall 14: obeyed only by a node that may lead. */
+/* No leader can have been before this term, so no promise is owed to one. */
+void raft_campaign_first(struct raft *raft)
+{
+    bool is_new = raft->term == raft->log.base_term && raft->log.last_index == raft->log.base_index;
+    if (is_new && raft->role == RAFT_FOLLOWER) {
+        campaign(raft, /* is_transfer= */ true);
+    }
+}
+
 void raft_on_timeout_now(struct raft *raft, const struct raft_message *message)
 {
     if (raft->role == RAFT_FOLLOWER && raft->leader == message->from) {

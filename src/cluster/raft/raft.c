@@ -59,6 +59,9 @@ void raft_step(struct raft *raft, const struct raft_input *input, struct raft_ou
     case RAFT_INPUT_BUSY:
         raft_on_busy(raft, input->busy.node, input->busy.for_ms);
         break;
+    case RAFT_INPUT_CAMPAIGN:
+        raft_campaign_first(raft);
+        break;
     case RAFT_INPUT_FORCE:
         output->result = raft_force(raft, input->force.term, input->force.config);
         break;

@@ -148,6 +148,7 @@ void raft_on_timeout_now(struct raft *raft, const struct raft_message *message);
 void raft_keep_promises(struct raft *raft);
 enum raft_result raft_transfer(struct raft *raft, uint64_t target);
 enum raft_result raft_force(struct raft *raft, uint64_t term, const struct raft_config *config);
+void raft_campaign_first(struct raft *raft);
 void raft_transfer_go(struct raft *raft);
 void raft_on_busy(struct raft *raft, uint64_t node, uint64_t for_ms);
 uint64_t raft_election_deadline(const struct raft *raft);

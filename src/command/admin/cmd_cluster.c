@@ -64,11 +64,12 @@ void leader_command(struct command_ctx *ctx)
         return;
     }
     struct host_partition partition = partition_at(host, at);
-    reply_map(ctx->reply, ctx->argc == 2 ? 4 : 3);
+    reply_map(ctx->reply, ctx->argc == 2 ? 5 : 3);
     leader_reply(ctx->reply, host, &partition);
     reply_field_integer(ctx->reply, "term", partition.term);
     if (ctx->argc == 2) {
         reply_field_integer(ctx->reply, "partition", at);
+        reply_field_integer(ctx->reply, "group", partition.group);
     }
 }
 
@@ -78,7 +79,7 @@ void route_command(struct command_ctx *ctx)
     struct host *host = ctx->host;
     uint32_t at = keyspace_partition(host->keyspace, ctx->argv[1]);
     struct host_partition partition = partition_at(host, at);
-    reply_map(ctx->reply, 6);
+    reply_map(ctx->reply, 7);
     reply_field_integer(ctx->reply, "slot", hash_slot(ctx->argv[1]));
     reply_field_integer(ctx->reply, "partition", at);
     leader_reply(ctx->reply, host, &partition);
@@ -88,6 +89,7 @@ void route_command(struct command_ctx *ctx)
     for (uint32_t i = 0; i < partition.replica_count; i++) {
         reply_text(ctx->reply, member_at(host, partition.replicas[i].member).id);
     }
+    reply_field_integer(ctx->reply, "group", partition.group);
 }
 
 /* REPLICAS key: who holds a key, and how far each has applied the log. */
@@ -313,7 +315,7 @@ static void shard_reply(struct reply *reply, struct host *host, uint32_t at)
     const struct kv_stats *kv = kv_stats(host->keyspace->partitions[at]);
     struct host_partition partition = partition_at(host, at);
     uint32_t shift = host->keyspace->slot_shift;
-    reply_map(reply, 11);
+    reply_map(reply, 12);
     reply_field_integer(reply, "partition", at);
     reply_text(reply, "slots");
     reply_array(reply, 2);
@@ -328,4 +330,5 @@ static void shard_reply(struct reply *reply, struct host *host, uint32_t at)
     reply_field_integer(reply, "term", partition.term);
     reply_field_integer(reply, "first_index", partition.first_index);
     reply_field_integer(reply, "last_index", partition.last_index);
+    reply_field_integer(reply, "group", partition.group);
 }

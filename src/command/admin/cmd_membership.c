@@ -201,11 +201,12 @@ void admin_settings_get(struct command_ctx *ctx)
     reply_map(ctx->reply, matches);
     for (uint32_t i = 0; host->setting_name(host, i) != NULL; i++) {
         const char *name = host->setting_name(host, i);
-        char value[TEXT_I64_BYTES_MAX];
+        struct buffer value = { 0 };
         if (is_asked_for(ctx, name)) {
+            host->setting_get(host, i, &value);
             reply_text(ctx->reply, name);
-            reply_bulk(ctx->reply,
-                       slice_make(value, text_from_u64(host->setting_get(host, i), value)));
+            reply_bulk(ctx->reply, buffer_slice(&value));
+            buffer_free(&value);
         }
     }
 }

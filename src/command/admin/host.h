@@ -180,8 +180,9 @@ struct host_member {
 
 /* One partition as SHARDS, ROUTE, REPLICAS and LEADER show it.  Members are meant by position. */
 struct host_partition {
-    const char *state;                      /* "OK", or "DAMAGED", "LOADING", "NOQUORUM" ... */
-    int32_t leader;                         /* -1: none known */
+    uint32_t group;    /* that owns it: they count from 0, in the order of their partitions */
+    const char *state; /* "OK", or "DAMAGED", "LOADING", "NOQUORUM" ... */
+    int32_t leader;    /* -1: none known */
     uint64_t term, first_index, last_index; /* of the log kept; equal indexes are inclusive */
     uint32_t replica_count;
     struct {
@@ -332,7 +333,7 @@ struct host {
     uint32_t (*rebalance)(struct host *host);
     /* What all nodes agree on, by position: NULL name at the end. */
     const char *(*setting_name)(struct host *host, uint32_t at);
-    uint64_t (*setting_get)(struct host *host, uint32_t at);
+    void (*setting_get)(struct host *host, uint32_t at, struct buffer *out); /* appends text */
     /* name, value, name, value ...: all or nothing of it is done. */
     enum host_change (*settings_set)(struct host *host, const struct slice *pairs, uint32_t count,
                                      struct buffer *error);

@@ -1,7 +1,7 @@
 /*
  * overlay_log.c — how each partition becomes what the overlay shows: its effects.
  *
- * In a body the order is: the answer, values that go to other keys, what is emptied, then key by
+ * In a body the order is: values that go to other keys, what is emptied, then key by
  * key.  Between partitions there is none: all parts enter the log as one atomic batch.
  *
  * A key that has an origin is told by how it differs from that, unless the whole value is shorter.
@@ -49,12 +49,6 @@ static struct buffer *body_of(struct effects *effects, uint32_t partition)
     effects->part_of[partition] = (uint16_t)effects->count;
     part->partition = partition;
     return &part->body;
-}
-
-void effects_answer(struct effects *effects, uint32_t partition, struct slice resp)
-{
-    ASSERT(effects->count == 0);
-    effect_append_answer(body_of(effects, partition), resp);
 }
 
 static uint64_t room_left(const struct logging *logging)
@@ -243,7 +237,6 @@ static void log_partition(struct logging *logging, uint32_t partition)
         return;
     }
     logging->body = body_of(effects, partition);
-    logging->room += logging->body->size; /* an answer is not counted */
     log_takes(logging, layer);
     if (clears) {
         log_clears(logging, layer, kv);

@@ -191,7 +191,7 @@ static bool is_under_way(struct evict *evict)
     const struct shard *shard = evict->budget.shard;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         uint64_t index = evict->partitions[i].last_index;
-        if (index != 0 && shard->groups[i].applied < index && index <= last_index(shard, i) &&
+        if (index != 0 && shard_applied(shard, i) < index && index <= last_index(shard, i) &&
             shard_may_remove(shard, i)) {
             return true;
         }

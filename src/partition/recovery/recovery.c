@@ -63,6 +63,9 @@ static int load_files(struct recovery *recovery)
         recovery->lanes = recovery_lanes_new(recovery, recovery->options->threads);
     }
     int status = load_snapshots(recovery);
+    if (status == 0 && recovery->is_clustered) {
+        recovery_member_loaded(&recovery->member);
+    }
     if (status == 0) {
         status = replay_log(recovery);
     }
@@ -179,7 +182,8 @@ static bool take_candidate(struct recovery *recovery, const struct snapshot_file
     }
     group_take_snapshot(&shard->groups[file->group], meta);
     if (recovery->is_clustered) {
-        recovery_member_base(&recovery->member, meta, &config);
+        struct group_place place = group_aux_place(buffer_slice(&recovery->aux));
+        recovery_member_base(&recovery->member, meta, &config, &place);
     }
     if (snapshot_covers(meta) > recovery->covered_sequence) {
         recovery->covered_sequence = snapshot_covers(meta);
@@ -237,6 +241,12 @@ static void set_aside(struct recovery *recovery, const char *file)
     }
 }
 
+static bool is_suspect_replica(const struct recovery *recovery, uint32_t partition)
+{
+    uint32_t width = recovery->shard->keyspace.count / (recovery->result->logs_count - 1);
+    return recovery->result->logs[partition / width].boot.is_suspect;
+}
+
 /* The files of a group that is not served stay: they show the damage to the next start. */
 static void set_aside_rejected(struct recovery *recovery)
 {
@@ -244,7 +254,7 @@ static void set_aside_rejected(struct recovery *recovery)
         const struct rejected *rejected = &recovery->rejected[i];
         bool is_evidence =
             recovery->shard->groups[rejected->group].is_damaged ||
-            (recovery->is_clustered && recovery->result->logs[rejected->group].boot.is_suspect);
+            (recovery->is_clustered && is_suspect_replica(recovery, rejected->group));
         if (!is_evidence) {
             set_aside(recovery, rejected->file);
         }
@@ -414,18 +424,26 @@ int recovery_replay(struct recovery *recovery, const struct aof_record *record)
 /* Lanes can take what is about one partition, as long as nothing is known that is about all. */
 static bool is_for_lanes(const struct recovery *recovery, const struct aof_record *record)
 {
-    return recovery->lanes != NULL && record->group < recovery->shard->keyspace.count &&
-           recovery->result->damages == 0 && recovery->member.refounded_sequence == 0;
+    bool is_of_several = record->group >= GROUP_WIDE && record->type == AOF_LOG_RESET;
+    return recovery->lanes != NULL && record->group != GROUP_META && !is_of_several &&
+           group_exists(record->group, recovery->shard->keyspace.count) &&
+           record->type != AOF_LOG_BEGIN && recovery->result->damages == 0 &&
+           recovery->member.refounded_sequence == 0;
 }
 
+/* The log of a wide group is followed here, and the lanes apply what is committed. */
 static int take_record(struct recovery *recovery, const struct aof_record *record)
 {
-    if (is_for_lanes(recovery, record)) {
+    bool is_shared = is_for_lanes(recovery, record);
+    if (is_shared && record->group < GROUP_WIDE) {
         recovery_lanes_replay(recovery->lanes, record);
         return 0;
     }
-    int status = gather(recovery);
-    return status < 0 ? status : recovery_replay(recovery, record);
+    int status = is_shared ? 0 : gather(recovery);
+    recovery->member.lanes = is_shared ? recovery->lanes : NULL;
+    status = status < 0 ? status : recovery_replay(recovery, record);
+    recovery->member.lanes = NULL;
+    return status;
 }
 
 static int take_damage(struct recovery *recovery)
@@ -531,8 +549,8 @@ static bool begin_without_log(struct recovery *recovery)
         return false;
     }
     uint64_t newest = member->clustered_sequence;
-    for (uint32_t i = 0; i < member->count; i++) {
-        uint64_t sequence = member->groups[i].base_sequence;
+    for (uint32_t i = 0; i < recovery->shard->keyspace.count; i++) {
+        uint64_t sequence = member->bases[i].sequence;
         newest = sequence > newest ? sequence : newest;
     }
     recovery->next_sequence = newest + 1;
@@ -663,14 +681,15 @@ static int finish_member(struct recovery *recovery)
     };
     result->records = recovery->member.applied;
     result->skipped = recovery->member.skipped;
-    result->logs_count = recovery->member.count;
+    result->layout = recovery->member.layout;
+    result->logs_count = recovery_member_replicas(&recovery->member);
     result->logs = mem_zalloc(result->logs_count * sizeof(*result->logs));
     result->suspects = recovery_member_finish(&recovery->member, &verdict, result->logs);
     if (verdict.refounds && result->suspects > 0) {
         (void)snprintf(recovery->error, recovery->error_size,
                        "%s: %u of %u groups are not held here, or lack something: a new cluster "
                        "would lose them (see --recover salvage)",
-                       recovery->options->dir, result->suspects, recovery->member.count);
+                       recovery->options->dir, result->suspects, result->logs_count);
         return -EINVAL;
     }
     result->members = recovery->member.members;

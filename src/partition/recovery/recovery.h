@@ -51,7 +51,8 @@ struct recovery_result {
     /* Of a member of a cluster. */
     struct members members;      /* as far as the meta group's entries are committed */
     struct buffer users;         /* owned; empty: those of the meta file are the latest */
-    struct replica_log *logs;    /* partitions, then the meta group; owned */
+    struct layout layout;        /* of `logs`; that of `members` may be older or newer */
+    struct replica_log *logs;    /* groups, then the meta group; owned */
     uint32_t logs_count;         /* 0: not clustered */
     uint32_t suspects;           /* groups that may have lost something */
     uint64_t clustered_sequence; /* for the meta file, before anything is appended: it is lower

@@ -54,6 +54,31 @@ void recovery_load_group(struct recovery *recovery, const struct snapshot_file *
 /* The next record of the log.  < 0: it is nothing that this version can apply. */
 MUST_USE int recovery_replay(struct recovery *recovery, const struct aof_record *record);
 
+/* ── recovery_member.c, for recovery_verdict.c ───────────────────────────────────────────────── */
+
+/* NULL: no layout has such a group. */
+struct group_log *group_log_of(const struct recovery_member *member, uint32_t group);
+uint32_t group_log_number(const struct recovery_member *member, const struct group_log *log);
+
+static inline uint64_t group_log_last(const struct group_log *log)
+{
+    return log->applied + (log->kept_end - log->kept_head);
+}
+
+/* Drops the kept entries from this index on. */
+void group_log_drop(struct group_log *log, uint64_t from_index);
+
+/* The snapshot becomes its base; nothing may be kept. */
+void group_log_stand_at(struct group_log *log, const struct partition_base *base);
+
+/* A configuration in which this node does not vote. */
+struct raft_config recovery_member_config_of_others(const struct recovery_member *member);
+
+/* All that was written below `sequence` is committed, and nobody else votes.  is_now: the new
+ * cluster begins with this start; else the meta file, the meta group's snapshot, is of the new
+ * one. */
+bool recovery_member_refound(struct recovery_member *member, uint64_t sequence, bool is_now);
+
 /* ── recovery_lanes.c: the same, by several threads ──────────────────────────────────────────────
  *
  * Each lane has a row of partitions, and a struct recovery of its own.  It begins with what `whole`
@@ -69,6 +94,9 @@ void recovery_lanes_load(struct recovery_lanes *lanes, const struct snapshot_fil
 /* As recovery_replay, for an entry of a partition, or what Raft wrote about one.  The record is
  * copied. */
 void recovery_lanes_replay(struct recovery_lanes *lanes, const struct aof_record *record);
+/* Applies an entry of a wide group, which is committed, to its partition.  It is copied. */
+void recovery_lanes_apply(struct recovery_lanes *lanes, uint32_t partition, struct slice entry);
+
 /* True when a lane has found what it cannot go on with; gather says what. */
 bool recovery_lanes_failed(const struct recovery_lanes *lanes);
 /* < 0: a lane has failed, and whole->error says why. */

@@ -24,6 +24,10 @@ enum {
     ERROR_BYTES = 512,
 };
 
+/* The type of a record that is no more than an entry to be applied: no reader hands this one
+ * out. */
+static const enum aof_type COMMITTED = AOF_MARK;
+
 struct job {
     const struct snapshot_file *files; /* of one group; NULL: a batch of records */
     uint32_t files_count;
@@ -71,13 +75,25 @@ static const char *fetch(const struct lane *lane, const char *at, const char *en
     uint32_t count = 0;
     while (at < end && count < FETCH_MAX) {
         struct aof_record record = record_at(at);
-        if (record.type == AOF_ENTRY) {
+        if (record.type == AOF_ENTRY || record.type == COMMITTED) {
             entries[count++] = record.body;
         }
         at += record_bytes(&record);
     }
     shard_fetch_recovered(&lane->shard, entries, count);
     return at;
+}
+
+static int apply(struct lane *lane, const struct aof_record *record)
+{
+    struct entry entry;
+    if (entry_decode(record->body, &entry) && shard_apply_recovered(&lane->shard, &entry)) {
+        return 0;
+    }
+    (void)snprintf(lane->error, sizeof(lane->error),
+                   "the log has an entry of partition %u that this version cannot apply",
+                   record->group);
+    return -EINVAL;
 }
 
 static int replay(struct lane *lane, const struct buffer *records)
@@ -91,7 +107,8 @@ static int replay(struct lane *lane, const struct buffer *records)
             fetched = fetch(lane, at, end);
         }
         struct aof_record record = record_at(at);
-        status = recovery_replay(&lane->recovery, &record);
+        status = record.type == COMMITTED ? apply(lane, &record)
+                                          : recovery_replay(&lane->recovery, &record);
         at += record_bytes(&record);
     }
     return status;
@@ -175,6 +192,7 @@ static void spread(struct recovery_lanes *lanes)
         lane->recovery.error = lane->error;
         lane->recovery.error_size = sizeof(lane->error);
         lane->recovery.member.shard = &lane->shard;
+        lane->recovery.member.lanes = NULL;
         lane->recovery.member.applied = 0;
         lane->recovery.member.skipped = 0;
         lane->result = (struct recovery_result){ 0 };
@@ -298,4 +316,10 @@ void recovery_lanes_replay(struct recovery_lanes *lanes, const struct aof_record
     if (records->size >= BATCH_BYTES) {
         put(lanes, lane);
     }
+}
+
+void recovery_lanes_apply(struct recovery_lanes *lanes, uint32_t partition, struct slice entry)
+{
+    struct aof_record record = { .type = COMMITTED, .group = (uint16_t)partition, .body = entry };
+    recovery_lanes_replay(lanes, &record);
 }

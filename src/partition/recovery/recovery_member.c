@@ -6,7 +6,7 @@
  *   - none of them is committed (index > committed), or it would have been applied;
  *   - with a hole or a conflict nothing is kept.
  */
-#include "partition/recovery/recovery_member.h"
+#include "partition/recovery/recovery_internal.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
@@ -24,7 +24,8 @@ static bool take_hard_state(struct recovery_member *member, struct group_log *lo
                             const struct aof_record *record);
 static bool take_reset(struct recovery_member *member, struct group_log *log,
                        const struct aof_record *record);
-static void kept_drop(struct group_log *log, uint64_t from_index);
+static bool take_begin(struct recovery_member *member, struct group_log *log,
+                       const struct aof_record *record);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -55,7 +56,7 @@ bool recovery_member_init(struct recovery_member *member, struct shard *shard, s
         .self = members_number(meta->node_id),
         .clustered_sequence = meta->clustered_sequence,
         .refounded_sequence = meta->refounded_sequence,
-        .count = shard->keyspace.count + 1,
+        .count = 2 * shard->keyspace.count,
     };
     if (!members_decode(&member->members, slice_make(meta->members, meta->members_size))) {
         return false;
@@ -63,12 +64,13 @@ bool recovery_member_init(struct recovery_member *member, struct shard *shard, s
     bool added = raft_config_add(&member->alone, member->self, meta->incarnation, RAFT_VOTER);
     ASSERT(added);
     member->groups = mem_zalloc(member->count * sizeof(*member->groups));
+    member->bases = mem_zalloc(shard->keyspace.count * sizeof(*member->bases));
     member->first_config = first_config(&member->members, meta);
-    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+    for (uint32_t i = 0; i < member->count; i++) {
         member->groups[i].config = member->first_config;
     }
     const struct members *members = &member->members;
-    struct group_log *last = &member->groups[member->count - 1];
+    struct group_log *last = group_log_of(member, GROUP_META);
     *last = (struct group_log){
         .base_index = members->index,
         .base_term = members->term,
@@ -84,67 +86,103 @@ void recovery_member_deinit(struct recovery_member *member)
 {
     for (uint32_t i = 0; member->groups != NULL && i < member->count; i++) {
         struct group_log *log = &member->groups[i];
-        kept_drop(log, 0);
+        group_log_drop(log, 0);
         mem_free(log->kept);
         mem_free((char *)(uintptr_t)log->conflict.data);
     }
     buffer_free(&member->users);
+    mem_free(member->bases);
+    member->bases = NULL;
     mem_free(member->groups);
     member->groups = NULL;
 }
 
-static uint32_t group_number(const struct recovery_member *member, const struct group_log *log)
+uint32_t group_log_number(const struct recovery_member *member, const struct group_log *log)
 {
-    uint32_t at = (uint32_t)(log - member->groups);
-    return at + 1 == member->count ? (uint32_t)GROUP_META : at;
+    return group_of_row((uint32_t)(log - member->groups), member->shard->keyspace.count);
 }
 
-static struct group_log *group_of(struct recovery_member *member, uint32_t group)
+struct group_log *group_log_of(const struct recovery_member *member, uint32_t group)
 {
-    if (group == GROUP_META) {
-        return &member->groups[member->count - 1];
+    uint32_t partitions = member->shard->keyspace.count;
+    bool exists = group == GROUP_META || group_exists(group, partitions);
+    return exists ? &member->groups[group_row(group, partitions)] : NULL;
+}
+
+/* ── bases ───────────────────────────────────────────────────────────────────────────────────── */
+
+void group_log_stand_at(struct group_log *log, const struct partition_base *base)
+{
+    log->base_index = log->applied = base->index;
+    log->base_term = log->applied_term = base->term;
+    log->base_sequence = base->sequence;
+    log->newest_term = base->term > log->newest_term ? base->term : log->newest_term;
+    log->end = base->place.end;
+    if (base->config.members_count > 0) {
+        log->config = base->config;
     }
-    return group < member->count - 1 ? &member->groups[group] : NULL;
+}
+
+/* The oldest snapshot of the group's partitions that has all entries up to `index`; NULL: none. */
+static const struct partition_base *oldest_base(const struct recovery_member *member,
+                                                uint32_t number, uint64_t index)
+{
+    const struct partition_base *oldest = NULL;
+    for (uint32_t i = 0; i < group_width(number); i++) {
+        const struct partition_base *base = &member->bases[group_first(number) + i];
+        if (base->index >= index && (oldest == NULL || base->index < oldest->index)) {
+            oldest = base;
+        }
+    }
+    return oldest;
 }
 
 void recovery_member_base(struct recovery_member *member, const struct snapshot_meta *meta,
-                          const struct raft_config *config)
+                          const struct raft_config *config, const struct group_place *place)
 {
-    struct group_log *log = group_of(member, meta->group);
-    ASSERT(log != NULL && meta->group != GROUP_META);
-    ASSERT(log->applied == 0);
-    log->base_index = log->applied = meta->index;
-    log->base_term = log->applied_term = log->newest_term = meta->term;
-    log->base_sequence = meta->sequence;
-    if (config->members_count > 0) {
-        log->config = *config;
+    ASSERT(meta->group < member->shard->keyspace.count);
+    member->bases[meta->group] =
+        (struct partition_base){ meta->index, meta->term, meta->sequence, *config, *place, false };
+}
+
+void recovery_member_loaded(struct recovery_member *member)
+{
+    for (uint32_t row = 0; row < member->count; row++) {
+        struct group_log *log = &member->groups[row];
+        uint32_t number = group_log_number(member, log);
+        if (number == GROUP_META) {
+            continue;
+        }
+        group_log_stand_at(log, oldest_base(member, number, 0));
+        log->older_index = UINT64_MAX;
+        for (uint32_t p = group_first(number); group_owns(number, p); p++) {
+            uint64_t older = member->shard->groups[p].snapshot_index_before;
+            log->older_index = older < log->older_index ? older : log->older_index;
+        }
+        if (number < GROUP_WIDE &&
+            member->bases[number].place.layout.generation > member->layout.generation) {
+            member->layout = member->bases[number].place.layout;
+        }
     }
 }
 
 void recovery_member_claim(struct recovery_member *member, uint32_t group, uint64_t index)
 {
-    struct group_log *log = group_of(member, group);
-    if (log != NULL && index > log->claimed) {
-        log->claimed = index;
+    if (group < member->shard->keyspace.count && index > member->groups[group].claimed) {
+        member->groups[group].claimed = index;
     }
 }
 
 /* ── entries that are kept ───────────────────────────────────────────────────────────────────── */
-
-static uint64_t last_index(const struct group_log *log)
-{
-    return log->applied + (log->kept_end - log->kept_head);
-}
 
 static uint64_t last_term(const struct group_log *log)
 {
     return log->kept_end > log->kept_head ? log->kept_term : log->applied_term;
 }
 
-/* Drops the kept entries from this index on. */
-static void kept_drop(struct group_log *log, uint64_t from_index)
+void group_log_drop(struct group_log *log, uint64_t from_index)
 {
-    while (log->kept_end > log->kept_head && last_index(log) >= from_index) {
+    while (log->kept_end > log->kept_head && group_log_last(log) >= from_index) {
         log->kept_end--;
         mem_free((char *)(uintptr_t)log->kept[log->kept_end].data);
     }
@@ -167,7 +205,7 @@ static struct slice copy_of(struct slice bytes)
 
 static void kept_push(struct group_log *log, const struct entry *entry, struct slice bytes)
 {
-    ASSERT(entry->index == last_index(log) + 1);
+    ASSERT(entry->index == group_log_last(log) + 1);
     if (log->kept_end == log->kept_capacity) {
         log->kept_capacity = log->kept_capacity == 0 ? KEPT_FIRST : log->kept_capacity * 2;
         log->kept = mem_realloc(log->kept, log->kept_capacity * sizeof(struct slice));
@@ -198,6 +236,8 @@ static bool apply_meta(struct recovery_member *member, const struct entry *entry
     case ENTRY_EFFECT:
     case ENTRY_EXPIRE:
     case ENTRY_VERIFY:
+    case ENTRY_BATCH:
+    case ENTRY_END:
         return false;
     }
     members->index = entry->index;
@@ -205,13 +245,48 @@ static bool apply_meta(struct recovery_member *member, const struct entry *entry
     return true;
 }
 
-static bool apply(struct recovery_member *member, struct group_log *log, const struct entry *entry)
+/* Unless the partition has it already, or cannot use it. */
+static bool apply_to_partition(struct recovery_member *member, const struct entry *entry,
+                               struct slice bytes)
+{
+    const struct partition_base *base = &member->bases[entry->group];
+    if (base->is_missing || entry->index <= base->index) {
+        return true;
+    }
+    if (member->lanes != NULL) {
+        recovery_lanes_apply(member->lanes, entry->group, bytes);
+        return true;
+    }
+    return shard_apply_recovered(member->shard, entry);
+}
+
+static bool apply_batch(struct recovery_member *member, struct slice left)
+{
+    struct slice bytes;
+    struct entry part;
+    bool is_good = true;
+    while (is_good && entry_next_part(&left, &bytes)) {
+        is_good = entry_decode(bytes, &part) && apply_to_partition(member, &part, bytes);
+    }
+    return is_good;
+}
+
+static bool apply(struct recovery_member *member, struct group_log *log, const struct entry *entry,
+                  struct slice bytes)
 {
     ASSERT(entry->index == log->applied + 1);
-    bool is_good = entry->group == GROUP_META ? apply_meta(member, entry)
-                                              : shard_apply_recovered(member->shard, entry);
+    bool is_good = entry->kind != ENTRY_META && entry->kind != ENTRY_VERIFY;
+    if (entry->group == GROUP_META) {
+        is_good = apply_meta(member, entry);
+    } else if (entry->kind == ENTRY_BATCH) {
+        is_good = apply_batch(member, entry->body);
+    } else if (entry->group < GROUP_WIDE) {
+        is_good = apply_to_partition(member, entry, bytes);
+    }
     if (is_good && entry->kind == ENTRY_CONFIG) {
         is_good = raft_config_decode(entry->body, &log->config);
+    } else if (is_good && entry->kind == ENTRY_END) {
+        is_good = log_end_read(entry->body, &log->end);
     }
     log->applied = entry->index;
     log->applied_term = entry->term;
@@ -224,7 +299,7 @@ static bool apply_committed(struct recovery_member *member, struct group_log *lo
 {
     uint32_t fetched = log->kept_head;
     while (log->kept_head < log->kept_end && log->applied < log->committed) {
-        if (log->kept_head == fetched) {
+        if (log->kept_head == fetched && member->lanes == NULL) {
             uint32_t left = log->kept_end - fetched;
             uint32_t count = left < PIPELINE_BATCH ? left : PIPELINE_BATCH;
             shard_fetch_recovered(member->shard, log->kept + fetched, count);
@@ -234,7 +309,7 @@ static bool apply_committed(struct recovery_member *member, struct group_log *lo
         struct entry entry;
         bool is_good = entry_decode(bytes, &entry);
         log->kept_head++; /* first: applying moves `applied`, from which the others count */
-        is_good = is_good && apply(member, log, &entry);
+        is_good = is_good && apply(member, log, &entry, bytes);
         mem_free((char *)(uintptr_t)bytes.data);
         if (!is_good) {
             return false;
@@ -248,22 +323,19 @@ static bool apply_committed(struct recovery_member *member, struct group_log *lo
 
 /* ── another cluster's end ───────────────────────────────────────────────────────────────────── */
 
-/* All that was written below `sequence` is committed, and nobody else votes.  is_now: the new
- * cluster begins with this start; else the meta file, the meta group's snapshot, is of the new one.
- */
-static bool refound(struct recovery_member *member, uint64_t sequence, bool is_now)
+bool recovery_member_refound(struct recovery_member *member, uint64_t sequence, bool is_now)
 {
     bool is_good = true;
     member->refounded_sequence = 0;
     for (uint32_t i = 0; i < member->count; i++) {
         struct group_log *log = &member->groups[i];
-        bool is_meta = group_number(member, log) == GROUP_META;
+        bool is_meta = group_log_number(member, log) == GROUP_META;
         if (is_meta ? !is_now : log->base_index > 0 && log->base_sequence >= sequence) {
-            kept_drop(log, 0); /* its snapshot is of the new cluster */
+            group_log_drop(log, 0); /* its snapshot is of the new cluster */
             log->has_hole = false;
             continue;
         }
-        log->committed = last_index(log);
+        log->committed = group_log_last(log);
         is_good = apply_committed(member, log) && is_good;
         log->config = member->alone;
         log->hard.is_suspect = false;
@@ -275,24 +347,38 @@ static bool refound(struct recovery_member *member, uint64_t sequence, bool is_n
 
 /* ── records ─────────────────────────────────────────────────────────────────────────────────── */
 
+static bool take_layout(struct recovery_member *member, const struct aof_record *record)
+{
+    struct layout layout;
+    if (record->body.size != LAYOUT_BYTES || !layout_read(record->body.data, &layout)) {
+        return false;
+    }
+    member->layout = layout.generation > member->layout.generation ? layout : member->layout;
+    return true;
+}
+
 bool recovery_member_record(struct recovery_member *member, const struct aof_record *record)
 {
-    struct group_log *log = group_of(member, record->group);
+    struct group_log *log = group_log_of(member, record->group);
     struct entry entry;
     bool is_past =
         member->refounded_sequence != 0 && record->sequence >= member->refounded_sequence;
-    if (log == NULL ||
-        (is_past && !refound(member, member->refounded_sequence, /* is_now= */ false))) {
+    if (log == NULL || (is_past && !recovery_member_refound(member, member->refounded_sequence,
+                                                            /* is_now= */ false))) {
         return false;
     }
     switch (record->type) {
     case AOF_ENTRY:
-        return entry_decode(record->body, &entry) && entry.group == record->group &&
+        return entry_decode(record->body, &entry) && entry_belongs(&entry, record->group) &&
                take_entry(member, log, record, &entry);
     case AOF_HARD_STATE:
         return take_hard_state(member, log, record);
     case AOF_LOG_RESET:
         return take_reset(member, log, record);
+    case AOF_LAYOUT:
+        return take_layout(member, record);
+    case AOF_LOG_BEGIN:
+        return record->group != GROUP_META && take_begin(member, log, record);
     case AOF_MARK:
         break;
     }
@@ -303,11 +389,29 @@ bool recovery_member_record(struct recovery_member *member, const struct aof_rec
  * may still tell why: that the group was vacated, and its snapshot deleted. */
 static void open_hole(struct group_log *log, uint64_t stands_at)
 {
-    kept_drop(log, 0);
+    group_log_drop(log, 0);
     if (!log->has_hole) {
         log->has_hole = !MUTANT(MUT_HOLE_FORGOTTEN);
         log->hole_end = stands_at;
     }
+}
+
+/* The log lacks entries up to `index`.  True: the snapshots of some of its partitions have them,
+ * and it goes on from the oldest of these; the others are missing. */
+static bool bridge(struct recovery_member *member, struct group_log *log, uint64_t index)
+{
+    uint32_t number = group_log_number(member, log);
+    const struct partition_base *base = oldest_base(member, number, index);
+    if (base == NULL || group_width(number) < 2) {
+        return false;
+    }
+    for (uint32_t p = group_first(number); group_owns(number, p); p++) {
+        member->bases[p].is_missing |= member->bases[p].index < index && !MUTANT(MUT_GAP_BRIDGED);
+    }
+    group_log_drop(log, 0);
+    group_log_stand_at(log, base);
+    log->has_hole = false;
+    return true;
 }
 
 /* A record says that the log was whole when it was written. */
@@ -322,19 +426,13 @@ static void close_hole(struct group_log *log, uint64_t sequence)
 
 /* From which record on the log holds what the group's snapshots do not: the newest, and the one
  * before. */
-static void note_place(struct recovery_member *member, struct group_log *log, uint64_t sequence,
-                       uint64_t index)
+static void note_place(struct group_log *log, uint64_t sequence, uint64_t index)
 {
     if (index > log->base_index && log->beyond_sequence == 0) {
         log->beyond_sequence = sequence;
     }
-    uint32_t number = group_number(member, log);
-    if (number == GROUP_META) {
-        return;
-    }
-    struct group *group = &member->shard->groups[number];
-    if (index > group->snapshot_index_before && group->needed_sequence == UINT64_MAX) {
-        group->needed_sequence = sequence;
+    if (index > log->older_index && log->needed_sequence == 0) {
+        log->needed_sequence = sequence;
     }
 }
 
@@ -343,7 +441,7 @@ static void note_place(struct recovery_member *member, struct group_log *log, ui
 static void take_covered(struct recovery_member *member, struct group_log *log,
                          const struct aof_record *record, const struct entry *entry)
 {
-    kept_drop(log, 0);
+    group_log_drop(log, 0);
     mem_free((char *)(uintptr_t)log->conflict.data);
     log->conflict = (struct slice){ 0 };
     member->skipped++;
@@ -364,12 +462,12 @@ static bool take_entry(struct recovery_member *member, struct group_log *log,
         log->newest_term = entry->term;
     }
     member->newest_ms = entry->time_ms;
-    note_place(member, log, record->sequence, entry->index);
+    note_place(log, record->sequence, entry->index);
     if (log->conflict.size > 0 && entry->index > log->base_index) {
         member->skipped++; /* of the history that the snapshot's has replaced */
         return true;
     }
-    if (entry->index > last_index(log) + 1) {
+    if (entry->index > group_log_last(log) + 1 && !bridge(member, log, entry->index - 1)) {
         open_hole(log, entry->index);
         return true;
     }
@@ -378,7 +476,7 @@ static bool take_entry(struct recovery_member *member, struct group_log *log,
         take_covered(member, log, record, entry);
         return true;
     }
-    kept_drop(log, entry->index);
+    group_log_drop(log, entry->index);
     if (entry->term < last_term(log)) {
         open_hole(log, entry->index);
         return true;
@@ -387,7 +485,7 @@ static bool take_entry(struct recovery_member *member, struct group_log *log,
         log->committed = entry->index;
     }
     if (log->kept_end == log->kept_head && entry->index <= log->committed) {
-        return apply(member, log, entry);
+        return apply(member, log, entry, record->body);
     }
     kept_push(log, entry, record->body);
     return apply_committed(member, log);
@@ -411,14 +509,13 @@ static bool take_hard_state(struct recovery_member *member, struct group_log *lo
     if (!apply_committed(member, log)) {
         return false;
     }
-    if (log->committed > last_index(log)) {
+    if (log->committed > group_log_last(log) && !bridge(member, log, log->committed)) {
         open_hole(log, log->committed);
     }
     return true;
 }
 
-/* A configuration in which this node does not vote. */
-static struct raft_config config_without_us(const struct recovery_member *member)
+struct raft_config recovery_member_config_of_others(const struct recovery_member *member)
 {
     struct raft_config config = { .members_count = 0 };
     for (uint32_t i = 0; i < member->members.count && config.members_count == 0; i++) {
@@ -434,19 +531,73 @@ static struct raft_config config_without_us(const struct recovery_member *member
 /* The replica was vacated: what it held before is void.  A snapshot that was begun later is not. */
 static void take_vacated(struct recovery_member *member, struct group_log *log, uint64_t sequence)
 {
-    uint32_t number = group_number(member, log);
+    uint32_t number = group_log_number(member, log);
     log->has_hole = false;
     log->log_proof = sequence;
     log->beyond_sequence = 0;
     log->committed = log->applied;
-    if (number == GROUP_META || (log->base_index > 0 && log->base_sequence >= sequence)) {
+    if (number == GROUP_META) {
         return;
     }
-    log->base_index = log->base_term = log->base_sequence = 0;
-    log->applied = log->applied_term = log->committed = 0;
-    log->config = config_without_us(member);
-    log->claimed = 0;
-    shard_vacate(member->shard, number);
+    for (uint32_t p = group_first(number); group_owns(number, p); p++) {
+        struct partition_base *base = &member->bases[p];
+        base->is_missing = false;
+        if (base->index == 0 || base->sequence < sequence) {
+            *base = (struct partition_base){ .config = recovery_member_config_of_others(member) };
+            member->groups[p].claimed = 0;
+            shard_vacate(member->shard, p);
+        }
+    }
+    group_log_stand_at(log, oldest_base(member, number, 0));
+    log->committed = log->applied;
+    log->older_index = log->needed_sequence = 0;
+}
+
+/* Whether the group that owned the partition before has left it as the record means it. */
+static bool has_ended(const struct recovery_member *member, const struct log_begin *begin,
+                      uint32_t partition)
+{
+    uint32_t width = begin->width_before;
+    const struct group_log *before =
+        group_log_of(member, group_number(partition / width * width, width));
+    if (before == NULL || member->bases[partition].is_missing) {
+        return false;
+    }
+    bool is_whole = !before->has_hole &&
+                    (before->claimed <= before->applied || before->claimed >= begin->base.index) &&
+                    (before->lost_sequence == 0 || before->log_proof > before->lost_sequence);
+    return begin->attempt == LAYOUT_FOUNDED ? is_whole : before->end.attempt == begin->attempt;
+}
+
+static bool take_begin(struct recovery_member *member, struct group_log *log,
+                       const struct aof_record *record)
+{
+    struct log_begin begin;
+    if (!log_begin_read(record->body, &begin)) {
+        return false;
+    }
+    for (uint32_t p = group_first(record->group); group_owns(record->group, p); p++) {
+        struct partition_base *base = &member->bases[p];
+        bool is_later = base->index > 0 && base->index >= begin.base.index;
+        base->is_missing = !is_later && begin.attempt != 0 && !has_ended(member, &begin, p);
+    }
+    const struct partition_base *oldest = oldest_base(member, record->group, 0);
+    struct partition_base base = { .index = begin.base.index,
+                                   .term = begin.base.term,
+                                   .sequence = record->sequence,
+                                   .config = begin.base.config };
+    group_log_drop(log, 0);
+    mem_free((char *)(uintptr_t)log->conflict.data);
+    log->conflict = (struct slice){ 0 };
+    group_log_stand_at(log, oldest->index > base.index ? oldest : &base);
+    log->committed = log->applied;
+    log->has_hole = false;
+    log->log_proof = record->sequence;
+    if (oldest->index < base.index) {
+        log->beyond_sequence = log->beyond_sequence != 0 ? log->beyond_sequence : record->sequence;
+    }
+    note_place(log, record->sequence, base.index);
+    return true;
 }
 
 static bool take_reset(struct recovery_member *member, struct group_log *log,
@@ -456,7 +607,7 @@ static bool take_reset(struct recovery_member *member, struct group_log *log,
     if (!log_reset_read(record->body, &reset)) {
         return false;
     }
-    kept_drop(log, 0);
+    group_log_drop(log, 0);
     mem_free((char *)(uintptr_t)log->conflict.data);
     log->conflict = (struct slice){ 0 };
     if (reset.index == 0) {
@@ -467,7 +618,7 @@ static bool take_reset(struct recovery_member *member, struct group_log *log,
         log->newest_term = reset.term;
     }
     bool is_other = reset.index == log->applied && reset.term != log->applied_term;
-    if (reset.index > log->applied || is_other) {
+    if ((reset.index > log->applied && !bridge(member, log, reset.index)) || is_other) {
         open_hole(log, reset.index + 1);
         return true;
     }
@@ -479,147 +630,12 @@ void recovery_member_lost(struct recovery_member *member, int32_t group, uint64_
 {
     for (uint32_t i = 0; i < member->count; i++) {
         struct group_log *log = &member->groups[i];
-        if (group >= 0 && (uint32_t)group != group_number(member, log)) {
+        if (group >= 0 && (uint32_t)group != group_log_number(member, log)) {
             continue;
         }
-        kept_drop(log, 0); /* the lost ones might have replaced them */
+        group_log_drop(log, 0); /* the lost ones might have replaced them */
         if (last_sequence > log->lost_sequence && !MUTANT(MUT_LOSS_FORGOTTEN)) {
             log->lost_sequence = last_sequence;
         }
     }
-}
-
-/* ── the end ─────────────────────────────────────────────────────────────────────────────────── */
-
-/* The configuration in force: the newest in the log, applied or not. */
-static struct raft_config newest_config(const struct group_log *log)
-{
-    struct raft_config config = log->config;
-    for (uint32_t i = log->kept_head; i < log->kept_end; i++) {
-        struct entry entry;
-        struct raft_config next;
-        if (entry_decode(log->kept[i], &entry) && entry.kind == ENTRY_CONFIG &&
-            raft_config_decode(entry.body, &next)) {
-            config = next;
-        }
-    }
-    return config;
-}
-
-/* Who votes alone has nobody to ask what was lost: for him it is as for a lone node, which takes
- * what is left.  But the entries that made others vote may be what was lost; so the list of
- * members, which is always synced, must say so, too: three members vote together (members_target).
- */
-static bool votes_alone(const struct recovery_member *member, const struct group_log *log,
-                        const struct recovery_verdict *verdict)
-{
-    struct raft_config config = newest_config(log);
-    return member->members.count < 3 && raft_config_is_alone(&config, verdict->self);
-}
-
-/* A power loss may have taken what was acknowledged. */
-static bool is_suspect(const struct recovery_member *member, const struct group_log *log,
-                       const struct recovery_verdict *verdict)
-{
-    if (verdict->salvage && (last_index(log) > 0 || !log->hard.is_suspect)) {
-        return false; /* but who was vacated has nothing that could be salvaged */
-    }
-    if (log->hard.is_suspect || log->has_hole || log->claimed > last_index(log)) {
-        return true;
-    }
-    if (log->lost_sequence != 0 &&
-        (log->log_proof <= log->lost_sequence || log->vote_proof <= log->lost_sequence)) {
-        return true;
-    }
-    if (verdict->begins_late && log->vote_proof == 0) {
-        return true;
-    }
-    return verdict->has_lost_power && !votes_alone(member, log, verdict);
-}
-
-static struct replica_log replica_log_of(struct group_log *log)
-{
-    uint64_t last = last_index(log);
-    uint64_t commit = log->committed > log->applied ? log->committed : log->applied;
-    bool is_vote_of_term = log->hard.term == log->newest_term;
-    struct replica_log out = {
-        .boot = {
-            .term = log->newest_term,
-            .voted_for = is_vote_of_term ? log->hard.voted_for : 0,
-            .base = { log->applied, log->applied_term, log->config },
-            .commit_index = commit < last ? commit : last,
-        },
-    };
-    uint32_t count = log->kept_end - log->kept_head;
-    if (log->conflict.size > 0) {
-        ASSERT(count == 0);
-        out.entries = mem_alloc(sizeof(struct slice));
-        out.entries[out.entries_count++] = log->conflict;
-        log->conflict = (struct slice){ 0 };
-    } else if (count > 0) {
-        out.entries = mem_alloc(count * sizeof(struct slice));
-        memcpy(out.entries, log->kept + log->kept_head, count * sizeof(struct slice));
-        out.entries_count = count;
-        log->kept_head = log->kept_end = 0;
-    }
-    return out;
-}
-
-/* Entries behind the base begin at beyond_sequence, whatever replaced them later. */
-static void place_group(struct group *group, const struct group_log *log, uint64_t last,
-                        uint64_t next_sequence)
-{
-    uint64_t beyond = log->beyond_sequence != 0 ? log->beyond_sequence : next_sequence;
-    group->applied = log->applied;
-    group->last_index = last;
-    group->term = log->newest_term;
-    group->snapshot_sequence = beyond - 1;
-}
-
-/* It is not held here, or known to lack something. */
-static bool is_incomplete(const struct group_log *log)
-{
-    return last_index(log) == 0 || log->hard.is_suspect || log->has_hole ||
-           log->claimed > last_index(log);
-}
-
-uint32_t recovery_member_finish(struct recovery_member *member,
-                                const struct recovery_verdict *verdict, struct replica_log *logs)
-{
-    uint32_t suspects = 0;
-    if (verdict->refounds && !verdict->salvage) {
-        for (uint32_t i = 0; i < member->count; i++) {
-            suspects += is_incomplete(&member->groups[i]);
-        }
-        if (suspects > 0) {
-            return suspects; /* who lacks something may not become the only one who has it */
-        }
-    }
-    if (verdict->refounds || member->refounded_sequence != 0) {
-        (void)refound(member,
-                      verdict->refounds ? verdict->next_sequence : member->refounded_sequence,
-                      verdict->refounds);
-    }
-    for (uint32_t i = 0; i < member->count; i++) {
-        struct group_log *log = &member->groups[i];
-        bool suspect = is_suspect(member, log, verdict);
-        uint64_t last = last_index(log);
-        if (log->has_hole) {
-            log_event(member->log, LOG_ERROR, "replica_damaged",
-                      LOG_U64("group", group_number(member, log)),
-                      LOG_U64("good_to_index", log->applied), LOG_U64("next_index", log->hole_end));
-        }
-        if (log->hard.is_suspect && last == 0) {
-            log->config = config_without_us(member); /* its reset may be gone from the log */
-        }
-        logs[i] = replica_log_of(log);
-        logs[i].boot.is_suspect = suspect && !MUTANT(MUT_SUSPECT_FORGOTTEN);
-        logs[i].boot.is_vacated =
-            log->hard.is_suspect && last == 0 && log->claimed == 0 && !log->has_hole;
-        suspects += suspect && !logs[i].boot.is_vacated ? 1 : 0;
-        if (i + 1 < member->count) {
-            place_group(&member->shard->groups[i], log, last, verdict->next_sequence);
-        }
-    }
-    return suspects;
 }

@@ -35,6 +35,15 @@
  * is void, entries and snapshots, but for a snapshot that was begun after it: that is of the
  * replica's next life.  Its hard state says that it is suspect; so it is, until one says otherwise.
  *
+ * A wide group (sharding/group_number.h) has a snapshot for each of its partitions, each as of
+ * another entry.  Its base is the oldest, and the others pass over what they have.  Where the log
+ * does not reach back that far, the base is the oldest snapshot that it does reach, and partitions
+ * with an older one are *missing*: the group's log and vote are whole, so it is no suspect, and it
+ * fetches these from any peer.
+ *
+ * Every group that any layout may have is followed.  AOF_LOG_BEGIN hands partitions from those that
+ * have ended to a new one; the newest layout that a record or a snapshot names says which count.
+ *
  * A node that was told to begin a new cluster with what it has (--force-new-cluster) takes all that
  * its log held at that moment (data_dir_meta.refounded_sequence) for committed, and from there on
  * votes alone, whatever configuration the groups had.
@@ -45,12 +54,14 @@
 
 #include "meta/members.h"
 #include "partition/shard.h"
+#include "partition/snapshot/group_aux.h"
 #include "replication/consensus.h"
 #include "storage/data_dir.h"
 #include "storage/snapshot/snapshot.h"
 #include "storage/wal/hard_state.h"
 
 struct log;
+struct recovery_lanes;
 
 /* One group's log while it is read. */
 struct group_log {
@@ -70,11 +81,25 @@ struct group_log {
     uint64_t log_proof;       /* newest record that shows the log whole up to there */
     uint64_t vote_proof;      /* newest hard state */
     uint64_t beyond_sequence; /* oldest record of an entry behind the base; 0: none */
+    uint64_t needed_sequence; /* oldest record that an older snapshot needs; 0: none */
+    uint64_t older_index;     /* of the oldest of those */
+    struct log_end end;       /* the newest that is applied */
     bool has_hole;
     uint64_t hole_end; /* what stands behind it */
 };
 
+/* The snapshot that a partition was loaded from; all zero: none. */
+struct partition_base {
+    uint64_t index, term, sequence;
+    struct raft_config config;
+    struct group_place place;
+    bool is_missing; /* the log does not lead on from there */
+};
+
 struct recovery_member {
+    struct recovery_lanes *lanes; /* borrowed: who applies to partitions; NULL: this thread */
+    struct partition_base *bases; /* owned, by partition */
+    struct layout layout;
     struct shard *shard;             /* borrowed */
     struct log *log;                 /* borrowed */
     struct members members;          /* as the meta group's entries have changed them so far */
@@ -84,7 +109,7 @@ struct recovery_member {
     uint64_t clustered_sequence;
     uint64_t refounded_sequence; /* 0: never, or that place has been passed */
     struct raft_config alone;    /* this node's log, and nobody else */
-    struct group_log *groups;    /* owned: partitions, then the meta group */
+    struct group_log *groups;    /* owned, by group_row */
     uint32_t count;
     uint64_t applied, skipped; /* entries */
     uint64_t newest_ms;        /* time of the last entry read */
@@ -97,8 +122,12 @@ void recovery_member_deinit(struct recovery_member *member);
 
 /* A partition's snapshot was loaded; `config` may be empty (a lone node's). */
 void recovery_member_base(struct recovery_member *member, const struct snapshot_meta *meta,
-                          const struct raft_config *config);
-/* A snapshot file, good or bad, says that the group once stood here. */
+                          const struct raft_config *config, const struct group_place *place);
+/* All snapshots are loaded. */
+void recovery_member_loaded(struct recovery_member *member);
+/* How many replicas recovery_member_finish makes. */
+uint32_t recovery_member_replicas(const struct recovery_member *member);
+/* A snapshot file, good or bad, says that the partition once stood here. */
 void recovery_member_claim(struct recovery_member *member, uint32_t group, uint64_t index);
 
 /* The next record.  False: it is malformed, or nothing this version can apply. */
@@ -115,7 +144,8 @@ struct recovery_verdict {
     uint64_t self;       /* this node's number */
     uint64_t next_sequence;
 };
-/* The end: fills in logs (member->count of them) and takes the entries along; sets the groups'
- * places.  Returns how many are suspect; where that forbids to refound, it has done nothing. */
+/* The end: fills in logs (recovery_member_replicas of them) and takes the entries along; sets the
+ * groups' places.  Returns how many are suspect; where that forbids to refound, it has done
+ * nothing. */
 uint32_t recovery_member_finish(struct recovery_member *member,
                                 const struct recovery_verdict *verdict, struct replica_log *logs);

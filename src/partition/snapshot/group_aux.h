@@ -6,6 +6,10 @@
  *
  *   u8 format (1)   u16 size and the configuration (cluster/raft/confchange.h)   sessions
  *
+ * In a cluster that has, or has tried, another layout than one group a partition this stands first:
+ *
+ *   u8 format (2)   the layout (meta/layout.h)   the newest END applied (replication/log_begin.h)
+ *
  * A lone node's groups have no configuration yet: its size is 0, members_count is 0.
  */
 #pragma once
@@ -13,9 +17,22 @@
 #include "base/buffer.h"
 #include "base/compiler.h"
 #include "cluster/raft/quorum.h"
+#include "meta/layout.h"
+#include "replication/log_begin.h"
 #include "storage/sessions/sessions.h"
 
 #include <stdbool.h>
+
+struct group_place {
+    struct layout layout;
+    struct log_end end;
+};
+
+/* Before group_aux_encode; nothing of a place that is all zero. */
+void group_aux_encode_place(const struct group_place *place, struct buffer *out);
+
+/* Of bytes that group_aux_decode has taken. */
+struct group_place group_aux_place(struct slice bytes);
 
 /* At most SNAPSHOT_AUX_BYTES_MAX bytes. */
 void group_aux_encode(const struct raft_config *config, const struct sessions *sessions,

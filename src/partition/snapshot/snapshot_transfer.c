@@ -22,7 +22,10 @@
 #include "replication/raft_wire.h"
 #include "storage/snapshot/snapshot_block.h"
 
-static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch, bool is_good);
+enum fetch_result { FETCHED, FETCH_REFUSED, FETCH_FAILED };
+
+static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch,
+                      enum fetch_result result);
 static void fetch_fail(struct snapshot_transfers *transfers, struct fetch *fetch,
                        const char *reason);
 
@@ -107,56 +110,17 @@ static struct fetch *fetch_free_place(struct snapshot_transfers *transfers)
     return NULL;
 }
 
-/* The one that waits longest; but files of the replica's former life go first.  wanted_count: none
- * can begin. */
-static uint32_t wanted_next(const struct snapshot_transfers *transfers)
-{
-    uint32_t at = 0;
-    while (at < transfers->consensus->wanted_count &&
-           transfers->consensus->wanted[at].replica->is_purging) {
-        at++;
-    }
-    return at;
-}
-
-static struct backoff *backoff_of(struct snapshot_transfers *transfers,
-                                  const struct replica *replica)
-{
-    return &transfers->backoffs[replica->group == GROUP_META ? PARTITIONS_MAX : replica->group];
-}
-
-static void backoff_grow(struct snapshot_transfers *transfers, const struct fetch *fetch)
-{
-    struct backoff *backoff = backoff_of(transfers, fetch->replica);
-    uint32_t pause_ms = backoff->from == fetch->from ? 2 * backoff->pause_ms : BACKOFF_FIRST_MS;
-    backoff->from = fetch->from;
-    backoff->pause_ms = pause_ms < BACKOFF_MAX_MS ? pause_ms : BACKOFF_MAX_MS;
-    backoff->until_ns = io_clock_ns(transfers->shard->io) + backoff->pause_ms * NS_PER_MS;
-}
-
 static void fetch_begin(struct snapshot_transfers *transfers, struct fetch *fetch)
 {
-    uint32_t at = wanted_next(transfers);
-    struct snapshot_wanted wanted = consensus_take_wanted(transfers->consensus, at);
-    const struct backoff *backoff = backoff_of(transfers, wanted.replica);
-    if (backoff->from == wanted.from && io_clock_ns(transfers->shard->io) < backoff->until_ns) {
-        /* Declined, not kept: the next offer may come from another leader. */
-        (void)consensus_snapshot_done(transfers->consensus, wanted.replica, NULL);
+    if (!jobs_next(transfers, fetch)) {
         return;
     }
-    struct snapshot_writer *writer = fetch->writer;
-    *fetch = (struct fetch){
-        .state = FETCH_DIALING,
-        .replica = wanted.replica,
-        .from = wanted.from,
-        .wanted_index = wanted.index,
-        .writer = writer,
-    };
+    fetch->state = FETCH_DIALING;
     transfers->stats.fetching++;
     fetch_progress(transfers, fetch);
     struct peer_member from;
-    if (peers_address(transfers->peers, wanted.from, &from)) {
-        fetch->link = peers_dial(transfers->peers, from.host, from.port, PEER_BULK, wanted.from);
+    if (peers_address(transfers->peers, fetch->from, &from)) {
+        fetch->link = peers_dial(transfers->peers, from.host, from.port, PEER_BULK, fetch->from);
     }
     if (fetch->link == 0) {
         fetch_fail(transfers, fetch, "the leader cannot be dialed");
@@ -177,9 +141,11 @@ static struct fetch *fetch_of(struct snapshot_transfers *transfers, uint64_t lin
 /* What the partition holds here is an earlier state of what is wanted, for all we know. */
 static bool may_take_delta(const struct snapshot_transfers *transfers, const struct fetch *fetch)
 {
-    uint32_t group = fetch->replica->group;
+    uint32_t group = fetch->partition;
     uint64_t keys = kv_stats(transfers->shard->keyspace.partitions[group])->keys;
-    return keys > 0 && keys <= DELTA_KEYS_MAX && fetch->replica->applied < fetch->wanted_index &&
+    return keys > 0 && keys <= DELTA_KEYS_MAX &&
+           shard_applied(transfers->shard, group) <
+               fetch->wanted_index + (fetch->replica->width > 1) &&
            !transfers->shard->groups[group].is_damaged && !transfers->wants_whole[group] &&
            transfers_have_view_left(transfers, group);
 }
@@ -191,26 +157,26 @@ static void fetch_ask(struct snapshot_transfers *transfers, struct fetch *fetch)
         fetch_fail(transfers, fetch, "the link is full");
         return;
     }
-    store_u16(to, (uint16_t)fetch->replica->group);
+    store_u16(to, (uint16_t)fetch->partition);
     store_u64(to + 2, fetch->wanted_index);
     const struct keyspace *keyspace = &transfers->shard->keyspace;
-    if (fetch->replica->group != GROUP_META && may_take_delta(transfers, fetch)) {
-        fetch->since = fetch->replica->applied;
+    if (fetch->partition != GROUP_META && may_take_delta(transfers, fetch)) {
+        fetch->since = shard_applied(transfers->shard, fetch->partition);
         fetch->kv = kv_new(keyspace->hash_seed);
         fetch->taker =
-            delta_taker_new(keyspace->partitions[fetch->replica->group], fetch->since, fetch->kv);
+            delta_taker_new(keyspace->partitions[fetch->partition], fetch->since, fetch->kv);
         peers_frame_flags(transfers->peers, fetch->link, FLAG_DELTA);
     }
     peers_frame_end(transfers->peers, fetch->link, 10);
     fetch->state = FETCH_RECEIVING;
     fetch_progress(transfers, fetch);
-    log_event(transfers->log, LOG_DEBUG, "snapshot_asked", LOG_U64("group", fetch->replica->group));
+    log_event(transfers->log, LOG_DEBUG, "snapshot_asked", LOG_U64("group", fetch->partition));
 }
 
 static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *fetch,
                            struct slice body, uint8_t flags)
 {
-    uint32_t group = fetch->replica->group;
+    uint32_t group = fetch->partition;
     if (fetch->has_begun || body.size < BEGIN_HEADER_BYTES || load_u16(body.data) != group) {
         return false;
     }
@@ -249,7 +215,8 @@ static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *f
     }
     return aux.size <= SNAPSHOT_AUX_BYTES_MAX &&
            group_aux_decode(aux, &fetch->config, &fetch->sessions) &&
-           fetch->config.members_count > 0;
+           fetch->config.members_count > 0 &&
+           group_aux_place(aux).layout.generation == transfers->consensus->layout.generation;
 }
 
 static bool fetch_on_piece(struct fetch *fetch, struct slice piece)
@@ -297,8 +264,7 @@ static void fetch_keep(struct snapshot_transfers *transfers, struct fetch *fetch
     fetch->view = kv_view_begin(fetch->kv);
     snapshot_writer_begin(fetch->writer, &fetch->meta, fetch->view);
     fetch->state = FETCH_WRITING;
-    log_event(transfers->log, LOG_DEBUG, "snapshot_writing",
-              LOG_U64("group", fetch->replica->group));
+    log_event(transfers->log, LOG_DEBUG, "snapshot_writing", LOG_U64("group", fetch->partition));
 }
 
 static bool fetch_on_end(struct snapshot_transfers *transfers, struct fetch *fetch,
@@ -347,8 +313,8 @@ static void fetch_on_frame(struct snapshot_transfers *transfers, struct fetch *f
         break;
     case PEER_FRAME_SNAPSHOT_REFUSED: /* nothing is wrong: raft asks again */
         log_event(transfers->log, LOG_DEBUG, "snapshot_refused",
-                  LOG_U64("group", fetch->replica->group));
-        fetch_end(transfers, fetch, false);
+                  LOG_U64("group", fetch->partition));
+        fetch_end(transfers, fetch, FETCH_REFUSED);
         return;
     default:
         break;
@@ -389,8 +355,8 @@ static void fetch_copy(struct snapshot_transfers *transfers, struct fetch *fetch
     fetch_progress(transfers, fetch);
     if (!has_more) {
         fetch->state = FETCH_RECEIVING;
-        log_event(transfers->log, LOG_DEBUG, "delta_outlined",
-                  LOG_U64("group", fetch->replica->group), LOG_U64("since", fetch->since));
+        log_event(transfers->log, LOG_DEBUG, "delta_outlined", LOG_U64("group", fetch->partition),
+                  LOG_U64("since", fetch->since));
     }
 }
 
@@ -403,17 +369,16 @@ static void fetch_check(struct snapshot_transfers *transfers, struct fetch *fetc
         fetch->whole_bytes = delta_taker_whole_bytes(fetch->taker);
         delta_taker_free(fetch->taker);
         fetch->taker = NULL;
-        log_event(transfers->log, LOG_DEBUG, "delta_checked",
-                  LOG_U64("group", fetch->replica->group));
+        log_event(transfers->log, LOG_DEBUG, "delta_checked", LOG_U64("group", fetch->partition));
         fetch_keep(transfers, fetch);
         break;
     case DELTA_DIFFERS:
         transfers->stats.deltas.rejected++;
         log_event(transfers->log, LOG_WARN, "delta_rejected", LOG_SELDOM,
-                  LOG_U64("group", fetch->replica->group), LOG_U64("since", fetch->since),
+                  LOG_U64("group", fetch->partition), LOG_U64("since", fetch->since),
                   LOG_STR("meaning", "keys that nobody has written since differ from the leader's: "
                                      "the whole partition is fetched"));
-        fetch_end(transfers, fetch, false);
+        fetch_end(transfers, fetch, FETCH_REFUSED);
         break;
     }
 }
@@ -424,7 +389,7 @@ static void deltas_log(struct snapshot_transfers *transfers)
     const struct delta_stats *now = &transfers->stats.deltas;
     struct delta_stats *logged = &transfers->logged;
     if (now->fetched == logged->fetched || transfers->stats.fetching > 0 ||
-        transfers->consensus->wanted_count > 0) {
+        transfers->consensus->wanted_count > 0 || jobs_deadline_ns(transfers) != UINT64_MAX) {
         return;
     }
     log_event(transfers->log, LOG_INFO, "deltas_received",
@@ -451,7 +416,7 @@ static void fetch_write(struct snapshot_transfers *transfers, struct fetch *fetc
         fetch->view = NULL;
         fetch->state = FETCH_ENDING;
         log_event(transfers->log, LOG_DEBUG, "snapshot_written",
-                  LOG_U64("group", fetch->replica->group));
+                  LOG_U64("group", fetch->partition));
         break;
     case SNAPSHOT_FAILED:
     case SNAPSHOT_IDLE:
@@ -463,64 +428,23 @@ static void fetch_write(struct snapshot_transfers *transfers, struct fetch *fetc
     }
 }
 
-static void adopt_members(struct snapshot_transfers *transfers, struct fetch *fetch)
-{
-    struct replica *replica = fetch->replica;
-    fetch->members.upgraded_to = transfers->members->upgraded_to;
-    *transfers->members = fetch->members;
-    if (transfers->consensus->users != NULL) {
-        user_list_replace(transfers->consensus->users, buffer_slice(&fetch->aux));
-    }
-    replica->applied = fetch->meta.index;
-    replica->applied_term = fetch->meta.term;
-    replica->applied_config = fetch->config;
-}
-
-static void adopt_partition(struct snapshot_transfers *transfers, struct fetch *fetch)
-{
-    struct group *group = &transfers->shard->groups[fetch->replica->group];
-    shard_adopt(transfers->shard, fetch->replica->group, fetch->kv, &fetch->sessions, &fetch->meta,
-                &fetch->config);
-    fetch->kv = NULL;
-    if (transfers->dir != NULL) {
-        /* What lies in the log of before is void: nothing older can be rolled forward. */
-        group->snapshot_index = fetch->meta.index;
-        group->snapshot_index_before = 0;
-        group->snapshot_sequence = aof_recorded(transfers->shard->aof);
-        group->needed_sequence = UINT64_MAX;
-    }
-}
-
-/* Verified, and durable: raft decides whether it becomes the state. */
 static void fetch_hand_over(struct snapshot_transfers *transfers, struct fetch *fetch)
 {
-    struct raft_snapshot snapshot = {
-        .index = fetch->meta.index,
-        .term = fetch->meta.term,
-        .config = fetch->config,
-    };
-    bool is_adopted = consensus_snapshot_done(transfers->consensus, fetch->replica, &snapshot);
-    if (is_adopted && fetch->replica->group == GROUP_META) {
-        adopt_members(transfers, fetch);
-    } else if (is_adopted) {
-        adopt_partition(transfers, fetch);
-    }
-    log_event(transfers->log, LOG_DEBUG, "snapshot_received",
-              LOG_U64("group", fetch->replica->group), LOG_U64("index", snapshot.index),
-              LOG_U64("entries", fetch->entries), LOG_BOOL("adopted", is_adopted));
-    backoff_of(transfers, fetch->replica)->from = 0;
+    jobs_on_fetched(transfers, fetch);
     transfers->stats.fetched++;
     if (fetch->is_delta) {
         transfers->stats.deltas.fetched++;
         transfers->stats.deltas.bytes += fetch->bytes;
         transfers->stats.deltas.whole_bytes += fetch->whole_bytes;
     }
-    fetch_end(transfers, fetch, true);
+    fetch_end(transfers, fetch, FETCHED);
 }
 
 /* The place is free again; only the writer is kept. */
-static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch, bool is_good)
+static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch,
+                      enum fetch_result result)
 {
+    bool is_good = result == FETCHED;
     if (fetch->link != 0) {
         peers_close(transfers->peers, fetch->link);
     }
@@ -532,16 +456,15 @@ static void fetch_end(struct snapshot_transfers *transfers, struct fetch *fetch,
     buffer_free(&fetch->aux);
     buffer_free(&fetch->pieces);
     buffer_free(&fetch->outline);
-    struct replica *replica = fetch->replica;
-    if (replica->group != GROUP_META && (is_good || fetch->is_delta)) {
-        transfers->wants_whole[replica->group] = !is_good;
+    struct fetch_job *job = fetch->job;
+    uint32_t partition = fetch->partition;
+    if (partition != GROUP_META && (is_good || fetch->is_delta)) {
+        transfers->wants_whole[partition] = !is_good;
     }
     *fetch = (struct fetch){ .state = FETCH_FREE, .writer = fetch->writer };
     transfers->stats.fetching--;
-    if (!is_good) {
-        transfers->stats.failed++;
-        (void)consensus_snapshot_done(transfers->consensus, replica, NULL);
-    }
+    transfers->stats.failed += !is_good;
+    jobs_on_ended(transfers, job, partition, is_good, result == FETCH_REFUSED);
     deltas_log(transfers);
 }
 
@@ -549,10 +472,9 @@ static void fetch_fail(struct snapshot_transfers *transfers, struct fetch *fetch
                        const char *reason)
 {
     log_event(transfers->log, LOG_WARN, "snapshot_not_received", LOG_SELDOM,
-              LOG_U64("group", fetch->replica->group),
+              LOG_U64("group", fetch->partition),
               LOG_STR("from", members_id(transfers->members, fetch->from)),
               LOG_STR("reason", reason));
-    backoff_grow(transfers, fetch);
     if (fetch->state == FETCH_WRITING && fetch->view != NULL) {
         drain_writer(transfers, fetch->writer);
         snapshot_writer_free(fetch->writer);
@@ -560,7 +482,7 @@ static void fetch_fail(struct snapshot_transfers *transfers, struct fetch *fetch
         kv_view_end(fetch->view);
         fetch->view = NULL;
     }
-    fetch_end(transfers, fetch, false);
+    fetch_end(transfers, fetch, FETCH_FAILED);
 }
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
@@ -647,15 +569,33 @@ void snapshot_transfers_step(struct snapshot_transfers *transfers)
             sending_step(transfers, sending, now_ns);
         }
     }
-    struct fetch *place = NULL;
-    if (wanted_next(transfers) < transfers->consensus->wanted_count &&
-        (place = fetch_free_place(transfers)) != NULL) {
+    struct fetch *place = jobs_have_work(transfers) ? fetch_free_place(transfers) : NULL;
+    if (place != NULL) {
         fetch_begin(transfers, place);
     }
 }
 
+bool snapshot_transfers_stop(struct snapshot_transfers *transfers)
+{
+    transfers->is_stopping = true;
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        struct fetch *fetch = &transfers->fetches[i];
+        if (fetch->state != FETCH_FREE && fetch->state != FETCH_WRITING &&
+            fetch->partition != GROUP_META) {
+            fetch_end(transfers, fetch, FETCH_REFUSED);
+        }
+    }
+    return jobs_stop(transfers);
+}
+
+void snapshot_transfers_go_on(struct snapshot_transfers *transfers)
+{
+    transfers->is_stopping = false;
+}
+
 bool snapshot_transfers_has_work(const struct snapshot_transfers *transfers)
 {
+    bool has_jobs = jobs_have_work(transfers);
     bool is_limited = rate_limiter_deadline_ns(&transfers->limiter) != UINT64_MAX;
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         const struct fetch *fetch = &transfers->fetches[i];
@@ -664,8 +604,7 @@ bool snapshot_transfers_has_work(const struct snapshot_transfers *transfers)
                          snapshot_writer_state(fetch->writer) != SNAPSHOT_WAITING;
         bool may_read = fetch_may_copy(transfers, fetch) || fetch->state == FETCH_CHECKING;
         bool may_send = !is_limited && sending_is_ready(transfers, sending);
-        bool may_begin = fetch->state == FETCH_FREE &&
-                         wanted_next(transfers) < transfers->consensus->wanted_count;
+        bool may_begin = fetch->state == FETCH_FREE && has_jobs;
         if (may_write || may_read || may_send || may_begin || fetch->state == FETCH_ENDING) {
             return true;
         }
@@ -675,7 +614,8 @@ bool snapshot_transfers_has_work(const struct snapshot_transfers *transfers)
 
 uint64_t snapshot_transfers_deadline_ns(const struct snapshot_transfers *transfers)
 {
-    uint64_t deadline_ns = UINT64_MAX;
+    uint64_t deadline_ns =
+        transfers->stats.fetching < TRANSFERS_MAX ? jobs_deadline_ns(transfers) : UINT64_MAX;
     uint64_t next_ns = rate_limiter_deadline_ns(&transfers->limiter);
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         const struct fetch *fetch = &transfers->fetches[i];
@@ -708,7 +648,7 @@ uint64_t snapshot_transfers_sent_bytes(const struct snapshot_transfers *transfer
 {
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         const struct sending *sending = &transfers->sendings[i];
-        if (sending->link != 0 && sending->group == group && sending->to == node) {
+        if (sending->link != 0 && group_owns(group, sending->group) && sending->to == node) {
             return sending->bytes;
         }
     }

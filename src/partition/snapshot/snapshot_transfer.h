@@ -8,6 +8,11 @@
  * of it (synced), and only then tells raft (consensus_snapshot_done).  If raft adopts it, keyspace,
  * sessions and positions change hands at once; else it is thrown away.
  *
+ * A wide group is fetched partition by partition, and each takes the old one's place at once: it is
+ * ahead of its group, and passes over entries that it has.  When all are there, raft goes on from
+ * the oldest.  The leader keeps its log meanwhile (replication/retention.c).  A partition that
+ * recovery found missing is fetched in the same way, from any member, and raft is not involved.
+ *
  * A follower that still has an earlier state of the partition gets only what differs, a delta
  * (snapshot_delta.h).  That is another way to fill the keyspace beside the served one; from
  * the file on all is the same.  After a delta that failed, for whatever reason, it asks for all.
@@ -73,6 +78,11 @@ void snapshot_transfers_step(struct snapshot_transfers *transfers);
 bool snapshot_transfers_has_work(const struct snapshot_transfers *transfers);
 uint64_t snapshot_transfers_deadline_ns(const struct snapshot_transfers *transfers);
 struct transfer_stats snapshot_transfers_stats(const struct snapshot_transfers *transfers);
+/* Before the layout changes.  False: a file is still being written, so it has to be asked again.
+ * Nothing of the old groups is fetched from the first call until snapshot_transfers_go_on. */
+MUST_USE bool snapshot_transfers_stop(struct snapshot_transfers *transfers);
+void snapshot_transfers_go_on(struct snapshot_transfers *transfers);
+
 /* What this node sends, all transfers together; 0: as fast as it goes. */
 void snapshot_transfers_set_rate(struct snapshot_transfers *transfers, uint64_t bytes_per_second);
 /* Of a group's data, to a node that is getting it now. */

@@ -1,11 +1,12 @@
 /*
  * snapshot_transfer_internal.h — what the two ends of a transfer share: snapshot_transfer.c
- * fetches, snapshot_transfer_send.c sends.
+ * fetches what snapshot_transfer_jobs.c asks for, snapshot_transfer_send.c sends.
  *
  * One BULK link per transfer, dialed by the one who wants the snapshot.  Frames, little-endian:
  *
- *   ASK      u16 group, u64 lowest index wanted
- *   BEGIN    u16 group, u64 index, u64 term, u64 time_ms, then the aux part (group_aux.h), of the
+ *   ASK      u16 partition, u64 lowest index wanted
+ *   BEGIN    u16 partition, u64 index, u64 term, u64 time_ms, then the aux part (group_aux.h), of
+ *            the
  *            meta group the members (members.h)
  *   BLOCK    u32 entries, then the entries (storage/snapshot/snapshot_block.h)
  *   PIECE    the beginning of the next BLOCK, or more of it: a value may be larger than a frame
@@ -62,8 +63,23 @@ enum fetch_state {
     FETCH_ENDING,
 };
 
+/* What one replica needs from one node: all its partitions, for raft, or those that are damaged. */
+struct fetch_job {
+    struct replica *replica; /* NULL: free */
+    bool is_repair;
+    uint64_t from, wanted_index;
+    uint32_t left;     /* partitions that are due, and not under way (`is_due`) */
+    uint32_t running;  /* fetches */
+    uint32_t failures; /* in a row */
+    uint64_t pause_until_ns;
+    struct raft_snapshot oldest; /* of those that have come: raft goes on from there */
+    struct log_end end;          /* as of that */
+};
+
 struct fetch {
     enum fetch_state state;
+    struct fetch_job *job;
+    uint32_t partition; /* or GROUP_META */
     struct replica *replica;
     uint64_t link;
     uint64_t from; /* the node */
@@ -123,12 +139,18 @@ struct snapshot_transfers {
     const char *dir;
     uint64_t identity;
     struct fetch fetches[TRANSFERS_MAX];
+    struct fetch_job jobs[TRANSFERS_MAX];
+    bool is_due[PARTITIONS_MAX]; /* to be fetched for its job */
+    uint64_t repair_ns;          /* damaged partitions are looked for, not before */
+    uint32_t repair_turn;        /* whose turn it is to be asked for them */
+    bool is_stopping;            /* no job begins but the meta group's */
     struct sending sendings[TRANSFERS_MAX];
     struct rate_limiter limiter; /* of what is sent */
     struct transfer_stats stats;
-    struct delta_stats logged;                   /* so much the log was told of */
-    bool wants_whole[PARTITIONS_MAX];            /* a delta of it has failed */
-    struct backoff backoffs[PARTITIONS_MAX + 1]; /* the last: of the meta group */
+    struct delta_stats logged;        /* so much the log was told of */
+    bool wants_whole[PARTITIONS_MAX]; /* a delta of it has failed */
+    struct backoff
+        backoffs[PARTITIONS_MAX + 1]; /* by first partition; the last: of the meta group */
 };
 
 static inline uint64_t stall_ns(const struct snapshot_transfers *transfers)
@@ -148,6 +170,21 @@ static inline uint64_t digest_add(uint64_t digest, uint32_t crc)
 {
     return (digest ^ crc) * UINT64_C(0x9E3779B97F4A7C15);
 }
+
+/* snapshot_transfer_jobs.c.  Fills in the next fetch; false: none can begin now. */
+bool jobs_next(struct snapshot_transfers *transfers, struct fetch *fetch);
+bool jobs_have_work(const struct snapshot_transfers *transfers);
+uint64_t jobs_deadline_ns(const struct snapshot_transfers *transfers);
+
+/* The fetch is verified and durable; what it brought is taken over, or left to be freed. */
+void jobs_on_fetched(struct snapshot_transfers *transfers, struct fetch *fetch);
+
+/* The fetch is over.  is_refused: by a sender that has nothing against a later one. */
+void jobs_on_ended(struct snapshot_transfers *transfers, struct fetch_job *job, uint32_t partition,
+                   bool is_good, bool is_refused);
+
+/* Ends the jobs of all groups but the meta group, as far as no fetch of theirs runs. */
+bool jobs_stop(struct snapshot_transfers *transfers);
 
 bool transfers_have_view_left(const struct snapshot_transfers *transfers, uint32_t group);
 

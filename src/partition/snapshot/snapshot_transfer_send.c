@@ -52,34 +52,47 @@ bool transfers_have_view_left(const struct snapshot_transfers *transfers, uint32
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         open += transfers->sendings[i].link != 0 && transfers->sendings[i].group == group;
         const struct fetch *fetch = &transfers->fetches[i];
-        open += fetch->taker != NULL && fetch->replica->group == group;
+        open += fetch->taker != NULL && fetch->partition == group;
     }
     return open < KV_VIEWS_MAX;
 }
 
 static void write_aux(const struct snapshot_transfers *transfers, const struct replica *replica,
-                      struct buffer *out)
+                      uint32_t partition, struct buffer *out)
 {
-    if (replica->group == GROUP_META) {
+    if (partition == GROUP_META) {
         const struct buffer *users = transfers->consensus->users;
         meta_state_encode(transfers->members, users != NULL ? buffer_slice(users) : slice_from(""),
                           out);
     } else {
-        group_aux_encode(&replica->applied_config, &transfers->shard->sessions[replica->group],
-                         out);
+        struct group_place place = { transfers->consensus->layout, replica->applied_end };
+        group_aux_encode_place(&place, out);
+        group_aux_encode(&replica->applied_config, &transfers->shard->sessions[partition], out);
+    }
+}
+
+/* Who fetches a wide group needs all that is logged until it has the last partition.  More than the
+ * group's own size is not kept: such a follower is slower than the writes. */
+static void keep_log(const struct snapshot_transfers *transfers, struct replica *replica)
+{
+    enum { KEEP_MS = TRANSFER_STALL_MS + 20000 }; /* for the last one, and to catch up */
+    replica->keeps_until_ms = transfers->consensus->now_ms + KEEP_MS;
+    replica->keeps_bytes = 0;
+    for (uint32_t p = replica->first; p < replica->first + replica->width; p++) {
+        replica->keeps_bytes += kv_stats(transfers->shard->keyspace.partitions[p])->memory_bytes;
     }
 }
 
 static void sending_begin(struct snapshot_transfers *transfers, const struct peer_event *ask,
-                          struct replica *replica)
+                          struct replica *replica, uint32_t partition)
 {
     const struct keyspace *keyspace = &transfers->shard->keyspace;
     uint64_t link = ask->link;
-    bool is_delta = (ask->flags & FLAG_DELTA) != 0 && replica->group != GROUP_META &&
-                    kv_stats(keyspace->partitions[replica->group])->keys > 0;
+    bool is_delta = (ask->flags & FLAG_DELTA) != 0 && partition != GROUP_META &&
+                    kv_stats(keyspace->partitions[partition])->keys > 0;
     struct buffer aux = { 0 };
     struct sending *sending = sending_of(transfers, /* a free one: */ 0);
-    write_aux(transfers, replica, &aux);
+    write_aux(transfers, replica, partition, &aux);
     char *to = peers_frame_begin(transfers->peers, link, PEER_FRAME_SNAPSHOT_BEGIN,
                                  BEGIN_HEADER_BYTES + aux.size);
     if (to == NULL) {
@@ -87,11 +100,10 @@ static void sending_begin(struct snapshot_transfers *transfers, const struct pee
         peers_close(transfers->peers, link);
         return;
     }
-    store_u16(to, (uint16_t)replica->group);
+    store_u16(to, (uint16_t)partition);
     store_u64(to + 2, replica->applied);
     store_u64(to + 10, replica->applied_term);
-    store_u64(to + 18,
-              replica->group != GROUP_META ? transfers->shard->groups[replica->group].time_ms : 0);
+    store_u64(to + 18, partition != GROUP_META ? transfers->shard->groups[partition].time_ms : 0);
     memcpy(to + BEGIN_HEADER_BYTES, aux.data, aux.size);
     peers_frame_flags(transfers->peers, link, is_delta ? FLAG_DELTA : 0);
     peers_frame_end(transfers->peers, link, BEGIN_HEADER_BYTES + aux.size);
@@ -99,49 +111,54 @@ static void sending_begin(struct snapshot_transfers *transfers, const struct pee
     *sending = (struct sending){
         .link = link,
         .to = ask->number,
-        .group = replica->group,
+        .group = partition,
         .deadline_ns = stall_ns(transfers),
         .giver = is_delta ? delta_giver_new(keyspace->hash_seed) : NULL,
         .awaits_outline = is_delta,
     };
     transfers->stats.sending++;
-    log_event(transfers->log, LOG_DEBUG, "snapshot_sending", LOG_U64("group", replica->group));
-    if (replica->group != GROUP_META) {
-        sending->view = kv_view_begin(keyspace->partitions[replica->group]);
+    if (replica->width > 1) {
+        keep_log(transfers, replica);
+    }
+    log_event(transfers->log, LOG_DEBUG, "snapshot_sending", LOG_U64("group", partition));
+    if (partition != GROUP_META) {
+        sending->view = kv_view_begin(keyspace->partitions[partition]);
     }
 }
 
-/* What it has applied may be incomplete. */
-static bool is_damaged(const struct snapshot_transfers *transfers, const struct replica *replica)
+/* It is not what its group has applied. */
+static bool is_damaged(const struct snapshot_transfers *transfers, uint32_t partition)
 {
-    return replica->group != GROUP_META && transfers->shard->groups[replica->group].is_damaged;
+    const struct shard *shard = transfers->shard;
+    return partition != GROUP_META && (shard->groups[partition].is_damaged ||
+                                       shard_applied(shard, partition) !=
+                                           consensus_replica(shard->consensus, partition)->applied);
 }
 
 /* With a copy of it this replica would be a majority, right or wrong. */
-static bool is_disputed(const struct snapshot_transfers *transfers, const struct replica *replica)
+static bool is_disputed(const struct snapshot_transfers *transfers, uint32_t partition)
 {
-    return replica->group != GROUP_META && transfers->shard->groups[replica->group].disputed != 0 &&
+    return partition != GROUP_META && transfers->shard->groups[partition].disputed != 0 &&
            !MUTANT(MUT_DISPUTE_COPIED);
 }
 
 void sending_on_ask(struct snapshot_transfers *transfers, const struct peer_event *event)
 {
-    struct replica *replica = NULL;
-    if (event->body.size == 10) {
-        replica = consensus_replica(transfers->consensus, load_u16(event->body.data));
-    }
+    uint32_t partition = event->body.size == 10 ? load_u16(event->body.data) : GROUP_WIDE;
+    bool is_one = partition < transfers->shard->keyspace.count || partition == GROUP_META;
+    struct replica *replica = is_one ? consensus_replica(transfers->consensus, partition) : NULL;
     if (replica == NULL || sending_of(transfers, event->link) != NULL) {
         peers_close(transfers->peers, event->link);
     } else if (replica->applied < load_u64(event->body.data + 2) ||
-               is_damaged(transfers, replica)) {
+               is_damaged(transfers, partition)) {
         refuse(transfers, event->link, "this replica is behind as well");
-    } else if (is_disputed(transfers, replica)) {
+    } else if (is_disputed(transfers, partition)) {
         refuse(transfers, event->link, "the replicas differ and no majority agrees: see VERIFY");
     } else if (sending_of(transfers, /* a free one: */ 0) == NULL ||
-               !transfers_have_view_left(transfers, replica->group)) {
+               !transfers_have_view_left(transfers, partition)) {
         refuse(transfers, event->link, "too many transfers are under way");
     } else {
-        sending_begin(transfers, event, replica);
+        sending_begin(transfers, event, replica, partition);
     }
 }
 

@@ -23,7 +23,7 @@ static void release_step(struct snapshots *snapshots);
 static void group_begin_next(struct snapshots *snapshots);
 static void group_write(struct snapshots *snapshots);
 static void view_begin(struct snapshots *snapshots, const struct group *group);
-static uint64_t first_unapplied(const struct shard *shard, const struct replica *replica);
+static uint64_t first_unapplied(const struct shard *shard, uint32_t number);
 static void group_end(struct snapshots *snapshots);
 
 void snapshots_init(struct snapshots *snapshots, struct shard *shard, struct log *log,
@@ -222,13 +222,14 @@ static bool group_needs_file(struct snapshots *snapshots, uint32_t number)
 {
     struct shard *shard = snapshots->shard;
     struct group *group = &shard->groups[number];
-    if (group->is_damaged || group->last_index == 0) {
+    uint64_t applied = shard_applied(shard, number);
+    if (group->is_damaged || (group->last_index == 0 && applied == 0)) {
         return false;
     }
-    bool is_stale =
-        group->applied != group->snapshot_index || (group->wants_snapshot && group->applied > 0);
+    bool is_stale = applied != group->snapshot_index || (group->wants_snapshot && applied > 0);
     if (shard->consensus != NULL) {
-        return is_stale && !consensus_replica(shard->consensus, number)->is_purging;
+        const struct replica *replica = consensus_replica(shard->consensus, number);
+        return is_stale && !replica->is_purging && applied == replica->applied;
     }
     return is_stale || group->needed_sequence != UINT64_MAX;
 }
@@ -262,6 +263,7 @@ static void view_begin(struct snapshots *snapshots, const struct group *group)
 {
     const struct shard *shard = snapshots->shard;
     struct raft_config config = { .members_count = 0 };
+    snapshots->aux.size = 0;
     snapshots->meta = (struct snapshot_meta){
         .identity = snapshots->identity,
         .group = snapshots->group,
@@ -273,20 +275,23 @@ static void view_begin(struct snapshots *snapshots, const struct group *group)
     snapshots->view_sequence = snapshots->view_covers = shard->applied_sequence;
     if (shard->consensus != NULL) {
         const struct replica *replica = consensus_replica(shard->consensus, snapshots->group);
-        ASSERT(replica->applied == group->applied);
+        struct group_place place = { shard->consensus->layout, replica->applied_end };
+        group_aux_encode_place(&place, &snapshots->aux);
         config = replica->applied_config;
+        snapshots->meta.index = replica->applied;
         snapshots->meta.term = replica->applied_term;
         snapshots->view_sequence = aof_recorded(shard->aof);
-        snapshots->view_covers = first_unapplied(shard, replica) - 1;
+        snapshots->view_covers = first_unapplied(shard, snapshots->group) - 1;
     }
-    snapshots->aux.size = 0;
     group_aux_encode(&config, &shard->sessions[snapshots->group], &snapshots->aux);
     snapshots->view = kv_view_begin(shard->keyspace.partitions[snapshots->group]);
 }
 
-/* The first record that holds, or will hold, what a replica has not applied yet. */
-static uint64_t first_unapplied(const struct shard *shard, const struct replica *replica)
+/* The first record that holds, or will hold, what a partition's group has not applied yet, or the
+ * meta group. */
+static uint64_t first_unapplied(const struct shard *shard, uint32_t number)
 {
+    const struct replica *replica = consensus_replica(shard->consensus, number);
     uint64_t next = replica->applied + 1;
     if (next >= replica->queued_first) {
         return aof_recorded(shard->aof) + 1;
@@ -296,7 +301,7 @@ static uint64_t first_unapplied(const struct shard *shard, const struct replica 
         return sequence;
     }
     /* An earlier process wrote it. */
-    return replica->group == GROUP_META ? 0 : shard->groups[replica->group].snapshot_sequence + 1;
+    return number == GROUP_META ? 0 : shard->groups[number].snapshot_sequence + 1;
 }
 
 /* The file may not get ahead of the log: after a power loss this partition would show writes that
@@ -381,10 +386,10 @@ static void settle_needed(struct shard *shard)
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         struct group *group = &shard->groups[i];
         const struct replica *replica = consensus_replica(shard->consensus, i);
-        ASSERT(group->applied == replica->applied);
-        if (group->applied == group->snapshot_index) {
-            uint64_t first = first_unapplied(shard, replica);
-            group->needed_sequence = first <= aof_recorded(shard->aof) ? first : UINT64_MAX;
+        if (replica->applied <= group->snapshot_index) {
+            uint64_t first = first_unapplied(shard, i);
+            bool is_needed = first <= aof_recorded(shard->aof) || replica->width > 1;
+            group->needed_sequence = is_needed ? first : UINT64_MAX;
         }
     }
 }
@@ -404,7 +409,7 @@ static void release_begin(struct snapshots *snapshots)
     struct shard *shard = snapshots->shard;
     struct consensus *consensus = shard->consensus;
     settle_needed(shard);
-    uint64_t needed = first_unapplied(shard, consensus_replica(consensus, GROUP_META));
+    uint64_t needed = first_unapplied(shard, GROUP_META);
     needed = needed_by_groups(shard, needed);
     snapshots->release_sequence = needed;
     snapshots->release_synced = consensus_rewrite_hard_states(consensus, needed);

@@ -20,6 +20,7 @@ enum {
     READ_MS = 5000,          /* between two times that all its keys are read */
     VERIFY_RATE = 15000,     /* keys a second that a leader has read for that */
     TURN_ENTRIES = 20000,    /* of one partition at a time */
+    WIDE_ENTRIES = 2048,     /* of a wide group at a time: all of it halts meanwhile */
     ANSWERS_AS_ENTRY = 1024, /* bytes of them take as long to read as an entry does */
 };
 
@@ -72,6 +73,14 @@ void verify_free(struct verify *verify)
     mem_free(verify);
 }
 
+void verify_leave_groups(struct verify *verify)
+{
+    while (verify->rounds_count > 0) {
+        verify_round_free(verify, verify->rounds[--verify->rounds_count]);
+    }
+    reader_end_all(&verify->reader);
+}
+
 uint64_t verify_self(const struct verify *verify)
 {
     const struct consensus *consensus = verify->shard->consensus;
@@ -107,11 +116,29 @@ struct verify_stats verify_stats(const struct verify *verify)
 
 /* ── what is compared, and when ──────────────────────────────────────────────────────────────── */
 
+static bool is_wide(const struct verify *verify)
+{
+    return verify->shard->consensus != NULL && verify->shard->consensus->shift > 0;
+}
+
+/* Whether one more round may begin. */
+static bool has_room(const struct verify *verify)
+{
+    uint64_t entries = 0;
+    for (uint32_t i = 0; is_wide(verify) && i < verify->rounds_count; i++) {
+        const struct verify_round *round = verify->rounds[i];
+        entries += kv_stats(verify->shard->keyspace.partitions[round->look.group])->keys *
+                   (uint64_t)__builtin_popcountll(round->leaves) / REPAIR_CHILDREN;
+    }
+    return verify->rounds_count < VERIFY_ROUNDS_MAX && entries < WIDE_ENTRIES;
+}
+
 /* How many leaves of the partition can be read in one turn. */
 static uint32_t turn_leaves(const struct verify *verify, uint32_t partition)
 {
     uint64_t keys = kv_stats(verify->shard->keyspace.partitions[partition])->keys;
-    uint64_t leaves = TURN_ENTRIES / (keys / REPAIR_CHILDREN + 1);
+    uint64_t leaves =
+        (is_wide(verify) ? WIDE_ENTRIES : TURN_ENTRIES) / (keys / REPAIR_CHILDREN + 1);
     return leaves > REPAIR_CHILDREN ? REPAIR_CHILDREN : (uint32_t)leaves + (leaves == 0);
 }
 
@@ -136,7 +163,7 @@ static void look_at_wanted(struct verify *verify)
         uint64_t disputed = has_disputes ? verify->shard->groups[i].disputed : 0; /* may be over */
         uint64_t wanted = group->suspects | group->unseen | disputed;
         if (LIKELY(wanted == 0) || group->is_busy || now_ms < group->retry_ms ||
-            !verify_leads(verify, i) || verify->rounds_count == VERIFY_ROUNDS_MAX) {
+            !verify_leads(verify, i) || !has_room(verify)) {
             continue;
         }
         bool is_tree = verify_asks_want_tree(verify, i);
@@ -179,7 +206,7 @@ static void read_on(struct verify *verify)
         const struct verify_group *group = &verify->groups[at];
         if (verify_leads(verify, at) && shard->timer_ms >= group->read_ms &&
             !MUTANT(MUT_COMPARE_SUMS_ALONE)) {
-            if (group->is_busy || verify->rounds_count == VERIFY_ROUNDS_MAX ||
+            if (group->is_busy || !has_room(verify) ||
                 !rate_limiter_allows(&verify->limiter, shard->now_sampled_ns)) {
                 return;
             }
@@ -192,6 +219,14 @@ static void read_on(struct verify *verify)
     }
 }
 
+/* In a wide group the index that it was compared at is mostly that of another partition's entry. */
+static bool has_changed(const struct verify *verify, uint32_t partition)
+{
+    uint64_t applied = verify->shard->groups[partition].applied;
+    uint64_t compared = verify->groups[partition].compared_index;
+    return is_wide(verify) ? applied > compared : applied != compared;
+}
+
 /* The kept sums of partitions that were written. */
 static void look_around(struct verify *verify)
 {
@@ -200,8 +235,7 @@ static void look_around(struct verify *verify)
         const struct verify_group *group = &verify->groups[at];
         verify->next_group = at + 1 < verify->shard->keyspace.count ? at + 1 : 0;
         if (!group->is_busy && verify_leads(verify, at) &&
-            verify->rounds_count < VERIFY_ROUNDS_MAX &&
-            verify->shard->groups[at].applied != group->compared_index) {
+            verify->rounds_count < VERIFY_ROUNDS_MAX && has_changed(verify, at)) {
             verify_round_begin(verify, at, /* leaves= */ 0);
         }
     }

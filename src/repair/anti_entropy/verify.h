@@ -50,6 +50,9 @@ void verify_free(struct verify *verify); /* NULL is allowed */
 /* The node is a member from now on. */
 void verify_join(struct verify *verify, struct peers *peers);
 
+/* The groups are about to be others: what is being compared is given up. */
+void verify_leave_groups(struct verify *verify);
+
 /* Once per iteration, after what was committed has been applied. */
 void verify_step(struct verify *verify);
 bool verify_has_work(const struct verify *verify);

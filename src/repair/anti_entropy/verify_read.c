@@ -68,32 +68,46 @@ static int32_t find(const struct reader *reader, uint32_t group)
     return -1;
 }
 
-static void let_go(struct reader *reader, uint32_t group)
+/* The replica halts at the first index that one of its partitions is to be read at. */
+static void halt_follow(struct reader *reader, uint32_t partition)
 {
-    struct replica *replica = replica_of(reader, group);
-    if (replica != NULL && replica->halt_index != 0) {
-        replica->halt_index = 0;
-        consensus_touch(reader->shard->consensus, replica);
+    struct replica *replica = replica_of(reader, partition);
+    if (replica == NULL) {
+        return;
     }
+    replica->halt_index = 0;
+    for (uint32_t i = 0; i < reader->count; i++) {
+        const struct verify_look *look = &reader->readings[i]->look;
+        if (group_owns(replica->group, look->group) && look->index >= replica->applied &&
+            (replica->halt_index == 0 || look->index < replica->halt_index)) {
+            replica->halt_index = look->index;
+        }
+    }
+    consensus_touch(reader->shard->consensus, replica);
 }
 
 static void end_at(struct reader *reader, uint32_t at)
 {
     struct reading *reading = reader->readings[at];
-    let_go(reader, reading->look.group);
+    reader->readings[at] = reader->readings[--reader->count];
+    halt_follow(reader, reading->look.group);
     buffer_free(&reading->keys);
     buffer_free(&reading->hashes);
     buffer_free(&reading->block);
     buffer_free(&reading->answers);
     mem_free(reading);
-    reader->readings[at] = reader->readings[--reader->count];
 }
 
-void reader_deinit(struct reader *reader)
+void reader_end_all(struct reader *reader)
 {
     while (reader->count > 0) {
         end_at(reader, reader->count - 1);
     }
+}
+
+void reader_deinit(struct reader *reader)
+{
+    reader_end_all(reader);
     mem_free(reader->readings);
 }
 
@@ -126,10 +140,7 @@ void reader_begin(struct reader *reader, const struct verify_look *look, uint64_
     reading->until_ms = reader->shard->timer_ms + PATIENCE_MS;
     reading->from = look->node.path;
     reader->readings[reader->count++] = reading;
-    struct replica *replica = replica_of(reader, look->group);
-    if (replica != NULL && replica->applied <= look->index) {
-        replica->halt_index = look->index;
-    }
+    halt_follow(reader, look->group);
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
@@ -343,7 +354,8 @@ static bool has_arrived(const struct reader *reader, const struct reading *readi
     bool is_here = (replica->applied == look->index && replica->applied_term == look->term) ||
                    MUTANT(MUT_COMPARE_ANY_INDEX);
     *out_is_lost = group->is_damaged || replica->is_vacant || replica->is_fetching ||
-                   raft_is_suspect(replica->raft) || (replica->applied >= look->index && !is_here);
+                   raft_is_suspect(replica->raft) || !replica_is_whole(replica) ||
+                   (replica->applied >= look->index && !is_here);
     return is_here && !*out_is_lost;
 }
 

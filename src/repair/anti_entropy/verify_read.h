@@ -3,8 +3,8 @@
  *
  * A leader names an index that no replica has passed: the last of its log.  Each replica applies up
  * to there and halts (replica.halt_index), reads what it was asked for in slices, answers, and goes
- * on.  Usually that is within one iteration of the loop, and nobody waits; other partitions never
- * do.
+ * on.  Usually that is within one iteration of the loop, and nobody waits.  All partitions of the
+ * group halt, so of a wide group little is read at a time (verify.c).
  *
  * A replica that is to be mended stays at the index until the right entries have come, which are as
  * of the same index.  So nothing is written around the log: what follows finds the partition as the
@@ -40,6 +40,7 @@ struct reader {
     uint64_t entries_read, keys_mended; /* statistics */
 };
 
+void reader_end_all(struct reader *reader);
 void reader_deinit(struct reader *reader);
 /* asker: the node that wants to know; 0: this one.  One of the same group makes way; if that
  * was this node's own, it fails. */

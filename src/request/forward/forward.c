@@ -77,11 +77,11 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     list_init(&forward->ages);
     list_init(&forward->writes);
     list_init(&forward->refused);
-    forward->groups_count = consensus->count;
+    forward->groups_count = consensus->partitions + 1;
     forward->groups = mem_zalloc(forward->groups_count * sizeof(*forward->groups));
     for (uint32_t i = 0; i < forward->groups_count; i++) {
         struct kept_group *group = &forward->groups[i];
-        group->number = i + 1 == forward->groups_count ? GROUP_META : i;
+        group->number = i + 1 < consensus->count ? consensus->replicas[i]->group : GROUP_META;
         list_init(&group->requests);
         list_init(&group->in_list);
         group->cursor = &group->requests;
@@ -138,9 +138,10 @@ void forward_set_timeout(struct forward *forward, uint32_t timeout_ms)
 
 struct kept_group *forward_group(const struct forward *forward, uint32_t number)
 {
-    uint32_t at = number == GROUP_META ? forward->groups_count - 1 : number;
-    bool exists = number == GROUP_META || number < forward->groups_count - 1;
-    return exists ? &forward->groups[at] : NULL;
+    const struct replica *replica = consensus_replica(forward->consensus, number);
+    return replica == NULL
+               ? NULL
+               : &forward->groups[number == GROUP_META ? forward->groups_count - 1 : replica->slot];
 }
 
 /* ── keeping ─────────────────────────────────────────────────────────────────────────────────── */
@@ -176,7 +177,7 @@ static struct kept *kept_new(struct forward *forward, const struct forward_reque
     struct kept *kept = mem_alloc(sizeof(*kept) + size);
     *kept = (struct kept){
         .arrived_ms = forward->now_ms,
-        .order = ++forward->arrivals,
+        .scope = request->group,
         .is_write = request->is_write,
         .follows_writes = request->follows_writes,
         .asker = request->asker,
@@ -187,7 +188,12 @@ static struct kept *kept_new(struct forward *forward, const struct forward_reque
     ASSERT(kept_wire_bytes(kept) <= PEER_FRAME_BYTES_MAX); /* a request is bounded, too */
     bool has_session = request->group != GROUP_META;       /* which would know it again */
     ASSERT(has_session || request->is_write);
-    if (has_session && request->is_write && request->origin.node != 0) {
+    if (UNLIKELY(forward->whole != NULL)) {
+        kept->origin = forward->whole->origin;
+        kept->is_numbered = forward->whole->is_numbered;
+        kept->doubts = forward->whole->doubts;
+        kept->arrived_ms = forward->whole->arrived_ms;
+    } else if (has_session && request->is_write && request->origin.node != 0) {
         kept->origin = request->origin;
     } else if (has_session && request->is_write) {
         uint64_t self =
@@ -198,17 +204,12 @@ static struct kept *kept_new(struct forward *forward, const struct forward_reque
     return kept;
 }
 
-void forward_send(struct forward *forward, const struct forward_request *request, uint64_t now_ms)
+void forward_keep(struct forward *forward, struct kept *kept)
 {
-    forward->now_ms = now_ms;
-    struct kept_group *group = forward_group(forward, request->group);
+    struct kept_group *group = forward_group(forward, kept->scope);
     ASSERT(group != NULL);
-    struct kept *kept = kept_new(forward, request);
     kept->group = group;
-    kept->slot = slot_take(forward, kept);
-    if (UNLIKELY(request->asker.kind == ASKER_REMOTE)) {
-        kept->term = consensus_replica(forward->consensus, request->group)->term;
-    }
+    kept->order = ++forward->arrivals;
     kept->writes_before = group->writes;
     group->writes += kept->is_write;
     group->reads += !kept->is_write;
@@ -221,10 +222,21 @@ void forward_send(struct forward *forward, const struct forward_request *request
     if (group->cursor == &group->requests) {
         group->cursor = &kept->in_group;
     }
-    forward->stats.bytes += kept_bytes(kept);
-    forward->wire_bytes += kept_wire_bytes(kept);
     forward->has_news = true;
     group_route(forward, group);
+}
+
+void forward_send(struct forward *forward, const struct forward_request *request, uint64_t now_ms)
+{
+    forward->now_ms = now_ms;
+    struct kept *kept = kept_new(forward, request);
+    kept->slot = slot_take(forward, kept);
+    if (UNLIKELY(request->asker.kind == ASKER_REMOTE)) {
+        kept->term = consensus_replica(forward->consensus, request->group)->term;
+    }
+    forward->stats.bytes += kept_bytes(kept);
+    forward->wire_bytes += kept_wire_bytes(kept);
+    forward_keep(forward, kept);
 }
 
 bool forward_is_full(const struct forward *forward)
@@ -234,7 +246,7 @@ bool forward_is_full(const struct forward *forward)
 }
 
 /* Takes it out of everything and frees it. */
-static void kept_settle(struct forward *forward, struct kept *kept)
+void forward_settle(struct forward *forward, struct kept *kept)
 {
     struct kept_group *group = kept->group;
     ASSERT(forward->slots[kept->slot] == kept);
@@ -475,7 +487,7 @@ static bool kept_goes_back(struct forward *forward, struct kept *kept)
     if (kept->doubts == 0) { /* else it may be in the log, and must not count as refused */
         forward_refuse(forward, kept->asker.remote.link, kept->asker.remote.request);
     }
-    kept_settle(forward, kept);
+    forward_settle(forward, kept);
     return true;
 }
 
@@ -506,7 +518,7 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
     kept_begin(forward, kept);
     struct forward_wire_request request = {
         .id = kept->id,
-        .group = group->number,
+        .group = kept->scope,
         .term = group->term,
         .is_write = kept->is_write,
         .follows_writes = kept->follows_writes,
@@ -571,7 +583,7 @@ static void route_run(struct forward *forward, struct route *route)
         struct remote_request request = {
             .link = 0,
             .request = kept->id,
-            .group = kept->group->number,
+            .group = kept->scope,
             .term = kept->group->term,
             .command = kept->command,
             .argc = call.argc,
@@ -724,7 +736,7 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
     struct buffer partial = kept->partial; /* resp may lie in it */
     forward->stats.bytes -= partial.capacity;
     kept->partial = (struct buffer){ 0 };
-    kept_settle(forward, kept);
+    forward_settle(forward, kept);
     forward->stats.answered++;
     answer_replay_gaps(forward->answers, &asker, command, resp, version,
                        LIKELY(gaps == 0) ? NULL
@@ -893,7 +905,7 @@ static void kept_fail(struct forward *forward, struct kept *kept, const char *me
 {
     struct asker asker = kept->asker;
     const struct command *command = kept->command;
-    kept_settle(forward, kept);
+    forward_settle(forward, kept);
     answer_error(forward->answers, &asker, command, message);
 }
 
@@ -913,7 +925,7 @@ static void kept_expire(struct forward *forward, struct kept *kept)
 {
     char where[32] = "the meta group";
     if (kept->group->number != GROUP_META) {
-        (void)snprintf(where, sizeof(where), "partition %u", kept->group->number);
+        (void)snprintf(where, sizeof(where), "partition %u", group_first(kept->scope));
     }
     char message[160];
     if (kept->is_write && kept->doubts > 0 && !MUTANT(MUT_DOUBT_IS_DEFINITE)) {

@@ -51,7 +51,7 @@ struct log;
 enum { PEER_FRAME_REQUESTS = 10, PEER_FRAME_ANSWERS = 11 }; /* kinds 10-19: CLIENT channel */
 
 struct forward_request {
-    uint32_t group;
+    uint32_t group; /* the one partition that it is about; else the number of its group */
     const struct command *command;
     uint32_t argc;
     const struct slice *argv; /* copied */
@@ -88,6 +88,9 @@ bool forward_holds(const struct forward *forward, uint32_t group);
 
 /* A group has another leader, or another term, or none. */
 void forward_leader_changed(struct forward *forward, uint32_t group);
+/* The groups are others now: what is kept is sorted anew, and sent again. */
+void forward_regroup(struct forward *forward);
+
 /* Events of the CLIENT links.  `pipeline` runs what other nodes ask. */
 void forward_on_up(struct forward *forward, uint64_t number);
 void forward_on_down(struct forward *forward, uint64_t number);
@@ -123,9 +126,16 @@ struct remote_request {
 };
 void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request *request);
 
+/* For forward_regroup.  The request's `group` under the new layout; UINT32_MAX: it has to be split,
+ * which is what the second does, by forward_send. */
+uint32_t pipeline_scope_again(const struct pipeline *pipeline,
+                              const struct forward_request *request);
+void pipeline_split_again(struct pipeline *pipeline, const struct forward_request *request,
+                          bool may_be_done);
+
 /* Before that: the keys of up to PIPELINE_BATCH reads, which wait for memory together. */
 struct remote_key {
-    uint32_t partition;
+    uint32_t partition; /* or the number of its group */
     struct slice key;
 };
 void pipeline_fetch_remote(const struct pipeline *pipeline, const struct remote_key *keys,

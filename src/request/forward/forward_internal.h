@@ -25,6 +25,7 @@ struct kept {
     uint64_t writes_before; /* of its group */
     uint64_t first_id, id;  /* of the first and the latest sending; 0: none */
     uint32_t slot;
+    uint32_t scope;  /* forward_request.group */
     uint32_t doubts; /* sendings that were not refused */
     bool is_write, follows_writes, is_numbered;
     struct request_origin origin;
@@ -83,7 +84,7 @@ struct forward {
     uint64_t node, boot;
     uint64_t timeout_ms, now_ms;
 
-    struct kept_group *groups; /* owned: partitions, then the meta group */
+    struct kept_group *groups; /* owned: by the slot of the replica; the last: the meta group */
     uint32_t groups_count;
     struct list ages, writes; /* requests by arrival; our numbered writes by number */
     struct list refused;      /* groups, by retry_ms */
@@ -100,6 +101,7 @@ struct forward {
     struct asking_link **links; /* owned, and each of them; the first is our own */
     uint32_t links_count;
 
+    const struct kept *whole; /* while forward_regroup has one split: its parts stand in for it */
     struct loans loans;
     uint64_t answering_link; /* whose answers are being taken; 0: our own */
 
@@ -111,6 +113,10 @@ struct forward {
 
 /* NULL: there is no such group. */
 struct kept_group *forward_group(const struct forward *forward, uint32_t number);
+
+/* For forward_regroup.c.  Puts it at the end of all lists; takes it out of all, and frees it. */
+void forward_keep(struct forward *forward, struct kept *kept);
+void forward_settle(struct forward *forward, struct kept *kept);
 
 /* ── forward_leader.c ────────────────────────────────────────────────────────────────────────── */
 

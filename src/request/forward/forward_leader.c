@@ -181,7 +181,7 @@ void forward_answers_take(struct forward *forward)
         }
         const struct replica *replica = consensus_replica(forward->consensus, answer.group);
         forward_answer(forward, answer.link, answer.request, answer.resp, answer.version,
-                       replica->applied);
+                       replica != NULL ? replica->applied : 0);
     }
     forward->answers->may_lend = forward->loans.lent.count < LOANS_MAX;
 }
@@ -325,7 +325,8 @@ static size_t requests_fetch(struct forward *forward, struct slice body)
          i < PIPELINE_BATCH && body.size > 0 && forward_wire_request_read(&body, &request) &&
          forward_wire_call_read(&body, &forward->args, &call);
          i++) {
-        if (!request.is_write && call.argc > 1 && request.group < forward->groups_count - 1) {
+        if (!request.is_write && call.argc > 1 &&
+            group_exists(request.group, forward->consensus->partitions)) {
             keys[count++] = (struct remote_key){ request.group, call.argv[1] };
         }
     }
@@ -348,16 +349,19 @@ bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags
             unfetched = requests_fetch(forward, rest);
         }
         if (!forward_wire_call_read(&body, &forward->args, &call) ||
-            forward_group(forward, request.group) == NULL) {
+            (request.group != GROUP_META &&
+             !group_exists(request.group, forward->consensus->partitions))) {
             return false;
         }
-        /* Looked up anew each time: running a request may close links. */
-        if (bit_get(link_get(forward, link)->refused, request.group) && !request.is_renewed) {
+        const struct kept_group *group = forward_group(forward, request.group);
+        /* The link is looked up anew each time: running a request may close links. */
+        if (group == NULL ||
+            (bit_get(link_get(forward, link)->refused, group->number) && !request.is_renewed)) {
             forward_refuse(forward, link, request.id);
             continue;
         }
         request_run(forward, link, &request, &call);
-        refused_set(link_get(forward, link), request.group, forward->running_is_refused);
+        refused_set(link_get(forward, link), group->number, forward->running_is_refused);
     }
     return true;
 }

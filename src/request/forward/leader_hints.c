@@ -63,7 +63,7 @@ struct leader_hints {
 struct leader_hints *leader_hints_new(struct consensus *consensus, struct peers *peers,
                                       const struct members *members)
 {
-    uint32_t partitions = consensus->count - 1;
+    uint32_t partitions = consensus->partitions;
     struct leader_hints *hints = mem_zalloc(sizeof(*hints));
     hints->consensus = consensus;
     hints->peers = peers;
@@ -89,11 +89,16 @@ void leader_hints_free(struct leader_hints *hints)
 
 /* ── looking ─────────────────────────────────────────────────────────────────────────────────── */
 
-const struct leader_hint *leader_hints_of(const struct leader_hints *hints, uint32_t partition)
+/* Hints stand under the first partition of their group, of whichever layout. */
+const struct leader_hint *leader_hints_of(const struct leader_hints *hints, uint32_t number)
 {
-    bool is_known =
-        hints != NULL && partition < hints->partitions && hints->hints[partition].term != 0;
-    return is_known ? &hints->hints[partition] : NULL;
+    const struct replica *replica =
+        hints != NULL && number != GROUP_META ? consensus_replica(hints->consensus, number) : NULL;
+    const struct leader_hint *hint = replica != NULL ? &hints->hints[replica->first] : NULL;
+    return hint != NULL && hint->term != 0 &&
+                   consensus_is_its_term(hints->consensus, replica, hint->term)
+               ? hint
+               : NULL;
 }
 
 struct leader_hints_held leader_hints_held(const struct leader_hints *hints, uint64_t node)
@@ -110,19 +115,6 @@ bool leader_hints_holds_nothing(const struct leader_hints *hints, uint64_t node,
 {
     struct leader_hints_held held = leader_hints_held(hints, node);
     return held.partitions == 0 && (held.epoch == epoch || MUTANT(MUT_LEFT_ON_OLD_WORD));
-}
-
-const struct leader_hint *leader_hints_next_led(const struct leader_hints *hints, uint64_t node,
-                                                uint32_t *at, uint32_t *out_partition)
-{
-    while (hints != NULL && *at < hints->partitions) {
-        uint32_t partition = (*at)++;
-        if (hints->hints[partition].term != 0 && hints->hints[partition].leader == node) {
-            *out_partition = partition;
-            return &hints->hints[partition];
-        }
-    }
-    return NULL;
 }
 
 void leader_hints_set_moving(struct leader_hints *hints, const struct replica *replica,
@@ -175,7 +167,8 @@ static struct leader_hints_held held_now(const struct leader_hints *hints)
     struct leader_hints_held now = { .epoch = hints->written_epoch,
                                      .memory_percent = hints->memory_percent };
     for (uint32_t i = 0; i + 1 < consensus->count; i++) {
-        now.partitions += !replica_is_empty(consensus->replicas[i]);
+        const struct replica *replica = consensus->replicas[i];
+        now.partitions += replica_is_empty(replica) ? 0 : replica->width;
     }
     return now;
 }
@@ -200,7 +193,7 @@ static void entry_write(struct leader_hints *hints, const struct replica *replic
     uint64_t at = 0;
     bool is_leading = now->term != 0;
     const struct leader_hints_wire_entry entry = {
-        .partition = replica->slot,
+        .partition = replica->first,
         .term = is_leading ? now->term : before->term,
         .flags = is_leading ? now->flags : HINT_NOT_LEADING,
         .bytes_left = now->bytes_left,
@@ -226,7 +219,7 @@ static bool frame_write(struct leader_hints *hints, bool is_all)
     hints->frame.size = 0;
     (void)buffer_reserve(&hints->frame, HINTS_WIRE_HEAD_BYTES);
     hints->frame.size = HINTS_WIRE_HEAD_BYTES;
-    for (uint32_t i = 0; i < hints->partitions; i++) {
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
         const struct replica *replica = consensus->replicas[i];
         struct told before = hints->told[i];
         struct told now = told_now(hints, replica);
@@ -330,11 +323,28 @@ static void memory_forget(struct leader_hints *hints, uint64_t number)
     full_count(hints);
 }
 
+static void hint_pass_on(const struct leader_hints *hints, uint32_t partition)
+{
+    struct replica *replica = consensus_replica(hints->consensus, partition);
+    const struct leader_hint *hint = leader_hints_of(hints, partition);
+    if (hint != NULL && replica->first == partition) {
+        consensus_hint(hints->consensus, replica, hint->leader, hint->term);
+    }
+}
+
 static void hint_set(struct leader_hints *hints, uint32_t partition, const struct leader_hint *hint)
 {
     hints->hints[partition] = *hint;
-    consensus_hint(hints->consensus, hints->consensus->replicas[partition], hint->leader,
-                   hint->term);
+    hint_pass_on(hints, partition);
+}
+
+void leader_hints_regroup(struct leader_hints *hints)
+{
+    memset(hints->told, 0, hints->partitions * sizeof(*hints->told));
+    memset(hints->moving, 0, hints->partitions * sizeof(*hints->moving));
+    for (uint32_t i = 0; i < hints->partitions; i++) {
+        hint_pass_on(hints, i); /* other nodes may have been quicker */
+    }
 }
 
 static void hint_drop(struct leader_hints *hints, uint32_t partition, uint64_t from)

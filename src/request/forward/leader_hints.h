@@ -61,8 +61,8 @@ void leader_hints_set_memory(struct leader_hints *hints, uint8_t percent);
 /* Events of the RAFT links.  True: the frame was for us. */
 bool leader_hints_on_peer_event(struct leader_hints *hints, const struct peer_event *event);
 
-/* What is known of a partition that another node leads; NULL: nothing. */
-const struct leader_hint *leader_hints_of(const struct leader_hints *hints, uint32_t partition);
+/* What is known of a group, or that of a partition, which another node leads; NULL: nothing. */
+const struct leader_hint *leader_hints_of(const struct leader_hints *hints, uint32_t number);
 /* What a node last said of itself. */
 struct leader_hints_held {
     uint32_t partitions; /* that it holds, or may hold */
@@ -77,9 +77,9 @@ uint64_t leader_hints_full_member(const struct leader_hints *hints,
  * configurations may be old, and a leader that is behind the times may still put it into one: only
  * its own word counts, and only of the list by which it is to leave. */
 bool leader_hints_holds_nothing(const struct leader_hints *hints, uint64_t node, uint64_t epoch);
-/* The partitions the node says it leads, one after the other: *at is 0 to begin.  NULL: no more. */
-const struct leader_hint *leader_hints_next_led(const struct leader_hints *hints, uint64_t node,
-                                                uint32_t *at, uint32_t *out_partition);
+/* The groups are others now. */
+void leader_hints_regroup(struct leader_hints *hints);
+
 /* What is to be told of a partition that this node leads, beside what consensus knows.  It is of
  * the replica's term: who leads again, later, begins anew. */
 void leader_hints_set_moving(struct leader_hints *hints, const struct replica *replica,

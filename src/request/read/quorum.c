@@ -37,8 +37,8 @@ struct quorum *quorum_new(const struct quorum_ground *ground)
     struct quorum *quorum = mem_zalloc(sizeof(*quorum));
     quorum->ground = *ground;
     quorum->partitions = ground->shard->keyspace.count;
-    quorum->groups = mem_zalloc(2 * quorum->partitions * sizeof(*quorum->groups));
-    quorum->touched = mem_alloc(2 * quorum->partitions * sizeof(*quorum->touched));
+    quorum->groups = mem_zalloc(4 * quorum->partitions * sizeof(*quorum->groups));
+    quorum->touched = mem_alloc(4 * quorum->partitions * sizeof(*quorum->touched));
     quorum->doubted = mem_zalloc(quorum->partitions * sizeof(*quorum->doubted));
     quorum->look_ms = UINT64_MAX;
     return quorum;
@@ -97,11 +97,6 @@ void quorum_free(struct quorum *quorum)
 
 /* ── keeping reads ───────────────────────────────────────────────────────────────────────────── */
 
-static struct asked_group *group_of(struct quorum *quorum, uint32_t partition, bool is_all)
-{
-    return &quorum->groups[2 * partition + is_all];
-}
-
 static void group_touch(struct quorum *quorum, struct asked_group *group)
 {
     if (!group->is_touched) {
@@ -140,6 +135,7 @@ static struct inquiry *inquiry_new(struct quorum *quorum, struct asked_group *gr
     struct inquiry *inquiry = mem_zalloc(sizeof(*inquiry));
     inquiry->slot = slot_take(quorum);
     inquiry->group = partition;
+    inquiry->partition = group_first(partition);
     inquiry->is_all = is_all;
     inquiry->began_ms = quorum->ground.consensus->now_ms;
     quorum->slots[inquiry->slot] = inquiry;
@@ -163,19 +159,23 @@ static bool may_join(const struct asked_group *group, bool is_all)
 
 static void read_keep(struct quorum *quorum, const struct quorum_request *request, size_t call_size)
 {
-    struct asked_group *group = group_of(quorum, request->group, request->is_all);
+    struct asked_group *group = asked_group_of(quorum, request->group, request->is_all);
     struct inquiry *inquiry = may_join(group, request->is_all)
                                   ? group->last
                                   : inquiry_new(quorum, group, request->group, request->is_all);
+    const struct slice *key = command_first_key(request->command, request->argc, request->argv);
     struct level_read *read = mem_alloc(sizeof(*read) + call_size);
     *read = (struct level_read){
         .asker = request->asker,
         .command = request->command,
+        .partition = key != NULL ? keyspace_partition(&quorum->ground.shard->keyspace, *key)
+                                 : group_first(request->group),
         .call_size = call_size,
     };
     forward_wire_call_write(request->command, request->argc, request->argv, read->call);
     if (inquiry->first == NULL) {
         inquiry->first = read;
+        inquiry->partition = read->partition;
     } else {
         inquiry->last->next = read;
     }
@@ -203,14 +203,15 @@ bool quorum_ask(struct quorum *quorum, const struct quorum_request *request)
     if (quorum == NULL || conn == NULL || (request->command->flags & COMMAND_TRANSACTION) != 0) {
         return false;
     }
-    struct conn_seen *seen = conn_seen(conn, request->group);
+    uint32_t first = consensus_replica(quorum->ground.consensus, request->group)->first;
+    struct conn_seen *seen = conn_seen(conn, first);
     bool follows = !request->is_all && conn_awaits(conn, seen->asked);
     size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
     if (follows || size > QUORUM_CALL_BYTES_MAX || quorum->bytes > QUORUM_BYTES_MAX ||
         slots_are_full(quorum) || !has_voters(quorum, request->group)) {
         if (conn_awaits(conn, seen->compared) &&
             !MUTANT(MUT_QUORUM_OVERTAKEN)) { /* they go first */
-            group_to_leader(quorum, group_of(quorum, request->group, /* is_all= */ false));
+            group_to_leader(quorum, asked_group_of(quorum, request->group, /* is_all= */ false));
         }
         return false;
     }
@@ -286,8 +287,8 @@ const struct level_peer *quorum_peer(const struct quorum *quorum, uint64_t node)
 bool quorum_holds_here(const struct quorum *quorum, const struct replica *replica)
 {
     return !replica->is_vacant && !replica->is_fetching && !replica->is_contradicted &&
-           !raft_is_suspect(replica->raft) &&
-           !quorum->ground.shard->groups[replica->group].is_damaged;
+           !raft_is_suspect(replica->raft) && replica_is_whole(replica) &&
+           !shard_lacks_partition(quorum->ground.shard, replica);
 }
 
 struct raft_log_end quorum_own_end(const struct quorum *quorum, const struct replica *replica)
@@ -431,7 +432,7 @@ static void inquiry_ask(struct quorum *quorum, struct inquiry *inquiry, struct r
             }
         }
     }
-    group_touch(quorum, group_of(quorum, inquiry->group, inquiry->is_all));
+    group_touch(quorum, asked_group_of(quorum, inquiry->group, inquiry->is_all));
 }
 
 static void ask_open(struct quorum *quorum)
@@ -555,7 +556,7 @@ static void word_note(struct quorum *quorum, struct inquiry *inquiry, uint32_t m
     if (inquiry->provider == 0) {
         quorum_fetch_inquiry(quorum, inquiry);
     }
-    group_touch(quorum, group_of(quorum, inquiry->group, inquiry->is_all));
+    group_touch(quorum, asked_group_of(quorum, inquiry->group, inquiry->is_all));
 }
 
 /* False: malformed. */
@@ -647,7 +648,8 @@ static void read_to_leader(struct quorum *quorum, uint32_t partition, struct lev
         .asker = read->asker,
     };
     quorum->stats.to_leader++;
-    seen_ask(asker_conn(&read->asker), partition);
+    seen_ask(asker_conn(&read->asker),
+             consensus_replica(quorum->ground.consensus, partition)->first);
     forward_send(quorum->ground.forward, &request, quorum->ground.consensus->now_ms);
 }
 
@@ -672,7 +674,7 @@ static void inquiry_fail(struct quorum *quorum, struct inquiry *inquiry)
         answer_error(&quorum->ground.shard->answers, &read->asker, read->command, text);
         read_free(quorum, inquiry, read);
     }
-    group_touch(quorum, group_of(quorum, inquiry->group, inquiry->is_all));
+    group_touch(quorum, asked_group_of(quorum, inquiry->group, inquiry->is_all));
 }
 
 void inquiry_to_leader(struct quorum *quorum, struct inquiry *inquiry)
@@ -706,6 +708,19 @@ void group_to_leader(struct quorum *quorum, struct asked_group *group)
         }
         inquiry_to_leader(quorum, inquiry);
         inquiry_free(quorum, inquiry);
+    }
+}
+
+void quorum_leave_groups(struct quorum *quorum)
+{
+    for (uint32_t i = 0; i < 4 * quorum->partitions; i++) {
+        struct asked_group *group = &quorum->groups[i];
+        bool is_all = i % 2 != 0;
+        for (struct inquiry *at = group->first; is_all && at != NULL; at = at->next) {
+            inquiry_fail(quorum, at); /* a leader's answer is not what was asked for */
+        }
+        group_to_leader(quorum, group);
+        group->answered_index = 0;
     }
 }
 
@@ -776,7 +791,7 @@ static void look_at(struct quorum *quorum, struct inquiry *inquiry, uint64_t now
     } else if (!is_open && !inquiry->is_all &&
                age_ms >= quorum->ground.consensus->options.heartbeat_ms &&
                quorum_leader_is_there(quorum, replica)) {
-        group_to_leader(quorum, group_of(quorum, inquiry->group, false));
+        group_to_leader(quorum, asked_group_of(quorum, inquiry->group, false));
     } else if (inquiry->state == INQUIRY_RESTING && now_ms >= inquiry->asked_ms) {
         inquiry_open(quorum, inquiry);
     } else if (inquiry->state == INQUIRY_ASKED) {
@@ -804,7 +819,7 @@ static void touch_all(struct quorum *quorum)
     for (uint32_t i = 0; i < quorum->slots_count; i++) {
         const struct inquiry *inquiry = quorum->slots[i];
         if (inquiry != NULL && inquiry->state == INQUIRY_ASKED) {
-            group_touch(quorum, group_of(quorum, inquiry->group, inquiry->is_all));
+            group_touch(quorum, asked_group_of(quorum, inquiry->group, inquiry->is_all));
         }
     }
 }

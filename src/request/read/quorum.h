@@ -54,7 +54,7 @@ struct quorum *quorum_new(const struct quorum_ground *ground);
 void quorum_free(struct quorum *quorum); /* NULL is allowed; the askers get no answer */
 
 struct quorum_request {
-    uint32_t group;
+    uint32_t group; /* its number; of a part of KEYS and the like: the partition */
     const struct command *command;
     uint32_t argc;
     const struct slice *argv; /* copied */
@@ -72,6 +72,9 @@ bool quorum_holds(const struct conn *conn, uint32_t partition, bool is_write);
 /* Frames of the CLIENT links.  True: it was for us.  may_count: this node's log takes part in
  * decisions (cluster_has_asked_around). */
 bool quorum_on_frame(struct quorum *quorum, const struct peer_event *event, bool may_count);
+/* The groups are about to be others: reads at QUORUM go to the leaders, those at ALL fail. */
+void quorum_leave_groups(struct quorum *quorum);
+
 /* Once per iteration, before forward_flush: asks, and answers what can be answered by now. */
 void quorum_flush(struct quorum *quorum, bool may_count);
 uint64_t quorum_deadline_ms(const struct quorum *quorum); /* UINT64_MAX: none */

@@ -28,6 +28,7 @@ static bool fetch_call(struct quorum *quorum, uint32_t partition, struct slice *
         quorum_fetch_run(quorum);
     }
     if (call.argc > 1) {
+        partition = partition < GROUP_WIDE ? partition : keyspace_partition(keyspace, call.argv[1]);
         prefetch_line(keyspace->partitions[partition]);
         quorum->wanted[quorum->wanted_count++] =
             (struct kv_wanted){ keyspace->partitions[partition],
@@ -49,10 +50,11 @@ size_t quorum_fetch_questions(struct quorum *quorum, struct slice questions)
     struct quorum_question question;
     bool is_good = true;
     for (uint32_t calls = 0; is_good && questions.size > 0 && calls < KV_PREFETCH_MAX;) {
-        is_good =
-            quorum_question_read(&questions, &question) && question.group < quorum->partitions;
+        is_good = quorum_question_read(&questions, &question) &&
+                  group_exists(question.group, quorum->partitions);
         if (is_good) {
-            replica_prefetch(consensus_replica(quorum->ground.consensus, question.group));
+            replica_prefetch(
+                consensus_replica(quorum->ground.consensus, group_first(question.group)));
         }
         for (uint32_t i = 0; is_good && i < question.count; i++, calls++) {
             is_good = fetch_call(quorum, question.group, &questions);

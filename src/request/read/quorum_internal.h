@@ -6,7 +6,7 @@
  *   quorum_voter.c   what this node says when others ask
  *   quorum_fetch.c   memory, ahead of both
  *
- * Reads of one partition that come in one turn share an inquiry: one question to each voter.
+ * Reads of one group that come in one turn share an inquiry: one question to each voter.
  *
  *   OPEN     takes reads in, until the turn ends
  *   ASKED    under way; what is not heard is asked again
@@ -24,9 +24,10 @@ struct level_read {
     struct level_read *next;
     struct asker asker;
     const struct command *command;
-    uint32_t at;       /* its place in the inquiry when that was asked */
-    size_t reply_at;   /* in inquiry->replies ... */
-    size_t reply_size; /* ... 0: none */
+    uint32_t partition; /* of its first key */
+    uint32_t at;        /* its place in the inquiry when that was asked */
+    size_t reply_at;    /* in inquiry->replies ... */
+    size_t reply_size;  /* ... 0: none */
     uint64_t reply_shown;
     bool has_run; /* here, and was counted */
     size_t call_size;
@@ -49,7 +50,8 @@ struct inquiry {
     uint64_t asking;           /* quorum->askings at that time */
     struct raft_log_end config_end; /* of the log in which `config` is in force */
     uint32_t slot;
-    uint32_t group;
+    uint32_t group;     /* its number; of a part of KEYS and the like: the partition */
+    uint32_t partition; /* of the read that was looked at last: for people, and for the repair */
     bool is_all;
     bool has_config;  /* what it has heard of, and goes by */
     bool is_withheld; /* the reply: the leader is to give it */
@@ -91,7 +93,7 @@ struct level_peer {
 
 struct quorum {
     struct quorum_ground ground;
-    struct asked_group *groups; /* owned: two of each partition, QUORUM and ALL */
+    struct asked_group *groups; /* owned: two of each group_row, QUORUM and ALL */
     uint32_t partitions;
     uint32_t *touched; /* owned: places in `groups` */
     uint32_t touched_count;
@@ -121,6 +123,12 @@ struct quorum {
     uint64_t *doubted; /* owned, by partition: node + 1; 0: none */
     uint32_t doubts;
 };
+
+static inline struct asked_group *asked_group_of(struct quorum *quorum, uint32_t number,
+                                                 bool is_all)
+{
+    return &quorum->groups[2 * group_row(number, quorum->partitions) + is_all];
+}
 
 /* ── quorum.c ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -167,9 +175,8 @@ void inquiry_reason(const struct quorum *quorum, const struct inquiry *inquiry, 
 /* ── quorum_voter.c ──────────────────────────────────────────────────────────────────────────── */
 
 /* Our replica gives no reply to this read: the leader is to, or to refuse it. */
-bool quorum_withholds(const struct quorum *quorum, const struct replica *replica,
-                      const struct command *command, const struct forward_wire_call *call,
-                      uint64_t now_ms);
+bool quorum_withholds(const struct quorum *quorum, uint32_t group, const struct command *command,
+                      const struct forward_wire_call *call, uint64_t now_ms);
 /* Answers the questions in a frame; false: malformed. */
 MUST_USE bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body);
 

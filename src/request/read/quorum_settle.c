@@ -119,12 +119,12 @@ static void doubt(struct quorum *quorum, struct inquiry *inquiry, uint64_t node)
     inquiry->is_doubted = true;
     inquiry->outvoted = is_another ? 0 : node;
     quorum->stats.contradictions++;
-    quorum->doubts += quorum->doubted[inquiry->group] == 0;
-    quorum->doubted[inquiry->group] = node + 1;
+    quorum->doubts += quorum->doubted[inquiry->partition] == 0;
+    quorum->doubted[inquiry->partition] = node + 1;
     if (quorum->logged_ms == 0 || now_ms >= quorum->logged_ms + LOG_MS) {
         quorum->logged_ms = now_ms;
         log_event(quorum->ground.log, LOG_ERROR, "replicas_contradict", LOG_SELDOM,
-                  LOG_U64("partition", inquiry->group), LOG_STR("wrong", name_of(quorum, node)),
+                  LOG_U64("partition", inquiry->partition), LOG_STR("wrong", name_of(quorum, node)),
                   LOG_U64("reads", quorum->stats.contradictions),
                   LOG_STR("meaning", "replicas have different values of a key; what a majority has "
                                      "is served"));
@@ -195,7 +195,7 @@ static enum outcome answer(struct quorum *quorum, const struct inquiry *inquiry,
                  (candidate->gaps != NULL && read->asker.kind != ASKER_CLIENT))) {
         return may_hear_more(quorum, inquiry) ? OUTCOME_WAITS : OUTCOME_LEADER; /* is it right? */
     }
-    struct asked_group *group = &quorum->groups[2 * inquiry->group + inquiry->is_all];
+    struct asked_group *group = asked_group_of(quorum, inquiry->group, inquiry->is_all);
     if (candidate->said.applied > group->answered_index) {
         group->answered_index = candidate->said.applied;
         group->answered_asking = quorum->askings;
@@ -218,7 +218,7 @@ static void contradiction_write(const struct quorum *quorum, const struct inquir
     (void)snprintf(text, size,
                    "CLUSTERDOWN replicas of partition %u contradict each other: %s%s. Nothing is "
                    "answered before that is repaired",
-                   inquiry->group, node != 0 ? "the others have another value than " : "",
+                   inquiry->partition, node != 0 ? "the others have another value than " : "",
                    node != 0 ? name_of(quorum, node) : "no majority has the same value");
 }
 
@@ -362,7 +362,7 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, struct leve
     uint64_t start_ns = io_clock_ns(shard->io);
     struct command_stats_delta ignored = { 0 };
     struct quorum_value value =
-        quorum_value_of(shard, replica, read->command, call.argc, call.argv, inquiry->moment,
+        quorum_value_of(shard, inquiry->group, read->command, call.argc, call.argv, inquiry->moment,
                         read->has_run ? &ignored : &shard->delta, &quorum->captured);
     if ((read->command->flags & COMMAND_KEYSPACE) == 0 && !read->has_run) {
         meter_one(shard->meter, read->command, call.argv, call.argc, asker_conn(&read->asker),
@@ -370,7 +370,7 @@ static bool run_here(struct quorum *quorum, struct inquiry *inquiry, struct leve
     }
     read->has_run = true;
     bool is_withheld =
-        quorum_withholds(quorum, replica, read->command, &call, inquiry->moment.now_ms);
+        quorum_withholds(quorum, inquiry->group, read->command, &call, inquiry->moment.now_ms);
     *out = (struct candidate){
         .member = raft_self_is_voter(replica->raft, &inquiry->config)
                       ? inquiry_find(inquiry, quorum->ground.consensus->options.node)
@@ -419,6 +419,7 @@ static enum outcome read_settle(struct quorum *quorum, struct inquiry *inquiry,
                                 struct level_read *read, const struct raft_log_end *mark)
 {
     struct candidate candidate;
+    inquiry->partition = inquiry->is_doubted ? inquiry->partition : read->partition;
     if (inquiry->provider != 0 && inquiry->provider != quorum->ground.consensus->options.node) {
         enum outcome taken = take_from(inquiry, read, mark, &candidate);
         if (taken != OUTCOME_DONE) {
@@ -439,12 +440,13 @@ static enum outcome read_settle(struct quorum *quorum, struct inquiry *inquiry,
 static enum outcome inquiry_settle(struct quorum *quorum, struct inquiry *inquiry,
                                    const struct raft_log_end *mark)
 {
+    uint32_t first = consensus_replica(quorum->ground.consensus, inquiry->group)->first;
     struct level_read **at = &inquiry->first;
     struct level_read *last = NULL;
     enum outcome outcome = OUTCOME_DONE;
     while (*at != NULL && outcome != OUTCOME_AGAIN && outcome != OUTCOME_LEADER) {
         struct level_read *read = *at;
-        struct conn_seen *seen = conn_seen(asker_conn(&read->asker), inquiry->group);
+        struct conn_seen *seen = conn_seen(asker_conn(&read->asker), first);
         outcome =
             seen->pass == quorum->passes ? OUTCOME_WAITS : read_settle(quorum, inquiry, read, mark);
         if (outcome == OUTCOME_DONE) {
@@ -480,7 +482,7 @@ static bool may_pass(struct quorum *quorum, struct inquiry *inquiry)
         inquiry_rest(quorum, inquiry, AGAIN_MS);
     }
     if (outcome == OUTCOME_LEADER && !inquiry->is_all) {
-        group_to_leader(quorum, &quorum->groups[2 * inquiry->group]);
+        group_to_leader(quorum, asked_group_of(quorum, inquiry->group, /* is_all= */ false));
         return false; /* the inquiry is gone */
     }
     if (outcome == OUTCOME_LEADER) {
@@ -539,16 +541,16 @@ void inquiry_reason(const struct quorum *quorum, const struct inquiry *inquiry, 
         (void)snprintf(text, size,
                        "NOQUORUM no majority of the replicas of partition %u answered the read in "
                        "time, and no leader could be reached",
-                       inquiry->group);
+                       inquiry->partition);
     } else if (is_missing) {
         (void)snprintf(text, size,
                        "NOQUORUM consistency ALL: partition %u has replicas that do not answer, or "
                        "may have lost something: %s",
-                       inquiry->group, names);
+                       inquiry->partition, names);
     } else {
         (void)snprintf(text, size,
                        "NOQUORUM consistency ALL: the replicas of partition %u did not come to the "
                        "same value in time",
-                       inquiry->group);
+                       inquiry->partition);
     }
 }

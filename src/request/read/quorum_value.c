@@ -21,9 +21,9 @@ static bool may_differ(const struct command *command)
            command->id == COMMAND_ID_zscan || command->id == COMMAND_ID_dump;
 }
 
-static uint64_t version_of(const struct keyspace *keyspace, uint32_t partition, struct slice key)
+static uint64_t version_of(const struct keyspace *keyspace, struct slice key)
 {
-    const struct kv *kv = keyspace->partitions[partition];
+    const struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, key)];
     const struct kv_entry *entry = kv_peek(kv, key, kv_hash(kv, key));
     return entry == NULL ? 0 : kv_entry_version(entry);
 }
@@ -38,20 +38,21 @@ static uint64_t versions_of(const struct shard *shard, const struct replica *rep
         return replica->applied;
     }
     for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk); count++) {
-        uint64_t version = version_of(&shard->keyspace, replica->group, argv[walk.at]);
+        uint64_t version = version_of(&shard->keyspace, argv[walk.at]);
         versions = count == 0 ? version : hash_bytes(&version, sizeof(version), versions);
     }
     return count > 1 ? versions | OF_SEVERAL : versions;
 }
 
-struct quorum_value quorum_value_of(struct shard *shard, const struct replica *replica,
+struct quorum_value quorum_value_of(struct shard *shard, uint32_t group,
                                     const struct command *command, uint32_t argc,
                                     const struct slice *argv, struct read_moment moment,
                                     struct command_stats_delta *stats, struct buffer *captured)
 {
     struct reply reply;
-    bool is_part = (command->flags & COMMAND_KEYSPACE) != 0;
-    struct key_place place = { .is_known = is_part, .partition = replica->group };
+    const struct replica *replica = consensus_replica(shard->consensus, group);
+    bool is_part = (command->flags & COMMAND_KEYSPACE) != 0 && group < GROUP_WIDE;
+    struct key_place place = { .is_known = is_part, .partition = group_first(group) };
     captured->size = 0;
     reply_begin_kept(&reply, captured);
     reply.gaps_left = REPLY_GAPS_MAX;

@@ -22,7 +22,7 @@
 
 /* Runs the read against what the replica has applied.  The reply in RESP3 replaces what is in
  * `captured`, and value.reply borrows it.  value.gaps are the caller's. */
-struct quorum_value quorum_value_of(struct shard *shard, const struct replica *replica,
+struct quorum_value quorum_value_of(struct shard *shard, uint32_t group,
                                     const struct command *command, uint32_t argc,
                                     const struct slice *argv, struct read_moment moment,
                                     struct command_stats_delta *stats, struct buffer *captured);

@@ -17,18 +17,19 @@
 
 enum { FRAME_BYTES = 128 << 10 }; /* a frame with so much is full */
 
-bool quorum_withholds(const struct quorum *quorum, const struct replica *replica,
-                      const struct command *command, const struct forward_wire_call *call,
-                      uint64_t now_ms)
+bool quorum_withholds(const struct quorum *quorum, uint32_t group, const struct command *command,
+                      const struct forward_wire_call *call, uint64_t now_ms)
 {
     const struct shard *shard = quorum->ground.shard;
-    const struct kv *kv = shard->keyspace.partitions[replica->group];
-    if (UNLIKELY(shard->disputed_count > 0) && shard->groups[replica->group].disputed != 0 &&
+    const struct replica *replica = consensus_replica(shard->consensus, group);
+    if (UNLIKELY(shard->disputed_count > 0) &&
+        shard_unfit_partition(shard, group, command, call->argc, call->argv, group_is_disputed) !=
+            UINT32_MAX &&
         !MUTANT(MUT_DISPUTE_SERVED_BY_QUORUM)) {
         return true; /* a successor of the leader may be able to answer */
     }
     /* Only the leader knows whether it has logged a renewal in time. */
-    return kv_has_expiries(kv) &&
+    return (replica->width > 1 || kv_has_expiries(shard->keyspace.partitions[group])) &&
            shard_meets_due(shard, command, call->argc, call->argv, (struct key_place){ 0 },
                            now_ms) &&
            quorum_leader_is_there(quorum, replica);
@@ -37,10 +38,11 @@ bool quorum_withholds(const struct quorum *quorum, const struct replica *replica
 static bool is_read_of(const struct shard *shard, const struct command *command,
                        const struct forward_wire_call *call, uint32_t group)
 {
+    uint32_t others = group_width(group) < shard->keyspace.count ? COMMAND_OTHER_KEYS : 0;
     return command != NULL && command->id != COMMAND_ID_exec &&
            command_check(command, call->argc, call->argv) == COMMAND_FITS &&
-           (command_effect(command, call->argc, call->argv) & (COMMAND_READ | COMMAND_WRITE)) ==
-               COMMAND_READ &&
+           (command_effect(command, call->argc, call->argv) &
+            (COMMAND_READ | COMMAND_WRITE | others)) == COMMAND_READ &&
            route_keys_belong(shard, command, call->argc, call->argv, group);
 }
 
@@ -53,14 +55,14 @@ static void value_put(struct quorum *quorum, const struct quorum_question *quest
     struct command_stats_delta ignored = { 0 };
     struct quorum_value value = { .version = QUORUM_NOT_READ };
     if (replica != NULL && is_read_of(shard, command, call, question->group)) {
-        value = quorum_value_of(shard, replica, command, call->argc, call->argv, moment, &ignored,
-                                &quorum->captured);
+        value = quorum_value_of(shard, question->group, command, call->argc, call->argv, moment,
+                                &ignored, &quorum->captured);
     }
     size_t reply = 0;
     if (question->wants_replies && value.reply.size > 0) {
         bool is_withheld = value.gaps != NULL || value.reply.size > QUORUM_REPLY_BYTES_MAX ||
                            out->size + value.reply.size > PEER_FRAME_BYTES_MAX / 2 ||
-                           quorum_withholds(quorum, replica, command, call, moment.now_ms);
+                           quorum_withholds(quorum, question->group, command, call, moment.now_ms);
         value.flags |= is_withheld ? QUORUM_VALUE_WITHHELD : QUORUM_VALUE_REPLY;
         reply = is_withheld ? 0 : value.reply.size;
     }
@@ -71,6 +73,11 @@ static void value_put(struct quorum *quorum, const struct quorum_question *quest
 static void word_put(const struct quorum *quorum, const struct quorum_question *question,
                      const struct replica *replica, bool holds, struct buffer *out)
 {
+    if (replica == NULL) { /* of another layout than ours */
+        struct quorum_word none = { .id = question->id, .count = question->count };
+        out->size += quorum_word_write(&none, buffer_reserve(out, QUORUM_WORD_BYTES_MAX));
+        return;
+    }
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
     struct raft_log_end end = quorum_own_end(quorum, replica);
@@ -119,11 +126,12 @@ bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body)
         if (body.size <= unfetched) {
             unfetched = quorum_fetch_questions(quorum, body);
         }
-        if (!quorum_question_read(&body, &question) || question.group >= quorum->partitions) {
+        if (!quorum_question_read(&body, &question) ||
+            !group_exists(question.group, quorum->partitions)) {
             return false;
         }
         const struct replica *replica = consensus_replica(quorum->ground.consensus, question.group);
-        bool holds = quorum_holds_here(quorum, replica);
+        bool holds = replica != NULL && quorum_holds_here(quorum, replica);
         word_put(quorum, &question, replica, holds, out);
         for (uint32_t i = 0; i < question.count; i++) {
             struct forward_wire_call call;

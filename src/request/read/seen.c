@@ -19,7 +19,7 @@ void seen_note(const struct consensus *consensus, const struct asker *asker, uin
                uint64_t index)
 {
     struct replica *replica = consensus_replica(consensus, group);
-    if (group == GROUP_META || index <= replica->applied) {
+    if (replica == NULL || group == GROUP_META || index <= replica->applied) {
         return;
     }
     struct conn *conn = asker_conn(asker);
@@ -30,13 +30,13 @@ void seen_note(const struct consensus *consensus, const struct asker *asker, uin
         raise_to(&replica->any_floor, index);
         return;
     }
-    struct conn_seen *seen = conn_seen(conn, group);
-    if (seen->partition != group) {
+    struct conn_seen *seen = conn_seen(conn, replica->first);
+    if (seen->partition != replica->first) {
         struct replica *other = consensus_replica(consensus, seen->partition);
         if (other->applied < seen->index) {
             raise_to(&other->any_floor, seen->index);
         }
-        seen->partition = group;
+        seen->partition = replica->first;
         seen->index = 0;
     }
     raise_to(&seen->index, index);
@@ -53,10 +53,10 @@ bool seen_may_read(const struct replica *replica, const struct conn *conn)
     if (replica->is_vacant || replica->applied < replica->any_floor) {
         return false;
     }
-    const struct conn_seen *seen = conn_seen_of(conn, replica->group);
+    const struct conn_seen *seen = conn_seen_of(conn, replica->first);
     if (seen == NULL || MUTANT(MUT_SEEN_FORGOTTEN)) {
         return true;
     }
-    bool is_behind = seen->partition == replica->group && replica->applied < seen->index;
+    bool is_behind = seen->partition == replica->first && replica->applied < seen->index;
     return !is_behind && !conn_awaits(conn, seen->asked) && !conn_awaits(conn, seen->compared);
 }

@@ -8,6 +8,8 @@
  *   what it was told     by another node, which says how much of the log it had applied; until the
  *                        replica here has applied as much, the leader answers this connection
  *
+ * A group goes by its first partition here.
+ *
  * The replica only moves on, so that what it answers itself needs no remembering.  A connection
  * has CONN_SEEN places.  What loses its place to another partition before the replica has caught
  * up holds for everybody from then on (replica->any_floor), and so does what is told of a

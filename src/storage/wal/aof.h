@@ -52,6 +52,8 @@ enum aof_type {
     AOF_HARD_STATE = 2, /* body: hard_state.h */
     AOF_MARK = 3,       /* the log's own: takes a sequence number, is never handed out */
     AOF_LOG_RESET = 4,  /* body: hard_state.h */
+    AOF_LAYOUT = 5,     /* body: replication/log_begin.h */
+    AOF_LOG_BEGIN = 6,  /* likewise */
 };
 
 enum { AOF_RECORD_HEADER_BYTES = 32, AOF_RECORD_MAGIC = 0x31424d41 /* "AMB1" */ };

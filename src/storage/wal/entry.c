@@ -16,7 +16,7 @@ enum { VERSION_SHIFT = 1 }; /* in the byte of the flags */
 void entry_header_write(const struct entry *entry, char *to)
 {
     ASSERT(entry->index > 0 && entry->index < ENTRY_INDEX_LIMIT);
-    ASSERT(entry->kind <= ENTRY_META);
+    ASSERT(entry->kind <= ENTRY_END);
     ASSERT((entry->flags & ~ENTRY_HAS_ORIGIN) == 0);
     ASSERT((entry->flags & ENTRY_HAS_ORIGIN) == 0 || entry->origin_floor <= entry->origin_seq);
     ASSERT(entry->cluster_version <= VERSION_NEWEST);
@@ -46,7 +46,7 @@ bool entry_decode(struct slice bytes, struct entry *out_entry)
     uint8_t flags = (uint8_t)from[25] & ENTRY_HAS_ORIGIN;
     uint8_t named = (uint8_t)from[25] >> VERSION_SHIFT;
     uint64_t index = load_u64(from);
-    if (kind > ENTRY_META || named > VERSION_NEWEST || (named != 0 && named <= VERSION_0_2)) {
+    if (kind > ENTRY_END || named > VERSION_NEWEST || (named != 0 && named <= VERSION_0_2)) {
         return false;
     }
     if (index == 0 || index >= ENTRY_INDEX_LIMIT) {
@@ -77,5 +77,17 @@ bool entry_decode(struct slice bytes, struct entry *out_entry)
     }
     entry.body = slice_make(from + header, bytes.size - header);
     *out_entry = entry;
+    return true;
+}
+
+bool entry_next_part(struct slice *left, struct slice *out_bytes)
+{
+    if (left->size < ENTRY_PART_HEAD_BYTES ||
+        load_u32(left->data) > left->size - ENTRY_PART_HEAD_BYTES) {
+        return false;
+    }
+    *out_bytes = slice_make(left->data + ENTRY_PART_HEAD_BYTES, load_u32(left->data));
+    *left = slice_make(out_bytes->data + out_bytes->size,
+                       left->size - ENTRY_PART_HEAD_BYTES - out_bytes->size);
     return true;
 }

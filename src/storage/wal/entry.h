@@ -31,10 +31,12 @@ enum entry_kind {
     ENTRY_CONFIG = 4,  /* reserved: replica set of the group */
     ENTRY_VERIFY = 5,  /* reserved: compare digests at this index */
     ENTRY_META = 6,    /* reserved: the meta group's members and settings */
+    ENTRY_BATCH = 7,   /* entries of partitions, each behind its size as u32: applied together */
+    ENTRY_END = 8,     /* the group is to be split or merged (replication/log_begin.h) */
 };
 
 enum { ENTRY_HAS_ORIGIN = 1 << 0 };
-enum { ENTRY_HEADER_BYTES = 32, ENTRY_ORIGIN_BYTES = 32 };
+enum { ENTRY_HEADER_BYTES = 32, ENTRY_ORIGIN_BYTES = 32, ENTRY_KIND_AT = 24 };
 
 struct entry {
     uint64_t index; /* 1, 2, 3 ... within the group; 48 bits */
@@ -43,7 +45,7 @@ struct entry {
     enum entry_kind kind;
     uint8_t flags;
     uint8_t cluster_version; /* under which it was written; to the writer 0 is as good as 0.2 */
-    uint16_t group;          /* partition number */
+    uint16_t group;          /* the partition it is about; else the group whose log it is in */
     uint32_t seed;
     uint64_t origin_node, origin_boot, origin_seq, origin_floor; /* valid with ENTRY_HAS_ORIGIN */
     struct slice body; /* borrowed from the encoded bytes */
@@ -59,3 +61,14 @@ void entry_header_write(const struct entry *entry, char *to);
 /* Decodes untrusted bytes; false when they are no entry (too short, unknown version or kind).
  * Unknown kinds are an error and never skipped. */
 MUST_USE bool entry_decode(struct slice bytes, struct entry *out_entry);
+
+enum { ENTRY_PART_HEAD_BYTES = 4 };
+
+/* Takes the bytes of the next entry off the body of an ENTRY_BATCH; false: no whole one is left. */
+MUST_USE bool entry_next_part(struct slice *left, struct slice *out_bytes);
+
+/* Whether it changes the keys of the partition that it names. */
+static inline bool entry_is_of_keys(enum entry_kind kind)
+{
+    return kind == ENTRY_COMMAND || kind == ENTRY_EFFECT || kind == ENTRY_EXPIRE;
+}

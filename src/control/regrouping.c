@@ -1,0 +1,428 @@
+/*
+ * regrouping.c — see regrouping.h.  Order: following, ending, being ready, deciding, the step.
+ *
+ * Times are raft's (consensus->now_ms).
+ */
+#include "control/regrouping.h"
+
+#include "base/endian.h"
+#include "base/mutant.h"
+#include "config/config.h"
+#include "control/cluster.h"
+#include "control/coordinator.h"
+#include "control/rebalance.h"
+#include "control/removal.h"
+#include "control/trouble.h"
+#include "io/log.h"
+#include "partition/snapshot/snapshot_transfer.h"
+#include "partition/snapshot/snapshots.h"
+#include "repair/anti_entropy/verify.h"
+#include "replication/regroup.h"
+#include "request/forward/forward.h"
+#include "request/forward/leader_hints.h"
+#include "request/pipeline.h"
+#include "request/read/quorum.h"
+#include "request/wait_replicas.h"
+
+enum {
+    READY_BYTES = 16,
+    TELL_MS = 50,
+    LOOK_MS = 100,     /* whether an attempt can begin */
+    ATTEMPT_MS = 1000, /* then it is aborted; longer over slow links */
+    ROUND_TRIPS = 6,   /* that it takes */
+    PAUSE_FIRST_MS = 1000,
+    PAUSE_MAX_MS = 60000,
+};
+
+static uint32_t groups_now(const struct cluster *cluster)
+{
+    return layout_groups(&cluster->members.layout, cluster->meta.partitions);
+}
+
+static uint32_t groups_wanted(struct cluster *cluster)
+{
+    return members_groups_wanted(&cluster->members, cluster->meta.partitions,
+                                 cluster_targets(cluster)->replication_factor);
+}
+
+bool regrouping_is_due(struct cluster *cluster)
+{
+    return cluster->consensus != NULL && groups_wanted(cluster) != cluster->consensus->count - 1;
+}
+
+void regrouping_found(struct cluster *cluster)
+{
+    const struct shard *shard = cluster->shard;
+    struct members *members = &cluster->members;
+    if (!feature_is_on(shard->keyspace.cluster_version, FEATURE_LAYOUTS)) {
+        return;
+    }
+    members->settings.values[SETTING_GROUPS] = cluster->config->groups;
+    uint32_t groups =
+        members_groups_wanted(members, shard->keyspace.count, cluster->config->replication_factor);
+    if (groups == shard->keyspace.count) {
+        return;
+    }
+    struct layout layout = { .generation = LAYOUT_FOUNDED, .groups = groups };
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        const struct group *group = &shard->groups[i];
+        layout.index = group->applied > layout.index ? group->applied : layout.index;
+        layout.term = group->term > layout.term ? group->term : layout.term;
+    }
+    layout.term += layout.index > 0;
+    layout.index += layout.index > 0;
+    members->layout = layout;
+    members->attempt.number = LAYOUT_FOUNDED;
+}
+
+/* ── following ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Who should lead the new group, or else its first voter, asks for votes at once. */
+static void campaign(struct cluster *cluster, struct replica *replica)
+{
+    const struct raft_config *config = &replica->applied_config;
+    uint64_t first = members_home(&cluster_targets(cluster)->placement, config, replica->group);
+    for (uint32_t i = 0; first == 0 && i < config->members_count; i++) {
+        first = raft_member_votes(&config->members[i]) ? config->members[i].node : 0;
+    }
+    if (first == cluster->consensus->options.node && !replica->is_vacant) {
+        consensus_step(cluster->consensus, replica,
+                       (struct raft_input){ .kind = RAFT_INPUT_CAMPAIGN });
+    }
+}
+
+/* A file that is being written of a partition that is to be emptied would outlive it. */
+static bool waits_for_files(struct cluster *cluster)
+{
+    const struct snapshots *snapshots = cluster->snapshots;
+    bool is_writing =
+        snapshots != NULL && snapshots->view != NULL &&
+        !regroup_carries(cluster->consensus, &cluster->members.layout, snapshots->group);
+    return !snapshot_transfers_stop(cluster->transfers) || is_writing;
+}
+
+static void note_regrouped(const struct cluster *cluster, uint32_t before)
+{
+    uint32_t groups = cluster->consensus->count - 1;
+    if (cluster->members.layout.generation == LAYOUT_FOUNDED) {
+        return;
+    }
+    log_event(cluster->log, LOG_INFO, "groups_changed", LOG_U64("groups", groups),
+              LOG_U64("before", before),
+              before == 1
+                  ? LOG_STR("meaning", "transactions and scripts over keys of several groups "
+                                       "answer CROSSSLOT; CONFIG SET CLUSTER groups 1 undoes it")
+                  : LOG_SKIP);
+}
+
+static void take_layout(struct cluster *cluster)
+{
+    struct consensus *consensus = cluster->consensus;
+    uint32_t before = consensus->count - 1;
+    pipeline_leave_groups(cluster->pipeline);
+    quorum_leave_groups(cluster->quorum);
+    verify_leave_groups(cluster->verify);
+    regroup_replicas(consensus, &cluster->members.layout);
+    removal_regroup(cluster);
+    snapshot_transfers_go_on(cluster->transfers);
+    rebalance_regroup(cluster);
+    trouble_regroup(cluster);
+    wait_replicas_regroup(cluster->acks);
+    leader_hints_regroup(cluster->hints);
+    forward_regroup(cluster->forward);
+    for (uint32_t i = 0; i + 1 < consensus->count && !consensus->is_held; i++) {
+        campaign(cluster, consensus->replicas[i]);
+    }
+    coordinator_hurry(cluster->coordinator);
+    note_regrouped(cluster, before);
+}
+
+void regrouping_follow(struct cluster *cluster)
+{
+    struct consensus *consensus = cluster->consensus;
+    uint64_t over = layout_attempts_over(&cluster->members.attempt);
+    if (LIKELY(over <= consensus->attempts_over)) {
+        return;
+    }
+    if (cluster->members.layout.generation > consensus->layout.generation) {
+        if (waits_for_files(cluster)) {
+            return;
+        }
+        take_layout(cluster);
+    }
+    regroup_thaw(consensus, over);
+}
+
+/* ── ending ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_as_placed(struct cluster *cluster, uint32_t group, const struct raft_config *config)
+{
+    struct raft_config target;
+    members_target(&cluster->members, &cluster_targets(cluster)->placement, group, config, &target);
+    return raft_config_equal(config, &target);
+}
+
+/* Its members are those who are to say READY, and will have the END in a moment. */
+static bool may_end(struct cluster *cluster, const struct replica *replica)
+{
+    const struct layout_attempt *attempt = &cluster->members.attempt;
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    if (!replica_is_leader(replica) || replica->has_transfer ||
+        replica->end.attempt >= attempt->number || at > replica->applied ||
+        replica->term + LAYOUT_GAP / 2 > attempt->term ||
+        !is_as_placed(cluster, replica->group, config)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        if (!coordinator_peer_is_close(cluster, replica, config->members[i].node,
+                                       COORDINATOR_READY_ENTRIES)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void end_groups(struct cluster *cluster)
+{
+    const struct consensus *consensus = cluster->consensus;
+    struct log_end end = { cluster->members.attempt.number, cluster->members.attempt.term };
+    char body[LOG_END_BYTES];
+    log_end_write(&end, body);
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        const struct replica *replica = consensus->replicas[i];
+        if (may_end(cluster, replica) &&
+            shard_propose_entry(cluster->shard, replica->group, ENTRY_END,
+                                slice_make(body, sizeof(body)))) {
+            log_event(cluster->log, LOG_DEBUG, "group_ended", LOG_U64("group", replica->group));
+        }
+    }
+}
+
+/* ── being ready ─────────────────────────────────────────────────────────────────────────────── */
+
+static bool should_hold(struct cluster *cluster, const struct replica *replica)
+{
+    struct raft_config target;
+    members_target(&cluster->members, &cluster_targets(cluster)->placement, replica->group,
+                   &replica->applied_config, &target);
+    return raft_config_find(&target, cluster->consensus->options.node) >= 0;
+}
+
+static bool has_ended(const struct cluster *cluster, const struct replica *replica)
+{
+    const struct consensus *consensus = cluster->consensus;
+    const struct layout_attempt *attempt = &cluster->members.attempt;
+    uint32_t width = consensus->partitions / attempt->groups;
+    const struct replica *first = consensus_replica(consensus, replica->first / width * width);
+    return replica->applied_end.attempt == attempt->number && replica_is_whole(replica) &&
+           raft_durable_index(replica->raft) >= replica->applied &&
+           !raft_is_suspect(replica->raft) && !replica->is_fetching &&
+           raft_config_equal(&replica->applied_config, &first->applied_config);
+}
+
+/* The highest index in its logs; 0: it is not ready. */
+static uint64_t index_if_ready(struct cluster *cluster)
+{
+    const struct consensus *consensus = cluster->consensus;
+    uint64_t index = 1;
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        const struct replica *replica = consensus->replicas[i];
+        if (!has_ended(cluster, replica) && should_hold(cluster, replica) &&
+            !MUTANT(MUT_READY_WITHOUT_END)) {
+            return 0;
+        }
+        index = replica->window_last > index ? replica->window_last : index;
+    }
+    return cluster->shard->damaged_count == 0 ? index : 0;
+}
+
+static void ready_note(struct cluster *cluster, uint64_t node, uint64_t attempt, uint64_t index)
+{
+    struct regrouping *regrouping = &cluster->regrouping;
+    const struct member *member = members_find(&cluster->members, node);
+    if (member != NULL && attempt == regrouping->attempt) {
+        regrouping->ready |= 1u << (member - cluster->members.items);
+        regrouping->index = index > regrouping->index ? index : regrouping->index;
+    }
+}
+
+bool regrouping_on_frame(struct cluster *cluster, const struct peer_event *event)
+{
+    if (event->frame_kind != PEER_FRAME_READY) {
+        return false;
+    }
+    if (event->body.size == READY_BYTES) {
+        ready_note(cluster, event->number, load_u64(event->body.data),
+                   load_u64(event->body.data + 8));
+    }
+    return true;
+}
+
+static void ready_tell(struct cluster *cluster, uint64_t index)
+{
+    struct regrouping *regrouping = &cluster->regrouping;
+    uint64_t leader = consensus_replica(cluster->consensus, GROUP_META)->leader;
+    uint64_t link = peers_link(cluster->peers, leader, PEER_RAFT);
+    char *to =
+        link != 0 ? peers_frame_begin(cluster->peers, link, PEER_FRAME_READY, READY_BYTES) : NULL;
+    regrouping->tell_ms = cluster->consensus->now_ms + TELL_MS;
+    ready_note(cluster, cluster->consensus->options.node, regrouping->attempt, index);
+    if (to != NULL) {
+        store_u64(to, regrouping->attempt);
+        store_u64(to + 8, index);
+        peers_frame_end(cluster->peers, link, READY_BYTES);
+    }
+}
+
+/* Its next start has to apply the ENDs without a leader: there will be none. */
+static void ready_step(struct cluster *cluster)
+{
+    struct regrouping *regrouping = &cluster->regrouping;
+    struct consensus *consensus = cluster->consensus;
+    struct aof *aof = cluster->shard->aof;
+    uint64_t index = consensus->now_ms >= regrouping->tell_ms ? index_if_ready(cluster) : 0;
+    if (index == 0) {
+        return;
+    }
+    if (regrouping->sequence == 0) {
+        for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+            consensus_hint_applied(consensus, consensus->replicas[i]);
+        }
+        regrouping->sequence = aof_recorded(aof) + 1;
+        log_event(cluster->log, LOG_DEBUG, "groups_ready", LOG_U64("attempt", regrouping->attempt));
+    }
+    if (aof_stats(aof).synced_sequence >= regrouping->sequence || MUTANT(MUT_READY_UNSYNCED)) {
+        ready_tell(cluster, index);
+    } else {
+        aof_sync_soon(aof);
+    }
+}
+
+/* ── deciding ────────────────────────────────────────────────────────────────────────────────── */
+
+static void propose(struct cluster *cluster, const struct layout_step *step)
+{
+    static const char *const names[] = { "", "begun", "committed", "aborted" };
+    struct buffer body = { 0 };
+    members_layout_encode(step, &body);
+    if (shard_propose_entry(cluster->shard, GROUP_META, ENTRY_META, buffer_slice(&body))) {
+        log_event(cluster->log, step->kind == LAYOUT_ABORT ? LOG_WARN : LOG_DEBUG, "regrouping",
+                  LOG_STR("step", names[step->kind]), LOG_U64("attempt", step->attempt.number),
+                  LOG_U64("groups", step->attempt.groups));
+    }
+    buffer_free(&body);
+}
+
+/* As far as this node can see, clients would wait for a moment only. */
+static bool may_begin(struct cluster *cluster, uint32_t groups)
+{
+    const struct consensus *consensus = cluster->consensus;
+    const struct replica *meta = consensus_replica(consensus, GROUP_META);
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        if (member->state == MEMBER_ACTIVE &&
+            (coordinator_state(cluster, member->number) != NODE_ALIVE ||
+             trouble_disk(cluster, member->number) != DISK_OK ||
+             !coordinator_peer_is_close(cluster, meta, member->number, /* entries= */ 0))) {
+            return false;
+        }
+    }
+    uint32_t width = consensus->partitions / groups;
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        const struct replica *replica = consensus->replicas[i];
+        const struct raft_config *config = rebalance_config(cluster, replica);
+        const struct raft_config *first =
+            rebalance_config(cluster, consensus_replica(consensus, replica->first / width * width));
+        if (config == NULL || first == NULL || replica->leader == 0 ||
+            !raft_config_equal(config, first) || !is_as_placed(cluster, replica->group, config)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void begin(struct cluster *cluster)
+{
+    const struct consensus *consensus = cluster->consensus;
+    struct layout_step step = { .kind = LAYOUT_BEGIN,
+                                .attempt = { .number = cluster->members.attempt.number },
+                                .index = cluster->members.epoch };
+    uint64_t ended = 0;
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        const struct replica *replica = consensus->replicas[i];
+        step.attempt.term = replica->term > step.attempt.term ? replica->term : step.attempt.term;
+        ended = replica->end.attempt > ended ? replica->end.attempt : ended;
+    }
+    if (ended > step.attempt.number) { /* the meta group has lost it, by CLUSTER RECOVER */
+        propose(cluster, &(struct layout_step){ .kind = LAYOUT_ABORT, .attempt.number = ended });
+        return;
+    }
+    step.attempt.number =
+        (step.attempt.number > LAYOUT_FOUNDED ? step.attempt.number : LAYOUT_FOUNDED) + 1;
+    step.attempt.groups = groups_wanted(cluster);
+    step.attempt.term = (step.attempt.term / LAYOUT_GAP + 2) * LAYOUT_GAP;
+    if (step.attempt.groups != groups_now(cluster) && may_begin(cluster, step.attempt.groups)) {
+        propose(cluster, &step);
+    }
+}
+
+static void decide(struct cluster *cluster)
+{
+    struct regrouping *regrouping = &cluster->regrouping;
+    const struct consensus *consensus = cluster->consensus;
+    bool are_ready = true;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        are_ready &=
+            cluster->members.items[i].state != MEMBER_ACTIVE || (regrouping->ready >> i & 1) != 0;
+    }
+    uint64_t late_ms =
+        regrouping->began_ms + ATTEMPT_MS + (uint64_t)ROUND_TRIPS * consensus->timing.slack_ms;
+    if (!are_ready && consensus->now_ms < late_ms) {
+        return;
+    }
+    /* An old group logs an entry for each election, and no more. */
+    struct layout_step step = { are_ready ? LAYOUT_COMMIT : LAYOUT_ABORT, cluster->members.attempt,
+                                regrouping->index + 2 * (uint64_t)LAYOUT_GAP };
+    uint32_t longer_ms = regrouping->pause_ms == 0 ? PAUSE_FIRST_MS : 2 * regrouping->pause_ms;
+    regrouping->pause_ms = are_ready ? 0 : longer_ms < PAUSE_MAX_MS ? longer_ms : PAUSE_MAX_MS;
+    regrouping->next_ms = consensus->now_ms + regrouping->pause_ms;
+    propose(cluster, &step);
+}
+
+/* ── the step ────────────────────────────────────────────────────────────────────────────────── */
+
+void regrouping_step(struct cluster *cluster)
+{
+    struct regrouping *regrouping = &cluster->regrouping;
+    const struct layout_attempt *attempt = &cluster->members.attempt;
+    const struct consensus *consensus = cluster->consensus;
+    bool is_level = consensus->layout.generation == cluster->members.layout.generation;
+    if (LIKELY(attempt->groups == 0)) {
+        if (consensus->now_ms >= regrouping->next_ms && is_level && !cluster->is_stopping &&
+            cluster_decides_here(cluster)) {
+            regrouping->next_ms = consensus->now_ms + LOOK_MS;
+            begin(cluster);
+        }
+        return;
+    }
+    if (regrouping->attempt != attempt->number) {
+        *regrouping = (struct regrouping){ .attempt = attempt->number,
+                                           .began_ms = consensus->now_ms,
+                                           .pause_ms = regrouping->pause_ms };
+    }
+    if (is_level) {
+        end_groups(cluster);
+        ready_step(cluster);
+    }
+    if (cluster_decides_here(cluster)) {
+        decide(cluster);
+    }
+}
+
+uint64_t regrouping_deadline_ms(const struct cluster *cluster)
+{
+    enum { AGAIN_MS = 1 }; /* what is applied after the step is seen by the next one */
+    bool is_under_way = cluster->members.attempt.number > cluster->consensus->attempts_over;
+    return is_under_way ? cluster->consensus->now_ms + AGAIN_MS : UINT64_MAX;
+}

@@ -1,0 +1,257 @@
+/*
+ * overlay.c — see overlay.h.  Order: one request, logging, all of them.
+ */
+#include "partition/overlay.h"
+
+#include "answer/trace.h"
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "command/calls.h"
+#include "command/command_table.h"
+#include "io/io.h"
+#include "partition/spoiled.h"
+#include "replication/consensus.h"
+
+enum {
+    RUN_NS_MAX = 10 * 1000 * 1000, /* then those that have run go ahead of the others */
+    ANSWERS_BYTES_MAX = 1 << 20,   /* likewise */
+};
+
+static const char outside[] = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
+static const char damaged[] = "damage would go into the log";
+static const char too_large[] =
+    "-ERR what it would change is too large for the log; nothing was written\r\n";
+
+uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
+                      const struct slice *argv)
+{
+    bool is_exec = command->id == COMMAND_ID_exec;
+    const struct slice *key = is_exec ? NULL : command_first_key(command, argc, argv);
+    struct call call;
+    for (uint32_t at = 1; is_exec && key == NULL && calls_next(argc, argv, &at, &call);) {
+        if (call.command != NULL && call.command->id != COMMAND_ID_watch) {
+            key = command_first_key(call.command, call.argc, call.argv);
+        }
+    }
+    return key == NULL ? 0 : keyspace_partition(&shard->keyspace, *key);
+}
+
+/* ── one request ─────────────────────────────────────────────────────────────────────────────── */
+
+static void abandon(struct overlay_request *request, const char *answer)
+{
+    request->is_abandoned = true;
+    request->is_remembered = false;
+    if (answer != NULL) {
+        request->answer.size = 0;
+        buffer_append_text(&request->answer, answer);
+    }
+}
+
+static void spoil(struct shard *shard, struct overlay_request *request)
+{
+    struct reply reply;
+    abandon(request, "");
+    reply_begin_kept(&reply, &request->answer);
+    spoiled_command(&(struct command_ctx){ .command = request->command,
+                                           .argv = request->argv,
+                                           .argc = request->argc,
+                                           .reply = &reply,
+                                           .keyspace = &shard->keyspace,
+                                           .now_ms = shard->now_ms });
+    reply_end(&reply);
+}
+
+static bool was_done_before(struct shard *shard, struct overlay_request *request)
+{
+    if (request->origin.node == 0 || MUTANT(MUT_OVERLAY_TWICE)) {
+        return false;
+    }
+    request->home = overlay_home(shard, request->command, request->argc, request->argv);
+    struct entry entry = shard_entry_of_origin(shard, request->home, &request->origin);
+    return shard_answer_again(shard, &entry, &request->asker, request->command);
+}
+
+/* False: it is abandoned, and has changed the overlay. */
+static bool run_one(struct shard *shard, struct overlay_request *request)
+{
+    struct effects *effects = &shard->effects;
+    uint64_t steps = effects->steps;
+    uint64_t broken = seals_broken;
+    struct reply reply;
+    request->answer.size = 0;
+    reply_begin_kept(&reply, &request->answer);
+    struct command_ctx ctx = {
+        .command = request->command,
+        .argv = request->argv,
+        .argc = request->argc,
+        .reply = &reply,
+        .keyspace = &shard->keyspace,
+        .now_ms = shard->now_ms,
+        .seed = prng_next(&shard->prng),
+        .effects = effects,
+        .stats = &shard->delta,
+    };
+    uint64_t start_ns = io_clock_ns(shard->io);
+    run_sealed(&shard->standby, &ctx);
+    meter_one(shard->meter, request->command, request->argv, request->argc,
+              asker_conn(&request->asker), shard->now_ms, io_clock_ns(shard->io) - start_ns);
+    reply_end(&reply);
+
+    /* An error changes nothing; but a script keeps what it wrote before it failed. */
+    bool has_changed = effects->steps != steps;
+    bool is_failure =
+        reply.is_error && (!has_changed || (request->command->flags & COMMAND_SCRIPT) == 0);
+    request->is_remembered = request->origin.node != 0 && !is_failure;
+    if ((is_failure && has_changed) || effects->is_abandoned || effects->is_outside ||
+        seals_broken != broken) {
+        abandon(request, effects->is_outside ? outside : NULL);
+    }
+    effects->is_abandoned = effects->is_outside = false;
+    return !request->is_abandoned || !has_changed || MUTANT(MUT_ABANDONED_STAYS);
+}
+
+/* ── logging ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* A repetition gets the same answer, unless that is too large to be kept. */
+static uint32_t answers_record(const struct shard *shard, const struct overlay_request *requests,
+                               uint32_t count, struct buffer *bodies, struct effect_record *records)
+{
+    uint32_t made = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct overlay_request *request = &requests[i];
+        size_t before = bodies->size;
+        if (request->is_remembered) {
+            effect_append_answer(bodies, sessions_answer_to_log(buffer_slice(&request->answer),
+                                                                shard->keyspace.cluster_version));
+            records[made++] = (struct effect_record){ request->home,
+                                                      &request->origin,
+                                                      { NULL, bodies->size - before } };
+        }
+    }
+    for (size_t i = 0, at = 0; i < made; at += records[i++].body.size) {
+        records[i].body.data = bodies->data + at;
+    }
+    return made;
+}
+
+/* Returns why nothing could be logged, or NULL. */
+static const char *log_effects(struct shard *shard, struct replica *replica,
+                               const struct overlay_request *requests, uint32_t count,
+                               bool *out_is_logged)
+{
+    struct effects *effects = &shard->effects;
+    uint64_t broken = seals_broken;
+    io_standby_lend(&shard->standby);
+    bool is_whole = effects_finish(effects);
+    io_standby_take_back(&shard->standby);
+    if (!is_whole || seals_broken != broken) {
+        return is_whole ? damaged : too_large;
+    }
+    struct effect_record *records = mem_alloc((count + effects->count) * sizeof(*records));
+    struct buffer bodies = { 0 };
+    uint32_t made = answers_record(shard, requests, count, &bodies, records);
+    for (uint32_t i = 0; i < effects->count; i++) {
+        const struct effects_part *part = &effects->parts[i];
+        records[made++] =
+            (struct effect_record){ part->partition, NULL, buffer_slice(&part->body) };
+    }
+    enum propose_result result =
+        made > 0 ? shard_propose_effects(shard, replica, records, made) : PROPOSE_OK;
+    ASSERT(result == PROPOSE_OK || result == PROPOSE_TOO_LARGE);
+    buffer_free(&bodies);
+    mem_free(records);
+    *out_is_logged = made > 0;
+    return result == PROPOSE_OK ? NULL : too_large;
+}
+
+static void answer(struct shard *shard, struct replica *replica, struct overlay_request *request,
+                   bool is_logged)
+{
+    bool is_sure = replica == NULL || replica_may_read(replica, shard->consensus->now_ms) ||
+                   MUTANT(MUT_OVERLAY_UNCONFIRMED);
+    if (!is_logged && is_sure) {
+        answer_replay(&shard->answers, &request->asker, request->command,
+                      buffer_slice(&request->answer), 0);
+        buffer_free(&request->answer);
+        return;
+    }
+    struct pending pending = {
+        .kind = is_logged ? PENDING_EFFECTS : PENDING_ANSWER,
+        .asker = request->asker,
+        .command = request->command,
+        .answer = mem_alloc(sizeof(struct buffer)),
+    };
+    *pending.answer = request->answer;
+    request->answer = (struct buffer){ 0 };
+    trace_enter(shard->answers.tracer, &request->asker, is_logged ? PART_DISK : PART_MAJORITY);
+    if (is_logged) {
+        shard_await(shard, replica, &pending);
+    } else {
+        consensus_confirm(shard->consensus, replica, pending);
+    }
+}
+
+/* ── all of them ─────────────────────────────────────────────────────────────────────────────── */
+
+/* Runs up to *count over an empty overlay, and says how many.  False: they have to run again. */
+static bool run_all(struct shard *shard, const struct replica *replica,
+                    struct overlay_request *requests, uint32_t *count)
+{
+    uint64_t until_ns = io_clock_ns(shard->io) + RUN_NS_MAX;
+    size_t bytes = 0;
+    effects_reset(&shard->effects, &shard->keyspace);
+    if (replica != NULL && replica->width < shard->keyspace.count) {
+        shard->effects.range.first = replica->first;
+        shard->effects.range.count = replica->width;
+    }
+    for (uint32_t i = 0; i < *count; i++) {
+        struct overlay_request *request = &requests[i];
+        if (request->is_answered || request->is_abandoned) {
+            continue;
+        }
+        request->is_answered = was_done_before(shard, request);
+        bool is_clean = request->is_answered || run_one(shard, request);
+        bytes += request->answer.size;
+        if (!is_clean || bytes > ANSWERS_BYTES_MAX || io_clock_ns(shard->io) > until_ns) {
+            *count = i + 1;
+            return is_clean;
+        }
+    }
+    return true;
+}
+
+/* Logs what they did.  False: fewer have to run, or the only one is abandoned now. */
+static bool commit(struct shard *shard, struct replica *replica, struct overlay_request *requests,
+                   uint32_t *count, bool *out_is_logged)
+{
+    const char *failure = log_effects(shard, replica, requests, *count, out_is_logged);
+    if (failure == NULL) {
+        return true;
+    }
+    if (*count == 1 && failure == damaged) {
+        spoil(shard, &requests[0]);
+    } else if (*count == 1) {
+        abandon(&requests[0], failure);
+    }
+    *count = (*count + 1) / 2;
+    return false;
+}
+
+uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
+                     uint32_t count)
+{
+    ASSERT(count > 0 && (shard_is_drained(shard, replica) || MUTANT(MUT_OVERLAY_UNDRAINED)));
+    bool is_logged = false;
+    while (!run_all(shard, replica, requests, &count) ||
+           !commit(shard, replica, requests, &count, &is_logged)) {
+    }
+    effects_reset(&shard->effects, &shard->keyspace);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!requests[i].is_answered) {
+            answer(shard, replica, &requests[i], is_logged);
+        }
+    }
+    return count;
+}

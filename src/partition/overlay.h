@@ -1,0 +1,45 @@
+/*
+ * overlay.h — requests that run once, on the leader, and whose effects are logged.
+ *
+ * What spans partitions, or is not deterministic, cannot run at apply.  It runs while nothing is
+ * under way in its group, over an overlay (command/effect.h).  Many requests run in order over the
+ * same one and share one append, so each commit carries all that arrived during the last.
+ *
+ * No answer leaves before what it has seen is committed.  Where nothing is logged, it waits for a
+ * lease or a confirmed read point, like a read.
+ *
+ * A request that is abandoned (a script that ran too long, a key outside the group) must leave
+ * nothing behind.  The overlay is then dropped and the requests before it run again: nobody has
+ * heard of their first run.
+ *
+ * Read next: request/pipeline_queue.c (who waits for this, and in which order).
+ */
+#pragma once
+
+#include "partition/shard.h"
+
+struct overlay_request {
+    const struct command *command; /* prepared, as the arguments */
+    uint32_t argc;
+    const struct slice *argv;
+    struct asker asker;
+    struct request_origin origin; /* node 0: none */
+
+    struct buffer answer; /* RESP3 */
+    uint32_t home;        /* the partition that remembers it */
+    bool is_remembered;   /* with its effects */
+    bool is_abandoned;    /* `answer` stays, and it does not run again */
+    bool is_answered;     /* it had been carried out before */
+};
+
+/* The partition that remembers a command over several: the first key's.  Not a watched one's: a
+ * repetition may come without the WATCH of its connection. */
+uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
+                      const struct slice *argv);
+
+/* Runs the first of these requests, at least one, logs what they did and sees to their answers.
+ * Returns how many; of the others some may be `is_answered` all the same, and their `answer` is the
+ * caller's to free.  The group is drained and takes entries; no two requests have the same
+ * origin. */
+uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
+                     uint32_t count);

@@ -1,0 +1,242 @@
+/*
+ * recovery_verdict.c — the end of a member's recovery: which replicas it has, where they stand, and
+ * which of them may have lost something (recovery_member.h).
+ */
+#include "partition/recovery/recovery_internal.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "cluster/raft/confchange.h"
+#include "io/log.h"
+
+/* The configuration in force: the newest in the log, applied or not. */
+static struct raft_config newest_config(const struct group_log *log)
+{
+    struct raft_config config = log->config;
+    for (uint32_t i = log->kept_head; i < log->kept_end; i++) {
+        struct entry entry;
+        struct raft_config next;
+        if (entry_decode(log->kept[i], &entry) && entry.kind == ENTRY_CONFIG &&
+            raft_config_decode(entry.body, &next)) {
+            config = next;
+        }
+    }
+    return config;
+}
+
+/* Who votes alone has nobody to ask what was lost: for him it is as for a lone node, which takes
+ * what is left.  But the entries that made others vote may be what was lost; so the list of
+ * members, which is always synced, must say so, too: three members vote together (members_target).
+ */
+static bool votes_alone(const struct recovery_member *member, const struct group_log *log,
+                        const struct recovery_verdict *verdict)
+{
+    struct raft_config config = newest_config(log);
+    return member->members.count < 3 && raft_config_is_alone(&config, verdict->self);
+}
+
+/* A power loss may have taken what was acknowledged. */
+static bool is_suspect(const struct recovery_member *member, const struct group_log *log,
+                       const struct recovery_verdict *verdict)
+{
+    if (verdict->salvage && (group_log_last(log) > 0 || !log->hard.is_suspect)) {
+        return false; /* but who was vacated has nothing that could be salvaged */
+    }
+    if (log->hard.is_suspect || log->has_hole || log->claimed > group_log_last(log)) {
+        return true;
+    }
+    if (log->lost_sequence != 0 &&
+        (log->log_proof <= log->lost_sequence || log->vote_proof <= log->lost_sequence)) {
+        return true;
+    }
+    if (verdict->begins_late && log->vote_proof == 0) {
+        return true;
+    }
+    return verdict->has_lost_power && !votes_alone(member, log, verdict);
+}
+
+static struct replica_log replica_log_of(struct group_log *log)
+{
+    uint64_t last = group_log_last(log);
+    uint64_t commit = log->committed > log->applied ? log->committed : log->applied;
+    bool is_vote_of_term = log->hard.term == log->newest_term;
+    struct replica_log out = {
+        .boot = {
+            .term = log->newest_term,
+            .voted_for = is_vote_of_term ? log->hard.voted_for : 0,
+            .base = { log->applied, log->applied_term, log->config },
+            .commit_index = commit < last ? commit : last,
+        },
+    };
+    uint32_t count = log->kept_end - log->kept_head;
+    if (log->conflict.size > 0) {
+        ASSERT(count == 0);
+        out.entries = mem_alloc(sizeof(struct slice));
+        out.entries[out.entries_count++] = log->conflict;
+        log->conflict = (struct slice){ 0 };
+    } else if (count > 0) {
+        out.entries = mem_alloc(count * sizeof(struct slice));
+        memcpy(out.entries, log->kept + log->kept_head, count * sizeof(struct slice));
+        out.entries_count = count;
+        log->kept_head = log->kept_end = 0;
+    }
+    return out;
+}
+
+/* What the partitions of a group say together. */
+struct partitions {
+    const struct partition_base *newest;
+    uint64_t claimed; /* by a file that could not be loaded */
+    bool has_missing;
+};
+
+static struct partitions partitions_of(const struct recovery_member *member, uint32_t number)
+{
+    static const struct partition_base none;
+    struct partitions all = { .newest = &none };
+    for (uint32_t p = group_first(number); group_owns(number, p); p++) {
+        const struct partition_base *base = &member->bases[p];
+        uint64_t claimed = member->groups[p].claimed;
+        all.newest = base->index > all.newest->index ? base : all.newest;
+        all.claimed = claimed > base->index && claimed > all.claimed ? claimed : all.claimed;
+        all.has_missing |= base->is_missing;
+    }
+    return all;
+}
+
+static uint64_t earlier(uint64_t sequence, uint64_t other)
+{
+    return other != 0 && other < sequence ? other : sequence;
+}
+
+/* Where the partition stands, and from which record on the log has what its snapshots lack: that
+ * may be a record of any group that has owned it. */
+static void place_partition(struct recovery_member *member, const struct group_log *owner,
+                            uint32_t partition, const struct recovery_verdict *verdict)
+{
+    struct shard *shard = member->shard;
+    struct group *group = &shard->groups[partition];
+    const struct partition_base *base = &member->bases[partition];
+    uint64_t beyond = verdict->next_sequence;
+    for (uint32_t width = 1; width <= shard->keyspace.count; width *= 2) {
+        const struct group_log *log =
+            group_log_of(member, group_number(partition / width * width, width));
+        beyond = earlier(beyond, log->beyond_sequence);
+        group->needed_sequence = earlier(group->needed_sequence, log->needed_sequence);
+    }
+    group->snapshot_sequence = beyond - 1;
+    group->base_index = base->index;
+    group->base_term = base->term;
+    group->applied = base->index > owner->applied ? base->index : owner->applied;
+    group->last_index = group_log_last(owner);
+    group->term = owner->newest_term;
+    if (base->is_missing && !verdict->salvage) {
+        group->is_damaged = true;
+        group->missed_index = owner->applied;
+        shard->damaged_count++;
+        log_event(member->log, LOG_ERROR, "partition_damaged", LOG_U64("group", partition),
+                  LOG_U64("lost_from_index", base->index + 1),
+                  LOG_U64("lost_to_index", owner->base_index),
+                  LOG_STR("served", "when another node has sent it"));
+    }
+}
+
+/* It is not held here, or known to lack something. */
+static bool is_incomplete(const struct recovery_member *member, const struct group_log *log)
+{
+    struct partitions all = partitions_of(member, group_log_number(member, log));
+    uint64_t last = group_log_last(log);
+    return last == 0 || log->hard.is_suspect || log->has_hole || all.claimed > last ||
+           all.has_missing || all.newest->index > last;
+}
+
+uint32_t recovery_member_replicas(const struct recovery_member *member)
+{
+    return layout_groups(&member->layout, member->shard->keyspace.count) + 1;
+}
+
+static struct group_log *log_in_slot(const struct recovery_member *member, uint32_t slot)
+{
+    uint32_t groups = recovery_member_replicas(member) - 1;
+    uint32_t width = member->shard->keyspace.count / groups;
+    return group_log_of(member, slot == groups ? GROUP_META : group_number(slot * width, width));
+}
+
+/* What a vacated replica had fetched of its next life is not enough, and goes with its files. */
+static void vacate_partitions(struct recovery_member *member, uint32_t number)
+{
+    for (uint32_t p = group_first(number); group_owns(number, p); p++) {
+        if (member->bases[p].index > 0) {
+            member->bases[p] = (struct partition_base){ 0 };
+            shard_vacate(member->shard, p);
+        }
+    }
+}
+
+static struct replica_log finish_group(struct recovery_member *member, struct group_log *log,
+                                       const struct recovery_verdict *verdict)
+{
+    uint32_t number = group_log_number(member, log);
+    struct partitions all = partitions_of(member, number);
+    /* Nobody else is left who has the entries between its partitions. */
+    bool is_base_new = verdict->refounds && all.newest->index > group_log_last(log);
+    if (is_base_new) {
+        group_log_stand_at(log, all.newest);
+        log->config = member->alone;
+    }
+    log->claimed = all.claimed;
+    bool suspect = is_suspect(member, log, verdict);
+    uint64_t last = group_log_last(log);
+    if (log->has_hole) {
+        log_event(member->log, LOG_ERROR, "replica_damaged", LOG_U64("group", number),
+                  LOG_U64("good_to_index", log->applied), LOG_U64("next_index", log->hole_end));
+    }
+    bool is_later = member->layout.generation > LAYOUT_FOUNDED && number != GROUP_META;
+    if ((log->hard.is_suspect || is_later) && last == 0 && !verdict->refounds) {
+        log->config = recovery_member_config_of_others(member); /* its reset may be gone */
+    }
+    bool is_vacated = log->hard.is_suspect && last == 0 && log->claimed == 0 && !log->has_hole;
+    if (is_vacated) {
+        vacate_partitions(member, number);
+    }
+    for (uint32_t p = group_first(number); group_owns(number, p); p++) {
+        place_partition(member, log, p, verdict);
+    }
+    struct replica_log out = replica_log_of(log);
+    out.boot.is_suspect = suspect && !MUTANT(MUT_SUSPECT_FORGOTTEN);
+    out.boot.is_vacated = is_vacated;
+    out.boot.is_base_new = is_base_new;
+    out.boot.end = log->end;
+    out.boot.whole_index = all.newest->index;
+    if (number != GROUP_META && out.boot.term < member->layout.term) {
+        out.boot.term = member->layout.term;
+        out.boot.voted_for = 0;
+    }
+    return out;
+}
+
+uint32_t recovery_member_finish(struct recovery_member *member,
+                                const struct recovery_verdict *verdict, struct replica_log *logs)
+{
+    uint32_t count = recovery_member_replicas(member);
+    uint32_t suspects = 0;
+    if (verdict->refounds && !verdict->salvage) {
+        for (uint32_t i = 0; i < count; i++) {
+            suspects += is_incomplete(member, log_in_slot(member, i));
+        }
+        if (suspects > 0) {
+            return suspects; /* who lacks something may not become the only one who has it */
+        }
+    }
+    if (verdict->refounds || member->refounded_sequence != 0) {
+        (void)recovery_member_refound(
+            member, verdict->refounds ? verdict->next_sequence : member->refounded_sequence,
+            verdict->refounds);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        logs[i] = finish_group(member, log_in_slot(member, i), verdict);
+        suspects += logs[i].boot.is_suspect && !logs[i].boot.is_vacated;
+    }
+    return suspects;
+}

@@ -1,0 +1,332 @@
+/*
+ * shard_propose.c — writes go into the log.  Order: appending, commands, effects, other entries.
+ *
+ * `struct append` is the one seam between a lone node and a member.  What is appended together is
+ * applied together or not at all: on a lone node it is a batch of the AOF, a record for each
+ * partition; on a member one entry of the group's log, which holds these records (ENTRY_BATCH).
+ *
+ * Read next: shard_apply.c.
+ */
+#include "partition/shard.h"
+
+#include "answer/gather.h"
+#include "answer/trace.h"
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/hash.h"
+#include "command/calls.h"
+#include "command/command_table.h"
+#include "replication/consensus.h"
+
+/* ── appending ───────────────────────────────────────────────────────────────────────────────── */
+
+struct append {
+    struct shard *shard;
+    struct replica *replica;
+    enum propose_result result;
+    char *body;          /* of the member's entry that is open */
+    struct entry *batch; /* that entry, if it is to hold several records; else NULL */
+    size_t size;         /* of those so far */
+};
+
+static inline struct replica *owner_of(const struct shard *shard, uint32_t number)
+{
+    return UNLIKELY(shard->consensus != NULL) ? consensus_replica(shard->consensus, number) : NULL;
+}
+
+static inline struct entry entry_new(struct shard *shard, enum entry_kind kind, uint32_t group)
+{
+    return (struct entry){
+        .kind = kind,
+        .cluster_version = shard->keyspace.cluster_version,
+        .group = (uint16_t)group,
+        .seed = (uint32_t)prng_next(&shard->prng),
+    };
+}
+
+static void set_origin(struct entry *entry, const struct request_origin *origin)
+{
+    if (origin == NULL || origin->node == 0) {
+        return;
+    }
+    entry->flags |= ENTRY_HAS_ORIGIN;
+    entry->origin_node = origin->node;
+    entry->origin_boot = origin->boot;
+    entry->origin_seq = origin->seq;
+    entry->origin_floor = origin->floor;
+    if (origin->digest != 0) {
+        entry->seed = client_seed(origin->node, origin->seq, origin->digest);
+    }
+}
+
+struct entry shard_entry_of_origin(const struct shard *shard, uint32_t partition,
+                                   const struct request_origin *origin)
+{
+    struct entry entry = { .time_ms = shard->now_ms,
+                           .cluster_version = shard->keyspace.cluster_version,
+                           .group = (uint16_t)partition };
+    set_origin(&entry, origin);
+    return entry;
+}
+
+/* NULL: append->result says why not. */
+static char *member_begin(struct append *append, struct entry *entry, size_t body_max)
+{
+    enum raft_result result = RAFT_OK;
+    append->body = consensus_propose_begin(append->shard->consensus, append->replica, entry,
+                                           body_max, &result);
+    if (append->body == NULL) {
+        append->result = result == RAFT_FULL ? PROPOSE_BUSY : PROPOSE_NOT_LEADER;
+    }
+    return append->body;
+}
+
+/* Before so many records whose bodies have at most `bytes`; then none of them fails. */
+static enum propose_result append_several(struct append *append, struct entry *batch, size_t count,
+                                          size_t bytes)
+{
+    if (append->replica == NULL) {
+        return PROPOSE_OK;
+    }
+    bytes += count * (ENTRY_PART_HEAD_BYTES + ENTRY_HEADER_BYTES + ENTRY_ORIGIN_BYTES);
+    if (ENTRY_HEADER_BYTES + bytes > ENTRY_BYTES_MAX) {
+        return PROPOSE_TOO_LARGE;
+    }
+    *batch = entry_new(append->shard, ENTRY_BATCH, append->replica->group);
+    append->batch = batch;
+    return member_begin(append, batch, bytes) != NULL ? PROPOSE_OK : append->result;
+}
+
+/* Opens a record; returns where its body goes.  NULL: append->result says why not. */
+static inline char *append_begin(struct append *append, struct entry *entry, size_t body_max)
+{
+    struct shard *shard = append->shard;
+    size_t header = entry_header_size(entry);
+    char *to = NULL;
+    if (LIKELY(append->replica == NULL)) {
+        struct group *group = &shard->groups[entry->group];
+        entry->index = ++group->last_index;
+        entry->term = group->term;
+        entry->time_ms = shard->now_ms;
+        to = aof_record_begin(shard->aof, header + body_max);
+    } else if (append->batch != NULL) {
+        entry->index = append->batch->index;
+        entry->term = append->batch->term;
+        entry->time_ms = append->batch->time_ms;
+        to = append->body + append->size + ENTRY_PART_HEAD_BYTES;
+    } else {
+        return member_begin(append, entry, body_max);
+    }
+    entry_header_write(entry, to);
+    return to + header;
+}
+
+static inline void append_end(struct append *append, const struct entry *entry, size_t body_size,
+                              bool more)
+{
+    struct shard *shard = append->shard;
+    size_t size = entry_header_size(entry) + body_size;
+    if (LIKELY(append->replica == NULL)) {
+        uint64_t sequence = aof_record_end(shard->aof, size, AOF_ENTRY, entry->group, more);
+        ASSERT(sequence > shard->proposed_sequence); /* the log takes numbers for its own marks */
+        shard->proposed_sequence = sequence;
+        group_logged(&shard->groups[entry->group], sequence);
+    } else if (append->batch == NULL) {
+        consensus_propose_end(shard->consensus, append->replica, entry, append->body, body_size);
+    } else {
+        store_u32(append->body + append->size, (uint32_t)size);
+        append->size += ENTRY_PART_HEAD_BYTES + size;
+        if (!more) {
+            consensus_propose_end(shard->consensus, append->replica, append->batch, append->body,
+                                  append->size);
+        }
+    }
+}
+
+static bool append_body(struct append *append, struct entry *entry, struct slice body, bool more)
+{
+    char *to = append_begin(append, entry, body.size);
+    if (to == NULL) {
+        return false;
+    }
+    if (body.size > 0) {
+        memcpy(to, body.data, body.size);
+    }
+    append_end(append, entry, body.size, more);
+    return true;
+}
+
+/* `ahead`: 1 while the member's entry that it waits for is still open. */
+static inline void await(struct shard *shard, struct replica *replica, struct pending *pending,
+                         uint64_t ahead)
+{
+    if (LIKELY(replica == NULL)) {
+        pending->position = shard->proposed_sequence;
+        pending_push(&shard->pending, pending);
+        return;
+    }
+    pending->position = replica->window_last + ahead;
+    pending->term = replica->term;
+    pending->until_ms = consensus_patience_ms(shard->consensus);
+    pending_push(&replica->pending, pending);
+}
+
+void shard_await(struct shard *shard, struct replica *replica, struct pending *pending)
+{
+    await(shard, replica, pending, /* ahead= */ 0);
+}
+
+/* The proposer of the newest record waits for it. */
+static inline void append_await(const struct append *append, const struct proposal *proposal,
+                                bool more)
+{
+    struct pending pending = {
+        .kind = PENDING_WRITE,
+        .is_partial = proposal->is_partial,
+        .typed = proposal->typed,
+        .asker = proposal->asker,
+        .command = proposal->asked,
+    };
+    trace_enter(append->shard->answers.tracer, &proposal->asker, PART_DISK);
+    await(append->shard, append->replica, &pending, /* ahead= */ more);
+}
+
+/* ── commands ────────────────────────────────────────────────────────────────────────────────── */
+
+void shard_seal_origin(struct request_origin *origin, const struct command *command, uint32_t argc,
+                       const struct slice *argv)
+{
+    if (LIKELY(origin->node == 0) || origin->boot != SESSION_CLIENT_BOOT ||
+        origin->floor != origin->seq) {
+        return;
+    }
+    uint64_t digest = hash_key(slice_from(command->name), /* seed= */ 0);
+    if (command->id == COMMAND_ID_exec) {
+        digest = exec_digest(argc, argv, digest);
+    }
+    for (uint32_t i = 1; command->id != COMMAND_ID_exec && i < argc; i++) {
+        digest = hash_key(argv[i], digest);
+    }
+    origin->digest = digest | 1ull << 63; /* never 0 */
+}
+
+static inline enum propose_result append_write(struct append *append, uint32_t partition,
+                                               const struct proposal *proposal, bool more)
+{
+    struct entry entry = entry_new(append->shard, ENTRY_COMMAND, partition);
+    set_origin(&entry, proposal->origin);
+    char *to = append_begin(append, &entry, command_encode_max(proposal->argc, proposal->argv));
+    if (UNLIKELY(to == NULL)) {
+        return append->result;
+    }
+    size_t size = command_encode(proposal->command, proposal->argc, proposal->argv, to);
+    append_end(append, &entry, size, more);
+    append_await(append, proposal, more);
+    return PROPOSE_OK;
+}
+
+enum propose_result shard_propose_command(struct shard *shard, uint32_t partition,
+                                          const struct proposal *proposal)
+{
+    struct append append = { .shard = shard, .replica = owner_of(shard, partition) };
+    return append_write(&append, partition, proposal, /* more= */ false);
+}
+
+enum propose_result shard_propose_split(struct shard *shard, struct replica *replica,
+                                        const struct proposal *proposal)
+{
+    const struct key_parts *parts =
+        shard_split_keys(shard, proposal->command, proposal->argc, proposal->argv);
+    struct append append = { .shard = shard, .replica = replica };
+    struct entry batch;
+    size_t bytes = command_encode_max(proposal->argc, proposal->argv) +
+                   parts->count * command_encode_max(1, proposal->argv);
+    enum propose_result result = append_several(&append, &batch, parts->count, bytes);
+    if (result != PROPOSE_OK) {
+        return result;
+    }
+    struct gather *gather =
+        gather_new(&proposal->asker, proposal->command, parts->count, /* order= */ NULL, 0);
+    uint32_t key_step = (uint32_t)proposal->command->key_step;
+    uint32_t start = 0;
+    for (uint32_t i = 0; i < parts->count; start = parts->ends[i], i++) {
+        bool is_last = i + 1 == parts->count;
+        uint32_t size = parts->ends[i] - start;
+        shard->part_argv[0] = proposal->argv[0];
+        memcpy(shard->part_argv + 1, parts->argv + start, size * sizeof(struct slice));
+        struct request_origin origin = *proposal->origin;
+        shard_seal_origin(&origin, proposal->asked, size + 1, shard->part_argv);
+        struct proposal part = {
+            .command = proposal->command,
+            .asked = proposal->asked,
+            .argc = size + 1,
+            .argv = shard->part_argv,
+            .origin = &origin,
+            .typed = is_last ? proposal->typed : NULL,
+            .is_partial = !is_last,
+            .asker = gather_part(gather, i, size / key_step),
+        };
+        (void)append_write(&append, parts->partitions[i], &part, /* more= */ !is_last);
+    }
+    return PROPOSE_OK;
+}
+
+/* ── effects ─────────────────────────────────────────────────────────────────────────────────── */
+
+enum propose_result shard_propose_effects(struct shard *shard, struct replica *replica,
+                                          const struct effect_record *records, uint32_t count)
+{
+    struct append append = { .shard = shard, .replica = replica };
+    struct entry batch;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        bytes += records[i].body.size;
+    }
+    enum propose_result result = append_several(&append, &batch, count, bytes);
+    for (uint32_t i = 0; i < count && result == PROPOSE_OK; i++) {
+        struct entry entry = entry_new(shard, ENTRY_EFFECT, records[i].partition);
+        set_origin(&entry, records[i].origin);
+        (void)append_body(&append, &entry, records[i].body, /* more= */ i + 1 < count);
+    }
+    return result;
+}
+
+/* What FLUSHALL or FLUSHDB does to a partition. */
+static struct slice clear_body(struct shard *shard, uint32_t partition,
+                               const struct proposal *proposal)
+{
+    struct flush_part flush;
+    shard->captured.size = 0;
+    if (proposal->command->id == COMMAND_ID_flushdb &&
+        command_flush_part(proposal->argc, proposal->argv, &flush)) {
+        effect_append_clear_database(&shard->captured, shard->keyspace.partitions[partition],
+                                     flush.database, flush.part, flush.bits);
+    } else {
+        effect_append_clear(&shard->captured);
+    }
+    return buffer_slice(&shard->captured);
+}
+
+enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
+                                        const struct proposal *proposal)
+{
+    struct append append = { .shard = shard, .replica = owner_of(shard, partition) };
+    struct entry entry = entry_new(shard, ENTRY_EFFECT, partition);
+    set_origin(&entry, proposal->origin);
+    if (!append_body(&append, &entry, clear_body(shard, partition, proposal), /* more= */ false)) {
+        return append.result;
+    }
+    append_await(&append, proposal, /* more= */ false);
+    return PROPOSE_OK;
+}
+
+/* ── what no client waits for ────────────────────────────────────────────────────────────────── */
+
+bool shard_propose_entry(struct shard *shard, uint32_t group, enum entry_kind kind,
+                         struct slice body)
+{
+    struct append append = { .shard = shard, .replica = owner_of(shard, group) };
+    bool is_of_group = append.replica != NULL && !entry_is_of_keys(kind);
+    struct entry entry = entry_new(shard, kind, is_of_group ? append.replica->group : group);
+    return append_body(&append, &entry, body, /* more= */ false);
+}

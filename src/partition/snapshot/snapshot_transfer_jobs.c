@@ -1,0 +1,356 @@
+/*
+ * snapshot_transfer_jobs.c — which partition is fetched next, from whom, and what becomes of it.
+ *
+ * A job is all that one replica needs from one node.  That of a group of one, or of the meta group,
+ * is one fetch.  That of a wide group goes on when a fetch fails: to begin again would cost all
+ * that has come.
+ *
+ * Order: beginning, the next fetch, what has come, ending.
+ */
+#include "partition/snapshot/snapshot_transfer_internal.h"
+
+#include "base/assert.h"
+#include "io/log.h"
+#include "meta/user_list.h"
+#include "partition/snapshot/group_aux.h"
+#include "replication/refuse.h"
+#include "replication/regroup.h"
+
+enum {
+    PAUSE_MS = 20,     /* after a fetch that failed, times those in a row */
+    FAILURES_MAX = 12, /* then the job is given up */
+    REPAIR_MS = 250,   /* between two members that are asked for damaged partitions */
+};
+
+static uint64_t now_ns(const struct snapshot_transfers *transfers)
+{
+    return io_clock_ns(transfers->shard->io);
+}
+
+static struct backoff *backoff_of(struct snapshot_transfers *transfers,
+                                  const struct replica *replica)
+{
+    return &transfers->backoffs[replica->group == GROUP_META ? PARTITIONS_MAX : replica->first];
+}
+
+/* ── beginning ───────────────────────────────────────────────────────────────────────────────── */
+
+/* TRANSFERS_MAX: none. */
+static uint32_t job_free_place(const struct snapshot_transfers *transfers)
+{
+    uint32_t at = 0;
+    while (at < TRANSFERS_MAX && transfers->jobs[at].replica != NULL) {
+        at++;
+    }
+    return at;
+}
+
+static bool may_begin(const struct snapshot_transfers *transfers, const struct replica *replica)
+{
+    return !replica->is_purging && !replica->is_repairing &&
+           (!transfers->is_stopping || replica->group == GROUP_META);
+}
+
+/* The one that waits longest; but files of the replica's former life go first.  wanted_count: none
+ * can begin. */
+static uint32_t wanted_next(const struct snapshot_transfers *transfers)
+{
+    const struct consensus *consensus = transfers->consensus;
+    uint32_t at = 0;
+    while (at < consensus->wanted_count && !may_begin(transfers, consensus->wanted[at].replica)) {
+        at++;
+    }
+    return at;
+}
+
+static void job_begin(struct snapshot_transfers *transfers, struct fetch_job *job,
+                      const struct snapshot_wanted *wanted, bool is_repair)
+{
+    struct replica *replica = wanted->replica;
+    *job = (struct fetch_job){
+        .replica = replica,
+        .is_repair = is_repair,
+        .from = wanted->from,
+        .wanted_index = wanted->index,
+        .left = replica->group == GROUP_META,
+    };
+    for (uint32_t p = replica->first; p < replica->first + replica->width; p++) {
+        transfers->is_due[p] = !is_repair || transfers->shard->groups[p].is_damaged;
+        job->left += transfers->is_due[p];
+    }
+    replica->is_repairing = is_repair;
+}
+
+static void wanted_begin(struct snapshot_transfers *transfers, struct fetch_job *job, uint32_t at)
+{
+    struct snapshot_wanted wanted = consensus_take_wanted(transfers->consensus, at);
+    const struct backoff *backoff = backoff_of(transfers, wanted.replica);
+    if (backoff->from == wanted.from && now_ns(transfers) < backoff->until_ns) {
+        /* Declined, not kept: the next offer may come from another leader. */
+        (void)consensus_snapshot_done(transfers->consensus, wanted.replica, NULL);
+    } else {
+        job_begin(transfers, job, &wanted, /* is_repair= */ false);
+    }
+}
+
+/* Another member of its group that can be reached, each in its turn; 0: none. */
+static uint64_t member_to_ask(struct snapshot_transfers *transfers, const struct replica *replica)
+{
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        uint64_t node = config->members[++transfers->repair_turn % config->members_count].node;
+        if (peers_link(transfers->peers, node, PEER_RAFT) != 0) {
+            return node;
+        }
+    }
+    return 0;
+}
+
+static void repair_begin(struct snapshot_transfers *transfers, struct fetch_job *job)
+{
+    const struct shard *shard = transfers->shard;
+    uint32_t first = (uint32_t)prng_next(&transfers->shard->prng);
+    transfers->repair_ns = now_ns(transfers) + REPAIR_MS * NS_PER_MS;
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        uint32_t partition = (first + i) % shard->keyspace.count;
+        struct snapshot_wanted wanted = { consensus_replica(shard->consensus, partition), 0, 0 };
+        if (shard->groups[partition].is_damaged && may_begin(transfers, wanted.replica) &&
+            !wanted.replica->is_fetching &&
+            (wanted.from = member_to_ask(transfers, wanted.replica)) != 0) {
+            job_begin(transfers, job, &wanted, /* is_repair= */ true);
+            transfers->repair_ns = 0; /* other groups need not wait */
+            return;
+        }
+    }
+}
+
+/* ── the next fetch ──────────────────────────────────────────────────────────────────────────── */
+
+static bool has_due(const struct fetch_job *job)
+{
+    return job->replica != NULL && job->left > 0;
+}
+
+uint64_t jobs_deadline_ns(const struct snapshot_transfers *transfers)
+{
+    bool may_repair =
+        UNLIKELY(transfers->shard->damaged_count > 0) && job_free_place(transfers) < TRANSFERS_MAX;
+    uint64_t deadline_ns = may_repair ? transfers->repair_ns : UINT64_MAX;
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        const struct fetch_job *job = &transfers->jobs[i];
+        if (has_due(job) && job->pause_until_ns < deadline_ns) {
+            deadline_ns = job->pause_until_ns;
+        }
+    }
+    return deadline_ns;
+}
+
+bool jobs_have_work(const struct snapshot_transfers *transfers)
+{
+    uint64_t deadline_ns = jobs_deadline_ns(transfers);
+    return (UNLIKELY(deadline_ns != UINT64_MAX) && deadline_ns <= now_ns(transfers)) ||
+           (UNLIKELY(wanted_next(transfers) < transfers->consensus->wanted_count) &&
+            job_free_place(transfers) < TRANSFERS_MAX);
+}
+
+static void job_take(struct snapshot_transfers *transfers, struct fetch_job *job,
+                     struct fetch *fetch)
+{
+    struct replica *replica = job->replica;
+    uint32_t partition = replica->group == GROUP_META ? GROUP_META : replica->first;
+    uint64_t wanted = job->wanted_index;
+    if (partition != GROUP_META) {
+        while (!transfers->is_due[partition]) {
+            partition++;
+        }
+        const struct group *group = &transfers->shard->groups[partition];
+        uint64_t has = group->is_damaged ? group->missed_index : group->base_index;
+        wanted = has > wanted && (job->is_repair || replica->width > 1) ? has : wanted;
+        transfers->is_due[partition] = false;
+    }
+    job->left--;
+    job->running++;
+    *fetch = (struct fetch){ .job = job,
+                             .partition = partition,
+                             .replica = replica,
+                             .from = job->from,
+                             .wanted_index = wanted,
+                             .writer = fetch->writer };
+}
+
+bool jobs_next(struct snapshot_transfers *transfers, struct fetch *fetch)
+{
+    uint32_t place = job_free_place(transfers);
+    uint32_t wanted = wanted_next(transfers);
+    if (place < TRANSFERS_MAX && wanted < transfers->consensus->wanted_count) {
+        wanted_begin(transfers, &transfers->jobs[place], wanted);
+    } else if (place < TRANSFERS_MAX && transfers->shard->damaged_count > 0 &&
+               now_ns(transfers) >= transfers->repair_ns) {
+        repair_begin(transfers, &transfers->jobs[place]);
+    }
+    struct fetch_job *next = NULL;
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        struct fetch_job *job = &transfers->jobs[i];
+        if (has_due(job) && job->pause_until_ns <= now_ns(transfers) &&
+            (next == NULL || job->running < next->running)) {
+            next = job;
+        }
+    }
+    if (next != NULL) {
+        job_take(transfers, next, fetch);
+    }
+    return next != NULL;
+}
+
+/* ── what has come ───────────────────────────────────────────────────────────────────────────── */
+
+static void adopt_members(struct snapshot_transfers *transfers, struct fetch *fetch)
+{
+    fetch->members.upgraded_to = transfers->members->upgraded_to;
+    *transfers->members = fetch->members;
+    if (transfers->consensus->users != NULL) {
+        user_list_replace(transfers->consensus->users, buffer_slice(&fetch->aux));
+    }
+}
+
+static void adopt_partition(struct snapshot_transfers *transfers, struct fetch *fetch)
+{
+    struct group *group = &transfers->shard->groups[fetch->partition];
+    shard_adopt(transfers->shard, fetch->partition, fetch->kv, &fetch->sessions, &fetch->meta);
+    fetch->kv = NULL;
+    if (transfers->dir != NULL) {
+        group->snapshot_index = fetch->meta.index;
+        group->snapshot_index_before = 0;
+    }
+}
+
+/* Raft decides whether its log goes on from the oldest of the job's snapshots. */
+static bool job_hand_over(struct snapshot_transfers *transfers, const struct fetch_job *job)
+{
+    struct replica *replica = job->replica;
+    if (!consensus_snapshot_done(transfers->consensus, replica, &job->oldest)) {
+        return false;
+    }
+    replica->applied = job->oldest.index;
+    replica->applied_term = job->oldest.term;
+    replica->applied_config = job->oldest.config;
+    regroup_note_end(transfers->consensus, replica, &job->end);
+    /* What lies in the log of before is void: nothing older can be rolled forward. */
+    uint64_t sequence = aof_recorded(transfers->shard->aof);
+    for (uint32_t i = 0; i < replica->width && transfers->dir != NULL; i++) {
+        struct group *group = &transfers->shard->groups[replica->first + i];
+        group->snapshot_sequence = sequence;
+        group->needed_sequence = replica->width > 1 ? sequence + 1 : UINT64_MAX;
+    }
+    return true;
+}
+
+/* Whether the partition may become what has come while its group's log stays as it is. */
+static bool may_go_ahead(const struct snapshot_transfers *transfers, const struct fetch *fetch)
+{
+    const struct group *group = &transfers->shard->groups[fetch->partition];
+    return fetch->meta.index >= (group->is_damaged ? group->missed_index : fetch->replica->applied);
+}
+
+void jobs_on_fetched(struct snapshot_transfers *transfers, struct fetch *fetch)
+{
+    struct fetch_job *job = fetch->job;
+    bool is_adopted = false;
+    if (job->oldest.index == 0 || fetch->meta.index < job->oldest.index) {
+        job->oldest = (struct raft_snapshot){ fetch->meta.index, fetch->meta.term, fetch->config };
+        job->end = group_aux_place(buffer_slice(&fetch->aux)).end;
+    }
+    if (job->is_repair || fetch->replica->width > 1) {
+        is_adopted = may_go_ahead(transfers, fetch);
+        if (is_adopted && !job->is_repair) {
+            refuse_all(transfers->consensus, fetch->replica);
+        }
+    } else {
+        is_adopted = job_hand_over(transfers, job);
+    }
+    if (is_adopted) {
+        (fetch->partition == GROUP_META ? adopt_members : adopt_partition)(transfers, fetch);
+    }
+    log_event(transfers->log, job->is_repair ? LOG_INFO : LOG_DEBUG, "snapshot_received",
+              LOG_U64("group", fetch->partition), LOG_U64("index", fetch->meta.index),
+              LOG_U64("entries", fetch->entries), LOG_BOOL("adopted", is_adopted));
+}
+
+/* ── ending ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void job_end(struct snapshot_transfers *transfers, struct fetch_job *job)
+{
+    struct replica *replica = job->replica;
+    bool is_good = job->failures == 0;
+    if (job->is_repair) {
+        replica->is_repairing = false;
+        transfers->repair_ns = now_ns(transfers) + (is_good ? 0 : REPAIR_MS * NS_PER_MS);
+        consensus_touch(transfers->consensus, replica);
+    } else if (!is_good) {
+        (void)consensus_snapshot_done(transfers->consensus, replica, NULL);
+    } else if (replica->width > 1) {
+        (void)job_hand_over(transfers, job);
+    }
+    job->replica = NULL;
+}
+
+static void job_give_up(struct fetch_job *job)
+{
+    job->left = 0;
+    job->failures = FAILURES_MAX;
+}
+
+static void backoff_grow(struct snapshot_transfers *transfers, const struct fetch_job *job)
+{
+    struct backoff *backoff = backoff_of(transfers, job->replica);
+    uint32_t pause_ms = backoff->from == job->from ? 2 * backoff->pause_ms : BACKOFF_FIRST_MS;
+    backoff->from = job->from;
+    backoff->pause_ms = pause_ms < BACKOFF_MAX_MS ? pause_ms : BACKOFF_MAX_MS;
+    backoff->until_ns = now_ns(transfers) + backoff->pause_ms * NS_PER_MS;
+}
+
+void jobs_on_ended(struct snapshot_transfers *transfers, struct fetch_job *job, uint32_t partition,
+                   bool is_good, bool is_refused)
+{
+    const struct replica *replica = job->replica;
+    job->running--;
+    if (job->failures == FAILURES_MAX) {
+        /* it waits for its other fetches to end */
+    } else if (is_good) {
+        job->failures = 0;
+        backoff_of(transfers, replica)->from = 0;
+    } else if (++job->failures < FAILURES_MAX && replica->width > 1 && !job->is_repair &&
+               (is_refused || replica->leader == job->from)) {
+        transfers->is_due[partition] = true;
+        job->left++;
+        job->pause_until_ns = now_ns(transfers) + (uint64_t)job->failures * PAUSE_MS * NS_PER_MS;
+    } else if (job->is_repair && job->left > 0) {
+        job->failures = 1; /* it may have the next one */
+    } else {
+        job_give_up(job);
+        if (!is_refused) {
+            backoff_grow(transfers, job);
+        }
+    }
+    if (job->left == 0 && job->running == 0) {
+        job_end(transfers, job);
+    }
+}
+
+bool jobs_stop(struct snapshot_transfers *transfers)
+{
+    bool are_over = true;
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
+        struct fetch_job *job = &transfers->jobs[i];
+        if (job->replica == NULL || job->replica->group == GROUP_META) {
+            continue;
+        }
+        job_give_up(job);
+        if (job->running == 0) {
+            job_end(transfers, job);
+        }
+        are_over = are_over && job->replica == NULL;
+    }
+    return are_over;
+}

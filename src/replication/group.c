@@ -1,0 +1,33 @@
+/*
+ * group.c — see group.h.
+ */
+#include "replication/group.h"
+
+#include "replication/log_begin.h"
+#include "sharding/group_number.h"
+
+static bool parts_belong(const struct entry *batch, uint32_t number)
+{
+    struct slice left = batch->body;
+    struct slice bytes;
+    struct entry part;
+    while (entry_next_part(&left, &bytes)) {
+        if (!entry_decode(bytes, &part) || !entry_is_of_keys(part.kind) ||
+            !group_owns(number, part.group) || part.index != batch->index ||
+            part.term != batch->term) {
+            return false;
+        }
+    }
+    return left.size == 0;
+}
+
+bool entry_belongs(const struct entry *entry, uint32_t number)
+{
+    struct log_end end;
+    if (LIKELY(entry_is_of_keys(entry->kind))) {
+        return entry->group == number ? number < GROUP_WIDE || number == GROUP_META
+                                      : group_owns(number, entry->group);
+    }
+    return entry->group == number && (entry->kind != ENTRY_BATCH || parts_belong(entry, number)) &&
+           (entry->kind != ENTRY_END || log_end_read(entry->body, &end));
+}

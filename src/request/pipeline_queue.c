@@ -1,0 +1,409 @@
+/*
+ * pipeline_queue.c — requests that wait until their group's log has drained.
+ *
+ * What runs over an overlay (partition/overlay.h) must find every earlier write applied.  So it
+ * waits here, and while one does, so do all later writes of the group, or the log would never
+ * drain.  Then, in one turn of the loop:
+ *
+ *   first    all that need the overlay run over one, and share an append
+ *   then     the plain writes are logged behind it, and the reads that waited for them wait there
+ *
+ * So under load one commit follows the other, and each carries all that came during the last.
+ * Requests of different connections may change places; those of one keep their order, so the second
+ * transaction of a pipeline that has a plain write between the two waits for the next commit.  Of
+ * another node's requests only the link is known, and whether they follow others.
+ *
+ * Order: life, order, running, the loop.
+ */
+#include "request/pipeline_internal.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "partition/overlay.h"
+
+enum {
+    OVERLAY_REQUESTS_MAX = 512,     /* over one overlay */
+    SOURCES_MAX = 64,               /* told apart; beyond that all count as one */
+    RETRY_MS = 2,                   /* when the group has no room */
+    STARVED_NS = 100 * 1000 * 1000, /* a queue that stands still does not keep keys from expiring */
+};
+
+struct queued {
+    struct queued *next;
+    struct routed routed;
+    struct late_request *copy; /* owned: of the arguments */
+    uint64_t since_ms;
+    bool needs_overlay;
+    bool is_done;
+};
+
+struct request_queue {
+    struct queued *first, *last; /* owned */
+    uint32_t overlaid;           /* of them: need the overlay */
+    uint64_t term;               /* in which this node led when they came; 0: it was alone */
+    uint64_t retry_ms;
+};
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+static struct replica *replica_in(const struct pipeline *pipeline, uint32_t slot)
+{
+    const struct consensus *consensus = pipeline->shard->consensus;
+    return consensus != NULL ? consensus->replicas[slot] : NULL;
+}
+
+bool queue_holds(const struct pipeline *pipeline, const struct replica *replica)
+{
+    const struct request_queues *queues = &pipeline->queues;
+    return queues->count > 0 && queues->of[replica != NULL ? replica->slot : 0].first != NULL;
+}
+
+void queue_add(struct pipeline *pipeline, const struct replica *replica,
+               const struct routed *routed, bool needs_overlay)
+{
+    struct request_queues *queues = &pipeline->queues;
+    const struct staged *staged = &routed->staged;
+    uint32_t slot = replica != NULL ? replica->slot : 0;
+    if (queues->of == NULL) {
+        queues->of = mem_zalloc(pipeline->shard->keyspace.count * sizeof(*queues->of));
+        queues->busy = mem_alloc(pipeline->shard->keyspace.count * sizeof(*queues->busy));
+    }
+    struct request_queue *queue = &queues->of[slot];
+    struct queued *item = mem_alloc(sizeof(*item));
+    *item = (struct queued){
+        .routed = *routed,
+        .copy = late_request_new(&staged->asker, staged->command, staged->argc, staged->argv),
+        .since_ms = pipeline->shard->timer_ms,
+        .needs_overlay = needs_overlay,
+    };
+    item->routed.staged.argv = item->routed.staged.typed = item->copy->argv;
+    item->routed.staged.typed_argc = staged->argc;
+    if (queue->first == NULL) {
+        *queue =
+            (struct request_queue){ .first = item, .term = replica != NULL ? replica->term : 0 };
+        queues->ran_ns = queues->count == 0 ? pipeline->shard->now_sampled_ns - 1 : queues->ran_ns;
+        queues->busy[queues->count++] = slot;
+    } else {
+        queue->last->next = item;
+    }
+    queue->last = item;
+    queue->overlaid += needs_overlay;
+}
+
+/* Frees what is done; a queue that is empty then leaves its place in `busy` to the last one. */
+static void queue_sweep(struct request_queues *queues, uint32_t place)
+{
+    struct request_queue *queue = &queues->of[queues->busy[place]];
+    queue->last = NULL;
+    for (struct queued **at = &queue->first; *at != NULL;) {
+        struct queued *item = *at;
+        if (item->is_done) {
+            *at = item->next;
+            queue->overlaid -= item->needs_overlay;
+            late_request_free(item->copy);
+            mem_free(item);
+        } else {
+            queue->last = item;
+            at = &item->next;
+        }
+    }
+    if (queue->first == NULL) {
+        queues->busy[place] = queues->busy[--queues->count];
+    }
+}
+
+void queues_free(struct pipeline *pipeline)
+{
+    struct request_queues *queues = &pipeline->queues;
+    while (queues->count > 0) {
+        for (struct queued *item = queues->of[queues->busy[0]].first; item != NULL;
+             item = item->next) {
+            answer_drop(&item->routed.staged.asker);
+            item->is_done = true;
+        }
+        queue_sweep(queues, 0);
+    }
+    mem_free(queues->of);
+    mem_free(queues->busy);
+}
+
+/* Nothing of them was done.  They leave the queues first: where they go, these are looked at. */
+static void queue_give_back(struct pipeline *pipeline, uint32_t place)
+{
+    struct request_queues *queues = &pipeline->queues;
+    struct request_queue queue = queues->of[queues->busy[place]];
+    queues->of[queues->busy[place]].first = NULL;
+    queues->busy[place] = queues->busy[--queues->count];
+    while (queue.first != NULL) {
+        struct queued *item = queue.first;
+        struct routed *routed = &item->routed;
+        queue.first = item->next;
+        if (queue.term != 0 || routed->scope < GROUP_WIDE) {
+            route_not_now(pipeline, routed);
+        } else { /* the lone node's one group may be none of the cluster's */
+            (routed->is_write ? route_write : route_read)(pipeline, &routed->staged);
+        }
+        late_request_free(item->copy);
+        mem_free(item);
+    }
+}
+
+static bool is_stale(const struct pipeline *pipeline, uint32_t slot)
+{
+    const struct replica *replica = replica_in(pipeline, slot);
+    return replica != NULL &&
+           (!replica_is_leader(replica) || replica->term != pipeline->queues.of[slot].term);
+}
+
+void queues_give_back(struct pipeline *pipeline)
+{
+    for (uint32_t i = pipeline->queues.count; i-- > 0;) {
+        if (UNLIKELY(is_stale(pipeline, pipeline->queues.busy[i]))) {
+            queue_give_back(pipeline, i);
+        }
+    }
+}
+
+void pipeline_leave_groups(struct pipeline *pipeline)
+{
+    for (uint32_t i = pipeline->queues.count; i-- > 0;) {
+        if (pipeline->queues.of[pipeline->queues.busy[i]].term != 0) {
+            queue_give_back(pipeline, i);
+        }
+    }
+}
+
+/* ── order ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Where requests have come from that go on waiting: what follows them must wait as well. */
+struct sources {
+    uint32_t count;
+    struct {
+        const struct conn *conn;
+        uint64_t link;
+    } items[SOURCES_MAX];
+    bool has_own;     /* a client of this node */
+    bool has_unnamed; /* likewise, by way of forward.c: which one is not known */
+};
+
+static uint64_t link_of(const struct queued *item)
+{
+    const struct asker *asker = &item->routed.staged.asker;
+    return asker->kind == ASKER_REMOTE ? asker->remote.link : 0;
+}
+
+static bool sources_have(const struct sources *sources, const struct queued *item)
+{
+    const struct conn *conn = item->routed.staged.conn;
+    uint64_t link = link_of(item);
+    if (sources->count == SOURCES_MAX ||
+        (link == 0 && (conn == NULL ? sources->has_own : sources->has_unnamed))) {
+        return true;
+    }
+    for (uint32_t i = 0; i < sources->count; i++) {
+        if (sources->items[i].conn == conn && sources->items[i].link == link) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void sources_add(struct sources *sources, const struct queued *item)
+{
+    const struct conn *conn = item->routed.staged.conn;
+    uint64_t link = link_of(item);
+    if (!sources_have(sources, item)) {
+        sources->items[sources->count].conn = conn;
+        sources->items[sources->count++].link = link;
+    }
+    sources->has_own |= link == 0;
+    sources->has_unnamed |= link == 0 && conn == NULL;
+}
+
+/* True when it is one of those that run now.  Else it goes on waiting, and so do those behind
+ * it. */
+static bool takes_turn(struct sources *waiting, const struct queued *item, bool needs_overlay)
+{
+    if (item->needs_overlay == needs_overlay &&
+        (!item->routed.follows_writes || !sources_have(waiting, item) ||
+         MUTANT(MUT_QUEUE_OVERTAKEN))) {
+        return true;
+    }
+    sources_add(waiting, item);
+    return false;
+}
+
+/* ── running ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool has_left(struct pipeline *pipeline, struct queued *item)
+{
+    struct staged *staged = &item->routed.staged;
+    if (LIKELY(!item->routed.is_write ||
+               !asker_has_left(&staged->asker, pipeline->shard->timer_ms - item->since_ms))) {
+        return false;
+    }
+    pipeline_note_rejected(pipeline, staged);
+    pipeline_answer_error(pipeline, staged,
+                          "ERR the client had gone before the write could be carried out");
+    return true;
+}
+
+/* Sessions know only what is applied: a sender's request may stand beside its earlier ones, but not
+ * beside itself or a later one. */
+static bool may_be_repeated(const struct overlay_request *requests, uint32_t count,
+                            const struct request_origin *origin)
+{
+    for (uint32_t i = count; origin->node != 0 && i-- > 0;) {
+        if (requests[i].origin.node == origin->node) {
+            return requests[i].origin.seq >= origin->seq ||
+                   requests[i].origin.floor > origin->floor;
+        }
+    }
+    return false;
+}
+
+/* False: that was its answer. */
+static bool request_make(struct pipeline *pipeline, const struct replica *replica,
+                         struct queued *item, struct overlay_request *out)
+{
+    struct staged *staged = &item->routed.staged;
+    if (has_left(pipeline, item) || !here_admits(pipeline, replica, &item->routed)) {
+        return false;
+    }
+    *out = (struct overlay_request){ .command = staged->command,
+                                     .argc = staged->argc,
+                                     .argv = staged->argv,
+                                     .asker = staged->asker,
+                                     .origin = item->routed.origin };
+    shard_seal_origin(&out->origin, staged->command, staged->argc, staged->argv);
+    if (command_needs_prepare(staged->command, staged->argc)) {
+        struct command_ctx *ctx = arena_alloc(&pipeline->arena, sizeof(*ctx)); /* holds arguments */
+        if (!pipeline_prepare(pipeline, staged, ctx)) {
+            return false;
+        }
+        out->command = ctx->command;
+        out->argc = ctx->argc;
+        out->argv = ctx->argv;
+    }
+    return true;
+}
+
+static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
+                         struct request_queue *queue)
+{
+    uint32_t most = queue->overlaid < OVERLAY_REQUESTS_MAX ? queue->overlaid : OVERLAY_REQUESTS_MAX;
+    struct overlay_request *requests = arena_alloc(&pipeline->arena, most * sizeof(*requests));
+    struct queued **items = arena_alloc(&pipeline->arena, most * sizeof(struct queued *));
+    struct sources waiting;
+    uint32_t count = 0;
+    waiting.count = waiting.has_own = waiting.has_unnamed = 0;
+    for (struct queued *item = queue->first; item != NULL && count < most; item = item->next) {
+        if (!takes_turn(&waiting, item, /* needs_overlay= */ true)) {
+            continue;
+        }
+        if (may_be_repeated(requests, count, &item->routed.origin)) {
+            break;
+        }
+        item->is_done = !request_make(pipeline, replica, item, &requests[count]);
+        items[count] = item;
+        count += !item->is_done;
+    }
+    uint32_t ran = count > 0 ? overlay_run(pipeline->shard, replica, requests, count) : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        items[i]->is_done = i < ran || requests[i].is_answered;
+        buffer_free(&requests[i].answer);
+    }
+}
+
+static void run_plain(struct pipeline *pipeline, struct replica *replica,
+                      struct request_queue *queue)
+{
+    struct sources waiting;
+    waiting.count = waiting.has_own = waiting.has_unnamed = 0;
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        if (item->is_done || !takes_turn(&waiting, item, /* needs_overlay= */ false)) {
+            continue;
+        }
+        item->is_done =
+            has_left(pipeline, item) || here_try(pipeline, replica, &item->routed) == PROPOSE_OK;
+        if (!item->is_done) {
+            sources_add(&waiting, item);
+            queue->retry_ms = pipeline->shard->timer_ms + RETRY_MS;
+        }
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+/* When its first request has waited as long as a member's may; UINT64_MAX: a lone node's. */
+static uint64_t expiry_ms(const struct pipeline *pipeline, const struct queued *item)
+{
+    const struct consensus *consensus = pipeline->shard->consensus;
+    return consensus != NULL ? item->since_ms + consensus->options.request_timeout_ms : UINT64_MAX;
+}
+
+static bool expire(struct pipeline *pipeline, struct request_queue *queue)
+{
+    for (struct queued *item = queue->first;
+         item != NULL && expiry_ms(pipeline, item) <= pipeline->shard->timer_ms;
+         item = item->next) {
+        item->is_done = true;
+        pipeline_answer_error(pipeline, &item->routed.staged,
+                              "NOQUORUM the writes before it were not acknowledged in time; the "
+                              "request was not carried out");
+    }
+    return queue->first->is_done;
+}
+
+static bool is_ready(const struct pipeline *pipeline, uint32_t slot)
+{
+    const struct replica *replica = replica_in(pipeline, slot);
+    return (replica == NULL || !replica->has_transfer) &&
+           (pipeline->queues.of[slot].overlaid == 0 || MUTANT(MUT_OVERLAY_UNDRAINED) ||
+            shard_is_drained(pipeline->shard, replica));
+}
+
+void queues_resume(struct pipeline *pipeline)
+{
+    struct request_queues *queues = &pipeline->queues;
+    if (LIKELY(queues->count == 0)) {
+        return;
+    }
+    queues_give_back(pipeline);
+    for (uint32_t i = queues->count; i-- > 0;) {
+        uint32_t slot = queues->busy[i];
+        struct request_queue *queue = &queues->of[slot];
+        if (is_ready(pipeline, slot) && pipeline->shard->timer_ms >= queue->retry_ms) {
+            if (queue->overlaid > 0) {
+                run_overlaid(pipeline, replica_in(pipeline, slot), queue);
+            }
+            run_plain(pipeline, replica_in(pipeline, slot), queue);
+            arena_reset(&pipeline->arena);
+            queues->ran_ns = pipeline->shard->now_sampled_ns;
+        } else if (LIKELY(!expire(pipeline, queue))) {
+            continue;
+        }
+        queue_sweep(queues, i);
+    }
+}
+
+uint64_t queues_deadline_ms(const struct pipeline *pipeline)
+{
+    uint64_t deadline_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < pipeline->queues.count; i++) {
+        uint32_t slot = pipeline->queues.busy[i];
+        const struct request_queue *queue = &pipeline->queues.of[slot];
+        uint64_t due_ms = is_stale(pipeline, slot)   ? 0
+                          : is_ready(pipeline, slot) ? queue->retry_ms
+                                                     : expiry_ms(pipeline, queue->first);
+        deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
+    }
+    return deadline_ms;
+}
+
+bool pipeline_lets_evict(const struct pipeline *pipeline)
+{
+    uint64_t since_ns = pipeline->shard->now_sampled_ns - pipeline->queues.ran_ns;
+    return LIKELY(pipeline->queues.count == 0) || since_ns == 0 || since_ns > STARVED_NS;
+}
