@@ -221,6 +221,13 @@ class Ours(Waiting):
         self.assertEqual(self.connect().call(*words), [b"{k}b", b"x"])
         self.assertEqual(self.other.call("LLEN", "{k}a"), 1)
 
+    def test_a_numbered_wait_that_has_timed_out_pops_nothing_later(self):
+        words = ("ONCE", "late", 1, "BLPOP", "q", 0.001)
+        self.assertIsNone(self.other.call(*words))
+        self.other.call("RPUSH", "q", "x")
+        self.assertIsNone(self.connect().call(*words))
+        self.assertEqual(self.other.call("LLEN", "q"), 1)
+
     def test_messages_reach_a_client_that_waits(self):
         client = self.connect()
         client.send(wire.encode("HELLO", 3) + wire.encode("SUBSCRIBE", "news") +

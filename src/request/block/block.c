@@ -579,9 +579,13 @@ static bool attempt_is_final(struct waiter *waiter)
 }
 
 /* The key to run the command for; blocking.keys: none.  When the time is up, that is also a key
- * whose elements were kept for others: they may have left some. */
+ * whose elements were kept for others: they may have left some.  And a numbered request uses its
+ * number up, or an earlier sending of it that is still on its way could pop what nobody gets. */
 static uint32_t place_to_try(const struct waiter *waiter, bool is_late)
 {
+    if (is_late && waiter->request->origin_node != 0) {
+        return 0;
+    }
     uint32_t nth = 0;
     while (nth < waiter->blocking.keys && !waiter->places[nth].is_ready &&
            (!is_late || waiter->places[nth].was_empty)) {

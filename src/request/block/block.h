@@ -20,8 +20,8 @@
  *   - The command does not run for a client that is known to be gone.  Once it runs, its answer is
  *     waited for, whatever the timeout or CLIENT UNBLOCK say.
  *   - A pop of several keys runs with the first key that is ready, so they may lie in any groups.
- *   - A request that its client numbers runs whole and at most once, since its answer is kept under
- *     that number.
+ *   - A request that its client numbers runs whole and once, at the latest when its time is up,
+ *     since its answer is kept under that number.
  *
  * A waiter's connection has nothing else under way, and its next request waits.
  */

@@ -32,13 +32,15 @@ enum entry_state { ENTRY_ARRIVING, ENTRY_WAITING, ENTRY_GRANTED, ENTRY_LAPSED };
 
 struct wait_entry {
     struct list in_list; /* queues->arriving, its queue's `waiting`, or queues->granted */
+    struct list in_doubted;
     struct wait_queue *queue;
     struct block_link *link;
     enum entry_state state;
     uint64_t id, arrival;
     uint64_t count; /* see struct wait_condition */
     struct stream_id after;
-    uint64_t reserved, lapse_ms; /* granted */
+    uint64_t reserved; /* granted */
+    uint64_t lapse_ms; /* of its grant, or of the doubt */
     /* arriving */
     bool is_first, is_after_last;
     uint64_t read_id, read_term; /* the read point that was asked for it; term 0: none */
@@ -60,6 +62,7 @@ void wait_queues_init(struct wait_queues *queues, struct shard *shard)
     list_init(&queues->polled);
     list_init(&queues->arriving);
     list_init(&queues->granted);
+    list_init(&queues->doubted);
 }
 
 void wait_queues_deinit(struct wait_queues *queues)
@@ -219,6 +222,7 @@ static struct wait_entry *entry_new(struct wait_queues *queues, struct block_lin
     };
     memcpy(entry->consumer, condition->consumer.data, condition->consumer.size);
     entry->queue->entries++;
+    list_init(&entry->in_doubted);
     list_push(&queues->arriving, &entry->in_list);
     return entry;
 }
@@ -227,6 +231,7 @@ static struct wait_entry *entry_new(struct wait_queues *queues, struct block_lin
 static void entry_release(struct wait_queues *queues, struct wait_entry *entry)
 {
     list_remove(&entry->in_list);
+    list_remove(&entry->in_doubted);
     if (entry->reserved > 0) {
         entry->queue->reserved -= entry->reserved;
         entry->reserved = 0;
@@ -306,6 +311,7 @@ static void tell(const struct wait_entry *entry, enum block_message_type type)
 static void grant(struct wait_queues *queues, struct wait_entry *entry, uint64_t reserved)
 {
     list_remove(&entry->in_list);
+    list_remove(&entry->in_doubted);
     list_push(&queues->granted, &entry->in_list);
     entry->state = ENTRY_GRANTED;
     entry->reserved = reserved;
@@ -416,8 +422,26 @@ static void admit(struct wait_queues *queues, struct wait_entry *entry)
     }
     if (entry->is_first && (offer.needs_run || has_own_answer(shard, entry))) {
         grant(queues, entry, 0);
-    } else {
-        tell(entry, offer.count > 0 ? BLOCK_BEHIND : BLOCK_EMPTY);
+        return;
+    }
+    tell(entry, offer.count > 0 ? BLOCK_BEHIND : BLOCK_EMPTY);
+    if (entry->client != 0 && offer.count > 0) { /* perhaps behind an earlier sending of itself */
+        entry->lapse_ms = shard->timer_ms + BLOCK_GRANT_MS;
+        list_push(&queues->doubted, &entry->in_doubted);
+    }
+}
+
+static void settle_doubts(struct wait_queues *queues)
+{
+    while (!list_is_empty(&queues->doubted)) {
+        struct wait_entry *entry = OWNER_OF(queues->doubted.next, struct wait_entry, in_doubted);
+        if (entry->lapse_ms > queues->shard->timer_ms) {
+            return;
+        }
+        list_remove(&entry->in_doubted);
+        if (has_own_answer(queues->shard, entry)) {
+            grant(queues, entry, 0);
+        }
     }
 }
 
@@ -448,6 +472,7 @@ void wait_queues_step(struct wait_queues *queues)
     }
     if (now_ms >= queues->poll_ms) {
         queues->poll_ms = now_ms + POLL_MS;
+        settle_doubts(queues);
         while (!list_is_empty(&queues->polled)) {
             struct wait_queue *queue = OWNER_OF(queues->polled.next, struct wait_queue, in_polled);
             list_remove(&queue->in_polled);
@@ -475,6 +500,7 @@ uint64_t wait_queues_deadline_ms(const struct wait_queues *queues)
     }
     uint64_t lapse_ms =
         list_is_empty(&queues->granted) ? UINT64_MAX : entry_of(queues->granted.next)->lapse_ms;
-    bool polls = !list_is_empty(&queues->polled) || !list_is_empty(&queues->arriving);
+    bool polls = !list_is_empty(&queues->polled) || !list_is_empty(&queues->arriving) ||
+                 !list_is_empty(&queues->doubted);
     return polls && queues->poll_ms < lapse_ms ? queues->poll_ms : lapse_ms;
 }

@@ -33,6 +33,7 @@ struct wait_queues {
     struct list polled;   /* queues whose offer grows with time */
     struct list arriving; /* entries */
     struct list granted;  /* entries, the oldest grant first */
+    struct list doubted;  /* waiting entries whose number may be being used, likewise */
     uint64_t arrivals;
     uint64_t poll_ms;
     bool are_all_changed;
