@@ -77,6 +77,7 @@ class Sound(harness.TestCase):
         self.assertEqual(status, 0, said)
         self.assertRegex(said, r"SOUND: every promise was kept \(seed \d+\)")
         self.assertRegex(said, r" [1-9]\d* answered")
+        self.assertRegex(said, r"jobs that a queue handed out +[1-9]")
         xml.dom.minidom.parse(picture)
         self.assertEqual(cluster.ask_until(nodes, "DBSIZE"), 0, "its keys are deleted")
 
@@ -134,6 +135,18 @@ class Teeth(harness.TestCase):
                 self.assertIn("No order of the operations explains", said)
                 self.assertIn("VIOLATED", said)
                 self.assertEqual(replica.command("DBSIZE"), 0)
+
+    def test_a_job_that_is_stolen_and_one_that_is_repeated(self):
+        with harness.Server() as server, wire.Client(server.port) as client:
+            verify = Verify(self, server.port, *BRISK)
+            await_load(server)
+            queue = client.call("KEYS", "minidb-verify:*")[0].split(b":")[1]
+            queue = b"minidb-verify:%s:queue:0" % queue
+            stolen = int(client.call("BLPOP", queue, 0)[1])
+            client.call("RPUSH", queue, stolen - 1)
+            status, said = verify.interrupt()
+            self.assertEqual(status, 1, said)
+            self.assertRegex(said, r"acknowledged and lost +1\n +twice, or never pushed +1\n")
 
     def test_a_minidb_with_a_known_bug(self):
         subprocess.run(["make", "--no-print-directory", MUTANT], cwd=harness.ROOT, check=True,

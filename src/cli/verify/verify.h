@@ -5,6 +5,7 @@
  *   verify.c          options, the loop, the phases
  *   verify_load.c     what the clients ask
  *   verify_history.c  what they asked and saw, and the judgement
+ *   verify_queue.c    a job queue with clients that wait, and its judgement
  *   verify_faults.c   when what goes wrong
  *   verify_report.c   verdict, timeline, picture
  *
@@ -37,6 +38,7 @@ enum {
     VERIFY_RATE_MAX = 100000,
     VERIFY_FAULTS_MAX = 4096,
     VERIFY_MEMBERS_MAX = 64,
+    VERIFY_QUEUE_CLIENTS = 4,
     VERIFY_NONE = UINT32_MAX,
     VERIFY_LEVELS = MINIDB_STRONG + 1,
 };
@@ -72,7 +74,9 @@ struct verify_history {
 /* What the judgement found. */
 struct verify_verdict {
     uint32_t answered, refused, unknown;
-    uint32_t lost, doubled;         /* acknowledged writes */
+    uint32_t lost, doubled; /* acknowledged writes */
+    uint32_t jobs, jobs_lost;
+    uint32_t jobs_doubled;          /* handed out twice, or although nobody pushed them */
     uint32_t went_back, made_up;    /* reads at ANY: older than what was seen; never written */
     uint32_t broken[VERIFY_LEVELS]; /* keys whose reads at a level no order explains */
     uint32_t not_judged, not_read;  /* keys: too much work; no last read */
@@ -125,6 +129,24 @@ struct verify_client {
     struct verify_seen *seen; /* owned; one a slot */
 };
 
+struct verify_queue_client {
+    struct verify *verify;
+    struct minidb *db;
+    uint64_t next_us;
+    bool has_moved;    /* to a node of its own */
+    bool is_draining;  /* its pop began behind the last push */
+    uint32_t failures; /* of such pops */
+};
+
+struct verify_queue {
+    char name[64];
+    struct verify_queue_client clients[VERIFY_QUEUE_CLIENTS];
+    uint32_t clients_count; /* 0: there is no queue */
+    struct buffer jobs;     /* a byte for each */
+    uint32_t unknown_pops;
+    bool is_empty; /* behind the last push */
+};
+
 enum verify_phase { VERIFY_LOADING, VERIFY_READING, VERIFY_CLEANING, VERIFY_OVER };
 
 struct verify {
@@ -140,6 +162,7 @@ struct verify {
     uint32_t slots[VERIFY_KEYS_MAX]; /* the keys in use */
     uint32_t swept;                  /* keys that were read or deleted in this phase */
     struct verify_history history;
+    struct verify_queue queue;
     struct verify_verdict verdict;
     char refusal[128]; /* the last one */
     /* faults */
@@ -168,6 +191,14 @@ void verify_load_begin(struct verify *verify);
 uint64_t verify_load_step(struct verify *verify);
 /* Nobody is waiting for an answer. */
 bool verify_load_is_idle(const struct verify *verify);
+
+/* ── verify_queue.c ──────────────────────────────────────────────────────────────────────────── */
+
+void verify_queue_begin(struct verify *verify);
+/* As verify_load_step.  Behind the load the queue is emptied. */
+uint64_t verify_queue_step(struct verify *verify);
+bool verify_queue_is_over(const struct verify *verify);
+void verify_queue_judge(struct verify *verify);
 
 /* ── verify_history.c ────────────────────────────────────────────────────────────────────────── */
 

@@ -142,7 +142,8 @@ static void print_culprit(const struct verify *verify)
 
 bool verify_is_sound(const struct verify_verdict *verdict)
 {
-    uint32_t broken = verdict->lost + verdict->doubled + verdict->went_back + verdict->made_up;
+    uint32_t broken = verdict->lost + verdict->doubled + verdict->went_back + verdict->made_up +
+                      verdict->jobs_lost + verdict->jobs_doubled;
     for (uint32_t level = 0; level < VERIFY_LEVELS; level++) {
         broken += verdict->broken[level];
     }
@@ -183,6 +184,12 @@ void verify_report(const struct verify *verify)
            "keys that are not linearizable, with their reads at\n",
            verdict->lost, verdict->doubled);
     print_levels(verify);
+    if (verify->queue.clients_count > 0) {
+        printf("jobs that a queue handed out         %u\n"
+               "  acknowledged and lost              %u\n"
+               "  twice, or never pushed             %u\n",
+               verdict->jobs, verdict->jobs_lost, verdict->jobs_doubled);
+    }
     if (verdict->not_judged + verdict->not_read > 0) {
         printf("not judged: %u keys took too much work, %u could not be read in the end\n",
                verdict->not_judged, verdict->not_read);
