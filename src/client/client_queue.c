@@ -118,6 +118,16 @@ static void ring_grow(struct client_queue *queue)
     queue->capacity = capacity;
 }
 
+static bool is_script(const struct minidb_request *request)
+{
+    if (request->count < 3) {
+        return false;
+    }
+    struct slice word = slice_make(request->words[0].data, request->words[0].size);
+    return slice_equal_nocase(word, "eval") || slice_equal_nocase(word, "evalsha") ||
+           slice_equal_nocase(word, "fcall");
+}
+
 static bool is_read(const struct minidb_request *request)
 {
     static const char *const reads[] = { "get",      "mget",     "exists",    "strlen", "ttl",
@@ -193,6 +203,7 @@ void client_queue_add(struct client_queue *queue, const struct minidb_request *r
         .kind = reads        ? CLIENT_READ
                 : has_number ? CLIENT_NUMBERED
                              : CLIENT_SINGLE,
+        .is_script = is_script(request),
         .level = queue->level,
     };
     add_bytes(queue, waiting, request);

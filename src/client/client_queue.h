@@ -46,6 +46,7 @@ struct client_waiting {
     uint8_t kind;
     uint8_t level; /* in force when it is read */
     uint8_t lane;
+    bool is_script;   /* it may fail halfway, and keep what it wrote */
     bool is_doubtful; /* it was sent, and that connection did not say what came of it */
     bool is_over;     /* its user was told: the answer, if it comes, is dropped */
 };

@@ -53,9 +53,42 @@ static bool begins(struct slice text, const char *with)
     return text.size >= size && memcmp(text.data, with, size) == 0;
 }
 
-static enum meaning meaning_of(const struct cli_reply *reply)
+static bool holds(struct slice text, const char *part)
 {
-    if (LIKELY(reply->nodes[0].kind != CLI_ERROR)) {
+    return memmem(text.data, text.size, part, strlen(part)) != NULL;
+}
+
+/* Its code is the script's to choose; the node adds the line that raised it. */
+static bool is_raised_by_script(struct slice error)
+{
+    return holds(error, " script: ") && holds(error, ", on ");
+}
+
+/* Of an error that is none of the node's refusals: whether the script's writes stay. */
+static bool script_has_run(struct slice error)
+{
+    static const char *const before[] = {
+        "NOSCRIPT ",
+        "NOPERM ",
+        "NOAUTH ",
+        "CROSSSLOT ",
+        "MOVED ",
+        "SEQUSED ",
+        "ERR Error compiling ",
+        "ERR Function not found",
+        "ERR Number of keys ",
+    };
+    bool has_run = !holds(error, "othing was written");
+    for (size_t i = 0; has_run && i < ARRAY_COUNT(before); i++) {
+        has_run = !begins(error, before[i]);
+    }
+    return has_run || is_raised_by_script(error);
+}
+
+static enum meaning meaning_of(const struct cli_reply *reply, const struct client_waiting *request)
+{
+    if (LIKELY(reply->nodes[0].kind != CLI_ERROR) ||
+        (request->is_script && is_raised_by_script(cli_text(reply, 0)))) {
         return MEANS_RESULT;
     }
     struct slice text = cli_text(reply, 0);
@@ -214,21 +247,24 @@ static void repeat(struct minidb *db, enum meaning meaning, uint64_t now_ms)
 /* Behind a doubt an error is certain only when it is the command's own: then it is what the first
  * sending got, too.  Whatever else a node says is about this sending. */
 static enum minidb_outcome outcome_of(const struct cli_reply *reply, enum meaning meaning,
-                                      bool is_doubtful)
+                                      const struct client_waiting *request)
 {
     if (reply->nodes[0].kind != CLI_ERROR) {
         return MINIDB_DONE;
     }
     struct slice text = cli_text(reply, 0);
+    if (request->is_script && meaning == MEANS_RESULT && script_has_run(text)) {
+        return MINIDB_DONE;
+    }
     bool is_own = meaning == MEANS_RESULT && (begins(text, "ERR ") || begins(text, "WRONGTYPE "));
-    return is_doubtful && !is_own ? MINIDB_UNKNOWN : MINIDB_NOT_DONE;
+    return request->is_doubtful && !is_own ? MINIDB_UNKNOWN : MINIDB_NOT_DONE;
 }
 
 static void answer_take(struct minidb *db, uint64_t now_ms)
 {
     struct cli_reply *reply = &db->link.parser.reply;
     struct client_waiting *first = client_queue_first(&db->queue);
-    enum meaning meaning = meaning_of(reply);
+    enum meaning meaning = meaning_of(reply, first);
     if (UNLIKELY(first->is_over)) {
         client_queue_pop(&db->queue);
         return;
@@ -253,7 +289,7 @@ static void answer_take(struct minidb *db, uint64_t now_ms)
     struct client_waiting answered = *first;
     client_queue_pop(&db->queue);
     if (answered.done != NULL) {
-        answered.done(answered.context, outcome_of(reply, meaning, answered.is_doubtful),
+        answered.done(answered.context, outcome_of(reply, meaning, &answered),
                       client_tree_make(&db->tree, reply));
     }
 }

@@ -331,6 +331,32 @@ TEST(a_refused_request_is_not_put_behind_later_ones)
     world_close(&world);
 }
 
+/* A script that fails keeps what it wrote, whatever the code of its error. */
+TEST(a_script_that_fails_halfway_was_carried_out)
+{
+    static const struct {
+        const char *reply;
+        enum minidb_outcome outcome;
+    } cases[] = {
+        { "-TRYAGAIN mine script: f, on @user_function:2.\r\n", MINIDB_DONE },
+        { "-ERR what it has returned\r\n", MINIDB_DONE },
+        { "-NOSCRIPT No matching script.\r\n", MINIDB_NOT_DONE },
+        { "-ERR Script killed by user with SCRIPT KILL... Nothing was written.\r\n",
+          MINIDB_NOT_DONE },
+        { "-OOM full\r\n", MINIDB_NOT_DONE },
+    };
+    struct world world;
+    world_open(&world, 1);
+    for (uint32_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        scripted_will(&world.nodes[0], cases[i].reply);
+        send_one(&world, "EVAL body 0");
+        world_run(&world, i + 1);
+        CHECK_EQ(world.answers.outcome[i], cases[i].outcome);
+    }
+    CHECK_EQ(world.nodes[0].requests, ARRAY_COUNT(cases));
+    world_close(&world);
+}
+
 /* A refusal speaks of one sending.  The one before may have been carried out. */
 TEST(a_refusal_behind_a_doubt_is_no_certainty)
 {
