@@ -52,6 +52,7 @@ static const char usage[] =
     "  -c                    follow MOVED and ASK, for the slot port\n"
     "  -e                    stop at the first error of commands from standard input\n"
     "  -x                    take the last argument from standard input\n"
+    "  --eval file           run a Lua script; its keys follow, then a comma and its arguments\n"
     "  -r times              run the command several times; -1: until Ctrl-C\n"
     "  -i time               pause between repetitions, pages of a scan, or lines of figures;\n"
     "                        a time is seconds, or has a unit: 500ms, 1.5s, 1m, 2h\n"
@@ -127,6 +128,7 @@ struct options {
     int command; /* place of the command in argv; argc: none */
     struct cli_move_options move;
     char *source_password; /* borrowed */
+    const char *script;    /* the file of --eval */
     const char *operand;   /* of backup, restore, import */
 };
 
@@ -305,6 +307,8 @@ static int value_option(struct options *options, const char *name, char *value)
         ok = options->has_timeout = time_parse(value, &options->timeout_ms);
     } else if (is_one_of(name, "-u", NULL)) {
         return url_option(options, value);
+    } else if (is_one_of(name, "--eval", NULL)) {
+        options->script = value;
     } else if (is_one_of(name, "--pattern", NULL)) {
         options->keys.pattern = value;
     } else if (is_one_of(name, "--count", NULL)) {
@@ -404,6 +408,7 @@ static int options_parse(struct options *options, int argc, char **argv)
     for (; at < argc; at++) {
         char *word = argv[at];
         bool is_option = word[0] == '-' && word[1] != '\0';
+        bool may_be_address = !port_given && options->script == NULL; /* else it is a key */
         if (is_option && is_one_of(word, "--help", NULL)) {
             (void)fputs(usage, stdout);
             return EXIT_SUCCESS;
@@ -428,16 +433,19 @@ static int options_parse(struct options *options, int argc, char **argv)
             host_given = host_given || is_one_of(word, "-h", "--host");
             port_given = port_given || is_one_of(word, "-p", "--port") || options->url.host != NULL;
             at++;
-        } else if (!host_given && !port_given && is_host(argc, argv, at)) {
+        } else if (may_be_address && !host_given && is_host(argc, argv, at)) {
             options->host = slice_from(word);
             host_given = true;
-        } else if (!port_given && port_parse(word, &options->port)) {
+        } else if (may_be_address && port_parse(word, &options->port)) {
             port_given = true;
         } else {
             break;
         }
     }
     options->command = at;
+    if (options->script != NULL) {
+        return options->mode == MODE_COMMANDS ? -1 : usage_error("--eval runs alone", "");
+    }
     enum mode mode = mode_of(argc, argv, at);
     if (mode != MODE_COMMANDS) {
         options->mode = mode;
@@ -519,33 +527,70 @@ static int command_repeat(struct cli *cli, const struct options *options, const 
     return status;
 }
 
-/* All of standard input; false when it is too large. */
-static bool stdin_read(struct buffer *out)
+/* All of it; false when it is too large. */
+static bool file_read(FILE *file, struct buffer *out)
 {
     size_t size = 1;
     while (size > 0 && out->size <= STDIN_BYTES_MAX) {
-        size = fread(buffer_reserve(out, 64 << 10), 1, 64 << 10, stdin);
+        size = fread(buffer_reserve(out, 64 << 10), 1, 64 << 10, file);
         out->size += size;
     }
     return out->size <= STDIN_BYTES_MAX;
 }
 
+/* False: why not has been said. */
+static bool script_read(const char *path, struct buffer *out)
+{
+    FILE *file = fopen(path, "rb");
+    bool is_read = file != NULL && file_read(file, out) && ferror(file) == 0;
+    if (!is_read) {
+        (void)fprintf(stderr, "minidb-cli: cannot read %s: %s\n", path,
+                      out->size > STDIN_BYTES_MAX ? "it is too large" : strerror(errno));
+    }
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    return is_read;
+}
+
+/* Makes "key ... , arg ..." the words of an EVAL; there is room for three more. */
+static uint32_t eval_words(struct slice *args, uint32_t count, struct slice script,
+                           char digits[TEXT_I64_BYTES_MAX])
+{
+    uint32_t keys = 0;
+    while (keys < count && !slice_equal(args[keys], slice_from(","))) {
+        keys++;
+    }
+    uint32_t others = keys < count ? count - keys - 1 : 0;
+    memmove(args + 3 + keys, args + count - others, others * sizeof(*args));
+    memmove(args + 3, args, keys * sizeof(*args));
+    args[0] = slice_from("EVAL");
+    args[1] = script;
+    args[2] = slice_make(digits, text_from_u64(keys, digits));
+    return 3 + keys + others;
+}
+
 static int command_from_args(struct cli *cli, const struct options *options, int argc, char **argv)
 {
     uint32_t count = (uint32_t)(argc - options->command);
-    struct slice *args = mem_alloc((count + 1) * sizeof(*args));
+    struct slice *args = mem_alloc((count + 4) * sizeof(*args));
     for (uint32_t i = 0; i < count; i++) {
         args[i] = slice_from(argv[options->command + (int)i]);
     }
-    struct buffer last = { 0 };
+    struct buffer last = { 0 }, script = { 0 };
+    char digits[TEXT_I64_BYTES_MAX];
     int status = EXIT_FAILURE;
-    if (options->last_from_stdin && !stdin_read(&last)) {
+    if (options->last_from_stdin && !file_read(stdin, &last)) {
         (void)fputs("minidb-cli: standard input is too large\n", stderr);
-    } else {
+    } else if (options->script == NULL || script_read(options->script, &script)) {
+        if (options->script != NULL) {
+            count = eval_words(args, count, buffer_slice(&script), digits);
+        }
         args[count] = buffer_slice(&last);
         status = command_repeat(cli, options, args, count + (options->last_from_stdin ? 1 : 0));
     }
     buffer_free(&last);
+    buffer_free(&script);
     mem_free(args);
     return status;
 }
@@ -601,7 +646,7 @@ static void cli_setup(struct cli *cli, const struct options *options, const char
 
 static int cli_run(struct cli *cli, const struct options *options, int argc, char **argv)
 {
-    bool is_command = options->command < argc;
+    bool is_command = options->command < argc && options->script == NULL;
     if (is_command && strcmp(argv[options->command], "verify") == 0) { /* VERIFY is the server's */
         return verify_run(cli, argc - options->command, argv + options->command);
     }
@@ -611,6 +656,7 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
     if (is_command && slice_equal_nocase(slice_from(argv[options->command]), "help")) {
         return help_run(cli, argc - options->command - 1, argv + options->command + 1);
     }
+    is_command = is_command || options->script != NULL;
     bool is_shell = !is_command && options->mode == MODE_COMMANDS && isatty(STDIN_FILENO) == 1;
     if (is_shell) {
         return cli_shell_run(cli); /* opens the connection itself, and again when it is lost */
