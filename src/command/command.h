@@ -241,6 +241,7 @@ struct command_ctx {
     uint32_t first_key_partition;
     bool has_first_key_hash;
     uint8_t logged_under;    /* the cluster version of the entry that runs; 0: none does */
+    bool is_scripted;        /* a script has called it */
     bool is_too_new;         /* command_lacks has answered */
     struct effects *effects; /* effects mode: collects instead of changing */
     struct command_stats_delta *stats; /* hits and misses are counted here */

@@ -22,6 +22,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "control/busy_script.h"
 #include "control/disk_watch.h"
 #include "control/regrouping.h"
 #include "control/seek.h"
@@ -85,6 +86,7 @@ struct cluster {
     struct snapshot_transfers *transfers;
     struct coordinator *coordinator;
     struct gossip *gossip;
+    struct busy_script busy_script;
     struct wait_replicas *acks;
     struct rebalance *moves;
     bool are_moves_held; /* for tests: partitions stay as they are */

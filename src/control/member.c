@@ -63,7 +63,7 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
         }
         if (uphold_on_frame(cluster->consensus, event) ||
             timing_on_frame(cluster->consensus, event) || quorum_loss_on_frame(cluster, event) ||
-            regrouping_on_frame(cluster, event)) {
+            regrouping_on_frame(cluster, event) || busy_script_on_frame(cluster, event)) {
             break;
         }
         if (event->frame_kind != PEER_FRAME_RAFT ||

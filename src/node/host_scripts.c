@@ -35,15 +35,26 @@ static bool scripts_is_full(void *context, uint32_t partition)
 static void scripts_serve_busy(void *context, struct slice name, bool is_first)
 {
     struct node *node = context;
+    struct script_engine *engine = node->shard.keyspace.scripts;
     if (is_first) {
         log_event(node->log, LOG_WARN, "script_busy", LOG_SELDOM, LOG_SLICE("script", name));
     }
     io_standby_take_back(&node->shard.standby);
     pipeline_serve_busy(&node->pipeline);
-    io_standby_lend(&node->shard.standby);
-    if (node->cluster.is_stopping) {
-        script_shut_down(node->shard.keyspace.scripts);
+    if (busy_script_is_killed(&node->cluster, script_is_function(engine))) {
+        script_kill(engine);
+    } else if (node->cluster.is_stopping) {
+        script_shut_down(engine);
     }
+    io_standby_lend(&node->shard.standby);
+}
+
+static void scripts_end_busy(void *context)
+{
+    struct node *node = context;
+    io_standby_take_back(&node->shard.standby);
+    busy_script_ended(&node->cluster);
+    io_standby_lend(&node->shard.standby);
 }
 
 static void scripts_run_on_node(void *context, struct command_ctx *ctx)
@@ -69,6 +80,7 @@ void host_scripts_init(struct node *node)
         .clock_ns = scripts_clock_ns,
         .is_full = scripts_is_full,
         .serve_busy = scripts_serve_busy,
+        .end_busy = scripts_end_busy,
         .run_on_node = scripts_run_on_node,
         .spoil = spoiled_command,
         .log = scripts_log,

@@ -376,7 +376,8 @@ static void dispatch(struct pipeline *pipeline, struct staged *staged)
     if ((LIKELY(!pipeline->is_loading) && LIKELY(is_usual(pipeline, staged))) ||
         admit(pipeline, staged)) {
         conn_note_command(staged->conn, staged->command->full_name);
-        if (!catalog_takes(pipeline, staged)) {
+        bool is_busy = UNLIKELY(pipeline->busy.number != 0) && busy_takes(pipeline, staged);
+        if (!is_busy && !catalog_takes(pipeline, staged)) {
             pipeline_run(pipeline, staged);
         }
     }

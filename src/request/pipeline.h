@@ -58,6 +58,14 @@ struct request_queues {
     uint64_t ran_ns;          /* the turn in which one of them was last served, or began to wait */
 };
 
+/* A script runs long on another node (control/busy_script.h). */
+struct busy_elsewhere {
+    uint64_t number; /* of the run; 0: none does */
+    uint64_t node, until_ms;
+    bool is_function;
+    bool is_killed; /* a client of this node wants that */
+};
+
 struct pipeline {
     /* Borrowed; whoever makes it names them, and begins with zeros for all else. */
     struct io *io;
@@ -80,6 +88,7 @@ struct pipeline {
     struct verify *verify;
     struct block *block;
     struct large_writes large;
+    struct busy_elsewhere busy;
     bool is_loading; /* the data is not there yet: only what needs none runs */
     uint32_t holds;  /* enum pipeline_hold */
     struct request_queues queues;

@@ -1,11 +1,13 @@
 /*
  * pipeline_busy.c — what other clients get while a script runs for longer than they should wait.
  *
- * This runs within the script, so nothing here may touch data or the log.  Clients can log in, and
- * stop the script or the node.  A transaction waits, because one that lost its MULTI or its WATCH
- * would run as something else.  All else is answered with BUSY.
+ * On its own node this runs within the script, so nothing may touch data or the log.  Clients can
+ * log in, and stop the script or the node.  A transaction waits, because one that lost its MULTI or
+ * its WATCH would run as something else.  All else is answered with BUSY.
  *
- * Read next: network/server/server_aside.c.
+ * Other nodes answer BUSY to what they would have to pass on to that one.
+ *
+ * Read next: network/server/server_aside.c, control/busy_script.h.
  */
 #include "request/pipeline_internal.h"
 
@@ -52,9 +54,10 @@ static void answer(struct pipeline *pipeline, struct staged *staged)
                         (staged->command != NULL && (staged->command->flags & COMMAND_NOAUTH) != 0);
     if (!is_logged_in || !may_run(staged)) {
         pipeline_note_rejected(pipeline, staged);
-        pipeline_answer_error(pipeline, staged,
-                              is_logged_in ? script_busy_error(pipeline->shard->keyspace.scripts)
-                                           : "NOAUTH Authentication required.");
+        pipeline_answer_error(
+            pipeline, staged,
+            is_logged_in ? script_busy_error(script_is_function(pipeline->shard->keyspace.scripts))
+                         : "NOAUTH Authentication required.");
     } else if (!conn_is_checked(staged->conn) || acl_admits(pipeline, staged)) {
         struct reply *reply = pipeline_answer_begin(pipeline, staged);
         pipeline_run_into(pipeline, staged, reply);
@@ -86,4 +89,45 @@ static void read_busy(void *owner, struct conn *conn)
 void pipeline_serve_busy(struct pipeline *pipeline)
 {
     server_serve_aside(pipeline->server, read_busy, pipeline);
+}
+
+/* ── on other nodes ──────────────────────────────────────────────────────────────────────────── */
+
+static bool needs_node(const struct pipeline *pipeline, const struct staged *staged, uint64_t node)
+{
+    const struct shard *shard = pipeline->shard;
+    uint32_t flags = staged->command->flags;
+    bool may_leave = (flags & COMMAND_READ) != 0
+                         ? pipeline_level(pipeline, staged) != CONSISTENCY_ANY
+                         : (flags & COMMAND_WRITE) != 0;
+    if (!may_leave || (flags & COMMAND_PUBSUB) != 0) {
+        return false;
+    }
+    const struct slice *key = command_first_key(staged->command, staged->argc, staged->argv);
+    uint32_t partition = key != NULL ? keyspace_partition(&shard->keyspace, *key) : 0;
+    return consensus_replica(shard->consensus, partition)->leader == node;
+}
+
+bool busy_takes(struct pipeline *pipeline, struct staged *staged)
+{
+    struct busy_elsewhere *busy = &pipeline->busy;
+    command_fn *run = staged->command->run;
+    if (pipeline->shard->timer_ms >= busy->until_ms || pipeline->shard->consensus == NULL) {
+        busy->number = 0;
+        return false;
+    }
+    if (run == (busy->is_function ? function_kill_command : script_kill_command)) {
+        struct reply *reply = pipeline_answer_begin(pipeline, staged);
+        busy->is_killed = true;
+        reply_ok(reply);
+        pipeline_answer_end(pipeline, staged, reply);
+        return true;
+    }
+    if (run != function_kill_command && run != script_kill_command &&
+        !needs_node(pipeline, staged, busy->node)) {
+        return false;
+    }
+    pipeline_note_rejected(pipeline, staged);
+    pipeline_answer_error(pipeline, staged, script_busy_error(busy->is_function));
+    return true;
 }

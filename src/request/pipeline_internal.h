@@ -305,3 +305,8 @@ bool acl_login_waits(struct pipeline *pipeline, const struct staged *staged);
 struct call;
 uint32_t acl_login_wait_ms(const struct pipeline *pipeline, struct conn *conn,
                            const struct call *call);
+
+/* ── pipeline_busy.c ─────────────────────────────────────────────────────────────────────────── */
+
+/* A script runs long on another node.  True: the request was answered, with BUSY or as a kill. */
+bool busy_takes(struct pipeline *pipeline, struct staged *staged);

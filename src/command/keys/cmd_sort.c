@@ -258,7 +258,7 @@ static bool sort_run(struct sort *sort)
                      COMBINED_ITEMS_MAX);
         return false;
     }
-    if (request->keeps_order && request->store != 0 && type == KV_SET) {
+    if (request->keeps_order && (request->store != 0 || ctx->is_scripted) && type == KV_SET) {
         request->keeps_order = false; /* as Redis does: a set has no order to keep */
         request->is_alpha = true;
         request->by = NULL;

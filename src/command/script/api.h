@@ -22,6 +22,10 @@ int api_pcall(lua_State *lua);
 int api_acl_check_cmd(lua_State *lua);
 int api_register_function(lua_State *lua);
 
+/* Counts the error of the last command that failed.  One that becomes the script's own reply is
+ * counted where all replies are. */
+void api_count_error(const struct script_engine *engine, struct script_run *run);
+
 extern const char api_out_of_memory[];
 /* Whether commands that need memory are refused now. */
 static inline bool api_is_full(const struct script_engine *engine)

@@ -17,6 +17,7 @@
 #include "command/script/convert.h"
 
 #include <math.h>
+#include <stdio.h>
 
 enum { CALL_WORK = 16 << 10 }; /* of a command of the kind that is fast */
 
@@ -111,7 +112,7 @@ static bool is_allowed(const struct command *command)
             return true;
         }
     }
-    return command->run == subcommand_help_command || command->run == cluster_keyslot_command;
+    return command->run == subcommand_help_command;
 }
 
 static bool user_allows(const struct script_engine *engine, const struct call *call,
@@ -253,6 +254,9 @@ static void run_data(lua_State *lua, struct script_engine *engine, struct comman
     uint64_t broken = seals_broken;
     engine->run->has_written |=
         (inner->command->flags & (COMMAND_WRITE | COMMAND_PUBSUB)) == COMMAND_WRITE;
+    if (inner->effects != NULL) {
+        effects_reclaim(inner->effects);
+    }
     if (command_needs_prepare(inner->command, inner->argc) && command_prepare(inner) != 0) {
         return;
     }
@@ -284,6 +288,7 @@ static void run_call(lua_State *lua, const struct call *call, struct reply *repl
         .partition = ctx->partition,
         .now_ms = ctx->now_ms,
         .seed = ctx->seed + ++engine->run->calls * UINT64_C(0xD1B54A32D192ED03),
+        .is_scripted = true,
         .effects = ctx->effects,
         .stats = ctx->stats,
         .arena = &engine->arena,
@@ -295,15 +300,30 @@ static void run_call(lua_State *lua, const struct call *call, struct reply *repl
     }
 }
 
-/* Its time counts as the script's. */
-static void count_call(const struct host *host, const struct command *command, bool has_run,
-                       bool is_error)
+void api_count_error(const struct script_engine *engine, struct script_run *run)
 {
-    if (host != NULL) {
-        struct command_stats *stats = &host->command_stats[command->id];
-        stats->calls += has_run;
-        stats->failed += has_run && is_error;
-        stats->rejected += !has_run;
+    if (run->error_code[0] != '\0') {
+        error_stats_add(engine->node.host->error_stats, slice_from(run->error_code));
+        run->error_code[0] = '\0';
+    }
+}
+
+/* Its time counts as the script's. */
+static void count_call(const struct script_engine *engine, const struct command *command,
+                       bool has_run, const struct reply *reply)
+{
+    if (engine->node.host == NULL) {
+        return;
+    }
+    struct command_stats *stats = &engine->node.host->command_stats[command->id];
+    stats->calls += has_run;
+    stats->failed += has_run && reply->is_error;
+    stats->rejected += !has_run;
+    if (UNLIKELY(reply->is_error)) {
+        struct slice text = reply_error_text(reply);
+        api_count_error(engine, engine->run);
+        (void)snprintf(engine->run->error_code, ERROR_STATS_WORD_MAX, "%.*s", (int)text.size,
+                       text.data);
     }
 }
 
@@ -336,7 +356,7 @@ static bool call_command(lua_State *lua)
         run_call(lua, &call, &reply);
     }
     reply_end(&reply);
-    count_call(engine->node.host, call.command, is_admitted, reply.is_error);
+    count_call(engine, call.command, is_admitted, &reply);
     if ((call.command->flags & COMMAND_FAST) == 0) {
         script_poll(lua);
     }

@@ -249,6 +249,9 @@ static void evaluate(struct command_ctx *ctx, struct evaluation *evaluation)
     if ((run->is_function || shebang_of_script(evaluation->code, &evaluation->shebang, &error)) &&
         interpreter_call(engine, run, evaluate_task, evaluation, &error)) {
         reply_end(&evaluation->answer);
+        if (!evaluation->answer.is_error) {
+            api_count_error(engine, run);
+        }
         reply_replay(ctx->reply, buffer_slice(&engine->answer));
     } else if (run->stop == SCRIPT_GOES_ON) {
         reply_failed(run, &error, ctx->reply);

@@ -32,8 +32,9 @@ struct script_node {
     uint64_t (*clock_ns)(void *node);
     /* A replica of the partition is over maxmemory: commands that need more are refused. */
     bool (*is_full)(void *node, uint32_t partition);
-    /* Answers other clients, while a script has run for longer than busy_ms. */
+    /* Answers other clients, again and again once a script has run for busy_ms; then it ends. */
     void (*serve_busy)(void *node, struct slice name, bool is_first);
+    void (*end_busy)(void *node);
     /* Runs a command that looks at the node and not at data. */
     void (*run_on_node)(void *node, struct command_ctx *ctx);
     /* A command has met damage in memory: it takes its reply back (partition/spoiled.h). */
@@ -100,7 +101,9 @@ void script_kill_command(struct command_ctx *ctx);
 void function_kill_command(struct command_ctx *ctx);
 /* FUNCTION STATS: writes the value of "running_script", a null unless a function runs. */
 void script_reply_running(const struct script_engine *engine, struct reply *reply);
-/* The error for other clients while a script runs. */
-const char *script_busy_error(const struct script_engine *engine);
-/* Stops what runs, if anything does: the node is shutting down. */
+/* Whether what runs now is a function; and the error for other clients meanwhile. */
+bool script_is_function(const struct script_engine *engine);
+const char *script_busy_error(bool is_function);
+/* Stop what runs now. */
+void script_kill(struct script_engine *engine);
 void script_shut_down(struct script_engine *engine);

@@ -18,6 +18,7 @@ enum {
     NS_PER_MS = 1000000,
     HOOK_INSTRUCTIONS = 256,
     ALLOWANCE_BYTES = 1 << 20,
+    COLLECT_SHARE = 4, /* of the limit of memory: so much garbage at most */
     SERVE_EVERY_MS = 2,
     SERVE_SHARE = 10, /* other clients take at most one part in so many of the time */
     BUFFER_KEPT_BYTES = 256 << 10,
@@ -100,8 +101,13 @@ static void *allocate(void *owner, void *memory, size_t old_size, size_t size)
 
 static void on_hook(lua_State *lua, lua_Debug *where)
 {
+    struct script_engine *engine = engine_of(lua);
     (void)where;
     script_poll(lua);
+    if (UNLIKELY(engine->bytes > engine->collect_at)) {
+        (void)lua_gc(lua, LUA_GCCOLLECT, 0);
+        engine->collect_at = engine->bytes + engine->limits.memory_bytes / COLLECT_SHARE;
+    }
 }
 
 void script_stop(lua_State *lua, enum script_stop why)
@@ -279,9 +285,13 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
     engine->run = run;
     engine->task = task;
     engine->bytes_max = engine->bytes + engine->limits.memory_bytes;
+    engine->collect_at = engine->bytes + engine->limits.memory_bytes / COLLECT_SHARE;
     engine->allowance = ALLOWANCE_BYTES;
     int status = lua_pcall(lua, 1, 0, AT_HANDLER);
     engine->run = NULL;
+    if (UNLIKELY(run->serve_at_ns != 0)) {
+        engine->node.end_busy(engine->node.node);
+    }
     if (UNLIKELY(run->stop != SCRIPT_GOES_ON)) {
         state_close(engine);
     } else if (UNLIKELY(status != 0)) {
@@ -331,9 +341,19 @@ void script_sha(struct slice body, char out[SCRIPT_SHA_DIGITS])
 
 /* ── who looks on ────────────────────────────────────────────────────────────────────────────── */
 
-const char *script_busy_error(const struct script_engine *engine)
+bool script_is_function(const struct script_engine *engine)
 {
-    return engine->run != NULL && engine->run->is_function
+    return engine->run->is_function;
+}
+
+void script_kill(struct script_engine *engine)
+{
+    halt(engine, SCRIPT_KILLED);
+}
+
+const char *script_busy_error(bool is_function)
+{
+    return is_function
                ? "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN "
                  "NOSAVE."
                : "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN "
@@ -346,9 +366,9 @@ static void kill_command(struct command_ctx *ctx, bool is_function)
     if (engine == NULL || engine->run == NULL) {
         reply_error(ctx->reply, "NOTBUSY No scripts in execution right now.");
     } else if (engine->run->is_function != is_function) {
-        reply_error(ctx->reply, script_busy_error(engine));
+        reply_error(ctx->reply, script_busy_error(!is_function));
     } else {
-        halt(engine, SCRIPT_KILLED);
+        script_kill(engine);
         reply_ok(ctx->reply);
     }
 }
@@ -365,9 +385,7 @@ void function_kill_command(struct command_ctx *ctx)
 
 void script_shut_down(struct script_engine *engine)
 {
-    if (engine->run != NULL) {
-        halt(engine, SCRIPT_SHUT_DOWN);
-    }
+    halt(engine, SCRIPT_SHUT_DOWN);
 }
 
 void script_reply_running(const struct script_engine *engine, struct reply *reply)

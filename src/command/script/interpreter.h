@@ -19,6 +19,7 @@
 #include "base/arena.h"
 #include "command/command.h"
 #include "command/script/engine.h"
+#include "command/stats/stats.h"
 
 #include <lua5.1/lauxlib.h>
 #include <lua5.1/lua.h>
@@ -52,6 +53,8 @@ struct script_run {
     uint64_t time_us; /* of TIME; 0: it was not asked for */
     uint64_t limit_ms, began_ns, serve_at_ns;
     enum script_stop stop;
+    char
+        error_code[ERROR_STATS_WORD_MAX]; /* of the last command that failed, until it is counted */
     /* Where an error was raised; line 0: not known. */
     char source[LUA_IDSIZE];
     int line;
@@ -77,6 +80,7 @@ struct script_engine {
     lua_CFunction task;     /* of interpreter_call */
     uint64_t bytes;         /* that Lua holds */
     uint64_t bytes_max;     /* during this run */
+    uint64_t collect_at;    /* Lua by itself may wait for more garbage than the limit allows */
     int64_t allowance;      /* work, in bytes, before limits are looked at again */
     bool is_json_changed;   /* its settings have to be put back */
     bool is_json_sparse;    /* they may allow arrays with any number of holes */

@@ -230,9 +230,10 @@ static int struct_unpack(lua_State *lua)
     luaL_argcheck(lua, offset != 0, AT_POSITION, "offset must be 1 or greater");
     offset--;
     lua_settop(lua, AT_POSITION);
+    luaL_argcheck(lua, offset <= data.size || *format.at == '\0', AT_DATA, "data string too short");
     for (struct field field; field_next(&format, offset, &field); offset += field.size) {
-        luaL_argcheck(lua, offset <= data.size && field.padding + field.size <= data.size - offset,
-                      AT_DATA, "data string too short");
+        luaL_argcheck(lua, field.padding + field.size <= data.size - offset, AT_DATA,
+                      "data string too short");
         luaL_checkstack(lua, 2, "too many results");
         offset += field.padding;
         if (field.kind == 'c' || field.kind == 's') {

@@ -113,6 +113,10 @@ uint64_t peers_measure(struct peers *peers, uint64_t number);
  * links that we dialed that is an empty frame of this kind; 0: a ping, as on the others. */
 void peers_keep_alive(struct peers *peers, uint8_t kind);
 
+/* For a command that runs long: whether a frame of this kind, with this u64 as its body, has come
+ * back over one of the RAFT links that we dialed. */
+MUST_USE bool peers_hear_aside(struct peers *peers, uint8_t kind, uint64_t word);
+
 /* Where the member is dialed; false when it is none. */
 MUST_USE bool peers_address(const struct peers *peers, uint64_t number, struct peer_member *out);
 

@@ -13,15 +13,16 @@ enum { ACCEPTS_MAX = 64 };
 
 struct aside {
     struct server *server;
-    const struct conn *answering; /* whose reply is open */
+    struct conn *answering; /* whose reply is open */
     void (*read)(void *owner, struct conn *conn);
     void *owner;
     struct buffer room;
 };
 
+/* Who is owed an answer would not see the next one before it. */
 static bool is_in_use(const struct aside *aside, const struct conn *conn)
 {
-    return conn->is_in_pass || conn == aside->answering;
+    return conn->is_in_pass || conn->owed > 0 || conn == aside->answering;
 }
 
 static void accept_all(struct aside *aside)
@@ -37,11 +38,10 @@ static void accept_all(struct aside *aside)
     }
 }
 
-/* Who is owed an answer would not see the next one before it. */
 static void serve(struct aside *aside, struct conn *conn)
 {
     struct io_event event;
-    if (is_in_use(aside, conn) || conn->owed > 0) {
+    if (is_in_use(aside, conn)) {
         return;
     }
     if (conn->is_resumable) {
@@ -70,7 +70,6 @@ void server_serve_aside(struct server *server, void (*read)(void *owner, struct 
                         void *owner)
 {
     struct aside aside = { server, server->reply_conn, read, owner, { 0 } };
-    struct conn *reply_conn = server->reply_conn;
     struct reply reply = server->reply;
     struct taken taken[PIPELINE_BATCH];
     uint32_t taken_count = server->taken_count;
@@ -87,7 +86,7 @@ void server_serve_aside(struct server *server, void (*read)(void *owner, struct 
     flush_others(&aside);
 
     buffer_free(&aside.room);
-    server->reply_conn = reply_conn;
+    server->reply_conn = aside.answering;
     server->reply = reply;
     server->is_held = is_held;
     server->taken_count = taken_count;
