@@ -19,6 +19,7 @@ test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellc
                libclang-rt-dev libasan8 libubsan1 libtsan2
                man-db $deb_packages
                git openssl strace redis-server redis-tools python3 python3-redis libhiredis-dev
+               python3-django-redis
                $sandbox_packages"
 container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"
 bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server"
