@@ -31,7 +31,7 @@ enum {
     ATTEMPT_MS = 1000, /* then it is aborted; longer over slow links */
     ROUND_TRIPS = 6,   /* that it takes */
     PAUSE_FIRST_MS = 1000,
-    PAUSE_MAX_MS = 60000,
+    PAUSE_MAX_MS = 30000,
 };
 
 static uint32_t groups_now(const struct cluster *cluster)

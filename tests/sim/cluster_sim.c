@@ -23,7 +23,8 @@
  *
  * Changes (sim_members.c): nodes join in the middle of it, several at once; are drained; are
  * forgotten, and run on as strangers; are replaced while they are down, and come back; die for good
- * and are replaced; lose their disk and come back under their old id.
+ * and are replaced; lose their disk and come back under their old id.  Groups split and merge, as
+ * the members or the operator ask.
  *
  * Invariants (invariants/, a file each; correctness rules of the same numbers)
  *   I1   at most one leader per group and term
@@ -54,8 +55,10 @@
  *   I36  reads at QUORUM and ALL find no replicas that contradict each other
  *   I37  files that go bad under running nodes are mended: then all may lose their power at once
  *   I38  a delta from a sound replica to a sound one is never rejected
- *   I39  writes of one connection take effect in their order within a partition
+ *   I39  writes of one connection take effect in their order within a partition, or the only group
  *   I40  the meta file names a cluster version before the log holds anything of it
+ *   I41  transfers between any accounts: the sum never changes, each is in both ledgers once or in
+ *        none, and all ledgers and answers agree on one order
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
@@ -122,6 +125,9 @@ static uint64_t next_deadline(const struct sim *sim, uint64_t until_ns)
     if (sim->plan.has_items && sim->phase == PHASE_SAFETY) {
         earlier(&until_ns, sim->items.next_ns);
     }
+    if (sim->bank != NULL && sim->phase == PHASE_SAFETY) {
+        earlier(&until_ns, sim_bank_next_ns(sim->bank));
+    }
     if (sim->plan.members_max > sim->plan.nodes) {
         earlier(&until_ns, sim->operator_ns);
     }
@@ -161,6 +167,9 @@ static void do_what_is_due(struct sim *sim)
     }
     if (sim->plan.has_items && sim->phase == PHASE_SAFETY && now_ns >= sim->items.next_ns) {
         sim_items_step(sim);
+    }
+    if (sim->bank != NULL && sim->phase == PHASE_SAFETY && now_ns >= sim_bank_next_ns(sim->bank)) {
+        sim_bank_step(sim->bank);
     }
     for (uint32_t i = 0; i < sim->plan.clients && sim->phase != PHASE_FORM; i++) {
         if (now_ns >= sim->clients[i].wake_ns) {
@@ -269,7 +278,9 @@ static void read_everything(struct sim *sim)
     for (uint32_t place = 0; place < sim->history.places; place++) {
         uint32_t client = place % sim->plan.clients;
         uint32_t key = sim->history.current[place];
-        sim_client_ask(&sim->clients[client], sim_history_add(sim, client, key, LIN_GET));
+        uint32_t op = sim_history_add(sim, client, key, LIN_GET);
+        sim->history.ops[op].is_one_command = sim->history.keys[key].is_spread; /* in any groups */
+        sim_client_ask(&sim->clients[client], op);
     }
 }
 
@@ -278,6 +289,9 @@ static void liveness(struct sim *sim)
     sim->phase = PHASE_LIVENESS;
     sim->clients_may_ask = false;
     sim_items_end(sim);
+    if (sim->bank != NULL) {
+        sim_bank_close(sim->bank);
+    }
     sim_faults_end(sim);
     if (!converge_within(sim, CONVERGE_WITHIN_S)) {
         say_why_not(sim, "I27 convergence");
@@ -326,7 +340,7 @@ static void rest(struct sim *sim)
 
 struct outcome {
     bool passed;
-    uint32_t keys, not_judged, kills, deltas;
+    uint32_t keys, not_judged, kills, deltas, layouts, transfers;
     uint64_t hash, virtual_ns, turns, operations;
     char invariant[64];
 };
@@ -487,6 +501,9 @@ static void live(struct sim *sim)
     if (sim->invariant == NULL) {
         rest(sim);
     }
+    if (sim->invariant == NULL && sim->bank != NULL) {
+        sim->transfers = sim_bank_check(sim->bank, run_until);
+    }
     if (sim->invariant == NULL && sim->plan.nodes > 2) {
         memory(sim);
     }
@@ -536,9 +553,36 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     plan->has_items = may && seed % 4 < 2;
     plan->upgrade_ms = may && seed % 5 == 2 ? 1 + (uint32_t)(seed * 997 % plan->safety_ms) : 0;
     plan->has_scrub = may && seed % 9 == 3;
+    if (may) {
+        sim_plan_groups(plan, seed);
+    }
     if ((may && seed % 3 == 0) || (to_kill != NULL && sim_point_is_of_delta(to_kill->point))) {
         plan->lag_entries = 4u << seed / 12 % 2;
     }
+}
+
+/* Half of the deaths at each point happen among groups that split and merge. */
+static void plan_point(struct sim_plan *plan, const struct sim_kill *kill)
+{
+    sim_plan_for_points(plan);
+    if (sim_point_is_of_regrouping(kill->point) || (kill->point + kill->stage) % 2 == 0) {
+        plan->groups = 0;
+        plan->weights[FAULT_REGROUP] = sim_point_is_of_regrouping(kill->point) ? 12 : 2;
+        plan->has_bank = true;
+    }
+}
+
+static void print_life(const struct sim *sim, const struct outcome *outcome)
+{
+    struct checks_seen seen = checks_seen(sim);
+    printf("seed %" PRIu64 ": %s, %.0f s, %u nodes, %u operations (%" PRIu64 " answered, %" PRIu64
+           " refused, %" PRIu64 " unknown), %u transfers, %" PRIu64 " entries, %" PRIu64
+           " elections, %u members changed, %u splits and merges, %u deltas, %" PRIu64
+           " digests equal, hash %016" PRIx64 "\n",
+           sim->seed, outcome->passed ? "ok" : "FAILED", (double)outcome->virtual_ns / 1e9,
+           sim->plan.nodes, sim->history.count, sim->history.answered, sim->history.refused,
+           sim->history.unknown, sim->transfers, seen.entries, seen.elections, sim->changes_done,
+           seen.layouts, sim->deltas, seen.digests, outcome->hash);
 }
 
 static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_kill *to_kill,
@@ -558,7 +602,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     prng_init(&sim->items.prng, seed);
     sim->to_kill = to_kill;
     if (to_kill != NULL) {
-        sim_plan_for_points(&sim->plan);
+        plan_point(&sim->plan, to_kill);
     }
     if (sim->plan.nodes == 1) {
         sim->plan.sync = AOF_SYNC_ALWAYS; /* else a power loss may take what was acknowledged */
@@ -571,6 +615,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     sim_history_init(&sim->history, &sim->plan);
     sim_machines_new(sim);
     sim_clients_new(sim);
+    sim->bank = sim->plan.has_bank ? sim_bank_new(sim) : NULL;
     sim->checks = checks_new(sim);
     live(sim);
     if (sim->invariant != NULL) {
@@ -586,20 +631,15 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
         .not_judged = sim->history.not_judged,
         .kills = sim->kills,
         .deltas = sim->deltas,
+        .layouts = checks_seen(sim).layouts,
+        .transfers = sim->transfers,
     };
     (void)snprintf(outcome.invariant, sizeof(outcome.invariant), "%s",
                    sim->invariant != NULL ? sim->invariant : "");
-    struct checks_seen seen = checks_seen(sim);
     if (!arguments->is_quiet) {
-        printf("seed %" PRIu64 ": %s, %.0f s, %u nodes, %u operations (%" PRIu64
-               " answered, %" PRIu64 " refused, %" PRIu64 " unknown), %" PRIu64 " entries, %" PRIu64
-               " elections, %u members changed, %u deltas, %" PRIu64
-               " digests equal, hash %016" PRIx64 "\n",
-               seed, outcome.passed ? "ok" : "FAILED", (double)outcome.virtual_ns / 1e9,
-               sim->plan.nodes, sim->history.count, sim->history.answered, sim->history.refused,
-               sim->history.unknown, seen.entries, seen.elections, sim->changes_done, sim->deltas,
-               seen.digests, outcome.hash);
+        print_life(sim, &outcome);
     }
+    sim_bank_free(sim->bank);
     sim_items_end(sim);
     sim_clients_free(sim);
     sim_clone_free(sim);
@@ -741,6 +781,8 @@ int main(int argc, char **argv)
         sum.turns += outcome.turns;
         sum.keys += outcome.keys;
         sum.deltas += outcome.deltas;
+        sum.layouts += outcome.layouts;
+        sum.transfers += outcome.transfers;
         sum.not_judged += outcome.not_judged;
         (void)fflush(stdout);
     }
@@ -749,8 +791,10 @@ int main(int argc, char **argv)
         (double)(end.tv_sec - begin.tv_sec) + (double)(end.tv_nsec - begin.tv_nsec) / 1e9;
     printf("%.0f virtual seconds in %.1f of processor time: %.0f a second\n",
            (double)sum.virtual_ns / 1e9, real_s, (double)sum.virtual_ns / 1e9 / real_s);
-    if (passed >= DELTA_LIVES && arguments.nodes == 0 && !has_kill && sum.deltas < passed / 3) {
-        printf("FAIL only %u deltas in all these lives\n", sum.deltas);
+    bool is_thin = sum.deltas < passed / 3 || sum.layouts < passed / 3 || sum.transfers < passed;
+    if (passed >= DELTA_LIVES && arguments.nodes == 0 && !has_kill && is_thin) {
+        printf("FAIL only %u deltas, %u splits and merges, %u transfers in all these lives\n",
+               sum.deltas, sum.layouts, sum.transfers);
         failed++;
     }
     if (sum.not_judged * 100 > sum.keys) {

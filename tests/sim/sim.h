@@ -15,6 +15,7 @@
  *   sim_client.c      clients: what they ask, how they retry (sim_wire.c: the bytes)
  *   sim_keyspace.c    all keys at once, in the end
  *   sim_items.c       collections that change beside all this
+ *   sim_bank.c        transactions and scripts over any keys: transfers between accounts
  *   sim_history.c     keys and operations, as the clients saw them
  *   sim_probe.c       a look into a node's groups
  *   invariants/       what must be true; each is told of steps, starts, crashes and answers
@@ -41,8 +42,8 @@ enum {
     SIM_DEPTH_MAX = 32, /* requests of a client without an answer */
     SIM_PORT = 7001,
     SIM_CLUSTER_PORT = 8001,
-    SIM_PARTITIONS = 16, /* as few as there may be */
-    SIM_GROUPS = SIM_PARTITIONS + 1,
+    SIM_PARTITIONS = 16,             /* as few as there may be */
+    SIM_GROUPS = SIM_PARTITIONS + 1, /* here a partition stands for the group that owns it */
     SIM_GROUP_META = SIM_PARTITIONS, /* the last one */
     SIM_POINTS_MAX = 64,
 };
@@ -77,12 +78,14 @@ enum fault {
     FAULT_DRAIN,   /* an operator lets a node leave */
     FAULT_BACK,    /* a disk is kept, and later put back: a backup, or a whole volume */
     FAULT_CHAOS,   /* of a node's own plan, as the command FAULT gives it (sim_chaos.h) */
+    FAULT_REGROUP, /* an operator asks for another number of groups */
     FAULT_KINDS
 };
 
 struct sim_plan {
     uint32_t nodes; /* that form the cluster; others may join */
     uint32_t replication;
+    uint32_t groups; /* the option; 0: auto */
     uint32_t members_max;
     uint32_t down_replace_s; /* until others take the place of a dead node; 0: never in a life */
     uint32_t bad_disk;       /* number of the machine whose disk is not sound; UINT32_MAX: none */
@@ -110,6 +113,8 @@ struct sim_plan {
     bool has_secret;            /* links are proved */
     bool has_own_paces;         /* each start of a node brings other timeouts */
     bool has_pairs;             /* some keys change only together with a second one */
+    bool has_spread_pairs;      /* ... which may lie in another partition */
+    bool has_bank;              /* money moves between accounts of all partitions */
     bool has_items;             /* collections change beside them */
     bool has_scrub;             /* nodes read their files again every second */
     uint32_t upgrade_ms;  /* the cluster begins a version behind, and rises by itself from so far
@@ -121,6 +126,10 @@ struct sim_plan {
 void sim_plan_draw(struct sim_plan *plan, uint64_t seed, bool is_fixed);
 /* Members change all the time, so that every point is reached; nothing else happens. */
 void sim_plan_for_points(struct sim_plan *plan);
+/* Groups of several partitions, which split and merge; until then each partition is one. */
+void sim_plan_groups(struct sim_plan *plan, uint64_t seed);
+/* From beginning to end. */
+bool sim_plan_is_one_group(const struct sim_plan *plan);
 void sim_plan_print(const struct sim_plan *plan, struct buffer *out);
 
 /* ── machines ────────────────────────────────────────────────────────────────────────────────── */
@@ -191,7 +200,8 @@ enum key_class { KEY_REGISTER, KEY_COUNTER, KEY_TEXT, KEY_BRIEF, KEY_CLASSES };
 struct sim_key {
     char name[32];
     enum key_class class;
-    bool is_pair; /* every operation is a transaction that does the same to {name}~ */
+    bool is_pair;   /* every operation is a transaction that does the same to {name}~ */
+    bool is_spread; /* that second key is {name~}: of another slot */
     uint32_t number;
     uint32_t operations, pending, unanswered;
     uint32_t first_op, last_op; /* linked by next_of_key */
@@ -211,6 +221,7 @@ struct sim_op {
     enum lin_kind kind;
     enum consistency level; /* of reads */
     bool names_level;       /* RESP: GET key level */
+    bool is_one_command;    /* on a pair: MGET or MSET */
     uint32_t client;
     uint32_t attempts;
     uint64_t seq;  /* of the client's session; 0: none */
@@ -319,6 +330,18 @@ struct sim_items {
 void sim_items_step(struct sim *sim);
 void sim_items_end(struct sim *sim);
 
+/* sim_bank.c */
+struct sim_bank;
+struct sim_bank *sim_bank_new(struct sim *sim);
+void sim_bank_free(struct sim_bank *bank);
+uint64_t sim_bank_next_ns(const struct sim_bank *bank);
+/* At that time, while clients may write. */
+void sim_bank_step(struct sim_bank *bank);
+/* What has no answer yet gets none. */
+void sim_bank_close(struct sim_bank *bank);
+/* At rest.  Returns how many transfers were carried out. */
+uint32_t sim_bank_check(struct sim_bank *bank, sim_run_fn *run);
+
 /* sim_wire.c */
 void sim_wire_resp(const struct sim *sim, const struct sim_op *op, struct buffer *out);
 void sim_wire_json(const struct sim *sim, const struct sim_op *op, struct buffer *out);
@@ -338,6 +361,8 @@ void sim_faults_end(struct sim *sim);
 
 /* sim_members.c: begins a change of members; false when it is not the time for it. */
 bool sim_members_change(struct sim *sim, enum fault fault);
+/* CONFIG SET CLUSTER groups */
+void sim_members_regroup(struct sim *sim);
 /* What the operator has begun goes on, until it is complete. */
 void sim_members_step(struct sim *sim);
 /* Every change is complete; `out_why`: what is missing. */
@@ -379,6 +404,7 @@ struct sim_kill {
 uint32_t sim_points_count(void);
 const char *sim_point_name(uint32_t point);
 bool sim_point_is_of_delta(uint32_t point);
+bool sim_point_is_of_regrouping(uint32_t point);
 void sim_point_arm(struct sim *sim, const struct sim_kill *kill);
 /* Arms some point. */
 void sim_point_draw(struct sim *sim);
@@ -414,6 +440,8 @@ struct sim {
     struct sim_connected clients[SIM_CLIENTS_MAX];
     bool clients_may_ask;
     struct sim_items items;
+    struct sim_bank *bank; /* NULL: none */
+    uint32_t transfers;    /* that it has carried out */
     uint64_t next_fault_ns;
     uint32_t faults_done[FAULT_KINDS];
     struct sim_history history;

@@ -181,13 +181,11 @@ static void fault_do(struct sim *sim, enum fault fault)
         cut(sim, leader_of_most(sim), false, flip);
         break;
     case FAULT_CHAIN:
-        break_link(sim, /* clog= */ false);
+    case FAULT_CLOG:
+        break_link(sim, /* clog= */ fault == FAULT_CLOG);
         break;
     case FAULT_CLIENTS_CUT:
         cut_clients(sim);
-        break;
-    case FAULT_CLOG:
-        break_link(sim, /* clog= */ true);
         break;
     case FAULT_CLOCK_RATE:
         clock_rate(sim);
@@ -224,6 +222,9 @@ static void fault_do(struct sim *sim, enum fault fault)
     case FAULT_BACK:
         sim_back(sim);
         break;
+    case FAULT_REGROUP:
+        sim_members_regroup(sim);
+        break;
     case FAULT_KINDS:
         break;
     }
@@ -231,12 +232,12 @@ static void fault_do(struct sim *sim, enum fault fault)
 
 void sim_fault_draw(struct sim *sim)
 {
-    static const char *const names[] = { "crash",    "crash all",  "pause",      "isolate",
-                                         "one way",  "leader",     "chain",      "clients cut",
-                                         "clog",     "clock rate", "clock step", "snapshot",
-                                         "failover", "heal",       "join",       "forget",
-                                         "replace",  "wipe",       "rot",        "point",
-                                         "traffic",  "drain",      "back",       "chaos" };
+    static const char *const names[] = {
+        "crash",       "crash all", "pause",      "isolate",    "one way",  "leader",   "chain",
+        "clients cut", "clog",      "clock rate", "clock step", "snapshot", "failover", "heal",
+        "join",        "forget",    "replace",    "wipe",       "rot",      "point",    "traffic",
+        "drain",       "back",      "chaos",      "regroup"
+    };
     uint32_t sum = 0;
     for (uint32_t i = 0; i < FAULT_KINDS; i++) {
         sum += sim->plan.weights[i];

@@ -22,7 +22,7 @@
 /* Of one key: more would only cost the checker time. */
 enum { UNANSWERED_MAX = 10, PENDING_MAX = 10 };
 
-static void key_renew(struct sim_history *history, uint32_t place, bool has_pairs)
+static void key_renew(struct sim_history *history, uint32_t place, const struct sim_plan *plan)
 {
     static const char letters[KEY_CLASSES] = { 'r', 'c', 't', 'b' };
     if (history->keys_count == history->keys_capacity) {
@@ -32,8 +32,11 @@ static void key_renew(struct sim_history *history, uint32_t place, bool has_pair
     struct sim_key *key = &history->keys[history->keys_count];
     *key = (struct sim_key){ .class = (enum key_class)(place % KEY_CLASSES),
                              .number = place,
-                             .is_pair = has_pairs && history->keys_count % 3 == 0,
+                             .is_pair = plan->has_pairs && history->keys_count % 3 == 0,
                              .first_op = UINT32_MAX };
+    /* Keys that expire do so partition by partition. */
+    key->is_spread = key->is_pair && plan->has_spread_pairs && key->class != KEY_BRIEF &&
+                     history->keys_count % 9 != 0;
     (void)snprintf(key->name, sizeof(key->name), "%c%u.%u", letters[key->class], place,
                    history->keys_count);
     history->current[place] = history->keys_count++;
@@ -44,7 +47,7 @@ void sim_history_init(struct sim_history *history, const struct sim_plan *plan)
     *history = (struct sim_history){ .places = plan->keys * KEY_CLASSES };
     history->current = mem_alloc(history->places * sizeof(*history->current));
     for (uint32_t place = 0; place < history->places; place++) {
-        key_renew(history, place, plan->has_pairs);
+        key_renew(history, place, plan);
     }
 }
 
@@ -78,6 +81,8 @@ uint32_t sim_history_add(struct sim *sim, uint32_t client, uint32_t key, enum li
         .number = number,
         .key = key,
         .kind = kind,
+        .is_one_command = history->keys[key].is_spread && sim_plan_is_one_group(&sim->plan) &&
+                          (kind == LIN_GET || kind == LIN_SET) && number % 2 == 0,
         .client = client,
         .time = sim_now(sim),
         .invoked = ++history->clock,
@@ -123,7 +128,7 @@ uint32_t sim_history_draw(struct sim *sim, uint32_t client)
     const struct sim_key *key = &history->keys[history->current[place]];
     if (key->operations >= sim->plan.key_operations || key->unanswered >= UNANSWERED_MAX ||
         key->pending >= PENDING_MAX) {
-        key_renew(history, place, sim->plan.has_pairs);
+        key_renew(history, place, &sim->plan);
     }
     uint32_t number = history->current[place];
     return sim_history_add(sim, client, number, kind_draw(&sim->prng, history->keys[number].class));

@@ -64,6 +64,9 @@ void sim_machine_configure(const struct sim *sim, struct sim_machine *machine, c
     if (sim->plan.nodes > 1) {
         option_set_number(config, "cluster-port", SIM_CLUSTER_PORT);
         option_set_number(config, "replication-factor", sim->plan.replication);
+        if (sim->plan.groups != 0) {
+            option_set_number(config, "groups", sim->plan.groups);
+        }
         option_set_number(config, "heartbeat-ms", sim->plan.heartbeat_ms);
         option_set_number(config, "election-timeout-ms", sim->plan.election_timeout_ms);
         option_set(config, "strong-reads", sim->plan.lease_reads ? "lease" : "readindex");

@@ -335,6 +335,21 @@ static void set_down_replace(struct sim *sim)
     buffer_free(&error);
 }
 
+void sim_members_regroup(struct sim *sim)
+{
+    static const char *const values[] = { "auto", "1", "1", "2", "4", "16" };
+    struct sim_machine *coordinator = sim->phase == PHASE_SAFETY ? coordinator_of(sim) : NULL;
+    const char *value = values[prng_below(&sim->prng, ARRAY_COUNT(values))];
+    struct slice pair[2] = { slice_from("groups"), slice_from(value) };
+    struct buffer error = { 0 };
+    if (coordinator != NULL) {
+        struct host *host = &coordinator->node->host;
+        sim_say(sim, "%s: groups %s", sim_node_name(coordinator->machine), value);
+        (void)host->settings_set(host, pair, ARRAY_COUNT(pair), &error);
+    }
+    buffer_free(&error);
+}
+
 /* Whoever still asks to be let in, but only those who have left, is started again with other names
  * to ask. */
 static void name_other_seeds(struct sim *sim)

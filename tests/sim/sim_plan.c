@@ -199,6 +199,7 @@ void sim_plan_draw(struct sim_plan *plan, uint64_t seed, bool is_fixed)
         focus_on_leadership(plan, &prng);
     }
     plan->replication = plan->nodes;
+    plan->groups = SIM_PARTITIONS;
     plan->members_max = plan->nodes;
     plan->bad_disk = UINT32_MAX;
     if (!is_fixed) {
@@ -207,6 +208,23 @@ void sim_plan_draw(struct sim_plan *plan, uint64_t seed, bool is_fixed)
         draw_back(plan, seed);
         draw_levels(plan, seed);
     }
+}
+
+void sim_plan_groups(struct sim_plan *plan, uint64_t seed)
+{
+    static const uint32_t groups[] = { SIM_PARTITIONS, SIM_PARTITIONS, 4, 1, 1, 0, 0, 0 };
+    struct prng prng;
+    prng_init(&prng, seed ^ UINT64_C(0x67726f757073));
+    plan->groups = groups[prng_below(&prng, sizeof(groups) / sizeof(groups[0]))];
+    bool changes = plan->groups != 1 && prng_chance(&prng, 2, 3);
+    plan->weights[FAULT_REGROUP] = changes ? between(&prng, 2, 12) : 0;
+    plan->has_spread_pairs = changes || plan->groups <= 1;
+    plan->has_bank = plan->has_spread_pairs && prng_chance(&prng, 2, 3);
+}
+
+bool sim_plan_is_one_group(const struct sim_plan *plan)
+{
+    return plan->groups == 1 && plan->upgrade_ms == 0 && plan->weights[FAULT_REGROUP] == 0;
 }
 
 void sim_plan_for_points(struct sim_plan *plan)
@@ -241,6 +259,7 @@ void sim_plan_print(const struct sim_plan *plan, struct buffer *out)
     static const char *const syncs[] = { "always", "everysec", "no" };
     buffer_printf(out, "nodes %u copies %u members %u replace %u s bad disk %d ", plan->nodes,
                   plan->replication, plan->members_max, plan->down_replace_s, (int)plan->bad_disk);
+    buffer_printf(out, "groups %u ", plan->groups);
     buffer_printf(out, "sync %s lease %d clients %u json %u keys %u depth %u think %u us ",
                   syncs[plan->sync], plan->lease_reads, plan->clients, plan->json_clients,
                   plan->keys, plan->depth, plan->think_mean_us);

@@ -6,7 +6,7 @@
  * first node that gets there (or the one after a few that were let pass), right there or in the
  * middle of one of its next sends or file operations, with power loss or without.  Points on the
  * way of a migration: join, learner, snapshot, joint change, leadership, moves, vacating, drain,
- * removal, meta file, compaction.
+ * removal, meta file, compaction; and of a split or merge.
  *
  * A new point is a row of `points`, and an event in the node where there is none yet.
  */
@@ -82,6 +82,10 @@ static const struct {
     { "left", ANYBODY, STEP_ANY, "drain: it learns that it has left" },
     { "stopping", ANYBODY, STEP_ANY, "drain: it stops" },
     { "delta_checked", ANYBODY, STEP_ANY, "delta: found right" },
+    { "regrouping", ANYBODY, STEP_ANY, "groups: a step is proposed" },
+    { "group_ended", ANYBODY, STEP_ANY, "groups: one is ended" },
+    { "groups_ready", ANYBODY, STEP_ANY, "groups: a node is ready" },
+    { "groups_changed", ANYBODY, STEP_ANY, "groups: the new ones begin" },
 };
 
 _Static_assert(ARRAY_COUNT(points) <= SIM_POINTS_MAX, "there is a place for each");
@@ -99,6 +103,11 @@ const char *sim_point_name(uint32_t point)
 bool sim_point_is_of_delta(uint32_t point)
 {
     return strncmp(points[point].event, "delta_", 6) == 0;
+}
+
+bool sim_point_is_of_regrouping(uint32_t point)
+{
+    return strncmp(points[point].name, "groups: ", 8) == 0;
 }
 
 void sim_point_arm(struct sim *sim, const struct sim_kill *kill)
@@ -134,7 +143,7 @@ static uint32_t group_of(const struct log_field *fields)
 {
     const struct log_field *field = field_find(fields, "group");
     uint64_t group = field != NULL ? field->number : SIM_GROUPS;
-    return group == GROUP_META ? (uint32_t)SIM_GROUP_META : (uint32_t)group;
+    return group == GROUP_META ? (uint32_t)SIM_GROUP_META : group_first((uint32_t)group);
 }
 
 static enum config_step kind_of(struct sim_machine *machine, const char *event,

@@ -12,10 +12,10 @@
 static const struct replica *replica_of(const struct sim_machine *machine, uint32_t group)
 {
     const struct consensus *consensus = machine->node->cluster.consensus;
-    if (consensus == NULL || group >= consensus->count) {
+    if (consensus == NULL) {
         return NULL;
     }
-    return consensus->replicas[group]; /* the meta group is the last one */
+    return consensus_replica(consensus, group == SIM_GROUP_META ? (uint32_t)GROUP_META : group);
 }
 
 static uint64_t mix(uint64_t hash, uint64_t value)
@@ -41,6 +41,9 @@ uint64_t probe_fingerprint(const struct sim_machine *machine, uint32_t group)
     sum += raft->commit_index * UINT64_C(0xe7037ed1a0b428db);
     sum += replica->applied * UINT64_C(0x8ebc6af09c88c6e3);
     sum += ((uint64_t)raft->role << 1 ^ raft->is_suspect) * UINT64_C(0x589965cc75374cc3);
+    if (replica->width > 1) {
+        sum += machine->node->shard.groups[group].applied * UINT64_C(0xeb44accab455d165);
+    }
     return sum + raft->persisted_id * UINT64_C(0x1d8e4e27c47d124f);
 }
 
@@ -54,6 +57,7 @@ bool probe_group(const struct sim_machine *machine, uint32_t group, struct probe
     if (replica == NULL && group < SIM_PARTITIONS) { /* a lone node */
         out->applied = machine->node->shard.groups[group].applied;
         out->last = machine->node->shard.groups[group].last_index;
+        out->touched = out->applied;
         return true;
     }
     if (replica == NULL) {
@@ -72,7 +76,18 @@ bool probe_group(const struct sim_machine *machine, uint32_t group, struct probe
         .durable = raft_durable_index(raft),
         .applied = replica->applied,
         .is_hard_state_durable = raft_hard_state_is_durable(raft),
+        .is_vacated = replica->is_vacated,
+        .partition = group,
+        .width = 1,
+        .touched = replica->applied,
     };
+    if (group != SIM_GROUP_META) {
+        const struct group *state = &machine->node->shard.groups[group];
+        out->partition = replica->first;
+        out->width = replica->width;
+        out->layout = machine->node->cluster.consensus->layout;
+        out->touched = state->is_damaged ? UINT64_MAX : state->applied;
+    }
     return true;
 }
 
@@ -110,9 +125,8 @@ void probe_target(const struct sim_machine *machine, uint32_t group,
                   const struct raft_config *current, struct raft_config *out)
 {
     struct node *node = machine->node;
-    uint32_t number = group == SIM_GROUP_META ? (uint32_t)GROUP_META : group;
-    members_target(&node->cluster.members, &cluster_targets(&node->cluster)->placement, number,
-                   current, out);
+    members_target(&node->cluster.members, &cluster_targets(&node->cluster)->placement,
+                   replica_of(machine, group)->group, current, out);
 }
 
 bool probe_is_as_wanted(const struct sim_machine *machine, uint32_t group,

@@ -1,7 +1,8 @@
 /*
  * sim_probe.h — a look into a running node's groups, between two iterations of its loop.
  *
- * The one place that knows where a node keeps its replicas, so that the checkers need not.
+ * The one place that knows where a node keeps its replicas, so that the checkers need not.  They
+ * name a group by one of its partitions: whoever owns that, its terms and indexes only grow.
  */
 #pragma once
 
@@ -16,7 +17,10 @@ struct probe {
     enum raft_role role;
     uint64_t term, voted_for, leader;
     uint64_t first, last, commit, durable, applied;
-    bool is_hard_state_durable;
+    bool is_hard_state_durable, is_vacated;
+    uint32_t partition, width; /* the group's first one, and how many it owns */
+    struct layout layout;      /* as this node has it */
+    uint64_t touched;          /* the entry that the partition's state is of; UINT64_MAX: of none */
 };
 
 /* False when the node has no such group (yet). */

@@ -51,7 +51,7 @@ static void words_make(const struct sim *sim, const struct sim_op *op, const cha
     }
 }
 
-/* A second key in the same slot. */
+/* The second key of a pair. */
 struct twin {
     char name[40];
 };
@@ -59,8 +59,19 @@ struct twin {
 static struct twin twin_of(const struct sim_key *key)
 {
     struct twin twin;
-    (void)snprintf(twin.name, sizeof(twin.name), "{%s}~", key->name);
+    (void)snprintf(twin.name, sizeof(twin.name), key->is_spread ? "{%s~}" : "{%s}~", key->name);
     return twin;
+}
+
+/* GET and SET of one key become MGET and MSET of both. */
+static void words_join(struct words *words, const struct twin *twin)
+{
+    bool is_write = words->count > 2;
+    words->items[0] = slice_from(is_write ? "MSET" : "MGET");
+    words_add(words, slice_from(twin->name));
+    if (is_write) {
+        words_add(words, words->items[2]);
+    }
 }
 
 static void resp_words(const struct words *words, struct buffer *out)
@@ -78,11 +89,14 @@ void sim_wire_resp(const struct sim *sim, const struct sim_op *op, struct buffer
     struct words words;
     struct buffer value = { 0 };
     words_make(sim, op, key->name, &value, &words);
-    if (!key->is_pair) {
+    struct twin twin = twin_of(key);
+    if (op->is_one_command) {
+        words_join(&words, &twin);
+    }
+    if (!key->is_pair || op->is_one_command) {
         buffer_printf(out, "*%u\r\n", words.count);
         resp_words(&words, out);
     } else {
-        struct twin twin = twin_of(key);
         buffer_printf(out, "*%u\r\n$4\r\nEXEC\r\n$1\r\n%u\r\n", 3 + 2 * words.count, words.count);
         resp_words(&words, out);
         words_make(sim, op, twin.name, &value, &words);
@@ -107,11 +121,15 @@ void sim_wire_json(const struct sim *sim, const struct sim_op *op, struct buffer
     struct words words;
     struct buffer value = { 0 };
     words_make(sim, op, key->name, &value, &words);
+    struct twin twin = twin_of(key);
+    bool is_multi = key->is_pair && !op->is_one_command;
+    if (op->is_one_command) {
+        words_join(&words, &twin);
+    }
     buffer_printf(out, "{\"type\":\"CLIENT\",\"id\":%u,%s", op->number,
-                  key->is_pair ? "\"multi\":[" : "\"args\":");
+                  is_multi ? "\"multi\":[" : "\"args\":");
     json_words(&words, out);
-    if (key->is_pair) {
-        struct twin twin = twin_of(key);
+    if (is_multi) {
         words_make(sim, op, twin.name, &value, &words);
         buffer_append_text(out, ",");
         json_words(&words, out);

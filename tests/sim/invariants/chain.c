@@ -286,15 +286,22 @@ static void note_effects(struct check_chain *check, struct slice bytes, uint32_t
     }
 }
 
+/* With links that are not known. */
+static void chain_extend(struct chain *chain, uint64_t count)
+{
+    if (count >= chain->capacity) {
+        chain->capacity = 2 * (count + 128);
+        chain->links = mem_realloc(chain->links, chain->capacity * sizeof(*chain->links));
+    }
+    memset(chain->links + chain->count + 1, 0, (count - chain->count) * sizeof(*chain->links));
+    chain->count = count;
+}
+
 static void chain_add(struct check_chain *check, uint32_t group, const struct probe *probe,
                       const struct link *link, struct created *created)
 {
     struct chain *chain = &check->chains[group];
-    if (chain->count + 1 >= chain->capacity) {
-        chain->capacity = chain->capacity == 0 ? 256 : chain->capacity * 2;
-        chain->links = mem_realloc(chain->links, chain->capacity * sizeof(*chain->links));
-    }
-    chain->count += 1;
+    chain_extend(chain, chain->count + 1);
     chain->links[chain->count] = *link;
     chain->links[chain->count].commit_term = probe->term;
     check->entries += 1;
@@ -305,7 +312,7 @@ static void chain_add(struct check_chain *check, uint32_t group, const struct pr
     }
     /* One that was compacted before anybody saw it may have been a configuration. */
     bool is_config = created->kind == ENTRY_CONFIG || !link->is_known;
-    check_configs_commit(check->configs, group, chain->count, is_config, bytes);
+    check_configs_commit(check->configs, probe, chain->count, is_config, bytes);
     mem_free((char *)(uintptr_t)bytes.data);
     created->bytes = (struct slice){ 0 };
 }
@@ -351,6 +358,9 @@ void check_chain_turn(struct check_chain *check, const struct sim_machine *machi
     struct follower *follower = &check->followers[machine->number][group];
     uint64_t last_term = 0;
     uint8_t kind = 0;
+    if (probe->layout.index > check->chains[group].count) { /* what old groups add is of no use */
+        chain_extend(&check->chains[group], probe->layout.index);
+    }
     (void)raft_entry_at(probe->raft, probe->last, &last_term, &kind);
     bool has_new =
         probe->last != follower->last || (last_term != 0 && probe->last < follower->capacity &&

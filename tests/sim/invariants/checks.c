@@ -4,6 +4,7 @@
 #include "checks.h"
 
 #include "base/mem.h"
+#include "replication/consensus.h"
 
 struct checks {
     struct check_leaders *leaders;
@@ -13,6 +14,9 @@ struct checks {
     struct check_gossip *gossip;
     struct check_hosting *hosting;
     uint64_t fingerprints[SIM_MACHINES_MAX][SIM_GROUPS]; /* when last looked at */
+    uint64_t generations[SIM_MACHINES_MAX];              /* of its layout, likewise */
+    uint64_t generation;                                 /* the newest */
+    uint32_t layouts;                                    /* behind the first */
 };
 
 struct checks *checks_new(struct sim *sim)
@@ -38,10 +42,30 @@ void checks_free(struct checks *checks)
     mem_free(checks);
 }
 
+/* Its replicas may be others than when it was last looked at. */
+static void follow_layout(struct checks *checks, const struct sim_machine *machine)
+{
+    const struct consensus *consensus = machine->node->cluster.consensus;
+    uint64_t generation = consensus != NULL ? consensus->layout.generation : 0;
+    if (generation == checks->generations[machine->number]) {
+        return;
+    }
+    checks->generations[machine->number] = generation;
+    if (generation > checks->generation) {
+        checks->generation = generation;
+        checks->layouts += generation > LAYOUT_FOUNDED;
+    }
+    for (uint32_t group = 0; group < SIM_PARTITIONS; group++) {
+        checks->fingerprints[machine->number][group] = 0;
+        check_chain_start(checks->chain, machine, group);
+    }
+}
+
 void checks_after_turn(struct sim_machine *machine)
 {
     struct checks *checks = machine->sim->checks;
     struct probe probe;
+    follow_layout(checks, machine);
     for (uint32_t group = 0; group < SIM_GROUPS; group++) {
         uint64_t *seen = &checks->fingerprints[machine->number][group];
         uint64_t fingerprint = probe_fingerprint(machine, group);
@@ -49,12 +73,14 @@ void checks_after_turn(struct sim_machine *machine)
             continue;
         }
         *seen = fingerprint;
-        if (probe.raft != NULL) {
+        if (probe.raft != NULL && probe.partition == group) {
             check_chain_turn(checks->chain, machine, group, &probe);
             check_leaders_turn(checks->leaders, checks->chain, machine, group, &probe);
-            check_promises_turn(checks->promises, machine, group, &probe);
             check_gossip_group(checks->gossip, machine, group, &probe);
             check_versions_group(machine, group, &probe);
+        }
+        if (probe.raft != NULL) {
+            check_promises_turn(checks->promises, machine, group, &probe);
             check_hosting_turn(checks->hosting, checks->chain, machine, group, &probe);
         }
         check_digests_turn(checks->digests, machine, group, &probe);
@@ -87,8 +113,9 @@ void checks_on_crash(struct sim_machine *machine)
     struct checks *checks = machine->sim->checks;
     struct probe probe;
     (void)check_gossip_own(checks->gossip, machine);
+    follow_layout(checks, machine);
     for (uint32_t group = 0; group < SIM_GROUPS; group++) {
-        if (probe_group(machine, group, &probe) && probe.raft != NULL) {
+        if (probe_group(machine, group, &probe) && probe.raft != NULL && probe.partition == group) {
             check_chain_turn(checks->chain, machine, group, &probe);
         }
     }
@@ -115,6 +142,7 @@ struct checks_seen checks_seen(const struct sim *sim)
     return (struct checks_seen){
         .elections = check_leaders_elections(sim->checks->leaders),
         .entries = check_chain_entries(sim->checks->chain),
+        .layouts = sim->checks->layouts,
         .digests = check_digests_compared(sim->checks->digests),
     };
 }

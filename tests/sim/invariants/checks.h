@@ -74,7 +74,7 @@ struct check_configs;
 struct check_configs *check_configs_new(struct sim *sim);
 void check_configs_free(struct check_configs *check);
 /* `bytes`: the entry, if is_config; size 0: not in memory any more. */
-void check_configs_commit(struct check_configs *check, uint32_t group, uint64_t index,
+void check_configs_commit(struct check_configs *check, const struct probe *probe, uint64_t index,
                           bool is_config, struct slice bytes);
 
 /* NULL: not known. */
@@ -155,6 +155,7 @@ bool check_progress(const struct sim *sim, char *out_why, size_t why_size);
 /* What has been seen, for the summary. */
 struct checks_seen {
     uint64_t elections, entries, digests;
+    uint32_t layouts; /* splits and merges */
 };
 struct checks_seen checks_seen(const struct sim *sim);
 /* The end of a life: what can only be said then. */

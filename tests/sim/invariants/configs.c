@@ -62,9 +62,10 @@ static bool may_follow(const struct raft_config *before, const struct raft_confi
     return gone + come <= 1;
 }
 
-void check_configs_commit(struct check_configs *check, uint32_t group, uint64_t index,
+void check_configs_commit(struct check_configs *check, const struct probe *probe, uint64_t index,
                           bool is_config, struct slice bytes)
 {
+    uint32_t group = probe->partition;
     struct raft_config *last = &check->last[group];
     struct entry entry;
     struct raft_config next;
@@ -72,17 +73,17 @@ void check_configs_commit(struct check_configs *check, uint32_t group, uint64_t 
         return;
     }
     if (bytes.size == 0 || !entry_decode(bytes, &entry) || !raft_config_decode(entry.body, &next)) {
-        last->members_count = 0;
-        return;
-    }
-    if (last->members_count > 0 && !may_follow(last, &next)) {
+        next = (struct raft_config){ .members_count = 0 };
+    } else if (last->members_count > 0 && !may_follow(last, &next)) {
         sim_fail(check->sim, "I7 configurations",
                  "group %u, entry %" PRIu64
                  ": majorities of it and of the configuration before need "
                  "not meet",
                  group, index);
     }
-    *last = next;
+    for (uint32_t i = 0; i < probe->width; i++) { /* for those who own them next */
+        last[i] = next;
+    }
 }
 
 const struct raft_config *check_configs_last(const struct check_configs *check, uint32_t group)

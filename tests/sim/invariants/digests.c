@@ -60,24 +60,24 @@ void check_digests_turn(struct check_digests *check, const struct sim_machine *m
                         uint32_t group, const struct probe *probe)
 {
     uint64_t *applied = &check->applied[machine->number][group];
-    if (*applied == probe->applied || check->sim->is_memory_bad) {
+    if (*applied == probe->touched || probe->touched == UINT64_MAX || check->sim->is_memory_bad) {
         return;
     }
-    *applied = probe->applied;
+    *applied = probe->touched;
     struct known *known = &check->groups[group];
-    if (probe->applied >= known->capacity) {
-        uint64_t capacity = (probe->applied + 64) * 2;
+    if (probe->touched >= known->capacity) {
+        uint64_t capacity = (probe->touched + 64) * 2;
         known->digests = mem_realloc(known->digests, capacity * sizeof(*known->digests));
         memset(known->digests + known->capacity, 0,
                (capacity - known->capacity) * sizeof(*known->digests));
         known->capacity = capacity;
     }
     uint64_t digest = probe_digest(machine, group) | 1;
-    if (known->digests[probe->applied] == 0) {
-        known->digests[probe->applied] = digest;
-    } else if (known->digests[probe->applied] != digest) {
+    if (known->digests[probe->touched] == 0) {
+        known->digests[probe->touched] = digest;
+    } else if (known->digests[probe->touched] != digest) {
         sim_fail(check->sim, "I6 equal state", "%s, group %u: another state at index %" PRIu64,
-                 sim_node_name(machine->machine), group, probe->applied);
+                 sim_node_name(machine->machine), group, probe->touched);
     } else {
         check->compared += 1;
     }

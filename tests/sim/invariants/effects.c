@@ -57,9 +57,11 @@ static void check_any(struct sim *sim, const struct sim_op *op, uint64_t newest)
     client->any_seen[place].index = newest > seen ? newest : seen;
 }
 
-/* I39: writes of a connection take effect in their order within a partition. */
-static void check_order(struct sim *sim, const struct sim_op *op, uint32_t group, uint64_t index)
+/* I39: writes of a connection take effect in their order within a partition, or the only group. */
+static void check_order(struct sim *sim, const struct sim_op *op, uint64_t index)
 {
+    uint32_t slot = hash_slot(slice_from(sim->history.keys[op->key].name));
+    uint32_t group = sim_plan_is_one_group(&sim->plan) ? 0 : slot / (16384 / SIM_PARTITIONS);
     struct sim_connected *client = &sim->clients[op->client];
     ASSERT(group < ARRAY_COUNT(client->written));
     if (index < client->written[group]) {
@@ -94,7 +96,8 @@ static void check_shown(struct sim *sim, const struct check_chain *chain, const 
 
 void check_effects_answer(struct sim *sim, const struct check_chain *chain, const struct sim_op *op)
 {
-    if (!is_replicated(sim) || op->fate != OP_ANSWERED) {
+    /* Of transactions that share an overlay only the last value is logged. */
+    if (!is_replicated(sim) || op->fate != OP_ANSWERED || sim->history.keys[op->key].is_spread) {
         return;
     }
     uint32_t group = 0;
@@ -106,7 +109,7 @@ void check_effects_answer(struct sim *sim, const struct check_chain *chain, cons
                  op->number);
     }
     if (index > 0 && op->attempts == 1) {
-        check_order(sim, op, group, index);
+        check_order(sim, op, index);
     }
     if (index > 0 && is_in_order(sim, op)) {
         check_any(sim, op, index);

@@ -8,16 +8,16 @@
  */
 #include "base/mem.h"
 #include "checks.h"
-#include "replication/consensus.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 struct hosted {
-    uint64_t last;    /* of the log, when last looked at */
-    uint64_t floor;   /* what was committed when it was vacated; 0: never was, or is whole again */
-    uint64_t before;  /* where its log ended then */
-    bool was_durable; /* anything of it, or of a log since then */
+    uint64_t last;   /* of the log, when last looked at */
+    uint64_t floor;  /* what was committed when it was vacated; 0: never was, or is whole again */
+    uint64_t before; /* where its log ended then */
+    uint64_t generation; /* of its layout, when last looked at */
+    bool was_durable;    /* anything of it, or of a log since then */
 };
 
 struct check_hosting {
@@ -72,13 +72,15 @@ void check_hosting_turn(struct check_hosting *check, const struct check_chain *c
                         const struct probe *probe)
 {
     struct hosted *hosted = &check->hosted[machine->number][group];
-    bool is_vacated = machine->node->cluster.consensus->replicas[group]->is_vacated;
-    if (probe->last == 0 && hosted->last > 0 && is_vacated &&
+    if (probe->last == 0 && hosted->last > 0 && probe->is_vacated &&
         check->sim->plan.sync == AOF_SYNC_ALWAYS) {
-        check_vacated(check, chain, machine, group);
-        hosted->floor = check_chain_committed(chain, group);
+        if (hosted->generation == probe->layout.generation) { /* else it has missed an END */
+            check_vacated(check, chain, machine, group);
+        }
+        hosted->floor = check_chain_committed(chain, probe->partition);
         hosted->before = hosted->last;
     }
+    hosted->generation = probe->layout.generation;
     hosted->last = probe->last;
     if (probe->last > 0) {
         hosted->was_durable =

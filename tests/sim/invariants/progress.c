@@ -8,10 +8,21 @@
  */
 #include "checks.h"
 #include "cluster/raft/confchange.h"
-#include "replication/replica.h"
+#include "replication/consensus.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+
+static bool are_all_in_core(const struct sim *sim)
+{
+    for (uint32_t i = 0; i < sim->count; i++) {
+        bool is_member = sim->machines[i].standing == STANDING_MEMBER;
+        if (is_member != ((sim->core >> i & 1) != 0)) {
+            return false;
+        }
+    }
+    return true;
+}
 
 /* Sound, in no change of members; and when all members are in the core, the members are those that
  * the list asks for. */
@@ -24,13 +35,7 @@ static bool is_as_wanted(const struct sim_machine *machine, uint32_t group,
     if (raft_is_suspect(probe->raft) || raft_config_is_joint(config)) {
         return false;
     }
-    for (uint32_t i = 0; i < sim->count; i++) {
-        bool is_member = sim->machines[i].standing == STANDING_MEMBER;
-        if (is_member != ((sim->core >> i & 1) != 0)) {
-            return true;
-        }
-    }
-    return probe_is_as_wanted(machine, group, probe);
+    return !are_all_in_core(sim) || probe_is_as_wanted(machine, group, probe);
 }
 
 /* "1v 2l": who belongs to it, and how (v: votes, o: votes no more when the change is over, l). */
@@ -142,6 +147,23 @@ static bool group_has_converged(const struct sim *sim, uint32_t group, char *out
     return true;
 }
 
+/* No split or merge is under way; nor due, when everybody can take part. */
+static bool are_groups_settled(const struct sim *sim, char *out_why, size_t why_size)
+{
+    for (uint32_t i = 0; i < sim->count; i++) {
+        struct cluster *cluster = &sim->machines[i].node->cluster;
+        if ((sim->core >> i & 1) != 0 && sim->machines[i].is_serving &&
+            cluster->consensus != NULL &&
+            (cluster->members.attempt.number > cluster->consensus->attempts_over ||
+             (are_all_in_core(sim) && regrouping_is_due(cluster)))) {
+            (void)snprintf(out_why, why_size, "node%u: the groups are not as many as wanted",
+                           i + 1);
+            return false;
+        }
+    }
+    return true;
+}
+
 bool check_progress(const struct sim *sim, char *out_why, size_t why_size)
 {
     for (uint32_t group = 0; group < SIM_GROUPS; group++) {
@@ -150,5 +172,5 @@ bool check_progress(const struct sim *sim, char *out_why, size_t why_size)
             return false;
         }
     }
-    return check_gossip_views(sim, out_why, why_size);
+    return are_groups_settled(sim, out_why, why_size) && check_gossip_views(sim, out_why, why_size);
 }

@@ -14,6 +14,7 @@
 struct promise {
     uint64_t term, voted_for;   /* durable */
     uint64_t index, index_term; /* the log is durable up to here */
+    uint64_t generation;        /* of the layout */
 };
 
 struct check_promises {
@@ -61,6 +62,7 @@ void check_promises_turn(struct check_promises *check, const struct sim_machine 
     }
     uint64_t term = 0;
     uint8_t kind = 0;
+    promise->generation = probe->layout.generation;
     promise->index = 0;
     if (raft_entry_at(probe->raft, probe->durable, &term, &kind)) {
         promise->index = probe->durable;
@@ -72,7 +74,10 @@ void check_promises_start(struct check_promises *check, const struct sim_machine
                           uint32_t group, const struct probe *probe)
 {
     struct promise *promise = &check->promises[machine->number][group];
-    if (raft_is_suspect(probe->raft)) {
+    /* New groups that it has neither voted in nor kept anything of it makes again. */
+    bool is_undone = probe->layout.generation < promise->generation && promise->voted_for == 0 &&
+                     promise->index == 0;
+    if (raft_is_suspect(probe->raft) || is_undone) {
         *promise = (struct promise){ 0 };
         return;
     }
