@@ -110,7 +110,7 @@ static void replicas_write(const struct cluster *cluster, struct buffer *out)
             .is_suspect = raft_is_suspect(replica->raft),
             .is_unfit = replica->is_contradicted || replica->is_fetching ||
                         !replica_is_whole(replica) ||
-                        shard_lacks_partition(cluster->shard, replica),
+                        (replica->width == 1 && shard_lacks_partition(cluster->shard, replica)),
             .term = replica->hint_term > term ? replica->hint_term : term,
             .last_term = raft_last_term(replica->raft),
             .last_index = raft_last_index(replica->raft),

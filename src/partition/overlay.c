@@ -34,15 +34,22 @@ uint32_t overlay_home(const struct shard *shard, const struct command *command, 
             key = command_first_key(call.command, call.argc, call.argv);
         }
     }
+    key = key == NULL && is_exec ? command_first_key(command, argc, argv) : key;
     return key == NULL ? 0 : keyspace_partition(&shard->keyspace, *key);
 }
 
 /* ── one request ─────────────────────────────────────────────────────────────────────────────── */
 
+/* A node takes an error for the answer while a copy of the request may still be on its way. */
+static bool remembers_failure(const struct overlay_request *request)
+{
+    return request->origin.node != 0 && request->origin.boot != SESSION_CLIENT_BOOT;
+}
+
 static void abandon(struct overlay_request *request, const char *answer)
 {
     request->is_abandoned = true;
-    request->is_remembered = false;
+    request->is_remembered = remembers_failure(request);
     if (answer != NULL) {
         request->answer.size = 0;
         buffer_append_text(&request->answer, answer);
@@ -53,6 +60,7 @@ static void spoil(struct shard *shard, struct overlay_request *request)
 {
     struct reply reply;
     abandon(request, "");
+    request->is_remembered = false; /* another leader may do better */
     reply_begin_kept(&reply, &request->answer);
     spoiled_command(&(struct command_ctx){ .command = request->command,
                                            .argv = request->argv,
@@ -68,7 +76,6 @@ static bool was_done_before(struct shard *shard, struct overlay_request *request
     if (request->origin.node == 0 || MUTANT(MUT_OVERLAY_TWICE)) {
         return false;
     }
-    request->home = overlay_home(shard, request->command, request->argc, request->argv);
     struct entry entry = shard_entry_of_origin(shard, request->home, &request->origin);
     return shard_answer_again(shard, &entry, &request->asker, request->command);
 }
@@ -103,10 +110,11 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
     bool has_changed = effects->steps != steps;
     bool is_failure =
         reply.is_error && (!has_changed || (request->command->flags & COMMAND_SCRIPT) == 0);
-    request->is_remembered = request->origin.node != 0 && !is_failure;
+    request->is_remembered = is_failure ? remembers_failure(request) : request->origin.node != 0;
     if ((is_failure && has_changed) || effects->is_abandoned || effects->is_outside ||
         seals_broken != broken) {
         abandon(request, effects->is_outside ? outside : NULL);
+        request->is_remembered &= seals_broken == broken;
     }
     effects->is_abandoned = effects->is_outside = false;
     return !request->is_abandoned || !has_changed || MUTANT(MUT_ABANDONED_STAYS);
@@ -210,6 +218,13 @@ static bool run_all(struct shard *shard, const struct replica *replica,
         struct overlay_request *request = &requests[i];
         if (request->is_answered || request->is_abandoned) {
             continue;
+        }
+        if (request->origin.node != 0) {
+            request->home = overlay_home(shard, request->command, request->argc, request->argv);
+            if (i > 0 && shard->sessions[request->home].clients.count + i >= SESSION_CLIENTS_MAX) {
+                *count = i; /* those before it may take the last places */
+                return true;
+            }
         }
         request->is_answered = was_done_before(shard, request);
         bool is_clean = request->is_answered || run_one(shard, request);

@@ -32,8 +32,8 @@ struct overlay_request {
     bool is_answered;     /* it had been carried out before */
 };
 
-/* The partition that remembers a command over several: the first key's.  Not a watched one's: a
- * repetition may come without the WATCH of its connection. */
+/* The partition that remembers a command over several: the first key's.  A watched one's only if
+ * there is no other: a repetition may come without the WATCH of its connection. */
 uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
                       const struct slice *argv);
 

@@ -465,6 +465,21 @@ static bool is_behind_its_writes(const struct shard *shard, const struct replica
                              time_of_read(shard, replica, late)));
 }
 
+/* This node has led in `term`, at some time after the read came.  An answer that was made in an
+ * earlier term may have missed another leader's writes. */
+static void answer_first_read(struct shard *shard, struct replica *replica,
+                              const struct pending *front, uint64_t term)
+{
+    struct pending pending = *front;
+    replica->reads.head++;
+    if (pending.kind == PENDING_ANSWER && pending.term != term) {
+        pending_free(&pending);
+        answer_error(&shard->answers, &pending.asker, pending.command, consensus_not_done);
+    } else {
+        answer_pending(shard, replica, &pending);
+    }
+}
+
 static void run_waiting_reads(struct shard *shard, struct replica *replica)
 {
     settle(shard, replica, replica->applied + 1, /* term= */ 0);
@@ -472,9 +487,7 @@ static void run_waiting_reads(struct shard *shard, struct replica *replica)
     while (replica->applied >= replica->read_index && replica_is_whole(replica) &&
            (front = pending_front(&replica->reads, replica->confirmed_read_id)) != NULL &&
            is_behind_its_writes(shard, replica, front)) {
-        struct pending pending = *front;
-        replica->reads.head++;
-        answer_pending(shard, replica, &pending);
+        answer_first_read(shard, replica, front, replica->term);
     }
 }
 
@@ -490,9 +503,7 @@ static void run_proved_reads(struct shard *shard, struct replica *replica,
         (front = pending_front(&replica->reads, UINT64_MAX)) != NULL && replica_is_whole(replica) &&
         (entry->term == front->term ? entry->index > front->logged || MUTANT(MUT_READ_PROVED_EARLY)
                                     : is_ours && entry->term > front->term)) {
-        struct pending pending = *front;
-        replica->reads.head++;
-        answer_pending(shard, replica, &pending);
+        answer_first_read(shard, replica, front, entry->term);
     }
 }
 

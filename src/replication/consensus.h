@@ -199,19 +199,23 @@ struct raft_source *consensus_source(struct consensus *consensus, uint64_t link)
 
 /* ── proposing and reading ───────────────────────────────────────────────────────────────────── */
 
+__attribute__((noinline, unused)) static struct replica *
+consensus_wide(const struct consensus *consensus, uint32_t number)
+{
+    struct replica *replica = group_exists(number, consensus->partitions)
+                                  ? consensus->replicas[group_first(number) >> consensus->shift]
+                                  : NULL;
+    return replica != NULL && replica->group == number ? replica : NULL;
+}
+
 /* The replica that owns this partition, or all of the group with this number; NULL: none does. */
 static inline struct replica *consensus_replica(const struct consensus *consensus, uint32_t number)
 {
     if (LIKELY(number < consensus->partitions)) {
         return consensus->replicas[number >> consensus->shift];
     }
-    if (number == GROUP_META) {
-        return consensus->replicas[consensus->count - 1];
-    }
-    struct replica *replica = group_exists(number, consensus->partitions)
-                                  ? consensus->replicas[group_first(number) >> consensus->shift]
-                                  : NULL;
-    return replica != NULL && replica->group == number ? replica : NULL;
+    return number == GROUP_META ? consensus->replicas[consensus->count - 1]
+                                : consensus_wide(consensus, number);
 }
 
 /* The replica of just this group; NULL: the layout has no such one. */

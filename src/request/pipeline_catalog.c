@@ -21,7 +21,6 @@
 #include "command/catalog/catalog.h"
 #include "command/script/engine.h"
 #include "network/protocol/reply_check.h"
-#include "request/read/seen.h"
 
 /* A request that waits for the catalog's answer. */
 struct lookup {
@@ -254,7 +253,7 @@ static bool answer_here(struct pipeline *pipeline, const struct staged *staged, 
 {
     struct shard *shard = pipeline->shard;
     if (shard->consensus != NULL &&
-        !seen_may_read(consensus_replica(shard->consensus, 0), staged->conn)) {
+        !route_may_read_replica(pipeline, consensus_replica(shard->consensus, 0), staged->conn)) {
         return false;
     }
     struct command_ctx ctx = { .keyspace = &shard->keyspace };

@@ -247,6 +247,10 @@ bool here_serves(struct pipeline *pipeline, struct routed *routed);
 /* Whether requests wait in the group: then writes, and what follows one, wait behind them. */
 bool queue_holds(const struct pipeline *pipeline, const struct replica *replica);
 
+/* Before a request goes to forward.c that may follow one in the queue: this node's own clients' go
+ * there first. */
+void queue_pass_on(struct pipeline *pipeline, const struct replica *replica);
+
 /* Keeps a copy. */
 void queue_add(struct pipeline *pipeline, const struct replica *replica,
                const struct routed *routed, bool needs_overlay);

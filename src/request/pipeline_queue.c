@@ -41,6 +41,7 @@ struct queued {
 struct request_queue {
     struct queued *first, *last; /* owned */
     uint32_t overlaid;           /* of them: need the overlay */
+    uint32_t direct;             /* came from their clients, not by way of forward.c */
     uint64_t term;               /* in which this node led when they came; 0: it was alone */
     uint64_t retry_ms;
 };
@@ -51,6 +52,11 @@ static struct replica *replica_in(const struct pipeline *pipeline, uint32_t slot
 {
     const struct consensus *consensus = pipeline->shard->consensus;
     return consensus != NULL ? consensus->replicas[slot] : NULL;
+}
+
+static bool is_direct(const struct queued *item)
+{
+    return item->routed.staged.asker.kind != ASKER_REMOTE;
 }
 
 bool queue_holds(const struct pipeline *pipeline, const struct replica *replica)
@@ -89,6 +95,7 @@ void queue_add(struct pipeline *pipeline, const struct replica *replica,
     }
     queue->last = item;
     queue->overlaid += needs_overlay;
+    queue->direct += is_direct(item);
 }
 
 /* Frees what is done; a queue that is empty then leaves its place in `busy` to the last one. */
@@ -101,6 +108,7 @@ static void queue_sweep(struct request_queues *queues, uint32_t place)
         if (item->is_done) {
             *at = item->next;
             queue->overlaid -= item->needs_overlay;
+            queue->direct -= is_direct(item);
             late_request_free(item->copy);
             mem_free(item);
         } else {
@@ -147,6 +155,26 @@ static void queue_give_back(struct pipeline *pipeline, uint32_t place)
         late_request_free(item->copy);
         mem_free(item);
     }
+}
+
+void queue_pass_on(struct pipeline *pipeline, const struct replica *replica)
+{
+    struct request_queues *queues = &pipeline->queues;
+    if (!queue_holds(pipeline, replica) || queues->of[replica->slot].direct == 0 ||
+        MUTANT(MUT_QUEUE_LEFT_BEHIND)) {
+        return;
+    }
+    for (struct queued *item = queues->of[replica->slot].first; item != NULL; item = item->next) {
+        if (is_direct(item)) {
+            item->is_done = true;
+            route_not_now(pipeline, &item->routed);
+        }
+    }
+    uint32_t place = 0;
+    while (queues->busy[place] != replica->slot) {
+        place++;
+    }
+    queue_sweep(queues, place);
 }
 
 static bool is_stale(const struct pipeline *pipeline, uint32_t slot)

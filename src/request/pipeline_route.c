@@ -194,9 +194,12 @@ void route_one(struct pipeline *pipeline, struct routed *routed)
     if (leads(pipeline, replica, routed->follows_writes) &&
         !is_to_be_kept(pipeline, replica, routed)) {
         here_run(pipeline, replica, routed);
-    } else {
-        send_on(pipeline, routed);
+        return;
     }
+    if (UNLIKELY(pipeline->queues.count > 0) && routed->follows_writes) {
+        queue_pass_on(pipeline, replica);
+    }
+    send_on(pipeline, routed);
 }
 
 struct routed routed_of(const struct pipeline *pipeline, struct staged *staged, bool is_write)
