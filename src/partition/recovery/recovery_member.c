@@ -528,7 +528,8 @@ struct raft_config recovery_member_config_of_others(const struct recovery_member
     return config.members_count > 0 ? config : member->first_config;
 }
 
-/* The replica was vacated: what it held before is void.  A snapshot that was begun later is not. */
+/* The replica was vacated: what it held before is void.  A snapshot that was begun later is not;
+ * the former life's committed entries behind it have been applied to it, and must not be again. */
 static void take_vacated(struct recovery_member *member, struct group_log *log, uint64_t sequence)
 {
     uint32_t number = group_log_number(member, log);
@@ -539,16 +540,23 @@ static void take_vacated(struct recovery_member *member, struct group_log *log, 
     if (number == GROUP_META) {
         return;
     }
+    uint64_t oldest_index = oldest_base(member, number, 0)->index; /* as the files have it */
     for (uint32_t p = group_first(number); group_owns(number, p); p++) {
         struct partition_base *base = &member->bases[p];
-        base->is_missing = false;
-        if (base->index == 0 || base->sequence < sequence) {
+        if (base->index == 0 || base->sequence < sequence || base->is_missing) {
             *base = (struct partition_base){ .config = recovery_member_config_of_others(member) };
             member->groups[p].claimed = 0;
             shard_vacate(member->shard, p);
+            oldest_index = 0;
+        } else if (base->index < log->applied) {
+            base->index = log->applied;
+            base->term = log->applied_term;
+            base->config = log->config;
+            base->place.end = log->end;
         }
     }
     group_log_stand_at(log, oldest_base(member, number, 0));
+    log->base_index = oldest_index;
     log->committed = log->applied;
     log->older_index = log->needed_sequence = 0;
 }
