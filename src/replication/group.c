@@ -18,7 +18,7 @@ static bool parts_belong(const struct entry *batch, uint32_t number)
             return false;
         }
     }
-    return left.size == 0;
+    return left.size == 0 && (batch->flags & ENTRY_HAS_ORIGIN) == 0;
 }
 
 bool entry_belongs(const struct entry *entry, uint32_t number)

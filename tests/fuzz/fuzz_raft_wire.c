@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "cluster/raft/raft_log.h"
+#include "sharding/group_number.h"
 #include "storage/wal/entry.h"
 
 static void entry_check(const struct raft_message *message, uint32_t at)
@@ -17,7 +18,9 @@ static void entry_check(const struct raft_message *message, uint32_t at)
     ASSERT(entry_decode(*bytes, &decoded));
     ASSERT(entry->index == message->index + 1 + at && entry->index == decoded.index);
     ASSERT(entry->term >= message->log_term && entry->term <= message->term);
-    ASSERT(decoded.group == message->group && entry->size == bytes->size);
+    ASSERT(decoded.group == message->group ||
+           (entry_is_of_keys(decoded.kind) && group_owns(message->group, decoded.group)));
+    ASSERT(entry->size == bytes->size);
     ASSERT((entry->config != NULL) == (entry->kind == RAFT_ENTRY_CONFIG));
     ASSERT(entry->config == NULL || raft_config_is_valid(entry->config));
 }

@@ -253,6 +253,24 @@ def make_hints():
     write("hints", "gone", b"\2" + struct.pack("<HQQHQQ", 3, 7, 99, 15, (1 << 48) - 1, 0))
 
 
+def make_groups():
+    def entry(kind, group, body):
+        return struct.pack("<QQQBBHI", 70, 5, 1000, kind, 0, group, 0) + body
+    config = b"\1\3" + b"".join(struct.pack("<QQB", node, 77, 1) for node in (2, 3, 5))
+    layout, attempt = struct.pack("<QIQQ", 2, 4, 70, 1005), struct.pack("<QIQ", 3, 1, 2005)
+    parts = [entry(2, 8, b"effects"), entry(1, 11, b"a command")]
+    write("groups", "layout", layout)
+    write("groups", "begin", struct.pack("<QQQI", 70, 1005, 2, 4) + config)
+    write("groups", "end", entry(8, 0x400a, struct.pack("<QQ", 2, 1005)))
+    write("groups", "batch",
+          entry(7, 0x400a, b"".join(struct.pack("<I", len(part)) + part for part in parts)))
+    for kind, name in enumerate(("begin", "commit", "abort"), 1):
+        write("members", f"layout-{name}", bytes([5, kind]) + attempt + struct.pack("<Q", 1))
+    with open(os.path.join(HERE, "corpus", "members", "list"), "rb") as file:
+        write("members", "list-with-layout",
+              file.read() + struct.pack("<BQ", 5, 4) + layout + attempt)
+
+
 # ── values of Redis ───────────────────────────────────────────────────────────────────────────────
 
 VALUES = {
@@ -323,6 +341,7 @@ def main():
     make_files()
     make_gossip()
     make_hints()
+    make_groups()
     with harness.Server("--partitions", "16") as server:
         make_replies(server)
         make_options(server)

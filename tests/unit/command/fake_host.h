@@ -306,9 +306,9 @@ static const char *fake_setting_name(struct host *host, uint32_t at)
     return names[at];
 }
 
-static uint64_t fake_setting_get(struct host *host, uint32_t at)
+static void fake_setting_get(struct host *host, uint32_t at, struct buffer *out)
 {
-    return fake_of(host)->settings[at];
+    buffer_printf(out, "%llu", (unsigned long long)fake_of(host)->settings[at]);
 }
 
 static enum host_change fake_settings_set(struct host *host, const struct slice *pairs,

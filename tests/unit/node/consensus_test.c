@@ -569,6 +569,10 @@ static void judge_record(struct judged *group, const struct aof_record *record)
         group->last = reset.index;
         group->terms[reset.index] = reset.term;
         break;
+    case AOF_LAYOUT:
+    case AOF_LOG_BEGIN:
+        CHECK(record == NULL); /* these groups are never split or merged */
+        break;
     case AOF_MARK:
         break;
     }

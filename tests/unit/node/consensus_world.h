@@ -205,6 +205,7 @@ static void host_consensus_open(struct machine *host)
         .io = host->io,
         .aof = node->shard.aof,
         .groups = node->shard.groups,
+        .partitions = GROUPS,
         .answers = &node->shard.answers,
         .peers = node->cluster.peers,
         .members = &node->cluster.members,

@@ -105,15 +105,12 @@ static void check_known(const struct told_world *told, uint32_t partition, uint3
 TEST(nothing_is_known_at_first)
 {
     struct told_world told = told_world_new();
-    uint32_t at = 0;
-    uint32_t partition = 0;
     for (uint32_t i = 0; i < GROUPS + 2; i++) {
         CHECK(leader_hints_of(told.node->cluster.hints, i) == NULL);
     }
     CHECK(leader_hints_of(NULL, 0) == NULL);
     CHECK_EQ(leader_hints_held(told.node->cluster.hints, number_of(1)).epoch, 0);
     CHECK_EQ(leader_hints_held(told.node->cluster.hints, 0).epoch, 0);
-    CHECK(leader_hints_next_led(told.node->cluster.hints, number_of(1), &at, &partition) == NULL);
     told_world_free(&told);
 }
 
@@ -228,28 +225,6 @@ TEST(a_full_frame_says_what_is_not_led_as_well)
         bool is_first = i == 1 || i == 4;
         check_known(&told, i, is_second ? 2 : is_first ? 1 : UINT32_MAX, is_second ? 6 : 5);
     }
-    told_world_free(&told);
-}
-
-TEST(one_after_the_other)
-{
-    struct told_world told = told_world_new();
-    uint32_t at = 0;
-    uint32_t partition = 0;
-    (void)add(&told, 0, 5);
-    (void)add(&told, 7, 5);
-    (void)add(&told, GROUPS - 1, 5);
-    say(&told, 1, true, 5);
-    (void)add(&told, 3, 5);
-    say(&told, 2, true, 5);
-    CHECK(leader_hints_next_led(told.node->cluster.hints, number_of(1), &at, &partition) != NULL);
-    CHECK_EQ(partition, 0);
-    CHECK(leader_hints_next_led(told.node->cluster.hints, number_of(1), &at, &partition) != NULL);
-    CHECK_EQ(partition, 7);
-    CHECK(leader_hints_next_led(told.node->cluster.hints, number_of(1), &at, &partition) != NULL);
-    CHECK_EQ(partition, GROUPS - 1);
-    CHECK(leader_hints_next_led(told.node->cluster.hints, number_of(1), &at, &partition) == NULL);
-    CHECK(leader_hints_next_led(told.node->cluster.hints, number_of(1), &at, &partition) == NULL);
     told_world_free(&told);
 }
 

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/varint.h"
+#include "sharding/group_number.h"
 #include "storage/wal/entry.h"
 #include "test.h"
 
@@ -60,6 +61,10 @@ static void random_entry(struct prng *prng, struct sent *sent, uint32_t at, uint
         .group = (uint16_t)sent->message.group,
         .seed = (uint32_t)prng_next(prng),
     };
+    if (entry_is_of_keys(entry->kind) && entry->group != GROUP_META) { /* one of its partitions */
+        entry->group =
+            (uint16_t)(group_first(entry->group) + prng_below(prng, group_width(entry->group)));
+    }
     if (prng_chance(prng, 1, 2)) {
         entry->flags = ENTRY_HAS_ORIGIN;
         entry->origin_node = prng_next(prng);
@@ -83,9 +88,10 @@ static void random_entry(struct prng *prng, struct sent *sent, uint32_t at, uint
 
 static void random_message(struct prng *prng, struct sent *sent)
 {
+    uint32_t partitions = prng_chance(prng, 1, 2) ? PARTITIONS_MIN : PARTITIONS_MAX;
     sent->message = (struct raft_message){
         .kind = (enum raft_message_kind)(1 + prng_below(prng, RAFT_MESSAGE_KINDS - 1)),
-        .group = (uint32_t)prng_below(prng, UINT16_MAX + 1),
+        .group = group_of_row((uint32_t)prng_below(prng, 2 * (uint64_t)partitions), partitions),
         .term = position(prng),
         .index = position(prng) >> 1,
         .log_term = position(prng),

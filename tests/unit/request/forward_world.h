@@ -126,7 +126,7 @@ struct world {
     char last_text[256];
 };
 
-static uint32_t group_number(unsigned at)
+static uint32_t group_at(unsigned at)
 {
     return at + 1 == GROUPS ? GROUP_META : at;
 }
@@ -324,11 +324,6 @@ static bool frame_deliver(struct world *world, uint64_t id, unsigned way)
 
 /* ── consensus ───────────────────────────────────────────────────────────────────────────────── */
 
-struct replica *consensus_replica(const struct consensus *consensus, uint32_t group)
-{
-    return consensus->replicas[group_place_of(group)];
-}
-
 /* What a node believes from now on; leader -1: none. */
 static void believe(struct world *world, unsigned node, unsigned group, uint64_t term, int leader)
 {
@@ -337,7 +332,7 @@ static void believe(struct world *world, unsigned node, unsigned group, uint64_t
     replica->term = term;
     replica->leader = (uint64_t)(leader + 1);
     replica->role = leader == (int)node ? RAFT_LEADER : RAFT_FOLLOWER;
-    forward_leader_changed(at->forward, group_number(group));
+    forward_leader_changed(at->forward, group_at(group));
 }
 
 /* ── the pipeline ────────────────────────────────────────────────────────────────────────────── */
@@ -589,10 +584,14 @@ static struct world *world_new(uint64_t seed)
         *node = (struct node){ .world = world, .number = n, .peers = { world, n, NULL, 0, 0, 0 } };
         for (unsigned g = 0; g < GROUPS; g++) {
             node->replicas[g] = calloc(1, sizeof(struct replica));
-            node->replicas[g]->group = group_number(g);
+            node->replicas[g]->group = group_at(g);
+            node->replicas[g]->slot = g;
+            node->replicas[g]->first = group_first(group_at(g));
+            node->replicas[g]->width = group_width(group_at(g));
         }
         node->consensus.replicas = node->replicas;
         node->consensus.count = GROUPS;
+        node->consensus.partitions = GROUPS - 1;
         node->consensus.members = &node->members;
         node->consensus.options.start = n + 1;
         node->forward = forward_new((struct peers *)(void *)&node->peers, &node->consensus,
@@ -638,7 +637,7 @@ static unsigned ask(struct world *world, unsigned node, unsigned group, bool is_
     memcpy(number, &at, sizeof(at));
     struct slice argv[3] = { slice_from("x"), slice_make(number, 4), slice_from("value") };
     struct forward_request request = {
-        .group = group_number(group),
+        .group = group_at(group),
         .command = command_lookup(slice_from(is_write ? "set" : "get")),
         .argc = is_write ? 3 : 2,
         .argv = argv,

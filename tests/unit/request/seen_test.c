@@ -16,12 +16,8 @@ struct conn {
 };
 
 static struct replica replicas[PARTITIONS];
-
-struct replica *consensus_replica(const struct consensus *consensus, uint32_t group)
-{
-    (void)consensus;
-    return &replicas[group];
-}
+static struct replica *slots[PARTITIONS];
+static const struct consensus consensus = { .replicas = slots, .partitions = PARTITIONS };
 
 struct conn *asker_conn(const struct asker *asker)
 {
@@ -50,16 +46,16 @@ bool conn_awaits(const struct conn *conn, uint64_t tickets)
 
 static void begin(void)
 {
-    memset(replicas, 0, sizeof(replicas));
     for (uint32_t i = 0; i < PARTITIONS; i++) {
-        replicas[i].group = i;
+        replicas[i] = (struct replica){ .group = i, .first = i, .width = 1, .slot = i };
+        slots[i] = &replicas[i];
     }
 }
 
 static void tell(struct conn *conn, uint32_t partition, uint64_t index)
 {
     struct asker asker = asker_client(conn, 0);
-    seen_note(NULL, &asker, partition, index);
+    seen_note(&consensus, &asker, partition, index);
     conn->told[partition] = index > conn->told[partition] ? index : conn->told[partition];
 }
 
