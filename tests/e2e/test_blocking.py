@@ -295,8 +295,30 @@ class OnThreeNodes(Ours, harness.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(
-            cluster.Calm(3, "--partitions", "16", "--strong-reads", "readindex"))
+            cluster.Calm(3, "--partitions", "16", "--strong-reads", "readindex", is_sharded=False))
         cls.ports = [node.port for node in cls.nodes.nodes]
+
+    def regroup(self, setting, count):
+        self.assertEqual(self.other.call("CONFIG", "SET", "CLUSTER", "groups", setting), b"OK")
+        for port in self.ports:
+            harness.await_true(f"{count} groups", lambda: info(port, "raft_groups") == count)
+
+    def test_waits_go_on_while_the_group_is_split_and_merged(self):
+        keys = [f"key{number}" for number in range(12)]
+        early = [self.waiter("BLPOP", *keys, 0) for _ in range(6)]
+        mover = self.waiter("BRPOPLPUSH", "a", "b", 0)
+        one = info(self.ports[0], "raft_groups")
+        self.regroup(4, one + 3)
+        for key in keys[:3]:
+            self.other.call("RPUSH", key, key)
+        self.assertRegex(self.other.call("BRPOPLPUSH", "a", "b", 0).args[0], "^-CROSSSLOT ")
+        self.regroup("auto", one)
+        self.nodes.wait_steady()
+        for key in keys[3:6]:
+            self.other.call("RPUSH", key, key)
+        self.assertCountEqual([waiter.reply()[1].decode() for waiter in early], keys[:6])
+        self.other.call("RPUSH", "a", "x")
+        self.assertEqual(mover.reply(), b"x")
 
     def test_a_node_that_stands_still_holds_nothing_up(self):
         leader = self.nodes.leader_of("q")
@@ -327,7 +349,8 @@ class Failures(Clients, harness.TestCase):
 
     def setUp(self):
         self.turn = 0
-        self.nodes = self.enterContext(cluster.Cluster(4, "--partitions", "16", is_steady=True))
+        self.nodes = self.enterContext(
+            cluster.Cluster(4, "--partitions", "16", is_steady=True, is_sharded=True))
 
     def test_waits_go_on_when_the_leader_dies_and_end_without_a_majority(self):
         leader = self.nodes.leader_of("q")

@@ -146,7 +146,7 @@ class TestJobQueue(harness.TestCase):
     JOBS = 60
 
     def test_no_job_is_lost_when_the_node_of_producer_and_worker_is_killed(self):
-        with cluster.Cluster(3, "--partitions", "16", is_steady=True) as nodes:
+        with cluster.Cluster(3, "--partitions", "16", is_steady=True, is_sharded=False) as nodes:
             program = [sys.executable, os.path.join(EXAMPLES, "job_queue.py"),
                        ",".join(str(node.port) for node in nodes.nodes)]
             worker = self.enterContext(

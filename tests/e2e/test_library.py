@@ -123,7 +123,7 @@ class Library(harness.TestCase):
         program = os.path.join(self.home, "blocking")
         compile_c(os.path.join(harness.ROOT, "tests", "e2e", "clients", "blocking.c"),
                   f"-L{self.home}", "-lminidb", "-o", program)
-        with cluster.Cluster(3, "--partitions", "16") as nodes:
+        with cluster.Cluster(3, "--partitions", "16", is_sharded=False) as nodes:
             process = self.start("blocking", f"127.0.0.1:{nodes[0].port}")
             self.assertEqual(process.stdout.readline(), "nothing, over 1 connection\n")
             cluster.await_true("it waits", lambda: "blocked_clients:1" in nodes[0].command("INFO"))
