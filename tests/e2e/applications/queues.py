@@ -1,0 +1,81 @@
+"""queues.py - a producer or a worker of a Python library; test_applications.py has the rules.
+
+    python3 -m queues celery|rq|redis-py producer|worker
+"""
+
+import os
+import sys
+import time
+
+import redis
+from redis.sentinel import Sentinel
+
+PORTS = [int(port) for port in os.environ["PORTS"].split(",")]
+HAS_SENTINELS = len(PORTS) > 1
+
+
+def note(number, _padding=""):
+    with open(os.environ["NOTES"], "a", encoding="ascii") as notes:
+        print(number, file=notes)
+    return number
+
+
+def retried(call, errors=(redis.ConnectionError,)):
+    """Without Sentinel nobody's own node dies, and no error is to be seen."""
+    while True:
+        try:
+            return call()
+        except errors as error:
+            if not HAS_SENTINELS:
+                raise
+            print(repr(error), file=sys.stderr)
+            time.sleep(0.1)
+
+
+# Each works for ever, or returns the function that adds a job.
+
+def celery(is_worker):
+    from celery import Celery
+    from kombu.exceptions import OperationalError
+    if HAS_SENTINELS:
+        app = Celery(broker=";".join(f"sentinel://127.0.0.1:{port}" for port in PORTS))
+        app.conf.broker_transport_options = {"master_name": "mymaster"}
+    else:
+        url = f"redis://127.0.0.1:{PORTS[0]}"
+        app = Celery(broker=url, backend=url)
+    task = app.task(note, name="note")
+    if is_worker:
+        app.worker_main(["worker"])
+
+    def add(number):
+        result = retried(lambda: task.delay(number, "x" * 2000), (OperationalError,))
+        if number == "0" and not HAS_SENTINELS:     # its result is published to the producer
+            assert result.get() == number
+    return add
+
+
+def rq(is_worker):
+    from rq import Queue, Worker
+    queue = Queue(connection=redis.Redis(port=PORTS[0]))
+    if is_worker:
+        Worker([queue], connection=queue.connection).work()
+    return lambda number: queue.enqueue("queues.note", number)
+
+
+def redis_py(is_worker):
+    client = Sentinel([("127.0.0.1", port) for port in PORTS]).master_for("mymaster")
+    while is_worker:
+        note(int(retried(lambda: client.blpop("redis-py"))[1]))
+    return lambda number: client.rpush("redis-py", number)
+
+
+def main(library, role):
+    add = {"celery": celery, "rq": rq, "redis-py": redis_py}[library](role == "worker")
+    for line in sys.stdin:
+        retried(lambda: add(line.strip()))
+        note(line.strip())
+        time.sleep(0.02)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,191 @@
+#!/usr/bin/python3
+"""Job queues that others wrote, with their default settings, lose no job when the leader is killed.
+
+Each library has a producer and a worker in applications/.  A producer adds a job for each number
+on its input.  Both append numbers to the file $NOTES: the producer when the library has said that
+the job is stored, the worker when it does it.  $PORTS is one node, or several that are Sentinels.
+
+All libraries of a class run at the same time on one cluster, and each has a test that judges it.
+"""
+
+import collections
+import contextlib
+import importlib.util
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+import cluster
+import harness
+
+PROGRAMS = os.path.join(harness.ROOT, "tests", "e2e", "applications")
+NODE = os.path.join(harness.ROOT, "build", "node")
+JOBS = 60
+
+
+def command_line(library, role):
+    if library == "sidekiq":
+        script = os.path.join(PROGRAMS, "queues.rb")
+        return ["sidekiq", "-r", script] if role == "worker" else ["ruby", script]
+    if library in ("celery", "rq", "redis-py"):
+        return [sys.executable, "-B", "-m", "queues", library, role]
+    return ["node", "queues.mjs", NODE, library, role]
+
+
+def is_installed(library):
+    if library == "sidekiq":
+        return shutil.which("sidekiq") is not None
+    if library in ("celery", "rq", "redis-py"):
+        return importlib.util.find_spec(library.removesuffix("-py")) is not None
+    return os.path.isdir(os.path.join(NODE, "node_modules", library.removeprefix("node-")))
+
+
+class Program:
+    def __init__(self, library, role, ports, directory):
+        self.path = os.path.join(directory, f"{library}-{role}")
+        with open(self.path, "wb"), open(self.path + ".log", "wb") as log:
+            self.process = subprocess.Popen(
+                command_line(library, role), cwd=PROGRAMS, stdin=subprocess.PIPE, stdout=log,
+                stderr=log, bufsize=0, start_new_session=True,
+                env={**os.environ, "NOTES": self.path, "PORTS": ",".join(map(str, ports))})
+
+    def numbers(self):
+        with open(self.path, encoding="ascii") as notes:
+            return [int(line) for line in notes if line.endswith("\n")]
+
+    def log(self):
+        with open(self.path + ".log", encoding="utf-8", errors="replace") as log:
+            return log.read()[-3000:]
+
+    def end(self):
+        """With the processes that it has started."""
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+        self.process.stdin.close()
+
+
+Application = collections.namedtuple("Application", "producer worker")
+
+
+class Applications:
+    libraries = ()
+    is_exactly_once = True
+
+    @classmethod
+    def start(cls, producers_ports, workers_ports):
+        directory = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="minidb-queues-"))
+        cls.running, cls.failed, cls.given = {}, set(), 0
+        for library in filter(is_installed, cls.libraries):
+            cls.running[library] = Application(
+                Program(library, "producer", producers_ports, directory),
+                Program(library, "worker", workers_ports, directory))
+            for program in cls.running[library]:
+                cls.addClassCleanup(program.end)
+
+    @classmethod
+    def give(cls, count):
+        lines = b"".join(b"%d\n" % number for number in range(cls.given, cls.given + count))
+        cls.given += count
+        for application in cls.running.values():
+            with contextlib.suppress(BrokenPipeError):
+                application.producer.process.stdin.write(lines)
+
+    @classmethod
+    def await_done(cls, count):
+        """One that fails is left to its test, and the others go on."""
+        def late():
+            return {library for library, application in cls.running.items()
+                    if library not in cls.failed
+                    and all(program.process.poll() is None for program in application)
+                    and min(len(set(program.numbers())) for program in application) < count}
+        try:
+            harness.await_true("jobs are done", lambda: not late(), pause_s=0.05)
+        except RuntimeError:
+            cls.failed |= late()
+
+    def judge(self, library):
+        if library not in self.running:
+            self.skipTest(f"not installed: {library}")
+        producer, worker = self.running[library]
+        logs = f"\nproducer:\n{producer.log()}\nworker:\n{worker.log()}"
+        done = worker.numbers() if self.is_exactly_once else set(worker.numbers())
+        self.assertEqual(producer.numbers(), list(range(self.given)), logs)
+        self.assertEqual(sorted(done), list(range(self.given)), logs)
+
+
+class OnOtherNodes(Applications, harness.TestCase):
+    """Producer and worker know one node each.  The third one leads, and is killed meanwhile."""
+    libraries = ("bullmq", "bee-queue", "celery", "rq", "sidekiq")
+
+    @classmethod
+    def setUpClass(cls):
+        nodes = cls.enterClassContext(cluster.Cluster(3, is_steady=True, is_sharded=False))
+        leader = nodes.leader_of("celery")
+        cls.others = [node for node in nodes.nodes if node is not leader]
+        cls.start([cls.others[0].port], [cls.others[1].port])
+        cls.give(1)
+        cls.await_done(1)
+        cls.give(JOBS)
+        cls.await_done(JOBS // 6)
+        leader.kill()
+        cls.give(JOBS // 6)
+        cls.await_done(cls.given)
+
+    def test_bullmq(self):
+        self.judge("bullmq")
+
+    def test_bee_queue(self):
+        self.judge("bee-queue")
+
+    def test_celery(self):
+        self.judge("celery")
+
+    def test_rq(self):
+        self.judge("rq")
+
+    def test_sidekiq(self):
+        self.judge("sidekiq")
+
+
+class BySentinel(Applications, harness.TestCase):
+    """The node that producer and worker are connected to is killed.  That is done while they wait:
+    a job on its way from a dying server to a worker is lost to BLPOP, whatever the server is."""
+    libraries = ("ioredis", "node-redis", "redis-py", "bullmq", "celery", "sidekiq")
+    is_exactly_once = False     # a producer repeats what was not answered
+
+    @classmethod
+    def setUpClass(cls):
+        nodes = cls.enterClassContext(cluster.Cluster(3, is_steady=True, is_sharded=False))
+        ports = [node.port for node in nodes.nodes]
+        cls.start(ports, ports)
+        cls.give(5)
+        cls.await_done(5)
+        max(nodes.nodes, key=lambda node: len(node.command("CLIENT", "LIST"))).kill()
+        cls.give(JOBS // 3)
+        cls.await_done(cls.given)
+
+    def test_ioredis(self):
+        self.judge("ioredis")
+
+    def test_node_redis(self):
+        self.judge("node-redis")
+
+    def test_redis_py(self):
+        self.judge("redis-py")
+
+    def test_bullmq(self):
+        self.judge("bullmq")
+
+    def test_celery(self):
+        self.judge("celery")
+
+    def test_sidekiq(self):
+        self.judge("sidekiq")
+
+
+if __name__ == "__main__":
+    harness.main()
