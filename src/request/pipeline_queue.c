@@ -211,8 +211,7 @@ struct sources {
         const struct conn *conn;
         uint64_t link;
     } items[SOURCES_MAX];
-    bool has_own;     /* a client of this node */
-    bool has_unnamed; /* likewise, by way of forward.c: which one is not known */
+    bool has_unknown; /* one came by way of this node's forward.c: from any of them */
 };
 
 static uint64_t link_of(const struct queued *item)
@@ -225,8 +224,8 @@ static bool sources_have(const struct sources *sources, const struct queued *ite
 {
     const struct conn *conn = item->routed.staged.conn;
     uint64_t link = link_of(item);
-    if (sources->count == SOURCES_MAX ||
-        (link == 0 && (conn == NULL ? sources->has_own : sources->has_unnamed))) {
+    if (sources->count == SOURCES_MAX || sources->has_unknown ||
+        (link == 0 && conn == NULL && sources->count > 0)) {
         return true;
     }
     for (uint32_t i = 0; i < sources->count; i++) {
@@ -245,8 +244,7 @@ static void sources_add(struct sources *sources, const struct queued *item)
         sources->items[sources->count].conn = conn;
         sources->items[sources->count++].link = link;
     }
-    sources->has_own |= link == 0;
-    sources->has_unnamed |= link == 0 && conn == NULL;
+    sources->has_unknown |= link == 0 && conn == NULL;
 }
 
 /* True when it is one of those that run now.  Else it goes on waiting, and so do those behind
@@ -325,7 +323,7 @@ static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
     struct queued **items = arena_alloc(&pipeline->arena, most * sizeof(struct queued *));
     struct sources waiting;
     uint32_t count = 0;
-    waiting.count = waiting.has_own = waiting.has_unnamed = 0;
+    waiting.count = waiting.has_unknown = 0;
     for (struct queued *item = queue->first; item != NULL && count < most; item = item->next) {
         if (!takes_turn(&waiting, item, /* needs_overlay= */ true)) {
             continue;
@@ -348,7 +346,7 @@ static void run_plain(struct pipeline *pipeline, struct replica *replica,
                       struct request_queue *queue)
 {
     struct sources waiting;
-    waiting.count = waiting.has_own = waiting.has_unnamed = 0;
+    waiting.count = waiting.has_unknown = 0;
     for (struct queued *item = queue->first; item != NULL; item = item->next) {
         if (item->is_done || !takes_turn(&waiting, item, /* needs_overlay= */ false)) {
             continue;

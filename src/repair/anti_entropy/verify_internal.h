@@ -86,7 +86,8 @@ struct verify {
     uint64_t next_ms;
     uint32_t next_group, next_read; /* to have its sums compared, and its keys read */
     uint64_t last_id;
-    uint64_t seals_broken; /* when the partitions were last asked for spoiled keys */
+    uint64_t stays_until_ms; /* it hands over no wide group */
+    uint64_t seals_broken;   /* when the partitions were last asked for spoiled keys */
     struct verify_stats stats;
     struct verify_finding findings[VERIFY_FINDINGS_MAX]; /* a ring, for people */
     uint64_t findings_count;                             /* ever */

@@ -34,6 +34,7 @@ enum {
     PATIENCE_MS = 1000,  /* for answers; who is silent for longer is left out */
     RETRY_MS = 250,      /* when something did not work */
     DISPUTED_MS = 1000,  /* where nobody could say what is right */
+    HANDED_MS = 10000,   /* so long after it has handed a wide group over, a leader stays */
     NAMES_MAX = 16,      /* keys of one replica that are told by name */
     FINDINGS_MAX = 4096, /* keys mended at a time; the others follow */
 };
@@ -351,7 +352,8 @@ static void end_dispute_alone(struct verify *verify, uint32_t group)
     }
 }
 
-/* Leadership goes to a voter that is right about everything.  False: there is none. */
+/* Leadership goes to a voter that is right about everything.  False: there is none; or the group
+ * has come back, since the next leader was wrong in another of its partitions. */
 static bool hand_over(struct verify *verify, const struct verify_round *round, uint32_t wrong)
 {
     struct consensus *consensus = verify->shard->consensus;
@@ -359,6 +361,9 @@ static bool hand_over(struct verify *verify, const struct verify_round *round, u
     uint32_t fit = good_of(round) & round->voters & ~wrong;
     uint64_t best = 0;
     uint64_t best_match = 0;
+    if (replica->width > 1 && verify->shard->timer_ms < verify->stays_until_ms) {
+        fit = 0;
+    }
     for (uint32_t i = 0; i < round->members_count; i++) {
         struct raft_peer_view view;
         if ((fit >> i & 1) != 0 && raft_peer(replica->raft, round->members[i].node, &view) &&
@@ -368,7 +373,10 @@ static bool hand_over(struct verify *verify, const struct verify_round *round, u
         }
     }
     enum raft_result result = best != 0 ? consensus_transfer(consensus, replica, best) : RAFT_FULL;
-    verify->stats.handed_over += result == RAFT_OK;
+    if (result == RAFT_OK) {
+        verify->stats.handed_over++;
+        verify->stays_until_ms = verify->shard->timer_ms + HANDED_MS;
+    }
     log_event(verify->log, LOG_WARN, "wrong_leader", LOG_U64("partition", round->look.group),
               LOG_BOOL("hands_over", result == RAFT_OK));
     return best != 0;
@@ -401,15 +409,16 @@ static bool see_answers(struct verify *verify, struct verify_round *round)
     }
     group->suspects |= 1; /* they are looked at with the first leaf */
     group->retry_ms = verify->shard->timer_ms + RETRY_MS;
-    if ((wrong >> round->self & 1) != 0) {
-        (void)hand_over(verify, round, wrong); /* a majority of the voters is right */
+    bool is_wrong = (wrong >> round->self & 1) != 0;
+    if (!is_good(round, &round->members[round->self]) ||
+        (is_wrong && hand_over(verify, round, wrong))) {
         return false;
     }
-    if (!is_good(round, &round->members[round->self])) {
-        return false;
+    if (is_wrong) { /* a majority of the voters is right */
+        round->mending.giver = (uint32_t)__builtin_ctz(good_of(round) & ~wrong);
     }
     round->mending.is_of_answers = true;
-    round->mending.left = wrong;
+    round->mending.left = is_wrong ? 1u << round->self : wrong;
     return verify_mend_next(verify, round);
 }
 
