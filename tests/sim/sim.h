@@ -331,6 +331,7 @@ void sim_items_step(struct sim *sim);
 void sim_items_end(struct sim *sim);
 
 /* sim_bank.c */
+enum { SIM_BANK_KEYS = 12 };
 struct sim_bank;
 struct sim_bank *sim_bank_new(struct sim *sim);
 void sim_bank_free(struct sim_bank *bank);

@@ -16,7 +16,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TELLERS = 4, ACCOUNTS = 6, PAUSE_MS = 20, PATIENCE_MS = 8000, CONNECTION_ONE_IN = 100 };
+enum {
+    TELLERS = 4,
+    ACCOUNTS = SIM_BANK_KEYS / 2,
+    PAUSE_MS = 20,
+    PATIENCE_MS = 8000,
+    CONNECTION_ONE_IN = 100
+};
 
 static const char invariant[] = "I41 transfers";
 static const uint32_t AUDIT = UINT32_MAX; /* instead of a transfer's number */

@@ -152,6 +152,8 @@ static void command(struct sim *sim, struct sim_machine *machine, enum fault fau
 {
     if (fault == FAULT_SNAPSHOT) {
         snapshot(machine);
+    } else if (fault == FAULT_REGROUP) {
+        sim_members_regroup(sim);
     } else {
         chaos(sim, machine);
     }
@@ -195,6 +197,7 @@ static void fault_do(struct sim *sim, enum fault fault)
         break;
     case FAULT_SNAPSHOT:
     case FAULT_CHAOS:
+    case FAULT_REGROUP:
         command(sim, machine, fault);
         break;
     case FAULT_FAILOVER:
@@ -221,9 +224,6 @@ static void fault_do(struct sim *sim, enum fault fault)
         break;
     case FAULT_BACK:
         sim_back(sim);
-        break;
-    case FAULT_REGROUP:
-        sim_members_regroup(sim);
         break;
     case FAULT_KINDS:
         break;

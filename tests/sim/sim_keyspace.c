@@ -235,7 +235,8 @@ static void check_random_keys(struct asking *asking, const struct names *names)
 
 static uint32_t brief_keys(const struct sim *sim)
 {
-    uint32_t count = sim->plan.has_items ? SIM_ITEMS_KEYS : 0;
+    uint32_t count =
+        (sim->plan.has_items ? SIM_ITEMS_KEYS : 0u) + (sim->plan.has_bank ? SIM_BANK_KEYS : 0u);
     for (uint32_t i = 0; i < sim->history.keys_count; i++) {
         const struct sim_key *key = &sim->history.keys[i];
         count += (key->class == KEY_BRIEF) + (uint32_t)key->is_pair;

@@ -295,7 +295,8 @@ void sim_machine_start(struct sim_machine *machine)
         machine->turns_seen = sim_node_turns(machine->machine);
         machine->turns_since_ns = sim_now(sim);
         sim_say(sim, "%s is up", sim_node_name(machine->machine));
-        if (machine->node->shard.damaged_count > 0) {
+        /* Of a wide group the other partitions go on, while a damaged one is fetched. */
+        if (machine->node->shard.damaged_count > 0 && !has_bad_disk(machine)) {
             sim_fail(sim, "starts", "%s reports damage after a mere crash",
                      sim_node_name(machine->machine));
         }
