@@ -10,6 +10,7 @@
 #include "command/command.h"
 #include "command/db_internal.h"
 #include "command/effect.h"
+#include "command/notify/notify.h"
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"
 
@@ -46,23 +47,27 @@ const struct kv_entry *db_peek(struct command_ctx *ctx, struct slice key)
     return db_find(ctx, key, &place);
 }
 
-static inline const struct kv_entry *counted(struct command_ctx *ctx, const struct kv_entry *entry)
+static inline const struct kv_entry *counted(struct command_ctx *ctx, struct slice key,
+                                             const struct kv_entry *entry)
 {
     if (ctx->stats != NULL) {
         ctx->stats->hits += entry != NULL;
         ctx->stats->misses += entry == NULL;
+        if (entry == NULL) {
+            notify_miss(ctx, key);
+        }
     }
     return entry;
 }
 
 const struct kv_entry *db_read(struct command_ctx *ctx, struct slice key)
 {
-    return counted(ctx, db_peek(ctx, key));
+    return counted(ctx, key, db_peek(ctx, key));
 }
 
 const struct kv_entry *db_ask(struct command_ctx *ctx, struct slice key)
 {
-    return counted(ctx, db_look(ctx, key));
+    return counted(ctx, key, db_look(ctx, key));
 }
 
 uint64_t db_idle_s(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry)
@@ -84,6 +89,7 @@ void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint6
 {
     ASSERT(db_may_write(ctx));
     ASSERT(expire_ms <= EXPIRE_MS_MAX);
+    notify_put(ctx, key);
     struct db_place place = db_place_of(ctx, key);
     if (ctx->effects != NULL) {
         effects_put(ctx->effects, db_key(key, place), value, expire_ms, /* raw= */ false);
@@ -108,6 +114,7 @@ void db_put_raw(struct command_ctx *ctx, struct slice key, struct slice value, u
 {
     ASSERT(db_may_write(ctx));
     ASSERT(expire_ms <= EXPIRE_MS_MAX);
+    notify_put(ctx, key);
     struct db_place place = db_place_of(ctx, key);
     if (ctx->effects != NULL) {
         effects_put(ctx->effects, db_key(key, place), value, expire_ms, /* raw= */ true);
@@ -119,6 +126,7 @@ void db_put_raw(struct command_ctx *ctx, struct slice key, struct slice value, u
 void db_overwrite(struct command_ctx *ctx, struct slice key, size_t offset, struct slice part)
 {
     ASSERT(db_may_write(ctx));
+    notify_put(ctx, key);
     struct db_place place = db_place_of(ctx, key);
     const struct kv_entry *entry = db_find(ctx, key, &place);
     ASSERT(offset + part.size <= STRING_BYTES_MAX);
@@ -162,6 +170,7 @@ void db_put_copy(struct command_ctx *ctx, struct slice key, const struct kv_entr
                  uint64_t expire_ms)
 {
     ASSERT(db_may_write(ctx));
+    notify_put(ctx, key);
     struct db_place place = db_place_of(ctx, key);
     if (ctx->effects != NULL) {
         effects_put_copy(ctx->effects, db_key(key, place), from, expire_ms);

@@ -9,6 +9,7 @@
 #include "command/command_table.h"
 #include "command/db_internal.h"
 #include "command/effect.h"
+#include "command/notify/notify.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_seal.h"
 
@@ -145,6 +146,7 @@ void db_items_end(struct command_ctx *ctx, struct slice key, struct items *items
     if (items->large != NULL && !items->is_new) {
         edit_end(ctx, key, place, items);
     } else if (items->is_changed && !is_empty) {
+        notify_put(ctx, key);
         put(ctx, key, place, items);
     }
     items_drop(items);

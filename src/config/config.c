@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/duration.h"
+#include "base/event_classes.h"
 #include "base/features.h"
 #include "base/limits.h"
 #include "base/mem.h"
@@ -427,6 +428,15 @@ static bool text_set(const struct config_option *option, char **field, struct sl
     }
     if (option->offset == offsetof(struct config, seed) && !config_seeds_ok(value, error)) {
         return false;
+    }
+    struct event_letters letters;
+    if (option->offset == offsetof(struct config, notify_keyspace_events)) {
+        uint32_t classes = 0;
+        if (!event_classes_read(value, &classes)) {
+            return fail(error, "Invalid event class character. Use 'Ag$lshzxeKEtmdnoc'.");
+        }
+        letters = event_classes_write(classes);
+        value = slice_from(letters.text);
     }
     mem_free(*field);
     *field = text_copy(value);

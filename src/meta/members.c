@@ -12,7 +12,8 @@
  *            u8 count, u64 settings, u8 count, (u64 number, u64 incarnation) of the removed
  *
  * Behind all that, unless it is all zero: u8 format (5), u64 the setting groups, the layout, the
- * latest attempt (layout.h).  A step of an attempt is u8 format (5) and the step.
+ * latest attempt (layout.h), u64 the setting of keyspace events.
+ * A step of an attempt is u8 format (5) and the step.
  *
  * A member's number is not written: it follows from its id.
  */
@@ -29,7 +30,7 @@ enum {
     MEMBERS_FORMAT = 3,
     LAYOUT_FORMAT = 5,
     FIRST_SETTINGS = SETTING_GROUPS, /* those that every release knows */
-    LAYOUT_PART_BYTES = 1 + 8 + LAYOUT_BYTES + LAYOUT_ATTEMPT_BYTES,
+    LAYOUT_PART_BYTES = 1 + 8 + LAYOUT_BYTES + LAYOUT_ATTEMPT_BYTES + 8,
     MEMBER_FIXED_BYTES = 8 + 2 + 2 + 2 + 1 + 1, /* behind the texts */
     MEMBER_BYTES_MAX = 3 * (1 + MEMBER_TEXT_MAX) + MEMBER_FIXED_BYTES,
     SETTINGS_CHANGE_HEADER_BYTES = 1 + 1,
@@ -456,6 +457,12 @@ static bool member_read(struct slice *left, struct member *out)
            out->state >= MEMBER_ACTIVE && out->state <= MEMBER_DOWN;
 }
 
+static bool has_layout_part(const struct members *members)
+{
+    return members->settings.values[SETTING_GROUPS] != 0 || members->attempt.number != 0 ||
+           members->settings.values[SETTING_KEYSPACE_EVENTS] != 0;
+}
+
 static char *tail_write(const struct members *members, char *to)
 {
     *to++ = FIRST_SETTINGS;
@@ -467,13 +474,14 @@ static char *tail_write(const struct members *members, char *to)
         store_u64(to, members->gone[i].number);
         store_u64(to + 8, members->gone[i].incarnation);
     }
-    if (members->settings.values[SETTING_GROUPS] == 0 && members->attempt.number == 0) {
+    if (!has_layout_part(members)) {
         return to;
     }
     to[0] = LAYOUT_FORMAT;
     store_u64(to + 1, members->settings.values[SETTING_GROUPS]);
     layout_write(&members->layout, to + 9);
     layout_attempt_write(&members->attempt, to + 9 + LAYOUT_BYTES);
+    store_u64(to + LAYOUT_PART_BYTES - 8, members->settings.values[SETTING_KEYSPACE_EVENTS]);
     return to + LAYOUT_PART_BYTES;
 }
 
@@ -484,10 +492,10 @@ static bool layout_part_read(struct slice *left, struct members *out)
         return false;
     }
     out->settings.values[SETTING_GROUPS] = load_u64(from + 1);
+    out->settings.values[SETTING_KEYSPACE_EVENTS] = load_u64(from + LAYOUT_PART_BYTES - 8);
     return layout_read(from + 9, &out->layout) &&
            layout_attempt_read(from + 9 + LAYOUT_BYTES, &out->attempt) &&
-           out->layout.generation <= layout_attempts_over(&out->attempt) &&
-           (out->settings.values[SETTING_GROUPS] != 0 || out->attempt.number != 0);
+           out->layout.generation <= layout_attempts_over(&out->attempt) && has_layout_part(out);
 }
 
 static bool tail_read(struct slice *left, struct members *out)

@@ -21,6 +21,7 @@ static const struct row rows[SETTINGS_COUNT] = {
     { "replication-factor", 0, 1, RAFT_VOTERS_MAX },
     { "down-replace-after", DOWN_REPLACE_AFTER_S, 0, DOWN_REPLACE_AFTER_S_MAX },
     { "groups", 0, 1, PARTITIONS_MAX },
+    { "notify-keyspace-events", 0, SETTING_IS_SET, UINT32_MAX },
 };
 
 void settings_default(struct settings *settings)
@@ -38,7 +39,7 @@ const char *setting_name(enum setting setting)
 
 bool setting_find(struct slice name, enum setting *out_setting)
 {
-    for (uint32_t i = 0; i < SETTINGS_COUNT; i++) {
+    for (uint32_t i = 0; i < SETTINGS_BY_NAME; i++) {
         if (slice_equal_nocase(name, rows[i].name)) {
             *out_setting = (enum setting)i;
             return true;

@@ -17,9 +17,13 @@
 enum setting {
     SETTING_REPLICATION_FACTOR, /* voters of every partition; 0: not fixed yet */
     SETTING_DOWN_REPLACE_AFTER, /* seconds a node is dead until others take its place; 0: never */
-    SETTING_GROUPS, /* Raft groups: a power of two, or GROUPS_AUTO; 0: one a partition */
+    SETTING_GROUPS,          /* Raft groups: a power of two, or GROUPS_AUTO; 0: one a partition */
+    SETTING_KEYSPACE_EVENTS, /* enum event_class and SETTING_IS_SET; 0: each node has its own */
     SETTINGS_COUNT,
+    SETTINGS_BY_NAME = SETTING_KEYSPACE_EVENTS, /* these are for CONFIG SET CLUSTER */
 };
+
+enum { SETTING_IS_SET = 1 << 30 };
 
 struct settings {
     uint64_t values[SETTINGS_COUNT];

@@ -278,6 +278,7 @@ static void apply_options(struct node *node)
     node->host.lists_all_clients = config->client_list == CLIENT_LIST_CLUSTER;
     aof_set_sync(node->shard.aof, config->appendfsync);
     node_tell_keyspace(config, &node->shard.keyspace);
+    host_notify_follow(node);
     if (node->cluster.consensus != NULL) {
         node->cluster.consensus->options.request_timeout_ms = config->request_timeout;
         forward_set_timeout(node->cluster.forward, config->request_timeout);

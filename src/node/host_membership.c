@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/duration.h"
 #include "base/text.h"
+#include "command/catalog/catalog.h"
 #include "control/coordinator.h"
 #include "control/quorum_loss.h"
 #include "control/rebalance.h"
@@ -179,7 +180,8 @@ static enum host_change host_meet(struct host *host, const char *seed, struct bu
     if (node->cluster.data_dir == NULL || node->cluster.peers == NULL) {
         return refused(error, "ERR this node has no cluster port (its log says why)");
     }
-    if (keys > 0 || pipeline_is_busy(&node->pipeline)) {
+    struct command_ctx reader = { .keyspace = &node->shard.keyspace };
+    if (keys > 0 || catalog_counts(&reader).libraries > 0 || pipeline_is_busy(&node->pipeline)) {
         return refused(error, "ERR this node has data of its own: only an empty one can join");
     }
     if (node->cluster.users.size > 0) {
@@ -283,7 +285,7 @@ static uint32_t host_rebalance(struct host *host)
 static const char *host_setting_name(struct host *host, uint32_t at)
 {
     (void)host;
-    return at < SETTINGS_COUNT ? setting_name((enum setting)at) : NULL;
+    return at < SETTINGS_BY_NAME ? setting_name((enum setting)at) : NULL;
 }
 
 static void host_setting_get(struct host *host, uint32_t at, struct buffer *out)
@@ -399,4 +401,6 @@ void host_membership_init(struct host *host)
     host->setting_name = host_setting_name;
     host->setting_get = host_setting_get;
     host->settings_set = host_settings_set;
+    host->is_member = host_is_member;
+    host->events_set = host_events_set;
 }

@@ -135,6 +135,7 @@ int node_run_once(struct node *node)
     member_send(&node->cluster, now_ns);
     if (UNLIKELY(node->cluster.members.epoch != node->users_epoch)) {
         host_users_follow(node);
+        host_notify_follow(node);
     }
     pipeline_answer_waiting(&node->pipeline);
     push_flush(node->pipeline.push);

@@ -61,7 +61,8 @@ struct node {
     struct scrub scrub;
     struct acl *acl;              /* owned */
     struct buffer users_followed; /* the cluster's text that it was made of ... */
-    uint64_t users_epoch;         /* ... and when that was looked at */
+    struct change_listener notify_listener;
+    uint64_t users_epoch; /* ... and when that was looked at */
     struct host host;
     uint64_t time_told_us; /* by TIME: it never tells the same twice */
     struct cluster cluster;
@@ -119,6 +120,10 @@ void node_sample_memory(struct node *node);
 /* How often and how fast files are read again. */
 void node_tell_scrub(const struct config *config, struct scrub *scrub);
 /* What OBJECT answers depends on. */
+/* host_notify.c: after the option or the cluster's settings have changed. */
+void host_notify_follow(struct node *node);
+bool host_is_member(struct host *host);
+enum host_change host_events_set(struct host *host, uint32_t classes);
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);
 /* node_start.c: recovers, starts what a member needs, and listens for clients. */
 MUST_USE int node_serve(struct node *node, char *error, size_t error_size);

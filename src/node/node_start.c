@@ -341,6 +341,7 @@ void node_open_pipeline(struct node *node)
         host_scripts_init(node);
     }
     host_users_follow(node);
+    host_notify_follow(node);
     pipeline->forward = node->cluster.forward;
     pipeline->acks = node->cluster.acks;
     pipeline->asks = node->cluster.asks;

@@ -342,7 +342,9 @@ static bool apply_expire(struct shard *shard, const struct entry *entry)
         uint64_t hash = 0;
         memcpy(&hash, at, sizeof(hash));
         (void)kv_expire_hash(kv, hash, entry->time_ms);
+        shard->keyspace.changes.are_fields_expiring = true;
         left -= kv_expire_fields(kv, hash, entry->time_ms, entry->index, left);
+        shard->keyspace.changes.are_fields_expiring = false;
     }
     shard->has_more_fields |= left == 0;
     return true;

@@ -6,8 +6,10 @@ import os
 import subprocess
 import tempfile
 
+import cluster
 import harness
 import wire
+from test_groups import await_groups, set_groups
 
 CACHED_MAX = 500
 NOSCRIPT = "^-NOSCRIPT"
@@ -92,6 +94,12 @@ class Alone(Case):
                 client.call("CONFIG", "SET", "maxmemory", 0)
             self.check(node)
 
+    def test_a_node_with_functions_is_not_empty(self):
+        with harness.Server("--cluster-port", str(harness.free_port())) as node:
+            call(node, "FUNCTION", "LOAD", library("lib", "f", 1))
+            self.assertIn("data of its own",
+                          str(call(node, "CLUSTER", "MEET", "127.0.0.1", harness.free_port())))
+
     def test_a_client_cannot_attach_code(self):
         body = script(1)
         forged = (bytes.fromhex("ffc45792cbb68800") + b"{06S}\0" + sha(body).encode() + bytes(4) +
@@ -167,6 +175,41 @@ class WithRedis(Case):
                 self.cli(other, words[0], "--replace", words[1])
                 self.assertEqual(libraries(other), libraries(self.node))
                 self.assertEqual(call(other, "SCRIPT", "EXISTS", *map(sha, bodies)), [1] * 20)
+
+
+class Together(Case):
+    def check_cluster(self, count):
+        with cluster.Cluster(count, "--partitions", "16", "--request-timeout", "60000",
+                             "--appendfsync", "everysec", is_sharded=count > 3) as nodes:
+            leader = nodes.leader_of("{06S}")
+            others = [node for node in nodes.nodes if node is not leader]
+            self.fill(others[0])
+            leader.kill()
+            for node in others:
+                self.check(node)
+            leader.start()
+            self.check(leader)
+            for setting, groups in (("4", 4), ("auto", 1)) if count == 3 else ():
+                set_groups(nodes, setting)
+                await_groups(nodes, groups)
+                for node in nodes.nodes:
+                    self.check(node)
+            for node in nodes.nodes:
+                with wire.Client(node.port, 60) as client:
+                    body = script(node.number + 10)
+                    replies = client.pipeline([
+                        ("MULTI",), ("EVAL", body, 1, "k"), ("EVALSHA", sha(body), 1, "k"),
+                        ("FCALL", "f", 1, "k"), ("EXEC",), ("SCRIPT", "FLUSH"),
+                        ("EVALSHA", sha(body), 1, "k"), ("FCALL", "missing", 1, "k")])
+                    self.assertEqual(replies[4:6], [[node.number + 10] * 2 + [4], b"OK"])
+                    self.assertRegex(str(replies[6]), NOSCRIPT)
+                    self.assertEqual(str(replies[7]), "-ERR Function not found")
+
+    def test_three_nodes(self):
+        self.check_cluster(3)
+
+    def test_several_groups(self):
+        self.check_cluster(4)
 
 
 if __name__ == "__main__":

@@ -8,16 +8,24 @@ JOB = "".join(f"{i:07} " for i in range(40000))
 
 
 class Repetitions(harness.TestCase):
-    def test_a_job_that_was_popped_outlives_the_leader(self):
+    def test_a_logged_command_outlives_the_leader(self):
+        self.check_popping("RPOP", "jobs")
+
+    def test_a_script_outlives_the_leader(self):
+        body = "return redis.call('RPOPLPUSH', 'jobs', 'taken')"
+        self.check_popping("EVAL", body, 0)
+
+    def check_popping(self, *request):
         with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes",
-                             "--request-timeout", "60000", is_steady=True) as nodes:
-            nodes[0].command("RPUSH", "jobs", JOB, "next")
+                             "--request-timeout", "60000", is_steady=True,
+                             is_sharded=False) as nodes:
+            nodes[0].command("RPUSH", "jobs", "next", JOB)
             leader = nodes.leader_of("jobs")
             asked, third = (node for node in nodes.nodes if node is not leader)
             self.assertEqual(asked.command("LLEN", "jobs"), 2)
             leader.command("FAULT", "PARTITION", f"n{asked.number}", "OUT")
             with cluster.Connection(asked, timeout_s=60) as worker:
-                worker.send("LPOP", "jobs")
+                worker.send(*request)
                 cluster.await_true("the job is popped",
                                    lambda: third.command("LLEN", "jobs", timeout_s=60) == 1)
                 leader.kill()

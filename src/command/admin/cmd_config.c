@@ -3,8 +3,11 @@
  *
  * The options themselves belong to the root (host->config_*): here patterns are matched, names
  * looked up and the errors said that do not depend on what an option means.  CONFIG GET CLUSTER and
- * CONFIG SET CLUSTER are about what all nodes agree on: cmd_membership.c.
+ * CONFIG SET CLUSTER are about what all nodes agree on: cmd_membership.c.  So is one option,
+ * notify-keyspace-events: a member passes it on to the leader of the cluster.
  */
+#include "base/arena.h"
+#include "base/event_classes.h"
 #include "base/text.h"
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
@@ -47,6 +50,54 @@ void config_get_command(struct command_ctx *ctx)
     buffer_free(&value);
 }
 
+/* False: it was answered. */
+static bool options_set(struct command_ctx *ctx, const struct slice *pairs, uint32_t count)
+{
+    struct buffer error = { 0 };
+    bool is_set = count == 0 || ctx->host->config_set(ctx->host, pairs, count, &error) >= 0;
+    if (!is_set) {
+        buffer_append_byte(&error, '\0');
+        reply_error(ctx->reply, error.data);
+    }
+    buffer_free(&error);
+    return is_set;
+}
+
+/* Where notify-keyspace-events stands with a good value; 0: nowhere. */
+static uint32_t events_find(const struct command_ctx *ctx, uint32_t *out_classes)
+{
+    for (uint32_t i = 2; i + 1 < ctx->argc; i += 2) {
+        if (admin_word(ctx, i, "notify-keyspace-events")) {
+            return event_classes_read(ctx->argv[i + 1], out_classes) ? i : 0;
+        }
+    }
+    return 0;
+}
+
+/* The other options first, on this node; then that one, for the cluster. */
+static void events_set(struct command_ctx *ctx, uint32_t at, uint32_t classes)
+{
+    struct host *host = ctx->host;
+    struct slice *argv = arena_alloc(ctx->arena, ctx->argc * sizeof(*argv));
+    memcpy(argv, ctx->argv, ctx->argc * sizeof(*argv));
+    memmove(argv + 4, argv + 2, (at - 2) * sizeof(*argv));
+    argv[2] = ctx->argv[at];
+    argv[3] = ctx->argv[at + 1];
+    if (!options_set(ctx, argv + 4, ctx->argc - 4)) {
+        return;
+    }
+    if (!host->leads_cluster(host)) {
+        ctx->wait = COMMAND_WAIT_LEADER;
+        ctx->asked.argc = 4;
+        ctx->asked.argv = argv;
+    } else if (host->events_set(host, classes) == HOST_CHANGE_OK) {
+        ctx->wait = COMMAND_WAIT_USERS;
+        ctx->wait_count = -1;
+    } else {
+        reply_error(ctx->reply, "TRYAGAIN the cluster is busy");
+    }
+}
+
 /* CONFIG SET [CLUSTER] name value [name value ...]: all or nothing. */
 void config_set_command(struct command_ctx *ctx)
 {
@@ -54,21 +105,24 @@ void config_set_command(struct command_ctx *ctx)
         admin_settings_set(ctx);
         return;
     }
-    if (ctx->conn == NULL) { /* another node's connection: its options are none of ours */
+    uint32_t classes = 0;
+    uint32_t events_at = events_find(ctx, &classes);
+    bool is_shared = events_at != 0 && ctx->host->is_member(ctx->host) &&
+                     command_has(ctx, FEATURE_KEYSPACE_EVENTS);
+    /* Another node's connection: its options are none of ours. */
+    if (ctx->conn == NULL && !(is_shared && ctx->argc == 4)) {
         reply_syntax_error(ctx->reply);
         return;
     }
-    if (!config_set_check(ctx)) {
+    if (!config_set_check(ctx) ||
+        (events_at != 0 && classes != 0 && command_lacks(ctx, FEATURE_KEYSPACE_EVENTS))) {
         return;
     }
-    struct buffer error = { 0 };
-    if (ctx->host->config_set(ctx->host, ctx->argv + 2, ctx->argc - 2, &error) < 0) {
-        buffer_append_byte(&error, '\0');
-        reply_error(ctx->reply, error.data);
-    } else {
+    if (is_shared) {
+        events_set(ctx, events_at, classes);
+    } else if (options_set(ctx, ctx->argv + 2, ctx->argc - 2)) {
         reply_ok(ctx->reply);
     }
-    buffer_free(&error);
 }
 
 void config_resetstat_command(struct command_ctx *ctx)

@@ -337,6 +337,9 @@ struct host {
     /* name, value, name, value ...: all or nothing of it is done. */
     enum host_change (*settings_set)(struct host *host, const struct slice *pairs, uint32_t count,
                                      struct buffer *error);
+    /* Whether it is no lone node; then this sets the classes of keyspace events for all members. */
+    bool (*is_member)(struct host *host);
+    enum host_change (*events_set)(struct host *host, uint32_t classes);
     /* Points in order of position.  A lone node may answer 0. */
     uint32_t (*ring_count)(struct host *host);
     void (*ring_point)(struct host *host, uint32_t at, struct host_ring_point *out);

@@ -14,6 +14,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/effect.h"
+#include "command/notify/notify.h"
 
 static const char out_of_range[] = "ERR DB index is out of range";
 
@@ -56,6 +57,8 @@ void move_command(struct command_ctx *ctx)
     if (is_moved) {
         db_put_copy(ctx, to, entry, kv_entry_expire_ms(entry));
         (void)db_delete(ctx, from);
+        notify(ctx, NOTIFY_MOVE_FROM, from);
+        notify(ctx, NOTIFY_MOVE_TO, to);
     }
     mem_free(room);
     reply_integer(ctx->reply, is_moved);

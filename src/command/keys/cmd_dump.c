@@ -15,6 +15,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/stream_request.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
@@ -205,7 +206,7 @@ int restore_prepare(struct command_ctx *ctx)
 }
 
 /* restore_prepare has read this value: whoever cannot must not go on without it. */
-static void restore_put(struct command_ctx *ctx, struct slice value, uint64_t expire_ms)
+static enum kv_type restore_put(struct command_ctx *ctx, struct slice value, uint64_t expire_ms)
 {
     struct slice key = ctx->argv[1];
     struct rdb_reader reader = { .rest = value,
@@ -221,7 +222,7 @@ static void restore_put(struct command_ctx *ctx, struct slice value, uint64_t ex
         ASSERT(result == RDB_OK);
         db_put(ctx, key, text, expire_ms);
         buffer_free(&room);
-        return;
+        return KV_STRING;
     }
     struct items items;
     db_items_new(ctx, key, form.type, &items);
@@ -229,6 +230,7 @@ static void restore_put(struct command_ctx *ctx, struct slice value, uint64_t ex
     result = rdb_take_items(&reader, form, &items);
     ASSERT(result == RDB_OK);
     db_items_end(ctx, key, &items);
+    return form.type;
 }
 
 static void restore_hint(const struct command_ctx *ctx, const struct restore_options *options)
@@ -257,10 +259,13 @@ void restore_command(struct command_ctx *ctx)
         return;
     }
     if (expire_ms != KV_NO_EXPIRY && expire_ms <= ctx->now_ms) {
-        (void)db_delete(ctx, ctx->argv[1]);
+        (void)notify_delete(ctx, ctx->argv[1]);
     } else {
-        restore_put(ctx, rdb_payload_value(ctx->argv[3]), expire_ms);
+        int old_type = notify_renewing(ctx, ctx->argv[1]);
+        enum kv_type type = restore_put(ctx, rdb_payload_value(ctx->argv[3]), expire_ms);
         restore_hint(ctx, &options);
+        notify(ctx, NOTIFY_RESTORE, ctx->argv[1]);
+        notify_replaced(ctx, ctx->argv[1], old_type, type);
     }
     reply_ok(ctx->reply);
 }

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 
 struct expire_conditions {
     bool nx, xx, gt, lt;
@@ -136,9 +137,10 @@ void pexpireat_command(struct command_ctx *ctx)
         return;
     }
     if (expire_ms <= ctx->now_ms) {
-        (void)db_delete(ctx, ctx->argv[1]);
+        (void)notify_delete(ctx, ctx->argv[1]);
     } else {
         (void)db_set_expiry(ctx, ctx->argv[1], expire_ms);
+        notify(ctx, NOTIFY_EXPIRE, ctx->argv[1]);
     }
     reply_integer(ctx->reply, 1);
 }
@@ -149,6 +151,7 @@ void persist_command(struct command_ctx *ctx)
     bool is_volatile = entry != NULL && kv_entry_expire_ms(entry) != KV_NO_EXPIRY;
     if (is_volatile) {
         (void)db_set_expiry(ctx, ctx->argv[1], KV_NO_EXPIRY);
+        notify(ctx, NOTIFY_PERSIST, ctx->argv[1]);
     }
     reply_integer(ctx->reply, is_volatile);
 }

@@ -11,13 +11,14 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/keys/encoding.h"
+#include "command/notify/notify.h"
 #include "storage/kv/kv_entry.h"
 
 void del_command(struct command_ctx *ctx)
 {
     int64_t deleted = 0;
     for (uint32_t i = 1; i < ctx->argc; i++) {
-        deleted += db_delete(ctx, ctx->argv[i]);
+        deleted += notify_delete(ctx, ctx->argv[i]);
     }
     reply_integer(ctx->reply, deleted);
 }
@@ -35,6 +36,9 @@ void exists_command(struct command_ctx *ctx)
 void type_command(struct command_ctx *ctx)
 {
     const struct kv_entry *entry = db_look(ctx, ctx->argv[1]);
+    if (entry == NULL) {
+        notify_miss(ctx, ctx->argv[1]);
+    }
     reply_status(ctx->reply, entry == NULL ? "none" : type_name(kv_entry_type(entry)));
 }
 
@@ -55,8 +59,13 @@ static void rename_to(struct command_ctx *ctx, const struct kv_entry *entry)
     struct slice from = ctx->argv[1];
     struct slice to = ctx->argv[2];
     if (!slice_equal(from, to)) {
+        int old_type = notify_renewing(ctx, to);
+        enum kv_type type = kv_entry_type(entry);
         db_put_copy(ctx, to, entry, kv_entry_expire_ms(entry));
         (void)db_delete(ctx, from);
+        notify(ctx, NOTIFY_RENAME_FROM, from);
+        notify(ctx, NOTIFY_RENAME_TO, to);
+        notify_replaced(ctx, to, old_type, type);
     }
 }
 
@@ -137,10 +146,14 @@ void copy_command(struct command_ctx *ctx)
     struct slice bare = database_bare(ctx->argv[2]);
     char *room = mem_alloc(bare.size + DATABASE_MARK_BYTES);
     struct slice to = database_key(room, copy.database, bare);
-    const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
+    const struct kv_entry *entry = notify_peek(ctx, ctx->argv[1]);
     bool is_copied = entry != NULL && (copy.is_replace || db_peek(ctx, to) == NULL);
     if (is_copied) {
+        int old_type = notify_renewing(ctx, to);
+        enum kv_type type = kv_entry_type(entry);
         db_put_copy(ctx, to, entry, kv_entry_expire_ms(entry));
+        notify(ctx, NOTIFY_COPY_TO, to);
+        notify_replaced(ctx, to, old_type, type);
     }
     mem_free(room);
     reply_integer(ctx->reply, is_copied);

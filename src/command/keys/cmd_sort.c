@@ -15,6 +15,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/items_reply.h"
 #include "command/types/members.h"
 
@@ -248,7 +249,7 @@ static bool sort_run(struct sort *sort)
     struct items items;
     struct command_ctx *ctx = sort->ctx;
     struct sort_request *request = &sort->request;
-    const struct kv_entry *entry = db_peek(ctx, ctx->argv[1]);
+    const struct kv_entry *entry = notify_peek(ctx, ctx->argv[1]);
     enum kv_type type = entry == NULL ? KV_LIST : kv_entry_type(entry);
     if (!db_items(ctx, ctx->argv[1], type == KV_SET || type == KV_ZSET ? type : KV_LIST, &items)) {
         return false;
@@ -325,7 +326,7 @@ static void sort_store(const struct sort *sort, const struct answer *answers, ui
     for (uint32_t i = 0; i < count; i++) {
         items_insert(&items, i, answers[i].value);
     }
-    db_items_end(ctx, key, &items);
+    notify_store(ctx, NOTIFY_SORTSTORE, key, &items);
     reply_integer(ctx->reply, count);
 }
 

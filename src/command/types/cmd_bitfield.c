@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/bits.h"
 #include "command/types/text_reply.h"
 
@@ -193,14 +194,16 @@ static struct slice text_now(struct command_ctx *ctx, uint64_t bit, struct kv_sc
 }
 
 /* GET and SET answer what was there, INCRBY what is there now. */
-static void run_operation(struct command_ctx *ctx, const struct operation *operation)
+/* True when it has set the field, to another value or in bytes that are new. */
+static bool run_operation(struct command_ctx *ctx, const struct operation *operation,
+                          bool has_grown)
 {
     struct kv_scratch scratch;
     struct slice text = text_now(ctx, operation->offset, &scratch);
     wide before = field_get(text, operation);
     if (operation->kind == FIELD_GET) {
         reply_integer(ctx->reply, (int64_t)before);
-        return;
+        return false;
     }
     wide value = before + operation->operand;
     if (operation->kind == FIELD_SET) {
@@ -209,22 +212,24 @@ static void run_operation(struct command_ctx *ctx, const struct operation *opera
     }
     if (!field_fit(operation, &value)) {
         reply_null(ctx->reply);
-        return;
+        return false;
     }
     char bytes[FIELD_BYTES_MAX];
     size_t size = field_bytes(text, operation, value, bytes);
     bits_write(ctx, text, (size_t)(operation->offset / 8), slice_make(bytes, size));
     reply_integer(ctx->reply, (int64_t)(operation->kind == FIELD_SET ? before : value));
+    return has_grown || value != before;
 }
 
-/* Redis makes room for all fields first, even if nothing is set then. */
-static void make_room(struct command_ctx *ctx, const struct summary *summary)
+/* Redis makes room for all fields first, even if nothing is set then.  True: it has grown. */
+static bool make_room(struct command_ctx *ctx, const struct summary *summary)
 {
     struct kv_scratch scratch;
     size_t last = (size_t)(summary->last_bit / 8);
     struct slice text = text_now(ctx, summary->last_bit, &scratch);
     bool is_missing = last >= text.size;
     bits_write(ctx, text, is_missing ? last : 0, slice_make("", is_missing));
+    return is_missing;
 }
 
 int bitfield_prepare(struct command_ctx *ctx)
@@ -236,16 +241,19 @@ int bitfield_prepare(struct command_ctx *ctx)
 void bitfield_command(struct command_ctx *ctx)
 {
     struct summary summary;
-    if (!summary_read(ctx, &summary) || !db_has_type(ctx, db_read(ctx, ctx->argv[1]), KV_STRING)) {
+    if (!summary_read(ctx, &summary) ||
+        !db_has_type(ctx, (summary.writes ? db_peek : db_read)(ctx, ctx->argv[1]), KV_STRING)) {
         return;
     }
-    if (summary.writes) {
-        make_room(ctx, &summary);
-    }
+    bool has_grown = summary.writes && make_room(ctx, &summary);
+    bool is_changed = false;
     struct operations walk = { 0 };
     struct operation operation = { 0 };
     reply_array(ctx->reply, summary.count);
     while (operations_next(ctx, &walk, &operation)) {
-        run_operation(ctx, &operation);
+        is_changed |= run_operation(ctx, &operation, has_grown);
+    }
+    if (is_changed) {
+        notify(ctx, NOTIFY_SETBIT, ctx->argv[1]);
     }
 }

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/bits.h"
 #include "command/types/text_reply.h"
 
@@ -87,6 +88,9 @@ void setbit_command(struct command_ctx *ctx)
     char byte = (char)(at < text.size ? text.data[at] : 0);
     byte = (char)(before != bit ? byte ^ 0x80 >> offset % 8 : byte);
     bits_write(ctx, text, at, slice_make(&byte, 1));
+    if (before != bit || at >= text.size) {
+        notify(ctx, NOTIFY_SETBIT, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, before);
 }
 
@@ -320,7 +324,7 @@ static bool sources_measure(struct command_ctx *ctx, size_t *out_longest)
     for (uint32_t i = 3; i < ctx->argc; i++) {
         struct kv_scratch scratch;
         struct slice text;
-        if (!db_text(ctx, db_peek(ctx, ctx->argv[i]), &scratch, &text)) {
+        if (!db_text(ctx, notify_peek(ctx, ctx->argv[i]), &scratch, &text)) {
             return false;
         }
         *out_longest = text.size > *out_longest ? text.size : *out_longest;
@@ -395,7 +399,7 @@ void bitop_command(struct command_ctx *ctx)
         return;
     }
     if (size == 0) {
-        (void)db_delete(ctx, ctx->argv[2]);
+        (void)notify_delete(ctx, ctx->argv[2]);
         reply_integer(ctx->reply, 0);
         return;
     }
@@ -408,7 +412,9 @@ void bitop_command(struct command_ctx *ctx)
     }
     bool is_copy = operation == BITS_AND && ctx->argc == 4;
     combine(is_copy ? BITS_OR : operation, bytes, size, source_at(ctx, 3, &scratch));
+    notify_setting(ctx, ctx->argv[2]);
     db_put_raw(ctx, ctx->argv[2], slice_make(bytes, size), KV_NO_EXPIRY);
+    notify(ctx, NOTIFY_SET, ctx->argv[2]);
     mem_free(bytes);
     reply_integer(ctx->reply, (int64_t)size);
 }

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/blocking.h"
 #include "command/types/items_reply.h"
 #include "command/types/stream_keys.h"
@@ -114,6 +115,10 @@ static void pop_first(struct command_ctx *ctx, enum kv_type type, bool is_last)
         }
         db_items_end(ctx, key, &items);
         if (count > 0) {
+            notify_removal(ctx,
+                           type == KV_ZSET ? (is_last ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN)
+                                           : (is_last ? NOTIFY_RPOP : NOTIFY_LPOP),
+                           key);
             return;
         }
     }

@@ -10,6 +10,7 @@
  */
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/condition.h"
 #include "command/types/text_reply.h"
 
@@ -87,7 +88,7 @@ static void delete_if(struct command_ctx *ctx, const struct condition *condition
         return;
     }
     bool is_wanted = entry != NULL && condition_holds(condition, entry);
-    reply_integer(ctx->reply, is_wanted && db_delete(ctx, ctx->argv[1]));
+    reply_integer(ctx->reply, is_wanted && notify_delete(ctx, ctx->argv[1]));
 }
 
 void delex_command(struct command_ctx *ctx)

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/decimal.h"
 
 static void add_integer(struct command_ctx *ctx, int64_t increment)
@@ -34,6 +35,7 @@ static void add_integer(struct command_ctx *ctx, int64_t increment)
     char text[TEXT_I64_BYTES_MAX];
     size_t size = text_from_i64(value, text);
     db_put(ctx, key, (struct slice){ text, size }, expire_ms);
+    notify(ctx, NOTIFY_INCRBY, key);
     reply_integer(ctx->reply, value);
 }
 
@@ -129,5 +131,6 @@ void incrbyfloat_command(struct command_ctx *ctx)
         return;
     }
     db_put(ctx, key, (struct slice){ sum, size }, expire_ms);
+    notify(ctx, NOTIFY_INCRBYFLOAT, key);
     reply_bulk(ctx->reply, (struct slice){ sum, size });
 }

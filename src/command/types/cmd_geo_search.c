@@ -13,6 +13,7 @@
 #include "base/sort.h"
 #include "base/text.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/geo_args.h"
 #include "command/types/items_reply.h"
 
@@ -422,7 +423,8 @@ static void store_places(struct command_ctx *ctx, const struct geo_request *requ
         double score = by_distance ? place->distance / request->unit : place->score;
         (void)items_set_score(&items, place->member, score);
     }
-    db_items_end(ctx, key, &items);
+    bool is_search = ctx->command->id == COMMAND_ID_geosearchstore;
+    notify_store(ctx, is_search ? NOTIFY_GEOSEARCHSTORE : NOTIFY_GEORADIUSSTORE, key, &items);
     reply_integer(ctx->reply, count);
 }
 

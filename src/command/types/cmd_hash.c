@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/decimal.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
@@ -36,6 +37,7 @@ static bool set_fields(struct command_ctx *ctx, int64_t *out_added)
         *out_added += items_set(&hash, ctx->argv[i], ctx->argv[i + 1]);
     }
     db_items_end(ctx, ctx->argv[1], &hash);
+    notify(ctx, NOTIFY_HSET, ctx->argv[1]);
     return true;
 }
 
@@ -67,6 +69,9 @@ void hsetnx_command(struct command_ctx *ctx)
         (void)items_set(&hash, ctx->argv[2], ctx->argv[3]);
     }
     db_items_end(ctx, ctx->argv[1], &hash);
+    if (is_new) {
+        notify(ctx, NOTIFY_HSET, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, is_new);
 }
 
@@ -81,6 +86,9 @@ void hdel_command(struct command_ctx *ctx)
         removed += items_remove(&hash, ctx->argv[i]);
     }
     db_items_end(ctx, ctx->argv[1], &hash);
+    if (removed > 0) {
+        notify_removal(ctx, NOTIFY_HDEL, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, removed);
 }
 
@@ -122,6 +130,7 @@ void hincrby_command(struct command_ctx *ctx)
     if (wrong != NULL) {
         reply_error(ctx->reply, wrong);
     } else {
+        notify(ctx, NOTIFY_HINCRBY, ctx->argv[1]);
         reply_integer(ctx->reply, sum);
     }
 }
@@ -155,6 +164,7 @@ void hincrbyfloat_command(struct command_ctx *ctx)
     }
     db_items_end(ctx, ctx->argv[1], &hash);
     if (result == DECIMAL_OK) {
+        notify(ctx, NOTIFY_HINCRBYFLOAT, ctx->argv[1]);
         reply_bulk(ctx->reply, sum);
     } else {
         reply_error(ctx->reply, result == DECIMAL_NOT_A_NUMBER

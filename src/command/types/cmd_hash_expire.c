@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/items_reply.h"
 
 /* Redis's: 46 bits. */
@@ -298,6 +299,11 @@ static void expire_at(struct command_ctx *ctx, struct items *hash, struct slice 
     }
 }
 
+static void notify_expiry(const struct command_ctx *ctx, uint64_t expire_ms)
+{
+    notify_removal(ctx, expire_ms <= ctx->now_ms ? NOTIFY_HDEL : NOTIFY_HEXPIRE, ctx->argv[1]);
+}
+
 void hpexpireat_command(struct command_ctx *ctx)
 {
     struct items hash;
@@ -309,6 +315,7 @@ void hpexpireat_command(struct command_ctx *ctx)
         !db_items_edit(ctx, ctx->argv[1], KV_HASH, &hash)) {
         return;
     }
+    bool is_changed = false;
     reply_array(ctx->reply, request.count);
     for (uint32_t i = 0; i < request.count; i++) {
         struct slice field = ctx->argv[request.fields + i];
@@ -318,10 +325,14 @@ void hpexpireat_command(struct command_ctx *ctx)
             reply_integer(ctx->reply, NOT_MET);
         } else {
             expire_at(ctx, &hash, field, expire_ms);
+            is_changed = true;
             reply_integer(ctx->reply, expire_ms <= ctx->now_ms ? FIELD_DELETED : EXPIRY_SET);
         }
     }
     db_items_end(ctx, ctx->argv[1], &hash);
+    if (is_changed) {
+        notify_expiry(ctx, expire_ms);
+    }
 }
 
 /* ── key FIELDS count field ...: HTTL and its like, HPERSIST, HGETDEL ────────────────────────── */
@@ -404,7 +415,11 @@ void hpersist_command(struct command_ctx *ctx)
             reply_integer(ctx->reply, EXPIRY_SET);
         }
     }
+    bool is_changed = hash.is_changed;
     db_items_end(ctx, ctx->argv[1], &hash);
+    if (is_changed) {
+        notify(ctx, NOTIFY_HPERSIST, ctx->argv[1]);
+    }
 }
 
 /* ── with values ─────────────────────────────────────────────────────────────────────────────── */
@@ -437,7 +452,11 @@ void hgetdel_command(struct command_ctx *ctx)
             }
         }
     }
+    bool is_changed = hash.is_changed;
     db_items_end(ctx, ctx->argv[1], &hash);
+    if (is_changed) {
+        notify_removal(ctx, NOTIFY_HDEL, ctx->argv[1]);
+    }
 }
 
 static int log_expiry(struct command_ctx *ctx, const struct syntax *syntax)
@@ -467,6 +486,8 @@ void hgetex_command(struct command_ctx *ctx)
         return;
     }
     const struct slice *fields = ctx->argv + request.fields;
+    bool is_persisted = false;
+    bool is_expiring = false;
     if (items_reply_fits_members(ctx, &hash, fields, request.count)) {
         reply_array(ctx->reply, request.count);
         for (uint32_t i = 0; i < request.count; i++) {
@@ -474,13 +495,22 @@ void hgetex_command(struct command_ctx *ctx)
                 continue;
             }
             if (request.expiry->kind == PERSIST) {
+                struct item item;
+                is_persisted |=
+                    items_find(&hash, fields[i], &item) && item.expire_ms != KV_NO_EXPIRY;
                 items_set_expiry(&hash, fields[i], KV_NO_EXPIRY);
             } else {
                 expire_at(ctx, &hash, fields[i], request.expire_ms);
+                is_expiring = true;
             }
         }
     }
     db_items_end(ctx, ctx->argv[1], &hash);
+    if (is_persisted) {
+        notify(ctx, NOTIFY_HPERSIST, ctx->argv[1]);
+    } else if (is_expiring) {
+        notify_expiry(ctx, request.expire_ms);
+    }
 }
 
 int hsetex_prepare(struct command_ctx *ctx)
@@ -530,5 +560,11 @@ void hsetex_command(struct command_ctx *ctx)
         set_pair(ctx, &hash, &request, &pairs[2 * i]);
     }
     db_items_end(ctx, ctx->argv[1], &hash);
+    if (is_right) {
+        notify(ctx, NOTIFY_HSET, ctx->argv[1]);
+    }
+    if (is_right && request.expiry != NULL && request.expiry->kind != KEEPTTL) {
+        notify_expiry(ctx, request.expire_ms);
+    }
     reply_integer(ctx->reply, is_right);
 }

@@ -9,6 +9,7 @@
  */
 #include "base/mem.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/hll.h"
 #include "command/types/slices.h"
 
@@ -52,6 +53,7 @@ static void put(struct command_ctx *ctx, const struct kv_entry *before, const st
     char bytes[HLL_BYTES_MAX];
     uint64_t expire_ms = before == NULL ? KV_NO_EXPIRY : kv_entry_expire_ms(before);
     db_put_raw(ctx, ctx->argv[1], slice_make(bytes, hll_write(hll, bytes)), expire_ms);
+    notify(ctx, NOTIFY_PFADD, ctx->argv[1]);
 }
 
 void pfadd_command(struct command_ctx *ctx)

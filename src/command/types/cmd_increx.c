@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/decimal.h"
 
 #include <math.h>
@@ -209,12 +210,17 @@ void increx_command(struct command_ctx *ctx)
         return;
     }
     uint64_t expire_ms = entry == NULL ? KV_NO_EXPIRY : kv_entry_expire_ms(entry);
-    if (request.at[EXPIRY] != 0 && (request.at[ENX] == 0 || expire_ms == KV_NO_EXPIRY)) {
-        expire_ms = request.expire_ms;
-    }
+    bool sets_expiry = request.at[EXPIRY] != 0 &&
+                       (request.at[ENX] == 0 || expire_ms == KV_NO_EXPIRY) &&
+                       (expire_ms != KV_NO_EXPIRY || request.expire_ms != KV_NO_EXPIRY);
+    expire_ms = sets_expiry ? request.expire_ms : expire_ms;
     if (expire_ms != KV_NO_EXPIRY && expire_ms <= ctx->now_ms) {
-        (void)db_delete(ctx, key);
-    } else {
-        db_put(ctx, key, outcome.value, expire_ms);
+        (void)notify_delete(ctx, key);
+        return;
+    }
+    db_put(ctx, key, outcome.value, expire_ms);
+    notify(ctx, request.is_float ? NOTIFY_INCRBYFLOAT : NOTIFY_INCRBY, key);
+    if (sets_expiry) {
+        notify(ctx, expire_ms == KV_NO_EXPIRY ? NOTIFY_PERSIST : NOTIFY_EXPIRE, key);
     }
 }

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
 #include "command/types/ranks.h"
@@ -53,6 +54,9 @@ static void push(struct command_ctx *ctx, enum end end, bool must_exist)
     }
     int64_t count = (int64_t)items_count(&list);
     db_items_end(ctx, ctx->argv[1], &list);
+    if (count > 0) {
+        notify(ctx, end == LEFT ? NOTIFY_LPUSH : NOTIFY_RPUSH, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, count);
 }
 
@@ -139,7 +143,11 @@ static void pop(struct command_ctx *ctx, enum end end)
     } else {
         pop_one(ctx, &list, end);
     }
+    bool is_changed = list.is_changed;
     db_items_end(ctx, ctx->argv[1], &list);
+    if (is_changed) {
+        notify_removal(ctx, end == LEFT ? NOTIFY_LPOP : NOTIFY_RPOP, ctx->argv[1]);
+    }
 }
 
 void lpop_command(struct command_ctx *ctx)
@@ -212,7 +220,11 @@ void lmpop_command(struct command_ctx *ctx)
         if (is_found) {
             pop_many(ctx, &list, mpop.end, mpop.count, key);
         }
+        bool is_changed = list.is_changed;
         db_items_end(ctx, key, &list);
+        if (is_changed) {
+            notify_removal(ctx, mpop.end == LEFT ? NOTIFY_LPOP : NOTIFY_RPOP, key);
+        }
         if (is_found) {
             return;
         }
@@ -265,6 +277,8 @@ static void move(struct command_ctx *ctx, enum end from, enum end to)
         take_and_put(ctx, ctx->argv[1], &from, NULL, element);
         take_and_put(ctx, ctx->argv[2], NULL, &to, element);
     }
+    notify(ctx, to == LEFT ? NOTIFY_LPUSH : NOTIFY_RPUSH, ctx->argv[2]);
+    notify_removal(ctx, from == LEFT ? NOTIFY_LPOP : NOTIFY_RPOP, ctx->argv[1]);
     reply_bulk(ctx->reply, element);
     mem_free(copy);
 }
@@ -384,7 +398,11 @@ void lset_command(struct command_ctx *ctx)
     struct items list;
     if (db_items_edit(ctx, ctx->argv[1], KV_LIST, &list)) {
         set_at(ctx, &list);
+        bool is_changed = list.is_changed;
         db_items_end(ctx, ctx->argv[1], &list);
+        if (is_changed) {
+            notify(ctx, NOTIFY_LSET, ctx->argv[1]);
+        }
     }
 }
 
@@ -413,6 +431,9 @@ void ltrim_command(struct command_ctx *ctx)
         items_remove_range(&list, 0, range.first);
     }
     db_items_end(ctx, ctx->argv[1], &list);
+    if (total > 0) {
+        notify_removal(ctx, NOTIFY_LTRIM, ctx->argv[1]);
+    }
     reply_ok(ctx->reply);
 }
 
@@ -484,6 +505,9 @@ void linsert_command(struct command_ctx *ctx)
     }
     ranks_free(&found);
     db_items_end(ctx, ctx->argv[1], &list);
+    if (answer > 0) {
+        notify(ctx, NOTIFY_LINSERT, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, answer);
 }
 
@@ -514,6 +538,9 @@ void lrem_command(struct command_ctx *ctx)
     }
     ranks_remove(&found, &list);
     db_items_end(ctx, ctx->argv[1], &list);
+    if (found.count > 0) {
+        notify_removal(ctx, NOTIFY_LREM, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, (int64_t)found.count);
     ranks_free(&found);
 }

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
 #include "command/types/members.h"
@@ -31,6 +32,9 @@ void sadd_command(struct command_ctx *ctx)
         added += items_set(&set, ctx->argv[i], no_value);
     }
     db_items_end(ctx, ctx->argv[1], &set);
+    if (added > 0) {
+        notify(ctx, NOTIFY_SADD, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, added);
 }
 
@@ -45,6 +49,9 @@ void srem_command(struct command_ctx *ctx)
         removed += items_remove(&set, ctx->argv[i]);
     }
     db_items_end(ctx, ctx->argv[1], &set);
+    if (removed > 0) {
+        notify_removal(ctx, NOTIFY_SREM, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, removed);
 }
 
@@ -100,10 +107,14 @@ void smove_command(struct command_ctx *ctx)
         ASSERT(is_set);
         (void)items_remove(&set, member);
         db_items_end(ctx, from, &set);
+        notify_removal(ctx, NOTIFY_SREM, from);
         is_set = db_items_edit(ctx, to, KV_SET, &set);
         ASSERT(is_set);
-        (void)items_set(&set, member, no_value);
+        bool is_new = items_set(&set, member, no_value);
         db_items_end(ctx, to, &set);
+        if (is_new) {
+            notify(ctx, NOTIFY_SADD, to);
+        }
     }
     reply_integer(ctx->reply, is_there);
 }
@@ -157,7 +168,11 @@ void spop_command(struct command_ctx *ctx)
         ranks_remove(&chosen, &set);
     }
     ranks_free(&chosen);
+    bool is_popped = items_count(&set) < total;
     db_items_end(ctx, ctx->argv[1], &set);
+    if (is_popped) {
+        notify_removal(ctx, NOTIFY_SPOP, ctx->argv[1]);
+    }
 }
 
 /* ── several sets ────────────────────────────────────────────────────────────────────────────── */
@@ -303,7 +318,10 @@ static void store_combined(struct command_ctx *ctx, enum operation operation)
     for (uint64_t i = 0; i < members.count; i++) {
         (void)items_set(&set, members.at[i], no_value);
     }
-    db_items_end(ctx, ctx->argv[1], &set);
+    static const enum key_event events[] = {
+        [INTER] = NOTIFY_SINTERSTORE, [UNION] = NOTIFY_SUNIONSTORE, [DIFF] = NOTIFY_SDIFFSTORE
+    };
+    notify_store(ctx, events[operation], ctx->argv[1], &set);
     reply_integer(ctx->reply, (int64_t)members.count);
     mem_free(members.at);
 }

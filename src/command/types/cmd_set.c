@@ -19,6 +19,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/condition.h"
 #include "command/types/text_reply.h"
 
@@ -48,12 +49,17 @@ static bool options_expire_ms(struct command_ctx *ctx, const struct set_options 
 
 /* A value that expires at once is not stored at all. */
 static void put_until(struct command_ctx *ctx, struct slice key, struct slice value,
-                      uint64_t expire_ms)
+                      uint64_t expire_ms, bool keeps_expiry)
 {
     if (expire_ms != KV_NO_EXPIRY && expire_ms <= ctx->now_ms) {
-        (void)db_delete(ctx, key);
-    } else {
-        db_put(ctx, key, value, expire_ms);
+        (void)notify_delete(ctx, key);
+        return;
+    }
+    notify_setting(ctx, key);
+    db_put(ctx, key, value, expire_ms);
+    notify(ctx, NOTIFY_SET, key);
+    if (expire_ms != KV_NO_EXPIRY && !keeps_expiry) {
+        notify(ctx, NOTIFY_EXPIRE, key);
     }
 }
 
@@ -222,7 +228,7 @@ static void set_if(struct command_ctx *ctx, const struct set_options *options)
     if (options->expiry == EXPIRY_KEEPTTL && old != NULL) {
         expire_ms = kv_entry_expire_ms(old);
     }
-    put_until(ctx, key, ctx->argv[2], expire_ms);
+    put_until(ctx, key, ctx->argv[2], expire_ms, options->expiry == EXPIRY_KEEPTTL);
     reply_version(ctx->reply, ctx->version);
 }
 
@@ -235,7 +241,9 @@ void set_command(struct command_ctx *ctx)
         }
         return;
     }
+    notify_setting(ctx, ctx->argv[1]);
     db_replace(ctx, ctx->argv[1], ctx->argv[2]);
+    notify(ctx, NOTIFY_SET, ctx->argv[1]);
     reply_ok(ctx->reply);
     reply_version(ctx->reply, ctx->version);
 }
@@ -264,6 +272,7 @@ void setnx_command(struct command_ctx *ctx)
     bool is_new = db_peek(ctx, ctx->argv[1]) == NULL;
     if (is_new) {
         db_put(ctx, ctx->argv[1], ctx->argv[2], KV_NO_EXPIRY);
+        notify(ctx, NOTIFY_SET, ctx->argv[1]);
     }
     reply_integer(ctx->reply, is_new);
 }
@@ -271,14 +280,14 @@ void setnx_command(struct command_ctx *ctx)
 void getset_command(struct command_ctx *ctx)
 {
     if (reply_old_value(ctx, db_read(ctx, ctx->argv[1]))) {
-        db_put(ctx, ctx->argv[1], ctx->argv[2], KV_NO_EXPIRY);
+        put_until(ctx, ctx->argv[1], ctx->argv[2], KV_NO_EXPIRY, /* keeps_expiry= */ false);
     }
 }
 
 void getdel_command(struct command_ctx *ctx)
 {
     if (reply_old_value(ctx, db_read(ctx, ctx->argv[1]))) {
-        (void)db_delete(ctx, ctx->argv[1]);
+        (void)notify_delete(ctx, ctx->argv[1]);
     }
 }
 
@@ -340,7 +349,7 @@ void msetex_command(struct command_ctx *ctx)
         const struct kv_entry *kept =
             options.expiry == EXPIRY_KEEPTTL ? db_look(ctx, ctx->argv[i]) : NULL;
         put_until(ctx, ctx->argv[i], ctx->argv[i + 1],
-                  kept != NULL ? kv_entry_expire_ms(kept) : expire_ms);
+                  kept != NULL ? kv_entry_expire_ms(kept) : expire_ms, kept != NULL);
     }
     reply_integer(ctx->reply, 1);
 }
@@ -379,9 +388,15 @@ void getex_command(struct command_ctx *ctx)
         return;
     }
     if (options.expiry != EXPIRY_PERSIST && expire_ms <= ctx->now_ms) {
-        (void)db_delete(ctx, key);
-    } else if (kv_entry_expire_ms(entry) != expire_ms) {
+        (void)notify_delete(ctx, key);
+        return;
+    }
+    bool is_changed = kv_entry_expire_ms(entry) != expire_ms;
+    if (is_changed) {
         (void)db_set_expiry(ctx, key, expire_ms);
+    }
+    if (is_changed || options.expiry != EXPIRY_PERSIST) {
+        notify(ctx, options.expiry == EXPIRY_PERSIST ? NOTIFY_PERSIST : NOTIFY_EXPIRE, key);
     }
 }
 

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
 #include "command/types/stream_references.h"
@@ -270,7 +271,10 @@ static struct slice iid_of(const struct command_ctx *ctx, const struct add_reque
     return slice_make(room, 2 * sizeof(room[0]));
 }
 
-static void add(struct command_ctx *ctx, const struct add_request *request, struct items *items)
+enum added { ADDED_NOTHING, ADDED, ADDED_AND_TRIMMED };
+
+static enum added add(struct command_ctx *ctx, const struct add_request *request,
+                      struct items *items)
 {
     struct stream_id last =
         items->large == NULL ? (struct stream_id){ 0 } : stream_head(items->large).last;
@@ -282,17 +286,17 @@ static void add(struct command_ctx *ctx, const struct add_request *request, stru
         stream_idmp_repeat(items->large, producer, iid, ctx->now_ms, &id)) {
         items->is_changed = true;
         reply_stream_id(ctx->reply, id);
-        return;
+        return ADDED_NOTHING;
     }
     if (stream_id_compare(last, STREAM_ID_MAX) == 0) {
         reply_error(ctx->reply, "ERR The stream has exhausted the last possible ID, unable to add "
                                 "more items");
-        return;
+        return ADDED_NOTHING;
     }
     if (!next_id(ctx, request, last, &id)) {
         reply_error(ctx->reply, "ERR The ID specified in XADD is equal or smaller than the target "
                                 "stream top item");
-        return;
+        return ADDED_NOTHING;
     }
     stream_create(items);
     stream_append(items->large, id, &ctx->argv[request->first], (ctx->argc - request->first) / 2);
@@ -300,8 +304,9 @@ static void add(struct command_ctx *ctx, const struct add_request *request, stru
         stream_idmp_add(items->large, producer, iid, ctx->now_ms, id);
     }
     items->is_changed = true;
-    (void)trim(items, request);
+    uint64_t trimmed = trim(items, request);
     reply_stream_id(ctx->reply, id);
+    return trimmed > 0 ? ADDED_AND_TRIMMED : ADDED;
 }
 
 void xadd_command(struct command_ctx *ctx)
@@ -312,12 +317,19 @@ void xadd_command(struct command_ctx *ctx)
         !db_stream_edit(ctx, ctx->argv[1], &items)) {
         return;
     }
+    enum added added = ADDED_NOTHING;
     if (items.large == NULL && request.must_exist) {
         reply_null(ctx->reply);
     } else {
-        add(ctx, &request, &items);
+        added = add(ctx, &request, &items);
     }
     db_items_end(ctx, ctx->argv[1], &items);
+    if (added != ADDED_NOTHING) {
+        notify(ctx, NOTIFY_XADD, ctx->argv[1]);
+    }
+    if (added == ADDED_AND_TRIMMED) {
+        notify(ctx, NOTIFY_XTRIM, ctx->argv[1]);
+    }
 }
 
 void xtrim_command(struct command_ctx *ctx)
@@ -330,6 +342,9 @@ void xtrim_command(struct command_ctx *ctx)
     }
     uint64_t count = items.large == NULL ? 0 : trim(&items, &request);
     db_items_end(ctx, ctx->argv[1], &items);
+    if (count > 0) {
+        notify(ctx, NOTIFY_XTRIM, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, (int64_t)count);
 }
 
@@ -352,6 +367,9 @@ void xdel_command(struct command_ctx *ctx)
     }
     items.is_changed = count > 0;
     db_items_end(ctx, ctx->argv[1], &items);
+    if (count > 0) {
+        notify(ctx, NOTIFY_XDEL, ctx->argv[1]);
+    }
     if (are_ids) {
         reply_integer(ctx->reply, count);
     }
@@ -437,6 +455,7 @@ void xsetid_command(struct command_ctx *ctx)
     if (wrong != NULL) {
         reply_error(ctx->reply, wrong);
     } else {
+        notify(ctx, NOTIFY_XSETID, ctx->argv[1]);
         reply_ok(ctx->reply);
     }
 }

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/items_reply.h"
 #include "command/types/stream_request.h"
 
@@ -22,7 +23,7 @@ struct claim {
     int64_t min_idle_ms;
     int64_t delivered_ms;
     int64_t times; /* -1: one more */
-    bool is_forced, only_ids;
+    bool is_forced, only_ids, is_new_consumer;
     struct stream_id last; /* of the group, at least */
     struct stream_id from; /* XAUTOCLAIM: where to begin, and how many to claim */
     uint64_t limit;
@@ -45,6 +46,7 @@ static void claim_begin(struct claim *claim, uint64_t most)
 {
     claim->consumer =
         stream_consumer_open(claim->ctx, claim->items.large, &claim->group, claim->ctx->argv[3]);
+    claim->is_new_consumer = claim->consumer.number == 0;
     stream_consumer_put(claim->items.large, &claim->group, claim->ctx->argv[3], &claim->consumer);
     claim->nobody = stream_nobody(claim->ctx, claim->items.large, &claim->group);
     claim->items.is_changed = true;
@@ -200,11 +202,17 @@ static void claim_from(struct command_ctx *ctx, struct claim *claim, void (*fn)(
     if (!db_stream_edit(ctx, key, &claim->items)) {
         return;
     }
+    if (claim->items.large == NULL) {
+        notify_miss(ctx, key);
+    }
     if (stream_group_open(ctx, claim->items.large, key, ctx->argv[2], &claim->group) &&
         stream_takes_consumer(ctx, claim->items.large, &claim->group, ctx->argv[3])) {
         fn(claim);
     }
     db_items_end(ctx, key, &claim->items);
+    if (claim->is_new_consumer) {
+        notify(ctx, NOTIFY_XGROUP_CREATECONSUMER, key);
+    }
 }
 
 void xclaim_command(struct command_ctx *ctx)

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/stream_references.h"
 
 enum { NOT_FOUND = -1, DELETED = 1, STILL_NEEDED = 2 };
@@ -94,7 +95,11 @@ static void run(struct command_ctx *ctx, bool acks)
     if (!db_stream_edit(ctx, ctx->argv[1], &items)) {
         return;
     }
+    if (acks && items.large == NULL) {
+        notify_miss(ctx, ctx->argv[1]);
+    }
     const char *wrong = request_read(ctx, acks ? 3 : 2, &request);
+    uint64_t length = items.large != NULL ? stream_length(items.large) : 0;
     if (wrong != NULL) {
         reply_error(ctx->reply, wrong);
     } else if (items.large == NULL ||
@@ -106,7 +111,11 @@ static void run(struct command_ctx *ctx, bool acks)
     } else {
         delete_all(ctx, &items, &request, acks ? &group : NULL);
     }
+    bool is_shorter = length > 0 && stream_length(items.large) < length;
     db_items_end(ctx, ctx->argv[1], &items);
+    if (is_shorter) {
+        notify(ctx, NOTIFY_XDEL, ctx->argv[1]);
+    }
 }
 
 void xdelex_command(struct command_ctx *ctx)

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/items_reply.h"
 #include "command/types/stream_request.h"
 
@@ -50,9 +51,15 @@ static bool group_request_begin(struct command_ctx *ctx, bool makes_stream, bool
     return true;
 }
 
-static void group_request_end(struct command_ctx *ctx, struct group_request *request)
+/* `event`: of a change. */
+static void group_request_end(struct command_ctx *ctx, struct group_request *request,
+                              enum key_event event)
 {
+    bool is_changed = request->items.is_changed;
     db_items_end(ctx, ctx->argv[2], &request->items);
+    if (is_changed) {
+        notify(ctx, event, ctx->argv[2]);
+    }
 }
 
 /* MKSTREAM (NULL: there is no such option) and ENTRIESREAD. */
@@ -100,7 +107,7 @@ void xgroup_create_command(struct command_ctx *ctx)
             reply_ok(ctx->reply);
         }
     }
-    group_request_end(ctx, &request);
+    group_request_end(ctx, &request, NOTIFY_XGROUP_CREATE);
 }
 
 /* XGROUP SETID key group <id | $> [ENTRIESREAD entries-read] */
@@ -122,7 +129,7 @@ void xgroup_setid_command(struct command_ctx *ctx)
         items->is_changed = true;
         reply_ok(ctx->reply);
     }
-    group_request_end(ctx, &request);
+    group_request_end(ctx, &request, NOTIFY_XGROUP_SETID);
 }
 
 /* XGROUP DESTROY key group */
@@ -137,7 +144,7 @@ void xgroup_destroy_command(struct command_ctx *ctx)
         request.items.is_changed = true;
     }
     reply_integer(ctx->reply, request.has_group);
-    group_request_end(ctx, &request);
+    group_request_end(ctx, &request, NOTIFY_XGROUP_DESTROY);
 }
 
 /* XGROUP CREATECONSUMER key group consumer */
@@ -158,7 +165,7 @@ void xgroup_createconsumer_command(struct command_ctx *ctx)
     } else if (!is_new) {
         reply_integer(ctx->reply, 0);
     }
-    group_request_end(ctx, &request);
+    group_request_end(ctx, &request, NOTIFY_XGROUP_CREATECONSUMER);
 }
 
 /* XGROUP DELCONSUMER key group consumer */
@@ -178,7 +185,7 @@ void xgroup_delconsumer_command(struct command_ctx *ctx)
         request.items.is_changed = true;
     }
     reply_integer(ctx->reply, (int64_t)pending);
-    group_request_end(ctx, &request);
+    group_request_end(ctx, &request, NOTIFY_XGROUP_DELCONSUMER);
 }
 
 /* ── XACK ────────────────────────────────────────────────────────────────────────────────────── */
@@ -192,6 +199,9 @@ void xack_command(struct command_ctx *ctx)
     int64_t count = 0;
     if (!db_stream_edit(ctx, ctx->argv[1], &items)) {
         return;
+    }
+    if (items.large == NULL) {
+        notify_miss(ctx, ctx->argv[1]);
     }
     bool has_group = items.large != NULL && stream_group_find(items.large, ctx->argv[2], &group);
     bool are_ids = true; /* without a group nobody asks */

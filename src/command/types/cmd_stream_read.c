@@ -15,6 +15,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/blocking.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
@@ -531,6 +532,7 @@ static bool deliver(struct delivery *delivery, struct reply *reply)
     if (has_any && !delivery->is_history && (!request->no_ack || idle.count > 0)) {
         consumer.active_ms = consumer.seen_ms;
     }
+    bool is_new = consumer.number == 0;
     stream_consumer_put(stream, &delivery->group, name, &consumer);
     if (has_any) {
         reply_named(reply, 1);
@@ -548,6 +550,9 @@ static bool deliver(struct delivery *delivery, struct reply *reply)
     mem_free(idle.at);
     items.is_changed = true;
     db_items_end(ctx, delivery->key, &items);
+    if (is_new) {
+        notify(ctx, NOTIFY_XGROUP_CREATECONSUMER, delivery->key);
+    }
     return has_any;
 }
 

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/text_reply.h"
 
 /* ── several keys ────────────────────────────────────────────────────────────────────────────── */
@@ -57,7 +58,9 @@ void mget_command(struct command_ctx *ctx)
 void mset_command(struct command_ctx *ctx)
 {
     for (uint32_t i = 1; i + 1 < ctx->argc; i += 2) {
+        notify_setting(ctx, ctx->argv[i]);
         db_replace(ctx, ctx->argv[i], ctx->argv[i + 1]);
+        notify(ctx, NOTIFY_SET, ctx->argv[i]);
     }
     reply_ok(ctx->reply);
     reply_version(ctx->reply, ctx->version);
@@ -72,7 +75,9 @@ void msetnx_command(struct command_ctx *ctx)
         }
     }
     for (uint32_t i = 1; i + 1 < ctx->argc; i += 2) {
+        notify_setting(ctx, ctx->argv[i]);
         db_put(ctx, ctx->argv[i], ctx->argv[i + 1], KV_NO_EXPIRY);
+        notify(ctx, NOTIFY_SET, ctx->argv[i]);
     }
     reply_integer(ctx->reply, 1);
 }
@@ -157,6 +162,7 @@ void append_command(struct command_ctx *ctx)
     } else {
         db_overwrite(ctx, ctx->argv[1], value.size, more);
     }
+    notify(ctx, NOTIFY_APPEND, ctx->argv[1]);
     reply_integer(ctx->reply, size);
 }
 
@@ -198,5 +204,6 @@ void setrange_command(struct command_ctx *ctx)
     size_t end = (size_t)offset + part.size;
     int64_t size = (int64_t)(end > value.size ? end : value.size);
     db_overwrite(ctx, ctx->argv[1], (size_t)offset, part);
+    notify(ctx, NOTIFY_SETRANGE, ctx->argv[1]);
     reply_integer(ctx->reply, size);
 }

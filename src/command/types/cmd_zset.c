@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
 #include "command/types/zset_range.h"
@@ -150,7 +151,11 @@ void zadd_command(struct command_ctx *ctx)
         last = add_member(&request, &items, ctx->argv[i + 1], &score);
         count += last == ADD_NEW || (last == ADD_CHANGED && request.counts_changed);
     }
+    bool is_changed = items.is_changed;
     db_items_end(ctx, ctx->argv[1], &items);
+    if (is_changed) {
+        notify(ctx, request.increments ? NOTIFY_ZINCR : NOTIFY_ZADD, ctx->argv[1]);
+    }
     add_reply(ctx, &request, last, score, count);
 }
 
@@ -165,6 +170,9 @@ void zrem_command(struct command_ctx *ctx)
         removed += items_remove(&items, ctx->argv[i]);
     }
     db_items_end(ctx, ctx->argv[1], &items);
+    if (removed > 0) {
+        notify_removal(ctx, NOTIFY_ZREM, ctx->argv[1]);
+    }
     reply_integer(ctx->reply, removed);
 }
 
@@ -308,6 +316,9 @@ static void pop(struct command_ctx *ctx, bool is_max)
         items_remove_range(&items, span.begin, zset_span_count(span));
     }
     db_items_end(ctx, ctx->argv[1], &items);
+    if (is_answered && zset_span_count(span) > 0) {
+        notify_removal(ctx, is_max ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN, ctx->argv[1]);
+    }
 }
 
 void zpopmin_command(struct command_ctx *ctx)
@@ -390,7 +401,11 @@ void zmpop_command(struct command_ctx *ctx)
                 items_range_write(ctx->reply, &items, popped);
                 items_remove_range(&items, span.begin, zset_span_count(span));
             }
+            bool is_changed = items.is_changed;
             db_items_end(ctx, ctx->argv[i], &items);
+            if (is_changed) {
+                notify_removal(ctx, request.is_max ? NOTIFY_ZPOPMAX : NOTIFY_ZPOPMIN, ctx->argv[i]);
+            }
             return;
         }
         db_items_end(ctx, ctx->argv[i], &items);

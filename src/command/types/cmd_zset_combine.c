@@ -16,6 +16,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/items_reply.h"
 #include "command/types/members.h"
 
@@ -436,7 +437,10 @@ static void combine_store(const struct combine *combine)
     for (uint32_t i = 0; i < combine->count; i++) {
         (void)items_set_score(&items, combine->members[i].name, combine->members[i].score + 0.0);
     }
-    db_items_end(combine->ctx, combine->ctx->argv[1], &items);
+    enum key_event event = combine->op == COMBINE_INTER  ? NOTIFY_ZINTERSTORE
+                           : combine->op == COMBINE_DIFF ? NOTIFY_ZDIFFSTORE
+                                                         : NOTIFY_ZUNIONSTORE;
+    notify_store(combine->ctx, event, combine->ctx->argv[1], &items);
     reply_integer(combine->ctx->reply, combine->count);
 }
 

@@ -9,6 +9,7 @@
  */
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/notify/notify.h"
 #include "command/types/zset_range.h"
 
 /* ── ranges with options ─────────────────────────────────────────────────────────────────────── */
@@ -161,7 +162,7 @@ void zrangestore_command(struct command_ctx *ctx)
     for (uint64_t left = zset_span_count(span); left > 0 && items_next(&walk, &item); left--) {
         (void)items_set_score(&to, item.member, item.score);
     }
-    db_items_end(ctx, ctx->argv[1], &to);
+    notify_store(ctx, NOTIFY_ZRANGESTORE, ctx->argv[1], &to);
     reply_integer(ctx->reply, (int64_t)zset_span_count(span));
 }
 
@@ -212,5 +213,12 @@ void zremrange_command(struct command_ctx *ctx)
         items_remove_range(&items, span.begin, zset_span_count(span));
     }
     db_items_end(ctx, ctx->argv[1], &items);
+    if (zset_span_count(span) > 0) {
+        notify_removal(ctx,
+                       range.by == ZSET_BY_RANK    ? NOTIFY_ZREMRANGEBYRANK
+                       : range.by == ZSET_BY_SCORE ? NOTIFY_ZREMRANGEBYSCORE
+                                                   : NOTIFY_ZREMRANGEBYLEX,
+                       ctx->argv[1]);
+    }
     reply_integer(ctx->reply, (int64_t)zset_span_count(span));
 }

@@ -13,6 +13,7 @@
 
 #include "base/slice.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum change_kind {
@@ -51,6 +52,7 @@ struct key_changes {
     bool is_attached;                  /* it reports */
     uint32_t partition;
     uint64_t version;
+    bool are_fields_expiring; /* that is why keys change now, or go */
 };
 
 /* The listener stays where it is until it is removed.  Each change costs a call meanwhile: listen

@@ -30,6 +30,7 @@ struct keyspace {
     const char *upgrade_advice; /* borrowed: what has to happen for it to rise; NULL: not known */
     bool counts_uses;           /* of entries: it is a cache */
     bool is_lfu;                /* and its policy is one by frequency: OBJECT FREQ may tell them */
+    uint32_t event_classes;     /* enum event_class: that are published; 0: none */
     struct keyspace_encodings encodings;
     struct readouts readouts;
     struct key_changes changes;

@@ -1,0 +1,43 @@
+/*
+ * host_notify.c — which keyspace events a node publishes (command/notify/notify.h).
+ *
+ * Until somebody sets notify-keyspace-events on a member of a cluster, each node goes by its own
+ * option.  From then on it is a setting of the cluster, which takes the option's place.
+ */
+#include "base/assert.h"
+#include "command/notify/notify.h"
+#include "config/config.h"
+#include "meta/roster.h"
+#include "node/node.h"
+
+void host_notify_follow(struct node *node)
+{
+    uint64_t setting = node->cluster.members.settings.values[SETTING_KEYSPACE_EVENTS];
+    if (setting != 0) {
+        struct event_letters letters = event_classes_write((uint32_t)setting);
+        struct buffer error = { 0 };
+        bool is_set = config_value_set(node->config, CONFIG_ID_notify_keyspace_events,
+                                       slice_from(letters.text), &error);
+        ASSERT(is_set);
+    }
+    uint32_t classes = 0;
+    bool is_read = event_classes_read(slice_from(node->config->notify_keyspace_events), &classes);
+    ASSERT(is_read); /* the option has checked it */
+    notify_configure(&node->shard.keyspace, &node->notify_listener, classes);
+}
+
+bool host_is_member(struct host *host)
+{
+    return ((const struct node *)host->node)->cluster.consensus != NULL;
+}
+
+enum host_change host_events_set(struct host *host, uint32_t classes)
+{
+    struct node *node = host->node;
+    struct roster_change change = {
+        .change = MEMBER_SETTING,
+        .settings = { { SETTING_KEYSPACE_EVENTS, classes | SETTING_IS_SET } },
+        .settings_count = 1,
+    };
+    return roster_propose(&node->cluster, &change) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+}
