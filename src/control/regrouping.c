@@ -162,6 +162,13 @@ static bool is_as_placed(struct cluster *cluster, uint32_t group, const struct r
     return raft_config_equal(config, &target);
 }
 
+static bool is_close(struct cluster *cluster, const struct replica *replica, uint64_t node,
+                     uint64_t entries)
+{
+    return node == cluster->consensus->options.node ||
+           coordinator_peer_is_close(cluster, replica, node, entries);
+}
+
 /* Its members are those who are to say READY, and will have the END in a moment. */
 static bool may_end(struct cluster *cluster, const struct replica *replica)
 {
@@ -175,8 +182,7 @@ static bool may_end(struct cluster *cluster, const struct replica *replica)
         return false;
     }
     for (uint32_t i = 0; i < config->members_count; i++) {
-        if (!coordinator_peer_is_close(cluster, replica, config->members[i].node,
-                                       COORDINATOR_READY_ENTRIES)) {
+        if (!is_close(cluster, replica, config->members[i].node, COORDINATOR_READY_ENTRIES)) {
             return false;
         }
     }
@@ -324,7 +330,7 @@ static bool may_begin(struct cluster *cluster, uint32_t groups)
         if (member->state == MEMBER_ACTIVE &&
             (coordinator_state(cluster, member->number) != NODE_ALIVE ||
              trouble_disk(cluster, member->number) != DISK_OK ||
-             !coordinator_peer_is_close(cluster, meta, member->number, /* entries= */ 0))) {
+             !is_close(cluster, meta, member->number, /* entries= */ 0))) {
             return false;
         }
     }

@@ -50,6 +50,12 @@ struct keep {
     uint64_t entries, bytes;
 };
 
+/* A test that has lowered the bound means it. */
+static uint64_t scale_of(const struct consensus *consensus, const struct replica *replica)
+{
+    return consensus->lag_entries < LAG_ENTRIES_MAX ? 1 : replica_scale(replica);
+}
+
 static struct keep keep_for_laggards(const struct consensus *consensus,
                                      const struct replica *replica)
 {
@@ -58,7 +64,7 @@ static struct keep keep_for_laggards(const struct consensus *consensus,
     }
     uint64_t share = replica->width > 1 ? WINDOWS_BYTES_MAX / (consensus->count - 1) : 0;
     uint64_t bytes = consensus->window_bytes > WINDOWS_BYTES_MAX ? LAG_BYTES_SHORT : LAG_BYTES_MAX;
-    return (struct keep){ consensus->lag_entries * replica_scale(replica),
+    return (struct keep){ consensus->lag_entries * scale_of(consensus, replica),
                           share > bytes ? share : bytes };
 }
 
@@ -90,7 +96,7 @@ static uint64_t forget_until(const struct consensus *consensus, const struct rep
 
 void consensus_applied(struct consensus *consensus, struct replica *replica)
 {
-    uint64_t scale = replica_scale(replica);
+    uint64_t scale = scale_of(consensus, replica);
     struct keep all = { KEEP_ENTRIES * scale, KEEP_BYTES * scale };
     uint64_t count = replica->window_last + 1 - replica->window_first;
     count_window(consensus, replica);

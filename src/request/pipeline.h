@@ -56,6 +56,7 @@ struct request_queues {
     uint32_t *busy;           /* owned: the slots with requests */
     uint32_t count;           /* of those */
     uint64_t ran_ns;          /* the turn in which one of them was last served, or began to wait */
+    uint64_t patience_ns;     /* so long after that, keys may expire all the same */
 };
 
 /* A script runs long on another node (control/busy_script.h). */

@@ -88,7 +88,10 @@ void queue_add(struct pipeline *pipeline, const struct replica *replica,
     if (queue->first == NULL) {
         *queue =
             (struct request_queue){ .first = item, .term = replica != NULL ? replica->term : 0 };
-        queues->ran_ns = queues->count == 0 ? pipeline->shard->now_sampled_ns - 1 : queues->ran_ns;
+        if (queues->count == 0) {
+            queues->ran_ns = pipeline->shard->now_sampled_ns - 1;
+            queues->patience_ns = STARVED_NS;
+        }
         queues->busy[queues->count++] = slot;
     } else {
         queue->last->next = item;
@@ -407,10 +410,16 @@ void queues_resume(struct pipeline *pipeline)
             run_plain(pipeline, replica_in(pipeline, slot), queue);
             arena_reset(&pipeline->arena);
             queues->ran_ns = pipeline->shard->now_sampled_ns;
+            queues->patience_ns = STARVED_NS;
         } else if (LIKELY(!expire(pipeline, queue))) {
             continue;
         }
         queue_sweep(queues, i);
+    }
+    /* Ever more seldom, for what expires may be what keeps the log from draining. */
+    if (pipeline->shard->now_sampled_ns - queues->ran_ns > queues->patience_ns) {
+        queues->ran_ns = pipeline->shard->now_sampled_ns;
+        queues->patience_ns *= queues->patience_ns < 32 * (uint64_t)STARVED_NS ? 2 : 1;
     }
 }
 
@@ -430,6 +439,6 @@ uint64_t queues_deadline_ms(const struct pipeline *pipeline)
 
 bool pipeline_lets_evict(const struct pipeline *pipeline)
 {
-    uint64_t since_ns = pipeline->shard->now_sampled_ns - pipeline->queues.ran_ns;
-    return LIKELY(pipeline->queues.count == 0) || since_ns == 0 || since_ns > STARVED_NS;
+    return LIKELY(pipeline->queues.count == 0) ||
+           pipeline->queues.ran_ns == pipeline->shard->now_sampled_ns;
 }

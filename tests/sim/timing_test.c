@@ -17,7 +17,7 @@ static struct consensus *consensus_on(const struct machine *machine)
     return machine->minidb->cluster.consensus;
 }
 
-/* Groups that the running nodes lead, all but one of them. */
+/* Partitions, and the meta group, that the running nodes lead, all but one of them. */
 static uint32_t led_but_by(const struct several *nodes, const struct machine *other)
 {
     uint32_t count = 0;
@@ -29,7 +29,7 @@ static uint32_t led_but_by(const struct several *nodes, const struct machine *ot
 
 static uint32_t groups(const struct several *nodes)
 {
-    return consensus_on(nodes->leader)->count;
+    return consensus_on(nodes->leader)->partitions + 1;
 }
 
 /* Grows with every role, term or leader that changes, and every new link. */

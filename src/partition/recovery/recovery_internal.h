@@ -71,6 +71,11 @@ void group_log_drop(struct group_log *log, uint64_t from_index);
 /* The snapshot becomes its base; nothing may be kept. */
 void group_log_stand_at(struct group_log *log, const struct partition_base *base);
 
+/* A snapshot proves that its entry is committed: applies the log up to there, if it has that entry.
+ * False: one makes no sense. */
+MUST_USE bool group_log_commit_to(struct recovery_member *member, struct group_log *log,
+                                  const struct partition_base *base);
+
 /* A configuration in which this node does not vote. */
 struct raft_config recovery_member_config_of_others(const struct recovery_member *member);
 

@@ -321,6 +321,19 @@ static bool apply_committed(struct recovery_member *member, struct group_log *lo
     return true;
 }
 
+bool group_log_commit_to(struct recovery_member *member, struct group_log *log,
+                         const struct partition_base *base)
+{
+    struct entry entry;
+    if (base->index <= log->applied || base->index > group_log_last(log) ||
+        !entry_decode(log->kept[log->kept_head + (base->index - log->applied - 1)], &entry) ||
+        entry.term != base->term) {
+        return true;
+    }
+    log->committed = base->index > log->committed ? base->index : log->committed;
+    return apply_committed(member, log);
+}
+
 /* ── another cluster's end ───────────────────────────────────────────────────────────────────── */
 
 bool recovery_member_refound(struct recovery_member *member, uint64_t sequence, bool is_now)

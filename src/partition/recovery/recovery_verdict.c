@@ -179,6 +179,9 @@ static struct replica_log finish_group(struct recovery_member *member, struct gr
 {
     uint32_t number = group_log_number(member, log);
     struct partitions all = partitions_of(member, number);
+    if (group_width(number) > 1 && !group_log_commit_to(member, log, all.newest)) {
+        log->hard.is_suspect = true;
+    }
     /* Nobody else is left who has the entries between its partitions. */
     bool is_base_new = verdict->refounds && all.newest->index > group_log_last(log);
     if (is_base_new) {

@@ -272,9 +272,13 @@ void jobs_on_fetched(struct snapshot_transfers *transfers, struct fetch *fetch)
     if (is_adopted) {
         (fetch->partition == GROUP_META ? adopt_members : adopt_partition)(transfers, fetch);
     }
-    log_event(transfers->log, job->is_repair ? LOG_INFO : LOG_DEBUG, "snapshot_received",
-              LOG_U64("group", fetch->partition), LOG_U64("index", fetch->meta.index),
-              LOG_U64("entries", fetch->entries), LOG_BOOL("adopted", is_adopted));
+    if (is_adopted && job->is_repair) {
+        log_event(transfers->log, LOG_INFO, "partition_repaired",
+                  LOG_U64("partition", fetch->partition));
+    }
+    log_event(transfers->log, LOG_DEBUG, "snapshot_received", LOG_U64("group", fetch->partition),
+              LOG_U64("index", fetch->meta.index), LOG_U64("entries", fetch->entries),
+              LOG_BOOL("adopted", is_adopted));
 }
 
 /* ── ending ──────────────────────────────────────────────────────────────────────────────────── */

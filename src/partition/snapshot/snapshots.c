@@ -274,10 +274,7 @@ static void view_begin(struct snapshots *snapshots, const struct group *group)
     };
     snapshots->view_sequence = snapshots->view_covers = shard->applied_sequence;
     if (shard->consensus != NULL) {
-        struct replica *replica = consensus_replica(shard->consensus, snapshots->group);
-        if (replica->width > 1) { /* a start brings the other partitions as far as this one */
-            consensus_hint_applied(shard->consensus, replica);
-        }
+        const struct replica *replica = consensus_replica(shard->consensus, snapshots->group);
         struct group_place place = { shard->consensus->layout, replica->applied_end };
         group_aux_encode_place(&place, &snapshots->aux);
         config = replica->applied_config;
