@@ -12,7 +12,11 @@
 #include "request/block/wait_queues.h"
 #include "request/pipeline_internal.h"
 
-enum { SLOTS_FIRST = 64, ID_TEXT_BYTES = 2 * TEXT_I64_BYTES_MAX };
+enum {
+    SLOTS_FIRST = 64,
+    ID_TEXT_BYTES = 2 * TEXT_I64_BYTES_MAX,
+    FAR_MS = 60000, /* the loop has woken by then; a client's timeout may not fit its nanoseconds */
+};
 
 /* One key of a waiter: its place in the leader's queue. */
 struct place {
@@ -730,5 +734,8 @@ uint64_t block_deadline_ms(const struct block *block)
     }
     uint64_t timers_ms = timers_deadline_ms(&block->timers);
     uint64_t queues_ms = wait_queues_deadline_ms(&block->queues);
+    if (timers_ms > block->shard->timer_ms + FAR_MS) {
+        timers_ms = UINT64_MAX;
+    }
     return timers_ms < queues_ms ? timers_ms : queues_ms;
 }
