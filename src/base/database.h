@@ -19,6 +19,10 @@
  * (command/catalog/catalog.h).  Its few keys have a form that no other key has, and slot 0:
  *
  *   mark 0 {06S} n     number n, one byte
+ *
+ * In any partition it also holds the pieces of large effects for a moment (command/effect.h):
+ *
+ *   mark 0 {piece n    number n, four bytes
  */
 #pragma once
 
@@ -33,6 +37,7 @@ enum {
     DATABASE_CATALOG = DATABASES,
     CATALOG_KEYS = 8,
     CATALOG_KEY_BYTES = DATABASE_MARK_BYTES + 6,
+    PIECE_KEY_BYTES = DATABASE_MARK_BYTES + 10,
 };
 
 /* Drawn by lot: no key that is older than the databases begins with it. */
@@ -98,4 +103,17 @@ static inline struct slice database_catalog_key(char to[CATALOG_KEY_BYTES], uint
     const char name[] = { '{', '0', '6', 'S', '}', (char)number };
     memcpy(database_mark(to, 0), name, sizeof(name));
     return slice_make(to, CATALOG_KEY_BYTES);
+}
+
+static inline struct slice database_piece_key(char to[PIECE_KEY_BYTES], uint32_t number)
+{
+    const char name[] = { '{', 'p', 'i', 'e', 'c', 'e' };
+    memcpy(database_mark(to, 0), name, sizeof(name));
+    store_u32(to + PIECE_KEY_BYTES - sizeof(number), number);
+    return slice_make(to, PIECE_KEY_BYTES);
+}
+
+static inline bool database_is_piece(struct slice key)
+{
+    return key.size == PIECE_KEY_BYTES && database_is_catalog(key);
 }

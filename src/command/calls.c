@@ -197,6 +197,14 @@ static bool needs_history(const struct call *call)
     return false;
 }
 
+/* A SET with a condition is prepared into a SETV, too, which answers something else. */
+static bool answers_index(const struct call *call)
+{
+    return call->command != NULL && call->command->id == COMMAND_ID_setv &&
+           (call->argv[0].data[0] != '\0' ||
+            (call->argc > 3 && slice_equal(call->argv[3], slice_from("VERSION"))));
+}
+
 /* A condition that only one node can judge takes the transaction out of the log.  But SETV answers
  * with the index of its entry: beside it, conditions compare versions alone. */
 uint32_t exec_effect(uint32_t argc, const struct slice *argv)
@@ -209,7 +217,7 @@ uint32_t exec_effect(uint32_t argc, const struct slice *argv)
         bool has_effect = call.command != NULL && !is_nested(&call);
         effect |= has_effect ? command_effect(call.command, call.argc, call.argv) : 0;
         runs_once |= needs_history(&call);
-        needs_index |= has_effect && call.command->id == COMMAND_ID_setv;
+        needs_index |= answers_index(&call);
     }
     return effect | (runs_once && !needs_index ? (uint32_t)COMMAND_OTHER_KEYS : 0);
 }

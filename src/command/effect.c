@@ -33,6 +33,7 @@ enum effect_kind {
     EFFECT_CHANGE_GROUPS = 15,
     EFFECT_TAKE = 16,
     EFFECT_PLACE = 17,
+    EFFECT_PIECES = 18,
     EFFECT_MESSAGES = 20,
 };
 
@@ -44,7 +45,7 @@ struct effect {
     enum kv_type type;
     bool is_large;
     uint32_t part, bits; /* CLEAR_DATABASE */
-    uint64_t size;       /* RANGES */
+    uint64_t size;       /* RANGES; PIECES: how many */
 };
 
 enum { TYPE_IS_LARGE = 128, PART_BITS_MAX = 16 };
@@ -114,6 +115,18 @@ void effect_append_answer(struct buffer *body, struct slice resp)
     append_head(body, EFFECT_ANSWER, (struct slice){ NULL, 0 });
     append_varint(body, resp.size);
     buffer_append_slice(body, resp);
+}
+
+void effect_append_piece(struct buffer *body, uint32_t number, struct slice piece, uint64_t now_ms)
+{
+    char room[PIECE_KEY_BYTES];
+    effect_append_put(body, database_piece_key(room, number), piece, now_ms, /* raw= */ true);
+}
+
+void effect_append_pieces(struct buffer *body, uint32_t count)
+{
+    append_head(body, EFFECT_PIECES, (struct slice){ NULL, 0 });
+    append_varint(body, count);
 }
 
 void effect_append_messages(struct buffer *body, struct slice messages)
@@ -268,6 +281,9 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
         return at;
     case EFFECT_RANGES:
         return read_ranges(at, end, out);
+    case EFFECT_PIECES:
+        at = varint_read(at, end, &out->size);
+        return out->key.size == 0 && out->size <= UINT32_MAX ? at : NULL;
     case EFFECT_ITEMS:
     case EFFECT_MORE_ITEMS:
     case EFFECT_CHANGE_ITEMS:
@@ -451,6 +467,8 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
         break;
     case EFFECT_ANSWER:
         break; /* the session's */
+    case EFFECT_PIECES:
+        UNREACHABLE();
     }
     return true;
 }
@@ -477,7 +495,32 @@ static void run_checked(struct kv *kv, const struct effect *effect, uint64_t ver
     }
 }
 
-bool effects_apply(struct kv *kv, struct slice body, uint64_t version)
+static bool run_body(struct kv *kv, struct slice body, uint64_t version, bool is_of_pieces);
+
+/* False also when one is missing or damaged: nothing can tell what they would have changed. */
+static bool run_pieces(struct kv *kv, uint32_t count, uint64_t version)
+{
+    struct buffer body = { 0 };
+    uint64_t broken = seals_broken;
+    bool is_good = true;
+    for (uint32_t i = 0; i < count && is_good; i++) {
+        char room[PIECE_KEY_BYTES];
+        struct kv_scratch scratch;
+        struct slice key = database_piece_key(room, i);
+        const struct kv_entry *piece = kv_find(kv, key, kv_hash(kv, key), /* now_ms= */ 0);
+        is_good = piece != NULL && kv_entry_type(piece) == KV_STRING;
+        if (is_good) {
+            buffer_append_slice(&body, kv_entry_value(piece, &scratch));
+            (void)kv_delete(kv, key, kv_hash(kv, key));
+        }
+    }
+    is_good = is_good && seals_broken == broken && body.size > 0 &&
+              run_body(kv, buffer_slice(&body), version, /* is_of_pieces= */ true);
+    buffer_free(&body);
+    return is_good;
+}
+
+static bool run_body(struct kv *kv, struct slice body, uint64_t version, bool is_of_pieces)
 {
     const char *at = body.data;
     const char *end = body.data + body.size;
@@ -490,6 +533,8 @@ bool effects_apply(struct kv *kv, struct slice body, uint64_t version)
         is_good = at != NULL;
         if (is_good && effect.kind == EFFECT_CLEAR && spares_others) {
             kv_clear_database(kv, 0, 0, 0);
+        } else if (is_good && effect.kind == EFFECT_PIECES) {
+            is_good = !is_of_pieces && run_pieces(kv, (uint32_t)effect.size, version);
         } else if (is_good) {
             run_checked(kv, &effect, version, &taken);
         }
@@ -502,4 +547,9 @@ bool effects_apply(struct kv *kv, struct slice body, uint64_t version)
     }
     mem_free(taken.entries);
     return is_good;
+}
+
+bool effects_apply(struct kv *kv, struct slice body, uint64_t version)
+{
+    return run_body(kv, body, version, /* is_of_pieces= */ false);
 }

@@ -23,6 +23,11 @@
  * CLEAR_DATABASE (as key the mark, u8 bits, varint part) removes the keys of one database whose
  * hash begins with these bits.
  *
+ * A body that is too large for an entry is cut into pieces, which earlier entries put under hidden
+ * keys of the partition (base/database.h).  PIECES (no key, varint how many) removes them and
+ * applies what they are together.  So a snapshot in between has them, and those of a leader that
+ * never came to the end expire.
+ *
  * They are the difference between before and after.  While a command runs in effects mode nothing
  * is changed: what it does is kept here, over what is there, and the command reads it back.  When
  * it is done effects_finish says for each partition how it becomes what the command has seen.
@@ -62,11 +67,6 @@ void effects_deinit(struct effects *effects);
 void effects_reset(struct effects *effects, const struct keyspace *keyspace);
 /* False: the partition is out of range, and is_outside has been set. */
 bool effects_reach(struct effects *effects, uint32_t partition);
-/* Nothing was done so far. */
-static inline bool effects_are_none(const struct effects *effects)
-{
-    return effects->steps == 0;
-}
 /* What one overlay may hold, and what it may log. */
 static inline uint64_t effects_bytes_max(const struct effects *effects)
 {
@@ -135,6 +135,9 @@ void effect_append_delete(struct buffer *body, struct slice key);
 void effect_append_evict(struct buffer *body, struct slice key, bool only_volatile,
                          uint8_t cluster_version);
 void effect_append_answer(struct buffer *body, struct slice resp);
+/* Nothing that may remove the piece must come between it and effect_append_pieces. */
+void effect_append_piece(struct buffer *body, uint32_t number, struct slice piece, uint64_t now_ms);
+void effect_append_pieces(struct buffer *body, uint32_t count);
 void effect_append_clear(struct buffer *body);
 /* As kv_clear_database.  A partition that holds database 0 alone is emptied whole, in words that
  * programs without databases understand. */

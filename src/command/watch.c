@@ -11,7 +11,7 @@
 static uint64_t token_of(struct command_ctx *ctx, struct slice key)
 {
     const struct kv_entry *entry = db_peek(ctx, key);
-    bool is_exact = command_has(ctx, FEATURE_EXACT_WATCH) && ctx->keyspace->applied.index != NULL;
+    bool is_exact = command_has(ctx, FEATURE_EXACT_WATCH);
     if (entry != NULL) {
         bool is_stream = is_exact && kv_entry_type(entry) == KV_STREAM;
         return kv_entry_version(entry) | (is_stream ? WATCH_STREAM : 0);

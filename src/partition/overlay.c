@@ -144,10 +144,49 @@ static uint32_t answers_record(const struct shard *shard, const struct overlay_r
     return made;
 }
 
+/* One append.  False: it is too large. */
+static bool log_parts(struct shard *shard, struct replica *replica,
+                      const struct overlay_request *requests, uint32_t count,
+                      const struct effects_part *parts, uint32_t parts_count, bool *out_is_logged)
+{
+    struct effect_record *records = mem_alloc((count + parts_count) * sizeof(*records));
+    struct buffer bodies = { 0 };
+    uint32_t made = answers_record(shard, requests, count, &bodies, records);
+    for (uint32_t i = 0; i < parts_count; i++) {
+        records[made++] =
+            (struct effect_record){ parts[i].partition, NULL, buffer_slice(&parts[i].body) };
+    }
+    enum propose_result result =
+        made > 0 ? shard_propose_effects(shard, replica, records, made) : PROPOSE_OK;
+    ASSERT(result == PROPOSE_OK || result == PROPOSE_TOO_LARGE);
+    buffer_free(&bodies);
+    mem_free(records);
+    *out_is_logged = made > 0;
+    return result == PROPOSE_OK;
+}
+
+static size_t answers_size(const struct shard *shard, const struct overlay_request *requests,
+                           uint32_t count)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct slice answer = buffer_slice(&requests[i].answer);
+        if (requests[i].is_remembered) {
+            bytes += sessions_answer_to_log(answer, shard->keyspace.cluster_version).size;
+        }
+    }
+    return bytes;
+}
+
+struct logged {
+    bool is_any;
+    struct pieces *pieces; /* nothing is yet, and they have to go first; or NULL */
+};
+
 /* Returns why nothing could be logged, or NULL. */
 static const char *log_effects(struct shard *shard, struct replica *replica,
                                const struct overlay_request *requests, uint32_t count,
-                               bool *out_is_logged)
+                               struct logged *out)
 {
     struct effects *effects = &shard->effects;
     uint64_t broken = seals_broken;
@@ -157,21 +196,13 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
     if (!is_whole || seals_broken != broken) {
         return is_whole ? damaged : too_large;
     }
-    struct effect_record *records = mem_alloc((count + effects->count) * sizeof(*records));
-    struct buffer bodies = { 0 };
-    uint32_t made = answers_record(shard, requests, count, &bodies, records);
-    for (uint32_t i = 0; i < effects->count; i++) {
-        const struct effects_part *part = &effects->parts[i];
-        records[made++] =
-            (struct effect_record){ part->partition, NULL, buffer_slice(&part->body) };
+    if (UNLIKELY(pieces_are_needed(effects, answers_size(shard, requests, count)))) {
+        out->pieces = pieces_begin(shard, effects);
+        return NULL;
     }
-    enum propose_result result =
-        made > 0 ? shard_propose_effects(shard, replica, records, made) : PROPOSE_OK;
-    ASSERT(result == PROPOSE_OK || result == PROPOSE_TOO_LARGE);
-    buffer_free(&bodies);
-    mem_free(records);
-    *out_is_logged = made > 0;
-    return result == PROPOSE_OK ? NULL : too_large;
+    return log_parts(shard, replica, requests, count, effects->parts, effects->count, &out->is_any)
+               ? NULL
+               : too_large;
 }
 
 static void answer(struct shard *shard, struct replica *replica, struct overlay_request *request,
@@ -239,9 +270,9 @@ static bool run_all(struct shard *shard, const struct replica *replica,
 
 /* Logs what they did.  False: fewer have to run, or the only one is abandoned now. */
 static bool commit(struct shard *shard, struct replica *replica, struct overlay_request *requests,
-                   uint32_t *count, bool *out_is_logged)
+                   uint32_t *count, struct logged *out)
 {
-    const char *failure = log_effects(shard, replica, requests, *count, out_is_logged);
+    const char *failure = log_effects(shard, replica, requests, *count, out);
     if (failure == NULL) {
         return true;
     }
@@ -254,19 +285,74 @@ static bool commit(struct shard *shard, struct replica *replica, struct overlay_
     return false;
 }
 
-uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
-                     uint32_t count)
+static void answer_all(struct shard *shard, struct replica *replica,
+                       struct overlay_request *requests, uint32_t count, bool is_logged)
 {
-    ASSERT(count > 0 && (shard_is_drained(shard, replica) || MUTANT(MUT_OVERLAY_UNDRAINED)));
-    bool is_logged = false;
-    while (!run_all(shard, replica, requests, &count) ||
-           !commit(shard, replica, requests, &count, &is_logged)) {
-    }
-    effects_reset(&shard->effects, &shard->keyspace);
     for (uint32_t i = 0; i < count; i++) {
         if (!requests[i].is_answered) {
             answer(shard, replica, &requests[i], is_logged);
         }
     }
+}
+
+struct overlay_rest {
+    struct shard *shard;
+    struct pieces *pieces; /* owned */
+    uint32_t count;
+    struct overlay_request requests[]; /* their answers are owned, their arguments gone */
+};
+
+static struct overlay_rest *rest_new(struct shard *shard, struct pieces *pieces,
+                                     struct overlay_request *requests, uint32_t count)
+{
+    struct overlay_rest *rest = mem_alloc(sizeof(*rest) + count * sizeof(*requests));
+    rest->shard = shard;
+    rest->pieces = pieces;
+    rest->count = count;
+    for (uint32_t i = 0; i < count; i++) {
+        rest->requests[i] = requests[i];
+        rest->requests[i].argv = NULL;
+        requests[i].answer = (struct buffer){ 0 };
+    }
+    return rest;
+}
+
+uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
+                     uint32_t count, struct overlay_rest **out_rest)
+{
+    ASSERT(count > 0 && (shard_is_drained(shard, replica) || MUTANT(MUT_OVERLAY_UNDRAINED)));
+    struct logged logged = { 0 };
+    while (!run_all(shard, replica, requests, &count) ||
+           !commit(shard, replica, requests, &count, &logged)) {
+    }
+    effects_reset(&shard->effects, &shard->keyspace);
+    *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests, count) : NULL;
+    if (*out_rest == NULL) {
+        answer_all(shard, replica, requests, count, logged.is_any);
+    }
     return count;
+}
+
+enum pieces_state overlay_go_on(struct overlay_rest *rest, struct replica *replica)
+{
+    enum pieces_state state = pieces_step(rest->pieces, replica);
+    if (state == PIECES_APPLIED) {
+        const struct effects_part *parts = NULL;
+        uint32_t count = pieces_parts(rest->pieces, &parts);
+        bool is_logged = false;
+        bool fits =
+            log_parts(rest->shard, replica, rest->requests, rest->count, parts, count, &is_logged);
+        ASSERT(fits && is_logged); /* ANSWERS_BYTES_MAX, one more answer, and small parts */
+        answer_all(rest->shard, replica, rest->requests, rest->count, is_logged);
+    }
+    return state;
+}
+
+void overlay_rest_free(struct overlay_rest *rest)
+{
+    for (uint32_t i = 0; i < rest->count; i++) {
+        buffer_free(&rest->requests[i].answer);
+    }
+    pieces_end(rest->pieces);
+    mem_free(rest);
 }

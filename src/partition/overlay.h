@@ -12,10 +12,14 @@
  * nothing behind.  The overlay is then dropped and the requests before it run again: nobody has
  * heard of their first run.
  *
+ * Effects that no entry takes go ahead in pieces (pieces.h).  The requests then stay unanswered,
+ * and nothing of them is done, until overlay_go_on has come to the end.
+ *
  * Read next: request/pipeline_queue.c (who waits for this, and in which order).
  */
 #pragma once
 
+#include "partition/pieces.h"
 #include "partition/shard.h"
 
 struct overlay_request {
@@ -40,6 +44,11 @@ uint32_t overlay_home(const struct shard *shard, const struct command *command, 
 /* Runs the first of these requests, at least one, logs what they did and sees to their answers.
  * Returns how many; of the others some may be `is_answered` all the same, and their `answer` is the
  * caller's to free.  The group is drained and takes entries; no two requests have the same
- * origin. */
+ * origin.  *out_rest: NULL, or what remains to be done for those that have run. */
+struct overlay_rest;
 uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
-                     uint32_t count);
+                     uint32_t count, struct overlay_rest **out_rest);
+/* Whenever the group is drained again, under the same leader.  PIECES_APPLIED: their answers are
+ * seen to.  PIECES_VOID: they have to run anew. */
+enum pieces_state overlay_go_on(struct overlay_rest *rest, struct replica *replica);
+void overlay_rest_free(struct overlay_rest *rest); /* at any time */

@@ -251,7 +251,10 @@ static bool run_write(struct shard *shard, const struct shard_stage *stage, stru
     } else {
         reply_ok(reply);
     }
-    return effects_apply(kv, stage->entry.body, stage->entry.index);
+    io_standby_lend(&shard->standby); /* a few bytes may stand for much */
+    bool is_good = effects_apply(kv, stage->entry.body, stage->entry.index);
+    io_standby_take_back(&shard->standby);
+    return is_good;
 }
 
 bool shard_answer_again(struct shard *shard, const struct entry *entry, const struct asker *asker,

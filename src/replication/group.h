@@ -31,6 +31,7 @@ struct group {
     uint64_t snapshot_sequence; /* the snapshot holds every record of the group up to here */
     uint64_t needed_sequence;   /* UINT64_MAX: the log is not needed for this group */
     bool wants_snapshot;        /* though nothing may have changed: a file has gone bad */
+    bool has_pieces;            /* under way in its group: no key may be removed (pieces.h) */
     bool is_damaged;   /* refused to clients: its files did not verify; a member fetches it */
     uint64_t disputed; /* ranges of hashes (bits) about which its replicas do not agree, and no
                           majority does: nothing above ANY is read (repair/anti_entropy/verify.h) */

@@ -13,6 +13,8 @@
  * transaction of a pipeline that has a plain write between the two waits for the next commit.  Of
  * another node's requests only the link is known, and whether they follow others.
  *
+ * Requests whose effects go in pieces stay here, and so hold the others back, until the last step.
+ *
  * Order: life, order, running, the loop.
  */
 #include "request/pipeline_internal.h"
@@ -35,6 +37,7 @@ struct queued {
     struct late_request *copy; /* owned: of the arguments */
     uint64_t since_ms;
     bool needs_overlay;
+    bool has_run; /* over the overlay of which the queue has the rest */
     bool is_done;
 };
 
@@ -44,6 +47,7 @@ struct request_queue {
     uint32_t direct;             /* came from their clients, not by way of forward.c */
     uint64_t term;               /* in which this node led when they came; 0: it was alone */
     uint64_t retry_ms;
+    struct overlay_rest *rest; /* owned; NULL: there is none */
 };
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
@@ -101,6 +105,17 @@ void queue_add(struct pipeline *pipeline, const struct replica *replica,
     queue->direct += is_direct(item);
 }
 
+/* Those who have run are done, or else are to run again. */
+static void rest_end(struct request_queue *queue, bool is_done)
+{
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        item->is_done |= item->has_run && is_done;
+        item->has_run = false;
+    }
+    overlay_rest_free(queue->rest);
+    queue->rest = NULL;
+}
+
 /* Frees what is done; a queue that is empty then leaves its place in `busy` to the last one. */
 static void queue_sweep(struct request_queues *queues, uint32_t place)
 {
@@ -108,6 +123,9 @@ static void queue_sweep(struct request_queues *queues, uint32_t place)
     queue->last = NULL;
     for (struct queued **at = &queue->first; *at != NULL;) {
         struct queued *item = *at;
+        if (UNLIKELY(item->is_done && item->has_run)) { /* it was given up */
+            rest_end(queue, /* is_done= */ false);
+        }
         if (item->is_done) {
             *at = item->next;
             queue->overlaid -= item->needs_overlay;
@@ -143,6 +161,9 @@ void queues_free(struct pipeline *pipeline)
 static void queue_give_back(struct pipeline *pipeline, uint32_t place)
 {
     struct request_queues *queues = &pipeline->queues;
+    if (queues->of[queues->busy[place]].rest != NULL) {
+        rest_end(&queues->of[queues->busy[place]], /* is_done= */ false);
+    }
     struct request_queue queue = queues->of[queues->busy[place]];
     queues->of[queues->busy[place]].first = NULL;
     queues->busy[place] = queues->busy[--queues->count];
@@ -338,10 +359,25 @@ static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
         items[count] = item;
         count += !item->is_done;
     }
-    uint32_t ran = count > 0 ? overlay_run(pipeline->shard, replica, requests, count) : 0;
+    uint32_t ran =
+        count > 0 ? overlay_run(pipeline->shard, replica, requests, count, &queue->rest) : 0;
     for (uint32_t i = 0; i < count; i++) {
-        items[i]->is_done = i < ran || requests[i].is_answered;
+        items[i]->has_run = i < ran && queue->rest != NULL && !requests[i].is_answered;
+        items[i]->is_done = (i < ran && queue->rest == NULL) || requests[i].is_answered;
         buffer_free(&requests[i].answer);
+    }
+}
+
+static void run_rest(struct pipeline *pipeline, struct replica *replica,
+                     struct request_queue *queue)
+{
+    enum pieces_state state = overlay_go_on(queue->rest, replica);
+    if (state != PIECES_GO_ON) {
+        rest_end(queue, state == PIECES_APPLIED);
+    }
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        item->since_ms =
+            item->has_run ? pipeline->shard->timer_ms : item->since_ms; /* it gets on */
     }
 }
 
@@ -404,10 +440,14 @@ void queues_resume(struct pipeline *pipeline)
         uint32_t slot = queues->busy[i];
         struct request_queue *queue = &queues->of[slot];
         if (is_ready(pipeline, slot) && pipeline->shard->timer_ms >= queue->retry_ms) {
-            if (queue->overlaid > 0) {
+            if (UNLIKELY(queue->rest != NULL)) {
+                run_rest(pipeline, replica_in(pipeline, slot), queue);
+            } else if (queue->overlaid > 0) {
                 run_overlaid(pipeline, replica_in(pipeline, slot), queue);
             }
-            run_plain(pipeline, replica_in(pipeline, slot), queue);
+            if (LIKELY(queue->rest == NULL)) {
+                run_plain(pipeline, replica_in(pipeline, slot), queue);
+            }
             arena_reset(&pipeline->arena);
             queues->ran_ns = pipeline->shard->now_sampled_ns;
             queues->patience_ns = STARVED_NS;

@@ -12,6 +12,7 @@ import harness
 import wire
 
 MIB = 1 << 20
+MEMBERS = 60000
 LONG = random.Random(1).randbytes(MIB + 7) * 19
 
 
@@ -68,7 +69,7 @@ class Strings(harness.TestCase):
                 self.assertEqual(client.call("DBSIZE"), 2)
 
     def test_through_any_node(self) -> None:
-        with cluster.Calm(3) as nodes:
+        with cluster.Calm(3, is_sharded=False) as nodes:
             other = next(node for node in nodes.nodes if node is not nodes.leader_of("k"))
             with wire.Client(other.port) as client:
                 write_long(client, "k")
@@ -77,6 +78,46 @@ class Strings(harness.TestCase):
                 self.check(client.call("GETRANGE", "k", 5, -6), LONG[5:-5])
             answer = other.json({"type": "CLIENT", "args": ["GET", "k"]})
             self.check(base64.b64decode(answer["data"]["base64"]), LONG)
+
+
+def fill(client: wire.Client) -> None:
+    """A set of 12 MB, and LONG."""
+    for at in range(0, MEMBERS, 5000):
+        client.call("SADD", "tmp", *(b"%0200d" % i for i in range(at, at + 5000)))
+    write_long(client, "text")
+
+
+class Effects(harness.TestCase):
+    def check_moved(self, port: int) -> None:
+        with wire.Client(port) as client:
+            self.assertEqual(sorted(client.call("KEYS", "*")), [b"copy", b"live", b"moved"])
+            self.assertEqual(client.call("SINTERCARD", 2, "live", "copy"), MEMBERS)
+            self.assertEqual(client.call("SISMEMBER", "live", b"%0200d" % (MEMBERS - 1)), 1)
+            self.assertTrue(client.call("GET", "moved") == LONG + b"behind")
+
+    def move(self, port: int) -> None:
+        with wire.Client(port) as client:
+            fill(client)
+            self.assertEqual(client.pipeline([
+                ("SUNIONSTORE", "copy", "tmp", "none"), ("SCARD", "copy"),
+                ("RENAME", "tmp", "live"), ("RENAME", "text", "moved"),
+                ("APPEND", "moved", "behind")]),
+                [MEMBERS, MEMBERS, b"OK", b"OK", len(LONG) + 6])
+
+    def test_on_a_lone_node(self) -> None:
+        with cluster.Cluster(1) as nodes:
+            self.move(nodes[0].port)
+            nodes[0].kill()
+            nodes[0].start()
+            self.check_moved(nodes[0].port)
+
+    def test_on_three(self) -> None:
+        with cluster.Calm(3, is_sharded=False) as nodes:
+            other = next(node for node in nodes.nodes if node is not nodes.leader_of("k"))
+            self.move(other.port)
+            self.check_moved(other.port)
+            cluster.await_true("all have the same", lambda: len(
+                {node.command("DEBUG", "DIGEST") for node in nodes.nodes}) == 1)
 
 
 if __name__ == "__main__":

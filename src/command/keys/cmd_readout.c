@@ -150,7 +150,7 @@ static bool put_piece(struct readout *readout, struct buffer *out, uint32_t *key
             *keys += 1;
         } else if (kv_entry_large(entry) != NULL) {
             kv_view_part_begin(readout->view, entry);
-        } else {
+        } else if (!database_is_piece(kv_entry_key(entry))) {
             (void)catalog_put_records(entry, 0, SIZE_MAX, out);
         }
     }

@@ -361,7 +361,8 @@ void effects_edit_end(struct effects *effects, struct effects_key key, bool is_c
                       bool is_touched)
 {
     if (!is_changed) {
-        kv_edit_end(effects->overlay->layers[key.partition].kv, key.name, key.hash, /* version= */ 0);
+        struct kv *kv = effects->overlay->layers[key.partition].kv;
+        kv_edit_end(kv, key.name, key.hash, /* version= */ 0);
         return;
     }
     struct writing to = write_begin(effects, key);

@@ -249,6 +249,15 @@ static void log_partition(struct logging *logging, uint32_t partition)
     logging->room = room_left(logging);
 }
 
+/* With the last part: who gets one finds all that was written. */
+static void log_messages(struct effects *effects)
+{
+    struct buffer *body = effects->count > 0 ? &effects->parts[effects->count - 1].body
+                                             : body_of(effects, effects->range.first);
+    effect_append_messages(body, buffer_slice(&effects->messages));
+    effects->is_too_large |= effects->messages.size > ENTRY_BYTES_MAX;
+}
+
 bool effects_finish(struct effects *effects)
 {
     const struct overlay *overlay = effects->overlay;
@@ -261,13 +270,10 @@ bool effects_finish(struct effects *effects)
          i++) {
         log_partition(&logging, overlay->used[i]);
     }
-    if (effects->messages.size >
-        0) { /* with the last part: who gets one finds all that was written */
-        effect_append_messages(effects->count > 0 ? &effects->parts[effects->count - 1].body
-                                                  : body_of(effects, effects->range.first),
-                               buffer_slice(&effects->messages));
+    if (effects->messages.size > 0) {
+        log_messages(effects);
     }
-    for (uint32_t i = 0; i < effects->count; i++) {
+    for (uint32_t i = 0; i < effects->count && !logging.has_parts; i++) { /* nor any pieces */
         effects->is_too_large |= effects->parts[i].body.size > ENTRY_BYTES_MAX;
     }
     buffer_free(&logging.text);

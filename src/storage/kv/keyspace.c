@@ -65,16 +65,16 @@ struct kv_stats keyspace_stats(const struct keyspace *keyspace)
     struct kv_stats sum = { 0 };
     for (uint32_t i = 0; i < keyspace->count; i++) {
         const struct kv_stats *one = kv_stats(keyspace->partitions[i]);
-        sum.keys += one->keys;
-        sum.volatile_keys += one->volatile_keys;
-        sum.expire_ms_sum += one->expire_ms_sum;
+        struct kv_database hidden = kv_database(keyspace->partitions[i], DATABASE_CATALOG);
+        sum.keys += one->keys - hidden.keys;
+        sum.volatile_keys += one->volatile_keys - hidden.volatile_keys;
+        sum.expire_ms_sum += one->expire_ms_sum - hidden.expire_ms_sum;
         sum.key_bytes += one->key_bytes;
         sum.value_bytes += one->value_bytes;
         sum.memory_bytes += one->memory_bytes;
         sum.data_bytes += one->data_bytes;
         sum.expired += one->expired;
     }
-    sum.keys -= kv_database(keyspace->partitions[0], DATABASE_CATALOG).keys;
     return sum;
 }
 

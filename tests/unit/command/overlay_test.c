@@ -185,6 +185,43 @@ TEST(a_change_of_what_is_not_there_spoils_the_key)
     }
 }
 
+static void apply_pieces(struct kv *kv, struct slice whole, uint32_t from, uint32_t count)
+{
+    size_t size = whole.size / count + 1;
+    for (uint32_t i = from; i < count; i++) {
+        struct buffer body = { 0 };
+        size_t end = i + 1 < count ? (i + 1) * size : whole.size;
+        effect_append_piece(&body, i, slice_make(whole.data + i * size, end - i * size), 1);
+        CHECK(effects_apply(kv, buffer_slice(&body), 1));
+        buffer_free(&body);
+    }
+}
+
+TEST(pieces_count_only_when_all_are_there)
+{
+    struct test_db db;
+    struct buffer whole = { 0 }, last = { 0 };
+    test_db_init(&db);
+    say(&db, "SET {k}old 1");
+    struct kv *kv = db.keyspace.partitions[keyspace_partition(&db.keyspace, slice_from("k"))];
+    effect_append_clear(&whole);
+    effect_append_put(&whole, slice_from("k"), slice_from("the value"), KV_NO_EXPIRY, false);
+    effect_append_pieces(&last, 3);
+    apply_pieces(kv, buffer_slice(&whole), 1, 3);
+    CHECK(!effects_apply(kv, buffer_slice(&last), 2));
+    apply_pieces(kv, buffer_slice(&whole), 0, 3);
+    CHECK(is(say(&db, "KEYS *"), "*1 $6 {k}old") && keyspace_stats(&db.keyspace).keys == 1);
+    CHECK(effects_apply(kv, buffer_slice(&last), 2));
+    CHECK(is(say(&db, "GET k"), "$9 the value") && kv_stats(kv)->keys == 1);
+    last.size = 0;
+    effect_append_pieces(&last, 1);
+    apply_pieces(kv, buffer_slice(&last), 0, 1);
+    CHECK(!effects_apply(kv, buffer_slice(&last), 3));
+    buffer_free(&whole);
+    buffer_free(&last);
+    test_db_deinit(&db);
+}
+
 TEST(ranges_stay_within_their_string)
 {
     struct kv *kv = kv_new(7);

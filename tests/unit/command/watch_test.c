@@ -142,6 +142,8 @@ TEST(setv_keeps_its_transaction_in_the_log)
     unsigned long long token = watch(&db, "k");
     CHECK(is(say(&db, "EXEC 3 WATCH k %llu 3 SETV k v", token), "*1 :1"));
     CHECK(is(say(&db, "EXEC 3 WATCH k %llu 3 SETV k v", token), "*-1"));
+    say(&db, "DEL k");
+    CHECK(is(say(&db, "EXEC 3 WATCH k %llu 5 SET k v IFNE x", token), "*-1"));
     test_db_deinit(&db);
 }
 

@@ -1,0 +1,103 @@
+/*
+ * pieces_test.c — effects that go in pieces are applied whole and once, or not at all, whatever
+ * happens between two of them.
+ */
+#include "several.h"
+
+#include "base/database.h"
+
+static const char script[] = "EVAL \"redis.call('BITOP', 'NOT', KEYS[1], '{k}zeros') "
+                             "return redis.call('INCR', '{k}runs')\" 1 {k}ones\r\n";
+
+static uint64_t pieces_on(const struct several *nodes, const struct machine *machine)
+{
+    return kv_database(keys_on(nodes, machine), DATABASE_CATALOG).volatile_keys;
+}
+
+static struct several prepared(uint64_t seed)
+{
+    const char *const options[] = { "aof-segment-size", "16mb", "groups", "auto", NULL };
+    struct several nodes = several_with(seed, 3, options);
+    CHECK(begins(ASK(nodes.leader, "SETRANGE", "{k}zeros", "9999999", "x"), ":10000000"));
+    return nodes;
+}
+
+/* Until a follower has applied the first pieces, and not the last. */
+static void begin(const struct several *nodes, struct machine *asked)
+{
+    asked->answer.size = 0;
+    CHECK_EQ(sim_client_send(asked->client, slice_from(script)), strlen(script));
+    for (uint32_t i = 0; i < 100000 && pieces_on(nodes, nodes->second) == 0; i++) {
+        pass(asked, SECOND / 50000, /* until_answer= */ false);
+    }
+    CHECK(pieces_on(nodes, nodes->second) > 0 && !holds(nodes, nodes->leader, "{k}ones"));
+    CHECK(nodes->leader->minidb->shard.groups[nodes->partition].has_pieces);
+}
+
+static void check_done_once(const struct several *nodes, struct machine *asked)
+{
+    pass(asked, 20 * SECOND, /* until_answer= */ true);
+    CHECK(is_whole(&asked->answer) && begins(asked->answer.data, ":1\r\n"));
+    CHECK(begins(ASK(asked, "GET", "{k}runs"), "$1\r\n1"));
+    CHECK(begins(ASK(asked, "BITCOUNT", "{k}ones", "0", "9999998"), ":79999992"));
+    wait_ms(nodes, 2000);
+    CHECK(holds(nodes, nodes->second, "{k}ones") && pieces_on(nodes, nodes->second) == 0);
+}
+
+TEST(reads_go_on_and_writes_come_behind)
+{
+    struct several nodes = prepared(1);
+    begin(&nodes, nodes.first);
+    CHECK(begins(ASK(nodes.leader, "EXISTS", "{k}ones", "{k}runs"), ":0"));
+    CHECK(begins(ASK(nodes.leader, "APPEND", "{k}ones", "y"), ":10000001"));
+    check_done_once(&nodes, nodes.first);
+    several_free(&nodes);
+}
+
+TEST(the_next_leader_begins_anew)
+{
+    struct several nodes = prepared(2);
+    begin(&nodes, nodes.first);
+    cut_off(&nodes, nodes.leader);
+    check_done_once(&nodes, nodes.first);
+    several_free(&nodes);
+}
+
+TEST(pieces_of_which_nobody_knows_expire)
+{
+    struct several nodes = prepared(3);
+    begin(&nodes, nodes.leader);
+    cut_off(&nodes, nodes.leader);
+    wait_ms(&nodes, 10000);
+    CHECK_EQ(pieces_on(&nodes, nodes.second), 0);
+    CHECK(begins(ASK(nodes.first, "DBSIZE"), ":1\r\n"));
+    CHECK(!nodes.leader->minidb->shard.groups[nodes.partition].has_pieces);
+    several_free(&nodes);
+}
+
+/* As by a write that has found a way around the queue. */
+TEST(a_change_in_between_makes_them_void)
+{
+    struct several nodes = prepared(4);
+    struct buffer body = { 0 };
+    begin(&nodes, nodes.first);
+    effect_append_put(&body, slice_from("{k}runs"), slice_from("41"), KV_NO_EXPIRY, false);
+    CHECK(shard_propose_entry(&nodes.leader->minidb->shard, nodes.partition, ENTRY_EFFECT,
+                              buffer_slice(&body)));
+    io_wake(nodes.leader->io);
+    pass(nodes.first, 20 * SECOND, /* until_answer= */ true);
+    CHECK(is_whole(&nodes.first->answer) && begins(nodes.first->answer.data, ":42\r\n"));
+    buffer_free(&body);
+    several_free(&nodes);
+}
+
+TEST(the_group_splits_in_between)
+{
+    struct several nodes = prepared(5);
+    begin(&nodes, nodes.first);
+    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "4"), "+OK"));
+    check_done_once(&nodes, nodes.first);
+    several_free(&nodes);
+}
+
+TEST_MAIN
