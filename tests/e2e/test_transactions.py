@@ -225,6 +225,23 @@ class Three(harness.TestCase, Clients):
             self.count_together([node.port for node in nodes.nodes], "{c}", 50)
             self.check_crossslot(nodes[0])
 
+    def test_watch_sees_what_redis_sees(self) -> None:
+        scenes = [("missing", [("SET", "missing", 1), ("DEL", "missing")], None),
+                  ("missing", [("SET", "{missing}other", 1), ("DEL", "{missing}other")], [1]),
+                  ("s", [("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")], [2]),
+                  ("s", [("XADD", "s", "MAXLEN", 1, "*", "f", "v")], None)]
+        with cluster.Calm(3, is_sharded=False) as nodes:
+            one, other = (node for node in nodes.nodes if node is not nodes.leader_of("s"))
+            other.command("XADD", "s", "*", "f", "v")
+            other.command("XGROUP", "CREATE", "s", "g", 0)
+            with wire.Client(one.port) as client:
+                for key, writes, expected in scenes:
+                    client.call("WATCH", key)
+                    for words in writes:
+                        self.assertNotIsInstance(other.command(*words), cluster.Error)
+                    answers = client.pipeline([("MULTI",), ("INCR", "count"), ("EXEC",)])
+                    self.assertEqual(answers[-1], expected, writes)
+
     def check_crossslot(self, node: cluster.Node) -> None:
         with cluster.Connection(node) as client:
             for words in (("MULTI",), ("SET", "a", 1), ("SET", "b", 1)):

@@ -159,6 +159,7 @@ static struct note *note_new(struct effects *effects, struct layer *layer, struc
     if (overlay->count == overlay->capacity) {
         notes_grow(overlay);
     }
+    ASSERT(overlay->notes != NULL);
     char *name = arena_alloc(&overlay->arena, key.name.size + 1);
     if (key.name.size > 0) {
         memcpy(name, key.name.data, key.name.size);
