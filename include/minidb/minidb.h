@@ -164,6 +164,38 @@ void minidb_wait(struct minidb *db);
 /* Requests whose `done` was not called yet. */
 size_t minidb_pending(const struct minidb *db);
 
+/* ── messages ────────────────────────────────────────────────────────────────────────────────────
+ *
+ * Subscriptions share the connection with all other requests, and are renewed on the next one when
+ * it breaks.  Between MINIDB_LOST and MINIDB_RESUMED messages may be missing; at other times none
+ * is.  Of Redis they need version 6 or later.  Program: examples/subscribe.c. */
+
+enum minidb_topic { MINIDB_CHANNEL, MINIDB_PATTERN, MINIDB_SHARD_CHANNEL, MINIDB_MONITOR };
+
+enum minidb_news {
+    MINIDB_MESSAGE, /* text: the message, or a line of MONITOR */
+    MINIDB_LOST,    /* text: why */
+    MINIDB_RESUMED  /* text: at which node */
+};
+
+/* What does not apply is empty.  No 0 stands behind the texts. */
+struct minidb_message {
+    enum minidb_news news;
+    struct minidb_text pattern, channel, text;
+};
+
+/* Called as minidb_done is, with the same rules, and by minidb_receive. */
+typedef void minidb_heard(void *context, const struct minidb_message *message);
+void minidb_on_message(struct minidb *db, minidb_heard *heard, void *context);
+
+/* Waits for the confirmation, as minidb_run does.  MINIDB_MONITOR has no name. */
+enum minidb_outcome minidb_subscribe(struct minidb *db, const struct minidb_reply **reply,
+                                     enum minidb_topic topic, const char *name, size_t size);
+/* Does not wait: some more messages may come.  The end of MINIDB_MONITOR takes a new connection. */
+void minidb_unsubscribe(struct minidb *db, enum minidb_topic topic, const char *name, size_t size);
+/* Waits until `heard` has been called, at most so long; -1: for ever.  Returns how often it was. */
+size_t minidb_receive(struct minidb *db, int timeout_ms);
+
 /* ── with your own event loop ────────────────────────────────────────────────────────────────────
  *
  *     minidb_wants(db, &wants);            wait for its events, at most wants.timeout_ms

@@ -510,6 +510,10 @@ static int command_run(struct cli *cli, const struct slice *args, uint32_t count
     }
     bool is_error = cli_reply_is_error(cli);
     reply_print(cli, args, count);
+    if (!is_error && cli_is_stream(args, count) && !cli_listen(cli)) {
+        (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);
+        return EXIT_FAILURE;
+    }
     cli_watch(cli, args, count);
     return is_error ? EXIT_FAILURE : EXIT_SUCCESS;
 }

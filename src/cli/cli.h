@@ -41,6 +41,9 @@ int cli_stat_run(struct cli *cli, uint32_t interval_ms);
 /* After a command that goes on in the background (BGSAVE, SNAPSHOT): shows how far it is, on a
  * terminal, until it has ended or Ctrl-C. */
 void cli_watch(struct cli *cli, const struct slice *args, uint32_t count);
+/* Behind the first reply to a command that cli_is_stream: prints all that follows, and closes the
+ * connection.  False: it broke, and conn.error says how. */
+bool cli_listen(struct cli *cli);
 /* Writes text to standard output, unless Ctrl-C (conn.cancel_fd) says enough. */
 void cli_write(struct cli *cli, struct slice text);
 /* True when the last reply is an error. */

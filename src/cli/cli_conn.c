@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "cli/shell/cli_line.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -254,6 +255,7 @@ int cli_conn_command(struct cli_conn *conn, const struct slice *args, uint32_t c
     if (conn->link.fd < 0) {
         return -ENOTCONN;
     }
+    conn->link.takes_pushes = cli_is_stream(args, count);
     cli_request(&conn->output, args, count);
     return cli_conn_answer(conn);
 }
@@ -262,6 +264,11 @@ static int answer_within(struct cli_conn *conn, int timeout_ms)
 {
     int result = conn->link.fd < 0 ? -ENOTCONN : output_send(conn);
     return result < 0 ? result : reply_receive(conn, timeout_ms);
+}
+
+int cli_conn_push(struct cli_conn *conn)
+{
+    return reply_receive(conn, -1);
 }
 
 int cli_conn_answer(struct cli_conn *conn)

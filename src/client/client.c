@@ -58,6 +58,7 @@ void minidb_close(struct minidb *db)
     struct client_endings endings = { 0 };
     client_queue_expire(&db->queue, UINT64_MAX, &endings);
     client_tell(db, &endings);
+    client_listen_free(&db->listening);
     client_link_free(&db->link);
     client_tls_free(db->tls);
     client_queue_free(&db->queue);
@@ -145,20 +146,34 @@ void minidb_step(struct minidb *db)
     client_step(db, client_now_ms());
 }
 
-static void wait_once(struct minidb *db)
+/* timeout_ms -1: as long as nothing is due. */
+static void wait_once(struct minidb *db, int timeout_ms)
 {
     struct minidb_wants wants;
     minidb_wants(db, &wants);
     struct pollfd ready = { .fd = wants.fd, .events = wants.events };
-    (void)poll(&ready, 1, wants.timeout_ms);
+    bool is_sooner = timeout_ms >= 0 && (wants.timeout_ms < 0 || timeout_ms < wants.timeout_ms);
+    (void)poll(&ready, 1, is_sooner ? timeout_ms : wants.timeout_ms);
     minidb_step(db);
+}
+
+size_t minidb_receive(struct minidb *db, int timeout_ms)
+{
+    uint64_t before = db->listening.told;
+    uint64_t now_ms = client_now_ms();
+    uint64_t end_ms = timeout_ms < 0 ? UINT64_MAX : now_ms + (uint64_t)timeout_ms;
+    minidb_step(db);
+    for (; db->listening.told == before && now_ms < end_ms; now_ms = client_now_ms()) {
+        wait_once(db, timeout_ms < 0 ? -1 : (int)(end_ms - now_ms));
+    }
+    return db->listening.told - before;
 }
 
 void minidb_wait(struct minidb *db)
 {
     minidb_step(db);
     while (db->queue.pending > 0) {
-        wait_once(db);
+        wait_once(db, -1);
     }
 }
 
@@ -169,6 +184,34 @@ static void awaited_done(void *context, enum minidb_outcome outcome,
     *awaited = (struct client_awaited){ true, outcome, reply };
 }
 
+/* Waits for the request that was sent last, with awaited_done. */
+static enum minidb_outcome await(struct minidb *db, struct client_awaited *awaited,
+                                 const struct minidb_reply **reply)
+{
+    db->awaited = awaited;
+    minidb_step(db);
+    while (!awaited->is_over) {
+        wait_once(db, -1);
+    }
+    db->awaited = NULL;
+    if (reply != NULL) {
+        *reply = awaited->reply;
+    }
+    return awaited->outcome;
+}
+
+enum minidb_outcome minidb_subscribe(struct minidb *db, const struct minidb_reply **reply,
+                                     enum minidb_topic topic, const char *name, size_t size)
+{
+    struct client_awaited awaited = { 0 };
+    client_listen_ask(db, topic, slice_make(name, size), awaited_done, &awaited);
+    enum minidb_outcome outcome = await(db, &awaited, reply);
+    if (outcome == MINIDB_DONE) {
+        client_listen_keep(&db->listening, topic, slice_make(name, size));
+    }
+    return outcome;
+}
+
 /* One request of a format, from end to end. */
 static enum minidb_outcome run_format(struct minidb *db, struct minidb_request *request,
                                       const struct minidb_reply **reply, const char *format,
@@ -177,17 +220,8 @@ static enum minidb_outcome run_format(struct minidb *db, struct minidb_request *
     struct client_awaited awaited = { 0 };
     request->done = awaited_done;
     request->context = &awaited;
-    db->awaited = &awaited;
     send_format(db, request, format, arguments);
-    minidb_step(db);
-    while (!awaited.is_over) {
-        wait_once(db);
-    }
-    db->awaited = NULL;
-    if (reply != NULL) {
-        *reply = awaited.reply;
-    }
-    return awaited.outcome;
+    return await(db, &awaited, reply);
 }
 
 enum minidb_outcome minidb_run(struct minidb *db, const struct minidb_reply **reply,

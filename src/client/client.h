@@ -6,6 +6,7 @@
  *   client_queue.h   requests that wait, and their numbers
  *   client_nodes.h   which node is next
  *   client_greet.h   what is said first
+ *   client_listen.h  subscriptions and their messages
  *   client_link.h    the socket
  *   client_tls.h     TLS over it
  */
@@ -14,6 +15,7 @@
 #include "client/client_format.h"
 #include "client/client_greet.h"
 #include "client/client_link.h"
+#include "client/client_listen.h"
 #include "client/client_nodes.h"
 #include "client/client_queue.h"
 #include "client/client_reply.h"
@@ -50,6 +52,7 @@ struct minidb {
     struct client_greeting greeting;
     struct client_tree tree;
     struct client_words words;
+    struct client_listening listening;
     enum client_state state;
     size_t greeting_sent;
     bool is_pinned;    /* to the nodes that were given: it learns no others */

@@ -202,8 +202,8 @@ enum cli_parse client_link_next(struct client_link *link)
         }
         result = cli_parse(&link->parser, &rest);
         link->has_reply = result == CLI_PARSE_DONE;
-        /* Pushed messages belong to no request. */
-    } while (link->has_reply && link->parser.reply.nodes[0].kind == CLI_PUSH);
+    } while (link->has_reply && !link->takes_pushes &&
+             link->parser.reply.nodes[0].kind == CLI_PUSH);
     link->input_at = link->input.size - rest.size;
     if (result == CLI_PARSE_BAD) {
         failed(link, link->parser.error);

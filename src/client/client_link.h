@@ -15,6 +15,7 @@ struct client_link {
     struct addrinfo *found, *tried; /* the addresses of a name, while it is being connected */
     struct cli_parser parser;
     bool has_reply;      /* the parser holds one that was handed out */
+    bool takes_pushes;   /* else they are dropped: they belong to no request */
     struct buffer input; /* received; parsed up to input_at */
     size_t input_at;
     const struct client_tls *tls;     /* borrowed; NULL: none.  Set while the link is closed */

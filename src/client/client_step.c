@@ -186,6 +186,7 @@ static void leave(struct minidb *db, uint64_t now_ms, const char *why)
     db->is_leaving = db->has_input = false;
     client_queue_lost(&db->queue, &endings);
     client_tell(db, &endings);
+    client_listen_lost(db);
 }
 
 void client_move(struct minidb *db, uint32_t n)
@@ -313,10 +314,13 @@ static void greeted(struct minidb *db, uint64_t now_ms)
     client_tell(db, &endings);
 }
 
-/* The next reply is one to a request.  False: the connection has been left. */
+/* The next reply is a message, or one to a request.  False: the connection has been left. */
 static bool served(struct minidb *db, uint64_t now_ms)
 {
     const struct client_queue *queue = &db->queue;
+    if (client_listen_take(db, &db->link.parser.reply)) {
+        return true;
+    }
     if (!client_queue_is_waiting(queue)) {
         leave(db, now_ms, "an answer to nothing");
         return false;
@@ -492,6 +496,7 @@ void client_step(struct minidb *db, uint64_t now_ms)
         leave(db, now_ms, "no answer");
         db->patience_ms *= 2;
     }
+    client_listen_step(db, now_ms);
     if (db->state == CLIENT_AWAY && db->queue.pending > 0) {
         dial(db, now_ms);
     }
@@ -499,7 +504,7 @@ void client_step(struct minidb *db, uint64_t now_ms)
 
 uint64_t client_due_ms(const struct minidb *db)
 {
-    uint64_t due_ms = client_queue_deadline_ms(&db->queue);
+    uint64_t due_ms = earlier(client_queue_deadline_ms(&db->queue), client_listen_due_ms(db));
     if (db->has_input) {
         return 0;
     }

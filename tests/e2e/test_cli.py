@@ -216,9 +216,28 @@ class OneCommand(CliCase):
     def test_latency(self):
         self.assertRegex(self.run_cli("--latency").stdout, r"^min .* ms, .*samples\n$")
 
-    def test_streams_are_refused(self):
-        for words in (["MONITOR"], ["SUBSCRIBE", "c"], ["CLIENT", "REPLY", "OFF"]):
+    def test_what_has_not_one_reply_is_refused(self):
+        for words in (["SYNC"], ["UNSUBSCRIBE", "a", "b"], ["CLIENT", "REPLY", "OFF"]):
             self.assertEqual(self.run_cli(*words).returncode, 1)
+
+    def test_listening(self):
+        cases = ((["SUBSCRIBE", "c"], r'\["message","c","m"\]'),
+                 (["-2", "PSUBSCRIBE", "*"], r'\["pmessage","\*","c","m"\]'),
+                 (["MONITOR"], r'"[\d.]+ \[0 .*PUBLISH.*'))
+        programs = [self.enterContext(subprocess.Popen(
+            [harness.MINIDB_CLI, "-p", str(self.server.port), "--json", *words], text=True,
+            stdout=subprocess.PIPE, stderr=subprocess.PIPE)) for words, _ in cases]
+        for program in programs:
+            self.addCleanup(program.kill)
+            self.assertRegex(program.stdout.readline(), "subscribe|OK")
+        self.server.command("PUBLISH", "c", "m")
+        self.server.stop()
+        for program, (_, line) in zip(programs, cases):
+            self.assertEqual(program.wait(WAIT_S), 1)
+            self.assertRegex(program.stdout.read(), f"(?m)^{line}$")
+
+    def test_an_invalidation_is_no_reply(self):
+        self.check([], "OK\n\nOK\n1\n", stdin="CLIENT TRACKING on\nGET k\nSET k 1\nGET k\n")
 
     def test_slowlog_is_a_table(self):
         self.run_cli("CONFIG", "SET", "slowlog-log-slower-than", "0")
@@ -350,6 +369,14 @@ class Shell(CliCase):
                 terminal.type("\x03", "cancelled; the command may have run or not", at_prompt=False)
             terminal.read_until("connected to.*> ")
             terminal.type("PING\n", r"\nPONG\r\n")
+
+    def test_ctrl_c_ends_a_subscription(self):
+        with self.terminal() as terminal:
+            terminal.type("SUBSCRIBE c\n", "listening until Ctrl-C")
+            self.server.command("PUBLISH", "c", "hello")
+            terminal.read_until('3\\) "hello"')
+            terminal.type("\x03", "> ", at_prompt=False)
+            terminal.type("GET k\n", r"\(nil\).*> ")
 
     def test_ctrl_d_while_a_command_runs(self):
         """It is passed over; the next one ends the shell."""

@@ -15,7 +15,7 @@ import harness
 EXAMPLES = os.path.join(harness.ROOT, "examples")
 HEADER = os.path.join(harness.ROOT, "include")
 LIBRARY = os.path.join(harness.ROOT, "build", "release")
-NAMES = ("counter", "pipeline", "event_loop")
+NAMES = ("counter", "pipeline", "event_loop", "subscribe")
 COUNTERS, TIMES = 6, 50
 TIMEOUT_S = 9.9         # the library gives no request up before
 
@@ -130,6 +130,27 @@ class Library(harness.TestCase):
             nodes[0].kill()
             cluster.ask_until(nodes, "RPUSH", "jobs", "first")
             self.assertEqual(process.stdout.read(), "first\n")
+
+    def test_a_subscription_and_a_monitor_go_on_at_another_node(self):
+        with cluster.Cluster(3, "--partitions", "16", is_steady=True) as nodes:
+            first = f"127.0.0.1:{nodes[0].port}"
+            subscriber = self.start("subscribe", first, "c")
+            self.assertEqual(subscriber.stdout.readline(), f"listening at {first}\n")
+            monitor = self.start("subscribe", first)
+            limit = threading.Timer(harness.WAIT_S, lambda: (subscriber.kill(), monitor.kill()))
+            limit.start()
+            self.addCleanup(limit.cancel)
+            self.assertEqual(monitor.stdout.readline(), f"listening at {first}\n")
+            self.assertEqual(nodes[1].command("PUBLISH", "c", "one"), 1)
+            self.assertEqual(subscriber.stdout.readline(), "one\n")
+            self.assertTrue(any('"PUBLISH" "c" "one"' in line for line in monitor.stdout))
+            nodes[0].kill()
+            self.assertRegex(subscriber.stdout.readline(), f"^lost: {first}")
+            self.assertRegex(subscriber.stdout.readline(), "^listening at ")
+            self.assertTrue(any(line.startswith("listening at ") for line in monitor.stdout))
+            self.assertEqual(nodes[1].command("PUBLISH", "c", "end"), 1)
+            self.assertEqual((subscriber.stdout.read(), subscriber.wait()), ("end\n", 0))
+            self.assertTrue(any('"PUBLISH" "c" "end"' in line for line in monitor.stdout))
 
     def test_the_archive_shows_its_own_names_only(self):
         archive = os.path.join(LIBRARY, "libminidb.a")

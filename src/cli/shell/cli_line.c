@@ -152,17 +152,29 @@ bool cli_is_secret(const struct cli_args *args)
     return false;
 }
 
+static bool is_one_of(struct slice name, const char *const *names)
+{
+    while (*names != NULL && !slice_equal_nocase(name, *names)) {
+        names++;
+    }
+    return *names != NULL;
+}
+
+bool cli_is_stream(const struct slice *args, uint32_t count)
+{
+    static const char *const names[] = { "monitor", "subscribe", "psubscribe", "ssubscribe", NULL };
+    return count > 0 && is_one_of(args[0], names);
+}
+
 const char *cli_refusal(const struct slice *args, uint32_t count)
 {
-    static const char *const streams[] = { "monitor",    "subscribe", "psubscribe",
-                                           "ssubscribe", "sync",      "psync" };
-    if (count == 0) {
-        return NULL;
+    static const char *const ends[] = { "unsubscribe", "punsubscribe", "sunsubscribe", NULL };
+    static const char *const syncs[] = { "sync", "psync", NULL };
+    if (count > 0 && is_one_of(args[0], syncs)) {
+        return "streams of replication are not shown by this client";
     }
-    for (size_t i = 0; i < sizeof(streams) / sizeof(streams[0]); i++) {
-        if (slice_equal_nocase(args[0], streams[i])) {
-            return "streams of messages are not shown by this client";
-        }
+    if (count > 0 && is_one_of(args[0], ends)) {
+        return "this client's subscriptions end with Ctrl-C";
     }
     bool is_reply =
         count > 2 && slice_equal_nocase(args[0], "client") && slice_equal_nocase(args[1], "reply");

@@ -28,5 +28,7 @@ bool cli_number_next(struct slice *rest, uint64_t *out);
 void cli_quote(struct buffer *out, struct slice text);
 /* True for lines that hold a password and must not go into the history. */
 bool cli_is_secret(const struct cli_args *args);
-/* Why this client cannot run the command (it waits for one reply to each), or NULL. */
+/* True for those whose replies go on for ever: SUBSCRIBE, MONITOR. */
+bool cli_is_stream(const struct slice *args, uint32_t count);
+/* Why this client cannot run the command (it waits for a reply to each), or NULL. */
 const char *cli_refusal(const struct slice *args, uint32_t count);

@@ -89,7 +89,9 @@ static void input_drop(struct pipe_run *run)
 static void request_run(struct pipe_run *run, const struct slice *args, uint32_t count)
 {
     struct cli_conn *conn = &run->cli->conn;
-    const char *refusal = cli_refusal(args, count);
+    const char *refusal = cli_is_stream(args, count)
+                              ? "give a command that listens as an argument, or in the shell"
+                              : cli_refusal(args, count);
     if (refusal != NULL) {
         error_print(run, run->line, slice_from(refusal));
         return;

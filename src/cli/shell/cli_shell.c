@@ -257,7 +257,14 @@ static void command_send(struct shell *shell)
     }
     int result = cli_conn_send(conn, shell->args.items, shell->args.count);
     if (result == 0) {
+        bool listens =
+            cli_is_stream(shell->args.items, shell->args.count) && !cli_reply_is_error(shell->cli);
         reply_show(shell);
+        if (listens) {
+            printf("%s\n", cli_listen(shell->cli) ? "" : conn->error);
+            (void)signals_take(shell->interrupts);
+            (void)shell_connect(shell, /* is_again= */ false);
+        }
     } else if (is_command(shell, "shutdown")) {
         printf("the server has stopped\n");
     } else {
