@@ -4,7 +4,6 @@
 #include "command/push/monitor.h"
 
 #include "command/admin/admin.h"
-#include "command/push/push.h"
 
 #include <inttypes.h>
 
@@ -60,18 +59,13 @@ static uint32_t public_words(const struct call *call)
     return call->argc;
 }
 
-bool monitor_line(struct buffer *out, const struct call *call, uint32_t database,
-                  const char *address, uint64_t time_us)
+static void line_write(struct buffer *out, const struct call *call, uint32_t database,
+                       const char *address, uint64_t time_us)
 {
     const struct command *command = call->command;
-    /* A container: its subcommand is mistyped, and may be one that takes a password. */
-    if (command == NULL || (command->flags & COMMAND_ADMIN) != 0 ||
-        command->run == subcommand_command || command->id == COMMAND_ID_once) {
-        return false;
-    }
     const struct slice *key = command_first_key(command, call->argc, call->argv);
     uint32_t argc = call->argc;
-    if ((command->flags & COMMAND_KEYSPACE) != 0) {
+    if ((command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0) {
         argc = command_scope(argc, call->argv, &database);
     } else if (key != NULL) {
         database = database_of(*key);
@@ -88,7 +82,21 @@ bool monitor_line(struct buffer *out, const struct call *call, uint32_t database
         }
         append_quoted(out, word);
     }
-    return true;
+}
+
+void monitor_show(const struct keyspace *keyspace, const struct call *call, uint32_t database,
+                  const char *address, uint64_t time_us)
+{
+    const struct command *command = call->command;
+    /* A container, or ONCE: what follows is mistyped, and may have a password. */
+    if ((command->flags & COMMAND_ADMIN) != 0 || command->run == subcommand_command ||
+        command->id == COMMAND_ID_once) {
+        return;
+    }
+    struct buffer line = { 0 };
+    line_write(&line, call, database, address, time_us);
+    push_soon(keyspace, &(struct event){ .kind = EVENT_MONITOR, .text = buffer_slice(&line) });
+    buffer_free(&line);
 }
 
 void monitor_write(struct reply *reply, struct slice line)

@@ -14,6 +14,7 @@
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
 #include "command/effect.h"
+#include "command/push/monitor.h"
 #include "command/script/convert.h"
 
 #include <math.h>
@@ -293,6 +294,9 @@ static void run_call(lua_State *lua, const struct call *call, struct reply *repl
         .stats = ctx->stats,
         .arena = &engine->arena,
     };
+    if (UNLIKELY(monitor_is_on(ctx->keyspace))) {
+        monitor_show(ctx->keyspace, call, engine->run->database, "lua", ctx->now_ms * 1000);
+    }
     if (LIKELY(is_data(call->command))) {
         run_data(lua, engine, &inner);
     } else {

@@ -149,26 +149,22 @@ static bool refuse_restricted(struct pipeline *pipeline, struct staged *staged)
 static void show(struct pipeline *pipeline, const struct staged *staged, const struct call *call)
 {
     const struct conn_info *info = conn_info(staged->conn);
-    struct buffer line = { 0 };
-    if (monitor_line(&line, call, info->database, info->address,
-                     pipeline->host->time_us(pipeline->host))) {
-        struct event event = { .kind = EVENT_MONITOR, .text = buffer_slice(&line) };
-        push_soon(&pipeline->shard->keyspace, &event);
-    }
-    buffer_free(&line);
+    monitor_show(&pipeline->shard->keyspace, call, info->database, info->address,
+                 pipeline->host->time_us(pipeline->host));
 }
 
 static void track(const struct pipeline *pipeline, struct staged *staged, const struct call *call)
 {
     struct subscriber *subscriber = conn_info(staged->conn)->subscriber;
     uint32_t flags = call->command->flags;
-    if ((flags & COMMAND_READ) != 0 && call->command->id != COMMAND_ID_watch) {
-        tracking_note_read(subscriber, call);
-    } else if ((flags & COMMAND_WRITE) != 0 && pipeline->relay != NULL &&
-               (flags & COMMAND_BLOCKING) == 0) {
+    if ((flags & (COMMAND_WRITE | COMMAND_BLOCKING)) == COMMAND_WRITE && pipeline->relay != NULL) {
         /* The answer may come before this node applies the write, and the client ask its cache. */
         (void)answer_first(staged);
         tracking_note_write(subscriber, call);
+    }
+    /* What a script reads is known only where it runs. */
+    if ((flags & (COMMAND_READ | COMMAND_SCRIPT)) != 0 && call->command->id != COMMAND_ID_watch) {
+        tracking_note_read(subscriber, call);
     }
 }
 
@@ -232,7 +228,7 @@ bool push_sees(struct pipeline *pipeline, struct staged *staged)
     if (info->subscriber != NULL) {
         keep_order(staged, info);
     }
-    bool is_shown = pipeline->push->topics.counts[TOPIC_MONITOR].topics > 0;
+    bool is_shown = monitor_is_on(&pipeline->shard->keyspace);
     bool is_tracked = tracking_is_on(info->subscriber);
     if (is_shown || is_tracked) {
         observe(pipeline, staged, is_shown, is_tracked);

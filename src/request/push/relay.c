@@ -125,11 +125,6 @@ void relay_await(struct relay *relay, const struct relay_waiter *waiter)
     }
     buffer_append(&relay->waiters, waiter, sizeof(*waiter));
     relay->is_due = true;
-    if (waiter->answer == NULL) {
-        conn_info(waiter->asker.client.conn)->publishing++;
-        relay->push->publishing++;
-        push_refresh(relay->push);
-    }
 }
 
 void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_fn *answer)
@@ -153,6 +148,7 @@ static void waiter_answer(struct relay *relay, const struct relay_waiter *waiter
         reply_integer(reply, waiter->count);
     }
     if (waiter->answer == NULL) {
+        ASSERT(relay->push != NULL);
         conn_info(waiter->asker.client.conn)->publishing--;
         relay->push->publishing--;
     }
@@ -352,7 +348,7 @@ static bool listener_item(struct relay *relay, struct relay_node *node,
             send_missed(relay, node, node->number, relay->nodes[RELAY_SELF].number);
         }
     }
-    /* The last link may break before it has told. */
+    /* Should this link break before that has arrived, the next one says it again. */
     node->to.wants_sync |= node->has_missed;
     node->has_missed = false;
     node->is_news = false;

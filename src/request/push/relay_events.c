@@ -85,6 +85,9 @@ void relay_publish(struct relay *relay, const struct event *event, const struct 
         .asker = *asker, .round = relay->round, .nodes = audience.nodes, .count = audience.count
     };
     relay_await(relay, &waiter);
+    conn_info(asker->client.conn)->publishing++;
+    relay->push->publishing++;
+    push_refresh(relay->push);
 }
 
 void relay_on_soon(struct push_router *router, const struct event *event)
