@@ -1,0 +1,423 @@
+#!/usr/bin/python3
+"""test_pubsub.py - messages, invalidations and MONITOR: as redis-server has them, whichever nodes
+the clients talk to, and what subscribers see when nodes or links fail."""
+import contextlib
+import json
+import os
+import re
+import socket
+import subprocess
+
+import cluster
+import harness
+import wire
+
+
+class Client(wire.Client):
+    """RESP2 and RESP3; a push is a tuple."""
+
+    def __init__(self, port, resp=2):
+        super().__init__(port)
+        if resp == 3:
+            self.call("HELLO", 3)
+
+    def reply(self):
+        kind = self.file.peek(1)[:1]
+        if kind not in (b">", b"%", b"~", b"_"):
+            return super().reply()
+        count = int(self.file.readline()[1:-2] or 0)
+        values = [self.reply() for _ in range(2 * count if kind == b"%" else count)]
+        return None if kind == b"_" else tuple(values) if kind == b">" else values
+
+    def until_pong(self):
+        """All that comes before the answer to a PING."""
+        self.send(wire.encode("PING", "end"))
+        values = []
+        while (value := self.reply()) not in (b"end", [b"pong", b"end"]):
+            values.append(value)
+        return values
+
+    def messages(self, count):
+        return [self.reply()[-1] for _ in range(count)]
+
+
+# Each line: who sends it, and the command.  Those with capitals speak RESP3.
+MESSAGES = """
+    a SUBSCRIBE news news sport
+    B SUBSCRIBE news
+    B PSUBSCRIBE n*s [ns]* n*s
+    c SSUBSCRIBE news
+    p PUBLISH news one
+    q PUBLISH sport two
+    p SPUBLISH news three
+    B PUBLISH news own
+    q PUBLISH nobody x
+    a GET k
+    a PING
+    B PING
+    B GET k
+    p PUBSUB NUMSUB news sport none
+    q PUBSUB NUMPAT
+    p PUBSUB CHANNELS sp*
+    q PUBSUB SHARDCHANNELS
+    p PUBSUB SHARDNUMSUB news sport
+    a UNSUBSCRIBE none sport
+    p PUBLISH sport four
+    B PUNSUBSCRIBE n*s
+    B PUNSUBSCRIBE
+    B PUNSUBSCRIBE
+    c SUNSUBSCRIBE
+    c GET k
+    a RESET
+    p PUBLISH news five
+    B UNSUBSCRIBE
+    q PUBSUB CHANNELS
+"""
+COMMITS = """
+    a SUBSCRIBE news
+    B PSUBSCRIBE n*
+    c SSUBSCRIBE news
+    p MULTI
+    p PUBLISH news one
+    p SET k 1
+    p SPUBLISH news two
+    p PUBLISH news three
+    p EXEC
+    q MULTI
+    q PUBLISH news alone
+    q EXEC
+    q MULTI
+    q PUBLISH news discarded
+    q DISCARD
+    q WATCH k
+    p SET k 2
+    q MULTI
+    q PUBLISH news refused
+    q EXEC
+    p EVAL redis.call('PUBLISH','news','a');return(redis.call('PUBLISH','news','b')) 0
+    q EVAL redis.call('SET',KEYS[1],3);redis.call('SPUBLISH','news','c') 1 k
+    p PUBLISH news last
+"""
+TRACKING = """
+    p MSET a 1 b 1 c 1 d 1
+    A CLIENT TRACKING on
+    A MGET a b
+    p SET a 2
+    p SET a 3
+    q DEL b
+    A GET c
+    A SET c 2
+    A GET d
+    q PEXPIRE d 100000
+    A MULTI
+    A HGET h f
+    A EXEC
+    p HSET h f 1
+    A GET a
+    A CLIENT TRACKING off
+    p SET a 4
+    B CLIENT TRACKING on BCAST PREFIX x: PREFIX y:
+    p SET x:1 1
+    q SET z:1 1
+    q RPUSH y:1 1
+    B RESET
+    C CLIENT TRACKING on OPTIN
+    C GET a
+    C CLIENT CACHING yes
+    C GET b
+    C GET c
+    p MSET a 5 b 5 c 5
+    D CLIENT TRACKING on OPTOUT
+    D CLIENT CACHING no
+    D GET a
+    D GET b
+    q MSET a 6 b 6
+"""
+NOLOOP = """
+    A CLIENT TRACKING on NOLOOP
+    B CLIENT TRACKING on BCAST NOLOOP
+    A MGET k1 k2
+    A SET k1 1
+    B SET k2 1
+"""
+
+
+def stream_of(value):
+    """Between these Redis has no order: patterns, and by its version replies and pushes."""
+    if not isinstance(value, tuple):
+        return b""
+    return b"pattern " + value[1] if value[0] == b"pmessage" else b"push"
+
+
+class Case(harness.TestCase):
+    def connect(self, node, resp=2):
+        return self.enterContext(Client(node.port, resp))
+
+    def subscriber(self, node, *channels):
+        client = self.connect(node)
+        for number, channel in enumerate(channels):
+            self.assertEqual(client.call("SUBSCRIBE", channel),
+                             [b"subscribe", channel.encode(), number + 1])
+        return client
+
+    def compare(self, script, nodes):
+        """Each client gets what it gets from redis-server.  They talk to the nodes in turn."""
+        steps = [line.split() for line in script.strip().splitlines()]
+        names = sorted({step[0] for step in steps})
+        self.assertEqual(self.connect(nodes[0]).call("FLUSHALL"), b"OK")
+        with harness.Server(kind="redis") as redis, contextlib.ExitStack() as stack:
+            theirs, ours = {}, {}
+            for number, name in enumerate(names):
+                resp = 3 if name.isupper() else 2
+                theirs[name] = stack.enter_context(Client(redis.port, resp))
+                ours[name] = stack.enter_context(Client(nodes[number % len(nodes)].port, resp))
+            queueing = set()
+            for sender, *words in steps:
+                theirs[sender].send(wire.encode(*words))
+                ours[sender].send(wire.encode(*words))
+                if words[0] in ("MULTI", "EXEC", "DISCARD"):
+                    queueing ^= {sender}
+                for name in [sender, *sorted(set(names) - {sender} - queueing)]:
+                    may_ping = name not in queueing and "CACHING" not in words
+                    wanted = [theirs[name].reply()] if name == sender else []
+                    wanted += theirs[name].until_pong() if may_ping else []
+                    got = []
+                    with contextlib.suppress(TimeoutError):
+                        while len(got) < len(wanted):
+                            got.append(ours[name].reply())
+                    self.assertEqual(sorted(got, key=stream_of), sorted(wanted, key=stream_of),
+                                     f"what {name} gets after {sender}: {words}")
+            for name in names:
+                self.assertEqual(ours[name].until_pong(), [], name)
+                self.assertEqual(ours[name].call("RESET"), b"RESET")
+        for node in nodes:
+            harness.await_true("nobody subscribes",
+                               lambda: self.connect(node).call("PUBLISH", "news", "x") == 0)
+
+    def assert_closed(self, client):
+        self.assertEqual(client.rest(), b"")
+
+    def check_order(self, nodes):
+        """Messages of transactions and plain ones, pipelined through each node."""
+        subscribers = [self.subscriber(node, "order") for node in nodes]
+        for node in nodes:
+            commands = []
+            for number in range(0, 60, 3):
+                commands += [("PUBLISH", "order", number), ("MULTI",), ("INCR", f"k{number}"),
+                             ("PUBLISH", "order", number + 1), ("EXEC",),
+                             ("PUBLISH", "order", number + 2)]
+            replies = self.connect(node).pipeline(commands)
+            self.assertEqual(set(replies[::6] + replies[5::6]), {len(nodes)})
+            for subscriber in subscribers:
+                self.assertEqual(subscriber.messages(60), [b"%d" % n for n in range(60)])
+        for subscriber in subscribers:
+            self.assertEqual(subscriber.call("UNSUBSCRIBE"), [b"unsubscribe", b"order", 0])
+
+
+class Alone(Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.server = cls.enterClassContext(harness.Server("--tracking-table-max-keys", "3"))
+
+    @harness.needs("redis-server")
+    def test_as_redis(self):
+        for script in (MESSAGES, COMMITS, TRACKING, NOLOOP):
+            self.compare(script, [self.server])
+
+    def test_order(self):
+        self.check_order([self.server])
+
+    def test_json(self):
+        with socket.create_connection(("127.0.0.1", self.server.port), harness.WAIT_S) as lines:
+            file = lines.makefile("rb")
+            lines.sendall(b'{"id":7,"command":"SUBSCRIBE j k"}\n')
+            self.assertEqual([json.loads(file.readline()) for _ in range(3)],
+                             [{"id": 7, "success": True, "data": "OK"},
+                              {"push": ["subscribe", "j", 1]}, {"push": ["subscribe", "k", 2]}])
+            self.assertEqual(self.server.command("PUBLISH", "k", b"\xff"), 1)
+            self.assertEqual(json.loads(file.readline()),
+                             {"push": ["message", "k", {"base64": "/w=="}]})
+
+    def test_a_restart_delivers_nothing_again(self):
+        with harness.Server() as server:
+            self.connect(server).pipeline([("MULTI",), ("SET", "k", 1), ("PUBLISH", "c", "old"),
+                                           ("EXEC",)])
+            server.kill()
+            server.start()
+            subscriber = self.subscriber(server, "c")
+            self.assertEqual(server.command("GET", "k"), b"1")
+            self.assertEqual(subscriber.until_pong(), [])
+
+    def test_a_slow_subscriber_is_disconnected_without_a_gap(self):
+        with harness.Server("--client-output-buffer-limit", "normal 1mb 0 0") as server:
+            slow, quick = self.subscriber(server, "c"), self.subscriber(server, "c")
+            publisher = self.connect(server)
+            for number in range(1000):
+                if publisher.call("PUBLISH", "c", b"%d." % number + b"x" * 100000) == 1:
+                    break
+                self.assertEqual(quick.messages(1)[0].split(b".")[0], b"%d" % number)
+            numbers = [int(one) for one in re.findall(rb"\n(\d+)\.x", slow.rest())]
+            self.assertEqual(numbers, list(range(len(numbers))))
+            self.assertLess(len(numbers), number)
+            self.assertIn("client_overrun", server.log())
+
+    def test_a_subscriber_is_never_idle(self):
+        with harness.Server("--timeout", "1") as server:
+            subscriber = self.subscriber(server, "c")
+            self.assert_closed(self.connect(server))
+            self.assert_closed(self.connect(server))
+            self.assertEqual(subscriber.until_pong(), [])
+
+    def test_scripts_are_monitored_and_tracked(self):
+        monitor, client = self.connect(self.server), self.connect(self.server, resp=3)
+        client.pipeline([("SELECT", 2), ("CLIENT", "TRACKING", "on")])
+        monitor.call("MONITOR")
+        client.call("EVAL", "return redis.call('GET', KEYS[1])", 1, "s")
+        self.assertRegex(monitor.reply(), rb'\[2 127[^]]*\] "EVAL" "[^"]*" "1" "s"$')
+        self.assertRegex(monitor.reply(), rb'\[2 lua\] "GET" "s"$')
+        self.server.command("SET", "s", 1)
+        self.assertEqual(client.reply(), (b"invalidate", [b"s"]))
+
+    def test_a_message_passes_a_blocked_command(self):
+        client = self.connect(self.server, resp=3)
+        client.call("SUBSCRIBE", "pass")
+        client.send(wire.encode("PING") + wire.encode("BLPOP", "never", 0))
+        self.assertEqual(client.reply(), b"PONG")
+        self.server.command("PUBLISH", "pass", "m")
+        self.assertEqual(client.messages(1), [b"m"])
+
+    def test_client_list_and_kill(self):
+        admin = self.connect(self.server)
+        admin.call("CLIENT", "KILL", "TYPE", "pubsub")
+        subscriber = self.subscriber(self.server, "a", "b")
+        self.assertRegex(admin.call("CLIENT", "LIST", "TYPE", "pubsub"),
+                         rb"\A[^\n]* flags=P db=0 sub=2 psub=0 [^\n]*\n\Z")
+        self.assertIn(b"pubsub_channels:2\r\n", admin.call("INFO", "stats"))
+        self.assertEqual(admin.call("CLIENT", "KILL", "TYPE", "pubsub"), 1)
+        self.assert_closed(subscriber)
+
+    def test_rules_for_channels(self):
+        admin, user = self.connect(self.server), self.connect(self.server, resp=3)
+        admin.call("ACL", "SETUSER", "u", "on", "nopass", "+@pubsub", "+@transaction", "&news.*")
+        self.assertEqual(user.call("AUTH", "u", "x"), b"OK")
+        denied = wire.Error("-NOPERM No permissions to access a channel")
+        for words in (("PUBLISH", "sport", 1), ("SPUBLISH", "sport", 1), ("SSUBSCRIBE", "sport"),
+                      ("SUBSCRIBE", "news.a", "sport"), ("PSUBSCRIBE", "news.a*"),
+                      ("EXEC", 3, "PUBLISH", "sport", 1)):
+            self.assertEqual(user.call(*words), denied, words)
+        self.assertIn(b"channel", admin.call("ACL", "LOG", 1)[0])
+        self.assertEqual(user.call("PUBLISH", "news.a", "sport"), 0)
+        self.assertEqual(user.call("PSUBSCRIBE", "news.*"), (b"psubscribe", b"news.*", 1))
+        admin.call("ACL", "SETUSER", "u", "&more")
+        self.assertEqual(admin.call("PUBLISH", "news.b", "m"), 1)
+        self.assertEqual(user.messages(1), [b"m"])
+        admin.call("ACL", "SETUSER", "u", "resetchannels", "&more")
+        self.assert_closed(user)
+
+    def test_redirect_expiry_flush_and_the_limit(self):
+        target, client = self.connect(self.server), self.connect(self.server, resp=3)
+        number = target.call("CLIENT", "ID")
+        target.call("SUBSCRIBE", "__redis__:invalidate")
+        self.assertEqual(client.call("CLIENT", "TRACKING", "on", "REDIRECT", number), b"OK")
+        client.pipeline([("SET", "brief", 1), ("GET", "brief"), ("PEXPIRE", "brief", 100000)])
+        self.assertEqual(target.reply(), [b"message", b"__redis__:invalidate", [b"brief"]])
+        client.call("MGET", "k1", "k2", "k3", "k4")
+        self.assertEqual(target.messages(1), [[b"k1"]])
+        client.call("FLUSHALL")
+        self.assertEqual(target.messages(1), [None])
+        watcher = self.connect(self.server, resp=3)
+        watcher.call("CLIENT", "TRACKING", "on", "BCAST", "PREFIX", "e")
+        client.call("SET", "e", 1, "PX", 1)
+        self.assertEqual(watcher.reply(), (b"invalidate", [b"e"]))
+        harness.await_true("it has expired", lambda: client.call("DBSIZE") == 0)
+        client.call("GET", "k")
+        self.server.command("CLIENT", "KILL", "ID", number)
+        self.server.command("SET", "k", 1)
+        self.assertEqual(client.reply(), (b"tracking-redir-broken", number))
+
+
+class Together(Case):
+    """Three nodes that hold everything."""
+    count, options = 3, ()
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(
+            cluster.Cluster(cls.count, "--partitions", "16", *cls.options, is_steady=True))
+        cls.nodes = cls.cluster.nodes
+
+    @harness.needs("redis-server")
+    def test_as_redis(self):
+        for script in (MESSAGES, TRACKING):
+            self.compare(script, self.nodes)
+
+    def test_a_confirmed_subscription_holds_and_an_answered_message_comes_first(self):
+        subscriber = self.connect(self.nodes[0])
+        publishers = [self.connect(node) for node in self.nodes]
+        for number in range(50):
+            subscriber.call("SUBSCRIBE", number)
+            for publisher in reversed(publishers):
+                self.assertEqual(publisher.call("PUBLISH", number, id(publisher)), 1)
+            self.assertEqual(subscriber.messages(len(publishers)),
+                             [b"%d" % id(one) for one in reversed(publishers)])
+            subscriber.call("UNSUBSCRIBE")
+            self.assertEqual(publishers[-1].call("PUBSUB", "NUMSUB", number)[1], 0)
+
+    def test_a_large_message(self):
+        subscriber = self.subscriber(self.nodes[0], "large")
+        message = bytes(range(256)) * (3 << 12)
+        self.assertEqual(self.connect(self.nodes[1]).call("PUBLISH", "large", message), 1)
+        self.assertTrue(subscriber.messages(1) == [message])
+
+    def test_every_key_is_invalidated_on_every_node_once(self):
+        keys = [b"t%d" % number for number in range(40)]
+        readers = [self.connect(node, resp=3) for node in self.nodes]
+        for reader in readers:
+            reader.call("CLIENT", "TRACKING", "on")
+            reader.call("MGET", *keys)
+        self.connect(self.nodes[-1]).pipeline([("SET", key, 1) for key in keys])
+        for reader in readers:
+            self.assertEqual(sorted(reader.messages(len(keys))), sorted([key] for key in keys))
+            self.assertEqual(reader.until_pong(), [])
+
+    def test_monitor_shows_all_nodes_and_no_password(self):
+        monitor, client = self.connect(self.nodes[0]), self.connect(self.nodes[1])
+        self.assertEqual(monitor.call("MONITOR"), b"OK")
+        for words in (("AUTH", "u", "hush"), ("HELLO", 2, "AUTH", "u", "hush"),
+                      ("CONFIG", "SET", "nosuch", "hush"), ("CONFIG", "SETT", "x", "hush"),
+                      ("ACL", "SETUSER", "u u", ">hush"), ("SELECT", 3),
+                      ("SET", "k", b'a "b"\n\xff'), ("MULTI",), ("INCR", "n"), ("EXEC",)):
+            client.call(*words)
+        lines = [re.sub(rb"\A\d+\.\d{6} \[(\d+) 127\.0\.0\.1:\d+\]", rb"\1", monitor.reply())
+                 for _ in range(7)]
+        self.assertEqual(lines, [b'0 "AUTH" "(redacted)" "(redacted)"',
+                                 b'0 "HELLO" "2" "AUTH" "(redacted)" "(redacted)"',
+                                 b'0 "SELECT" "3"', rb'3 "SET" "k" "a \"b\"\n\xff"', b'3 "MULTI"',
+                                 b'3 "INCR" "n"', b'3 "exec"'])
+
+
+class Apart(Together):
+    """Four nodes, none of which holds every partition."""
+    count, options = 4, ("--replication-factor", "3")
+
+
+class Libraries(Case):
+    @harness.needs("node")
+    def test_socket_io_and_the_cache_of_node_redis_outlive_the_leader(self):
+        with cluster.Cluster(3, "--partitions", "16", is_steady=True) as nodes:
+            leader = nodes.leader_of("theirs")
+            ports = [str(node.port) for node in nodes.nodes if node is not leader]
+            programs = [self.enterContext(subprocess.Popen(
+                ["node", os.path.join(harness.ROOT, "tests", "e2e", "clients", "node_pushes.mjs"),
+                 os.path.join(harness.ROOT, "build", "node"), kind, *ports], text=True,
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
+                for kind in ("socket.io", "cache")]
+            said = [program.stdout.readline() for program in programs]
+            leader.kill()
+            for first, program in zip(said, programs):
+                rest = program.communicate("killed\n")[0]
+                self.assertEqual((first + rest, program.returncode), ("halfway\n", 0))
+
+
+if __name__ == "__main__":
+    harness.main()
