@@ -336,6 +336,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     cluster->asks = asks_new(cluster->peers, &cluster->shard->answers, cluster->log);
     forward_set_asks(cluster->forward, cluster->asks);
     cluster->relay = relay_new(cluster->shard, cluster->peers, &cluster->members, cluster->log);
+    forward_set_relay(cluster->forward, cluster->relay, relay_on_numbered);
     cluster->transfers = snapshot_transfers_new(
         cluster->shard, cluster->peers, consensus, &cluster->members, cluster->log,
         cluster->data_dir != NULL ? config->data_dir : NULL, cluster->meta.identity);

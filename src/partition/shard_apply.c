@@ -546,8 +546,8 @@ static void apply_owned(struct shard *shard, struct shard_stage *stage)
     struct pending owner = { .asker = nobody };
     bool is_owned = take_owner(shard, stage, &owner);
     stage->asked = is_owned ? owner.command : stage->asked;
-    if (UNLIKELY(shard->keyspace.changes.kv != NULL) && is_owned) {
-        push_entry_by(shard->keyspace.push, asker_conn(&owner.asker));
+    if (UNLIKELY(shard->keyspace.changes.kv != NULL)) {
+        push_entry_by(shard->keyspace.push, &stage->entry, asker_conn(&owner.asker));
     }
     stage->is_metered = times_alone(shard, stage);
     bool is_good = false;

@@ -132,7 +132,7 @@ class Library(harness.TestCase):
             self.assertEqual(process.stdout.read(), "first\n")
 
     def test_a_subscription_and_a_monitor_go_on_at_another_node(self):
-        with cluster.Cluster(3, "--partitions", "16", is_steady=True) as nodes:
+        with cluster.Cluster(3, is_steady=True, is_sharded=False) as nodes:
             first = f"127.0.0.1:{nodes[0].port}"
             subscriber = self.start("subscribe", first, "c")
             self.assertEqual(subscriber.stdout.readline(), f"listening at {first}\n")

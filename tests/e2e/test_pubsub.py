@@ -337,19 +337,25 @@ class Alone(Case):
 
 
 class Together(Case):
-    """Three nodes that hold everything."""
-    count, options = 3, ()
+    """Three nodes in one group."""
+    count, is_sharded = 3, False
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(
-            cluster.Cluster(cls.count, "--partitions", "16", *cls.options, is_steady=True))
-        cls.nodes = cls.cluster.nodes
+        cls.nodes = cls.enterClassContext(cluster.Cluster(
+            cls.count, "--partitions", "16", is_steady=True, is_sharded=cls.is_sharded)).nodes
 
     @harness.needs("redis-server")
     def test_as_redis(self):
-        for script in (MESSAGES, TRACKING):
+        for script in (MESSAGES, TRACKING, NOLOOP):
             self.compare(script, self.nodes)
+
+    @harness.needs("redis-server")
+    def test_commits_as_redis(self):
+        self.compare(COMMITS, self.nodes)
+
+    def test_order(self):
+        self.check_order(self.nodes)
 
     def test_a_confirmed_subscription_holds_and_an_answered_message_comes_first(self):
         subscriber = self.connect(self.nodes[0])
@@ -363,6 +369,13 @@ class Together(Case):
             subscriber.call("UNSUBSCRIBE")
             self.assertEqual(publishers[-1].call("PUBSUB", "NUMSUB", number)[1], 0)
 
+    def test_a_numbered_message_arrives_once(self):
+        subscriber = self.subscriber(self.nodes[0], "once")
+        for node in self.nodes:
+            self.assertEqual(node.command("ONCE", "me", 1, "PUBLISH", "once", "m"), 1)
+        self.nodes[1].command("ONCE", "me", 2, "PUBLISH", "once", "end")
+        self.assertEqual(subscriber.messages(2), [b"m", b"end"])
+
     def test_a_large_message(self):
         subscriber = self.subscriber(self.nodes[0], "large")
         message = bytes(range(256)) * (3 << 12)
@@ -370,7 +383,7 @@ class Together(Case):
         self.assertTrue(subscriber.messages(1) == [message])
 
     def test_every_key_is_invalidated_on_every_node_once(self):
-        keys = [b"t%d" % number for number in range(40)]
+        keys = [b"{%d}%d" % (number % 10, number) for number in range(40)]
         readers = [self.connect(node, resp=3) for node in self.nodes]
         for reader in readers:
             reader.call("CLIENT", "TRACKING", "on")
@@ -398,13 +411,86 @@ class Together(Case):
 
 class Apart(Together):
     """Four nodes, none of which holds every partition."""
-    count, options = 4, ("--replication-factor", "3")
+    count, is_sharded = 4, True
+
+
+class Failing(Case):
+    def test_subscribers_stay_when_groups_split_and_merge(self):
+        with cluster.Cluster(3, "--partitions", "16", is_steady=True, is_sharded=False) as nodes:
+            subscribers = [self.subscriber(node, "c") for node in nodes.nodes]
+            client, sent = self.connect(nodes[1]), []
+
+            def are_merged_or_split(is_split):
+                sent.append(b"%d" % len(sent))
+                self.assertEqual(client.call("EXEC", 2, "INCR", "k", 3, "PUBLISH", "c", sent[-1]),
+                                 [len(sent), 3])
+                reply = client.call("RENAMENX", "{a}", "{b}")
+                return reply.args[0].startswith("-CROSSSLOT") == is_split
+            for groups in ("4", "auto"):
+                self.assertEqual(client.call("CONFIG", "SET", "CLUSTER", "groups", groups), b"OK")
+                harness.await_true(f"groups {groups}", lambda: are_merged_or_split(groups == "4"))
+            for subscriber in subscribers:
+                self.assertEqual(subscriber.messages(len(sent)), sent)
+                self.assertEqual(subscriber.until_pong(), [])
+
+    def test_subscribers_stay_when_the_leader_dies_and_go_when_their_node_is_alone(self):
+        with cluster.Cluster(3, is_steady=True, is_sharded=False) as nodes:
+            leader = nodes.leader_of("n")
+            others = [node for node in nodes.nodes if node is not leader]
+            subscribers = [self.subscriber(node, "c") for node in others]
+            self.subscriber(leader, "c")
+            client = self.connect(others[0])
+            for batch in range(3):
+                numbers = range(20 * batch, 20 * batch + 20)
+                client.send(b"".join(wire.encode("EXEC", 3, "RPUSH", "n", number,
+                                                 3, "PUBLISH", "c", number) for number in numbers))
+                if batch == 1:
+                    leader.kill()
+                for _ in numbers:
+                    client.reply()
+            committed = client.call("LRANGE", "n", 0, -1)
+            self.assertGreaterEqual(len(committed), 40)
+            self.assertEqual(client.call("PUBLISH", "c", "end"), 2)
+            for subscriber in subscribers:
+                self.assertEqual(subscriber.messages(len(committed) + 1), [*committed, b"end"])
+
+            leader.start()
+            newcomer = self.subscriber(leader, "c")
+            self.assertEqual(self.connect(leader).call("PUBLISH", "c", "back"), 3)
+            for subscriber in subscribers:
+                self.assertEqual(subscriber.messages(1), [b"back"])
+            with contextlib.suppress(ConnectionError):      # it may take a snapshot
+                self.assertEqual(newcomer.messages(1), [b"back"])
+
+            leader.kill()
+            others[1].kill()
+            self.assert_closed(subscribers[0])
+            for words in (("PUBLISH", "c", "x"), ("SUBSCRIBE", "c")):
+                self.assertRegex(client.call(*words).args[0], "^-NOQUORUM")
+
+    def test_a_late_node_keeps_the_order_and_one_that_has_missed_a_message_disconnects(self):
+        with cluster.Cluster(3, "--chaos", "yes", is_steady=True, is_sharded=False) as nodes:
+            leader = nodes.leader_of("k")
+            near, far = (node for node in nodes.nodes if node is not leader)
+            missing, served = self.subscriber(far, "c"), self.subscriber(leader, "c")
+            publisher = self.connect(near)
+            self.assertEqual(far.command("FAULT", "DISK", "DELAY", 200), "OK")
+            self.assertEqual(publisher.pipeline([("EXEC", 3, "SET", "k", 1, 3, "PUBLISH", "c", 1),
+                                                 ("PUBLISH", "c", 2)]), [[b"OK", 2], 2])
+            self.assertEqual(missing.messages(2), [b"1", b"2"])
+
+            far.command("FAULT", "CLEAR")
+            self.assertEqual(far.command("FAULT", "PARTITION", f"n{near.number}"), "OK")
+            self.assertEqual(publisher.call("PUBLISH", "c", 3), 2)
+            self.assert_closed(missing)
+            self.assertEqual(publisher.call("PUBLISH", "c", 4), 1)
+            self.assertEqual(served.messages(4), [b"1", b"2", b"3", b"4"])
 
 
 class Libraries(Case):
     @harness.needs("node")
     def test_socket_io_and_the_cache_of_node_redis_outlive_the_leader(self):
-        with cluster.Cluster(3, "--partitions", "16", is_steady=True) as nodes:
+        with cluster.Cluster(3, is_steady=True, is_sharded=False) as nodes:
             leader = nodes.leader_of("theirs")
             ports = [str(node.port) for node in nodes.nodes if node is not leader]
             programs = [self.enterContext(subprocess.Popen(

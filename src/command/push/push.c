@@ -11,6 +11,7 @@
 #include "command/push/monitor.h"
 #include "command/push/tracking.h"
 #include "network/server/server.h"
+#include "storage/wal/entry.h"
 
 enum { SCRATCH_BYTES_MAX = 64 << 10 }; /* a larger buffer is not kept */
 
@@ -308,10 +309,27 @@ static void on_change(void *context, const struct key_change *change)
     }
 }
 
-void push_entry_by(struct push *push, struct conn *conn)
+void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq)
 {
-    if (push != NULL && push->is_listening && conn != NULL) {
+    if (conn != NULL && tracking_is_on(conn_info(conn)->subscriber)) {
+        push->forwarded[seq % PUSH_FORWARDED_MAX] =
+            (struct push_forwarded){ origin, seq, conn_info(conn)->id };
+    }
+}
+
+/* Effects may be those of several clients. */
+void push_entry_by(struct push *push, const struct entry *entry, struct conn *conn)
+{
+    if (push == NULL || !push->is_listening || entry->kind != ENTRY_COMMAND) {
+        return;
+    }
+    if (conn != NULL) {
         push->writer = conn_info(conn)->id;
+    } else if ((entry->flags & ENTRY_HAS_ORIGIN) != 0) {
+        const struct push_forwarded *sent =
+            &push->forwarded[entry->origin_seq % PUSH_FORWARDED_MAX];
+        bool is_it = sent->origin == entry->origin_node && sent->seq == entry->origin_seq;
+        push->writer = is_it ? sent->client : 0;
     }
 }
 
@@ -322,7 +340,7 @@ void push_entry_events(struct push *push, uint32_t partition, uint64_t index)
         for (struct event event; event_next(&events, &event);) {
             push_deliver(push, &event);
         }
-    } else if (events.size > 0) {
+    } else {
         push->router->on_applied(push->router, partition, index, events);
     }
     push->events.size = 0;

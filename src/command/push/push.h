@@ -18,7 +18,10 @@
 #include "command/command.h"
 #include "command/push/topics.h"
 
+struct entry;
 struct server;
+
+enum { PUSH_FORWARDED_MAX = 256 };
 
 /* Stand in the log and in frames: never renumber. */
 enum event_kind {
@@ -38,7 +41,7 @@ struct event {
 
 /* How a member of a cluster takes over what concerns other nodes.  Stands inside of its owner. */
 struct push_router {
-    /* An entry was applied; delivering its events here is up to the router as well. */
+    /* An entry was applied, with or without events; delivering them here is up to the router. */
     void (*on_applied)(struct push_router *router, uint32_t partition, uint64_t index,
                        struct slice events);
     /* An event for the subscribers of all nodes, this one included. */
@@ -57,12 +60,15 @@ struct push {
     bool is_in_use;      /* else only the commands of this folder have to do with it */
     bool is_listening;   /* to the keyspace's changes */
     struct change_listener listener;
-    struct buffer events;      /* of the entry that is being applied */
-    struct buffer soon;        /* push_soon */
-    uint64_t writer;           /* the client of this node that sent that entry; 0: not known */
-    bool is_flushed;           /* tracking clients have yet to be told */
-    uint64_t tracked_keys_max; /* 0: no limit */
-    uint32_t tracked_lately;   /* keys, in this iteration */
+    struct buffer events; /* of the entry that is being applied */
+    struct buffer soon;   /* push_soon */
+    uint64_t writer;      /* the client of this node that sent that entry; 0: not known */
+    struct push_forwarded {
+        uint64_t origin, seq, client;
+    } forwarded[PUSH_FORWARDED_MAX]; /* the last writes of caching clients, by their number */
+    bool is_flushed;                 /* tracking clients have yet to be told */
+    uint64_t tracked_keys_max;       /* 0: no limit */
+    uint32_t tracked_lately;         /* keys, in this iteration */
     struct buffer encoded[PROTOCOL_JSON + 1]; /* scratch */
 };
 
@@ -99,8 +105,11 @@ MUST_USE bool event_next(struct slice *events, struct event *out);
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
-/* The entry that is applied next is the request of this connection.  Both may be NULL. */
-void push_entry_by(struct push *push, struct conn *conn);
+/* For NOLOOP: a write of this connection goes to the leader under this origin and number.  `conn`
+ * may be NULL. */
+void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq);
+/* Before an entry is applied.  `conn` waits for it here; it and `push` may be NULL. */
+void push_entry_by(struct push *push, const struct entry *entry, struct conn *conn);
 void push_entry_events(struct push *push, uint32_t partition, uint64_t index);
 /* Behind each entry that is applied, and its answer.  `push` may be NULL. */
 static inline void push_entry_end(struct push *push, uint32_t partition, uint64_t index)

@@ -91,6 +91,13 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     return forward;
 }
 
+void forward_set_relay(struct forward *forward, struct relay *relay,
+                       forward_numbered_fn *on_numbered)
+{
+    forward->relay = relay;
+    forward->on_numbered = on_numbered;
+}
+
 void forward_set_asks(struct forward *forward, struct asks *asks)
 {
     forward->asks = asks;
@@ -200,6 +207,9 @@ static struct kept *kept_new(struct forward *forward, const struct forward_reque
             MUTANT(MUT_ORIGIN_BY_NODE) ? forward->node : forward->consensus->options.start;
         kept->origin = (struct request_origin){ self, forward->boot, ++forward->seq, 0, 0 };
         kept->is_numbered = true;
+        if (forward->on_numbered != NULL) {
+            forward->on_numbered(forward->relay, &request->asker, &kept->origin);
+        }
     }
     return kept;
 }

@@ -76,6 +76,12 @@ void forward_set_timeout(struct forward *forward, uint32_t timeout_ms);
 void forward_set_pipeline(struct forward *forward, struct pipeline *pipeline);
 /* Who sends the answers to what other nodes ask of this one, and not of a group (ask.h). */
 void forward_set_asks(struct forward *forward, struct asks *asks);
+/* Who is told under which origin each write of this node's clients goes out. */
+struct relay;
+typedef void forward_numbered_fn(struct relay *relay, const struct asker *asker,
+                                 const struct request_origin *origin);
+void forward_set_relay(struct forward *forward, struct relay *relay,
+                       forward_numbered_fn *on_numbered);
 
 /* Keeps a copy; the asker is answered exactly once, not before this returns. */
 void forward_send(struct forward *forward, const struct forward_request *request, uint64_t now_ms);

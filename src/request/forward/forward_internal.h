@@ -79,7 +79,9 @@ struct forward {
     struct consensus *consensus;
     struct answers *answers;
     struct pipeline *pipeline; /* NULL until it is known */
-    struct asks *asks;         /* likewise */
+    struct relay *relay;
+    forward_numbered_fn *on_numbered; /* may be NULL */
+    struct asks *asks;                /* likewise */
     struct log *log;
     uint64_t node, boot;
     uint64_t timeout_ms, now_ms;

@@ -48,6 +48,9 @@ void relay_publish(struct relay *relay, const struct event *event, const struct 
 typedef void relay_answer_fn(struct reply *reply);
 void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_fn *answer);
 
+/* A forward_numbered_fn: so NOLOOP knows a write that another node has logged. */
+void relay_on_numbered(struct relay *relay, const struct asker *asker,
+                       const struct request_origin *origin);
 /* Sees all events of the CLIENT links.  True: it was a frame of its own. */
 bool relay_on_event(struct relay *relay, const struct peer_event *event);
 /* Once per iteration, behind apply: delivers, answers and sends. */

@@ -18,6 +18,12 @@ static struct buffer *scratch_begin(struct relay *relay)
     return &relay->scratch;
 }
 
+/* Behind all that this node has applied: an append is applied whole. */
+static uint64_t position_reached(const struct relay *relay, uint64_t partition)
+{
+    return ((relay->shard->groups[partition].applied + 1) << RELAY_RECORD_BITS) - 1;
+}
+
 static bool is_message(const struct event *event)
 {
     return event->kind == EVENT_MESSAGE || event->kind == EVENT_SHARD_MESSAGE;
@@ -25,14 +31,14 @@ static bool is_message(const struct event *event)
 
 /* ── PUBLISH ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void note_committed(struct relay *relay, uint32_t partition, uint64_t index)
+static void note_committed(struct relay *relay, uint32_t partition, uint64_t position)
 {
     struct relay_partition *of = &relay->partitions[partition];
-    if (index > of->committed && !of->is_recent) {
+    if (position > of->committed && !of->is_recent) {
         of->is_recent = true;
         relay->recent[relay->recent_count++] = partition;
     }
-    of->committed = index > of->committed ? index : of->committed;
+    of->committed = position > of->committed ? position : of->committed;
 }
 
 /* Whatever is published from now on follows the commits that this node has heard of. */
@@ -96,6 +102,14 @@ void relay_on_soon(struct push_router *router, const struct event *event)
 }
 
 /* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
+
+void relay_on_numbered(struct relay *relay, const struct asker *asker,
+                       const struct request_origin *origin)
+{
+    if (relay->push != NULL && UNLIKELY(relay->push->is_in_use)) {
+        push_note_forwarded(relay->push, asker_conn(asker), origin->node, origin->seq);
+    }
+}
 
 static void deliver(struct relay *relay, struct slice events, bool with_messages)
 {
@@ -162,21 +176,27 @@ void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t i
 {
     struct relay *relay = OWNER_OF(router, struct relay, router);
     struct relay_partition *of = &relay->partitions[partition];
+    uint64_t position =
+        of->applied >> RELAY_RECORD_BITS == index ? of->applied + 1 : index << RELAY_RECORD_BITS;
+    of->applied = position;
+    if (LIKELY(events.size == 0)) {
+        return;
+    }
     const struct replica *replica = consensus_replica(relay->shard->consensus, partition);
     bool is_published = has_messages(events);
     /* A newcomer may apply entries from before its time. */
     bool is_holder =
         raft_config_find(&replica->applied_config, relay->nodes[RELAY_SELF].number) >= 0;
-    deliver(relay, events, is_holder && index > of->delivered);
+    deliver(relay, events, is_holder && position > of->delivered);
     if (!is_holder) {
         return;
     }
-    of->delivered = index > of->delivered ? index : of->delivered;
-    of->since = of->since == UINT64_MAX ? index - 1 : of->since;
+    of->delivered = position > of->delivered ? position : of->delivered;
+    of->since = of->since == UINT64_MAX ? position - 1 : of->since;
     if (is_published) {
-        note_committed(relay, partition, index);
+        note_committed(relay, partition, position);
     }
-    struct relay_item entry = { RELAY_ENTRY, { partition, index, of->since }, events };
+    struct relay_item entry = { RELAY_ENTRY, { partition, position, of->since }, events };
     pass_on(relay, replica, &entry, is_published);
 }
 
@@ -189,29 +209,29 @@ void relay_on_skipped(struct push_router *router, uint32_t partition)
 
 void relay_send_applied(struct relay *relay, struct relay_node *node)
 {
-    struct buffer *indexes = scratch_begin(relay);
+    struct buffer *positions = scratch_begin(relay);
     for (uint32_t p = 0; p < relay->shard->keyspace.count; p++) {
-        char *to = buffer_reserve(indexes, VARINT_BYTES_MAX);
-        relay->partitions[p].since = relay->shard->groups[p].applied;
-        indexes->size += (size_t)(varint_write(to, relay->partitions[p].since) - to);
+        char *to = buffer_reserve(positions, VARINT_BYTES_MAX);
+        relay->partitions[p].since = position_reached(relay, p);
+        positions->size += (size_t)(varint_write(to, relay->partitions[p].since) - to);
     }
     relay_send(relay, &node->to,
-               &(struct relay_item){ RELAY_APPLIED, .bytes = buffer_slice(indexes) });
+               &(struct relay_item){ RELAY_APPLIED, .bytes = buffer_slice(positions) });
 }
 
 /* ── what comes in ───────────────────────────────────────────────────────────────────────────── */
 
 /* While a node catches up, those who subscribe to it get nothing that was published before. */
-static bool receive_applied(struct relay *relay, struct slice indexes)
+static bool receive_applied(struct relay *relay, struct slice positions)
 {
-    const char *at = indexes.data;
-    const char *end = indexes.data + indexes.size;
+    const char *at = positions.data;
+    const char *end = positions.data + positions.size;
     bool has_subscribers = !list_is_empty(&relay->push->subscribers);
     for (uint32_t p = 0; at != NULL && p < relay->shard->keyspace.count; p++) {
-        uint64_t index = 0;
-        at = varint_read(at, end, &index);
-        if (!has_subscribers && index > relay->partitions[p].delivered) {
-            relay->partitions[p].delivered = index;
+        uint64_t position = 0;
+        at = varint_read(at, end, &position);
+        if (!has_subscribers && position > relay->partitions[p].delivered) {
+            relay->partitions[p].delivered = position;
         }
     }
     return at == end;
@@ -220,11 +240,11 @@ static bool receive_applied(struct relay *relay, struct slice indexes)
 static void receive_entry(struct relay *relay, const struct relay_item *item)
 {
     uint32_t partition = (uint32_t)item->numbers[0];
-    uint64_t index = item->numbers[1];
+    uint64_t position = item->numbers[1];
     uint64_t since = item->numbers[2];
     struct relay_partition *of = &relay->partitions[partition];
-    if (index <= of->delivered) {
-        if (index > of->doubt_from && index <= of->doubt_to && item->bytes.size > 0) {
+    if (position <= of->delivered) {
+        if (position > of->doubt_from && position <= of->doubt_to && item->bytes.size > 0) {
             relay_disconnect(relay, "messages of a partition have come out of order");
         }
         return;
@@ -233,10 +253,10 @@ static void receive_entry(struct relay *relay, const struct relay_item *item)
         of->doubt_from = of->delivered;
         of->doubt_to = since;
     }
-    of->delivered = index;
+    of->delivered = position;
     deliver(relay, item->bytes, /* with_messages= */ true);
     if (item->bytes.size == 0 || has_messages(item->bytes)) {
-        note_committed(relay, partition, index);
+        note_committed(relay, partition, position);
     }
 }
 
@@ -247,7 +267,7 @@ static bool take_in_order(struct relay *relay, struct relay_node *node,
     const uint64_t *numbers = item->numbers;
     if (item->type == RELAY_AFTER) {
         return relay->partitions[numbers[0]].delivered >= numbers[1] ||
-               relay->shard->groups[numbers[0]].applied >= numbers[1] ||
+               position_reached(relay, numbers[0]) >= numbers[1] ||
                list_is_empty(&relay->push->subscribers);
     }
     if (item->type == RELAY_EVENTS) {

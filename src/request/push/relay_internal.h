@@ -31,10 +31,11 @@ struct relay_node {
     uint64_t news_ms;         /* when it was last */
 };
 
-/* Indexes of a partition's entries. */
+/* Positions (relay_wire.h). */
 struct relay_partition {
-    uint64_t delivered;            /* messages up to here have had their turn on this node */
-    uint64_t since;                /* this node has passed on all behind this; UINT64_MAX: from the
+    uint64_t applied;   /* of the last record that was applied while somebody subscribed */
+    uint64_t delivered; /* messages up to here have had their turn on this node */
+    uint64_t since;     /* this node has passed on all behind this; UINT64_MAX: from the
                                       next one on */
     uint64_t doubt_from, doubt_to; /* (from, to] were left out by who sent the next: they may still
                                       come from another holder */

@@ -14,6 +14,10 @@
 
 enum { PEER_FRAME_PUSH = 80 }; /* CLIENT channel */
 
+/* The records of one append share their index.  A position is the index, shifted by this, plus the
+ * number of the partition's records with the same index before it. */
+enum { RELAY_RECORD_BITS = 20 };
+
 /* Never renumber. */
 enum relay_type {
     /* In both directions. */
@@ -22,12 +26,12 @@ enum relay_type {
     /* From the node that dialed, which listens. */
     RELAY_COUNT = 3, /* topic_kind, subscribers; the name */
     /* To it. */
-    RELAY_APPLIED = 4,   /* varints: how far the sender has applied each partition */
+    RELAY_APPLIED = 4,   /* varints: the position of the sender in each partition */
     RELAY_EVENTS = 5,    /* events (command/push/push.h) */
-    RELAY_ENTRY = 6,     /* partition, index, since: the events of an entry, to who does not hold
+    RELAY_ENTRY = 6,     /* partition, position, since: the events of an entry, to who does not hold
                             it.  The sender has left out no entry behind `since` */
-    RELAY_COMMITTED = 7, /* partition, index: an entry with messages, to who holds it */
-    RELAY_AFTER = 8,     /* partition, index: the events that follow wait for that entry */
+    RELAY_COMMITTED = 7, /* partition, position: an entry with messages, to who holds it */
+    RELAY_AFTER = 8,     /* partition, position: the events that follow wait for that entry */
     RELAY_MISSED = 9,    /* node, teller: the one has missed a message of the other */
 };
 
