@@ -61,7 +61,10 @@ TEST(quorum_leaves_no_large_reply_to_a_wrong_leader)
         CHECK(begins(ASK(nodes.leader, "SETRANGE", "{k}large", "1100000", "x"), ":"));
         put_off_comparing(&nodes);
         drop(&nodes, nodes.leader, "{k}large");
-        CHECK(begins(ASK(asked, "GET", "{k}large", "QUORUM"), "-CLUSTERDOWN"));
+        const char *answer = ASK(asked, "GET", "{k}large", "QUORUM");
+        bool still_leads = replica_is_leader(replica_on(&nodes, nodes.leader));
+        CHECK(strncmp(answer, "-CLUSTERDOWN", 12) == 0 ||
+              (!still_leads && strncmp(answer, "$1100001\r\n", 10) == 0));
         wait_ms(&nodes, 2000);
         CHECK(strncmp(ASK(asked, "GET", "{k}large", "QUORUM"), "$1100001\r\n", 10) == 0);
         end_all_right(&nodes);

@@ -86,6 +86,13 @@ declare -A unit=(
     [MUT_PATTERNS_UNSEEN]=../sim/levels_test
     [MUT_SCRUB_ASKS_NOBODY]=../sim/scrub_fetch_test
     [MUT_SCRUB_ASKER_UNHEARD]=../sim/scrub_fetch_test
+    [MUT_QUEUE_LEFT_BEHIND]=../sim/overlay_test
+    [MUT_QUEUE_OVERTAKEN]=../sim/overlay_test
+    [MUT_READ_PROVED_EARLY]=../sim/overlay_test
+    [MUT_OVERLAY_UNCONFIRMED]=../sim/overlay_test
+    [MUT_ABANDONED_STAYS]=../sim/overlay_test
+    [MUT_READY_WITHOUT_END]=../sim/overlay_test
+    [MUT_CARRIED_WITHOUT_END]=../sim/overlay_test
     [MUT_WAITING_PASSED_ON]=../sim/handover_test
     [MUT_LATE_SUCCESSOR_FORGOTTEN]=../sim/handover_test
 )
@@ -98,6 +105,8 @@ else
 fi
 
 read -r -a compile <$made/flags # the compiler and its flags, as the build used them
+# shellcheck disable=SC2016 # make expands it
+read -r -a linked < <(make --no-print-directory --eval='linked: ; @echo $(LDLIBS)' linked)
 libraries=$(make --no-print-directory B=$made sim-link)
 
 build() { # name, program's source without .c, ...
@@ -113,7 +122,7 @@ build() { # name, program's source without .c, ...
     done
     for file in "$@"; do
         "${compile[@]}" -Isrc -Itests/sim -Itests/unit "$file.c" ${objects[@]+"${objects[@]}"} \
-            "${rest[@]}" -ljansson -lcrypto -llzf -lpthread -lm -ljemalloc -o "${file##*/}"
+            "${rest[@]}" "${linked[@]}" -o "${file##*/}"
     done
     rm -f ${objects[@]+"${objects[@]}"}
 }

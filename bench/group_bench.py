@@ -1,0 +1,114 @@
+#!/usr/bin/python3
+"""group_bench.py [set] [transactions] [pause] - three nodes as one group.
+
+set           processor time of all three nodes for a synced SET, beside a Redis or Valkey
+              (REDIS_SERVER) with two asynchronous replicas and `appendfsync always`
+transactions  throughput of transactions over two keys of any partitions, beside two SETs
+pause         the longest wait of a client while the group is split and merged (KEYS=n)
+
+Servers share core 0, the load has core 1; slices alternate, and go to each node in turn.
+"""
+import os
+import statistics
+import sys
+import tempfile
+import threading
+import time
+
+import cluster_bench
+import servers
+
+SLICES = 6
+KEY = "key:__rand_int__"
+VALUE = "x" * servers.VALUE_BYTES
+
+
+def say(figure: str, pairs: list[tuple[float, float]], unit: str) -> None:
+    ratios = sorted(ours / theirs for ours, theirs in pairs)
+    print(f"{figure}: {statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f}); "
+          f"{statistics.median(pair[0] for pair in pairs):.1f} against "
+          f"{statistics.median(pair[1] for pair in pairs):.1f} {unit}", flush=True)
+
+
+def replicated(directory: str) -> list[servers.Server]:
+    group: list[servers.Server] = []
+    for number in range(3):
+        place = os.path.join(directory, f"r{number}")
+        os.mkdir(place)
+        follows = ["--replicaof", "127.0.0.1", str(group[0].port)] if group else []
+        group.append(servers.redis("--save", "", "--appendonly", "yes", "--appendfsync", "always",
+                                   "--auto-aof-rewrite-percentage", "0",
+                                   "--repl-diskless-sync-delay", "0", *follows, directory=place))
+    for _ in range(300):
+        if group[0].command("INFO", "replication").count(b"state=online") == 2:
+            return group
+        time.sleep(0.1)
+    sys.exit("the replicas did not come")
+
+
+def bench_set(nodes: list[servers.Server], directory: str) -> None:
+    theirs = replicated(directory)
+    for group in (nodes, theirs):
+        servers.load(group[0], "set", 300_000, 64, keys=100_000)
+    for pipeline, requests in ((16, 150_000), (1, 20_000)):
+        pairs = [(servers.load(nodes[i % 3], "set", requests, pipeline, 100_000, measured=nodes)[1],
+                  servers.load(theirs[0], "set", requests, pipeline, 100_000, measured=theirs)[1])
+                 for i in range(SLICES)]
+        say(f"SET at pipeline {pipeline}", pairs, "us")
+    for server in theirs:
+        server.stop()
+
+
+def bench_transactions(nodes: list[servers.Server]) -> None:
+    """EXEC with its calls as arguments is what MULTI ... EXEC becomes, in one round trip."""
+    both = ["EXEC", "3", "SET", KEY, VALUE, "3", "SET", KEY, VALUE]
+    pairs = [(servers.load(nodes[i % 3], both, 20_000, 1, 100_000)[0],
+              servers.load(nodes[i % 3], ["SET", KEY, VALUE], 40_000, 2, 100_000)[0] / 2)
+             for i in range(SLICES)]
+    say("transactions of two keys", pairs, "a second")
+
+
+def longest_wait(node: servers.Server, stopped: threading.Event, found: list[float]) -> None:
+    with node.connect() as connection:
+        answers = connection.makefile("rb")
+        for number in range(10**9):
+            begun = time.monotonic()
+            connection.sendall(servers.encode(("SET", f"key:{number:012d}", VALUE)))
+            if answers.readline() != b"+OK\r\n" or stopped.is_set():
+                return
+            found[0] = max(found[0], time.monotonic() - begun)
+
+
+def bench_pause(nodes: list[servers.Server]) -> None:
+    keys = int(os.environ.get("KEYS", 10_000_000))
+    servers.load(nodes[0], ["MSET", *[KEY, "x"] * 16], keys // 16, 16, keys=2**31 - 1, clients=4)
+    for groups in (1, 256, 1, 256, 1):
+        stopped, found = threading.Event(), [0.0]
+        client = threading.Thread(target=longest_wait, args=(nodes[1], stopped, found))
+        client.start()
+        nodes[0].command("CONFIG", "SET", "CLUSTER", "groups", groups)
+        time.sleep(1.5)
+        stopped.set()
+        client.join()
+        now = len({shard["group"] for shard in cluster_bench.ask(nodes[0], "SHARDS")})
+        print(f"{nodes[0].command('DBSIZE')[1:].decode()} keys, to {now} groups: the longest wait "
+              f"was {found[0] * 1000:.0f} ms", flush=True)
+
+
+def main() -> None:
+    wanted = sys.argv[1:] or ["set", "transactions", "pause"]
+    with tempfile.TemporaryDirectory() as directory:
+        nodes = cluster_bench.minidb_cluster(directory)
+        if "set" in wanted:
+            bench_set(nodes, directory)
+        if "transactions" in wanted:
+            bench_transactions(nodes)
+        if "pause" in wanted:
+            bench_pause(nodes)
+        for node in nodes:
+            node.process.kill()
+            node.process.wait()
+
+
+if __name__ == "__main__":
+    main()
