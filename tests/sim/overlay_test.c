@@ -58,11 +58,11 @@ TEST(a_write_proves_nothing_for_a_read_that_came_behind_it)
     struct several nodes =
         several_with(8, 3, (const char *const[]){ "strong-reads", "readindex", NULL });
     struct machine *leader = nodes.leader;
-    sim_net_clog(nodes.world, nodes.first->node, leader->node, SECOND / 20);
+    sim_node_pause(nodes.first->node, SECOND / 20);
     block(&nodes, leader, nodes.second, true);
     send_text(leader, "SET k v\r\n");
     wait_ms(&nodes, 10);
-    sim_node_pause(nodes.first->node, SECOND);
+    sim_net_block(nodes.world, leader->node, nodes.first->node, true);
     send_text(leader, "GET k\r\nSET k w\r\n");
     CHECK(begins(answers(leader, 80), "+OK\r\n"));
     CHECK(replica_has_waiting_reads(replica_on(&nodes, leader)));
