@@ -665,10 +665,11 @@ TEST(cluster_of_one)
     CONTAINS("NODES", "[{\"id\":\"node1\",\"address\":\"127.0.0.1:7001\",\"cluster_port\":8001,"
                       "\"role\":\"leader\",\"state\":\"ALIVE\"");
     CONTAINS("LEADER", "{\"leader\":\"node1\",\"address\":\"127.0.0.1:7001\",\"term\":1}");
-    CONTAINS("LEADER foo", "\"term\":1,\"partition\":11}"); /* slot 12182 of 16 partitions */
+    CONTAINS("LEADER foo",
+             "\"term\":1,\"partition\":11,\"group\":"); /* slot 12182 of 16 partitions */
     CONTAINS("ROUTE foo", "{\"slot\":12182,\"partition\":11,\"leader\":\"node1\","
                           "\"address\":\"127.0.0.1:7001\",\"state\":\"OK\","
-                          "\"replicas\":[\"node1\"]}");
+                          "\"replicas\":[\"node1\"],\"group\":");
     CONTAINS("REPLICAS foo", "[{\"id\":\"node1\",\"address\":\"127.0.0.1:7001\",\"role\":"
                              "\"leader\",\"state\":\"ALIVE\",\"applied_index\":9,\"lag\":1}]");
     CONTAINS("SHARDS", "{\"partition\":15,\"slots\":[15360,16383],\"leader\":\"node1\"");
