@@ -89,7 +89,7 @@ def verify_once(nodes, is_disturbed):
     if "VIOLATED" not in said:
         return None
     counts = re.findall(r"(?m)^ *(acknowledged writes.*?|writes that.*?|reads at.*?|all levels.*?|"
-                        r"[A-Z]+) +(\d+)$", said)
+                        r"reads that.*?|sets of.*?|[A-Z]+) +(\d+)$", said)
     return ", ".join(f"{what} {count}" for what, count in counts if count != "0")
 
 

@@ -13,10 +13,18 @@ import harness
 import wire
 from relay import Relay
 
-MUTANT = "build/release/mutant/MUT_READ_LOCAL"      # followers answer reads that ask the leader
 KEYS = 3                                            # in use at a time
 ROUNDS = 10                                         # one is enough, but nothing promises it
 BRISK = ("--keys", str(KEYS), "--rate", "5000")
+TORN = r"reads that saw a part of one +[1-9]"
+
+
+def mutant(name):
+    """Servers that are started within it have this bug."""
+    target = f"build/release/mutant/{name}"
+    subprocess.run(["make", "--no-print-directory", target], cwd=harness.ROOT, check=True,
+                   capture_output=True, timeout=300)
+    return unittest.mock.patch.object(harness, "MINIDB", os.path.join(harness.ROOT, target))
 
 
 class Verify:
@@ -58,10 +66,24 @@ def await_load(server):
     cluster.await_true("the load goes on", has_gone_on)
 
 
+def await_ledger(server, name):
+    """A key of the transactions whose name goes on like this."""
+    found = []
+
+    def is_there():
+        with wire.Client(server.port) as client:
+            keys = client.call("KEYS", f"minidb-verify:*:{name}*")
+        found.extend(keys if isinstance(keys, list) else [])
+        return bool(found)
+    cluster.await_true(f"a key of {name}", is_there)
+    return found[0]
+
+
 class Sound(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3, "--partitions", "32", "--chaos", "yes").__enter__()
+        cls.nodes = cluster.Cluster(3, "--partitions", "32", "--chaos", "yes",
+                                    is_sharded=True).__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 
     def test_nodes_that_are_killed(self):
@@ -78,6 +100,7 @@ class Sound(harness.TestCase):
         self.assertRegex(said, r"SOUND: every promise was kept \(seed \d+\)")
         self.assertRegex(said, r" [1-9]\d* answered")
         self.assertRegex(said, r"jobs that a queue handed out +[1-9]")
+        self.assertRegex(said, r"transactions over several keys +[1-9]\d* \(with a {tag}")
         xml.dom.minidom.parse(picture)
         self.assertEqual(cluster.ask_until(nodes, "DBSIZE"), 0, "its keys are deleted")
 
@@ -93,11 +116,28 @@ class Sound(harness.TestCase):
         for node in nodes.nodes:
             self.assertEqual(cluster.ask_until_node(node, "FAULT", "LIST"), [])
 
+    def test_one_group_that_loses_its_leader_and_is_split(self):
+        with cluster.Cluster(3, "--partitions", "32", is_sharded=False) as nodes:
+            leader = nodes.leader_of("a")
+            other = next(node for node in nodes if node is not leader)
+            verify = Verify(self, other.port, *BRISK, "--faults", "none")
+            await_load(other)
+            leader.kill()
+            leader.start()
+            await_load(other)
+            await_ledger(other, "ledger-")
+            cluster.ask_until(nodes, "CONFIG", "SET", "CLUSTER", "groups", 32)
+            await_ledger(other, "ledger{")
+            status, said = verify.interrupt()
+            self.assertEqual(status, 0, said)
+            self.assertEqual(cluster.ask_until(nodes, "DBSIZE"), 0, "its keys are deleted")
+
     def test_it_ends_by_itself(self):
         with harness.Server() as server:
             status, said = Verify(self, server.port, "--duration", "1").end()
             self.assertEqual(status, 0, said)
             self.assertIn("SOUND", said)
+            self.assertRegex(said, r"transactions over several keys +[1-9]\d*\n")
             self.assertEqual(server.command("DBSIZE"), 0)
 
     def test_wrong_use(self):
@@ -134,6 +174,7 @@ class Teeth(harness.TestCase):
                 self.assertRegex(said, r"acknowledged writes that were lost   [1-9]")
                 self.assertIn("No order of the operations explains", said)
                 self.assertIn("VIOLATED", said)
+                self.assertIn("transactions over several keys were skipped", said)
                 self.assertEqual(replica.command("DBSIZE"), 0)
 
     def test_a_job_that_is_stolen_and_one_that_is_repeated(self):
@@ -148,10 +189,37 @@ class Teeth(harness.TestCase):
             self.assertEqual(status, 1, said)
             self.assertRegex(said, r"acknowledged and lost +1\n +twice, or never pushed +1\n")
 
+    def test_each_key_of_a_transaction_is_watched(self):
+        """A list that has lost an entry, an account, a set, a hash and a sorted set."""
+        for key, command, found in (
+                (0, "LPOP", r"were lost +1\n(.*\n)+ +sets of keys without one order +1\n"),
+                (3, "INCR", TORN), (7, "SPOP", TORN), (8, "DEL", TORN),
+                (9, "ZPOPMIN", TORN)):
+            with self.subTest(key), harness.Server("--partitions", "16") as server:
+                verify = Verify(self, server.port, *BRISK)
+                name = await_ledger(server, f"ledger-{key}:")
+                server.command(command, name)
+                status, said = verify.interrupt()
+                self.assertEqual(status, 1, said)
+                self.assertRegex(said, found)
+
+    def test_transactions_that_do_not_wait_for_each_other(self):
+        with mutant("MUT_OVERLAY_UNDRAINED"), \
+             cluster.Cluster(3, "--partitions", "32", "--chaos", "yes", is_sharded=False) as nodes:
+            for node in nodes.nodes:        # commits are always under way
+                self.assertEqual(node.command("FAULT", "DELAY", 2, "FOR", "1h"), "OK")
+            for _ in range(ROUNDS):
+                verify = Verify(self, nodes[0].port, *BRISK, "--faults", "none")
+                await_load(nodes[0])
+                status, said = verify.interrupt()
+                if status != 0:
+                    break
+            self.assertEqual(status, 1, said)
+            self.assertRegex(said, r"(a part of one|without one order) +[1-9]")
+
     def test_a_minidb_with_a_known_bug(self):
-        subprocess.run(["make", "--no-print-directory", MUTANT], cwd=harness.ROOT, check=True,
-                       capture_output=True, timeout=300)
-        with unittest.mock.patch.object(harness, "MINIDB", os.path.join(harness.ROOT, MUTANT)), \
+        """Followers answer reads that ask the leader."""
+        with mutant("MUT_READ_LOCAL"), \
              cluster.Cluster(3, "--partitions", "32", "--chaos", "yes") as nodes:
             for node in nodes.nodes:        # followers are always behind
                 self.assertEqual(node.command("FAULT", "DELAY", 2, "FOR", "1h"), "OK")

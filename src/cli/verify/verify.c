@@ -17,13 +17,16 @@
 #include <unistd.h>
 
 enum { EXIT_USAGE = 2, TIMEOUT_MS = 10000, NODES_BYTES = 4096, SHOW_US = 250000 };
-enum { DBS_MAX = 1 + VERIFY_CLIENTS_MAX + VERIFY_QUEUE_CLIENTS + VERIFY_MEMBERS_MAX };
+enum {
+    DBS_MAX = 1 + VERIFY_CLIENTS_MAX + VERIFY_QUEUE_CLIENTS + VERIFY_TRANSACTION_CLIENTS +
+              VERIFY_MEMBERS_MAX
+};
 
 static const char usage[] =
     "usage: minidb-cli [-h host] [-p port] [-a password] verify [options]\n\n"
     "Lets clients write and read while things go wrong, and judges what they saw: were\n"
     "acknowledged writes lost, was one carried out twice, is every read explained,\n"
-    "did a queue hand out each job once?\n"
+    "are transactions whole and in one order, did a queue hand out each job once?\n"
     "It works in keys of its own, which it deletes.  Exit status: 0 when all promises were "
     "kept.\n\n"
     "  --duration time       seconds, or with a unit: 90s, 5m [30]\n"
@@ -149,6 +152,9 @@ static uint32_t dbs_list(const struct verify *verify, struct minidb *out[DBS_MAX
     for (uint32_t i = 0; i < verify->queue.clients_count; i++) {
         out[count++] = verify->queue.clients[i].db;
     }
+    for (uint32_t i = 0; i < verify->transactions.clients_count; i++) {
+        out[count++] = verify->transactions.clients[i].db;
+    }
     for (uint32_t i = 0; i < verify->members_count; i++) {
         if (verify->members[i].db != NULL) {
             out[count++] = verify->members[i].db;
@@ -164,7 +170,8 @@ static bool is_idle(const struct verify *verify)
     for (uint32_t i = dbs_list(verify, dbs); i > 0; i--) {
         pending += minidb_pending(dbs[i - 1]);
     }
-    return pending == 0 && verify_load_is_idle(verify) && verify_queue_is_over(verify);
+    return pending == 0 && verify_load_is_idle(verify) && verify_queue_is_over(verify) &&
+           verify_transactions_is_over(verify);
 }
 
 /* Waits for whatever comes first, and lets every client do its part. */
@@ -249,6 +256,8 @@ static void run(struct verify *verify)
             due_us = verify_load_step(verify);
             due_us = fault_us < due_us ? fault_us : due_us;
         }
+        uint64_t transaction_us = verify_transactions_step(verify);
+        due_us = transaction_us < due_us ? transaction_us : due_us;
         uint64_t queue_us = verify_queue_step(verify);
         wait_once(verify, descriptor, queue_us < due_us ? queue_us : due_us);
         phase_step(verify);
@@ -307,6 +316,7 @@ static void free_all(struct verify *verify)
         minidb_close(verify->queue.clients[i].db);
     }
     buffer_free(&verify->queue.jobs);
+    verify_transactions_free(&verify->transactions);
     minidb_close(verify->master);
     mem_free(verify->clients);
     buffer_free(&verify->options.nodes);
@@ -345,9 +355,11 @@ static int prove(struct verify *verify)
     (void)fflush(stdout);
     verify_load_begin(verify);
     verify_queue_begin(verify);
+    verify_transactions_begin(verify);
     run(verify);
     verify_judge(verify);
     verify_queue_judge(verify);
+    verify_transactions_judge(verify);
     verify_report(verify);
     if (options->svg != NULL && !verify_draw(verify)) {
         (void)fprintf(stderr, "minidb-cli: cannot write %s\n", options->svg);

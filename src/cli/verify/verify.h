@@ -6,6 +6,7 @@
  *   verify_load.c     what the clients ask
  *   verify_history.c  what they asked and saw, and the judgement
  *   verify_queue.c    a job queue with clients that wait, and its judgement
+ *   verify_transactions.c   transactions over any keys and collections, and their judgement
  *   verify_faults.c   when what goes wrong
  *   verify_report.c   verdict, timeline, picture
  *
@@ -39,6 +40,7 @@ enum {
     VERIFY_FAULTS_MAX = 4096,
     VERIFY_MEMBERS_MAX = 64,
     VERIFY_QUEUE_CLIENTS = 4,
+    VERIFY_TRANSACTION_CLIENTS = 6,
     VERIFY_NONE = UINT32_MAX,
     VERIFY_LEVELS = MINIDB_STRONG + 1,
 };
@@ -75,6 +77,9 @@ struct verify_history {
 struct verify_verdict {
     uint32_t answered, refused, unknown;
     uint32_t lost, doubled; /* acknowledged writes */
+    uint32_t transactions;  /* that were answered */
+    uint32_t torn;          /* reads that saw a part of a transaction */
+    uint32_t unordered;     /* sets of keys whose transactions no order explains */
     uint32_t jobs, jobs_lost;
     uint32_t jobs_doubled;          /* handed out twice, or although nobody pushed them */
     uint32_t went_back, made_up;    /* reads at ANY: older than what was seen; never written */
@@ -149,6 +154,28 @@ struct verify_queue {
 
 enum verify_phase { VERIFY_LOADING, VERIFY_READING, VERIFY_CLEANING, VERIFY_OVER };
 
+struct verify_transaction_client {
+    struct verify *verify;
+    struct minidb *db;
+    uint64_t next_us;
+    bool has_moved;
+    uint32_t ledger, op; /* under way */
+    uint32_t steps_left; /* in the end: requests about that ledger */
+    uint32_t failures;   /* of the next of these */
+};
+
+struct verify_transactions {
+    struct verify_transaction_client clients[VERIFY_TRANSACTION_CLIENTS];
+    uint32_t clients_count;
+    char skipped[128];              /* why there are no clients */
+    struct verify_ledger **ledgers; /* owned, and each of them */
+    uint32_t count;
+    bool is_tagged;          /* keys of different groups were refused */
+    enum verify_phase phase; /* that the following is about */
+    uint32_t swept;          /* ledgers */
+    uint64_t answered_us;
+};
+
 struct verify {
     const struct cli *cli;
     struct verify_options options;
@@ -163,6 +190,7 @@ struct verify {
     uint32_t swept;                  /* keys that were read or deleted in this phase */
     struct verify_history history;
     struct verify_queue queue;
+    struct verify_transactions transactions;
     struct verify_verdict verdict;
     char refusal[128]; /* the last one */
     /* faults */
@@ -199,6 +227,16 @@ void verify_queue_begin(struct verify *verify);
 uint64_t verify_queue_step(struct verify *verify);
 bool verify_queue_is_over(const struct verify *verify);
 void verify_queue_judge(struct verify *verify);
+
+/* ── verify_transactions.c ───────────────────────────────────────────────────────────────────── */
+
+void verify_transactions_begin(struct verify *verify);
+/* As verify_load_step. */
+uint64_t verify_transactions_step(struct verify *verify);
+/* Nothing is left to be asked in this phase. */
+bool verify_transactions_is_over(const struct verify *verify);
+void verify_transactions_judge(struct verify *verify);
+void verify_transactions_free(struct verify_transactions *all);
 
 /* ── verify_history.c ────────────────────────────────────────────────────────────────────────── */
 

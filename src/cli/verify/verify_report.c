@@ -143,7 +143,8 @@ static void print_culprit(const struct verify *verify)
 bool verify_is_sound(const struct verify_verdict *verdict)
 {
     uint32_t broken = verdict->lost + verdict->doubled + verdict->went_back + verdict->made_up +
-                      verdict->jobs_lost + verdict->jobs_doubled;
+                      verdict->jobs_lost + verdict->jobs_doubled + verdict->torn +
+                      verdict->unordered;
     for (uint32_t level = 0; level < VERIFY_LEVELS; level++) {
         broken += verdict->broken[level];
     }
@@ -168,6 +169,21 @@ static void print_levels(const struct verify *verify)
     }
 }
 
+static void print_transactions(const struct verify *verify)
+{
+    const struct verify_verdict *verdict = &verify->verdict;
+    if (verify->transactions.clients_count == 0) {
+        printf("transactions over several keys were skipped: %s\n", verify->transactions.skipped);
+        return;
+    }
+    printf("transactions over several keys       %u%s\n"
+           "  reads that saw a part of one       %u\n"
+           "  sets of keys without one order     %u\n",
+           verdict->transactions,
+           verify->transactions.is_tagged ? " (with a {tag}: there are several groups)" : "",
+           verdict->torn, verdict->unordered);
+}
+
 void verify_report(const struct verify *verify)
 {
     const struct verify_verdict *verdict = &verify->verdict;
@@ -184,6 +200,7 @@ void verify_report(const struct verify *verify)
            "keys that are not linearizable, with their reads at\n",
            verdict->lost, verdict->doubled);
     print_levels(verify);
+    print_transactions(verify);
     if (verify->queue.clients_count > 0) {
         printf("jobs that a queue handed out         %u\n"
                "  acknowledged and lost              %u\n"
