@@ -223,14 +223,16 @@ enum {
     DELTA_OUTLINE_BYTES_MAX = 32 << 20,   /* that its sender holds; a key takes 0.54 */
 
     /* Backups: partitions that are read out piece by piece (storage/snapshot/readouts.h). */
-    READOUTS_MAX = 8,                   /* at a time on a node */
+    READOUTS_MAX = 8,                   /* at a time on a node, each of a partition or a group */
+    READOUTS_SHARING_MAX = 4,           /* of the same partition */
     READOUT_LEFT_MS = 1000,             /* then another may take the place: the client has gone */
-    READOUT_IDLE_MS = 10000,            /* between two pieces */
-    READOUT_KEPT_BYTES_MAX = 256 << 20, /* what has changed since and is kept: 2 GiB for all */
+    READOUT_IDLE_MS = 30000,            /* between two pieces */
+    READOUT_KEPT_BYTES_MAX = 256 << 20, /* for each, of what has changed since it began */
+    READOUT_KEPT_PART = 4,              /* beyond that all of them share this part of the data */
     READOUT_PIECE_BYTES = 256 << 10,    /* with READOUT_PIECE_KEYS less than a millisecond */
     READOUT_PIECE_KEYS = 4096,
     SYNCS_MAX = 4,             /* RDB files of the whole cluster that a node sends at a time */
-    SYNC_HELD_BYTES = 8 << 20, /* of a partition, which can be begun anew until they are sent */
+    SYNC_HELD_BYTES = 8 << 20, /* of a group, which can be begun anew until they are sent */
 
     /* Loop. */
     PIPELINE_BATCH = 32,           /* requests staged together for prefetching */

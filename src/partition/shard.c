@@ -42,6 +42,18 @@ static uint64_t applied_index(const void *shard, uint32_t partition)
     return ((const struct shard *)shard)->groups[partition].applied;
 }
 
+static uint32_t width_of_groups(const void *context)
+{
+    const struct shard *shard = context;
+    return shard->consensus != NULL ? 1u << shard->consensus->shift : shard->keyspace.count;
+}
+
+static bool is_unfit_partition(const void *shard, uint32_t partition)
+{
+    const struct group *group = &((const struct shard *)shard)->groups[partition];
+    return group_is_damaged(group) || group_is_disputed(group);
+}
+
 void shard_init(struct shard *shard, struct io *io, uint32_t partitions, uint64_t hash_seed,
                 struct meter *meter)
 {
@@ -49,6 +61,9 @@ void shard_init(struct shard *shard, struct io *io, uint32_t partitions, uint64_
     keyspace_init(&shard->keyspace, partitions, hash_seed);
     shard->keyspace.applied.index = applied_index;
     shard->keyspace.applied.context = shard;
+    shard->keyspace.groups.width = width_of_groups;
+    shard->keyspace.groups.is_unfit = is_unfit_partition;
+    shard->keyspace.groups.context = shard;
     shard->groups = mem_zalloc(partitions * sizeof(*shard->groups));
     shard->sessions = mem_zalloc(partitions * sizeof(*shard->sessions));
     for (uint32_t i = 0; i < partitions; i++) {

@@ -5,8 +5,9 @@
  *
  * The answer is a gap (gap.h).  It is filled with one partition after the other, which this node
  * asks for as a backup would (READOUT), a piece at a time and only as quickly as the client reads.
- * A partition is held back until it is whole or large, so that it can be begun anew when its leader
- * changes.  Later than that nothing can be taken back, and the connection is closed.
+ * The partitions of a group are of one moment.  They are held back until they are whole or large,
+ * so that they can be begun anew when their leader changes.  Later than that nothing can be taken
+ * back, and the connection is closed.
  *
  * Read next: command/keys/cmd_readout.c.
  */
@@ -32,12 +33,14 @@ struct sync {
     bool is_lost;
     char mark[MARK_BYTES + 1];
     uint32_t partition, partitions;
-    uint64_t ticket, piece; /* 0, 0: the partition is still to be begun */
-    bool is_begun;          /* some of it was let go */
+    uint32_t first, end;    /* the partitions of the readout */
+    uint64_t ticket, piece; /* ticket 0: the readout is still to be begun */
+    bool asks_group;        /* the answer will be a ticket, and no piece */
+    bool is_begun;          /* some of the readout was let go */
     uint32_t failures;      /* in a row */
     bool has_failed;        /* just now */
     uint64_t not_before_ms;
-    struct buffer held;  /* of the partition */
+    struct buffer held;  /* of the readout */
     struct buffer ready; /* for the client */
     uint64_t crc;
 };
@@ -102,46 +105,74 @@ static bool line_behind(struct slice *rest, const char *name, uint64_t *out_numb
     return text_to_u64(slice_make(at, (size_t)(line_end - at)), out_number);
 }
 
-static void piece_take(struct sync *sync, struct slice resp)
+static void failure_take(struct sync *sync, struct slice resp)
 {
+    /* Who has no majority has waited for one; a partition that others read is free soon. */
+    sync->failures += resp.size > 5 && memcmp(resp.data, "-BUSY", 5) == 0 ? 1 : SLOW_FAILURE;
+    sync->is_lost = sync->is_begun || sync->failures > FAILURES_MAX;
+    sync->has_failed = true;
+    sync->partition = sync->first;
+    sync->ticket = 0;
+    sync->piece = 0;
+    sync->held.size = 0;
+    gap_wake(&sync->gap);
+}
+
+static bool group_take(struct sync *sync, struct slice resp)
+{
+    uint64_t first = 0;
+    uint64_t count = 0;
+    bool is_good = line_behind(&resp, "first\r\n:", &first) &&
+                   line_behind(&resp, "count\r\n:", &count) &&
+                   line_behind(&resp, "ticket\r\n:", &sync->ticket);
+    sync->end = (uint32_t)(first + count);
+    return is_good && sync->end > sync->partition && sync->end <= sync->partitions;
+}
+
+static bool piece_take(struct sync *sync, struct slice resp)
+{
+    uint64_t ticket = 0; /* of the partition's last piece */
     uint64_t size = 0;
-    if (resp.data[0] != '%' || !line_behind(&resp, "ticket\r\n:", &sync->ticket) ||
-        !line_behind(&resp, "data\r\n$", &size) || size > resp.size) {
-        /* Who has no majority has waited for one; a partition that others read is free soon. */
-        sync->failures += resp.size > 5 && memcmp(resp.data, "-BUSY", 5) == 0 ? 1 : SLOW_FAILURE;
-        sync->is_lost = sync->is_begun || sync->failures > FAILURES_MAX;
-        sync->has_failed = true;
-        sync->ticket = 0;
-        sync->piece = 0;
-        sync->held.size = 0;
-        gap_wake(&sync->gap);
-        return;
+    if (!line_behind(&resp, "ticket\r\n:", &ticket) || !line_behind(&resp, "data\r\n$", &size) ||
+        size > resp.size) {
+        return false;
+    }
+    if (sync->ticket == 0) { /* a partition by itself */
+        sync->ticket = ticket;
+        sync->end = sync->partition + 1;
     }
     if (sync->piece++ == 0) {
         rdb_put_database(&sync->held, 0);
     }
     buffer_append(&sync->held, resp.data, size);
-    if (sync->ticket == 0 || sync->is_begun || sync->held.size >= SYNC_HELD_BYTES) {
-        held_let_go(sync);
-        sync->is_begun = sync->ticket != 0;
-    }
-    if (sync->ticket == 0) {
+    if (ticket == 0) {
         sync->piece = 0;
-        sync->failures = 0;
         sync->partition += 1;
+    }
+    bool is_whole = sync->partition == sync->end;
+    if (is_whole || sync->is_begun || sync->held.size >= SYNC_HELD_BYTES) {
+        held_let_go(sync);
+        sync->is_begun = !is_whole;
+    }
+    if (is_whole) {
+        sync->first = sync->partition;
+        sync->ticket = 0;
+        sync->failures = 0;
     }
     if (sync->partition == sync->partitions) {
         rdb_put_end(&sync->ready, sync->crc);
         buffer_append(&sync->ready, sync->mark, MARK_BYTES);
     }
+    return true;
 }
 
 static void answer_take(struct answer_taker *taker, struct slice resp)
 {
     struct sync *sync = (struct sync *)(void *)((char *)taker - offsetof(struct sync, taker));
     sync->is_asking = false;
-    if (sync->has_gap && resp.size > 0) {
-        piece_take(sync, resp);
+    if (sync->has_gap && resp.size > 0 &&
+        (resp.data[0] != '%' || !(sync->asks_group ? group_take : piece_take)(sync, resp))) {
+        failure_take(sync, resp);
     }
     sync_release(sync);
 }
@@ -157,10 +188,16 @@ static void piece_ask(struct pipeline *pipeline, struct sync *sync)
     } while (keyspace_partition(keyspace, argv[1]) != sync->partition);
     argv[2] = slice_make(texts[1], text_from_u64(sync->ticket, texts[1]));
     argv[3] = slice_make(texts[2], text_from_u64(sync->piece, texts[2]));
+    sync->asks_group = sync->ticket == 0 && keyspace_group_width(keyspace) > 1;
+    if (sync->asks_group) {
+        argv[2] = slice_from("GROUP");
+    }
     struct staged staged = {
         .conn = sync->gap.conn,
         .argv = argv,
-        .argc = sync->ticket == 0 ? 2 : 4,
+        .argc = sync->ticket != 0  ? 4
+                : sync->asks_group ? 3
+                                   : 2,
         .command = command_at(COMMAND_ID_readout),
         .place = { .partition = sync->partition,
                    .hash = keyspace_hash(keyspace, argv[1]),

@@ -6,6 +6,11 @@
  * when its partition is whole: the manifest says so only then.  Partitions that stay without a
  * majority, or damaged, are left out and named; the backup is not complete then.
  *
+ * The partitions of a group are read under one ticket, which makes them one moment; such groups go
+ * one after the other.  The manifest names their files together, and a piece that is lost makes the
+ * whole group begin anew.  After GROUP_TRIES the rest is saved partition by partition: that is
+ * better than no backup, but it is an error.
+ *
  * Read next: cli_backup_files.h, command/keys/cmd_readout.c.
  */
 #include "base/crc64.h"
@@ -32,6 +37,16 @@
 
 enum { LANES = 4, PATH_BYTES = 4096, KEY_BYTES = 24, PAUSE_MS = 200, SYNC_MS = 2000 };
 enum { OUTAGE_MS = 15000 }; /* nothing was read for so long: it is no election */
+enum { GROUP_TRIES = 5 };
+
+/* The group that is being read. */
+struct group_readout {
+    uint64_t ticket; /* 0: none is */
+    uint32_t first, end;
+    uint64_t at_ms;
+    uint32_t done; /* of the backup when it began, and likewise: */
+    uint64_t all_keys, bytes;
+};
 
 struct lane {
     struct cli_conn conn;
@@ -55,6 +70,9 @@ struct backup {
     struct cli_nodes nodes;
     struct lane lanes[LANES];
     uint32_t next, done; /* partitions */
+    uint32_t width;      /* of groups; 1: each partition is read by itself */
+    struct group_readout group;
+    uint32_t losses; /* of groups that had to begin anew */
     bool is_left_out[PARTITIONS_MAX];
     uint32_t left_out;
     struct buffer outage;     /* the error of the first of those */
@@ -154,6 +172,29 @@ static void keys_find(struct backup *backup)
     }
 }
 
+/* By the answer to SHARDS.  Older servers name no groups. */
+static uint32_t width_of(const struct cli_reply *reply)
+{
+    uint32_t width = 0;
+    for (uint32_t i = 0, at = 1; i < reply->nodes[0].count; i++, at = reply->nodes[at].end) {
+        uint32_t group = cli_map_find(reply, at, "group");
+        width += group != 0 && reply->nodes[group].integer == 0;
+    }
+    return width > 0 ? width : 1;
+}
+
+/* What is missing of a group cannot be read as of the moment of the rest. */
+static bool has_part_of_group(const struct backup *backup)
+{
+    const struct backup_part *parts = backup->manifest.parts;
+    for (uint32_t i = 0; i < backup->manifest.partitions; i++) {
+        if (parts[i].is_there != parts[i - i % backup->width].is_there) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Begins the manifest, or compares it with the cluster. */
 static bool partitions_learn(struct backup *backup)
 {
@@ -174,6 +215,11 @@ static bool partitions_learn(struct backup *backup)
     }
     if (partitions == 0 || partitions > PARTITIONS_MAX || HASH_SLOTS % partitions != 0) {
         return cli_fail(&backup->error, "this server is no minidb that can be backed up");
+    }
+    backup->width = width_of(reply);
+    if (backup->manifest.partitions == partitions && has_part_of_group(backup)) {
+        backup_manifest_free(&backup->manifest);
+        memset(&backup->manifest, 0, sizeof(backup->manifest));
     }
     if (backup->manifest.partitions == 0) {
         char text[64];
@@ -216,20 +262,25 @@ static void lane_close(struct lane *lane)
     }
 }
 
+static uint64_t wall_ms(void)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
 /* From the first piece on. */
 static bool partition_begin(struct backup *backup, struct lane *lane)
 {
     char name[BACKUP_NAME_BYTES];
     struct buffer head = { 0 };
-    struct timespec now;
-    (void)clock_gettime(CLOCK_REALTIME, &now);
     lane_close(lane);
     backup_name(lane->partition, name);
     lane->file = openat(backup->dir_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (lane->file < 0) {
         return fail_file(backup, name);
     }
-    lane->ticket = 0;
+    lane->ticket = backup->group.ticket;
     lane->piece = 0;
     lane->bytes = 0;
     lane->keys = 0;
@@ -237,11 +288,17 @@ static bool partition_begin(struct backup *backup, struct lane *lane)
     lane->sums.text.size = 0;
     lane->sums.crc = 0;
     lane->sums.filled = 0;
-    lane->at_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    lane->at_ms = backup->group.ticket != 0 ? backup->group.at_ms : wall_ms();
     rdb_put_head(&head, &rdb_own_dialect);
     bool is_written = lane_write(backup, lane, buffer_slice(&head));
     buffer_free(&head);
     return is_written;
+}
+
+/* One lane asks for the group's ticket, while the others rest. */
+static bool lacks_ticket(const struct backup *backup)
+{
+    return backup->width > 1 && backup->group.ticket == 0;
 }
 
 static void piece_ask(const struct backup *backup, struct lane *lane)
@@ -250,7 +307,10 @@ static void piece_ask(const struct backup *backup, struct lane *lane)
     struct slice args[4] = { slice_from("READOUT"), slice_from(backup->keys[lane->partition]) };
     args[2] = slice_make(numbers[0], text_from_u64(lane->ticket, numbers[0]));
     args[3] = slice_make(numbers[1], text_from_u64(lane->piece, numbers[1]));
-    cli_request(&lane->conn.output, args, lane->ticket == 0 ? 2 : 4);
+    if (lacks_ticket(backup)) {
+        args[2] = slice_from("GROUP");
+    }
+    cli_request(&lane->conn.output, args, lacks_ticket(backup) ? 3 : lane->ticket == 0 ? 2 : 4);
     lane->retry_ms = 0;
 }
 
@@ -336,7 +396,35 @@ static bool left_out_fail(struct backup *backup)
     return false;
 }
 
-/* After an error, which may pass: the partition from its beginning. */
+/* Forgets what was read of the group.  The partitions that were left out stay so. */
+static void group_abandon(struct backup *backup)
+{
+    for (uint32_t i = 0; i < LANES; i++) {
+        struct lane *lane = &backup->lanes[i];
+        lane_close(lane);
+        cli_conn_close(&lane->conn); /* answers may be on their way */
+        lane->is_busy = false;
+        lane->retry_ms = 0;
+    }
+    backup->next = backup->group.first;
+    backup->done = backup->group.done;
+    backup->all_keys = backup->group.all_keys;
+    backup->bytes = backup->group.bytes;
+    backup->lines.size = 0;
+    backup->group.ticket = 0;
+}
+
+/* Under a group's ticket the same piece is asked for again: the answer says whether it is lost. */
+static bool lane_rewind(struct backup *backup, struct lane *lane)
+{
+    if (backup->group.ticket != 0) {
+        return true;
+    }
+    backup->all_keys -= lane->keys;
+    return partition_begin(backup, lane);
+}
+
+/* After an error, which may pass. */
 static bool partition_again(struct backup *backup, struct lane *lane, struct slice error)
 {
     if (is_outage(error) &&
@@ -346,9 +434,40 @@ static bool partition_again(struct backup *backup, struct lane *lane, struct sli
     if (!cli_error_passes(error) || client_now_ms() - backup->moved_ms > CLI_PATIENCE_MS) {
         return cli_fail_text(&backup->error, error);
     }
-    backup->all_keys -= lane->keys;
+    if (backup->group.ticket != 0 && load_error_is(error, "NOREADOUT ")) {
+        group_abandon(backup);
+        backup->losses += 1;
+        backup->width = backup->losses < GROUP_TRIES ? backup->width : 1;
+        return true;
+    }
     lane->retry_ms = client_now_ms() + PAUSE_MS;
-    return partition_begin(backup, lane);
+    return lane_rewind(backup, lane);
+}
+
+/* Groups may have been split or merged since the backup began. */
+static bool ticket_take(struct backup *backup, struct lane *lane)
+{
+    const struct cli_reply *reply = &lane->conn.link.parser.reply;
+    int64_t first = number_of(reply, "first");
+    int64_t count = number_of(reply, "count");
+    int64_t ticket = number_of(reply, "ticket");
+    if (ticket <= 0 || first < 0 || first > lane->partition || count <= lane->partition - first ||
+        count > backup->manifest.partitions - first) {
+        return cli_fail(&backup->error, "the server does not answer with the partition's group");
+    }
+    backup->width = (uint32_t)count;
+    backup->group = (struct group_readout){
+        .ticket = (uint64_t)ticket,
+        .first = lane->partition,
+        .end = (uint32_t)(first + count),
+        .at_ms = lane->at_ms,
+        .done = backup->done,
+        .all_keys = backup->all_keys,
+        .bytes = backup->bytes,
+    };
+    lane->ticket = (uint64_t)ticket;
+    piece_ask(backup, lane);
+    return true;
 }
 
 static bool piece_take(struct backup *backup, struct lane *lane)
@@ -356,6 +475,9 @@ static bool piece_take(struct backup *backup, struct lane *lane)
     const struct cli_reply *reply = &lane->conn.link.parser.reply;
     if (reply->nodes[0].kind == CLI_ERROR) {
         return partition_again(backup, lane, cli_text(reply, 0));
+    }
+    if (lacks_ticket(backup)) {
+        return ticket_take(backup, lane);
     }
     uint32_t data = cli_map_find(reply, 0, "data");
     int64_t ticket = number_of(reply, "ticket");
@@ -380,6 +502,15 @@ static bool piece_take(struct backup *backup, struct lane *lane)
 
 /* ── all of them ─────────────────────────────────────────────────────────────────────────────── */
 
+static bool is_any_busy(const struct backup *backup)
+{
+    bool is_busy = false;
+    for (uint32_t i = 0; i < LANES; i++) {
+        is_busy |= backup->lanes[i].is_busy;
+    }
+    return is_busy;
+}
+
 /* The next partition that is missing, for a lane that has none. */
 static bool lane_fill(struct backup *backup, struct lane *lane)
 {
@@ -387,7 +518,8 @@ static bool lane_fill(struct backup *backup, struct lane *lane)
            (backup->manifest.parts[backup->next].is_there || backup->is_left_out[backup->next])) {
         backup->next += 1;
     }
-    if (lane->is_busy || backup->next == backup->manifest.partitions) {
+    uint32_t end = backup->group.ticket != 0 ? backup->group.end : backup->manifest.partitions;
+    if (lane->is_busy || backup->next >= end || (lacks_ticket(backup) && is_any_busy(backup))) {
         return true;
     }
     lane->is_busy = true;
@@ -406,8 +538,7 @@ static bool lane_reopen(struct backup *backup, struct lane *lane)
         return cli_fail(&backup->error, "%s", lane->conn.error);
     }
     if (lane->is_busy) {
-        backup->all_keys -= lane->keys;
-        if (!partition_begin(backup, lane)) {
+        if (!lane_rewind(backup, lane)) {
             return false;
         }
         piece_ask(backup, lane);
@@ -450,7 +581,13 @@ static bool step(struct backup *backup)
     }
     for (uint32_t i = 0; i < LANES && is_good; i++) {
         struct lane *lane = &backup->lanes[i];
-        is_good = (fds[i].revents == 0 && lane->retry_ms == 0) || lane_step(backup, lane);
+        is_good = lane->conn.link.fd < 0 || (fds[i].revents == 0 && lane->retry_ms == 0) ||
+                  lane_step(backup, lane);
+    }
+    if (is_good && backup->group.ticket != 0 && backup->next >= backup->group.end &&
+        !is_any_busy(backup)) {
+        backup->group.ticket = 0;
+        return lines_write(backup);
     }
     return is_good;
 }
@@ -472,13 +609,27 @@ static bool partitions_read(struct backup *backup)
     bool is_good = true;
     while (is_good && backup->done + backup->left_out < partitions) {
         is_good =
-            step(backup) && (client_now_ms() - backup->synced_ms < SYNC_MS || lines_write(backup));
+            step(backup) && (backup->group.ticket != 0 ||
+                             client_now_ms() - backup->synced_ms < SYNC_MS || lines_write(backup));
         cli_progress_show(&backup->progress, (double)backup->done / partitions, backup->all_keys);
     }
     cli_progress_clear(&backup->progress);
-    is_good = lines_write(backup) && is_good;
-    return is_good &&
-           (backup->left_out > 0 ? left_out_fail(backup) : manifest_add(backup, "complete\n"));
+    if (!is_good && backup->group.ticket != 0) {
+        group_abandon(backup);
+    }
+    if (!lines_write(backup) || !is_good) {
+        return false;
+    }
+    if (backup->left_out > 0) {
+        return left_out_fail(backup);
+    }
+    backup->manifest.is_complete = manifest_add(backup, "complete\n");
+    return backup->manifest.is_complete &&
+           (backup->losses < GROUP_TRIES ||
+            cli_fail(&backup->error,
+                     "%s: all keys are saved, but not as of one moment: the group had to begin "
+                     "anew %d times, because its leader or too many of its keys changed",
+                     backup->dir, GROUP_TRIES));
 }
 
 static void backup_free(struct backup *backup)

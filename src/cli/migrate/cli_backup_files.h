@@ -8,7 +8,7 @@
  *
  * Each file stands in the manifest when all of it is on the disk, with a CRC-32C of each MiB: so a
  * backup that was interrupted goes on with the partitions that are missing, and damage has a place.
- * The order of the lines is that in which files were finished.
+ * The order of the lines is that in which files were finished.  Those of a group come together.
  */
 #pragma once
 

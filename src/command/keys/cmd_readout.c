@@ -1,20 +1,26 @@
 /*
- * cmd_readout.c — READOUT: a partition as it was at one moment, piece by piece, for backups.
+ * cmd_readout.c — READOUT: partitions as they were at one moment, piece by piece, for backups.
  *
  *   READOUT key                   begins to read the partition in which the key would lie
  *   READOUT key ticket piece      goes on with piece 1, 2, 3 ...
+ *   READOUT key GROUP             begins to read all partitions of that one's group
  *
  * The answer is a map: `partition` and how many `partitions` there are, the `ticket`, 0 with the
  * last piece, how many `keys` begin in the piece, and the piece as `data`.  The pieces of a
  * partition, one behind the other, are what stands in an RDB file between its head and its end.  A
  * piece ends anywhere.  Partition 0 has the libraries and the loaded scripts, too.
  *
+ * GROUP answers no piece, but the `first` partition, their `count`, and a `ticket` under which each
+ * of them is read from piece 0 on.  Those that are damaged or disputed have no pieces.  It needs no
+ * cluster version: only a lone node has a group of several partitions before 0.3.
+ *
  * It is answered like any read of the key: by the partition's leader, whichever node is asked, and
  * showing all that was acknowledged before.  A piece can be had once: when an answer was lost, or
- * another node leads the partition now, that is read anew.
+ * another node leads the partition now, the readout has to begin anew.
  *
  * Read next: storage/snapshot/readouts.h, rdb_value.h, rdb_file.h.
  */
+#include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/catalog/catalog.h"
@@ -24,12 +30,15 @@
 #include "storage/kv/kv_entry.h"
 #include "storage/kv/kv_seal.h"
 
-enum { ARGC_BEGIN = 2, ARGC_GO_ON = 4 };
+enum { ARGC_BEGIN = 2, ARGC_GROUP = 3, ARGC_GO_ON = 4 };
 
 int readout_prepare(struct command_ctx *ctx)
 {
     uint64_t number = 0;
     ctx->consistency = CONSISTENCY_STRONG; /* whatever the default is */
+    if (ctx->argc == ARGC_GROUP && slice_equal_nocase(ctx->argv[2], "GROUP")) {
+        return 0;
+    }
     if (ctx->argc != ARGC_BEGIN && ctx->argc != ARGC_GO_ON) {
         return args_syntax_error(ctx);
     }
@@ -53,13 +62,13 @@ static bool has_expiring_fields(const struct kv_entry *entry)
 }
 
 /* All of a record but its value. */
-static void put_head(struct readout *readout, const struct kv_entry *entry, struct buffer *out)
+static void put_head(struct readout_part *part, const struct kv_entry *entry, struct buffer *out)
 {
     struct slice key = kv_entry_key(entry);
     uint32_t database = database_of(key);
-    if (database != readout->database) {
+    if (database != part->database) {
         rdb_put_database(out, database);
-        readout->database = database;
+        part->database = database;
     }
     if (kv_entry_expire_ms(entry) != KV_NO_EXPIRY) {
         rdb_put_expiry(out, kv_entry_expire_ms(entry));
@@ -110,15 +119,15 @@ static bool put_part(struct kv_view *view, struct buffer *out)
     return true;
 }
 
-static void put_entry(struct readout *readout, const struct kv_entry *entry, struct buffer *out)
+static void put_entry(struct readout_part *part, const struct kv_entry *entry, struct buffer *out)
 {
-    put_head(readout, entry, out);
+    put_head(part, entry, out);
     if (kv_entry_type(entry) == KV_STRING) {
         struct kv_scratch scratch;
         size_t size = kv_entry_value_unchecked(entry, &scratch).size;
         if (size > VALUE_BYTES_MAX) {
             rdb_put_length(out, size);
-            kv_view_part_begin(readout->view, entry);
+            kv_view_part_begin(part->view, entry);
         } else {
             rdb_put_string(out, kv_entry_value(entry, &scratch));
         }
@@ -128,28 +137,28 @@ static void put_entry(struct readout *readout, const struct kv_entry *entry, str
     items_of(&items, entry);
     rdb_put_count(out, &items);
     if (kv_entry_large(entry) != NULL) {
-        kv_view_part_begin(readout->view, entry);
+        kv_view_part_begin(part->view, entry);
     } else {
         (void)rdb_put_part(out, &items, 0, SIZE_MAX);
     }
 }
 
 /* Counts the keys that begin in it.  False: this was the last piece. */
-static bool put_piece(struct readout *readout, struct buffer *out, uint32_t *keys)
+static bool put_piece(struct readout_part *part, struct buffer *out, uint32_t *keys)
 {
     while (*keys < READOUT_PIECE_KEYS && out->size < READOUT_PIECE_BYTES) {
-        if (put_part(readout->view, out)) {
+        if (put_part(part->view, out)) {
             continue;
         }
-        const struct kv_entry *entry = kv_view_next(readout->view);
+        const struct kv_entry *entry = kv_view_next(part->view);
         if (entry == NULL || !kv_entry_check(entry)) {
             return false;
         }
         if (!database_is_catalog(kv_entry_key(entry))) {
-            put_entry(readout, entry, out);
+            put_entry(part, entry, out);
             *keys += 1;
         } else if (kv_entry_large(entry) != NULL) {
-            kv_view_part_begin(readout->view, entry);
+            kv_view_part_begin(part->view, entry);
         } else if (!database_is_piece(kv_entry_key(entry))) {
             (void)catalog_put_records(entry, 0, SIZE_MAX, out);
         }
@@ -157,24 +166,58 @@ static bool put_piece(struct readout *readout, struct buffer *out, uint32_t *key
     return true;
 }
 
+static struct readout *begin(struct command_ctx *ctx, struct kv *const *kvs, uint32_t first,
+                             uint32_t count)
+{
+    struct readout *begun =
+        readout_begin(&ctx->keyspace->readouts, kvs, first, count, ctx->seed >> 1, ctx->now_ms);
+    if (begun == NULL) {
+        reply_error(ctx->reply, "BUSY this partition is being read out, or too many are");
+    }
+    return begun;
+}
+
+/* A partition that is unfit now may be mended before it is asked for, but its view would not be. */
+static void begin_group(struct command_ctx *ctx, uint32_t partition)
+{
+    const struct keyspace *keyspace = ctx->keyspace;
+    const void *context = keyspace->groups.context;
+    uint32_t count = keyspace_group_width(keyspace);
+    uint32_t first = partition - partition % count;
+    struct kv **kvs = mem_alloc(count * sizeof(struct kv *));
+    uint32_t fit = 0;
+    for (uint32_t p = first; p < first + count; p++) {
+        bool is_fit = context == NULL || !keyspace->groups.is_unfit(context, p);
+        kvs[p - first] = is_fit ? keyspace->partitions[p] : NULL;
+        fit += is_fit;
+    }
+    const struct readout *begun = fit > 0 ? begin(ctx, kvs, first, count) : NULL;
+    mem_free(kvs);
+    if (fit == 0) {
+        reply_error(ctx->reply, "CLUSTERDOWN no partition of this group is served");
+    } else if (begun != NULL) {
+        reply_map(ctx->reply, 3);
+        reply_text(ctx->reply, "first");
+        reply_integer(ctx->reply, first);
+        reply_text(ctx->reply, "count");
+        reply_integer(ctx->reply, count);
+        reply_text(ctx->reply, "ticket");
+        reply_integer(ctx->reply, (int64_t)begun->ticket);
+    }
+}
+
 static struct readout *find(struct command_ctx *ctx, uint32_t partition)
 {
-    struct readouts *readouts = &ctx->keyspace->readouts;
     uint64_t ticket = 0;
     uint64_t piece = 0;
     if (ctx->argc == ARGC_BEGIN) {
-        struct kv *kv = ctx->keyspace->partitions[partition];
-        struct readout *begun = readout_begin(readouts, kv, partition, ctx->seed >> 1, ctx->now_ms);
-        if (begun == NULL) {
-            reply_error(ctx->reply, "BUSY this partition is being read out, or too many are");
-        }
-        return begun;
+        return begin(ctx, &ctx->keyspace->partitions[partition], partition, 1);
     }
     bool is_number = text_to_u64(ctx->argv[2], &ticket) && text_to_u64(ctx->argv[3], &piece);
-    struct readout *found = is_number ? readout_find(readouts, ticket, piece) : NULL;
-    if (found == NULL || found->partition != partition) {
+    struct readout *found =
+        is_number ? readout_find(&ctx->keyspace->readouts, ticket, partition, piece) : NULL;
+    if (found == NULL) {
         reply_error(ctx->reply, "NOREADOUT no such piece (any more): begin the partition anew");
-        return NULL;
     }
     return found;
 }
@@ -182,6 +225,10 @@ static struct readout *find(struct command_ctx *ctx, uint32_t partition)
 void readout_command(struct command_ctx *ctx)
 {
     uint32_t partition = keyspace_partition(ctx->keyspace, ctx->argv[1]);
+    if (ctx->argc == ARGC_GROUP) {
+        begin_group(ctx, partition);
+        return;
+    }
     struct readout *readout = find(ctx, partition);
     if (readout == NULL) {
         return;
@@ -189,11 +236,12 @@ void readout_command(struct command_ctx *ctx)
     struct buffer piece = { 0 };
     uint64_t ticket = readout->ticket;
     uint32_t keys = 0;
-    readout->piece += 1;
+    struct readout_part *part = readout_part(readout, partition);
+    part->piece += 1;
     readout->used_ms = ctx->now_ms;
     uint64_t broken = seals_broken;
-    if (!put_piece(readout, &piece, &keys) || seals_broken != broken) {
-        readout_end(&ctx->keyspace->readouts, readout);
+    if (!put_piece(part, &piece, &keys) || seals_broken != broken) {
+        readout_end_part(&ctx->keyspace->readouts, readout, partition);
         ticket = 0;
     }
     reply_map(ctx->reply, 5);

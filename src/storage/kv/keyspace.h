@@ -39,6 +39,11 @@ struct keyspace {
         uint64_t (*index)(const void *context, uint32_t partition);
         const void *context;
     } applied;
+    struct { /* and how many partitions share a log, and whether one is damaged or disputed */
+        uint32_t (*width)(const void *context);
+        bool (*is_unfit)(const void *context, uint32_t partition);
+        const void *context; /* NULL: one log, and all are fit */
+    } groups;
     struct push *push;             /* borrowed: command/push/push.h; NULL: there are no clients */
     struct script_engine *scripts; /* borrowed: command/script/engine.h; NULL: none run here */
 };
@@ -80,6 +85,13 @@ static inline void keyspace_apply_end(struct keyspace *keyspace)
 
 /* The index of the last entry that the partition has applied whole. */
 uint64_t keyspace_applied(const struct keyspace *keyspace, uint32_t partition);
+
+/* So many partitions in a row have one log, and so moments in common. */
+static inline uint32_t keyspace_group_width(const struct keyspace *keyspace)
+{
+    return keyspace->groups.context != NULL ? keyspace->groups.width(keyspace->groups.context)
+                                            : keyspace->count;
+}
 
 /* The partition has got other contents than its log gave it: a snapshot, a repair, or none. */
 void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition);

@@ -35,10 +35,10 @@ struct kv {
     bool is_wheel_ahead; /* the clock was set back: `wheel` finds what is due too late */
     uint16_t generation; /* KV_ENTRY_GENERATION or 0: entries whose item is in `wheel` */
     uint32_t views_count;
-    struct kv_view *views[KV_VIEWS_MAX]; /* [0, views_count) */
-    struct kv_table *detached;           /* tables that nobody reads any more, for kv_reclaim */
-    struct tree_heap heap;               /* of large collections */
-    struct kv *trees;                    /* an overlay: whose heap it uses instead; else NULL */
+    struct kv_view *views;     /* a list */
+    struct kv_table *detached; /* tables that nobody reads any more, for kv_reclaim */
+    struct tree_heap heap;     /* of large collections */
+    struct kv *trees;          /* an overlay: whose heap it uses instead; else NULL */
 
     /* kv_expiry.c */
     struct kv_wheel *wheel;     /* NULL until a key with an expiry comes */

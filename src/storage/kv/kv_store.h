@@ -15,6 +15,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/limits.h"
 #include "base/slice.h"
 #include "storage/kv/changes.h"
 
@@ -242,7 +243,7 @@ const struct kv_entry *kv_successor(const struct kv *kv, uint64_t hash, uint32_t
 
 /* A view shows the keyspace as it was at kv_view_begin.  An entry that changes before the view has
  * passed it is kept for the view.  Several views may be open (KV_VIEWS_MAX). */
-enum { KV_VIEWS_MAX = 5 };
+enum { KV_VIEWS_MAX = 4 + READOUTS_SHARING_MAX };
 struct kv_view;
 struct kv_view *kv_view_begin(struct kv *kv);
 /* The next entry in order of hash, or NULL at the end.  Valid until the next call on this kv.

@@ -22,6 +22,7 @@ enum { TRIM_INTERVAL = 64 }; /* entries between two rounds of giving back */
 
 struct kv_view {
     struct kv *kv;
+    struct kv_view *next;  /* of the same kv */
     struct kv_table *base; /* the kv's live table, or a detached one that counts us */
     struct kv_table kept;  /* entries as they were; owned */
     uint64_t kept_bytes;   /* of the entries in `kept` */
@@ -58,7 +59,9 @@ struct kv_view *kv_view_begin(struct kv *kv)
     kv_table_init(&view->kept, kv->table.seed, &kv->stats.memory_bytes);
     kv_walk_begin(&view->base_walk, view->base, 0);
     kv_walk_begin(&view->kept_walk, &view->kept, 0);
-    kv->views[kv->views_count++] = view;
+    view->next = kv->views;
+    kv->views = view;
+    kv->views_count += 1;
     kv->stats.memory_bytes += sizeof(*view);
     return view;
 }
@@ -128,15 +131,14 @@ uint64_t kv_view_kept_bytes(const struct kv_view *view)
 void kv_view_end(struct kv_view *view)
 {
     struct kv *kv = view->kv;
-    uint32_t at = 0;
+    struct kv_view **link = &kv->views;
     kv_view_part_end(view);
-    while (kv->views[at] != view) {
-        at += 1;
-        ASSERT(at < kv->views_count);
+    while (*link != view) {
+        ASSERT(*link != NULL);
+        link = &(*link)->next;
     }
+    *link = view->next;
     kv->views_count -= 1;
-    kv->views[at] = kv->views[kv->views_count];
-    kv->views[kv->views_count] = NULL;
     if (view->base != &kv->table) {
         view->base->refs -= 1;
         if (view->base->refs == 0) {
@@ -172,8 +174,7 @@ void kv_view_spoil(struct kv_view *view, struct slice key)
 bool kv_views_keep(struct kv *kv, struct slice key, uint64_t hash, struct kv_entry *old)
 {
     bool is_taken = false;
-    for (uint32_t i = 0; i < kv->views_count; i++) {
-        struct kv_view *view = kv->views[i];
+    for (struct kv_view *view = kv->views; view != NULL; view = view->next) {
         if (!view_needs(view, key, hash)) {
             continue;
         }
@@ -228,9 +229,9 @@ static struct kv_entry *tombstone_new(struct slice key)
 uint32_t kv_views_move(struct kv *kv, struct kv_table *table)
 {
     uint32_t moved = 0;
-    for (uint32_t i = 0; i < kv->views_count; i++) {
-        if (kv->views[i]->base == &kv->table) {
-            kv->views[i]->base = table;
+    for (struct kv_view *view = kv->views; view != NULL; view = view->next) {
+        if (view->base == &kv->table) {
+            view->base = table;
             moved += 1;
         }
     }

@@ -4,77 +4,153 @@
 #include "storage/snapshot/readouts.h"
 
 #include "base/assert.h"
+#include "base/mem.h"
 #include "storage/kv/kv_store.h"
 
 #include <stddef.h>
 
-/* Whoever reads it has asked for nothing for so long that he may be gone. */
-static bool is_idle(const struct readout *readout, uint64_t now_ms, uint64_t ms)
+enum { CHECK_MS = 10 }; /* a check looks at every view */
+
+/* A clock that was set back looks like a long time, too. */
+static uint64_t idle_ms(const struct readout *readout, uint64_t now_ms)
 {
-    /* A clock that was set back looks like a long time, too. */
-    return now_ms - readout->used_ms > ms;
+    return now_ms - readout->used_ms;
 }
 
-/* A place for the partition; NULL: others are being read, or this one is. */
-static struct readout *place_for(struct readouts *readouts, uint32_t partition, uint64_t now_ms)
+static void readout_end(struct readouts *readouts, struct readout *readout)
 {
-    struct readout *place = NULL;
+    for (uint32_t i = 0; i < readout->count; i++) {
+        if (readout->parts[i].view != NULL) {
+            kv_view_end(readout->parts[i].view);
+        }
+    }
+    mem_free(readout->parts);
+    *readout = (struct readout){ 0 };
+    readouts->count -= 1;
+}
+
+static bool overlaps(const struct readout *readout, uint32_t first, uint32_t count)
+{
+    return first < readout->first + readout->count && readout->first < first + count;
+}
+
+static uint32_t count_sharing(const struct readouts *readouts, uint32_t first, uint32_t count)
+{
+    uint32_t sharing = 0;
+    for (uint32_t i = 0; i < READOUTS_MAX; i++) {
+        sharing += overlaps(&readouts->all[i], first, count);
+    }
+    return sharing;
+}
+
+/* Of those that read any of these partitions.  False: all of them may still go on. */
+static bool end_most_silent(struct readouts *readouts, uint32_t first, uint32_t count,
+                            uint64_t now_ms)
+{
+    struct readout *silent = NULL;
+    uint64_t longest_ms = READOUT_LEFT_MS;
     for (uint32_t i = 0; i < READOUTS_MAX; i++) {
         struct readout *readout = &readouts->all[i];
-        bool is_free = readout->view == NULL || is_idle(readout, now_ms, READOUT_LEFT_MS);
-        if (readout->view != NULL && readout->partition == partition) {
-            return is_free ? readout : NULL;
+        if (overlaps(readout, first, count) && idle_ms(readout, now_ms) > longest_ms) {
+            longest_ms = idle_ms(readout, now_ms);
+            silent = readout;
         }
-        place = is_free && (place == NULL || readout->view == NULL) ? readout : place;
+    }
+    if (silent != NULL) {
+        readout_end(readouts, silent);
+    }
+    return silent != NULL;
+}
+
+/* A free place; NULL: others are in the way. */
+static struct readout *place_for(struct readouts *readouts, uint32_t first, uint32_t count,
+                                 uint64_t now_ms)
+{
+    while (count_sharing(readouts, first, count) >= READOUTS_SHARING_MAX) {
+        if (!end_most_silent(readouts, first, count, now_ms)) {
+            return NULL;
+        }
+    }
+    if (readouts->count == READOUTS_MAX && !end_most_silent(readouts, 0, PARTITIONS_MAX, now_ms)) {
+        return NULL;
+    }
+    struct readout *place = readouts->all;
+    while (place->parts != NULL) {
+        place++;
     }
     return place;
 }
 
-struct readout *readout_begin(struct readouts *readouts, struct kv *kv, uint32_t partition,
-                              uint64_t ticket, uint64_t now_ms)
+struct readout *readout_begin(struct readouts *readouts, struct kv *const *kvs, uint32_t first,
+                              uint32_t count, uint64_t ticket, uint64_t now_ms)
 {
-    struct readout *place = place_for(readouts, partition, now_ms);
+    struct readout *place = place_for(readouts, first, count, now_ms);
     if (place == NULL) {
         return NULL;
     }
-    if (place->view != NULL) {
-        readout_end(readouts, place);
-    }
     *place = (struct readout){
-        .view = kv_view_begin(kv),
+        .parts = mem_zalloc(count * sizeof(*place->parts)),
+        .first = first,
+        .count = count,
         .ticket = ticket != 0 ? ticket : 1,
         .used_ms = now_ms,
-        .partition = partition,
     };
+    for (uint32_t i = 0; i < count; i++) {
+        if (kvs[i] != NULL) {
+            place->parts[i].view = kv_view_begin(kvs[i]);
+            place->data_bytes += kv_stats(kvs[i])->data_bytes;
+            place->open += 1;
+        }
+    }
+    ASSERT(place->open > 0);
     readouts->count += 1;
     return place;
 }
 
-struct readout *readout_find(struct readouts *readouts, uint64_t ticket, uint64_t piece)
+struct readout *readout_find(struct readouts *readouts, uint64_t ticket, uint32_t partition,
+                             uint64_t piece)
 {
     for (uint32_t i = 0; i < READOUTS_MAX; i++) {
         struct readout *readout = &readouts->all[i];
-        if (readout->view != NULL && readout->ticket == ticket) {
-            return readout->piece == piece ? readout : NULL;
+        if (readout->ticket == ticket && overlaps(readout, partition, 1)) {
+            const struct readout_part *part = readout_part(readout, partition);
+            return part->view != NULL && part->piece == piece ? readout : NULL;
         }
     }
     return NULL;
 }
 
-void readout_end(struct readouts *readouts, struct readout *readout)
+void readout_end_part(struct readouts *readouts, struct readout *readout, uint32_t partition)
 {
-    ASSERT(readout->view != NULL);
-    kv_view_end(readout->view);
-    *readout = (struct readout){ 0 };
-    readouts->count -= 1;
+    struct readout_part *part = readout_part(readout, partition);
+    kv_view_end(part->view);
+    part->view = NULL;
+    if (--readout->open == 0) {
+        readout_end(readouts, readout);
+    }
+}
+
+static bool keeps_too_much(const struct readouts *readouts, const struct readout *readout)
+{
+    uint64_t kept_bytes = 0;
+    for (uint32_t i = 0; i < readout->count; i++) {
+        const struct kv_view *view = readout->parts[i].view;
+        kept_bytes += view != NULL ? kv_view_kept_bytes(view) : 0;
+    }
+    return kept_bytes >
+           READOUT_KEPT_BYTES_MAX + readout->data_bytes / READOUT_KEPT_PART / readouts->count;
 }
 
 void readouts_expire(struct readouts *readouts, uint64_t now_ms)
 {
-    for (uint32_t i = 0; i < READOUTS_MAX && readouts->count > 0; i++) {
+    if (now_ms - readouts->checked_ms < CHECK_MS) {
+        return;
+    }
+    readouts->checked_ms = now_ms;
+    for (uint32_t i = 0; i < READOUTS_MAX; i++) {
         struct readout *readout = &readouts->all[i];
-        if (readout->view != NULL && (is_idle(readout, now_ms, READOUT_IDLE_MS) ||
-                                      kv_view_kept_bytes(readout->view) > READOUT_KEPT_BYTES_MAX)) {
+        if (readout->parts != NULL &&
+            (idle_ms(readout, now_ms) > READOUT_IDLE_MS || keeps_too_much(readouts, readout))) {
             readout_end(readouts, readout);
         }
     }
@@ -83,7 +159,7 @@ void readouts_expire(struct readouts *readouts, uint64_t now_ms)
 void readouts_end(struct readouts *readouts)
 {
     for (uint32_t i = 0; i < READOUTS_MAX; i++) {
-        if (readouts->all[i].view != NULL) {
+        if (readouts->all[i].parts != NULL) {
             readout_end(readouts, &readouts->all[i]);
         }
     }

@@ -1,10 +1,13 @@
 /*
- * readouts.h — partitions that clients read out piece by piece (READOUT, for backups): each through
- * a view, so that all pieces show one moment while writes go on.
+ * readouts.h — partitions that clients read out piece by piece (READOUT, for backups).
  *
- * Bounded: READOUTS_MAX on a node and one a partition.  One that nobody goes on with is given up
- * after READOUT_IDLE_MS, and after READOUT_LEFT_MS when somebody else needs its place; so is one
- * for which more than READOUT_KEPT_BYTES_MAX is kept.  Whoever read it begins the partition anew.
+ * A readout is one partition, or all of a group.  It opens their views in one step, between two
+ * entries of the log, so that all pieces show one moment while writes go on.  A view costs what has
+ * changed in it and is not read yet, and is closed with its last piece.
+ *
+ * Bounded: READOUTS_MAX on a node, READOUTS_SHARING_MAX of a partition.  One that nobody goes on
+ * with is given up after READOUT_IDLE_MS, and after READOUT_LEFT_MS when somebody else needs its
+ * place; so is one for which too much is kept.  Whoever read it begins anew.
  *
  * Read next: command/keys/cmd_readout.c.
  */
@@ -19,26 +22,42 @@
 struct kv;
 struct kv_view;
 
-struct readout {
-    struct kv_view *view; /* owned; NULL: this place is free */
-    uint64_t ticket;      /* names it; never 0 */
+struct readout_part {
+    struct kv_view *view; /* owned; NULL: it was read to its end, or left out */
     uint64_t piece;       /* the number of the next one */
+    uint32_t database;    /* of the last key that was written */
+};
+
+struct readout {
+    struct readout_part *parts; /* owned: one for each partition; NULL: this place is free */
+    uint32_t first, count;      /* partitions */
+    uint32_t open;              /* views */
+    uint64_t ticket;            /* names it; never 0 */
     uint64_t used_ms;
-    uint32_t partition;
-    uint32_t database; /* of the last key that was written */
+    uint64_t data_bytes; /* of its partitions, when it began */
 };
 
 struct readouts {
     struct readout all[READOUTS_MAX];
     uint32_t count;
+    uint64_t checked_ms;
 };
 
-/* NULL: this partition is being read out already, or too many others are. */
-struct readout *readout_begin(struct readouts *readouts, struct kv *kv, uint32_t partition,
-                              uint64_t ticket, uint64_t now_ms);
-/* The one with this ticket whose next piece has this number; NULL: there is none (any more). */
-struct readout *readout_find(struct readouts *readouts, uint64_t ticket, uint64_t piece);
-void readout_end(struct readouts *readouts, struct readout *readout);
+/* Of `count` partitions from `first` on: kvs[0] ...; one that is NULL is left out, but not all are.
+ * NULL: too many others are being read. */
+struct readout *readout_begin(struct readouts *readouts, struct kv *const *kvs, uint32_t first,
+                              uint32_t count, uint64_t ticket, uint64_t now_ms);
+/* The one with this ticket in which this is the partition's next piece; NULL: none (any more). */
+struct readout *readout_find(struct readouts *readouts, uint64_t ticket, uint32_t partition,
+                             uint64_t piece);
+
+static inline struct readout_part *readout_part(const struct readout *readout, uint32_t partition)
+{
+    return &readout->parts[partition - readout->first];
+}
+
+/* The readout ends with its last partition. */
+void readout_end_part(struct readouts *readouts, struct readout *readout, uint32_t partition);
 /* Gives up what nobody goes on with, and what has become too large.  Call now and then. */
 void readouts_expire(struct readouts *readouts, uint64_t now_ms);
 /* Before the partitions are freed. */
