@@ -268,7 +268,7 @@ def make_groups():
         write("members", f"layout-{name}", bytes([5, kind]) + attempt + struct.pack("<Q", 1))
     with open(os.path.join(HERE, "corpus", "members", "list"), "rb") as file:
         write("members", "list-with-layout",
-              file.read() + struct.pack("<BQ", 5, 4) + layout + attempt)
+              file.read() + struct.pack("<BQ", 5, 4) + layout + attempt + bytes(8))
 
 
 # ── values of Redis ───────────────────────────────────────────────────────────────────────────────

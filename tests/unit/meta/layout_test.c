@@ -224,13 +224,13 @@ TEST(the_list_grows_only_when_groups_are_spoken_of)
     set(&members, SETTING_GROUPS, GROUPS_AUTO);
     regroup(&members, 1);
     members_encode(&members, &after);
-    CHECK_EQ(after.size, before.size + 1 + 8 + LAYOUT_BYTES + LAYOUT_ATTEMPT_BYTES);
+    CHECK_EQ(after.size, before.size + 1 + 8 + LAYOUT_BYTES + LAYOUT_ATTEMPT_BYTES + 8);
     for (size_t size = before.size + 1; size < after.size; size++) {
         CHECK(!members_decode(&read, slice_make(after.data, size)));
     }
     CHECK(members_decode(&read, buffer_slice(&after)));
     CHECK_EQ(read.settings.values[SETTING_GROUPS], GROUPS_AUTO);
-    after.data[after.size - LAYOUT_ATTEMPT_BYTES] = 1; /* the layout is of an attempt to come */
+    after.data[before.size + 1 + 8 + LAYOUT_BYTES] = 1; /* the layout is of an attempt to come */
     CHECK(!members_decode(&read, buffer_slice(&after)));
     buffer_free(&before);
     buffer_free(&after);
