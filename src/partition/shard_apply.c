@@ -513,8 +513,8 @@ static void run_proved_reads(struct shard *shard, struct replica *replica,
 }
 
 /* Takes the one who waits for this very entry out of its queue; false: nobody does. */
-static bool take_owner(struct shard *shard, const struct shard_stage *stage,
-                       struct pending *out_owner)
+static inline __attribute__((always_inline)) bool
+take_owner(struct shard *shard, const struct shard_stage *stage, struct pending *out_owner)
 {
     struct pending_queue *queue = &shard->pending;
     uint64_t position = stage->sequence;
@@ -546,7 +546,7 @@ static void apply_owned(struct shard *shard, struct shard_stage *stage)
     struct pending owner = { .asker = nobody };
     bool is_owned = take_owner(shard, stage, &owner);
     stage->asked = is_owned ? owner.command : stage->asked;
-    if (UNLIKELY(shard->keyspace.changes.kv != NULL)) {
+    if (UNLIKELY(shard->keyspace.changes.listeners != NULL)) {
         push_entry_by(shard->keyspace.push, &stage->entry, asker_conn(&owner.asker));
     }
     stage->is_metered = times_alone(shard, stage);

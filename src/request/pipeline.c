@@ -636,8 +636,9 @@ COLD static bool logs_writes(const struct shard *shard)
 
 /* True for a write while the space it would be logged in is being prepared: once taken it could be
  * neither refused nor answered, should the disk turn out to be full. */
-static bool waits_for_room(const struct pipeline *pipeline, struct conn *conn,
-                           const struct command *command, uint32_t argc, const struct slice *argv)
+static inline __attribute__((always_inline)) bool
+waits_for_room(const struct pipeline *pipeline, struct conn *conn, const struct command *command,
+               uint32_t argc, const struct slice *argv)
 {
     if (command == NULL || (command->flags & COMMAND_WRITE) == 0) {
         return false;

@@ -120,7 +120,8 @@ static bool refuse_over_memory(struct pipeline *pipeline, const struct replica *
     return true;
 }
 
-bool here_admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed)
+static inline __attribute__((always_inline)) bool
+admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed)
 {
     struct staged *staged = &routed->staged;
     if (routed->is_write && replica != NULL &&
@@ -134,7 +135,13 @@ bool here_admits(struct pipeline *pipeline, const struct replica *replica, struc
         pipeline_answer_error(pipeline, staged, refused);
         return false;
     }
-    return here_serves(pipeline, routed);
+    return LIKELY(pipeline->shard->damaged_count + pipeline->shard->disputed_count == 0) ||
+           here_serves(pipeline, routed);
+}
+
+bool here_admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed)
+{
+    return admits(pipeline, replica, routed);
 }
 
 /* Between two very large writes all others have the disks for themselves, if there are any: for as
@@ -247,7 +254,7 @@ enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
     if (routed->is_write && replica != NULL && UNLIKELY(!has_room(pipeline, replica, routed))) {
         return PROPOSE_BUSY;
     }
-    if (!here_admits(pipeline, replica, routed)) {
+    if (!admits(pipeline, replica, routed)) {
         return PROPOSE_OK;
     }
     if (!routed->is_write) {

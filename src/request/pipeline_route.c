@@ -172,14 +172,10 @@ static bool ask_replicas(struct pipeline *pipeline, const struct replica *replic
     return quorum_ask(pipeline->quorum, &request);
 }
 
-void route_one(struct pipeline *pipeline, struct routed *routed)
+__attribute__((noinline)) static void route_in_cluster(struct pipeline *pipeline,
+                                                       struct routed *routed)
 {
-    const struct consensus *consensus = pipeline->shard->consensus;
-    if (consensus == NULL) {
-        here_run(pipeline, NULL, routed);
-        return;
-    }
-    struct replica *replica = consensus_replica(consensus, routed->scope);
+    struct replica *replica = consensus_replica(pipeline->shard->consensus, routed->scope);
     if (UNLIKELY(pipeline->queues.count > 0)) {
         queues_give_back(pipeline);
     }
@@ -200,6 +196,15 @@ void route_one(struct pipeline *pipeline, struct routed *routed)
         queue_pass_on(pipeline, replica);
     }
     send_on(pipeline, routed);
+}
+
+void route_one(struct pipeline *pipeline, struct routed *routed)
+{
+    if (pipeline->shard->consensus == NULL) {
+        here_run(pipeline, NULL, routed);
+    } else {
+        route_in_cluster(pipeline, routed);
+    }
 }
 
 struct routed routed_of(const struct pipeline *pipeline, struct staged *staged, bool is_write)
