@@ -71,6 +71,7 @@ show_event() { # of node $1, its log's line in $line
     joined)       field members; say "$1 has joined: a cluster of $value" ;;
     cluster_begun) say "$1 begins a cluster" ;;
     leading)      field partitions; leads[$1]=$value ;;
+    groups_changed) field groups; say "$1 has the partitions in groups: $value" ;;
     node_alive)
         field node
         [ -n "${missed[$1-$value]:-}" ] && say "$1 sees $value again"

@@ -166,7 +166,7 @@ static bool order_follow(struct cluster *cluster, const struct loss_replica *ord
         consensus, replica,
         (struct raft_input){ .kind = RAFT_INPUT_FORCE, .force = { order->term, &order->config } });
     if (consensus->output->result == RAFT_OK) {
-        log_event(cluster->log, LOG_DEBUG, "leadership_forced", LOG_U64("group", replica->group),
+        log_event(cluster->log, LOG_DEBUG, "leadership_forced", LOG_GROUP(replica->group),
                   LOG_U64("term", order->term), LOG_U64("index", order->last_index));
         return false;
     }

@@ -219,8 +219,8 @@ static void change(struct cluster *cluster, struct replica *replica,
     }
     enum raft_result result = consensus_change(cluster->consensus, replica, &next);
     if (result != RAFT_OK && result != RAFT_CONFIG_PENDING) {
-        log_event(cluster->log, LOG_DEBUG, "config_change_refused",
-                  LOG_U64("group", replica->group), LOG_U64("result", result));
+        log_event(cluster->log, LOG_DEBUG, "config_change_refused", LOG_GROUP(replica->group),
+                  LOG_U64("result", result));
     }
 }
 
@@ -232,11 +232,11 @@ static void carry_out(struct cluster *cluster, struct replica *replica,
     case MIGRATION_WAIT:
         break;
     case MIGRATION_CHANGE:
-        log_event(cluster->log, LOG_DEBUG, "move_changes", LOG_U64("group", replica->group));
+        log_event(cluster->log, LOG_DEBUG, "move_changes", LOG_GROUP(replica->group));
         change(cluster, replica, step);
         break;
     case MIGRATION_LEAD:
-        log_event(cluster->log, LOG_DEBUG, "move_hands_over", LOG_U64("group", replica->group),
+        log_event(cluster->log, LOG_DEBUG, "move_hands_over", LOG_GROUP(replica->group),
                   LOG_STR("to", members_id(&cluster->members, step->leader)));
         coordinator_hand_over(cluster, replica, step->leader);
         break;

@@ -200,7 +200,7 @@ static void end_groups(struct cluster *cluster)
         if (may_end(cluster, replica) &&
             shard_propose_entry(cluster->shard, replica->group, ENTRY_END,
                                 slice_make(body, sizeof(body)))) {
-            log_event(cluster->log, LOG_DEBUG, "group_ended", LOG_U64("group", replica->group));
+            log_event(cluster->log, LOG_DEBUG, "group_ended", LOG_GROUP(replica->group));
         }
     }
 }

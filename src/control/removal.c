@@ -318,7 +318,7 @@ static void forget(struct cluster *cluster, struct replica *replica, const struc
     replica->whole_index = 0;
     replica->applied_end = (struct log_end){ 0 };
     empty(cluster, replica);
-    log_event(cluster->log, LOG_DEBUG, "replica_vacated", LOG_U64("group", replica->group),
+    log_event(cluster->log, LOG_DEBUG, "replica_vacated", LOG_GROUP(replica->group),
               LOG_U64("entries", entries), LOG_U64("term", term));
 }
 

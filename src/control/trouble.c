@@ -248,6 +248,7 @@ struct trouble_quorum trouble_quorum(const struct cluster *cluster, uint64_t nod
             continue;
         }
         quorum.is_meta = quorum.is_meta || replica->group == GROUP_META;
+        quorum.groups++;
         quorum.partitions += replica->width;
         bool is_first = quorum.since_ms == 0 || since_ms < quorum.since_ms;
         quorum.since_ms = is_first ? since_ms : quorum.since_ms;

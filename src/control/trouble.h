@@ -47,7 +47,8 @@ bool trouble_has_faults(const struct cluster *cluster, uint64_t node);
 bool trouble_has_leader(const struct cluster *cluster, const struct replica *replica);
 
 struct trouble_quorum {
-    uint32_t partitions; /* without a leader for a while, as a majority does not answer */
+    uint32_t groups;     /* without a leader for a while, as a majority does not answer */
+    uint32_t partitions; /* of these */
     bool is_meta;        /* the cluster itself is without one, too */
     uint64_t since_ms;   /* of raft's clock: the first of them; 0: all have one */
 };

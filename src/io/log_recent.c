@@ -23,7 +23,8 @@ static bool is_public_text(const char *key)
 {
     static const char *const keys[] = { "node",   "leader",         "state",
                                         "wrong",  "on_purpose",     "gaining",
-                                        "losing", "no_answer_from", "cluster_version" };
+                                        "losing", "no_answer_from", "cluster_version",
+                                        "group" };
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         if (strcmp(key, keys[i]) == 0) {
             return true;

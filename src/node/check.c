@@ -491,9 +491,9 @@ static void record_print(struct check *check, const struct aof_record *record,
         record_print_json(check, record, entry, position);
         return;
     }
-    buffer_printf(check->out, "%s %10" PRIu64 "  record %" PRIu64 "%s  group %u  %zu bytes",
+    buffer_printf(check->out, "%s %10" PRIu64 "  record %" PRIu64 "%s  group %s  %zu bytes",
                   position->file, position->offset, record->sequence, record->more ? "+" : "",
-                  record->group, record->body.size);
+                  group_name(record->group).text, record->body.size);
     if (entry == NULL) {
         state_print(check, record);
     } else {
@@ -756,6 +756,7 @@ static void look_at_groups(struct check *check)
         }
         json_t *row = json_object();
         (void)json_object_set_new(row, "group", number(which));
+        (void)json_object_set_new(row, "partitions", json_string(group_name(which).text));
         (void)json_object_set_new(row, "snapshot_index", number(group->snapshot_index));
         (void)json_object_set_new(row, "first_index", number(group->first_index));
         (void)json_object_set_new(row, "last_index", number(group->last_index));
@@ -798,7 +799,7 @@ static void print_members(struct check *check)
     }
     buffer_printf(check->out,
                   "member of a cluster, epoch %" PRIu64 ", as of entry %" PRIu64
-                  " of the meta group (65535)\n",
+                  " of the meta group\n",
                   get(check->report, "epoch"), get(check->report, "members_index"));
     buffer_printf(check->out, "\n%-16s %-24s %6s %6s  %-12s %s\n", "MEMBER", "HOST", "PORT",
                   "PEERS", "ZONE", "INCARNATION");
@@ -855,16 +856,16 @@ static void print_groups(struct check *check)
     json_t *row = NULL;
     const json_t *rows = json_object_get(check->report, "groups");
     if (json_array_size(rows) > 0) {
-        buffer_printf(check->out, "\n%6s %15s %15s %15s %10s %8s\n", "GROUP", "SNAPSHOT",
+        buffer_printf(check->out, "\n%9s %15s %15s %15s %10s %8s\n", "GROUP", "SNAPSHOT",
                       "LOG FROM", "LOG TO", "ENTRIES", "MISSING");
     }
     json_array_foreach(rows, i, row)
     {
         buffer_printf(check->out,
-                      "%6" PRIu64 " %15" PRIu64 " %15" PRIu64 " %15" PRIu64 " %10" PRIu64
-                      " %8" PRIu64 "\n",
-                      get(row, "group"), get(row, "snapshot_index"), get(row, "first_index"),
-                      get(row, "last_index"), get(row, "entries"), get(row, "missing"));
+                      "%9s %15" PRIu64 " %15" PRIu64 " %15" PRIu64 " %10" PRIu64 " %8" PRIu64 "\n",
+                      get_text(row, "partitions"), get(row, "snapshot_index"),
+                      get(row, "first_index"), get(row, "last_index"), get(row, "entries"),
+                      get(row, "missing"));
     }
 }
 
@@ -882,7 +883,7 @@ static void print_damages(struct check *check)
             buffer_printf(check->out, " at %" PRIu64, get(row, "offset"));
         }
         if (json_object_get(row, "group") != NULL) {
-            buffer_printf(check->out, ", group %" PRIu64, get(row, "group"));
+            buffer_printf(check->out, ", group %s", group_name((uint32_t)get(row, "group")).text);
         }
         buffer_printf(check->out, ": %s", get_text(row, "what"));
         if (json_object_get(row, "last_sequence") != NULL) {

@@ -276,7 +276,8 @@ static void facts_of_groups(const struct node *node, struct host_facts *out)
 {
     const struct consensus *consensus = node->cluster.consensus;
     struct trouble_quorum quorum = trouble_quorum(&node->cluster, /* node= */ 0);
-    out->raft_no_majority = quorum.partitions + quorum.is_meta;
+    out->raft_no_majority = quorum.groups;
+    out->groups = consensus->count - 1;
     since_write(node, &quorum, out->raft_no_majority_since);
     out->raft_groups = consensus->count;
     out->raft_elections = consensus->elections;
@@ -327,8 +328,7 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
         out->cluster_bytes_out = stats->bytes_out;
     }
     if (node->cluster.consensus == NULL) {
-        out->raft_groups = node->shard.keyspace.count;
-        out->raft_groups_led = node->shard.keyspace.count;
+        out->groups = out->raft_groups = out->raft_groups_led = 1;
         out->term = 1;
         return;
     }

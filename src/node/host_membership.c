@@ -110,9 +110,9 @@ static enum host_change host_forget(struct host *host, uint32_t at, struct buffe
     }
     if (needing != NULL) {
         buffer_printf(error,
-                      "ERR without that node partition %u would have no majority any more: bring "
-                      "it, or others, back first",
-                      needing->first);
+                      "ERR without that node partition%s %s would have no majority any more: "
+                      "bring it, or others, back first",
+                      needing->width > 1 ? "s" : "", group_name(needing->group).text);
         return HOST_CHANGE_REFUSED;
     }
     if (!members_can_spare(&node->cluster.members, member)) {
@@ -257,6 +257,7 @@ static bool host_move_next(struct host *host, uint32_t *at, struct host_move *ou
         .bytes = move.bytes,
         .bytes_left = move.bytes_left,
     };
+    memcpy(out->name, group_name(move.group).text, sizeof(out->name));
     out->from_count = positions(node, move.from, move.from_count, out->from);
     out->to_count = positions(node, move.to, move.to_count, out->to);
     return true;

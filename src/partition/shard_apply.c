@@ -629,8 +629,8 @@ static void apply_to_group(struct shard *shard, struct replica *replica, const s
     bool is_good = true;
     if (entry->kind == ENTRY_CONFIG) {
         is_good = raft_config_decode(entry->body, &replica->applied_config);
-        log_event(shard->consensus->log, LOG_DEBUG, "config_applied",
-                  LOG_U64("group", replica->group), LOG_U64("index", entry->index),
+        log_event(shard->consensus->log, LOG_DEBUG, "config_applied", LOG_GROUP(replica->group),
+                  LOG_U64("index", entry->index),
                   LOG_BOOL("joint", raft_config_is_joint(&replica->applied_config)));
     } else if (entry->kind == ENTRY_END) {
         is_good = log_end_read(entry->body, &replica->applied_end);

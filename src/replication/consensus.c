@@ -77,7 +77,7 @@ static void replica_start(struct consensus *consensus, uint32_t slot, const stru
     if (replica == NULL) { /* its log contradicts its snapshot: what peers have counts */
         struct replica_log bare = { .boot = log->boot };
         bare.boot.is_suspect = true;
-        log_event(consensus->log, LOG_ERROR, "replica_log_invalid", LOG_U64("group", group));
+        log_event(consensus->log, LOG_ERROR, "replica_log_invalid", LOG_GROUP(group));
         replica = consensus_replica_new(consensus, group, &bare);
     }
     replica->slot = slot;
@@ -270,7 +270,7 @@ static void append_log_reset(struct consensus *consensus, struct replica *replic
     log_reset_write(&reset, aof_record_begin(aof, LOG_RESET_BYTES));
     (void)aof_record_end(aof, LOG_RESET_BYTES, AOF_LOG_RESET, (uint16_t)replica->group,
                          /* more= */ false);
-    log_event(consensus->log, LOG_DEBUG, "log_reset", LOG_U64("group", replica->group),
+    log_event(consensus->log, LOG_DEBUG, "log_reset", LOG_GROUP(replica->group),
               LOG_U64("index", reset.index));
     refuse_unknown(consensus, replica);
     replica_window_reset(replica, output->log_reset_index + 1);
@@ -359,8 +359,8 @@ static void append_entries(struct consensus *consensus, struct replica *replica,
                                       /* more= */ false);
         replica->unhinted_bytes += at->size;
         if (UNLIKELY(entry->config != NULL)) {
-            log_event(consensus->log, LOG_DEBUG, "config_appended",
-                      LOG_U64("group", replica->group), LOG_U64("index", entry->index),
+            log_event(consensus->log, LOG_DEBUG, "config_appended", LOG_GROUP(replica->group),
+                      LOG_U64("index", entry->index),
                       LOG_BOOL("joint", raft_config_is_joint(entry->config)));
         }
     }
@@ -410,8 +410,7 @@ static void note_leadership(struct consensus *consensus, struct replica *replica
         consensus->leader_changes++;
         log_event(consensus->log,
                   replica->group == GROUP_META || consensus->count == 2 ? LOG_INFO : LOG_DEBUG,
-                  "leader_changed", LOG_U64("group", replica->group),
-                  LOG_U64("term", replica->term),
+                  "leader_changed", LOG_GROUP(replica->group), LOG_U64("term", replica->term),
                   LOG_STR("leader", members_id(consensus->members, replica->leader)),
                   LOG_BOOL("self", is_leader));
     }
@@ -438,8 +437,7 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
     uint64_t leader = replica->leader;
     if (UNLIKELY(output->is_contradicted) && !replica->is_contradicted) {
         replica->is_contradicted = true;
-        log_event(consensus->log, LOG_ERROR, "replica_contradicted",
-                  LOG_U64("group", replica->group),
+        log_event(consensus->log, LOG_ERROR, "replica_contradicted", LOG_GROUP(replica->group),
                   LOG_U64("committed", raft_commit_index(replica->raft)),
                   LOG_STR("meaning", "a log has lost what was acknowledged, here or at the leader: "
                                      "what this node has of the group is fetched anew"));
@@ -881,7 +879,7 @@ enum raft_result consensus_transfer(struct consensus *consensus, struct replica 
     consensus_step(consensus, replica,
                    (struct raft_input){ .kind = RAFT_INPUT_TRANSFER, .transfer = { node } });
     if (consensus->output->result == RAFT_OK) {
-        log_event(consensus->log, LOG_DEBUG, "leadership_offered", LOG_U64("group", replica->group),
+        log_event(consensus->log, LOG_DEBUG, "leadership_offered", LOG_GROUP(replica->group),
                   LOG_STR("node", members_id(consensus->members, node)));
     }
     return consensus->output->result;

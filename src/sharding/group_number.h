@@ -12,6 +12,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 
 enum {
     GROUP_WIDE = 0x4000,
@@ -48,6 +49,29 @@ static inline bool group_owns(uint32_t number, uint32_t partition)
 {
     return partition - group_first(number) < group_width(number);
 }
+
+/* What people read: its partitions, as "17" or "64-127"; or "meta". */
+struct group_name {
+    char text[24];
+};
+
+static inline struct group_name group_name(uint32_t number)
+{
+    struct group_name name = { "meta" };
+    uint32_t first = group_first(number);
+    if (group_width(number) > 1) {
+        (void)snprintf(name.text, sizeof(name.text), "%u-%u", first,
+                       first + group_width(number) - 1);
+    } else if (number != GROUP_META) {
+        (void)snprintf(name.text, sizeof(name.text), "%u", first);
+    }
+    return name;
+}
+
+/* The field "group" of a line of the log (io/log.h).  It keeps the number, for who taps the log. */
+#define LOG_GROUP(number)                                                                          \
+    ((struct log_field){ "group", group_width(number) > 1 ? LOG_FIELD_STR : LOG_FIELD_U64,         \
+                         slice_from(group_name(number).text), (number) })
 
 /* Its place in a table of 2 * partitions rows, which has one for every group that exists.  The meta
  * group takes the row that no other has. */

@@ -3,6 +3,7 @@
  *
  *   a list of maps with the same keys      a row each, the keys as heading
  *   NODES                                  the columns that matter; what is unusual stands below
+ *   SHARDS                                 a row for each group, where groups have many partitions
  *   SLOWLOG GET, LATENCY LATEST            a row an entry, headings known here
  *   a map that a command of ours returned  two columns; a map inside is a section, a map of alike
  *                                          maps is a table of its own below
@@ -12,6 +13,7 @@
  */
 #include "base/compiler.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "cli/shell/cli_print.h"
 
 #include <stdio.h>
@@ -320,6 +322,80 @@ static void nodes_print(struct buffer *out, const struct cli_reply *reply)
     }
 }
 
+/* ── SHARDS ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* One group's, and in the same state: a damaged partition gets a row of its own. */
+static bool shards_are_alike(const struct cli_reply *reply, uint32_t a, uint32_t b)
+{
+    return b < reply->nodes[0].end && cli_map_find(reply, a, "group") != 0 &&
+           field_number(reply, a, "group") == field_number(reply, b, "group") &&
+           slice_equal(field_text(reply, a, "state"), field_text(reply, b, "state"));
+}
+
+static void field_add(struct table *table, const struct cli_reply *reply, uint32_t map,
+                      const char *name)
+{
+    uint32_t at = cli_map_find(reply, map, name);
+    if (at != 0) {
+        node_cell_add(table, reply, at);
+    } else {
+        heading_add(table, "");
+    }
+}
+
+/* Returns the first partition that is not in the row. */
+static uint32_t group_row_add(struct table *table, const struct cli_reply *reply, uint32_t first)
+{
+    uint64_t keys = 0;
+    uint64_t bytes = 0;
+    uint32_t last = first;
+    for (uint32_t at = first; at == first || shards_are_alike(reply, first, at);
+         at = reply->nodes[at].end) {
+        keys += (uint64_t)field_number(reply, at, "keys");
+        bytes += (uint64_t)field_number(reply, at, "bytes");
+        last = at;
+    }
+    char text[48];
+    (void)snprintf(text, sizeof(text), "%lld-%lld",
+                   (long long)field_number(reply, first, "partition"),
+                   (long long)field_number(reply, last, "partition"));
+    field_add(table, reply, first, "group");
+    cell_add(table, slice_from(text), /* is_number= */ true);
+    field_add(table, reply, first, "leader");
+    field_add(table, reply, first, "address");
+    field_add(table, reply, first, "state");
+    field_add(table, reply, first, "replicas");
+    cell_add(table, slice_make(text, text_from_u64(keys, text)), /* is_number= */ true);
+    cell_add(table, slice_make(text, text_from_u64(bytes, text)), /* is_number= */ true);
+    field_add(table, reply, first, "term");
+    field_add(table, reply, first, "last_index");
+    return reply->nodes[last].end;
+}
+
+/* Fewer groups than partitions. */
+static bool has_wide_groups(const struct cli_reply *reply)
+{
+    uint32_t second = reply->nodes[1].end;
+    return second < reply->nodes[0].end && cli_map_find(reply, second, "group") != 0 &&
+           field_number(reply, second, "group") == 0;
+}
+
+static void groups_print(struct buffer *out, const struct cli_reply *reply)
+{
+    static const char *const headings[] = { "group", "partitions", "leader", "address",
+                                            "state", "replicas",   "keys",   "bytes",
+                                            "term",  "last_index" };
+    struct table table = { .columns = ARRAY_COUNT(headings) };
+    for (uint32_t i = 0; i < table.columns; i++) {
+        heading_add(&table, headings[i]);
+    }
+    for (uint32_t at = 1; at < reply->nodes[0].end;) {
+        at = group_row_add(&table, reply, at);
+    }
+    table_print(out, &table);
+    table_free(&table);
+}
+
 /* ── lists of lists whose columns are known ──────────────────────────────────────────────────── */
 
 struct known_list {
@@ -492,6 +568,11 @@ bool cli_table_print(struct buffer *out, const struct cli_reply *reply, const st
     }
     if (count == 1 && slice_equal_nocase(args[0], "nodes") && is_list_of_maps(reply)) {
         nodes_print(out, reply);
+        return true;
+    }
+    if (count == 1 && slice_equal_nocase(args[0], "shards") && is_list_of_maps(reply) &&
+        has_wide_groups(reply)) {
+        groups_print(out, reply);
         return true;
     }
     if (is_list_of_maps(reply)) {

@@ -3,10 +3,7 @@
  *
  * (MIGRATE of Redis moves keys to another server by hand; here partitions move by themselves.)
  */
-#include "base/text.h"
 #include "command/admin/admin.h"
-
-#include <stdio.h>
 
 static void members_reply(struct reply *reply, struct host *host, const char *name,
                           const uint32_t *members, uint32_t count)
@@ -22,10 +19,8 @@ static void members_reply(struct reply *reply, struct host *host, const char *na
 
 static void move_reply(struct reply *reply, struct host *host, const struct host_move *move)
 {
-    char partition[TEXT_I64_BYTES_MAX] = "meta";
-    size_t size = move->partition == HOST_META ? 4 : text_from_u64(move->partition, partition);
     uint64_t done = move->bytes - move->bytes_left;
-    reply_bulk(reply, slice_make(partition, size));
+    reply_bulk(reply, slice_from(move->name));
     reply_map(reply, 6);
     members_reply(reply, host, "from", move->from, move->from_count);
     members_reply(reply, host, "to", move->to, move->to_count);

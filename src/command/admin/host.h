@@ -128,6 +128,7 @@ struct host_facts {
         verify_handed_over;
     uint64_t session_clients, sessions_memory, sessions_refused; /* clients that number writes */
     /* Replication; of a lone node: the term, and all groups led. */
+    uint32_t groups; /* that share the partitions */
     uint32_t raft_groups, raft_groups_led, raft_suspects;
     uint32_t raft_no_majority;       /* groups without one */
     char raft_no_majority_since[32]; /* a time; "": all have one */
@@ -216,9 +217,10 @@ enum host_change {
 };
 
 enum { HOST_MOVERS_MAX = 16 }; /* nodes that go or come in one move */
-/* A partition, or the meta group (HOST_META), that is not where it should be. */
+/* A group, or the meta group (HOST_META), that is not where it should be. */
 struct host_move {
-    uint32_t partition;
+    uint32_t partition; /* the first that it owns */
+    char name[24];      /* "17", "0-255" or "meta" */
     uint32_t from_count, to_count;
     uint32_t from[HOST_MOVERS_MAX], to[HOST_MOVERS_MAX]; /* members by position */
     const char *phase;                                   /* "copying" ...; "" when not known */

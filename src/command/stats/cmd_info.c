@@ -702,6 +702,7 @@ static void info_gossip(struct info *info)
 static void info_partitions(struct info *info)
 {
     line_number(info, "partitions", info->ctx->host->keyspace->count);
+    line_number(info, "groups", info->facts.groups);
     line_number(info, "partitions_held", info->self.partitions_held);
     line_number(info, "partitions_led", info->self.partitions_led);
     line_number(info, "partitions_damaged", info->facts.damaged_partitions);

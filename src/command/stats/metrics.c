@@ -99,11 +99,11 @@ static const struct row rows[] = {
     FACT(snapshot_last_duration_ms, "snapshot_duration_seconds", "gauge", MS, "What it took."),
     FACT(snapshot_count, "snapshots_total", "counter", 1, "Snapshots written."),
 
-    FACT(
-        raft_leaderless, "groups_without_leader", "gauge", 1,
-        "Partitions held here that nobody leads with a majority; the list of members counts, too."),
+    FACT(groups, "groups", "gauge", 1, "Raft groups that share the partitions."),
+    FACT(raft_leaderless, "groups_without_leader", "gauge", 1,
+         "Groups held here that nobody leads with a majority; the list of members counts, too."),
     FACT(raft_suspects, "groups_suspect", "gauge", 1,
-         "Partitions held here that do not count until they have everything again."),
+         "Groups held here that do not count until they have everything again."),
     FACT(damaged_partitions, "partitions_damaged", "gauge", 1,
          "Partitions that are not served because their files are damaged."),
     FACT(disputed_partitions, "partitions_disputed", "gauge", 1,
@@ -126,7 +126,7 @@ static const struct row rows[] = {
          "Entries logged here that no majority has yet."),
     FACT(raft_apply_lag, "apply_lag_entries", "gauge", 1, "Committed ones not applied here yet."),
     FACT(raft_follower_lag, "follower_lag_entries", "gauge", 1,
-         "Entries that the slowest follower lacks of a partition led here, the most."),
+         "Entries that the slowest follower lacks of a group led here, the most."),
 
     FACT(forward_sent, "forwarded_total", "counter", 1, "Requests passed on to other nodes."),
     FACT(forward_expired, "forward_timeouts_total", "counter", 1,

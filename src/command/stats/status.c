@@ -6,8 +6,9 @@
  *              uptime_seconds, self, disk, faults, memory_percent, stuck}]
  *   partitions [[leader or -1, state, last index, node, applied index or -1, node, ...]]: short, as
  *              there may be thousands
- *   moves      [{partition or -1, from: [node], to: [node], phase, bytes, bytes_left}]; the first
- *              ones: moving_partitions says how many are on their way, waiting_partitions who waits
+ *   moves      [{partition or -1, name, from: [node], to: [node], phase, bytes, bytes_left}]; the
+ *              first ones: moving_partitions says how many are on their way, waiting_partitions who
+ *              waits
  *   slow       [{command, microseconds, part: its longest, time}], newest first
  *   and figures of their own
  */
@@ -86,9 +87,10 @@ static void moves_write(struct reply *reply, struct host *host)
     reply_array(reply, count);
     for (uint32_t i = 0; i < count; i++) {
         const struct host_move *move = &moves[i];
-        reply_map(reply, 6);
+        reply_map(reply, 7);
         reply_text(reply, "partition");
         reply_integer(reply, move->partition == HOST_META ? -1 : (int64_t)move->partition);
+        reply_field_text(reply, "name", move->name);
         positions_write(reply, "from", move->from, move->from_count);
         positions_write(reply, "to", move->to, move->to_count);
         reply_field_text(reply, "phase", move->phase);
@@ -152,6 +154,7 @@ static void figures_write(struct reply *reply, struct host *host, const struct h
         { "snapshot_running", facts->snapshot_running },
         { "snapshot_ok", facts->snapshot_last_ok },
         { "snapshot_time", facts->snapshot_last_ms / 1000 },
+        { "groups", facts->groups },
         { "moving_partitions", moves.running },
         { "waiting_partitions", moves.waiting },
         { "moving_bytes_left", moves.bytes_left },

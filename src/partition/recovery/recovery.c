@@ -314,7 +314,8 @@ static void report_damage(struct recovery *recovery)
     recovery->result->damages++;
     log_event(recovery->log, LOG_ERROR, "log_damaged", LOG_STR("file", damage->file),
               LOG_U64("offset", damage->offset), LOG_U64("first_sequence", damage->first_sequence),
-              LOG_U64("last_sequence", damage->last_sequence), LOG_I64("group", damage->group));
+              LOG_U64("last_sequence", damage->last_sequence),
+              damage->group < 0 ? LOG_I64("group", -1) : LOG_GROUP((uint32_t)damage->group));
     if (damage->kind == AOF_DAMAGE_IDENTITY || damage->kind == AOF_DAMAGE_FORMAT) {
         recovery->has_foreign = true;
         (void)snprintf(recovery->error, recovery->error_size, "%s: %s", damage->file,
@@ -362,8 +363,8 @@ static int refuse_record(struct recovery *recovery, const struct aof_record *rec
     char file[AOF_NAME_BYTES_MAX];
     aof_name(record->segment, ".log", file);
     (void)snprintf(recovery->error, recovery->error_size,
-                   "%s: offset %llu: %s %d, group %u, that this version cannot apply", file,
-                   (unsigned long long)record->offset, what, kind, record->group);
+                   "%s: offset %llu: %s %d, group %s, that this version cannot apply", file,
+                   (unsigned long long)record->offset, what, kind, group_name(record->group).text);
     return -EINVAL;
 }
 

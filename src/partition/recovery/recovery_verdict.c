@@ -192,7 +192,7 @@ static struct replica_log finish_group(struct recovery_member *member, struct gr
     bool suspect = is_suspect(member, log, verdict);
     uint64_t last = group_log_last(log);
     if (log->has_hole) {
-        log_event(member->log, LOG_ERROR, "replica_damaged", LOG_U64("group", number),
+        log_event(member->log, LOG_ERROR, "replica_damaged", LOG_GROUP(number),
                   LOG_U64("good_to_index", log->applied), LOG_U64("next_index", log->hole_end));
     }
     bool is_later = member->layout.generation > LAYOUT_FOUNDED && number != GROUP_META;

@@ -285,6 +285,7 @@ static bool fake_move_next(struct host *host, uint32_t *at, struct host_move *ou
 {
     *out = fake_of(host)->move;
     out->partition += *at;
+    (void)snprintf(out->name, sizeof(out->name), "%u", out->partition);
     return (*at)++ < fake_of(host)->move_count;
 }
 
