@@ -150,11 +150,14 @@ def ask(server, command):
 
 
 def wait_still(node, still_s=3.0, timeout_s=90):
-    """Until every partition has a leader, all nodes lead, and nothing changed for a while."""
+    """Until every partition has a leader, leaders are spread, and all has been so a while."""
     before, since, end = None, time.monotonic(), time.monotonic() + timeout_s
     while time.monotonic() < end:
-        leaders = [shard["leader"] for shard in ask(node, "SHARDS")]
-        if leaders != before or None in leaders or len(set(leaders)) != NODES:
+        shards = ask(node, "SHARDS")
+        leaders = [shard["leader"] for shard in shards]
+        groups = len({shard.get("group", shard["partition"]) for shard in shards})
+        if (leaders != before or None in leaders or len(set(leaders)) != min(groups, NODES)
+                or any(one["role"] == "learner" for one in shards[0]["replicas"])):
             before, since = leaders, time.monotonic()
         if time.monotonic() - since > still_s:
             return

@@ -112,7 +112,7 @@ def is_balanced(nodes):
         led = [one["partitions_led"] for one in members]
         if (len(members) != len(nodes) or sum(held) != REPLICAS * PARTITIONS
                 or max(held) > OVER * REPLICAS * PARTITIONS / len(nodes)
-                or max(led) > OVER * PARTITIONS / len(nodes)):
+                or len(nodes) > REPLICAS and max(led) > OVER * PARTITIONS / len(nodes)):
             return False
     return True
 

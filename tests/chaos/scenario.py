@@ -11,6 +11,7 @@
     it.run(story)
 
 Whatever goes wrong ends up in `trouble`, so that one scenario does not hide the next.
+The nodes are one group; with SHARDED=1 there is one for each partition.
 """
 import os
 import random
@@ -23,6 +24,7 @@ from load import Loads
 from probe import Prober
 
 NODES = 3
+IS_SHARDED = bool(os.environ.get("SHARDED"))
 STAY = 100            # requests, then a client goes on to another node, where those come and go
 SETTLE_S = 15         # so long the leaders may take to go back home before the next fault
 KEPT = os.path.join(harness.ROOT, "build", "chaos")
@@ -52,7 +54,7 @@ class Scenario:
         self.operations, self.errors, self.lost, self.seconds = 0, {}, {}, 0.0
         self.checks = []              # of the story, when the load has ended: text or None
         self.stay = STAY if spare else cluster.INFINITY
-        self.nodes = cluster.Cluster(NODES, *options, spare=spare)
+        self.nodes = cluster.Cluster(NODES, *options, spare=spare, is_sharded=IS_SHARDED)
         self.loads = self.prober = None
         self.processes = []           # of the load
 
@@ -74,7 +76,8 @@ class Scenario:
 
     def _begin(self):
         self.nodes.start()
-        self._wait_still()
+        if IS_SHARDED:
+            self._wait_still()
         self.probe_keys = self._choose_keys()
         self.loads = Loads(self.nodes, self.stay)
         self.prober = Prober([(key, via) for key, _, via in self.probe_keys],
@@ -98,8 +101,9 @@ class Scenario:
             self.note("leadership never came to rest")
 
     def _choose_keys(self):
-        """For each pair of nodes a key that the first one leads, to be asked for at the second."""
-        wanted = {leader: list(range(NODES)) for leader in range(NODES)}
+        """For each leader and each node a key that the one leads, to be asked for at the other."""
+        leaders = range(NODES) if IS_SHARDED else [self.nodes.leader_of("k").number - 1]
+        wanted = {leader: list(range(NODES)) for leader in leaders}
         chosen, partitions = [], set()
         for number in range(10000):
             key = f"probe:{number}"
@@ -139,7 +143,10 @@ class Scenario:
     def wait_home(self):
         """Until every key is led by its first leader again."""
         home = [leader for _, leader, _ in self.probe_keys]
-        if not self.wait(lambda: self.leaders() == home, SETTLE_S):
+        if not IS_SHARDED:      # nothing brings it back by itself
+            self.nodes.wait_settled()
+            self.nodes.hand_to(self.nodes[home[0]])
+        elif not self.wait(lambda: self.leaders() == home, SETTLE_S):
             self.note(f"leaders were not back home after {SETTLE_S} s")
 
     def wait(self, condition, timeout_s):

@@ -111,6 +111,21 @@ class Node:
             connection.sendall(json.dumps(request).encode() + b"\n")
             return json.loads(connection.makefile("rb").readline())
 
+    def asked(self, command):
+        return self.json({"type": "CLUSTER", "command": command})["data"]
+
+    def follows(self, shard):
+        """Whether it has what a row of SHARDS tells of the only group, counts in every group, and
+        knows all members to be alive and in their places."""
+        route, moves = self.asked("ROUTE k"), self.asked("MIGRATE STATUS")
+        applied = {one["id"]: one["applied_index"] for one in self.asked("REPLICAS k")}
+        return ((route["leader"], route["state"]) == (shard["leader"], "OK")
+                and applied[f"n{self.number}"] >= shard["last_index"]
+                and moves["running"] + moves["waiting"] == 0
+                and all(one["state"] == "ALIVE" for one in self.asked("NODES")
+                        if one["membership"] == "ACTIVE" and one["id"] in self.cluster.names())
+                and "raft_groups_suspect:0" in self.command("INFO", "raft"))
+
 
 class Error(str):
     """An error reply."""
@@ -173,7 +188,7 @@ class Cluster:
     is_sharded: a group for each partition, however few the nodes are."""
 
     def __init__(self, count, *options, has_slot_ports=False, spare=0, is_steady=False,
-                 is_sharded=True):
+                 is_sharded=False):
         self.is_steady, self.is_sharded = is_steady, is_sharded
         self.directory = tempfile.mkdtemp(prefix="minidb-cluster-")
         self.options = list(options)
@@ -193,6 +208,9 @@ class Cluster:
     def running(self):
         """Those that have been started and have not left."""
         return [node for node in self.nodes if node.process is not None]
+
+    def names(self):
+        return {f"n{node.number}" for node in self.running()}
 
     def __enter__(self):
         try:
@@ -220,26 +238,27 @@ class Cluster:
             self.wait_steady()
 
     def wait_settled(self, timeout_s=60):
-        """Until every partition has a leader, all its voters and no learner, and all nodes lead
-        some, or one leads the only group; returns how many each leads.  Of two nodes one leads
-        all, and the other one learns."""
-        copies = self.option("--replication-factor", 3)
+        """Until every partition has a leader, all its voters and no learner, and every node takes
+        part: it leads some, or has caught up with the only group.  Returns how many each leads.  Of
+        two nodes one leads all, and the other one learns."""
+        factor = self.option("--replication-factor", 3)
         learners = int(len(self.nodes) == len(self.running()) == 2)
-        is_one = not self.is_sharded and len(self.running()) <= copies
-        leading = 1 if is_one else len(self.running()) - learners
-        copies = 2 if learners else min(copies, len(self.running()))
+        copies = 2 if learners else min(factor, len(self.running()))
         deadline = time.monotonic() + timeout_s
         while time.monotonic() < deadline:
             try:
-                shards = self.nodes[0].json({"type": "CLUSTER", "command": "SHARDS"})["data"]
+                shards = self.nodes[0].asked("SHARDS")
                 leaders = [shard["leader"] for shard in shards]
                 roles = [[one["role"] for one in shard["replicas"]] for shard in shards]
                 spread = {leader: leaders.count(leader) for leader in set(leaders)}
-                if (None not in spread and len(spread) == leading
+                is_one = shards[-1].get("group") == 0 and len(self.running()) <= factor
+                if (None not in spread
                         and all(len(role) == copies and role.count("learner") == learners
-                                for role in roles)):
+                                for role in roles)
+                        and (all(node.follows(shards[0]) for node in self.running()) if is_one
+                             else len(spread) == len(self.running()) - learners)):
                     return spread
-            except (OSError, ValueError, KeyError, TypeError):
+            except FAILURES:
                 pass
             time.sleep(0.1)
         raise RuntimeError("the cluster did not settle:\n" + self.nodes[0].log()[-3000:])
@@ -256,6 +275,18 @@ class Cluster:
             even = sum(spread.values()) / len(spread)
             return max(spread.values()) <= even * 1.06 + 1 or f"leaders: {spread}"
         await_true("leadership is spread", is_even, timeout_s)
+
+    def hand_to(self, leader):
+        """Until this node leads everything."""
+        name = f"n{leader.number}"
+
+        def leads_all():
+            for node in self.running():
+                if node is not leader:
+                    node.command("FAILOVER", name)
+            return all(shard["leader"] == name
+                       for node in self.running() for shard in node.asked("SHARDS"))
+        await_true(f"{name} leads everything", leads_all)
 
     def leader_of(self, key, asked=None):
         """The node that leads a key's partition."""

@@ -19,7 +19,7 @@ BATCH = 500
 
 
 def asked(node, command):
-    return node.json({"type": "CLUSTER", "command": command})["data"]
+    return node.asked(command)
 
 
 def members(node):
@@ -63,9 +63,11 @@ def items_trouble(nodes, count, size=64):
 # ── shares ────────────────────────────────────────────────────────────────────────────────────────
 
 def is_shared(nodes):
-    """True, or what is still different: each node that runs holds and leads its share; all of them
-    say the same; and SHARDS names as holders whom NODES counts."""
-    names = {f"n{node.number}" for node in nodes.running()}
+    """True, or what is still different: the groups are as many as they should be; each node that
+    runs holds its share, and leads it if there are several; all of them say the same; and SHARDS
+    names as holders whom NODES counts."""
+    names = nodes.names()
+    groups = PARTITIONS if nodes.is_sharded or len(names) > REPLICAS else 1
     views = []
     for node in nodes.running():
         found = members(node)
@@ -73,7 +75,10 @@ def is_shared(nodes):
         led = {name: one["partitions_led"] for name, one in found.items()}
         counted = dict.fromkeys(names, 0)
         view = []
-        for shard in asked(node, "SHARDS"):
+        shards = asked(node, "SHARDS")
+        if shards[-1]["group"] + 1 != groups:
+            return f"n{node.number}: {shards[-1]['group'] + 1} groups"
+        for shard in shards:
             holders = sorted(one["id"] for one in shard["replicas"])
             view.append((shard["leader"], holders))
             for name in holders:
@@ -84,7 +89,7 @@ def is_shared(nodes):
         if sum(held.values()) != REPLICAS * PARTITIONS or sum(led.values()) != PARTITIONS:
             return f"n{node.number}: held {held}, led {led}"
         if (max(held.values()) > OVER * REPLICAS * PARTITIONS / len(names)
-                or max(led.values()) > LEADERS_OVER * PARTITIONS / len(names)):
+                or max(led.values()) > LEADERS_OVER * PARTITIONS / min(groups, len(names))):
             return f"n{node.number}: held {held}, led {led}"
     if any(view != views[0] for view in views):
         return "SHARDS differs between nodes"

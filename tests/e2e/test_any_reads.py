@@ -10,9 +10,11 @@ ROUNDS = 300
 
 
 class AnyReads(unittest.TestCase):
+    is_sharded = False
+
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Calm(3)
+        cls.nodes = cluster.Calm(3, is_sharded=cls.is_sharded)
         cls.nodes.__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 
@@ -70,11 +72,16 @@ class AnyReads(unittest.TestCase):
         connection = self.connect(self.nodes[0])
         for i in range(ROUNDS):
             if i % 100 == 50:
-                self.assertEqual(self.nodes[i // 100].command("FAILOVER"), "OK")
+                cluster.await_true("the leader hands over", lambda: self.nodes.leader_of(
+                    "moving").command("FAILOVER") == "OK")
             if i % 100 == 99:
                 self.nodes[0].command("REBALANCE")
             self.assertEqual(connection.command("SET", "moving", i), "OK")
             self.assertEqual(connection.command("GET", "moving"), str(i))
+
+
+class OfSeveralGroups(AnyReads):
+    is_sharded = True
 
 
 if __name__ == "__main__":

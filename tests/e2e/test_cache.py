@@ -123,7 +123,7 @@ class Cache(harness.TestCase):
 
     def test_all_leaders_make_room_for_the_smallest_member(self, *options):
         with cluster.Calm(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32",
-                          *options) as nodes:
+                          *options, is_sharded=True) as nodes:
             small = nodes[2]
             with wire.Client(small.port) as client:
                 limit_to(client, 16 << 20)
@@ -135,6 +135,16 @@ class Cache(harness.TestCase):
                 self.assertGreater(leaders[name], len(routes) / 10, leaders)
             self.assertEqual(small.command("FAILOVER"), "OK")     # it can let nothing go itself
             self.assertTrue(self.overfill(nodes, "second"))
+            harness.await_true("all nodes hold the same", lambda: len(
+                {node.command("DEBUG", "DIGEST") for node in nodes.nodes}) == 1)
+
+    def test_the_only_leader_makes_room_for_the_smallest_member(self):
+        with cluster.Calm(3, "--maxmemory-policy", "allkeys-lru", "--partitions", "32") as nodes:
+            with wire.Client(nodes[2].port) as client:
+                limit_to(client, 16 << 20)
+            for leader in nodes[0], nodes[2]:
+                nodes.hand_to(leader)
+                self.assertTrue(self.overfill(nodes, f"n{leader.number}"))
             harness.await_true("all nodes hold the same", lambda: len(
                 {node.command("DEBUG", "DIGEST") for node in nodes.nodes}) == 1)
 

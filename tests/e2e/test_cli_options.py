@@ -8,6 +8,7 @@ import termios
 
 import cluster
 import harness
+import shares
 from test_cli import CliCase, Terminal, environment
 
 
@@ -190,9 +191,8 @@ class ThreeNodes(harness.TestCase):
     def setUpClass(cls):
         cls.nodes = cls.enterClassContext(
             cluster.Calm(3, "--partitions", "16", "--chaos", "yes", has_slot_ports=True))
-        keys = [f"k{i}" for i in range(40)]
-        cls.key = next(key for key in keys if cls.nodes.leader_of(key) is not cls.nodes[0])
-        cls.keys = [key for key in keys if key != cls.key]
+        cls.nodes.hand_to(cls.nodes[1])
+        cls.key, *cls.keys = [f"k{i}" for i in range(40)]
 
     def test_c_follows_redirects(self):
         port = self.nodes[0].slot_port
@@ -224,6 +224,30 @@ class ThreeNodes(harness.TestCase):
             self.assertEqual(line.replace("*", "").split()[:6], [str(node[name]) for name in (
                 "id", "address", "state", "role", "partitions_led", "partitions_held")])
         self.assertEqual(lines[4:], ["n1: faults=true"])
+
+    def test_groups_are_shown_and_handed_over(self):
+        def rows():
+            text = cli("-p", self.nodes[0].port, "--no-raw", "SHARDS").stdout
+            return [line.split()[:3] for line in text.splitlines()[1:]]
+
+        def regroup(setting, count):
+            self.assertEqual(shares.at_any(self.nodes, "CONFIG", "SET", "CLUSTER", "groups",
+                                           setting), "OK")
+            cluster.await_true("all say so", lambda: all(
+                f"\ngroups:{count}\r" in node.command("INFO", "partitions") for node in self.nodes))
+            self.nodes.hand_to(self.nodes[1])
+        first, second, _ = self.nodes
+        self.assertEqual(rows(), [["0", "0-15", "n2"]])
+        self.assertIn("event=leader_changed group=0-15 ", second.log())
+        self.assertRegex(first.command("FAILOVER", 9), "^ERR partition 9 is led by n2")
+        self.assertEqual(second.command("FAILOVER", 9), "OK")
+        cluster.await_true("all of it has moved", lambda: rows()[0][2] in ("n1", "n3"))
+        self.addCleanup(regroup, "auto", 1)
+        regroup(4, 4)
+        self.assertEqual(rows(), [[f"{i}", f"{4 * i}-{4 * i + 3}", "n2"] for i in range(4)])
+        self.assertEqual(second.command("FAILOVER", 9), "OK")
+        cluster.await_true("its group alone has moved", lambda: [
+            row[2] == "n2" for row in rows()] == [True, True, False, True])
 
     def test_a_setting_of_the_cluster_takes_a_unit(self):
         self.assertEqual(

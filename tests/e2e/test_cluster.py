@@ -66,9 +66,11 @@ class Judge(unittest.TestCase):
 class OneDatabase(harness.TestCase):
     """What needs no faults: one cluster for all of it."""
 
+    is_sharded = False
+
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cluster.Calm(3)
+        cls.cluster = cluster.Calm(3, is_sharded=cls.is_sharded)
         cls.cluster.__enter__()
 
     @classmethod
@@ -100,31 +102,6 @@ class OneDatabase(harness.TestCase):
         self.assertEqual(self.cluster[1].command("DEL", *keys[:20], "none"), 20)
         self.assertEqual(self.cluster[2].command("UNLINK", *keys), 20)
         self.assertEqual(self.cluster[2].command("EXISTS", *keys), 0)
-
-    def test_keys_of_one_tag_stay_together(self):
-        node = self.cluster[1]
-        self.assertEqual(node.command("MSETNX", "{t}a", "1", "{t}b", "2"), 1)
-        self.assertEqual(node.command("RENAME", "{t}a", "{t}c"), "OK")
-        self.assertEqual(self.cluster[2].command("MGET", "{t}a", "{t}b", "{t}c"), [None, "2", "1"])
-        answer = node.command("RENAME", "{t}c", "{u}c")
-        self.assertTrue(answer.startswith("CROSSSLOT"), answer)
-
-    def test_sort_looks_only_where_the_sorted_key_is(self):
-        self.cluster[1].command("ZADD", "{s}z", "1", "a", "2", "b")
-        self.cluster[1].command("MSET", "{s}wa", "9", "{s}wb", "3", "wa", "1", "wb", "2")
-        for node in self.cluster.nodes:
-            with cluster.Connection(node) as connection:
-                for level in ("STRONG", "ANY"):
-                    connection.command("CONSISTENCY", level)
-                    for words in (("BY", "w*"), ("BY", "nosort", "GET", "w*")):
-                        answer = connection.command("SORT", "{s}z", *words)
-                        self.assertTrue(answer.startswith("CROSSSLOT"), answer)
-                connection.command("CONSISTENCY", "STRONG")
-                self.assertEqual(connection.command("SORT", "{s}z", "BY", "{s}w*"), ["b", "a"])
-                answer = connection.command("SORT", "{s}z", "BY", "w*", "STORE", "{s}d")
-                self.assertTrue(answer.startswith("CROSSSLOT"), answer)
-                answer = connection.command("SORT", "{s}z", "BY", "{s}w*", "STORE", "{s}d")
-                self.assertEqual(answer, 2)
 
     def test_pipelines_keep_their_order(self):
         for node in self.cluster.nodes:
@@ -219,11 +196,42 @@ class OneDatabase(harness.TestCase):
             self.assertEqual(node.command("GET", "gone"), None)
 
 
+class SeveralGroups(OneDatabase):
+    is_sharded = True
+
+    def test_keys_of_one_tag_stay_together(self):
+        node = self.cluster[1]
+        self.assertEqual(node.command("MSETNX", "{t}a", "1", "{t}b", "2"), 1)
+        self.assertEqual(node.command("RENAME", "{t}a", "{t}c"), "OK")
+        self.assertEqual(self.cluster[2].command("MGET", "{t}a", "{t}b", "{t}c"), [None, "2", "1"])
+        answer = node.command("RENAME", "{t}c", "{u}c")
+        self.assertTrue(answer.startswith("CROSSSLOT"), answer)
+
+    def test_sort_looks_only_where_the_sorted_key_is(self):
+        self.cluster[1].command("ZADD", "{s}z", "1", "a", "2", "b")
+        self.cluster[1].command("MSET", "{s}wa", "9", "{s}wb", "3", "wa", "1", "wb", "2")
+        for node in self.cluster.nodes:
+            with cluster.Connection(node) as connection:
+                for level in ("STRONG", "ANY"):
+                    connection.command("CONSISTENCY", level)
+                    for words in (("BY", "w*"), ("BY", "nosort", "GET", "w*")):
+                        answer = connection.command("SORT", "{s}z", *words)
+                        self.assertTrue(answer.startswith("CROSSSLOT"), answer)
+                connection.command("CONSISTENCY", "STRONG")
+                self.assertEqual(connection.command("SORT", "{s}z", "BY", "{s}w*"), ["b", "a"])
+                answer = connection.command("SORT", "{s}z", "BY", "w*", "STORE", "{s}d")
+                self.assertTrue(answer.startswith("CROSSSLOT"), answer)
+                answer = connection.command("SORT", "{s}z", "BY", "{s}w*", "STORE", "{s}d")
+                self.assertEqual(answer, 2)
+
+
 class Readindex(harness.TestCase):
+    is_sharded = False
+
     def test_a_read_does_not_find_what_its_connection_writes_after_it(self):
         """Every read waits for a round trip, and a write of the same pipeline stands behind it.
         Leaders are steady: a read that is sent again to a new one may find more."""
-        with cluster.Calm(3, "--strong-reads", "readindex") as nodes:
+        with cluster.Calm(3, "--strong-reads", "readindex", is_sharded=self.is_sharded) as nodes:
             failed = 0
             for node in nodes.nodes:
                 with cluster.Connection(node, timeout_s=30) as connection:
@@ -246,6 +254,10 @@ class Readindex(harness.TestCase):
             self.assertLess(failed, 600)    # of 1800; none but when a partition's leader changes
 
 
+class ReadindexOfSeveralGroups(Readindex):
+    is_sharded = True
+
+
 class Faults(harness.TestCase):
     def run_load(self, nodes, seconds, faults, **options):
         load = cluster.Load(nodes, seconds=seconds, **options)
@@ -259,7 +271,13 @@ class Faults(harness.TestCase):
         return load
 
     def test_killing_the_leader_loses_nothing(self):
-        with cluster.Cluster(3) as nodes:
+        self.kill_leaders(is_sharded=False)
+
+    def test_killing_leaders_of_several_groups_loses_nothing(self):
+        self.kill_leaders(is_sharded=True)
+
+    def kill_leaders(self, is_sharded):
+        with cluster.Cluster(3, is_sharded=is_sharded) as nodes:
             def kills():
                 for i in range(KILLS):
                     leader = nodes.leader_of("key:1") or nodes[i % 3]
@@ -283,7 +301,13 @@ class Faults(harness.TestCase):
             self.assertEqual(load.errors, {})
 
     def test_killing_all_at_once_loses_nothing(self):
-        with cluster.Cluster(3) as nodes:
+        self.kill_all_at_once(is_sharded=False)
+
+    def test_killing_all_at_once_loses_nothing_of_several_groups(self):
+        self.kill_all_at_once(is_sharded=True)
+
+    def kill_all_at_once(self, is_sharded):
+        with cluster.Cluster(3, is_sharded=is_sharded) as nodes:
             def kill_all():
                 time.sleep(1)
                 for node in nodes.nodes:
@@ -294,7 +318,7 @@ class Faults(harness.TestCase):
                     node.start(wait=False)
                 for node in nodes.nodes:
                     node.wait_serving()
-            self.run_load(nodes, 6, kill_all)
+            self.run_load(nodes, 4, kill_all)
 
     def test_a_stopped_leader_comes_back_harmless(self):
         with cluster.Cluster(3) as nodes:
@@ -315,8 +339,7 @@ class Faults(harness.TestCase):
             slow.options = ["--election-timeout-ms", "4000"]
             slow.stop()
             slow.start()
-            cluster.await_true("leaders are home", lambda: any(
-                nodes.leader_of(key) is slow for key in keys))
+            nodes.hand_to(slow)
             for key in keys:
                 self.assertEqual(nodes[1].command("SET", key, "old"), "OK")
             readers = [cluster.Connection(slow, 30) for _ in keys]

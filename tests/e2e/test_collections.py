@@ -158,7 +158,7 @@ class Collections(harness.TestCase):
             connection.close()
 
     def test_every_replica_has_them(self):
-        """Whichever node is lost, the others lead its partitions and answer the same."""
+        """Whichever node is lost, the others answer the same."""
         with cluster.Cluster(3) as nodes:
             connections = [connect(node) for node in nodes]
             generator = differential.Generator(2, random_newer.Everything())

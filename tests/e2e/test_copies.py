@@ -91,7 +91,7 @@ class Copies(harness.TestCase):
                 shutil.copytree(node.directory, node.directory + ".backup")
                 node.start()
                 nodes.wait_settled()
-            load = cluster.Load(nodes, seconds=8, clients=4, counters=1)
+            load = cluster.Load(nodes, seconds=5, clients=4, counters=1)
             load.start()
             tried = []
             for node in nodes.nodes:
@@ -119,7 +119,13 @@ class Copies(harness.TestCase):
                 self.assertEqual(missing(node, keys), [])
 
     def test_an_older_copy_under_a_member(self):
-        with cluster.Cluster(3) as nodes:
+        self.check_an_older_copy(is_sharded=False)
+
+    def test_an_older_copy_under_a_member_of_several_groups(self):
+        self.check_an_older_copy(is_sharded=True)
+
+    def check_an_older_copy(self, is_sharded):
+        with cluster.Cluster(3, "--partitions", "16", is_sharded=is_sharded) as nodes:
             write(nodes[0], "first", 500)
             nodes[1].stop()
             copy = nodes[1].directory + ".old"

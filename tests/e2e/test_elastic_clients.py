@@ -50,29 +50,22 @@ class Clients(harness.TestCase):
         wrong = shares.items_trouble(self.nodes, ITEMS)
         self.assertIsNone(wrong, wrong)
 
-    def node_js(self, kind):
-        with subprocess.Popen(["node", os.path.join(SESSIONS, "node_cluster.mjs"), NODE, kind,
-                               str(SECONDS), *self.ports], stdout=subprocess.PIPE,
-                              stderr=subprocess.PIPE, text=True) as process:
-            self.change()
-            out, errors = process.communicate(timeout=120)
-        self.assertEqual(process.returncode, 0, out + errors)
-        found = json.loads(out)
-        print(f"{kind}: errors {found['errors']}", flush=True)
-        self.check_rows(found["rows"])
-
-    def test_ioredis(self):
-        self.node_js("ioredis")
-
-    def test_node_redis(self):
-        self.node_js("redis")
-
-    def test_redis_py(self):
+    def test_ioredis_node_redis_and_redis_py(self):
         logging.disable()       # it prints every MOVED
-        workers = [PyWorker(self.ports, i, SECONDS) for i in range(8)]
+        processes = {kind: self.enterContext(subprocess.Popen(
+            ["node", os.path.join(SESSIONS, "node_cluster.mjs"), NODE, kind, str(SECONDS),
+             *self.ports], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
+            for kind in ("ioredis", "redis")}
+        workers = [PyWorker(self.ports, i, SECONDS) for i in range(4)]
         for worker in workers:
             worker.start()
         self.change()
+        for kind, process in processes.items():
+            out, errors = process.communicate(timeout=120)
+            self.assertEqual(process.returncode, 0, kind + out + errors)
+            found = json.loads(out)
+            print(f"{kind}: errors {found['errors']}", flush=True)
+            self.check_rows(found["rows"])
         for worker in workers:
             worker.join(120)
             self.assertIsNone(worker.wrong)

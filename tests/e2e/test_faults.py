@@ -101,7 +101,7 @@ class Faults(harness.TestCase):
 
     def test_a_stalled_disk_gives_up_leadership(self):
         first, second, _ = self.nodes
-        await_true("n2 leads", lambda: members(first)["n2"]["partitions_led"] > 60)
+        self.nodes.hand_to(second)
         self.fault(second, "DISK", "DELAY", 60000)
         await_true("others lead", lambda: first.command("SET", "x", 1) == "OK" and
                    members(first)["n2"]["partitions_led"] == 0)
@@ -113,7 +113,7 @@ class Faults(harness.TestCase):
 
     def test_a_full_disk_gives_up_leadership(self):
         first, _, third = self.nodes
-        await_true("n3 leads", lambda: members(first)["n3"]["partitions_led"] > 60)
+        self.nodes.hand_to(third)
         self.fault(third, "DISK", "FULL")
 
         def is_full():
@@ -125,7 +125,8 @@ class Faults(harness.TestCase):
         self.assertEqual({first.command("SET", f"fill:{i}", "y") for i in range(100)}, {"OK"})
         self.assertEqual(third.command("SET", "x", 2), "OK")
         self.assertEqual(third.command("FAULT", "CLEAR"), 1)
-        await_true("it leads again", lambda: members(first)["n3"]["partitions_led"] > 60)
+        await_true("it has room", lambda: members(first)["n3"]["disk"] == "OK")
+        self.nodes.hand_to(third)
 
     def test_the_clock_is_wrong(self):
         first, second, _ = self.nodes

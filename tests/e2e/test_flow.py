@@ -173,11 +173,14 @@ class LargeRequestsAlone(LargeRequests, FlowCase):
 
 
 class ClusterCase(harness.TestCase):
+    is_sharded = False
+
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cluster.Calm(3)
+        cls.cluster = cluster.Calm(3, is_sharded=cls.is_sharded)
         cls.cluster.__enter__()
-        cls.port = cls.cluster[1].port
+        cls.port = next(node.port for node in cls.cluster
+                        if node is not cls.cluster.leader_of("k"))
 
     @classmethod
     def tearDownClass(cls):
@@ -185,12 +188,17 @@ class ClusterCase(harness.TestCase):
 
 
 class LargeRequestsInCluster(LargeRequests, ClusterCase):
-    one_partition = wire.Error("-ERR what this command needs in one place is more than 8 MiB: send "
-                               "it in smaller pieces (nothing was written)")
+    one_partition = b"OK"
 
     @unittest.skipIf("asan" in harness.MINIDB, "too slow")
     def test_a_million_keys(self):
         super().test_a_million_keys()
+
+
+class LargeRequestsInSeveralGroups(LargeRequestsInCluster):
+    is_sharded = True
+    one_partition = wire.Error("-ERR what this command needs in one place is more than 8 MiB: send "
+                               "it in smaller pieces (nothing was written)")
 
 
 class WritersInCluster(ClusterCase):
@@ -263,8 +271,8 @@ class ClientsThatHaveGone(harness.TestCase):
         carried out when the nodes go on, but for what was on its way before anybody knew."""
         for leads in (False, True):
             self.cluster.wait_settled()
-            key = next(key for key in (f"key{i}:{leads}" for i in range(1000))
-                       if (self.cluster.leader_of(key) is self.cluster[0]) == leads)
+            self.cluster.hand_to(self.cluster[0 if leads else 1])
+            key = f"key:{leads}"
             for node in self.cluster[1], self.cluster[2]:
                 node.signal(signal.SIGSTOP)
             for _ in range(30):

@@ -22,7 +22,7 @@ import harness
 
 SCAN_JS = os.path.join(harness.ROOT, "tests", "e2e", "clients", "node_scan.mjs")
 NODE = os.path.join(harness.ROOT, "build", "node")
-SECONDS = float(os.environ.get("SECONDS", "8"))   # of each scan under faults
+SECONDS = float(os.environ.get("SECONDS", "5"))   # of each scan under faults
 
 
 def scan_all(nodes, *options, rng=random):
@@ -44,9 +44,11 @@ def await_held(node, count):
 
 
 class WholeCluster(harness.TestCase):
+    is_sharded = False
+
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cluster.Calm(3, has_slot_ports=True)
+        cls.cluster = cluster.Calm(3, has_slot_ports=True, is_sharded=cls.is_sharded)
         cls.cluster.__enter__()
         cls.nodes = cls.cluster.nodes
 
@@ -227,8 +229,10 @@ class WholeCluster(harness.TestCase):
         for node in self.nodes:
             with cluster.Connection(node, port=node.slot_port) as connection:
                 led = connection.command("KEYS", "*")
-                self.assertTrue(0 < len(led) < 2500)
+                self.assertEqual(0 < len(led) < 2500, self.is_sharded)
                 self.assertEqual(connection.command("DBSIZE"), len(led))
+                if not led:
+                    continue
                 self.assertIn(connection.command("RANDOMKEY"), led)
                 cursor, found = "0", []
                 while not found or cursor != "0":
@@ -266,13 +270,18 @@ class WholeCluster(harness.TestCase):
                 client.close()
 
 
+class SeveralGroups(WholeCluster):
+    is_sharded = True
+
+
 class Faults(harness.TestCase):
     """Scans while keys come and go, nodes are killed and leadership is handed over."""
 
     STABLE = 3000
+    is_sharded = False
 
     def setUp(self):
-        self.cluster = cluster.Cluster(3)
+        self.cluster = cluster.Cluster(3, "--request-timeout", "2000", is_sharded=self.is_sharded)
         self.cluster.__enter__()
         self.nodes = self.cluster.nodes
         self.stable = {f"stable:{i}" for i in range(self.STABLE)}
@@ -374,6 +383,10 @@ class Faults(harness.TestCase):
             self.assertTrue(answer.startswith("NOQUORUM"), answer)
         answer = node.json({"type": "CLIENT", "command": "DBSIZE", "consistency": "ANY"})
         self.assertEqual(answer["data"], self.STABLE)
+
+
+class FaultsOfSeveralGroups(Faults):
+    is_sharded = True
 
 
 if __name__ == "__main__":

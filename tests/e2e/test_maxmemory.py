@@ -88,7 +88,7 @@ class SmallestNode(unittest.TestCase):
                 self.assertIsNone(client.command("GET", f"key:{stored}"))
                 # What was only used for a moment may be free again: from now on it is surely full.
                 self.assertEqual(nodes[2].command("CONFIG", "SET", "maxmemory", limit // 2), "OK")
-                for node in nodes.nodes:       # each leads some: all of them refuse
+                for node in nodes.nodes:       # whoever leads refuses
                     await_true("the full node is shown",
                                lambda node=node: self.info(node, "maxmemory_full_nodes") == "n3")
                     await_true("by NODES", lambda node=node: self.percents(node)["n3"] > 100)

@@ -244,7 +244,8 @@ class Membership(harness.TestCase):
     def test_settings_are_the_clusters(self):
         with cluster.Cluster(3, "--replication-factor", "1") as nodes:
             self.assertEqual(nodes[2].command("CONFIG", "GET", "CLUSTER", "*"),
-                             ["replication-factor", "1", "down-replace-after", "600"])
+                             ["replication-factor", "1", "down-replace-after", "600",
+                              "groups", "auto"])
             await_true("one votes", lambda: all(len(v) == 1 for v in voters(nodes[0])))
             answer = at_any(nodes, "CONFIG", "SET", "CLUSTER", "replication-factor", "8")
             self.assertIn("must be between 1 and 7", answer)
@@ -255,7 +256,8 @@ class Membership(harness.TestCase):
             self.assertEqual(answer, "OK")
             for node in nodes.nodes:
                 await_true("all know", lambda n=node: n.command("CONFIG", "GET", "CLUSTER", "*")
-                           == ["replication-factor", "3", "down-replace-after", "0"])
+                           == ["replication-factor", "3", "down-replace-after", "0",
+                               "groups", "auto"])
             await_true("three vote", lambda: all(len(v) == 3 for v in voters(nodes[0])))
 
     def test_a_heavier_node_takes_more(self):

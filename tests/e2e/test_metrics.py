@@ -296,8 +296,8 @@ class Readiness(harness.TestCase):
         third.kill()
         cluster.await_true("one does not", lambda: ready(first).startswith("no leader with"))
         self.assertEqual(get(ports[first], "/healthz")[0], 200)
-        cluster.await_true("all partitions and the list of members are without one", lambda: parse(
-            get(ports[first], "/metrics")[2])[0]["minidb_groups_without_leader"] == 257)
+        cluster.await_true("the keys and the list of members are without one", lambda: parse(
+            get(ports[first], "/metrics")[2])[0]["minidb_groups_without_leader"] == 2)
         second.start()
         cluster.await_true("it goes on", lambda: ready(first) == "ready")
 

@@ -106,7 +106,8 @@ class Names(harness.TestCase):
             self.assertEqual(members(nodes[0])["n2"]["address"], f"node2:{nodes[1].port}")
             with cluster.Connection(nodes[0], port=nodes[0].slot_port) as connection:
                 listed = connection.command("CLUSTER", "SLOTS")
-            self.assertEqual({one[2][0] for one in listed}, {"node1", "node2", "node3"})
+            self.assertEqual({node[0] for one in listed for node in one[2:]},
+                             {"node1", "node2", "node3"})
 
     def test_all_get_other_addresses_and_seeds(self):
         with Moving(has_names=False) as nodes:

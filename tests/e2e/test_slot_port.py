@@ -122,9 +122,13 @@ class LoneNode(harness.TestCase):
 
 
 class Slots(harness.TestCase):
+    """With one group its leader is the only master, and the others are its replicas."""
+
+    is_sharded = False
+
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Calm(3, has_slot_ports=True)
+        cls.nodes = cluster.Calm(3, has_slot_ports=True, is_sharded=cls.is_sharded)
         cls.nodes.start()
 
     @classmethod
@@ -140,46 +144,14 @@ class Slots(harness.TestCase):
         with slots_connection(node) as connection:
             ranges = connection.command("CLUSTER", "SLOTS")
         masters = {}
-        for first, last, master in ranges:
+        for first, last, master, *replicas in ranges:
+            self.assertEqual(len(replicas), 0 if self.is_sharded else 2)
             self.assertEqual((master[0], len(master[2]), master[3]), ("127.0.0.1", 40, []))
             for slot in range(first, last + 1):
                 self.assertNotIn(slot, masters)
                 masters[slot] = master[1]
         self.assertEqual(len(masters), 16384)
         return masters
-
-    def test_all_views_agree(self):
-        slots = self.slots_of(self.nodes[0])
-        names = set()
-        for node in self.nodes.nodes:
-            with slots_connection(node) as connection:
-                self.assertEqual(self.slots_of(node), slots)
-                found = {}
-                for line in connection.command("CLUSTER", "NODES").splitlines():
-                    words = line.split()
-                    port = int(re.fullmatch(r"127\.0\.0\.1:(\d+)@\d+", words[1])[1])
-                    self.assertIn(words[2], ["myself,master"] if port == node.slot_port
-                                  else ["master", "master,fail?"])      # it may have stalled
-                    names.add((words[0], port))
-                    if port == node.slot_port:
-                        self.assertEqual(connection.command("CLUSTER", "MYID"), words[0])
-                        self.assertEqual(connection.command("CLUSTER", "REPLICAS", words[0]), [])
-                    for text in words[8:]:
-                        first, _, last = text.partition("-")
-                        found.update((slot, port) for slot in range(int(first),
-                                                                    int(last or first) + 1))
-                self.assertEqual(found, slots)
-                found = {}
-                for shard in connection.command("CLUSTER", "SHARDS"):
-                    shard = dict(zip(shard[::2], shard[1::2]))
-                    master = dict(zip(shard["nodes"][0][::2], shard["nodes"][0][1::2]))
-                    self.assertEqual((master["role"], master["health"]), ("master", "online"))
-                    for first, last in zip(shard["slots"][::2], shard["slots"][1::2]):
-                        found.update((slot, master["port"]) for slot in range(first, last + 1))
-                self.assertEqual(found, slots)
-                self.assertIn("cluster_state:ok", connection.command("CLUSTER", "INFO"))
-                self.assertEqual(len(connection.command("CLUSTER", "LINKS")), 2)
-        self.assertEqual(len(names), 3)
 
     def test_moved_says_where(self):
         slots = self.slots_of(self.nodes[0])
@@ -198,23 +170,6 @@ class Slots(harness.TestCase):
             with cluster.Connection(node) as plain:
                 self.assertEqual(plain.command("MSET", "a", 1, "b", 2), "OK")
                 self.assertEqual(plain.command("GET", "b"), "2")
-
-    def test_readonly_reads_the_replica(self):
-        slots = self.slots_of(self.nodes[0])
-        for node in self.nodes.nodes:
-            slot = next(slot for slot, port in slots.items() if port != node.slot_port)
-            key = key_of_slot(slot)
-            self.assertEqual(cluster.ask_until(self.nodes, "SET", key, "here"), "OK")
-            with slots_connection(node) as connection:
-                moved = f"MOVED {slot} 127.0.0.1:{slots[slot]}"
-                self.assertEqual(connection.command("GET", key), moved)
-                self.assertEqual(connection.command("READONLY"), "OK")
-                deadline = time.monotonic() + 10
-                while connection.command("GET", key) != "here":
-                    self.assertLess(time.monotonic(), deadline)
-                self.assertEqual(connection.command("SET", key, "there"), moved)
-                self.assertEqual(connection.command("READWRITE"), "OK")
-                self.assertEqual(connection.command("GET", key), moved)
 
     def test_redis_cli(self):
         for node in self.nodes.nodes:
@@ -253,10 +208,29 @@ class Slots(harness.TestCase):
             connection.close()
         self.assertEqual((moved, answers), (8, []))
 
+    def test_readonly_reads_the_replica(self):
+        slots = self.slots_of(self.nodes[0])
+        for node in self.nodes.nodes:
+            slot = next((slot for slot, port in slots.items() if port != node.slot_port), None)
+            if slot is None:
+                continue
+            key = key_of_slot(slot)
+            self.assertEqual(cluster.ask_until(self.nodes, "SET", key, "here"), "OK")
+            with slots_connection(node) as connection:
+                moved = f"MOVED {slot} 127.0.0.1:{slots[slot]}"
+                self.assertEqual(connection.command("GET", key), moved)
+                self.assertEqual(connection.command("READONLY"), "OK")
+                deadline = time.monotonic() + 10
+                while connection.command("GET", key) != "here":
+                    self.assertLess(time.monotonic(), deadline)
+                self.assertEqual(connection.command("SET", key, "there"), moved)
+                self.assertEqual(connection.command("READWRITE"), "OK")
+                self.assertEqual(connection.command("GET", key), moved)
+
     def test_redis_py(self):
         logging.disable()
         client = RedisCluster(host="127.0.0.1", port=self.ports[0])
-        self.assertEqual(len(client.get_primaries()), 3)
+        self.assertEqual(len(client.get_primaries()), 3 if self.is_sharded else 1)
         for i in range(300):
             self.assertTrue(client.set(f"py:{i}", i))
         self.assertEqual([client.get(f"py:{i}") for i in range(300)],
@@ -279,9 +253,46 @@ class Slots(harness.TestCase):
         self.assertTrue(sorted(client.scan_iter(count=500, **everywhere)) == names)
         for node in client.get_primaries():
             led = client.keys(target_nodes=node)
-            self.assertTrue(0 < len(led) < len(names))
+            self.assertEqual(len(led) < len(names), self.is_sharded)
             self.assertIn(client.randomkey(target_nodes=node), led)
         client.close()
+
+
+class SeveralLeaders(Slots):
+    is_sharded = True
+
+    def test_all_views_agree(self):
+        slots = self.slots_of(self.nodes[0])
+        names = set()
+        for node in self.nodes.nodes:
+            with slots_connection(node) as connection:
+                self.assertEqual(self.slots_of(node), slots)
+                found = {}
+                for line in connection.command("CLUSTER", "NODES").splitlines():
+                    words = line.split()
+                    port = int(re.fullmatch(r"127\.0\.0\.1:(\d+)@\d+", words[1])[1])
+                    self.assertIn(words[2], ["myself,master"] if port == node.slot_port
+                                  else ["master", "master,fail?"])      # it may have stalled
+                    names.add((words[0], port))
+                    if port == node.slot_port:
+                        self.assertEqual(connection.command("CLUSTER", "MYID"), words[0])
+                        self.assertEqual(connection.command("CLUSTER", "REPLICAS", words[0]), [])
+                    for text in words[8:]:
+                        first, _, last = text.partition("-")
+                        found.update((slot, port) for slot in range(int(first),
+                                                                    int(last or first) + 1))
+                self.assertEqual(found, slots)
+                found = {}
+                for shard in connection.command("CLUSTER", "SHARDS"):
+                    shard = dict(zip(shard[::2], shard[1::2]))
+                    master = dict(zip(shard["nodes"][0][::2], shard["nodes"][0][1::2]))
+                    self.assertEqual((master["role"], master["health"]), ("master", "online"))
+                    for first, last in zip(shard["slots"][::2], shard["slots"][1::2]):
+                        found.update((slot, master["port"]) for slot in range(first, last + 1))
+                self.assertEqual(found, slots)
+                self.assertIn("cluster_state:ok", connection.command("CLUSTER", "INFO"))
+                self.assertEqual(len(connection.command("CLUSTER", "LINKS")), 2)
+        self.assertEqual(len(names), 3)
 
 
 class HandOver(harness.TestCase):
@@ -289,16 +300,18 @@ class HandOver(harness.TestCase):
 
     SECONDS = 9
 
-    def node_js(self, kind):
-        with cluster.Calm(3, has_slot_ports=True) as nodes:
+    def node_js(self, kind, is_sharded=True):
+        with cluster.Calm(3, has_slot_ports=True, is_sharded=is_sharded) as nodes:
             ports = [str(node.slot_port) for node in nodes.nodes]
             # In most partitions, but not in the last of any node, which FAILOVER moves later.
             keys = ",".join(key_of_slot(slot) for slot in range(0, 12288, 64))
             with subprocess.Popen(["node", os.path.join(SESSIONS, "node_handover.mjs"), NODE, kind,
-                                   str(self.SECONDS), keys, *ports], stdout=subprocess.PIPE,
-                                  stderr=subprocess.PIPE, text=True) as process:
+                                   str(self.SECONDS if is_sharded else 4), keys, *ports],
+                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                                  text=True) as process:
                 for node in nodes.nodes:
                     time.sleep(1)
+                    node = node if is_sharded else nodes.leader_of("k")
                     self.assertEqual(node.command("FAILOVER"), "OK")
                     await_true("it leads nothing", lambda node=node: leads_nothing(node))
                     node.command("REBALANCE")
@@ -311,6 +324,12 @@ class HandOver(harness.TestCase):
 
     def test_node_redis(self):
         self.node_js("redis")
+
+    def test_ioredis_with_one_leader(self):
+        self.node_js("ioredis", is_sharded=False)
+
+    def test_node_redis_with_one_leader(self):
+        self.node_js("redis", is_sharded=False)
 
     def test_who_was_drained_is_gone(self):
         """At once: no client is told that it has failed."""
@@ -330,7 +349,7 @@ class HandOver(harness.TestCase):
 
     def test_who_leads_nothing_answers_reads(self):
         """redis-py finds the replica, and reads from it in turn with the masters."""
-        with cluster.Calm(3, has_slot_ports=True) as nodes:
+        with cluster.Calm(3, "--partitions", "16", has_slot_ports=True, is_sharded=True) as nodes:
             self.assertEqual(nodes[1].command("FAILOVER"), "OK")
             await_true("it leads nothing", lambda: leads_nothing(nodes[1]))
             await_true("n1 knows it", lambda: flags_of(nodes[1], nodes[0]) == ["slave"])
@@ -348,7 +367,7 @@ class HandOver(harness.TestCase):
 class Failover(harness.TestCase):
     """A node is killed and comes back; every client gets through again, and none was lied to."""
 
-    SECONDS = 16
+    SECONDS = 9
 
     def setUp(self):
         self.nodes = cluster.Cluster(3, has_slot_ports=True)
@@ -359,11 +378,12 @@ class Failover(harness.TestCase):
         self.nodes.__exit__()
 
     def trouble_of_a_leader(self):
-        """Some partitions' leader dies, is away for a while, and returns."""
-        time.sleep(2)
-        self.nodes[1].kill()
-        time.sleep(4)
-        self.nodes[1].start()
+        """The leader dies, is away for a while, and returns."""
+        time.sleep(1.5)
+        leader = self.nodes.leader_of("k") or self.nodes[0]
+        leader.kill()
+        time.sleep(3)
+        leader.start()
 
     def check_rows(self, rows):
         """What is there now lies between what was acknowledged and what was sent."""

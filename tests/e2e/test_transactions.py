@@ -223,7 +223,6 @@ class Three(harness.TestCase, Clients):
                 self.use_pipeline(node.port, "{p%d}" % node.number)
                 run_session(node.port)
             self.count_together([node.port for node in nodes.nodes], "{c}", 50)
-            self.check_crossslot(nodes[0])
 
     def test_watch_sees_what_redis_sees(self) -> None:
         scenes = [("missing", [("SET", "missing", 1), ("DEL", "missing")], None),
@@ -242,8 +241,9 @@ class Three(harness.TestCase, Clients):
                     answers = client.pipeline([("MULTI",), ("INCR", "count"), ("EXEC",)])
                     self.assertEqual(answers[-1], expected, writes)
 
-    def check_crossslot(self, node: cluster.Node) -> None:
-        with cluster.Connection(node) as client:
+    def test_keys_of_several_groups_are_refused(self) -> None:
+        with cluster.Cluster(3, "--partitions", "16", is_sharded=True) as nodes, \
+                cluster.Connection(nodes[0]) as client:
             for words in (("MULTI",), ("SET", "a", 1), ("SET", "b", 1)):
                 client.command(*words)
             self.assertRegex(client.command("EXEC"), "^CROSSSLOT")

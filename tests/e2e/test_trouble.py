@@ -27,7 +27,7 @@ class Trouble(harness.TestCase):
             since = info(nodes[0])["raft_no_majority_since"]
             self.assertRegex(since, r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$")
             await_true("all are without", lambda: info(nodes[0])[
-                "raft_groups_without_majority"] == "257")
+                "raft_groups_without_majority"] == "2")
             self.assertEqual({m["no_majority_since"] != "" for m in members(nodes[0]).values()},
                              {True})
             nodes[1].start()

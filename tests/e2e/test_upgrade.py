@@ -12,6 +12,7 @@ import urllib.request
 
 import cluster
 import harness
+import shares
 
 sys.path.insert(0, os.path.join(harness.ROOT, "tests", "released"))
 
@@ -147,6 +148,40 @@ class Members(harness.TestCase):
             nodes[3].program = harness.MINIDB
             nodes[3].start()
             self.assertEqual(info(nodes[3], "cluster_version"), "0.3")
+
+    @needs_release(builds.BEFORE)
+    def test_the_groups_of_the_release_before_stay_until_they_are_told_to_merge(self):
+        def groups():
+            return {len({shard["group"] for shard in node.asked("SHARDS")}) for node in nodes}
+
+        def restart_all():
+            for node in nodes:
+                node.kill()
+                node.program = harness.MINIDB
+                node.start()
+            nodes.wait_settled()
+        nodes = cluster.Cluster(3)
+        for node in nodes.nodes:
+            node.program = builds.server()
+        merge = ("CONFIG", "SET", "CLUSTER", "groups", "auto")
+        with nodes:
+            shares.add_items(nodes[0], 2000)
+            self.assertEqual(nodes[1].command("ONCE", "me", 1, "INCR", "a"), 1)
+            restart_all()
+            self.assertIn("run CLUSTER UPGRADE", shares.at_any(nodes, *merge))
+            cluster.await_true("it is upgraded",
+                               lambda: nodes[2].command("CLUSTER", "UPGRADE") == "OK")
+            await_version(nodes.nodes, "0.3")
+            self.assertEqual(nodes[0].command("CONFIG", "GET", "CLUSTER", "groups")[1], "256")
+            self.assertEqual((groups(), nodes[0].asked("MIGRATE STATUS")["waiting"]), ({256}, 0))
+            self.assertRegex(nodes[0].command("RENAME", "a", "b"), "^CROSSSLOT")
+            self.assertEqual(shares.at_any(nodes, *merge), "OK")
+            cluster.await_true("one group is left", lambda: groups() == {1})
+            self.assertEqual(cluster.ask_until(nodes, "RENAME", "a", "b"), "OK")
+            restart_all()
+            self.assertEqual(cluster.ask_until(nodes, "ONCE", "me", 1, "INCR", "a"), 1)
+            self.assertEqual((groups(), nodes[2].command("MGET", "a", "b")), ({1}, [None, "1"]))
+            self.assertIsNone(shares.items_trouble(nodes, 2000))
 
     @needs_release("0.1.0")
     def test_the_first_release_is_kept_apart_and_unharmed(self):

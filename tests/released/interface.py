@@ -297,7 +297,7 @@ def exits(port: int) -> dict[str, int]:
 def of_cluster() -> dict:
     """Answers that only members give."""
     found: dict = {}
-    with cluster.Cluster(3, "--partitions", "16", has_slot_ports=True) as nodes:
+    with cluster.Cluster(3, "--partitions", "16", has_slot_ports=True, is_sharded=True) as nodes:
         for request in ("NODES", "LEADER", "LEADER k", "ROUTE k", "REPLICAS k", "SHARDS", "RING 3",
                         "MIGRATE STATUS", "STATS", "MSETNX a 1 b 2 c 3", "RENAME a b",
                         "CLUSTER DRAIN n1", "CLUSTER FORGET n1", "CLUSTER FORGET none",

@@ -90,7 +90,7 @@ class Upgrade(harness.TestCase):
 
     def run_scene(self, scene, asked, is_data):
         """What an admin command answers is each node's own business; it must do no harm."""
-        target = run_spec.ClusterNode(asked)
+        target = run_spec.ShardedNode(asked)
         ours = target.connect("resp3")
         theirs = wire.TcpConnection(self.witness.port, "resp3")
         try:
@@ -114,13 +114,7 @@ class Upgrade(harness.TestCase):
 
     def run_everything(self, leader, seed):
         """Scenes go through the nodes in turn; `leader` logs them."""
-        def leads_all():
-            for node in self.nodes.nodes:
-                if node is not leader:
-                    node.command("FAILOVER", f"n{leader.number}")
-            shards = leader.json({"type": "CLUSTER", "command": "SHARDS"})["data"]
-            return {shard["leader"] for shard in shards} == {f"n{leader.number}"}
-        cluster.await_true(f"n{leader.number} leads everything", leads_all)
+        self.nodes.hand_to(leader)
         connections = [self.connect(node) for node in self.nodes.nodes]
         turn = seed
         for path in TABLES:

@@ -86,7 +86,7 @@ def witness(port):
 
 def run_scene(scene, target, protocol, tally, label):
     """Time can be moved in-process only: elsewhere a scene ends where it would have to be.  So it
-    does where a cluster refuses keys of several partitions: what follows builds on that row."""
+    does where keys of several groups are refused: what follows builds on that row."""
     connection = None
     try:
         connection = target.connect(protocol)
@@ -163,6 +163,12 @@ class ClusterNode(wire.Tcp):
         is_local = argv[0].upper() in local or argv[-1].upper() == b"ANY"
         return 10 if is_local else 0
 
+
+class ShardedNode(ClusterNode):
+    """One node of a cluster with a group for each partition."""
+
+    is_sharded = True
+
     def is_crossslot(self, argv, reply):
         """True when a node may refuse this request: its arguments lie in several partitions."""
         if not isinstance(reply, wire.Error) or not reply.startswith("CROSSSLOT"):
@@ -180,6 +186,8 @@ def run_cluster(paths, protocols, tally):
         for protocol in protocols:
             node = three.nodes[PROTOCOLS.index(protocol)]
             run_tables(paths, ClusterNode(node), [protocol], tally, f"n{node.number} of three")
+    with cluster.Calm(3, "--partitions", "16", is_sharded=True) as three:
+        run_tables(paths, ShardedNode(three[0]), protocols[:1], tally, "several groups")
 
 
 def run_redis(paths, protocols, tally):
