@@ -77,12 +77,13 @@ def bench_set(table, nodes, theirs, sync, must, slices, aware_of=None):
 
 def bench_lease(table, nodes, theirs, slices):
     """STRONG GETs by lease: of keys that the node asked leads."""
+    leader = next(node for node in nodes if node.name == ask(nodes[0], "ROUTE k")["leader"])
     for pipeline, requests, must, aim in ((1, 100_000, "1.05", "0.80"),
                                           (16, 500_000, "0.75", "0.50")):
         pairs = []
         for i in range(slices):
             progress(f"GET by lease, pipeline {pipeline}: slice {i + 1} of {slices}")
-            pairs.append((load(nodes[i % NODES], "get", requests, pipeline, aware_of="one")[1],
+            pairs.append((load(leader, "get", requests, pipeline, aware_of="one")[1],
                           load(theirs, "get", requests, pipeline, aware_of="one")[1]))
         table.add(f"CPU of the leader per STRONG GET / redis GET, pipeline {pipeline}", must, aim,
                   [a / b for a, b in pairs], median(pairs, 0), median(pairs, 1), "us/op")
@@ -109,14 +110,14 @@ def bench_etcd(table, nodes, slices, directory):
 
 
 def bench_idle(table, nodes):
-    """256 groups and nothing to do."""
+    """Nothing to do."""
     time.sleep(3)
     progress(f"idle for {IDLE_S} s")
     before, begun = [node.cpu_s() for node in nodes], time.monotonic()
     time.sleep(IDLE_S)
     wall = time.monotonic() - begun
     shares = [(node.cpu_s() - b) * 100 / wall for node, b in zip(nodes, before)]
-    table.add("idle node of 256 groups, % of a core", "2.00", "-", shares,
+    table.add("idle node of three, % of a core", "2.00", "-", shares,
               statistics.median(shares), 0.0, "%")
 
 
