@@ -935,8 +935,7 @@ static void kept_expire(struct forward *forward, struct kept *kept)
 {
     char where[40] = "the meta group";
     if (kept->group->number != GROUP_META) {
-        (void)snprintf(where, sizeof(where), "partition%s %s",
-                       group_width(kept->scope) > 1 ? "s" : "", group_name(kept->scope).text);
+        (void)snprintf(where, sizeof(where), "partition %s", group_name(kept->scope).text);
     }
     char message[160];
     if (kept->is_write && kept->doubts > 0 && !MUTANT(MUT_DOUBT_IS_DEFINITE)) {
