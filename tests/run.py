@@ -102,9 +102,10 @@ SUITES = ["tests/e2e/test_*.py"]
 # With asan these take a minute each, for code that `sim asan` runs as well.
 SIMULATED = ("transfer_test", "consensus_test", "raft_random_test", "placement_test")
 # A lane that begins one of these last would leave the others idle meanwhile.
-LONGEST = ("cluster_sim", "transfer_test", "placement_test", "test_copies.py",
-           "test_elastic_clients.py", "test_cluster.py", "test_slot_port.py", "test_membership.py",
-           "test_keyspace.py", "test_flow.py", "run_spec.py", "raft_random_test")
+LONGEST = ("cluster_sim", "transfer_test", "placement_test", "test_copies.py", "test_slot_port.py",
+           "test_cluster.py", "test_keyspace.py", "test_cache.py", "test_membership.py",
+           "test_hosts.py", "test_elastic_clients.py", "test_flow.py", "run_spec.py",
+           "raft_random_test")
 POINTS = ["--points", "--quiet", *([] if IS_SOAK else ["--third"])]
 FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={FUZZ_RUNS}")
 

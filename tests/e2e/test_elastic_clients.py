@@ -23,14 +23,11 @@ ITEMS = 2000
 
 
 class Clients(harness.TestCase):
-    def setUp(self):
-        self.nodes = cluster.Cluster(3, has_slot_ports=True, spare=2)
-        self.nodes.__enter__()
+    def begin(self, is_sharded=False):
+        self.nodes = cluster.Cluster(3, has_slot_ports=True, spare=2, is_sharded=is_sharded)
+        self.enterContext(self.nodes)
         self.ports = [str(self.nodes[at].slot_port) for at in (0, 2)]
         shares.add_items(self.nodes[0], ITEMS)
-
-    def tearDown(self):
-        self.nodes.__exit__()
 
     def change(self):
         """Three, five, three: n2 and n5 leave."""
@@ -51,6 +48,7 @@ class Clients(harness.TestCase):
         self.assertIsNone(wrong, wrong)
 
     def test_ioredis_node_redis_and_redis_py(self):
+        self.begin()
         logging.disable()       # it prints every MOVED
         processes = {kind: self.enterContext(subprocess.Popen(
             ["node", os.path.join(SESSIONS, "node_cluster.mjs"), NODE, kind, str(SECONDS),
@@ -76,6 +74,7 @@ class Clients(harness.TestCase):
 
     def test_redis_cli(self):
         """It follows MOVED to nodes it was never told of; a new one for every few commands."""
+        self.begin()
         stopped, answers = threading.Event(), []
 
         def ask():
@@ -100,7 +99,9 @@ class Clients(harness.TestCase):
     def test_redis_benchmark(self):
         """It ends by itself when slots go to a node that it was not told of at its start ("could
         not find node with ID"), and when a node ends; so what counts is that one begun anew runs.
+        It refuses a cluster with one master.
         """
+        self.begin(is_sharded=True)
         stopped, troubles, runs = threading.Event(), [], []
 
         def load():

@@ -173,11 +173,9 @@ class LargeRequestsAlone(LargeRequests, FlowCase):
 
 
 class ClusterCase(harness.TestCase):
-    is_sharded = False
-
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cluster.Calm(3, is_sharded=cls.is_sharded)
+        cls.cluster = cluster.Calm(3)
         cls.cluster.__enter__()
         cls.port = next(node.port for node in cls.cluster
                         if node is not cls.cluster.leader_of("k"))
@@ -188,17 +186,12 @@ class ClusterCase(harness.TestCase):
 
 
 class LargeRequestsInCluster(LargeRequests, ClusterCase):
-    one_partition = b"OK"
+    one_partition = wire.Error("-ERR what this command needs in one place is more than 8 MiB: send "
+                               "it in smaller pieces (nothing was written)")
 
     @unittest.skipIf("asan" in harness.MINIDB, "too slow")
     def test_a_million_keys(self):
         super().test_a_million_keys()
-
-
-class LargeRequestsInSeveralGroups(LargeRequestsInCluster):
-    is_sharded = True
-    one_partition = wire.Error("-ERR what this command needs in one place is more than 8 MiB: send "
-                               "it in smaller pieces (nothing was written)")
 
 
 class WritersInCluster(ClusterCase):

@@ -11,6 +11,7 @@ the tables themselves.  Without arguments: everything that is there.  README.md 
 
 import argparse
 import glob
+import itertools
 import os
 import re
 import shutil
@@ -183,9 +184,9 @@ class ShardedNode(ClusterNode):
 def run_cluster(paths, protocols, tally):
     """Each protocol over another node: every node takes every command."""
     with cluster.Calm(3) as three:
-        for protocol in protocols:
+        for path, protocol in itertools.product(paths, protocols):
             node = three.nodes[PROTOCOLS.index(protocol)]
-            run_tables(paths, ClusterNode(node), [protocol], tally, f"n{node.number} of three")
+            run_tables([path], ClusterNode(node), [protocol], tally, f"n{node.number} of three")
     with cluster.Calm(3, "--partitions", "16", is_sharded=True) as three:
         run_tables(paths, ShardedNode(three[0]), protocols[:1], tally, "several groups")
 
