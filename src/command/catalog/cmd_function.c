@@ -418,22 +418,23 @@ static bool listed_next(struct items_walk *walk, const struct slice *pattern, st
 /* FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE] */
 void function_list_command(struct command_ctx *ctx)
 {
-    const struct slice *pattern = NULL;
+    uint32_t pattern_at = 0;
     bool has_code = false;
     for (uint32_t i = 2; i < ctx->argc; i++) {
         if (!has_code && args_is(ctx, i, "withcode")) {
             has_code = true;
-        } else if (pattern != NULL || !args_is(ctx, i, "libraryname")) {
+        } else if (pattern_at != 0 || !args_is(ctx, i, "libraryname")) {
             reply_errorf(ctx->reply, "ERR Unknown argument %.*s", quoted(ctx->argv[i]),
                          ctx->argv[i].data);
             return;
         } else if (++i < ctx->argc) {
-            pattern = &ctx->argv[i];
+            pattern_at = i;
         } else {
             reply_error(ctx->reply, "ERR library name argument was not given");
             return;
         }
     }
+    const struct slice *pattern = pattern_at != 0 ? &ctx->argv[pattern_at] : NULL;
     struct items libraries;
     struct items_walk walk;
     struct item library;
