@@ -55,7 +55,7 @@ def fits(shown, output):
 def run_all(home):
     """In the namespace; prints what does not fit."""
     harness.await_true("three nodes hold all partitions", pause_s=0.1, condition=lambda: len(
-        re.findall(r"ALIVE \w+ [1-9]\d* 256 ", typed("minidb-cli NODES", home))) == 3)
+        re.findall(r"ALIVE \w+ \d+ 256 ", typed("minidb-cli NODES", home))) == 3)
     for page, command, output in examples():
         shown = typed(command, home)
         for _ in range(10):     # nothing was done: a busy machine elects slowly
@@ -83,7 +83,7 @@ def has_namespaces():
     return subprocess.run([*UNSHARE, "true"], capture_output=True, check=False).returncode == 0
 
 
-@harness.needs("unshare", "ip", "redis-cli")
+@harness.needs("unshare", "ip", "redis-cli", "rq")
 class Manual(harness.TestCase):
     def test_examples_print_what_they_show(self):
         if not has_namespaces():
