@@ -286,6 +286,17 @@ class Alone(Case):
         self.server.command("PUBLISH", "pass", "m")
         self.assertEqual(client.messages(1), [b"m"])
 
+    def test_a_client_that_is_gone_does_not_subscribe(self):
+        with Client(self.server.port) as admin, Client(self.server.port) as gone:
+            number = gone.call("CLIENT", "ID")
+            admin.call("CLIENT", "PAUSE", 60000, "WRITE")
+            gone.send(b"MULTI\r\nSET k v\r\nDISCARD\r\nSUBSCRIBE late\r\n")
+            self.assertEqual(gone.reply(), b"OK")
+            self.assertEqual(admin.call("CLIENT", "KILL", "ID", number), 1)
+            admin.call("CLIENT", "UNPAUSE")
+            admin.call("SET", "k", "behind those that were held")
+            self.assertEqual(admin.call("PUBSUB", "NUMSUB", "late"), [b"late", 0])
+
     def test_client_list_and_kill(self):
         admin = self.connect(self.server)
         admin.call("CLIENT", "KILL", "TYPE", "pubsub")

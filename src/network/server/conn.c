@@ -87,6 +87,9 @@ void conn_release(struct conn *conn)
     if (LIKELY(is_kept)) {
         return;
     }
+    if (UNLIKELY(conn->info.subscriber != NULL)) { /* by a request that ran after conn_kill */
+        server->options.on_subscriber_gone(conn->info.subscriber);
+    }
     conn_list_remove(&server->detached, CONN_LIST_LIFE, conn);
     conn_free(conn);
 }

@@ -39,7 +39,10 @@ bool push_holds_back(const struct pipeline *pipeline, const struct staged *stage
 {
     const struct command *command = staged->command;
     struct conn_info *info = conn_info(staged->conn);
-    bool is_ours = command != NULL && info->authenticated && !transaction_is_open(info) &&
+    /* A request that is held may yet end the transaction, or log in. */
+    bool may_run =
+        pipeline->held_first != NULL || (info->authenticated && !transaction_is_open(info));
+    bool is_ours = command != NULL && may_run &&
                    ((command->flags & COMMAND_PUBSUB) != 0 || changes_subscriptions(command));
     uint32_t in_the_way = info->publishing;
     if (is_ours) {
