@@ -735,8 +735,11 @@ static bool held_may_run(const struct pipeline *pipeline)
         pipeline->pause_until_ms != 0) {
         return false;
     }
-    return (route_may_follow(late) && !conn_is_selecting(late->asker.client.conn)) ||
-           conn_is_next(late->asker.client.conn, late->asker.client.ticket);
+    struct conn *conn = late->asker.client.conn;
+    /* What it has to wait for may have been held as well, and have begun only now. */
+    bool must_wait = conn_is_selecting(conn) ||
+                     multi_must_wait(&(struct staged){ .conn = conn, .command = late->command });
+    return (route_may_follow(late) && !must_wait) || conn_is_next(conn, late->asker.client.ticket);
 }
 
 /* Runs what was kept, in order, until something holds again. */

@@ -139,6 +139,12 @@ class Lone(harness.TestCase, Clients):
             self.assertIsInstance(answers[-1], wire.Error)
             self.assertEqual(client.call("MGET", "a", "b"), [b"value", None])
 
+    def test_a_watch_that_is_held_is_answered_before_its_exec(self) -> None:
+        with harness.Server() as server, wire.Client(server.port) as client:
+            client.send(b"CLIENT PAUSE 20 WRITE\r\nSET k 1\r\nWATCH k\r\n"
+                        b"MULTI\r\nINCR k\r\nEXEC\r\n")
+            self.assertEqual([client.reply() for _ in range(6)], [b"OK"] * 4 + [b"QUEUED", [2]])
+
     def test_a_repetition_may_come_without_its_watch(self) -> None:
         with harness.Server() as server, wire.Client(server.port) as client:
             self.assertEqual(client.call("WATCH", "w"), b"OK")
