@@ -124,6 +124,11 @@ class OneMoment(Case):
                 cluster.ask_until(nodes, "SET", account, 1 if number % 2 else -1)
             self.assertEqual(run(nodes[0].port, "backup", self.backup)[0], 0)
             self.check(self.backup)
+            with open(os.path.join(self.backup, "manifest"), "r+", encoding="ascii") as file:
+                file.truncate(len("".join(file.readlines()[:2 + 8])) + 5)   # a group, and a bit
+            self.assertIn("8 of 32 partitions are there",
+                          run(nodes[0].port, "backup", self.backup)[1])
+            self.check(self.backup)
             path = os.path.join(self.directory, "dump.rdb")
             subprocess.run(["redis-cli", "-p", str(nodes[1].port), "--rdb", path], check=True,
                            capture_output=True, timeout=harness.WAIT_S)

@@ -145,15 +145,19 @@ static bool lines_write(struct backup *backup)
     return is_good;
 }
 
-/* The end of a line that a crash cut off would spoil the next one. */
+/* A line that a crash cut off goes: with an end it would count as damaged. */
 static bool manifest_repair(struct backup *backup)
 {
     FILE *file = backup->manifest_file;
-    int last = '\n';
-    if (fseeko(file, -1, SEEK_END) == 0) {
-        last = fgetc(file);
+    off_t whole = 0;
+    off_t at = 0;
+    bool is_good = fseeko(file, 0, SEEK_SET) == 0;
+    for (int byte = 0; is_good && (byte = fgetc(file)) != EOF;) {
+        at += 1;
+        whole = byte == '\n' ? at : whole;
     }
-    return last == '\n' || manifest_add(backup, "\n");
+    return (is_good && ferror(file) == 0 && ftruncate(fileno(file), whole) == 0) ||
+           fail_file(backup, "manifest");
 }
 
 /* Knows how many partitions there are: 0 is the first of any number. */
