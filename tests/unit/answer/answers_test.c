@@ -452,16 +452,16 @@ TEST(pending_frees_what_it_owns)
 {
     struct pending_queue queue = { 0 };
     struct asker nobody = { .kind = ASKER_NOBODY };
-    struct gather *gather = gather_new(&nobody, NULL, 3, NULL, 0);
+    struct gather *gather = gather_new(&nobody, NULL, PENDING_READ + 1, NULL, 0);
     struct slice argv[2] = { slice_from("get"), slice_from("") };
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i <= PENDING_READ; i++) {
         struct asker part = gather_part(gather, i, 0);
         struct pending pending = { .position = i, .kind = (enum pending_kind)i, .asker = part };
         if (pending.kind == PENDING_READ) {
             pending.read = late_request_new(&part, command_named("get"), 2, argv);
             CHECK(slice_equal(pending.read->argv[0], argv[0]));
             CHECK_EQ(pending.read->argv[1].size, 0);
-        } else if (pending.kind == PENDING_EFFECTS) {
+        } else if (pending.kind != PENDING_WRITE) {
             pending.answer = mem_zalloc(sizeof(*pending.answer));
             buffer_append_text(pending.answer, "+OK\r\n");
         }
