@@ -95,7 +95,7 @@ class Waiting(Clients):
                          [[b"q", b"x"], b"OK", 1, [b"p", b"own"], b"PONG"])
 
     def test_nothing_is_taken_for_a_client_that_has_gone(self):
-        for then in (b"", wire.encode("PING")):
+        for then in (b"", wire.encode("PING"), wire.encode("ECHO", "x" * 300000)):
             gone = self.waiter("BLPOP", "q", 0, then=then)
             gone.close()
             await_blocked(gone.port, 0)

@@ -193,7 +193,7 @@ void conn_steer(struct conn *conn)
 {
     struct server *server = conn->server;
     bool is_read = !conn->is_blocked || (conn->sends_first && !server->is_held) ||
-                   (conn->info.waiter != NULL && input_waiting(conn) < CONN_RECV_BYTES);
+                   (conn->info.waiter != NULL && input_waiting(conn) < COMMAND_BYTES_MAX);
     bool is_paused = conn->is_ended || !is_read;
     if (is_paused == conn->is_paused) {
         return;
