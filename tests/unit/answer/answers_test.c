@@ -473,6 +473,8 @@ TEST(pending_frees_what_it_owns)
 /* ── bytes of other nodes ────────────────────────────────────────────────────────────────────── */
 
 static const char *const values_good[] = {
+    "(1\r\n",
+
     "+\r\n",
     "+OK\r\n",
     "-ERR x\r\n",
@@ -529,7 +531,6 @@ static const char *const values_bad[] = {
     "|1\r\n:1\r\n:1\r\n",
     "|1\r\n$-1\r\n:1\r\n",
     "!1\r\na\r\n",
-    "(1\r\n",
 };
 
 TEST(values_are_measured)
