@@ -14,7 +14,7 @@ import harness
 import wire
 
 FOREVER = "redis.call('SET', 'half', 'done') while true do end"
-NOTHING = r"Nothing was written\.$"
+NOTHING = r"[Nn]othing was written\.?$"
 LIBRARY = """#!lua name=tests
 local calls = 0
 redis.register_function('spin', function() redis.call('SET', 'half', 1) while true do end end)

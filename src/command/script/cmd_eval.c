@@ -257,7 +257,8 @@ static void evaluate(struct command_ctx *ctx, struct evaluation *evaluation)
         reply_failed(run, &error, ctx->reply);
     } else {
         reply_stopped(engine, run, ctx->reply);
-        if (ctx->effects != NULL) {
+        /* Too much may be the doing of others in the same overlay: who logs it finds that out. */
+        if (ctx->effects != NULL && run->stop != SCRIPT_TOO_LARGE) {
             ctx->effects->is_abandoned = true;
         }
     }
