@@ -4,6 +4,7 @@
  * While a script runs, sockets and links are lent to the standby thread, which keeps the other
  * nodes patient (io/linux/io_standby.h).  Whatever looks at them takes them back for that time.
  */
+#include "base/assert.h"
 #include "command/script/engine.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -26,6 +27,7 @@ static bool scripts_is_full(void *context, uint32_t partition)
         return evict_is_full(&node->evict);
     }
     const struct replica *replica = consensus_replica(consensus, partition);
+    ASSERT(replica != NULL);
     uint64_t at = 0;
     uint64_t full = leader_hints_full_member(node->cluster.hints, raft_config(replica->raft, &at));
     return full != 0 && full != consensus->options.node &&

@@ -105,7 +105,8 @@ static bool needs_node(const struct pipeline *pipeline, const struct staged *sta
     }
     const struct slice *key = command_first_key(staged->command, staged->argc, staged->argv);
     uint32_t partition = key != NULL ? keyspace_partition(&shard->keyspace, *key) : 0;
-    return consensus_replica(shard->consensus, partition)->leader == node;
+    const struct replica *replica = consensus_replica(shard->consensus, partition);
+    return replica != NULL && replica->leader == node;
 }
 
 bool busy_takes(struct pipeline *pipeline, struct staged *staged)
