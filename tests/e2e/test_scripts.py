@@ -126,13 +126,17 @@ class Sandbox(Lone):
         self.assertEqual(self.run_script("return #(''):rep(2^31 - 1)"), 0)
 
     def test_a_chunk_keeps_its_name_while_it_is_parsed(self):
-        """CVE-2025-49844: the collector ran in the parser, and another string took the place."""
-        code = """local words = {}
-                  for i = 1, 2e4 do words[i] = ('x = "%031d"'):format(i) end
-                  collectgarbage()
-                  return select(2, loadstring(table.concat(words, ' ') .. ' +', ARGV[1]))"""
+        """CVE-2025-49844: a reader made the parser's name garbage, and another took its place."""
+        code = """local calls, kept = 0, {}
+                  return select(2, load(function()
+                      calls = calls + 1
+                      collectgarbage()
+                      for i = 1, 99 do kept[#kept + 1] = ('=%030d'):format(#kept) end
+                      return calls == 2 and '+' or calls == 1 and ARGV[2] or nil
+                  end, ARGV[1])) or 'the input has ended at once'"""
         name = "=" + "n" * 30
-        self.assertRegex(self.run_script(code, name + "\0more").decode(), f"^{name[1:]}:1: ")
+        self.assertEqual(self.run_script(code, name + "\0more"), b"the input has ended at once")
+        self.assertRegex(self.run_script(code, name + "\0more", " ").decode(), f"^{name[1:]}:1: ")
 
     def test_no_reply_can_be_forged(self):
         """CVE-2025-67733."""

@@ -8,8 +8,6 @@
 #include "base/version.h"
 #include "command/script/convert.h"
 
-#include <stdlib.h>
-
 enum { LEVEL_WARNING = 3, REPL_ALL = 3 };
 
 int api_fail(lua_State *lua, const char *text)
@@ -167,10 +165,12 @@ static void set_functions(lua_State *lua, const char *name, const luaL_Reg *func
 static lua_Integer version_number(const char *version)
 {
     lua_Integer number = 0;
-    for (char *end = NULL; end == NULL || *end == '.'; version = end + 1) {
-        number = number << 8 | strtol(version, &end, 10);
+    lua_Integer part = 0;
+    for (; *version != '\0'; version++) {
+        number = *version == '.' ? (number + part) << 8 : number;
+        part = *version == '.' ? 0 : part * 10 + (*version - '0');
     }
-    return number;
+    return number + part;
 }
 
 static void open_common(lua_State *lua, const char *name)

@@ -212,9 +212,9 @@ static lua_Number take_real(lua_State *lua, struct slice *input, uint32_t tag)
 
 static lua_Number take_integer(lua_State *lua, struct slice *input, uint32_t tag)
 {
-    size_t size = (size_t)1 << (tag & 3);
-    uint64_t bits = take_bits(lua, input, size);
-    uint64_t sign = UINT64_C(1) << (8 * size - 1);
+    static const uint64_t signs[] = { 1u << 7, 1u << 15, 1u << 31, UINT64_C(1) << 63 };
+    uint64_t bits = take_bits(lua, input, (size_t)1 << (tag & 3));
+    uint64_t sign = signs[tag & 3];
     return tag < TAG_INT8 ? (lua_Number)bits : (lua_Number)(int64_t)((bits ^ sign) - sign);
 }
 
