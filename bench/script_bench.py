@@ -60,7 +60,7 @@ def lone(directory: str, slices: int) -> Measured:
 def three(directory: str, slices: int) -> Measured:
     ours: Side = cluster_bench.minidb_cluster(directory)
     leader = cluster_bench.ask(ours[0], "SHARDS")[0]["leader"]
-    ours.sort(key=lambda node: node.name != leader)
+    ours.sort(key=lambda node: bool(node.name != leader))
     theirs = [logged(directory + "/primary", "always")]
     theirs += [logged(f"{directory}/replica{number}", "always", "--replicaof", "127.0.0.1",
                       str(theirs[0].port)) for number in range(2)]
@@ -83,8 +83,9 @@ def main() -> None:
         if options.only in (None, run.__name__):
             with tempfile.TemporaryDirectory(prefix="minidb-scripts-") as directory:
                 pairs = run(directory, options.slices)
-            table.add(figure, must, aim, [ours / theirs for ours, theirs in pairs],
-                      *(statistics.median(side) for side in zip(*pairs)), unit)
+            here, there = (statistics.median(side) for side in zip(*pairs))
+            table.add(figure, must, aim, [ours / theirs for ours, theirs in pairs], here, there,
+                      unit)
 
 
 if __name__ == "__main__":
