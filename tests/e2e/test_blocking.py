@@ -106,6 +106,17 @@ class Waiting(Clients):
         self.assertEqual(alive.reply(), [b"q", b"x"])
         self.assertEqual(self.other.call("LRANGE", "q", 0, -1), [b"y"])
 
+    def test_nothing_is_taken_for_a_user_that_has_been_deleted(self):
+        self.other.call("ACL", "SETUSER", "gone", "on", "nopass", "+@all", "~*")
+        waiter = self.connect()
+        waiter.call("AUTH", "gone", "any")
+        waiter.send(wire.encode("BLPOP", "q", 0))
+        await_blocked(waiter.port, 1)
+        self.other.call("ACL", "DELUSER", "gone")
+        await_blocked(waiter.port, 0)
+        self.other.call("RPUSH", "q", "x")
+        self.assertEqual(self.other.call("LLEN", "q"), 1)
+
     def test_what_is_gone_at_once_or_of_another_type_wakes_nobody(self):
         waiter = self.waiter("BLPOP", "q", 0)
         self.other.pipeline([("MULTI",), ("RPUSH", "q", "x"), ("DEL", "q"), ("EXEC",),

@@ -98,8 +98,9 @@ void acl_adopt(struct host *host, struct acl_users *users)
     acl->default_user = acl_users_find(users, slice_from("default"));
     *users = (struct acl_users){ .count = 0 };
     acl_follow_options(host);
-    for (struct conn *conn = server_next_conn(host->server, NULL); conn != NULL;
-         conn = server_next_conn(host->server, conn)) {
+    struct conn *next = NULL;
+    for (struct conn *conn = server_next_conn(host->server, NULL); conn != NULL; conn = next) {
+        next = server_next_conn(host->server, conn);
         struct conn_info *info = conn_info(conn);
         const struct acl_user *user =
             info->user != NULL ? acl_users_find(&acl->users, slice_from(info->user->name))
@@ -107,7 +108,7 @@ void acl_adopt(struct host *host, struct acl_users *users)
         become(acl, info, user != NULL ? user : acl->default_user);
         if (user == NULL || !may_stay_subscribed(user, info->subscriber)) {
             info->authenticated = false; /* what it has sent already does not run */
-            conn_close_after_reply(conn);
+            (info->waiter != NULL ? conn_kill : conn_close_after_reply)(conn);
         }
     }
     acl_users_free(&before);
