@@ -284,6 +284,41 @@ static bool answer_here(struct pipeline *pipeline, const struct staged *staged, 
     return true;
 }
 
+bool catalog_is_missed(const struct pipeline *pipeline, const struct staged *staged)
+{
+    const struct replica *replica = consensus_replica(pipeline->shard->consensus, 0);
+    bool is_missed = false;
+    struct call call;
+    for (uint32_t at = 0; !is_missed && call_next(staged, &at, &call);) {
+        is_missed =
+            need_of(&call, /* is_far= */ true) > NEED_CACHE && !catalog_is_attached(call.argv[1]);
+    }
+    return is_missed && is_far_away(pipeline, staged) && !replica->is_vacant &&
+           !shard_lacks_partition(pipeline->shard, replica);
+}
+
+void catalog_attach_own(struct pipeline *pipeline, struct staged *staged)
+{
+    struct command_ctx ctx = { .keyspace = &pipeline->shard->keyspace };
+    struct slice *argv = arena_alloc(&pipeline->arena, staged->argc * sizeof(*argv));
+    uint64_t broken = seals_broken;
+    struct call call;
+    memcpy(argv, staged->argv, staged->argc * sizeof(*argv));
+    for (uint32_t at = 0; call_next(staged, &at, &call);) {
+        enum need need = need_of(&call, /* is_far= */ true);
+        struct catalog_function found;
+        if (need > NEED_CACHE && !catalog_is_attached(call.argv[1])) {
+            bool is_there = need == NEED_LIBRARY
+                                ? catalog_function(&ctx, call.argv[1], &found)
+                                : catalog_script(&ctx, call.argv[1], found.sha, &found.code);
+            argv[call.argv + 1 - staged->argv] =
+                attached(&pipeline->arena, &call, need, is_there ? &found.code : NULL);
+        }
+    }
+    bool fits = command_encode_max(staged->argc, argv) <= VALUE_BYTES_MAX;
+    staged->argv = fits && seals_broken == broken ? argv : staged->argv;
+}
+
 bool catalog_takes_any(struct pipeline *pipeline, struct staged *staged)
 {
     bool has_scripts = false;

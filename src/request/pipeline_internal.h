@@ -168,6 +168,11 @@ static inline bool catalog_takes(struct pipeline *pipeline, struct staged *stage
     return UNLIKELY((staged->command->flags & COMMAND_NOSCRIPT) != 0) &&
            catalog_takes_any(pipeline, staged);
 }
+/* A split has taken the request's keys away from the catalog, and this node has that as it was when
+ * its group ended: it can attach the code. */
+bool catalog_is_missed(const struct pipeline *pipeline, const struct staged *staged);
+void catalog_attach_own(struct pipeline *pipeline, struct staged *staged);
+
 bool catalog_has_work(const struct pipeline *pipeline);
 void catalog_resume(struct pipeline *pipeline);
 void catalog_free(struct pipeline *pipeline);

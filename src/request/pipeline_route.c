@@ -462,10 +462,8 @@ void route_to_leader(struct pipeline *pipeline, struct staged *staged)
 
 /* ── when the groups have changed ────────────────────────────────────────────────────────────── */
 
-uint32_t pipeline_scope_again(const struct pipeline *pipeline,
-                              const struct forward_request *request)
+static uint32_t scope_again(const struct shard *shard, const struct forward_request *request)
 {
-    const struct shard *shard = pipeline->shard;
     const struct command *command = request->command;
     struct staged staged = { .command = command, .argc = request->argc, .argv = request->argv };
     bool is_keyspace = (command->flags & COMMAND_KEYSPACE) != 0;
@@ -477,6 +475,16 @@ uint32_t pipeline_scope_again(const struct pipeline *pipeline,
     return scope == SCOPE_NONE && !has_parts
                ? overlay_home(shard, command, request->argc, request->argv)
                : scope;
+}
+
+uint32_t pipeline_scope_again(const struct pipeline *pipeline,
+                              const struct forward_request *request)
+{
+    struct staged staged = { .command = request->command,
+                             .argc = request->argc,
+                             .argv = request->argv };
+    return catalog_is_missed(pipeline, &staged) ? SCOPE_NONE
+                                                : scope_again(pipeline->shard, request);
 }
 
 void pipeline_split_again(struct pipeline *pipeline, const struct forward_request *request,
@@ -495,7 +503,11 @@ void pipeline_split_again(struct pipeline *pipeline, const struct forward_reques
         .is_again = true,
         .origin = request->origin,
     };
-    if (request->command->spread == SPREAD_SPLIT) {
+    if (catalog_is_missed(pipeline, &whole.staged)) {
+        catalog_attach_own(pipeline, &whole.staged);
+        whole.scope = scope_again(pipeline->shard, request);
+        route_one(pipeline, &whole);
+    } else if (request->command->spread == SPREAD_SPLIT) {
         route_split(pipeline, &whole);
     } else if (!request->is_write) {
         route_keyspace(pipeline, &whole.staged, /* shown= */ NULL);

@@ -126,6 +126,24 @@ TEST(groups_do_not_change_without_a_member_that_is_behind)
     several_free(&nodes);
 }
 
+/* Scripts stay with partition 0, and k goes elsewhere. */
+TEST(a_script_that_waits_for_a_split_is_found_behind_it)
+{
+    struct several nodes = several_new(9, 3);
+    char call[96];
+    (void)snprintf(call, sizeof(call), "EVALSHA %.40s 1 k\r\n",
+                   ASK(nodes.first, "SCRIPT", "LOAD", "return redis.call('INCR', KEYS[1])") + 5);
+    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
+    for (uint32_t i = 0; i < 10000 && !replica_on(&nodes, nodes.leader)->is_frozen; i++) {
+        pass(nodes.leader, SECOND / 10000, /* until_answer= */ false);
+    }
+    CHECK_EQ(nodes.first->minidb->shard.consensus->count, 1 + 1);
+    send_text(nodes.first, call);
+    CHECK(begins(answers(nodes.first, 2000), ":1\r\n"));
+    CHECK(replica_on(&nodes, nodes.first)->first > 0);
+    several_free(&nodes);
+}
+
 /* As on a node that was down, or whose disk went back, while the groups changed. */
 TEST(a_replica_without_the_end_is_not_carried_over)
 {
