@@ -49,6 +49,7 @@ class Upgrade(harness.TestCase):
         self.enterContext(self.nodes)
         self.witness = self.enterContext(harness.Server(program=self.old))
         self.refused = []        # rows that need the new version
+        self.lacked = set()      # refusals of what the release before refuses, too
 
     # ── what the nodes hold ──────────────────────────────────────────────────────────────────────
 
@@ -78,7 +79,10 @@ class Upgrade(harness.TestCase):
         where = f"{run_spec.name_of(row)} through n{asked.number}: {reply!r:.300}, " \
                 f"and before {before!r:.300}"
         if is_too_new(reply):
-            self.assertIsInstance(before, wire.Error, where)
+            # Of a missing key, the release before may not look at an option that it does not have.
+            if isinstance(before, wire.Error):
+                self.lacked.add(reply)
+            self.assertIn(reply, self.lacked, where)
             self.assertRegex(reply, "upgrade .*n3 to minidb .*CLUSTER UPGRADE")
             self.refused.append(row)
         elif table.matches(row.expected, before, "resp3"):
@@ -107,7 +111,8 @@ class Upgrade(harness.TestCase):
                 if is_data:
                     before = theirs.call(row.argv)
                     if target.patience_s(row.argv) == 0:
-                        self.judge(row, reply, before, asked)
+                        with self.subTest(run_spec.name_of(row)):
+                            self.judge(row, reply, before, asked)
         finally:
             ours.close()
             theirs.close()
