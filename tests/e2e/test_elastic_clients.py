@@ -90,10 +90,10 @@ class Clients(harness.TestCase):
         asking.start()
         try:
             self.change()
+            cluster.await_true("it has run often", lambda: len(answers) > 20)
         finally:
             stopped.set()
             asking.join(120)
-        self.assertGreater(len(answers), 20)
         self.assertEqual([answer for answer in answers if answer is not True], [])
 
     def test_redis_benchmark(self):

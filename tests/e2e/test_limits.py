@@ -285,7 +285,7 @@ class HostileBytes(LimitCase):
         value = b"x" * ((8 << 20) - 100)
         self.assertEqual(self.server.command("SET", "k", value), b"OK")
         self.assertEqual(self.server.command("GET", "k"), value)
-        self.assertRegex(self.server.command("APPEND", "k", b"y" * 1000), rb"^-ERR ")
+        self.assertRegex(self.server.command("SETRANGE", "k", 512 << 20, "y"), rb"^-ERR ")
         self.assertEqual(self.server.command("STRLEN", "k"), len(value))
         self.assertRegex(self.server.command("SET", b"k" * (65 << 10), "v"), rb"^-ERR ")
         self.assert_serves()

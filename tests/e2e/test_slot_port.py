@@ -369,19 +369,17 @@ class HandOver(harness.TestCase):
 class Failover(harness.TestCase):
     """A node is killed and comes back; every client gets through again, and none was lied to."""
 
-    SECONDS = 9
+    SECONDS = 12
 
-    def setUp(self):
-        self.nodes = cluster.Cluster(3, has_slot_ports=True)
-        self.nodes.start()
-        self.nodes.hand_to(self.nodes[1])   # redis-py 4.3 cannot do without its first node
+    def begin(self, is_sharded):
+        self.nodes = self.enterContext(
+            cluster.Cluster(3, has_slot_ports=True, is_sharded=is_sharded, is_steady=True))
+        if not is_sharded:
+            self.nodes.hand_to(self.nodes[1])
         self.ports = [str(node.slot_port) for node in self.nodes.nodes]
 
-    def tearDown(self):
-        self.nodes.__exit__()
-
     def trouble_of_a_leader(self):
-        """The leader dies, is away for a while, and returns."""
+        """A leader dies, is away for a while, and returns."""
         time.sleep(1.5)
         self.nodes[1].kill()
         time.sleep(3)
@@ -395,6 +393,7 @@ class Failover(harness.TestCase):
             self.assertTrue(acknowledged <= found <= sent, (key, acknowledged, found, sent))
 
     def node_js(self, kind):
+        self.begin(is_sharded=False)
         with subprocess.Popen(["node", os.path.join(SESSIONS, "node_cluster.mjs"), NODE, kind,
                                str(self.SECONDS), *self.ports], stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE, text=True) as process:
@@ -410,10 +409,13 @@ class Failover(harness.TestCase):
         self.node_js("redis")
 
     def test_redis_py(self):
+        """Its version 4.3 does not outlive the only master (docs/PROTOCOL.md)."""
+        self.begin(is_sharded=True)
         logging.disable()       # it prints every MOVED
         workers = [PyWorker(self.ports, i, self.SECONDS) for i in range(8)]
         for worker in workers:
             worker.start()
+        await_true("all have begun", lambda: all(worker.total > 0 for worker in workers))
         self.trouble_of_a_leader()
         for worker in workers:
             worker.join(120)
@@ -430,9 +432,9 @@ class PyWorker(threading.Thread):
         self.last_s, self.wrong, self.errors = 0, None, {}
 
     def run(self):
-        begin = time.monotonic()
         client = RedisCluster(startup_nodes=[ClusterNode("127.0.0.1", port)
                                              for port in self.ports], socket_timeout=5)
+        begin = time.monotonic()
         while time.monotonic() - begin < self.seconds and not self.wrong:
             try:
                 self.sent += 1
