@@ -216,7 +216,7 @@ TEST(a_members_entry_that_is_nowhere)
 {
     struct hard_state state = { 4, 0, 9, false };
     struct disk *disk = member_make("node1", 2, &state);
-    expect(disk, CHECK_DAMAGED, "group 65535: 2 entries of the group lie neither");
+    expect(disk, CHECK_DAMAGED, "group meta: 2 entries of the group lie neither");
     disk_free(disk);
     disk = member_make("node1", 4, &state);
     disk_need(disk, "d/snap-00003-000000000000007.mdb")->exists = false;
