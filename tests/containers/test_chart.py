@@ -86,7 +86,7 @@ class Life(harness.TestCase):
                     if service == "db-minidb"}
 
         def is_whole():
-            seen = sorted((one["membership"], one["state"], one["partitions_led"] > 0)
+            seen = sorted((one["membership"], one["state"], one["partitions_held"] > 0)
                           for one in self.members().values() if one["membership"] != "LEFT")
             return (seen == [("ACTIVE", "ALIVE", True)] * count and
                     len(served() - set(but)) == len(self.kubernetes.running()) == count) or seen

@@ -60,7 +60,7 @@ class Compose(harness.TestCase):
         def is_whole(node):
             members = sandboxes.members(node, PASSWORD)
             alive = {name for name, member in members.items() if member["state"] == "ALIVE"
-                     and member["partitions_led"] > 0 and member["membership"] == "ACTIVE"}
+                     and member["partitions_held"] > 0 and member["membership"] == "ACTIVE"}
             with node.connect(PASSWORD) as client:
                 moves = client.command("MIGRATE", "STATUS")[-1]
             return (alive, moves) == (set(self.nodes), []) or (members, moves, node.log()[-2000:])
