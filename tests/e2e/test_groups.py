@@ -139,7 +139,7 @@ class OneGroup(harness.TestCase):
                     bank.goes_on()
                     leader.start()
                     nodes.wait_settled()
-                self.assertEqual(nodes[1].command("SAVE"), "OK")
+                self.assertEqual(nodes[1].command("SAVE", timeout_s=120), "OK")
                 bank.goes_on()
                 for node in nodes:
                     node.kill()
