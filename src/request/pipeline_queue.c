@@ -418,7 +418,7 @@ static bool expire(struct pipeline *pipeline, struct request_queue *queue)
                               "NOQUORUM the writes before it were not acknowledged in time; the "
                               "request was not carried out");
     }
-    return queue->first->is_done;
+    return queue->first != NULL && queue->first->is_done;
 }
 
 static bool is_ready(const struct pipeline *pipeline, uint32_t slot)

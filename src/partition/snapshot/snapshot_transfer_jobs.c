@@ -114,7 +114,8 @@ static void repair_begin(struct snapshot_transfers *transfers, struct fetch_job 
     transfers->repair_ns = now_ns(transfers) + REPAIR_MS * NS_PER_MS;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         uint32_t partition = (first + i) % shard->keyspace.count;
-        struct snapshot_wanted wanted = { consensus_replica(shard->consensus, partition), 0, 0 };
+        struct replica *replica = shard->consensus->replicas[partition >> shard->consensus->shift];
+        struct snapshot_wanted wanted = { replica, 0, 0 };
         if (shard->groups[partition].is_damaged && may_begin(transfers, wanted.replica) &&
             !wanted.replica->is_fetching &&
             (wanted.from = member_to_ask(transfers, wanted.replica)) != 0) {
