@@ -2,8 +2,9 @@
  * pipeline_busy.c — what other clients get while a script runs for longer than they should wait.
  *
  * On its own node this runs within the script, so nothing may touch data or the log.  Clients can
- * log in, and stop the script or the node.  A transaction waits, because one that lost its MULTI or
- * its WATCH would run as something else.  All else is answered with BUSY.
+ * log in, and stop the script or the node.  MULTI is taken and WATCH waits, because a transaction
+ * that lost either would run as something else.  All else is answered with BUSY, and a transaction
+ * that it belongs to is discarded.
  *
  * Other nodes answer BUSY to what they would have to pass on to that one.
  *
@@ -27,10 +28,17 @@ static bool says_nosave(const struct staged *staged)
 static bool may_run(const struct staged *staged)
 {
     static const char *const names[] = {
-        "auth", "hello", "quit", "script|kill", "function|kill", "function|stats",
+        "auth", "hello", "unwatch", "script|kill", "function|kill", "function|stats",
     };
     const struct command *command = staged->command;
     if (command == NULL || !command_arity_ok(command, staged->argc)) {
+        return false;
+    }
+    if (command->id == COMMAND_ID_multi || command->id == COMMAND_ID_discard ||
+        command->id == COMMAND_ID_quit) {
+        return true;
+    }
+    if (transaction_is_open(conn_info(staged->conn))) {
         return false;
     }
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
@@ -43,9 +51,30 @@ static bool may_run(const struct staged *staged)
 
 static bool must_wait(struct pipeline *pipeline, const struct staged *staged)
 {
-    uint32_t flags = staged->command != NULL ? staged->command->flags : 0;
-    return (flags & COMMAND_TRANSACTION) != 0 || transaction_is_open(conn_info(staged->conn)) ||
-           ((flags & COMMAND_NOAUTH) != 0 && acl_login_waits(pipeline, staged));
+    const struct command *command = staged->command;
+    if (command == NULL) {
+        return false;
+    }
+    bool may_end = command->id == COMMAND_ID_once || command->id == COMMAND_ID_reset;
+    return command->id == COMMAND_ID_watch ||
+           (may_end && conn_info(staged->conn)->transaction != NULL) ||
+           ((command->flags & COMMAND_NOAUTH) != 0 && acl_login_waits(pipeline, staged));
+}
+
+static void refuse(struct pipeline *pipeline, struct staged *staged, const char *error)
+{
+    struct conn_info *info = conn_info(staged->conn);
+    bool is_exec = staged->command != NULL && staged->command->id == COMMAND_ID_exec;
+    bool discards = is_exec && transaction_is_open(info);
+    multi_note_refused(staged);
+    if (is_exec) {
+        transaction_end(info);
+    }
+    pipeline_note_rejected(pipeline, staged);
+    struct reply *reply = pipeline_answer_begin(pipeline, staged);
+    reply_errorf(reply, "%s%s", discards ? "EXECABORT Transaction discarded because of: " : "",
+                 error);
+    pipeline_answer_end(pipeline, staged, reply);
 }
 
 static void answer(struct pipeline *pipeline, struct staged *staged)
@@ -53,11 +82,10 @@ static void answer(struct pipeline *pipeline, struct staged *staged)
     bool is_logged_in = conn_is_authenticated(staged->conn) ||
                         (staged->command != NULL && (staged->command->flags & COMMAND_NOAUTH) != 0);
     if (!is_logged_in || !may_run(staged)) {
-        pipeline_note_rejected(pipeline, staged);
-        pipeline_answer_error(
-            pipeline, staged,
-            is_logged_in ? script_busy_error(script_is_function(pipeline->shard->keyspace.scripts))
-                         : "NOAUTH Authentication required.");
+        refuse(pipeline, staged,
+               is_logged_in
+                   ? script_busy_error(script_is_function(pipeline->shard->keyspace.scripts))
+                   : "NOAUTH Authentication required.");
     } else if (!conn_is_checked(staged->conn) || acl_admits(pipeline, staged)) {
         struct reply *reply = pipeline_answer_begin(pipeline, staged);
         pipeline_run_into(pipeline, staged, reply);

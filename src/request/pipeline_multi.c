@@ -188,7 +188,8 @@ static void exec_send(struct pipeline *pipeline, struct staged *whole, uint8_t d
         const struct asker *client = pipeline_asker(whole);
         whole->asker = selecting_asker(whole->conn, client->client.ticket, database_before);
     }
-    if (!catalog_takes_any(pipeline, whole)) {
+    bool is_busy = UNLIKELY(pipeline->busy.number != 0) && busy_takes(pipeline, whole);
+    if (!is_busy && !catalog_takes_any(pipeline, whole)) {
         pipeline_run(pipeline, whole);
     }
 }
