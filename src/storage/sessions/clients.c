@@ -382,8 +382,10 @@ static const char *client_decode(struct clients *clients, const char *from, cons
     from = varint_read_only(from + 8, end, &write.seq);
     from = varint_read_only(from, end, &index);
     from = varint_read_only(from, end, &time_ms);
-    if (from == NULL || end - from < 2 || index == 0 || index > U48_MAX - least_index ||
-        time_ms > U48_MAX - least_time || write.name == 0 || slot_find(clients, write.name) != 0) {
+    /* Writes that shared an entry have the same index. */
+    if (from == NULL || end - from < 2 || (index == 0 && before == NULL) ||
+        index > U48_MAX - least_index || time_ms > U48_MAX - least_time || write.name == 0 ||
+        slot_find(clients, write.name) != 0) {
         return NULL;
     }
     write.index = least_index + index;

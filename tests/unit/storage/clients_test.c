@@ -363,4 +363,22 @@ TEST(a_repetition_is_known_whoever_logged_the_first)
     sessions_deinit(&copy);
 }
 
+TEST(writes_that_shared_an_entry_are_read_back)
+{
+    struct clients clients = { 0 }, copy = { 0 };
+    struct buffer bytes = { 0 };
+    struct slice answer = { 0 };
+    struct client_write write = { .seq = 1, .index = 7, .time_ms = 1000 };
+    for (write.name = 1; write.name <= 2; write.name++) {
+        clients_note(&clients, &write, slice_from("+OK\r\n"));
+    }
+    clients_encode(&clients, &bytes);
+    CHECK(clients_decode(&copy, bytes.data, bytes.data + bytes.size) == bytes.data + bytes.size);
+    write.name = 2;
+    CHECK_EQ(clients_look(&copy, &write, &answer), SESSION_DONE);
+    buffer_free(&bytes);
+    clients_deinit(&clients);
+    clients_deinit(&copy);
+}
+
 TEST_MAIN
