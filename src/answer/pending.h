@@ -2,9 +2,9 @@
  * pending.h — what waits for a place in the log: the askers of logged entries, and the reads and
  * answers behind them.
  *
- * A queue in order of position.  On a lone node there is one, by sequence number of the AOF; a
- * replicated group has one of its own, by log index.  There what waits for an older term stands in
- * front, even for a higher index: that entry was overwritten, and can only come back as it was.
+ * Each group has a queue in order of position: the log index, or on a lone node the sequence number
+ * of the AOF.  What waits for an older term stands in front, even for a higher index: that entry
+ * was overwritten, and can only come back as it was.
  */
 #pragma once
 

@@ -515,7 +515,7 @@ int cluster_begin(struct cluster *cluster)
     ASSERT(cluster->consensus == NULL);
     ASSERT(cluster->peers != NULL);
     ASSERT(cluster->data_dir != NULL);
-    ASSERT(!shard_is_busy(cluster->shard));
+    ASSERT(!pipeline_is_busy(cluster->pipeline));
     struct member self;
     cluster_self(cluster, &self);
     members_found(&cluster->members, &self);

@@ -136,7 +136,7 @@ void cluster_say_hello(struct cluster *cluster);
 void cluster_change_secret(struct cluster *cluster);
 /* Links to all members, at the addresses they gave last; else at those of the list. */
 void cluster_dial(struct cluster *cluster);
-/* A lone node becomes the first member of a cluster; requires !shard_is_busy and a data directory.
+/* A lone node becomes the first member of a cluster; needs !pipeline_is_busy and a data directory.
  * < 0: the disk failed, nothing has changed. */
 MUST_USE int cluster_begin(struct cluster *cluster);
 /* Changes of the cluster are decided here and now: this node leads the meta group and has applied

@@ -493,7 +493,7 @@ static bool ask_found(struct cluster *cluster, const struct join_ask *ask)
     if (cluster->shard->timer_ms >= ask->until_ms) {
         return later(cluster, ask, "the node could not begin a cluster; see its log");
     }
-    if (!shard_is_busy(cluster->shard)) {
+    if (!pipeline_is_busy(cluster->pipeline)) {
         int status = cluster_begin(cluster);
         return status < 0 ? later(cluster, ask, "the node's disk failed; see its log") : false;
     }

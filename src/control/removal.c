@@ -278,6 +278,10 @@ static void empty(struct cluster *cluster, struct replica *replica)
     replica->is_purging = removal->dir != NULL;
     for (uint32_t i = 0; i < replica->width; i++) {
         shard_vacate(cluster->shard, replica->first + i);
+        if (replica->width > 1) { /* a wide group always needs its log */
+            group_logged(&cluster->shard->groups[replica->first + i],
+                         aof_recorded(cluster->shard->aof) + 1);
+        }
     }
     removal->in_round[replica->slot] = false; /* this reset is not synced yet: the next one */
     removal->reset_sequence = aof_recorded(cluster->shard->aof);

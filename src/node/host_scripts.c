@@ -23,8 +23,8 @@ static bool scripts_is_full(void *context, uint32_t partition)
 {
     struct node *node = context;
     const struct consensus *consensus = node->shard.consensus;
-    if (evict_is_full(&node->evict) || consensus == NULL) {
-        return evict_is_full(&node->evict);
+    if (evict_is_full(&node->evict)) {
+        return true;
     }
     const struct replica *replica = consensus_replica(consensus, partition);
     ASSERT(replica != NULL);

@@ -123,7 +123,7 @@ int node_run_once(struct node *node)
     scrub_step(&node->scrub, now_ns);
     snapshots_step(&node->snapshots);
     verify_step(node->cluster.verify);
-    if (shard->consensus != NULL) {
+    if (node->cluster.consensus != NULL) {
         consensus_flush(shard->consensus);
         trace_logged(shard->answers.tracer, aof_stats(shard->aof).next_sequence - 1);
     }
@@ -327,8 +327,8 @@ static bool configure_eviction(struct node *node)
 static bool may_evict(const struct node *node)
 {
     return node->evict.is_on &&
-           (node->shard.consensus != NULL ? pipeline_lets_evict
-                                          : pipeline_lets_log)(&node->pipeline);
+           (node->cluster.consensus != NULL ? pipeline_lets_evict
+                                            : pipeline_lets_log)(&node->pipeline);
 }
 
 /* Lets keys go if this is a cache.  It is one without a limit, too: other members may have one. */
@@ -538,11 +538,12 @@ static bool stop_is_complete(struct node *node)
     if (node->stop_waits_snapshot && node->snapshots.is_running) {
         return false;
     }
-    bool is_idle =
-        !pipeline_is_busy(&node->pipeline) && !server_has_work(node->server) &&
-        (node->cluster.consensus == NULL ||
-         (coordinator_may_stop(&node->cluster) && !forward_has_lent(node->cluster.forward))) &&
-        !server_has_gaps(node->server);
+    bool is_idle = !server_has_work(node->server) &&
+                   (node->cluster.consensus == NULL ? !pipeline_is_busy(&node->pipeline)
+                                                    : (node->pipeline.queues.count == 0 &&
+                                                       coordinator_may_stop(&node->cluster) &&
+                                                       !forward_has_lent(node->cluster.forward))) &&
+                   !server_has_gaps(node->server);
     return is_idle || io_clock_ns(node->io) >= node->stop_deadline_ns;
 }
 

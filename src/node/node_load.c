@@ -62,8 +62,8 @@ static void thread_begin(struct node *node)
     loading->next_word_ns = loading->began_ns + (uint64_t)WORD_MS * NS_PER_MS;
     loading->is_patient = true;
     server_hold(node->server, true);
-    shard_init(&loading->shard, node->io, node->cluster.meta.partitions,
-               node->cluster.meta.hash_seed, &node->meter);
+    shard_init(&loading->shard, node->io, node->shard.consensus->options.node,
+               node->cluster.meta.partitions, node->cluster.meta.hash_seed, &node->meter);
     loading->recovery = recovery_begin(node->io, node->log, &loading->options, &loading->shard,
                                        &loading->result, loading->error, sizeof(loading->error));
     node->loading = loading;

@@ -404,8 +404,9 @@ int node_serve(struct node *node, char *error, size_t error_size)
     struct recovery_result result = { .records = 0 };
     meter_init(&node->meter, config->slowlog_log_slower_than, config->slowlog_max_len,
                config->latency_monitor_threshold);
-    shard_init(&node->shard, node->io, node->cluster.meta.partitions, node->cluster.meta.hash_seed,
-               &node->meter);
+    shard_init(&node->shard, node->io, members_number(node->cluster.meta.node_id),
+               node->cluster.meta.partitions, node->cluster.meta.hash_seed, &node->meter);
+    node->shard.consensus->members = &node->cluster.members;
     node_tell_keyspace(config, &node->shard.keyspace);
     node->shard.keyspace.cluster_version = node->cluster.meta.cluster_version;
     node->has_shard = true;

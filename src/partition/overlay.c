@@ -208,8 +208,8 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
 static void answer(struct shard *shard, struct replica *replica, struct overlay_request *request,
                    bool is_logged)
 {
-    bool is_sure = replica == NULL || replica_may_read(replica, shard->consensus->now_ms) ||
-                   MUTANT(MUT_OVERLAY_UNCONFIRMED);
+    bool is_sure =
+        replica_may_read(replica, shard->consensus->now_ms) || MUTANT(MUT_OVERLAY_UNCONFIRMED);
     if (!is_logged && is_sure) {
         answer_replay(&shard->answers, &request->asker, request->command,
                       buffer_slice(&request->answer), 0);
@@ -241,7 +241,7 @@ static bool run_all(struct shard *shard, const struct replica *replica,
     uint64_t until_ns = io_clock_ns(shard->io) + RUN_NS_MAX;
     size_t bytes = 0;
     effects_reset(&shard->effects, &shard->keyspace);
-    if (replica != NULL && replica->width < shard->keyspace.count) {
+    if (replica->width < shard->keyspace.count) {
         shard->effects.range.first = replica->first;
         shard->effects.range.count = replica->width;
     }
@@ -320,7 +320,7 @@ static struct overlay_rest *rest_new(struct shard *shard, struct pieces *pieces,
 uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
                      uint32_t count, struct overlay_rest **out_rest)
 {
-    ASSERT(count > 0 && (shard_is_drained(shard, replica) || MUTANT(MUT_OVERLAY_UNDRAINED)));
+    ASSERT(count > 0 && (replica_is_drained(replica) || MUTANT(MUT_OVERLAY_UNDRAINED)));
     struct logged logged = { 0 };
     while (!run_all(shard, replica, requests, &count) ||
            !commit(shard, replica, requests, &count, &logged)) {

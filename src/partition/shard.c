@@ -45,7 +45,7 @@ static uint64_t applied_index(const void *shard, uint32_t partition)
 static uint32_t width_of_groups(const void *context)
 {
     const struct shard *shard = context;
-    return shard->consensus != NULL ? 1u << shard->consensus->shift : shard->keyspace.count;
+    return 1u << shard->consensus->shift;
 }
 
 static bool is_unfit_partition(const void *shard, uint32_t partition)
@@ -54,10 +54,11 @@ static bool is_unfit_partition(const void *shard, uint32_t partition)
     return group_is_damaged(group) || group_is_disputed(group);
 }
 
-void shard_init(struct shard *shard, struct io *io, uint32_t partitions, uint64_t hash_seed,
-                struct meter *meter)
+void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t partitions,
+                uint64_t hash_seed, struct meter *meter)
 {
     *shard = (struct shard){ .io = io, .meter = meter };
+    shard->consensus = shard->first = consensus_new_lone(node, partitions);
     keyspace_init(&shard->keyspace, partitions, hash_seed);
     shard->keyspace.applied.index = applied_index;
     shard->keyspace.applied.context = shard;
@@ -94,7 +95,7 @@ static void parts_free(struct key_parts *parts)
 void shard_deinit(struct shard *shard)
 {
     readouts_end(&shard->keyspace.readouts);
-    pending_queue_deinit(&shard->pending);
+    consensus_free(shard->first);
     shard_stage_free(shard->stage);
     parts_free(&shard->parts);
     mem_free(shard->part_argv);
@@ -189,9 +190,7 @@ void shard_tick(struct shard *shard)
     shard->now_ms = wall_ms;
     shard->now_sampled_ns = clock_ns;
     shard->timer_ms = shard->timer_start_ms + clock_ns / NS_PER_MS;
-    if (shard->consensus != NULL) {
-        shard->consensus->wall_ms = wall_ms;
-    }
+    shard->consensus->wall_ms = wall_ms;
     if (UNLIKELY(shard->keyspace.readouts.count > 0)) {
         readouts_expire(&shard->keyspace.readouts, wall_ms);
     }
@@ -229,11 +228,8 @@ bool shard_may_remove(const struct shard *shard, uint32_t partition)
     if (UNLIKELY(aof_is_full(shard->aof)) && aof_room_to_free(shard->aof, 0) != AOF_ROOM_READY) {
         return false;
     }
-    if (UNLIKELY(shard->groups[partition].has_pieces)) {
+    if (UNLIKELY(shard->groups[partition].has_pieces || shard->groups[partition].is_damaged)) {
         return false;
-    }
-    if (shard->consensus == NULL || shard->groups[partition].is_damaged) {
-        return !shard->groups[partition].is_damaged;
     }
     const struct replica *replica = consensus_replica(shard->consensus, partition);
     return replica_is_leader(replica) && !replica->has_transfer;
@@ -368,14 +364,7 @@ void shard_read_behind(struct shard *shard, struct replica *replica, struct late
         .read = late,
     };
     shard_await(shard, replica, &pending);
-    if (replica != NULL) {
-        consensus_touch(shard->consensus, replica);
-    }
-}
-
-bool shard_is_drained(const struct shard *shard, const struct replica *replica)
-{
-    return replica != NULL ? replica_is_drained(replica) : !shard_is_busy(shard);
+    consensus_touch(shard->consensus, replica);
 }
 
 uint32_t shard_unfit_partition(const struct shard *shard, uint32_t scope,
@@ -383,7 +372,7 @@ uint32_t shard_unfit_partition(const struct shard *shard, uint32_t scope,
                                const struct slice *argv, bool (*is_unfit)(const struct group *))
 {
     uint32_t effect = command_effect(command, argc, argv);
-    bool shows_all = (effect & COMMAND_WRITE) == 0 && shard->consensus == NULL;
+    bool shows_all = (effect & COMMAND_WRITE) == 0 && shard->consensus->is_lone;
     bool needs_all =
         (effect & COMMAND_OTHER_KEYS) != 0 || ((effect & COMMAND_KEYSPACE) != 0 && !shows_all);
     for (uint32_t p = group_first(scope); needs_all && group_owns(scope, p); p++) {
@@ -413,8 +402,7 @@ bool shard_lacks_partition(const struct shard *shard, const struct replica *repl
 uint64_t shard_applied(const struct shard *shard, uint32_t partition)
 {
     uint64_t own = shard->groups[partition].applied;
-    uint64_t group =
-        shard->consensus != NULL ? consensus_replica(shard->consensus, partition)->applied : 0;
+    uint64_t group = consensus_replica(shard->consensus, partition)->applied;
     return own > group ? own : group;
 }
 

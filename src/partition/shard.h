@@ -5,12 +5,12 @@
  * AOF in this iteration's batch, and when it is committed it is applied to its partition, and only
  * then answered.  Who commits depends on how many there are:
  *
- *   a lone node    is a Raft group with a quorum of one: what the AOF hands back as durable is
- *                  committed, in log order.  What waits, waits in one queue by sequence number.
- *   a member       `consensus` is set: each Raft group owns some partitions, or all (consensus.h),
- *                  commits on its own, and has its own queue, by index (replica.h).
+ *   a lone node    is one group with a quorum of one: what the AOF hands back as durable is
+ *                  committed, in log order (replication/lone.c).
+ *   a member       each Raft group owns some partitions, or all, and commits on its own.
  *
- * Where a function takes a replica, NULL stands for a lone node's one group.
+ * That is the seam: an append, and where committed entries come from.  Above it there are only
+ * replicas, each with its queue of those who wait (replica.h).
  *
  * Reads run against what has been applied; a read that follows a write of its own connection waits
  * behind that write.  A command that must see several partitions before it can be logged (RENAME,
@@ -74,14 +74,12 @@ struct shard {
     int64_t clock_step_ms;  /* the last one; < 0: back */
     int64_t clock_steps_ms; /* all of them */
 
-    struct consensus *consensus; /* borrowed; NULL: a lone node */
+    struct consensus *consensus; /* `first`, or a member's, which is borrowed */
+    struct consensus *first;     /* owned: the group of one that every node begins as */
     struct io_standby standby;   /* a member's */
     struct answers answers;
-    struct pending_queue pending; /* lone node: by sequence number */
-    uint64_t proposed_sequence;   /* lone node: newest record given to the AOF */
-    uint64_t applied_sequence;    /* lone node: newest record applied */
-    uint32_t damaged_count;       /* groups with is_damaged */
-    uint32_t disputed_count;      /* groups with disputed keys */
+    uint32_t damaged_count;  /* groups with is_damaged */
+    uint32_t disputed_count; /* groups with disputed keys */
 
     struct effects effects; /* scratch of effects mode */
     struct buffer captured; /* scratch: a reply in RESP3 that is given later or elsewhere */
@@ -100,8 +98,8 @@ struct shard {
 };
 
 /* Allocates the partitions; the AOF is attached after recovery. */
-void shard_init(struct shard *shard, struct io *io, uint32_t partitions, uint64_t hash_seed,
-                struct meter *meter);
+void shard_init(struct shard *shard, struct io *io, uint64_t node, uint32_t partitions,
+                uint64_t hash_seed, struct meter *meter);
 void shard_deinit(struct shard *shard);
 /* Scratch of apply (shard_apply.c). */
 struct shard_stage *shard_stage_new(void);
@@ -115,12 +113,6 @@ static inline uint64_t shard_timer_of(const struct shard *shard, uint64_t wall_m
 }
 /* After recovery, with the time of the newest entry that was read: it may not have come yet. */
 void shard_compare_clock(struct shard *shard, uint64_t newest_ms);
-
-/* Lone node: true while a logged entry has not been applied yet. */
-static inline bool shard_is_busy(const struct shard *shard)
-{
-    return shard->consensus == NULL && shard->applied_sequence != shard->proposed_sequence;
-}
 
 /* ── propose ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -181,10 +173,7 @@ uint32_t shard_unfit_partition(const struct shard *shard, uint32_t scope,
 /* Whether one of the replica's partitions is damaged. */
 bool shard_lacks_partition(const struct shard *shard, const struct replica *replica);
 
-/* Whether nothing is under way in the group. */
-bool shard_is_drained(const struct shard *shard, const struct replica *replica);
-
-/* The index of its log as of which the partition is. */
+/* The index of its Raft group's log as of which the partition is. */
 uint64_t shard_applied(const struct shard *shard, uint32_t partition);
 
 /* An entry as this origin's would be, for its sessions. */

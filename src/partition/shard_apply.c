@@ -34,8 +34,8 @@ enum {
 /* One committed entry on its way through the stages of apply. */
 struct shard_stage {
     struct entry entry;
-    uint64_t sequence;       /* lone node */
-    struct replica *replica; /* member */
+    struct replica *replica; /* NULL at recovery */
+    uint64_t position;       /* in its log: what `applied` is going to be */
     struct command_decoded decoded;
     const struct command
         *asked;               /* counted: the decoded one, unless somebody here asked otherwise */
@@ -48,7 +48,8 @@ struct shard_stage {
 
 static const struct asker nobody = { .kind = ASKER_NOBODY };
 
-static void apply_staged(struct shard *shard, uint32_t count);
+static void apply_records(struct shard *shard, uint32_t count);
+static void apply_entries(struct shard *shard, uint32_t count);
 
 struct shard_stage *shard_stage_new(void)
 {
@@ -68,25 +69,28 @@ void shard_stage_free(struct shard_stage *stage)
 /* Lone node: durable is committed. */
 static void apply_lone(struct shard *shard)
 {
+    struct replica *replica = consensus_whole(shard->consensus);
     struct aof_record record;
     uint32_t count = 0;
     while (aof_durable_next(shard->aof, &record)) {
         struct shard_stage *stage = &shard->stage[count];
-        stage->sequence = record.sequence;
-        stage->replica = NULL;
+        stage->position = record.sequence;
+        stage->replica = replica;
         bool is_entry = entry_decode(record.body, &stage->entry);
         ASSERT(is_entry && stage->entry.group == record.group);
         if (++count == PIPELINE_BATCH) {
-            apply_staged(shard, count);
+            apply_records(shard, count);
             count = 0;
         }
     }
-    apply_staged(shard, count);
+    if (count > 0) {
+        apply_records(shard, count);
+    }
 }
 
 void shard_apply_durable(struct shard *shard)
 {
-    if (LIKELY(shard->consensus == NULL)) {
+    if (LIKELY(shard->consensus->is_lone)) {
         apply_lone(shard);
         return;
     }
@@ -112,14 +116,14 @@ static inline uint32_t stage_add(struct shard *shard, struct replica *replica, s
 {
     struct shard_stage *stage = &shard->stage[count];
     stage->replica = replica;
-    stage->sequence = 0;
     stage->is_part = is_part;
     bool is_entry = entry_decode(bytes, &stage->entry);
     ASSERT(is_entry);
+    stage->position = stage->entry.index;
     if (++count < PIPELINE_BATCH) {
         return count;
     }
-    apply_staged(shard, count);
+    apply_entries(shard, count);
     return 0;
 }
 
@@ -181,7 +185,9 @@ void shard_apply_committed(struct shard *shard)
         replica->is_dirty = false;
         count = stage_replica(shard, replica, count);
     }
-    apply_staged(shard, count);
+    if (count > 0) {
+        apply_entries(shard, count);
+    }
     for (uint32_t i = 0; i < taken_count; i++) {
         struct replica *replica = consensus->replicas[taken[i]];
         run_waiting_reads(shard, replica);
@@ -209,8 +215,6 @@ static void stage_decode(struct shard *shard, struct shard_stage *stage)
     stage->asked = stage->decoded.command;
     ASSERT(stage->entry.group < shard->keyspace.count);
     if (stage->decoded.command->first_key == 1 && stage->decoded.argc > 1) {
-        ASSERT(stage->replica == NULL ||
-               keyspace_partition(&shard->keyspace, stage->decoded.argv[1]) == stage->entry.group);
         stage->hash = keyspace_hash(&shard->keyspace, stage->decoded.argv[1]);
         stage->has_key = true;
     }
@@ -378,13 +382,11 @@ static bool apply_other(struct shard *shard, const struct entry *entry)
 
 /* ── who waits ───────────────────────────────────────────────────────────────────────────────── */
 
-/* The time by which a read goes: no write that it does not wait for was logged earlier.
- * `replica`: which it waited for; NULL: a lone node. */
+/* The time by which a read goes: no write that it does not wait for was logged earlier. */
 static uint64_t time_of_read(const struct shard *shard, const struct replica *replica,
                              const struct late_request *late)
 {
-    uint64_t applied_ms = replica != NULL ? replica->applied_ms : 0;
-    uint64_t time_ms = late->since_ms > applied_ms ? late->since_ms : applied_ms;
+    uint64_t time_ms = late->since_ms > replica->applied_ms ? late->since_ms : replica->applied_ms;
     return time_ms < shard->now_ms && !MUTANT(MUT_READ_GOES_BY_NOW) ? time_ms : shard->now_ms;
 }
 
@@ -419,17 +421,6 @@ static void answer_pending(struct shard *shard, const struct replica *replica,
     answer_replay(&shard->answers, &pending->asker, pending->command, buffer_slice(pending->answer),
                   0);
     pending_free(pending);
-}
-
-/* Lone node: answers everything that waited for records up to this one. */
-static void answer_waiting(struct shard *shard, uint64_t sequence)
-{
-    const struct pending *front = NULL;
-    while ((front = pending_front(&shard->pending, sequence)) != NULL) {
-        struct pending pending = *front; /* answering may push */
-        shard->pending.head++;
-        answer_pending(shard, /* replica= */ NULL, &pending);
-    }
 }
 
 /* Member: the entry (index, term) comes next; term 0: it is not known yet.  Entries of lower terms
@@ -513,21 +504,15 @@ static void run_proved_reads(struct shard *shard, struct replica *replica,
 }
 
 /* Takes the one who waits for this very entry out of its queue; false: nobody does. */
-static inline __attribute__((always_inline)) bool
-take_owner(struct shard *shard, const struct shard_stage *stage, struct pending *out_owner)
+static inline __attribute__((always_inline)) bool take_owner(const struct shard_stage *stage,
+                                                             struct pending *out_owner)
 {
-    struct pending_queue *queue = &shard->pending;
-    uint64_t position = stage->sequence;
-    if (stage->replica != NULL) {
-        queue = &stage->replica->pending;
-        position = stage->entry.index;
-    }
-    const struct pending *front = pending_front(queue, position);
+    struct pending_queue *queue = &stage->replica->pending;
+    const struct pending *front = pending_front(queue, stage->position);
     if (front == NULL || front->kind != PENDING_WRITE) {
         return false;
     }
-    ASSERT(front->position == position);
-    ASSERT(stage->replica == NULL || front->term == stage->entry.term);
+    ASSERT(front->position == stage->position);
     *out_owner = *front;
     queue->head++;
     return true;
@@ -544,7 +529,7 @@ static bool times_alone(const struct shard *shard, const struct shard_stage *sta
 static void apply_owned(struct shard *shard, struct shard_stage *stage)
 {
     struct pending owner = { .asker = nobody };
-    bool is_owned = take_owner(shard, stage, &owner);
+    bool is_owned = take_owner(stage, &owner);
     stage->asked = is_owned ? owner.command : stage->asked;
     if (UNLIKELY(shard->keyspace.changes.listeners != NULL)) {
         push_entry_by(shard->keyspace.push, &stage->entry, asker_conn(&owner.asker));
@@ -588,8 +573,7 @@ static void apply_to_partition(struct shard *shard, struct shard_stage *stage)
 {
     const struct entry *entry = &stage->entry;
     struct group *group = &shard->groups[entry->group];
-    ASSERT(stage->replica != NULL ? entry->index >= group->applied
-                                  : entry->index == group->applied + 1);
+    ASSERT(entry->index >= group->applied);
     group->applied = entry->index;
     group->time_ms = entry->time_ms;
     keyspace_apply_begin(&shard->keyspace, entry->group, entry->index);
@@ -615,7 +599,7 @@ COLD static void pass_over(struct shard *shard, struct shard_stage *stage)
     } else if (entry->term > group->base_term) { /* that snapshot is of another history */
         stage->replica->is_contradicted = true;
     }
-    if (entry_is_of_keys(entry->kind) && take_owner(shard, stage, &owner)) {
+    if (entry_is_of_keys(entry->kind) && take_owner(stage, &owner)) {
         pending_free(&owner);
         answer_error(&shard->answers, &owner.asker, owner.command,
                      "UNKNOWN the write is in the log, but its result is not known on this node");
@@ -644,19 +628,31 @@ static void apply_to_group(struct shard *shard, struct replica *replica, const s
     }
 }
 
-static void apply_one(struct shard *shard, struct shard_stage *stage)
+/* A record that a lone node's AOF has made durable.  Each partition numbers its own. */
+static void apply_record(struct shard *shard, struct shard_stage *stage)
+{
+    struct replica *replica = stage->replica;
+    const struct pending *front = NULL;
+    ASSERT(stage->position > replica->applied);
+    ASSERT(stage->entry.index == shard->groups[stage->entry.group].applied + 1);
+    shard->entries_applied++;
+    replica->applied = replica->commit_index = stage->position;
+    apply_to_partition(shard, stage);
+    while ((front = pending_front(&replica->pending, stage->position)) != NULL) {
+        struct pending pending = *front; /* answering may push */
+        replica->pending.head++;
+        answer_pending(shard, replica, &pending);
+    }
+}
+
+/* An entry that Raft has committed. */
+static void apply_entry(struct shard *shard, struct shard_stage *stage)
 {
     const struct entry *entry = &stage->entry;
     struct replica *replica = stage->replica;
-    if (LIKELY(replica == NULL)) {
-        ASSERT(stage->sequence > shard->applied_sequence);
-        shard->entries_applied++;
-        shard->applied_sequence = stage->sequence;
-        apply_to_partition(shard, stage);
-        answer_waiting(shard, stage->sequence);
-        return;
-    }
     ASSERT(entry->index == replica->applied + 1);
+    ASSERT(!stage->has_key ||
+           keyspace_partition(&shard->keyspace, stage->decoded.argv[1]) == entry->group);
     settle(shard, replica, entry->index, entry->term);
     if (UNLIKELY(replica_has_waiting_reads(replica)) && !MUTANT(MUT_WRITE_BEFORE_READ)) {
         run_proved_reads(shard, replica, entry);
@@ -681,11 +677,10 @@ static void apply_one(struct shard *shard, struct shard_stage *stage)
     replica->applied_ms = entry->time_ms;
 }
 
-static void apply_staged(struct shard *shard, uint32_t count)
+static inline __attribute__((always_inline)) void
+apply_staged(struct shard *shard, uint32_t count,
+             void (*apply_one)(struct shard *, struct shard_stage *))
 {
-    if (count == 0) {
-        return;
-    }
     uint64_t start_ns = io_clock_ns(shard->io);
     struct fetch fetch;
     fetch_begin(&fetch);
@@ -708,10 +703,20 @@ static void apply_staged(struct shard *shard, uint32_t count)
             meter_share(shard->meter, stage->asked, took_ns, count);
         }
     }
+}
+
+static void apply_records(struct shard *shard, uint32_t count)
+{
+    apply_staged(shard, count, apply_record);
+}
+
+static void apply_entries(struct shard *shard, uint32_t count)
+{
+    apply_staged(shard, count, apply_entry);
     for (uint32_t i = 0; i < count; i++) {
         struct replica *replica = shard->stage[i].replica;
         bool is_last = i + 1 == count || shard->stage[i + 1].replica != replica;
-        if (replica != NULL && is_last) {
+        if (is_last) {
             consensus_applied(shard->consensus, replica);
         }
     }
@@ -804,9 +809,6 @@ void shard_vacate(struct shard *shard, uint32_t partition)
     shard->damaged_count -= group->is_damaged;
     shard_set_disputed(shard, partition, 0);
     *group = (struct group){ .needed_sequence = UINT64_MAX };
-    if (shard->consensus != NULL && shard->consensus->shift > 0) {
-        group_logged(group, aof_recorded(shard->aof) + 1); /* a wide group always needs its log */
-    }
 }
 
 void shard_set_disputed(struct shard *shard, uint32_t partition, uint64_t disputed)

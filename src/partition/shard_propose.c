@@ -24,14 +24,15 @@ struct append {
     struct shard *shard;
     struct replica *replica;
     enum propose_result result;
-    char *body;          /* of the member's entry that is open */
+    char *body;          /* of the Raft entry that is open; NULL: a record of the AOF is */
     struct entry *batch; /* that entry, if it is to hold several records; else NULL */
     size_t size;         /* of those so far */
 };
 
-static inline struct replica *owner_of(const struct shard *shard, uint32_t number)
+static inline struct append append_to(struct shard *shard, uint32_t number)
 {
-    return UNLIKELY(shard->consensus != NULL) ? consensus_replica(shard->consensus, number) : NULL;
+    return (struct append){ .shard = shard,
+                            .replica = consensus_replica(shard->consensus, number) };
 }
 
 static inline struct entry entry_new(struct shard *shard, enum entry_kind kind, uint32_t group)
@@ -73,6 +74,9 @@ struct entry shard_entry_of_origin(const struct shard *shard, uint32_t partition
 static char *member_begin(struct append *append, struct entry *entry, size_t body_max)
 {
     enum raft_result result = RAFT_OK;
+    if (UNLIKELY(!entry_is_of_keys(entry->kind))) {
+        entry->group = (uint16_t)append->replica->group;
+    }
     append->body = consensus_propose_begin(append->shard->consensus, append->replica, entry,
                                            body_max, &result);
     if (append->body == NULL) {
@@ -85,7 +89,7 @@ static char *member_begin(struct append *append, struct entry *entry, size_t bod
 static enum propose_result append_several(struct append *append, struct entry *batch, size_t count,
                                           size_t bytes)
 {
-    if (append->replica == NULL) {
+    if (append->shard->consensus->is_lone) {
         return PROPOSE_OK;
     }
     bytes += count * (ENTRY_PART_HEAD_BYTES + ENTRY_HEADER_BYTES + ENTRY_ORIGIN_BYTES);
@@ -103,7 +107,7 @@ static inline char *append_begin(struct append *append, struct entry *entry, siz
     struct shard *shard = append->shard;
     size_t header = entry_header_size(entry);
     char *to = NULL;
-    if (LIKELY(append->replica == NULL)) {
+    if (LIKELY(shard->consensus->is_lone)) {
         struct group *group = &shard->groups[entry->group];
         entry->index = ++group->last_index;
         entry->term = group->term;
@@ -126,10 +130,10 @@ static inline void append_end(struct append *append, const struct entry *entry, 
 {
     struct shard *shard = append->shard;
     size_t size = entry_header_size(entry) + body_size;
-    if (LIKELY(append->replica == NULL)) {
+    if (LIKELY(append->body == NULL)) {
         uint64_t sequence = aof_record_end(shard->aof, size, AOF_ENTRY, entry->group, more);
-        ASSERT(sequence > shard->proposed_sequence); /* the log takes numbers for its own marks */
-        shard->proposed_sequence = sequence;
+        ASSERT(sequence > append->replica->window_last); /* the log numbers its own marks, too */
+        append->replica->window_last = sequence;
         group_logged(&shard->groups[entry->group], sequence);
     } else if (append->batch == NULL) {
         consensus_propose_end(shard->consensus, append->replica, entry, append->body, body_size);
@@ -156,15 +160,10 @@ static bool append_body(struct append *append, struct entry *entry, struct slice
     return true;
 }
 
-/* `ahead`: 1 while the member's entry that it waits for is still open. */
+/* `ahead`: 1 while the Raft entry that it waits for is still open. */
 static inline void await(struct shard *shard, struct replica *replica, struct pending *pending,
                          uint64_t ahead)
 {
-    if (LIKELY(replica == NULL)) {
-        pending->position = shard->proposed_sequence;
-        pending_push(&shard->pending, pending);
-        return;
-    }
     pending->position = replica->window_last + ahead;
     pending->term = replica->term;
     pending->until_ms = consensus_patience_ms(shard->consensus);
@@ -188,7 +187,7 @@ static inline void append_await(const struct append *append, const struct propos
         .command = proposal->asked,
     };
     trace_enter(append->shard->answers.tracer, &proposal->asker, PART_DISK);
-    await(append->shard, append->replica, &pending, /* ahead= */ more);
+    await(append->shard, append->replica, &pending, /* ahead= */ more && append->batch != NULL);
 }
 
 /* ── commands ────────────────────────────────────────────────────────────────────────────────── */
@@ -228,7 +227,7 @@ static inline enum propose_result append_write(struct append *append, uint32_t p
 enum propose_result shard_propose_command(struct shard *shard, uint32_t partition,
                                           const struct proposal *proposal)
 {
-    struct append append = { .shard = shard, .replica = owner_of(shard, partition) };
+    struct append append = append_to(shard, partition);
     return append_write(&append, partition, proposal, /* more= */ false);
 }
 
@@ -310,7 +309,7 @@ static struct slice clear_body(struct shard *shard, uint32_t partition,
 enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
                                         const struct proposal *proposal)
 {
-    struct append append = { .shard = shard, .replica = owner_of(shard, partition) };
+    struct append append = append_to(shard, partition);
     struct entry entry = entry_new(shard, ENTRY_EFFECT, partition);
     set_origin(&entry, proposal->origin);
     if (!append_body(&append, &entry, clear_body(shard, partition, proposal), /* more= */ false)) {
@@ -325,8 +324,7 @@ enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
 bool shard_propose_entry(struct shard *shard, uint32_t group, enum entry_kind kind,
                          struct slice body)
 {
-    struct append append = { .shard = shard, .replica = owner_of(shard, group) };
-    bool is_of_group = append.replica != NULL && !entry_is_of_keys(kind);
-    struct entry entry = entry_new(shard, kind, is_of_group ? append.replica->group : group);
+    struct append append = append_to(shard, group);
+    struct entry entry = entry_new(shard, kind, group);
     return append_body(&append, &entry, body, /* more= */ false);
 }

@@ -111,6 +111,7 @@ struct consensus *consensus_new(const struct consensus_ground *ground,
     consensus->outboxes.peers = ground->peers;
     consensus->log = ground->log;
     consensus->options = *options;
+    consensus->batch_bytes_max = VALUE_BYTES_MAX; /* one entry, and one frame */
     consensus->lag_entries = LAG_ENTRIES_MAX;
     consensus->count = count;
     consensus->layout = ground->layout;
@@ -799,13 +800,6 @@ struct snapshot_wanted consensus_take_wanted(struct consensus *consensus, uint32
 }
 
 /* ── proposing and reading ───────────────────────────────────────────────────────────────────── */
-
-uint64_t consensus_patience_ms(struct consensus *consensus)
-{
-    uint64_t until_ms = consensus->now_ms + consensus->options.request_timeout_ms;
-    refuse_by(consensus, until_ms);
-    return until_ms;
-}
 
 char *consensus_propose_begin(struct consensus *consensus, struct replica *replica,
                               struct entry *entry, size_t body_max, enum raft_result *out_result)

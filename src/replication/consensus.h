@@ -1,8 +1,8 @@
 /*
  * consensus.h — drives all replicas of this node: between Raft, the log on disk, and the peers.
  *
- * Exists once the cluster has a second member; before that a group is a quorum of one and the
- * shard needs no Raft (shard.h).  One iteration of the loop:
+ * Every node has one.  That of a lone node is a group of one, which needs no Raft (lone.c).  One
+ * iteration of a member's loop:
  *
  *   frames and ticks step single replicas; clients' proposals queue up in them
  *   consensus_flush        queued proposals go to raft, a batch a group; hard states, resets and
@@ -98,6 +98,8 @@ struct consensus {
     struct buffer *users;
     struct log *log;
     struct consensus_options options;
+    bool is_lone;           /* only the seam asks (docs/ARCHITECTURE.md) */
+    size_t batch_bytes_max; /* of a command that is logged in parts, all or nothing */
 
     struct replica **replicas;  /* owned, and each of them: by partitions, then the meta group */
     uint32_t count;             /* groups + 1 */
@@ -153,6 +155,7 @@ struct replica_log {
 struct consensus *consensus_new(const struct consensus_ground *ground,
                                 const struct consensus_options *options,
                                 const struct replica_log *logs, uint32_t count);
+struct consensus *consensus_new_lone(uint64_t node, uint32_t partitions);
 void consensus_free(struct consensus *consensus);
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
@@ -225,6 +228,25 @@ static inline struct replica *consensus_group(const struct consensus *consensus,
     return replica != NULL && replica->group == number ? replica : NULL;
 }
 
+/* The replica of the one group that owns all partitions; NULL: there are several. */
+static inline struct replica *consensus_whole(const struct consensus *consensus)
+{
+    return consensus->count == 2 ? consensus->replicas[0] : NULL;
+}
+
+/* There is one group, and this node leads it. */
+static inline bool consensus_leads_whole(const struct consensus *consensus)
+{
+    return consensus->count == 2 && replica_is_leader(consensus->replicas[0]);
+}
+
+/* The link to another member; 0: there is none, or that is this node. */
+static inline uint64_t consensus_link(const struct consensus *consensus, uint64_t node,
+                                      enum peer_channel channel)
+{
+    return node != consensus->options.node ? peers_link(consensus->peers, node, channel) : 0;
+}
+
 /* Whether what is said in this term is about this replica's group, and not one before or after. */
 static inline bool consensus_is_its_term(const struct consensus *consensus,
                                          const struct replica *replica, uint64_t term)
@@ -262,7 +284,14 @@ static inline bool consensus_is_stuck(const struct consensus *consensus,
                    consensus->timing.slack_ms;
 }
 /* Until when a request that begins to wait now does so: pending.until_ms. */
-uint64_t consensus_patience_ms(struct consensus *consensus);
+static inline uint64_t consensus_patience_ms(struct consensus *consensus)
+{
+    uint64_t until_ms = consensus->now_ms + consensus->options.request_timeout_ms;
+    if (UNLIKELY(until_ms < consensus->next_sweep_ms)) {
+        consensus->next_sweep_ms = until_ms;
+    }
+    return until_ms;
+}
 /* Runs the read when raft has confirmed a read point for it (ReadIndex), and not before the entry
  * `behind` of the present term is applied or lost (0: none).  Takes ownership. */
 void consensus_read(struct consensus *consensus, struct replica *replica, struct late_request *late,

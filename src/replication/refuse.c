@@ -10,7 +10,7 @@
 
 enum { SWEEP_MS = 1000 }; /* every replica is looked at this often, or when a request times out */
 
-void refuse_by(struct consensus *consensus, uint64_t time_ms)
+static void refuse_by(struct consensus *consensus, uint64_t time_ms)
 {
     if (time_ms < consensus->next_sweep_ms) {
         consensus->next_sweep_ms = time_ms;

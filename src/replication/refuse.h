@@ -19,8 +19,6 @@ void refuse_queued(struct consensus *consensus, struct replica *replica, uint64_
 void refuse_unknown(struct consensus *consensus, struct replica *replica);
 /* Looks at all replicas: answers what has waited longer than clients should. */
 void refuse_late(struct consensus *consensus);
-/* Wants refuse_late to be called by then. */
-void refuse_by(struct consensus *consensus, uint64_t time_ms);
 
 /* The replica ends, or its partitions are no longer as of one entry. */
 void refuse_all(struct consensus *consensus, struct replica *replica);

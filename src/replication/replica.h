@@ -155,6 +155,11 @@ static inline bool replica_is_leader(const struct replica *replica)
 {
     return replica->role == RAFT_LEADER;
 }
+/* It leads as the only voter: no majority can be lost, and no other replica knows better. */
+static inline bool replica_is_sole(struct replica *replica)
+{
+    return replica_lease_until_ms(replica) == UINT64_MAX;
+}
 /* Nothing of the group is here nor on its way, and nothing that was here is missed. */
 static inline bool replica_is_empty(const struct replica *replica)
 {

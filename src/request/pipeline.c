@@ -126,8 +126,7 @@ static void fetch_routes(const struct consensus *consensus, const struct staged 
 static bool is_read_elsewhere(const struct pipeline *pipeline, const struct staged *staged)
 {
     const struct consensus *consensus = pipeline->shard->consensus;
-    return consensus != NULL &&
-           !replica_is_leader(consensus_replica(consensus, staged->place.partition)) &&
+    return !replica_is_leader(consensus_replica(consensus, staged->place.partition)) &&
            pipeline_level(pipeline, staged) == CONSISTENCY_STRONG;
 }
 
@@ -135,13 +134,14 @@ static bool is_read_elsewhere(const struct pipeline *pipeline, const struct stag
 static void fetch_keys(const struct pipeline *pipeline, const struct staged *batch, uint32_t count)
 {
     const struct keyspace *keyspace = &pipeline->shard->keyspace;
-    if (pipeline->shard->consensus != NULL) {
+    bool leads_all = consensus_leads_whole(pipeline->shard->consensus);
+    if (!leads_all) {
         fetch_routes(pipeline->shard->consensus, batch, count);
     }
     struct fetch fetch;
     fetch_begin(&fetch);
     for (uint32_t i = 0; i < count; i++) {
-        if (batch[i].place.is_known && !is_read_elsewhere(pipeline, &batch[i])) {
+        if (batch[i].place.is_known && (leads_all || !is_read_elsewhere(pipeline, &batch[i]))) {
             fetch_add(&fetch, keyspace->partitions[batch[i].place.partition], batch[i].place.hash,
                       batch[i].command, batch[i].argc, batch[i].argv);
         }
@@ -181,10 +181,8 @@ void pipeline_read(struct pipeline *pipeline, struct conn *conn)
     uint32_t count = 0;
     while ((count = take_batch(pipeline, conn, batch)) > 0) {
         uint64_t start_ns = io_clock_ns(pipeline->io);
-        if (UNLIKELY(pipeline->shard->consensus != NULL)) {
-            /* A lease is looked up at a time after the request arrived. */
-            consensus_set_clock(pipeline->shard->consensus, start_ns);
-        }
+        /* A lease is looked up at a time after the request arrived. */
+        consensus_set_clock(pipeline->shard->consensus, start_ns);
         fetch_keys(pipeline, batch, count);
         uint32_t traced = trace_pick(tracer, &tracer->clients, count);
         for (uint32_t i = 0; i < count; i++) {
@@ -473,9 +471,33 @@ bool pipeline_meets_due(const struct pipeline *pipeline, const struct staged *st
                            staged->place, pipeline->shard->now_ms);
 }
 
+static bool trusts_leader(const struct pipeline *pipeline, const struct staged *staged)
+{
+    enum consistency level = pipeline_level(pipeline, staged);
+    return level == CONSISTENCY_STRONG || level == CONSISTENCY_ANY;
+}
+
+/* The common case, without copies: led here under a lease, and nothing is before it. */
+static bool may_read_at_once(const struct pipeline *pipeline, const struct staged *staged)
+{
+    const struct shard *shard = pipeline->shard;
+    const struct consensus *consensus = shard->consensus;
+    struct replica *replica = consensus_whole(consensus);
+    if (replica == NULL && has_one_key(staged->command)) {
+        replica = consensus_replica(consensus, staged->place.partition);
+    }
+    if (replica == NULL || !replica_may_read(replica, consensus->now_ms) ||
+        UNLIKELY(shard->disputed_count + shard->damaged_count > 0) || conn_owed(staged->conn) > 0) {
+        return false;
+    }
+    if (!replica_is_sole(replica) && !trusts_leader(pipeline, staged)) {
+        return false;
+    }
+    return replica_is_drained(replica) || !pipeline_meets_due(pipeline, staged);
+}
+
 static void run_read(struct pipeline *pipeline, struct staged *staged)
 {
-    struct shard *shard = pipeline->shard;
     const struct command *command = staged->command;
     struct command_ctx ctx;
     ctx.consistency = staged->consistency;
@@ -487,10 +509,7 @@ static void run_read(struct pipeline *pipeline, struct staged *staged)
         staged->argv = ctx.argv;
     }
     staged->consistency = ctx.consistency;
-    bool is_plain = shard->consensus == NULL && shard->damaged_count + shard->disputed_count == 0;
-    if (LIKELY(is_plain) &&
-        (!pipeline_is_busy(pipeline) ||
-         (conn_owed(staged->conn) == 0 && !pipeline_meets_due(pipeline, staged)))) {
+    if (LIKELY(may_read_at_once(pipeline, staged))) {
         pipeline_read_now(pipeline, staged);
     } else {
         route_read(pipeline, staged);
@@ -620,18 +639,18 @@ static bool follows_own_writes(const struct pipeline *pipeline, const struct sta
     if (staged->command == NULL || (staged->command->flags & others) != 0) {
         return false;
     }
-    return pipeline->shard->consensus != NULL || pipeline_is_busy(pipeline);
+    return pipeline->forward != NULL || pipeline_is_busy(pipeline);
 }
 
 /* A member that leads nothing, as when its disk has stalled, passes all writes on. */
 COLD static bool logs_writes(const struct shard *shard)
 {
-    for (uint32_t i = 0; shard->consensus != NULL && i < shard->keyspace.count; i++) {
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         if (replica_is_leader(consensus_replica(shard->consensus, i))) {
             return true;
         }
     }
-    return shard->consensus == NULL;
+    return false;
 }
 
 /* True for a write while the space it would be logged in is being prepared: once taken it could be

@@ -121,11 +121,8 @@ void pipeline_pause(struct pipeline *pipeline, uint64_t until_ms, bool writes_on
 void pipeline_answer_waiting(struct pipeline *pipeline);
 /* Wants pipeline_resume by this time, in shard time; UINT64_MAX: never. */
 uint64_t pipeline_deadline_ms(const struct pipeline *pipeline);
-/* A lone node has writes under way, or requests that wait for them. */
-static inline bool pipeline_is_busy(const struct pipeline *pipeline)
-{
-    return shard_is_busy(pipeline->shard) || UNLIKELY(pipeline->queues.count > 0);
-}
+/* Some group has entries under way, or requests wait for one to drain. */
+bool pipeline_is_busy(const struct pipeline *pipeline);
 
 /* The groups are about to be others: what waits for one of them goes back to whoever sent it. */
 void pipeline_leave_groups(struct pipeline *pipeline);

@@ -36,8 +36,7 @@ static void ask_member(struct pipeline *pipeline, const struct command_ctx *ctx,
 
 static bool is_self(const struct pipeline *pipeline, const struct member *member)
 {
-    const struct consensus *consensus = pipeline->shard->consensus;
-    return consensus == NULL || member->number == consensus->options.node;
+    return member->number == pipeline->shard->consensus->options.node;
 }
 
 /* A part for each node that has not left, with this one among them. */

@@ -141,7 +141,7 @@ bool busy_takes(struct pipeline *pipeline, struct staged *staged)
 {
     struct busy_elsewhere *busy = &pipeline->busy;
     command_fn *run = staged->command->run;
-    if (pipeline->shard->timer_ms >= busy->until_ms || pipeline->shard->consensus == NULL) {
+    if (pipeline->shard->timer_ms >= busy->until_ms) {
         busy->number = 0;
         return false;
     }

@@ -65,7 +65,7 @@ static bool call_next(const struct staged *staged, uint32_t *at, struct call *ou
 static bool is_far_away(const struct pipeline *pipeline, const struct staged *staged)
 {
     const struct shard *shard = pipeline->shard;
-    const struct slice *key = shard->consensus == NULL
+    const struct slice *key = consensus_whole(shard->consensus) != NULL
                                   ? NULL
                                   : command_first_key(staged->command, staged->argc, staged->argv);
     return key != NULL &&
@@ -252,8 +252,7 @@ static bool answer_here(struct pipeline *pipeline, const struct staged *staged, 
                         struct buffer *values)
 {
     struct shard *shard = pipeline->shard;
-    if (shard->consensus != NULL &&
-        !route_may_read_replica(pipeline, consensus_replica(shard->consensus, 0), staged->conn)) {
+    if (!route_may_read_replica(pipeline, consensus_replica(shard->consensus, 0), staged->conn)) {
         return false;
     }
     struct command_ctx ctx = { .keyspace = &shard->keyspace };

@@ -93,12 +93,10 @@ bool flush_takes(struct pipeline *pipeline, const struct routed *whole)
     uint32_t database = 0;
     (void)command_scope(staged->argc, staged->argv, &database);
     uint64_t keys = keyspace_database(&shard->keyspace, database).keys;
-    bool is_alone = keys == keyspace_stats(&shard->keyspace).keys;
-    const struct consensus *consensus = shard->consensus;
-    bool holds_all =
-        consensus == NULL || (consensus->count == 2 && !consensus->replicas[0]->is_vacant);
-    bool is_little = holds_all ? is_alone || keys <= AT_ONCE_KEYS
-                               : is_alone && database == 0 && consensus->count > 2;
+    bool is_only = keys == keyspace_stats(&shard->keyspace).keys;
+    const struct replica *group = consensus_whole(shard->consensus);
+    bool is_little = group != NULL ? !group->is_vacant && (is_only || keys <= AT_ONCE_KEYS)
+                                   : is_only && database == 0;
     if (is_little) {
         return false;
     }

@@ -1,5 +1,5 @@
 /*
- * pipeline_here.c — a request runs where its group is led, or on a lone node.
+ * pipeline_here.c — a request runs where its group is led.
  *
  *   a read               at once under the leader's lease, else when a read point is confirmed;
  *                        behind the writes that its connection sent before it
@@ -124,7 +124,7 @@ static inline __attribute__((always_inline)) bool
 admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed)
 {
     struct staged *staged = &routed->staged;
-    if (routed->is_write && replica != NULL &&
+    if (routed->is_write && pipeline->hints != NULL &&
         UNLIKELY(refuse_over_memory(pipeline, replica, staged))) {
         return false;
     }
@@ -194,14 +194,14 @@ static void read_here(struct pipeline *pipeline, struct replica *replica, struct
 {
     struct shard *shard = pipeline->shard;
     struct staged *staged = &routed->staged;
-    if (replica != NULL && (shard->consensus->now_ms >= replica_lease_until_ms(replica) ||
-                            (routed->follows_writes && replica_has_waiting_reads(replica)))) {
+    if (shard->consensus->now_ms >= replica_lease_until_ms(replica) ||
+        (routed->follows_writes && replica_has_waiting_reads(replica))) {
         uint64_t behind = routed->follows_writes ? replica->window_last : 0;
         consensus_read(shard->consensus, replica, pipeline_late(pipeline, staged), behind);
         trace_enter(shard->answers.tracer, &staged->asker, PART_MAJORITY);
-    } else if ((!shard_is_drained(shard, replica) &&
+    } else if ((!replica_is_drained(replica) &&
                 (routed->follows_writes || pipeline_meets_due(pipeline, staged))) ||
-               (replica != NULL && replica->commit_index > replica->applied)) {
+               replica->commit_index > replica->applied) {
         /* Behind its connection's writes, or those that may have renewed a key. */
         shard_read_behind(shard, replica, pipeline_late(pipeline, staged));
     } else {
@@ -251,7 +251,8 @@ enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
 {
     struct staged *staged = &routed->staged;
     struct command_ctx ctx;
-    if (routed->is_write && replica != NULL && UNLIKELY(!has_room(pipeline, replica, routed))) {
+    if (routed->is_write && pipeline->forward != NULL &&
+        UNLIKELY(!has_room(pipeline, replica, routed))) {
         return PROPOSE_BUSY;
     }
     if (!admits(pipeline, replica, routed)) {

@@ -11,7 +11,7 @@
  *   pipeline_catalog.c  scripts that need the catalog before they can run
  *   pipeline_sync.c    SYNC: all keys as one RDB file
  *   pipeline_route.c   which group a request is for, and who leads that: this node or another
- *   pipeline_here.c    it runs on the group's leader, or on a lone node
+ *   pipeline_here.c    it runs on the group's leader
  *   pipeline_queue.c   ... once the group's log has drained
  *   pipeline_keyspace.c  KEYS, SCAN, DBSIZE, RANDOMKEY there: a part for each partition
  *   pipeline_ask.c     admin commands that run on other nodes
@@ -53,6 +53,13 @@ struct staged {
 static inline bool staged_is_large(const struct staged *staged)
 {
     return UNLIKELY(staged->wire_bytes > VALUE_BYTES_MAX);
+}
+
+/* It is argv[1], and staging has found its partition. */
+static inline bool has_one_key(const struct command *command)
+{
+    return command->first_key == 1 && command->last_key == 1 &&
+           (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0;
 }
 
 extern const char pipeline_too_large[];
@@ -233,7 +240,7 @@ enum consistency pipeline_level(const struct pipeline *pipeline, const struct st
 /* The number under which a client's requests are remembered: never that of a node. */
 uint64_t pipeline_session(struct slice client);
 
-/* ── pipeline_here.c: `replica` leads, or is NULL on a lone node ─────────────────────────────── */
+/* ── pipeline_here.c: `replica` leads ────────────────────────────────────────────────────────── */
 
 void here_run(struct pipeline *pipeline, struct replica *replica, struct routed *routed);
 

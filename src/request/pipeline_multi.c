@@ -6,8 +6,8 @@
  * write: to its partition's leader, into the log as one entry, and exactly once.  A client may also
  * send that one command itself.
  *
- *   one group, or a lone node   any keys: one entry, or all effects in one append
- *   several groups              keys of one of them; else CROSSSLOT, and nothing was done
+ *   one group        any keys: one entry, or all effects in one append
+ *   several groups   keys of one of them; else CROSSSLOT, and nothing was done
  *
  * What looks at the node or the connection (PING, INFO, CLIENT ID) runs here, when EXEC comes, and
  * its answer travels along to take its place among the others.
@@ -71,8 +71,9 @@ static const char *queue_trouble(const struct pipeline *pipeline, const struct s
         return not_allowed;
     }
     bool is_write = (staged->command->flags & COMMAND_WRITE) != 0;
-    bool is_lone = pipeline->shard->consensus == NULL; /* else the partition's leader says */
-    return is_write && is_lone ? pipeline_refusal(pipeline, staged) : NULL;
+    struct replica *whole = consensus_whole(pipeline->shard->consensus);
+    bool decides = whole != NULL && replica_is_sole(whole); /* else whoever leads at EXEC does */
+    return is_write && decides ? pipeline_refusal(pipeline, staged) : NULL;
 }
 
 static bool keep_call(struct transaction *transaction, const struct staged *staged)
@@ -174,7 +175,7 @@ static const char *exec_trouble(const struct pipeline *pipeline, const struct ex
     if (exec->words.bytes > VALUE_BYTES_MAX || exec->words.argc >= REQUEST_ARGS_MAX) {
         return calls_too_large;
     }
-    if (pipeline->shard->consensus != NULL && pipeline->shard->consensus->count > 2 &&
+    if (consensus_whole(pipeline->shard->consensus) == NULL &&
         (exec->clears || exec->reads_keyspace)) {
         return route_crossslot;
     }

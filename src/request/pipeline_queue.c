@@ -45,7 +45,7 @@ struct request_queue {
     struct queued *first, *last; /* owned */
     uint32_t overlaid;           /* of them: need the overlay */
     uint32_t direct;             /* came from their clients, not by way of forward.c */
-    uint64_t term;               /* in which this node led when they came; 0: it was alone */
+    uint64_t term;               /* in which this node led when they came */
     uint64_t retry_ms;
     struct overlay_rest *rest; /* owned; NULL: there is none */
 };
@@ -54,8 +54,7 @@ struct request_queue {
 
 static struct replica *replica_in(const struct pipeline *pipeline, uint32_t slot)
 {
-    const struct consensus *consensus = pipeline->shard->consensus;
-    return consensus != NULL ? consensus->replicas[slot] : NULL;
+    return pipeline->shard->consensus->replicas[slot];
 }
 
 static bool is_direct(const struct queued *item)
@@ -66,7 +65,7 @@ static bool is_direct(const struct queued *item)
 bool queue_holds(const struct pipeline *pipeline, const struct replica *replica)
 {
     const struct request_queues *queues = &pipeline->queues;
-    return queues->count > 0 && queues->of[replica != NULL ? replica->slot : 0].first != NULL;
+    return queues->count > 0 && queues->of[replica->slot].first != NULL;
 }
 
 void queue_add(struct pipeline *pipeline, const struct replica *replica,
@@ -74,7 +73,7 @@ void queue_add(struct pipeline *pipeline, const struct replica *replica,
 {
     struct request_queues *queues = &pipeline->queues;
     const struct staged *staged = &routed->staged;
-    uint32_t slot = replica != NULL ? replica->slot : 0;
+    uint32_t slot = replica->slot;
     if (queues->of == NULL) {
         queues->of = mem_zalloc(pipeline->shard->keyspace.count * sizeof(*queues->of));
         queues->busy = mem_alloc(pipeline->shard->keyspace.count * sizeof(*queues->busy));
@@ -90,8 +89,7 @@ void queue_add(struct pipeline *pipeline, const struct replica *replica,
     item->routed.staged.argv = item->routed.staged.typed = item->copy->argv;
     item->routed.staged.typed_argc = staged->argc;
     if (queue->first == NULL) {
-        *queue =
-            (struct request_queue){ .first = item, .term = replica != NULL ? replica->term : 0 };
+        *queue = (struct request_queue){ .first = item, .term = replica->term };
         if (queues->count == 0) {
             queues->ran_ns = pipeline->shard->now_sampled_ns - 1;
             queues->patience_ns = STARVED_NS;
@@ -169,13 +167,8 @@ static void queue_give_back(struct pipeline *pipeline, uint32_t place)
     queues->busy[place] = queues->busy[--queues->count];
     while (queue.first != NULL) {
         struct queued *item = queue.first;
-        struct routed *routed = &item->routed;
         queue.first = item->next;
-        if (queue.term != 0 || routed->scope < GROUP_WIDE) {
-            route_not_now(pipeline, routed);
-        } else { /* the lone node's one group may be none of the cluster's */
-            (routed->is_write ? route_write : route_read)(pipeline, &routed->staged);
-        }
+        route_not_now(pipeline, &item->routed);
         late_request_free(item->copy);
         mem_free(item);
     }
@@ -204,8 +197,7 @@ void queue_pass_on(struct pipeline *pipeline, const struct replica *replica)
 static bool is_stale(const struct pipeline *pipeline, uint32_t slot)
 {
     const struct replica *replica = replica_in(pipeline, slot);
-    return replica != NULL &&
-           (!replica_is_leader(replica) || replica->term != pipeline->queues.of[slot].term);
+    return !replica_is_leader(replica) || replica->term != pipeline->queues.of[slot].term;
 }
 
 void queues_give_back(struct pipeline *pipeline)
@@ -220,9 +212,7 @@ void queues_give_back(struct pipeline *pipeline)
 void pipeline_leave_groups(struct pipeline *pipeline)
 {
     for (uint32_t i = pipeline->queues.count; i-- > 0;) {
-        if (pipeline->queues.of[pipeline->queues.busy[i]].term != 0) {
-            queue_give_back(pipeline, i);
-        }
+        queue_give_back(pipeline, i);
     }
 }
 
@@ -401,11 +391,10 @@ static void run_plain(struct pipeline *pipeline, struct replica *replica,
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
-/* When its first request has waited as long as a member's may; UINT64_MAX: a lone node's. */
+/* When its first request has waited as long as it may. */
 static uint64_t expiry_ms(const struct pipeline *pipeline, const struct queued *item)
 {
-    const struct consensus *consensus = pipeline->shard->consensus;
-    return consensus != NULL ? item->since_ms + consensus->options.request_timeout_ms : UINT64_MAX;
+    return item->since_ms + pipeline->shard->consensus->options.request_timeout_ms;
 }
 
 static bool expire(struct pipeline *pipeline, struct request_queue *queue)
@@ -424,9 +413,8 @@ static bool expire(struct pipeline *pipeline, struct request_queue *queue)
 static bool is_ready(const struct pipeline *pipeline, uint32_t slot)
 {
     const struct replica *replica = replica_in(pipeline, slot);
-    return (replica == NULL || !replica->has_transfer) &&
-           (pipeline->queues.of[slot].overlaid == 0 || MUTANT(MUT_OVERLAY_UNDRAINED) ||
-            shard_is_drained(pipeline->shard, replica));
+    return !replica->has_transfer && (pipeline->queues.of[slot].overlaid == 0 ||
+                                      MUTANT(MUT_OVERLAY_UNDRAINED) || replica_is_drained(replica));
 }
 
 void queues_resume(struct pipeline *pipeline)
@@ -475,6 +463,15 @@ uint64_t queues_deadline_ms(const struct pipeline *pipeline)
         deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
     }
     return deadline_ms;
+}
+
+bool pipeline_is_busy(const struct pipeline *pipeline)
+{
+    bool is_busy = pipeline->queues.count > 0;
+    for (uint32_t slot = 0; !is_busy && slot < pipeline->shard->consensus->count; slot++) {
+        is_busy = !replica_is_drained(replica_in(pipeline, slot));
+    }
+    return is_busy;
 }
 
 bool pipeline_lets_evict(const struct pipeline *pipeline)

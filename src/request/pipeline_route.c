@@ -1,6 +1,6 @@
 /*
- * pipeline_route.c — a request runs here when this node leads its group, or is alone, and goes to
- * the leader otherwise.
+ * pipeline_route.c — a request runs here when this node leads its group, and goes to the leader
+ * otherwise.
  *
  *   one group         here_run, or forward_send
  *   several           a part for each partition (MGET, EXISTS, DEL, MSET ...), gathered again: each
@@ -113,10 +113,9 @@ bool route_may_follow(const struct late_request *late)
 
 /* ── here or there ───────────────────────────────────────────────────────────────────────────── */
 
-/* A lone node, or a cluster of one group. */
 static bool is_one_group(const struct shard *shard)
 {
-    return shard->consensus == NULL || shard->consensus->count == 2;
+    return consensus_whole(shard->consensus) != NULL;
 }
 
 /* It may look at keys of other groups: only an overlay can keep it from that. */
@@ -172,10 +171,9 @@ static bool ask_replicas(struct pipeline *pipeline, const struct replica *replic
     return quorum_ask(pipeline->quorum, &request);
 }
 
-__attribute__((noinline)) static void route_in_cluster(struct pipeline *pipeline,
-                                                       struct routed *routed)
+__attribute__((noinline)) static void
+route_among_nodes(struct pipeline *pipeline, struct replica *replica, struct routed *routed)
 {
-    struct replica *replica = consensus_replica(pipeline->shard->consensus, routed->scope);
     if (UNLIKELY(pipeline->queues.count > 0)) {
         queues_give_back(pipeline);
     }
@@ -200,10 +198,11 @@ __attribute__((noinline)) static void route_in_cluster(struct pipeline *pipeline
 
 void route_one(struct pipeline *pipeline, struct routed *routed)
 {
-    if (pipeline->shard->consensus == NULL) {
-        here_run(pipeline, NULL, routed);
+    struct replica *replica = consensus_replica(pipeline->shard->consensus, routed->scope);
+    if (pipeline->forward == NULL) { /* there is nobody else to send it to */
+        here_run(pipeline, replica, routed);
     } else {
-        route_in_cluster(pipeline, routed);
+        route_among_nodes(pipeline, replica, routed);
     }
 }
 
@@ -260,20 +259,13 @@ static void route_split(struct pipeline *pipeline, struct routed *whole)
     mem_free(argv);
 }
 
-/* It is argv[1], and staging has found its partition. */
-static bool has_one_key(const struct command *command)
-{
-    return command->first_key == 1 && command->last_key == 1 &&
-           (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0;
-}
-
-/* Whether a command that can be split fits into one entry, and one frame, all the same. */
+/* Whether a command that can be split fits into one append all the same. */
 static bool fits_whole(const struct shard *shard, const struct staged *staged)
 {
     enum { PART_BYTES = 128 }; /* what a record takes beside its arguments, at most */
     size_t parts = staged->argc < shard->keyspace.count ? staged->argc : shard->keyspace.count;
-    return shard->consensus == NULL ||
-           command_encode_max(staged->argc, staged->argv) + parts * PART_BYTES <= VALUE_BYTES_MAX;
+    return command_encode_max(staged->argc, staged->argv) + parts * PART_BYTES <=
+           shard->consensus->batch_bytes_max;
 }
 
 /* The one partition that the request is about; else its group; SCOPE_NONE: there are several. */
@@ -293,8 +285,7 @@ static uint32_t scope_of(const struct shard *shard, const struct staged *staged)
     if (differing == 0 && keys > 0 && !is_wider) {
         return first;
     }
-    uint32_t width =
-        shard->consensus != NULL ? 1u << shard->consensus->shift : shard->keyspace.count;
+    uint32_t width = 1u << shard->consensus->shift;
     bool has_overlay = feature_is_on(shard->keyspace.cluster_version, FEATURE_BATCHES);
     bool is_within = is_one_group(shard) ||
                      (differing < width && (effect & COMMAND_KEYSPACE) == 0 && has_overlay);
@@ -322,8 +313,7 @@ static void route_keys(struct pipeline *pipeline, struct staged *staged, bool is
 
 enum consistency pipeline_level(const struct pipeline *pipeline, const struct staged *staged)
 {
-    if (UNLIKELY((staged->command->flags & COMMAND_TRANSACTION) != 0) &&
-        pipeline->shard->consensus != NULL) {
+    if (UNLIKELY((staged->command->flags & COMMAND_TRANSACTION) != 0)) {
         return CONSISTENCY_STRONG; /* only the leader knows whether a version is the latest */
     }
     if (staged->consistency != CONSISTENCY_DEFAULT) {
@@ -345,8 +335,9 @@ bool route_may_read_replica(const struct pipeline *pipeline, const struct replic
 static bool are_any_here(const struct pipeline *pipeline, const struct staged *staged)
 {
     const struct shard *shard = pipeline->shard;
-    if (is_one_group(shard)) {
-        return route_may_read_replica(pipeline, shard->consensus->replicas[0], staged->conn);
+    struct replica *whole = consensus_whole(shard->consensus);
+    if (whole != NULL) { /* a sole voter loses nothing by answering as the leader */
+        return !replica_is_sole(whole) && route_may_read_replica(pipeline, whole, staged->conn);
     }
     bool are_here = !may_leave_group(shard, staged);
     for (struct key_walk walk = { 0 };
@@ -369,10 +360,6 @@ static bool needs_no_keys(const struct staged *staged)
 void route_read(struct pipeline *pipeline, struct staged *staged)
 {
     const struct command *command = staged->command;
-    if (pipeline->shard->consensus == NULL) {
-        route_keys(pipeline, staged, /* is_write= */ false);
-        return;
-    }
     if ((command->flags & COMMAND_KEYSPACE) != 0 && !is_one_group(pipeline->shard)) {
         route_keyspace(pipeline, staged, /* shown= */ NULL);
         return;
@@ -382,19 +369,6 @@ void route_read(struct pipeline *pipeline, struct staged *staged)
         (level == CONSISTENCY_ANY && are_any_here(pipeline, staged))) {
         pipeline_read_now(pipeline, staged);
         return;
-    }
-    /* The common case without copies: one key, led here, under a lease, nothing before it. */
-    bool is_strong = level == CONSISTENCY_STRONG || level == CONSISTENCY_ANY;
-    if (staged->place.is_known && conn_owed(staged->conn) == 0 && is_strong &&
-        has_one_key(command) &&
-        LIKELY(pipeline->shard->disputed_count + pipeline->shard->damaged_count == 0)) {
-        struct replica *replica =
-            consensus_replica(pipeline->shard->consensus, staged->place.partition);
-        if (replica_may_read(replica, pipeline->shard->consensus->now_ms) &&
-            (replica->window_last <= replica->applied || !pipeline_meets_due(pipeline, staged))) {
-            pipeline_read_now(pipeline, staged);
-            return;
-        }
     }
     route_keys(pipeline, staged, /* is_write= */ false);
 }
@@ -424,7 +398,7 @@ static void route_everywhere(struct pipeline *pipeline, struct staged *staged)
     }
     struct routed whole = routed_of(pipeline, staged, /* is_write= */ true);
     whole.scope = group_number(0, pipeline->shard->keyspace.count);
-    if ((pipeline->shard->consensus == NULL && !here_serves(pipeline, &whole)) ||
+    if ((consensus_leads_whole(pipeline->shard->consensus) && !here_serves(pipeline, &whole)) ||
         flush_takes(pipeline, &whole)) {
         return;
     }

@@ -119,7 +119,7 @@ bool slots_admit(struct pipeline *pipeline, struct staged *staged)
     ASSERT(staged->command != NULL);
     ASSERT(staged->conn != NULL);
     uint32_t kind = staged->command->flags & (COMMAND_KEYSPACE | COMMAND_WRITE);
-    if (kind == COMMAND_KEYSPACE && pipeline->shard->consensus != NULL &&
+    if (kind == COMMAND_KEYSPACE && !consensus_leads_whole(pipeline->shard->consensus) &&
         staged->command->prepare == NULL) {
         route_over_shown(pipeline, staged);
         return false;
@@ -129,5 +129,5 @@ bool slots_admit(struct pipeline *pipeline, struct staged *staged)
     if (slot < 0) {
         return key != NULL ? refuse(pipeline, staged, route_crossslot) : true;
     }
-    return pipeline->shard->consensus == NULL || is_served_here(pipeline, staged, (uint32_t)slot);
+    return is_served_here(pipeline, staged, (uint32_t)slot);
 }

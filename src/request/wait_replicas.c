@@ -201,11 +201,11 @@ static uint32_t followers_of_majority(struct wait_replicas *acks, const struct r
 uint32_t wait_replicas_count(struct wait_replicas *acks, uint64_t id)
 {
     const struct ack_wait *wait = wait_find(acks, id);
-    struct consensus *consensus = acks == NULL ? NULL : acks->consensus;
     uint32_t least = UINT32_MAX;
-    if (consensus == NULL) {
-        return 0; /* a lone node */
+    if (acks == NULL) {
+        return 0;
     }
+    struct consensus *consensus = acks->consensus;
     for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) { /* not the meta group */
         bool is_covered = wait != NULL && (wait->covered[slot / 8] >> (slot % 8) & 1) != 0;
         uint32_t sure =

@@ -43,7 +43,7 @@ uint64_t budget_excess(const struct budget *budget)
  * more. */
 static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
 {
-    uint64_t bytes = shard->consensus != NULL ? shard->consensus->window_bytes : 0;
+    uint64_t bytes = shard->consensus->window_bytes;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         bytes += kv_allocated_data_bytes(shard->keyspace.partitions[i]);
     }
@@ -111,7 +111,7 @@ static void quotas_give(const struct budget *budget)
     const struct consensus *consensus = budget->shard->consensus;
     for (uint32_t i = 0; i < consensus->members->count; i++) {
         uint64_t node = consensus->members->items[i].number;
-        uint64_t link = peers_link(consensus->peers, node, PEER_RAFT);
+        uint64_t link = consensus_link(consensus, node, PEER_RAFT);
         char *to = link != 0
                        ? peers_frame_begin(consensus->peers, link, PEER_FRAME_QUOTA, QUOTA_BYTES)
                        : NULL;
@@ -128,8 +128,7 @@ void budget_sample(struct budget *budget, uint64_t allocated)
     count(budget);
     budget->overhead = overhead_of(shard, allocated);
     budget->has_given = budget->has_given || budget->limit != 0;
-    if (budget->has_given && shard->consensus != NULL &&
-        feature_is_on(shard->keyspace.cluster_version, FEATURE_QUOTA_FRAME)) {
+    if (budget->has_given && feature_is_on(shard->keyspace.cluster_version, FEATURE_QUOTA_FRAME)) {
         quotas_give(budget);
     }
 }

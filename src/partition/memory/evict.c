@@ -71,8 +71,7 @@ static uint32_t hindmost(const struct evict *evict)
 
 static uint64_t last_index(const struct shard *shard, uint32_t partition)
 {
-    return shard->consensus != NULL ? consensus_replica(shard->consensus, partition)->window_last
-                                    : shard->groups[partition].last_index;
+    return consensus_replica(shard->consensus, partition)->window_last;
 }
 
 static void let_go(struct evict *evict, uint32_t partition, const struct kv_entry **entries,
@@ -191,8 +190,8 @@ static bool is_under_way(struct evict *evict)
     const struct shard *shard = evict->budget.shard;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         uint64_t index = evict->partitions[i].last_index;
-        if (index != 0 && shard_applied(shard, i) < index && index <= last_index(shard, i) &&
-            shard_may_remove(shard, i)) {
+        if (index != 0 && consensus_replica(shard->consensus, i)->applied < index &&
+            index <= last_index(shard, i) && shard_may_remove(shard, i)) {
             return true;
         }
         evict->partitions[i].last_index = 0;
@@ -211,7 +210,7 @@ static uint64_t fullest_find(struct evict *evict)
     const struct budget *budget = &evict->budget;
     uint64_t most = budget_excess(budget);
     evict->quota = NULL;
-    for (uint32_t i = 0; budget->shard->consensus != NULL && i < RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
         uint64_t excess = budget_excess_of(budget, &budget->quotas[i]);
         if (excess > most) {
             most = excess;
@@ -223,9 +222,6 @@ static uint64_t fullest_find(struct evict *evict)
 
 static bool is_led_by_other(const struct shard *shard, uint32_t partition)
 {
-    if (shard->consensus == NULL) {
-        return false;
-    }
     const struct replica *replica = consensus_replica(shard->consensus, partition);
     return replica->leader != 0 && !replica_is_leader(replica);
 }

@@ -810,8 +810,8 @@ static int open_log(struct recovery *recovery)
         aof_adopt_segment(shard->aof, number, first, bytes);
     }
     recovery->result->next_segment = recovery->next_segment;
-    shard->proposed_sequence = recovery->next_sequence - 1;
-    shard->applied_sequence = recovery->next_sequence - 1;
+    struct replica *whole = consensus_whole(shard->first);
+    whole->window_last = whole->commit_index = whole->applied = recovery->next_sequence - 1;
     if (!recovery->is_clustered) {
         place_groups(shard, recovery->next_sequence);
     }

@@ -202,7 +202,9 @@ bool snapshots_has_work(const struct snapshots *snapshots)
     }
     switch (snapshot_writer_state(snapshots->writer)) {
     case SNAPSHOT_IDLE: /* else it waits for its empty entry, or for the log to be synced */
-        return snapshots->view == NULL && !shard_is_busy(snapshots->shard);
+        return snapshots->view == NULL &&
+               !(snapshots->shard->consensus->is_lone &&
+                 !replica_is_drained(consensus_whole(snapshots->shard->consensus)));
     case SNAPSHOT_WAITING:
         return false;
     case SNAPSHOT_READY:
@@ -222,12 +224,12 @@ static bool group_needs_file(struct snapshots *snapshots, uint32_t number)
 {
     struct shard *shard = snapshots->shard;
     struct group *group = &shard->groups[number];
-    uint64_t applied = shard_applied(shard, number);
+    uint64_t applied = shard->consensus->is_lone ? group->applied : shard_applied(shard, number);
     if (group->is_damaged || (group->last_index == 0 && applied == 0)) {
         return false;
     }
     bool is_stale = applied != group->snapshot_index || (group->wants_snapshot && applied > 0);
-    if (shard->consensus != NULL) {
+    if (!shard->consensus->is_lone) {
         const struct replica *replica = consensus_replica(shard->consensus, number);
         return is_stale && !replica->is_purging && applied == replica->applied;
     }
@@ -247,7 +249,7 @@ static void group_begin_next(struct snapshots *snapshots)
         return;
     }
     struct group *group = &shard->groups[snapshots->next_group];
-    if (group->applied == group->snapshot_index && shard->consensus == NULL) {
+    if (group->applied == group->snapshot_index && shard->consensus->is_lone) {
         if (group->last_index == group->applied) {
             shard_propose_entry(shard, snapshots->next_group, ENTRY_NOOP, (struct slice){ 0 });
         }
@@ -272,8 +274,8 @@ static void view_begin(struct snapshots *snapshots, const struct group *group)
         .time_ms = group->time_ms,
         .sequence = aof_recorded(shard->aof),
     };
-    snapshots->view_sequence = snapshots->view_covers = shard->applied_sequence;
-    if (shard->consensus != NULL) {
+    snapshots->view_sequence = snapshots->view_covers = consensus_whole(shard->first)->applied;
+    if (!shard->consensus->is_lone) {
         const struct replica *replica = consensus_replica(shard->consensus, snapshots->group);
         struct group_place place = { shard->consensus->layout, replica->applied_end };
         group_aux_encode_place(&place, &snapshots->aux);
@@ -371,12 +373,12 @@ static void release_log(struct snapshots *snapshots)
     if (shard->damaged_count > 0) {
         return; /* what is left of the log shows the damage to the next start */
     }
-    if (shard->consensus != NULL) {
+    if (!shard->consensus->is_lone) {
         snapshots->release = RELEASE_MEMBERS;
         release_step(snapshots);
         return;
     }
-    aof_release(shard->aof, needed_by_groups(shard, shard->applied_sequence + 1));
+    aof_release(shard->aof, needed_by_groups(shard, consensus_whole(shard->first)->applied + 1));
 }
 
 /* A group whose newest snapshot holds all that is applied does without the one before: what it

@@ -84,7 +84,7 @@ void verify_leave_groups(struct verify *verify)
 uint64_t verify_self(const struct verify *verify)
 {
     const struct consensus *consensus = verify->shard->consensus;
-    return consensus != NULL ? consensus->options.node : 0;
+    return !consensus->is_lone ? consensus->options.node : 0;
 }
 
 bool verify_leads(const struct verify *verify, uint32_t group)
@@ -93,7 +93,8 @@ bool verify_leads(const struct verify *verify, uint32_t group)
     if (verify->shard->groups[group].is_damaged) {
         return false;
     }
-    const struct replica *replica = consensus != NULL ? consensus_replica(consensus, group) : NULL;
+    const struct replica *replica =
+        !consensus->is_lone ? consensus_replica(consensus, group) : NULL;
     return replica == NULL || (replica_is_leader(replica) && !replica->has_transfer);
 }
 
@@ -118,7 +119,7 @@ struct verify_stats verify_stats(const struct verify *verify)
 
 static bool is_wide(const struct verify *verify)
 {
-    return verify->shard->consensus != NULL && verify->shard->consensus->shift > 0;
+    return !verify->shard->consensus->is_lone && verify->shard->consensus->shift > 0;
 }
 
 /* Whether one more round may begin. */
@@ -157,7 +158,7 @@ static uint64_t some_of(const struct verify *verify, uint32_t partition, uint64_
 static void look_at_wanted(struct verify *verify)
 {
     uint64_t now_ms = verify->shard->timer_ms;
-    bool has_disputes = verify->shard->consensus != NULL && verify->shard->disputed_count > 0;
+    bool has_disputes = !verify->shard->consensus->is_lone && verify->shard->disputed_count > 0;
     for (uint32_t i = 0; i < verify->shard->keyspace.count; i++) {
         struct verify_group *group = &verify->groups[i];
         uint64_t disputed = has_disputes ? verify->shard->groups[i].disputed : 0; /* may be over */
@@ -245,7 +246,7 @@ static void look_around(struct verify *verify)
 static void tell_suspects(struct verify *verify)
 {
     const struct consensus *consensus = verify->shard->consensus;
-    for (uint32_t i = 0; consensus != NULL && i < verify->shard->keyspace.count; i++) {
+    for (uint32_t i = 0; !consensus->is_lone && i < verify->shard->keyspace.count; i++) {
         struct verify_group *group = &verify->groups[i];
         uint64_t leader = group->suspects != 0 ? consensus_replica(consensus, i)->leader : 0;
         if (LIKELY(leader == 0) || leader == verify_self(verify)) {

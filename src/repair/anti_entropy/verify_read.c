@@ -55,7 +55,7 @@ static void answer_bad(const struct reader *reader, const struct reading *readin
 static struct replica *replica_of(const struct reader *reader, uint32_t group)
 {
     struct consensus *consensus = reader->shard->consensus;
-    return consensus != NULL ? consensus_replica(consensus, group) : NULL;
+    return !consensus->is_lone ? consensus_replica(consensus, group) : NULL;
 }
 
 static int32_t find(const struct reader *reader, uint32_t group)

@@ -115,7 +115,7 @@ static enum need mend_snapshot(struct scrub_mend *mend, struct scrub_flaw *flaw)
     struct shard *shard = mend->snapshots->shard;
     struct group *group = &shard->groups[flaw->file.group];
     uint64_t index = flaw->file.number;
-    bool is_lone = shard->consensus == NULL;
+    bool is_lone = shard->consensus->is_lone;
     if (!is_lone && consensus_replica(shard->consensus, flaw->file.group)->is_vacated) {
         return NEED_NOTHING; /* its files go anyway */
     }

@@ -273,7 +273,6 @@ static bool is_in_one_group(const struct shard *shard, const struct staged *stag
 {
     const struct replica *first = NULL;
     for (struct key_walk walk = { 0 };
-         shard->consensus != NULL &&
          command_key_next(staged->command, staged->argc, staged->argv, &walk);) {
         const struct replica *replica = consensus_replica(
             shard->consensus, keyspace_partition(&shard->keyspace, staged->argv[walk.at]));
@@ -336,10 +335,9 @@ static void place_send(struct block *block, const struct place *place, enum bloc
 static uint64_t link_to_leader(const struct block *block, uint32_t partition, uint64_t *out_term)
 {
     const struct consensus *consensus = block->shard->consensus;
-    const struct replica *replica =
-        consensus == NULL ? NULL : consensus_replica(consensus, partition);
-    *out_term = replica == NULL ? 0 : replica->term;
-    if (replica == NULL || replica_is_leader(replica)) {
+    const struct replica *replica = consensus_replica(consensus, partition);
+    *out_term = replica->term;
+    if (replica_is_leader(replica)) {
         return BLOCK_LINK_SELF;
     }
     return replica->leader == 0 ? BLOCK_LINK_NONE
@@ -695,21 +693,17 @@ static void take_own_messages(struct block *block)
     block->self->outbox.size = 0;
 }
 
-static uint64_t leadership_changes(const struct block *block)
-{
-    return block->shard->consensus == NULL ? 0 : block->shard->consensus->leadership_changes + 1;
-}
-
 static bool have_ways_changed(const struct block *block)
 {
-    return block->have_links_changed || block->leadership_changes != leadership_changes(block);
+    return block->have_links_changed ||
+           block->leadership_changes != block->shard->consensus->leadership_changes;
 }
 
 void block_step(struct block *block)
 {
     if (UNLIKELY(have_ways_changed(block))) {
         block->have_links_changed = false;
-        block->leadership_changes = leadership_changes(block);
+        block->leadership_changes = block->shard->consensus->leadership_changes;
         follow_leaders(block);
     }
     block->has_entered = false;
@@ -721,9 +715,7 @@ void block_step(struct block *block)
     wait_queues_step(&block->queues);
     take_own_messages(block);
     advance_all(block);
-    if (block->shard->consensus != NULL) {
-        block_links_flush(&block->links, block->shard->consensus->peers);
-    }
+    block_links_flush(&block->links, block->shard->consensus->peers);
 }
 
 uint64_t block_deadline_ms(const struct block *block)

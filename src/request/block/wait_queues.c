@@ -354,8 +354,7 @@ static void serve(struct wait_queues *queues, struct wait_queue *queue)
 {
     struct shard *shard = queues->shard;
     list_remove(&queue->in_changed);
-    if (shard->consensus == NULL ||
-        replica_is_leader(consensus_replica(shard->consensus, queue->partition))) {
+    if (replica_is_leader(consensus_replica(shard->consensus, queue->partition))) {
         struct wait_offer offer =
             blocking_offer(&shard->keyspace, shard->now_ms, &queue->condition);
         serve_offer(queues, queue, &offer);
@@ -368,9 +367,6 @@ static void serve(struct wait_queues *queues, struct wait_queue *queue)
 static bool is_confirmed(const struct wait_queues *queues, struct wait_entry *entry)
 {
     struct consensus *consensus = queues->shard->consensus;
-    if (consensus == NULL) {
-        return true;
-    }
     struct replica *replica = consensus_replica(consensus, entry->queue->partition);
     if (!replica_is_leader(replica)) {
         return false; /* its node is going to hear of that */
@@ -448,9 +444,8 @@ static void settle_doubts(struct wait_queues *queues)
 static void admit_confirmed(struct wait_queues *queues)
 {
     struct shard *shard = queues->shard;
-    if (shard->consensus != NULL) { /* a lease is looked up at a time after they arrived */
-        consensus_set_clock(shard->consensus, io_clock_ns(shard->io));
-    }
+    /* A lease is looked up at a time after they arrived. */
+    consensus_set_clock(shard->consensus, io_clock_ns(shard->io));
     struct list *arriving = &queues->arriving;
     for (struct list *at = arriving->next, *next = NULL; at != arriving; at = next) {
         next = at->next;

@@ -233,7 +233,7 @@ static void host_start(struct machine *host)
     node->cluster.pipeline = &node->pipeline;
     node->cluster.snapshots = &node->snapshots;
     meter_init(&node->meter, -1, 0, 0);
-    shard_init(&node->shard, host->io, GROUPS, HASH_SEED, &node->meter);
+    shard_init(&node->shard, host->io, /* node= */ 1, GROUPS, HASH_SEED, &node->meter);
     host_log_open(host);
     host_peers_open(host);
     host_consensus_open(host);

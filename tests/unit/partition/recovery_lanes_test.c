@@ -29,7 +29,7 @@ static void life_begin(struct life *life, uint32_t threads)
     };
     disk_reboot(life->disk);
     meter_init(&life->meter, -1, 0, 0);
-    shard_init(&life->shard, &life->disk->io, PARTITIONS, 5, &life->meter);
+    shard_init(&life->shard, &life->disk->io, /* node= */ 1, PARTITIONS, 5, &life->meter);
     life->status = recovery_run(&life->disk->io, NULL, &options, &life->shard, &life->result,
                                 life->error, sizeof(life->error));
 }
@@ -116,7 +116,8 @@ static void check_same(struct life *one, struct life *other)
     CHECK_EQ(one->result.damages, other->result.damages);
     CHECK_EQ(one->result.newest_ms, other->result.newest_ms);
     CHECK_EQ(one->shard.damaged_count, other->shard.damaged_count);
-    CHECK_EQ(one->shard.applied_sequence, other->shard.applied_sequence);
+    CHECK_EQ(consensus_whole(one->shard.first)->applied,
+             consensus_whole(other->shard.first)->applied);
     for (uint32_t i = 0; i < PARTITIONS; i++) {
         CHECK(same_group(&one->shard.groups[i], &other->shard.groups[i]));
         CHECK(same_kv(one->shard.keyspace.partitions[i], other->shard.keyspace.partitions[i]));

@@ -127,7 +127,7 @@ static inline int recover_as(struct world *world, bool salvage, enum aof_sync sy
         .threads = world->lives++ % 4,
     };
     meter_init(&world->meter, -1, 0, 0);
-    shard_init(&world->shard, &world->disk->io, PARTITIONS, 5, &world->meter);
+    shard_init(&world->shard, &world->disk->io, /* node= */ 1, PARTITIONS, 5, &world->meter);
     int status = recovery_run(&world->disk->io, NULL, &options, &world->shard, &world->result,
                               world->error, sizeof(world->error));
     world->is_recovered = true;
