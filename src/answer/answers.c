@@ -152,6 +152,13 @@ void answer_end(struct answers *answers, const struct asker *asker, const struct
     }
 }
 
+void answer_cancel(struct answers *answers, const struct asker *asker)
+{
+    ASSERT(answers->reply != NULL && asker->kind == ASKER_CLIENT);
+    answers->reply = NULL;
+    conn_deferred_cancel(asker->client.conn, asker->client.ticket);
+}
+
 void answer_error(struct answers *answers, const struct asker *asker, const struct command *command,
                   const char *message)
 {

@@ -100,6 +100,8 @@ void answers_deinit(struct answers *answers);
 struct reply *answer_begin(struct answers *answers, const struct asker *asker);
 /* `command`: for the statistics of errors; may be NULL. */
 void answer_end(struct answers *answers, const struct asker *asker, const struct command *command);
+/* Instead of that, for a client's: what was written is taken back, and it is still to be given. */
+void answer_cancel(struct answers *answers, const struct asker *asker);
 /* The whole answer is this error ("CODE text"). */
 void answer_error(struct answers *answers, const struct asker *asker, const struct command *command,
                   const char *message);

@@ -188,6 +188,11 @@ enum {
         REPLY_VALUES_BYTES_MAX + (64 << 20), /* for one node that does not take them: the largest
                                                 reply must pass; then its link is closed */
 
+    /* STRONG reads that wait for a read index (request/read/local_reads.h); what is more goes to
+     * the leader. */
+    LOCAL_READS_MAX = 1 << 15,
+    LOCAL_READ_BYTES_MAX = 4 << 10, /* one request */
+
     /* Reads at QUORUM and ALL (request/read/quorum.h); what is more goes to the leader. */
     QUORUM_INQUIRIES_MAX = 1 << 16,   /* under way */
     QUORUM_BYTES_MAX = 64 << 20,      /* of their requests */

@@ -209,6 +209,7 @@ void member_send(struct cluster *cluster, uint64_t now_ns)
             forward_leader_changed(cluster->forward, changed->group);
         }
         relay_flush(cluster->relay); /* word of a commit goes before its answer */
+        local_reads_flush(cluster->pipeline);
         quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
         forward_flush(cluster->forward, cluster->consensus->now_ms);
         asks_step(cluster->asks, cluster->consensus->now_ms);
@@ -255,6 +256,7 @@ uint64_t member_deadline_ns(const struct cluster *cluster)
         uint64_t forward_ms =
             earlier(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
         forward_ms = earlier(forward_ms, regrouping_deadline_ms(cluster));
+        forward_ms = earlier(forward_ms, local_reads_deadline_ms(&cluster->pipeline->local_reads));
         forward_ms = earlier(forward_ms, quorum_deadline_ms(cluster->quorum));
         deadline_ns = earlier(deadline_ns, consensus_deadline_ns(cluster->consensus));
         deadline_ns = earlier(deadline_ns, snapshot_transfers_deadline_ns(cluster->transfers));

@@ -119,6 +119,7 @@ static void take_layout(struct cluster *cluster)
 {
     struct consensus *consensus = cluster->consensus;
     uint32_t before = consensus->count - 1;
+    local_reads_leave_groups(cluster->pipeline);
     pipeline_leave_groups(cluster->pipeline);
     quorum_leave_groups(cluster->quorum);
     verify_leave_groups(cluster->verify);

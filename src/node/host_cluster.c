@@ -340,6 +340,8 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
     out->forward_repeated = forward.repeated;
     out->forward_expired = forward.expired;
     out->forward_waiting = forward.waiting + forward.under_way;
+    out->local_reads = node->pipeline.local_reads.answered;
+    out->local_reads_to_leader = node->pipeline.local_reads.to_leader;
     struct quorum_stats quorum = quorum_stats(node->cluster.quorum);
     out->quorum_reads = quorum.reads;
     out->quorum_to_leader = quorum.to_leader;

@@ -395,6 +395,19 @@ static bool is_spare(const struct consensus *consensus, const struct replica *re
            consensus->now_ms < consensus->busy_ms + BUSY_FOR_MS;
 }
 
+static void post_messages(struct consensus *consensus, const struct replica *replica)
+{
+    for (uint32_t i = 0; i < consensus->output->messages_count; i++) {
+        struct raft_message *message = &consensus->output->messages[i];
+        if (message->kind == RAFT_MESSAGE_READ_RESPONSE && !consensus->keeps_reads) {
+            message->sent_ms = consensus->wall_ms;
+        }
+        if (!is_spare(consensus, replica, message)) {
+            outboxes_post(&consensus->outboxes, replica, message);
+        }
+    }
+}
+
 /* Raft's role, term or leader is another one than before this step. */
 static void note_leadership(struct consensus *consensus, struct replica *replica,
                             enum raft_role role, uint64_t leader)
@@ -454,11 +467,7 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
         push_mark(consensus, (struct persist_mark){ aof_recorded(consensus->aof), replica->slot,
                                                     output->persist });
     }
-    for (uint32_t i = 0; i < output->messages_count; i++) {
-        if (!is_spare(consensus, replica, &output->messages[i])) {
-            outboxes_post(&consensus->outboxes, replica, &output->messages[i]);
-        }
-    }
+    post_messages(consensus, replica);
     uphold_note(consensus, replica);
     replica_refresh(replica);
     uint64_t deadline_ms = on_grid(consensus, output->deadline_ms);
@@ -467,6 +476,8 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
         consensus->deadline_ms = deadline_ms;
     }
     if (output->read_id_confirmed != 0) {
+        bool is_told = role != RAFT_LEADER && !replica_is_leader(replica);
+        replica->read_ms = is_told ? consensus->message->message.sent_ms : consensus->wall_ms;
         replica->confirmed_read_id = output->read_id_confirmed;
         if (output->read_index > replica->read_index) {
             replica->read_index = output->read_index;

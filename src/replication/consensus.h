@@ -131,6 +131,7 @@ struct consensus {
     uint64_t *deadlines_ms; /* owned: of each replica: TICK no later than this */
     uint64_t deadline_ms;   /* a lower bound of them */
     bool is_held;           /* no timer fires: a replica that votes alone would elect itself */
+    bool keeps_reads;       /* followers are told no time with a read index: they pass reads on */
     uint64_t next_sweep_ms; /* all replicas: what waited too long, what may be forgotten */
     uint32_t leaders_count; /* partitions this node leads, and the meta group */
     uint64_t window_bytes;  /* of all windows, as of each replica's last apply */

@@ -36,6 +36,7 @@ static void set_hold(struct pipeline *pipeline, enum pipeline_hold reason, bool 
 void pipeline_deinit(struct pipeline *pipeline)
 {
     queues_free(pipeline);
+    local_reads_free(&pipeline->local_reads);
     buffer_free(&pipeline->captured);
     arena_free(&pipeline->arena);
     arena_free(&pipeline->names);

@@ -16,6 +16,7 @@
 #include "network/server/server.h"
 #include "partition/shard.h"
 #include "request/rates.h"
+#include "request/read/local_reads.h"
 
 struct asks;
 struct block;
@@ -93,6 +94,7 @@ struct pipeline {
     bool is_loading; /* the data is not there yet: only what needs none runs */
     uint32_t holds;  /* enum pipeline_hold */
     struct request_queues queues;
+    struct local_reads local_reads;
     struct late_request *held_first, *held_last; /* owned, in arrival order */
     uint32_t held_count;
     uint64_t pause_until_ms;        /* CLIENT PAUSE; 0: none */

@@ -5,6 +5,7 @@
  *   one group         here_run, or forward_send
  *   several           a part for each partition (MGET, EXISTS, DEL, MSET ...), gathered again: each
  *                     part is atomic, the whole is not; commands that cannot be split get CROSSSLOT
+ *   STRONG reads      this node's own replica, with a read index (local_reads.h)
  *   QUORUM, ALL       the partition's replicas (quorum.h)
  *   ANY reads         this node's own replicas, unless their connection has seen more; of a
  *                     partition that is not held here its leader (seen.h)
@@ -181,7 +182,7 @@ route_among_nodes(struct pipeline *pipeline, struct replica *replica, struct rou
         send_on(pipeline, routed);
         return;
     }
-    if (ask_replicas(pipeline, replica, routed)) {
+    if (local_reads_take(pipeline, replica, routed) || ask_replicas(pipeline, replica, routed)) {
         return;
     }
     seen_ask(routed->staged.conn, replica->first);

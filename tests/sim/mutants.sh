@@ -94,6 +94,18 @@ declare -A unit=(
     [MUT_READY_WITHOUT_END]=../sim/overlay_test
     [MUT_CARRIED_WITHOUT_END]=../sim/overlay_test
     [MUT_WAITING_PASSED_ON]=../sim/handover_test
+    [MUT_LOCAL_READ_UNCONFIRMED]=../sim/local_reads_test
+    [MUT_LOCAL_READ_UNAPPLIED]=../sim/local_reads_test
+    [MUT_LOCAL_READ_JOINS]=../sim/local_reads_test
+    [MUT_LOCAL_READ_OWN_CLOCK]=../sim/local_reads_test
+    [MUT_LOCAL_READ_OVERTAKES]=../sim/local_reads_test
+    [MUT_LOCAL_READ_OVERTAKEN]=../sim/local_reads_test
+    [MUT_LOCAL_READ_STAYS]=../sim/local_reads_test
+    [MUT_LOCAL_READ_UNSEEN]=../sim/local_reads_test
+    [MUT_LOCAL_READ_UNSETTLED]=../sim/expiry_test
+    [MUT_READ_ASKER_SUFFICES]=cluster/raft_uphold_test
+    [MUT_READ_ASKED_BEFORE_NOOP]=cluster/raft_uphold_test
+    [MUT_READ_COMMITS_UNVERIFIED]=cluster/raft_uphold_test
     [MUT_LATE_SUCCESSOR_FORGOTTEN]=../sim/handover_test
 )
 

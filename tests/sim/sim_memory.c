@@ -5,10 +5,12 @@
  * At most one replica of a partition is harmed at a time, so a majority knows better: the others
  * have to find it, and mend it (verify.h).  What clients read meanwhile must be right.
  * A key that is gone or there again, with counts and sums to match, stands for a mistake of this
- * program.  A leader cannot know of that by itself: while clients read, its bytes alone change.
+ * program.  A replica cannot know of that by itself.  So while clients read, a leader's bytes alone
+ * change, and a follower that has met such a mistake passes reads on, as that of a cache does.
  */
 #include "base/assert.h"
 #include "invariants/checks.h"
+#include "replication/consensus.h"
 #include "sim.h"
 #include "storage/kv/kv_internal.h"
 
@@ -41,7 +43,8 @@ static uint32_t voters_of(const struct sim *sim, uint32_t group, uint32_t *out_l
     return is_whole && (voters & ~sim->core) == 0 ? voters : 0;
 }
 
-static void harm(struct sim *sim, struct kv *kv, uint32_t number)
+/* True: it is a mistake, which breaks no seal. */
+static bool harm(struct sim *sim, struct kv *kv, uint32_t number)
 {
     const struct kv_entry *entry = kv_successor(kv, prng_next(&sim->prng), 0, /* now_ms= */ 0);
     char name[32];
@@ -49,16 +52,17 @@ static void harm(struct sim *sim, struct kv *kv, uint32_t number)
     if (entry == NULL || prng_chance(&sim->prng, 1, 4)) {
         kv_put(kv, ghost, kv_hash(kv, ghost), slice_from("deleted long ago"), KV_NO_EXPIRY,
                /* version= */ 1);
-        return;
+        return true;
     }
     uint64_t hash = kv_hash(kv, kv_entry_key(entry));
     /* A leader does not let expire what it has lost: under a successor whose clock is behind, that
      * key would outlive its twin. */
     if (prng_chance(&sim->prng, 1, 3) && kv_entry_expire_ms(entry) == KV_NO_EXPIRY) {
         (void)kv_delete(kv, kv_entry_key(entry), hash);
-    } else {
-        (void)kv_corrupt(kv, kv_entry_key(entry), hash, KV_HARM_FLIP);
+        return true;
     }
+    (void)kv_corrupt(kv, kv_entry_key(entry), hash, KV_HARM_FLIP);
+    return false;
 }
 
 /* Half of the keys, so that clients meet some. */
@@ -120,7 +124,10 @@ uint32_t sim_memory_rot(struct sim *sim, bool spares_leaders)
         uint64_t harms = 1 + prng_below(&sim->prng, HARMS_MAX);
         sim_say(sim, "node%u: memory of group %u goes bad", victim + 1, group);
         for (uint64_t i = 0; i < harms; i++) {
-            harm(sim, kv, (uint32_t)i);
+            if (harm(sim, kv, (uint32_t)i) && spares_leaders) {
+                consensus_replica(sim->machines[victim].node->shard.consensus, group)
+                    ->reads_rest_ms = UINT64_MAX;
+            }
         }
         harmed++;
     }

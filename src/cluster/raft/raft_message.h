@@ -73,7 +73,7 @@ struct raft_message {
     uint64_t log_term;
     uint64_t commit;
     uint64_t hint;
-    uint64_t sent_ms;  /* HEARTBEAT and its answer */
+    uint64_t sent_ms;  /* HEARTBEAT and its answer; READ_RESPONSE: the driver's */
     uint64_t read_seq; /* HEARTBEAT and its answer: read round; READ and its answer: attempt */
     uint64_t pledge;  /* HEARTBEAT_RESPONSE: its node's word (read_index.c); not sent, the driver of
                       * the leader fills it in */

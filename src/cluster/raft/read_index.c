@@ -10,7 +10,9 @@
  *   lease      a majority that answered a heartbeat sent at s has promised to elect nobody before
  *              s + election timeout on their clocks; within the drift bound that is known to
  *              lie ahead on ours (thesis §6.4.1, pitfall 7).
- *   forwarded  a follower or learner asks the leader, which uses one of the above.
+ *   forwarded  a follower or learner asks the leader, which uses one of the above.  But the
+ *              question itself proves that its sender was in this term after the reads began: where
+ *              the two are a majority, as among three, the leader answers at once.
  *
  * A node leads hundreds of groups, and each of their rounds would cost a message to every peer and
  * back.  So one question goes to each node for all groups (the driver's: replication/uphold.h), and
@@ -123,20 +125,25 @@ uint64_t raft_lease_until_ms(const struct raft *raft)
 
 /* ── the leader ─────────────────────────────────────────────────────────────────────────────── */
 
+static void answer_peer(struct raft *raft, uint32_t i)
+{
+    struct raft_progress *progress = &raft->progress[i];
+    struct raft_message *message = raft_send_peer(raft, RAFT_MESSAGE_READ_RESPONSE, i);
+    if (message != NULL) {
+        message->read_seq = progress->read_asked_seq;
+        message->index = progress->read_index;
+    }
+    progress->read_asked_seq = 0;
+    progress->read_round_seq = 0;
+}
+
 static void answer_peers(struct raft *raft, uint64_t acked)
 {
     for (uint32_t i = 0; i < raft->config.config.members_count; i++) {
-        struct raft_progress *progress = &raft->progress[i];
-        if (progress->read_round_seq == 0 || progress->read_round_seq > acked) {
-            continue;
+        uint64_t seq = raft->progress[i].read_round_seq;
+        if (seq != 0 && seq <= acked) {
+            answer_peer(raft, i);
         }
-        struct raft_message *message = raft_send_peer(raft, RAFT_MESSAGE_READ_RESPONSE, i);
-        if (message != NULL) {
-            message->read_seq = progress->read_asked_seq;
-            message->index = progress->read_index;
-        }
-        progress->read_asked_seq = 0;
-        progress->read_round_seq = 0;
     }
 }
 
@@ -268,6 +275,16 @@ static void leader_settle(struct raft *raft)
     }
 }
 
+/* No later term can have had a leader before this peer asked. */
+static bool is_majority_with(const struct raft *raft, uint32_t peer)
+{
+    uint64_t values[RAFT_PEERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < raft->config.config.members_count; i++) {
+        values[i] = raft_is_self(raft, i) || i == peer;
+    }
+    return quorum_reached(&raft->config.config, values) != 0 || MUTANT(MUT_READ_ASKER_SUFFICES);
+}
+
 /* One question a peer: a newer one replaces an older one, whose answer it would ignore anyway.  A
  * peer that may have lost entries wants to know how long our log is *now*. */
 void raft_on_read(struct raft *raft, const struct raft_message *message)
@@ -286,6 +303,11 @@ void raft_on_read(struct raft *raft, const struct raft_message *message)
     progress->read_asked_seq = message->read_seq;
     progress->read_round_seq = 0;
     progress->read_index = message->is_suspect ? raft->log.last_index : 0;
+    if (!message->is_suspect && is_majority_with(raft, (uint32_t)at) &&
+        (raft_has_committed_in_term(raft) || MUTANT(MUT_READ_ASKED_BEFORE_NOOP))) {
+        progress->read_index = raft->commit_index;
+        answer_peer(raft, (uint32_t)at);
+    }
 }
 
 /* ── followers and learners ─────────────────────────────────────────────────────────────────── */
@@ -307,6 +329,7 @@ static void follower_settle(struct raft *raft)
     reads->attempt_deadline_ms =
         raft->now_ms + 2 * ((uint64_t)raft->options.heartbeat_ms + raft->slack_ms);
     reads->begun_id = reads->requested_id;
+    reads->is_attempt_suspect = raft->is_suspect;
     struct raft_message *message =
         raft_send(raft, RAFT_MESSAGE_READ, raft->leader, raft->leader_incarnation);
     if (message != NULL) {
@@ -327,6 +350,12 @@ void raft_on_read_response(struct raft *raft, const struct raft_message *message
     reads->attempt_seq = 0;
     if (raft->is_suspect) {
         raft->suspect_target_index = message->index;
+    }
+    /* The reads need not wait until our disk has it, and the leader says that it is committed. */
+    if (!reads->is_attempt_suspect) {
+        uint64_t ours =
+            MUTANT(MUT_READ_COMMITS_UNVERIFIED) ? raft->log.last_index : raft->verified_index;
+        raft_commit_to(raft, message->index < ours ? message->index : ours);
     }
     confirm(raft, MUTANT(MUT_READ_SEQ_REUSED) ? reads->requested_id : reads->begun_id,
             message->index);

@@ -28,6 +28,7 @@ struct raft_reads {
     /* Others than leaders: one question to the leader at a time. */
     uint64_t attempt_seq; /* 0: none under way */
     uint64_t attempt_deadline_ms;
+    bool is_attempt_suspect; /* its answer is the end of the leader's log, not what is committed */
     /* Leader. */
     uint32_t rounds_first;
     uint32_t rounds_count;

@@ -633,6 +633,8 @@ static void info_raft(struct info *info)
     line_number(info, "forward_repeated", facts->forward_repeated);
     line_number(info, "forward_expired", facts->forward_expired);
     line_number(info, "forward_waiting", facts->forward_waiting);
+    line_number(info, "read_index_reads", facts->local_reads);
+    line_number(info, "read_index_reads_to_leader", facts->local_reads_to_leader);
     line_number(info, "quorum_reads", facts->quorum_reads);
     line_number(info, "quorum_reads_to_leader", facts->quorum_to_leader);
     line_number(info, "quorum_reads_failed", facts->quorum_failed);

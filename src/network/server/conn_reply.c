@@ -299,6 +299,12 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket)
     answer_settle(conn);
 }
 
+void conn_deferred_cancel(struct conn *conn, uint64_t ticket)
+{
+    (void)answer_end(conn, /* is_silent= */ true);
+    buffer_free(&slot_at(conn, ticket)->bytes);
+}
+
 uint32_t conn_owed(const struct conn *conn)
 {
     return conn->owed;

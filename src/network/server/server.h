@@ -151,6 +151,8 @@ void conn_weigh(struct conn *conn, uint64_t ticket, size_t request_bytes);
 /* Answers it. */
 struct reply *conn_deferred_begin(struct conn *conn, uint64_t ticket);
 void conn_deferred_end(struct conn *conn, uint64_t ticket);
+/* Instead of that: what was written is taken back, and the answer is still owed. */
+void conn_deferred_cancel(struct conn *conn, uint64_t ticket);
 /* Answers owed (deferred and not yet answered). */
 uint32_t conn_owed(const struct conn *conn);
 /* True when its client has closed the connection, or at least sends nothing more. */
@@ -188,6 +190,7 @@ struct conn_seen {
     uint64_t pass;      /* quorum_settle.c: a read waits, and so does what follows it */
     uint64_t index;     /* of the log of `partition`: the newest it was told of */
     uint32_t partition; /* the last of them that it was told of */
+    uint32_t local;     /* reads that wait for a read index (local_reads.h) */
 };
 
 enum conn_interruption { CONN_UNINTERRUPTED, CONN_GONE, CONN_TIMED_OUT, CONN_UNBLOCKED };

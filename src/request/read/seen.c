@@ -58,5 +58,6 @@ bool seen_may_read(const struct replica *replica, const struct conn *conn)
         return true;
     }
     bool is_behind = seen->partition == replica->first && replica->applied < seen->index;
-    return !is_behind && !conn_awaits(conn, seen->asked) && !conn_awaits(conn, seen->compared);
+    return !is_behind && (seen->local == 0 || MUTANT(MUT_LOCAL_READ_UNSEEN)) &&
+           !conn_awaits(conn, seen->asked) && !conn_awaits(conn, seen->compared);
 }

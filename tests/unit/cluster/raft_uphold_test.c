@@ -98,4 +98,45 @@ TEST(reads_share_a_round_that_nobody_was_asked_about)
     solo_end(&solo);
 }
 
+static const struct raft_message *answer_to_read(struct solo *solo, uint64_t seq, bool is_suspect)
+{
+    struct raft_message read = solo_message(solo, 2, RAFT_MESSAGE_READ, 2);
+    read.read_seq = seq;
+    read.is_suspect = is_suspect;
+    (void)solo_feed(solo, &read);
+    return solo_sent(solo, 2, RAFT_MESSAGE_READ_RESPONSE);
+}
+
+TEST(who_asks_counts_for_the_majority)
+{
+    for (uint32_t count = 3; count <= 5; count += 2) {
+        struct world_options options = world_options_default(count);
+        struct solo solo = solo_begin(&options, 1, TERMS(1), 1);
+        solo_lead(&solo);
+        CHECK(answer_to_read(&solo, 1, false) == NULL); /* nothing of this term is committed */
+        solo_ack(&solo, 2, 2);
+        solo_ack(&solo, 3, 2);
+        const struct raft_message *answer = answer_to_read(&solo, 2, false);
+        CHECK(count == 3 ? answer != NULL && answer->index == 2 : answer == NULL);
+        CHECK(answer_to_read(&solo, 3, /* is_suspect= */ true) == NULL);
+        solo_end(&solo);
+    }
+}
+
+TEST(a_read_index_commits_what_is_known_to_be_the_leaders)
+{
+    struct world_options options = world_options_default(3);
+    struct solo solo = solo_begin(&options, 1, TERMS(1, 1, 1), 3);
+    (void)solo_append(&solo, 2, 1, 1, 0, NULL, 0);
+    solo_persist(&solo);
+    world_read(solo.world, 1);
+    const struct raft_message *asked = solo_sent(&solo, 2, RAFT_MESSAGE_READ);
+    struct raft_message answer = solo_message(&solo, 2, RAFT_MESSAGE_READ_RESPONSE, 2);
+    answer.read_seq = asked != NULL ? asked->read_seq : 0;
+    answer.index = 3;
+    CHECK_EQ(solo_feed(&solo, &answer)->read_index, 3);
+    CHECK_EQ(raft_commit_index(solo.raft), 1);
+    solo_end(&solo);
+}
+
 TEST_MAIN
