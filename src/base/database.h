@@ -20,9 +20,10 @@
  *
  *   mark 0 {06S} n     number n, one byte
  *
- * In any partition it also holds the pieces of large effects for a moment (command/effect.h):
+ * In any partition it also holds the pieces and drafts of large effects for a moment
+ * (command/effect.h):
  *
- *   mark 0 {piece n    number n, four bytes
+ *   mark 0 {piece n    number n, four bytes; of a draft with the highest bit set
  */
 #pragma once
 
@@ -113,6 +114,12 @@ static inline struct slice database_piece_key(char to[PIECE_KEY_BYTES], uint32_t
     return slice_make(to, PIECE_KEY_BYTES);
 }
 
+static inline struct slice database_draft_key(char to[PIECE_KEY_BYTES], uint32_t number)
+{
+    return database_piece_key(to, UINT32_C(1) << 31 | number);
+}
+
+/* Or a draft. */
 static inline bool database_is_piece(struct slice key)
 {
     return key.size == PIECE_KEY_BYTES && database_is_catalog(key);

@@ -90,10 +90,9 @@ enum {
         VALUE_BYTES_MAX + KEY_BYTES_MAX + 4096,       /* a value, the longest key, some options */
     ENTRY_BYTES_MAX = COMMAND_BYTES_MAX + (60 << 10), /* a command and its framing */
 
-    FLUSH_PARTS_MAX = 1 << 16, /* of a partition, each emptied of one database by itself */
-    EFFECTS_BYTES_MAX =
-        1 << 30, /* what a script, or a command over several partitions, may change */
-    EFFECTS_0_2_BYTES_MAX = 32 << 20, /* the same before cluster version 0.3, without pieces */
+    FLUSH_PARTS_MAX = 1 << 16,        /* of a partition, each emptied of one database by itself */
+    EFFECTS_0_2_BYTES_MAX = 32 << 20, /* EFFECTS_BYTES_MAX before cluster version 0.3 */
+    EFFECTS_KEYS_SEEN_MAX = 4096,     /* that a large change holds; with more it holds all writes */
     EFFECTS_PIECE_BYTES = 1 << 20,    /* of effects that are too large for one entry */
 
     /* Snapshot. */
@@ -247,6 +246,9 @@ enum {
     TEXT_GLOB_SURE_BYTES = 256,    /* a longer pattern may cost no more than one of this size */
     TEXT_GLOB_STEPS_MIN = 1 << 16, /* but so much always: microseconds */
 };
+
+/* What a script, or a command or transaction that is logged as its effects, may change. */
+#define EFFECTS_BYTES_MAX (4ull << 30)
 
 /* Expiries are 48 bits of milliseconds; later ones are kept as this (the year 10889). */
 #define EXPIRE_MS_MAX ((1ull << 48) - 1)

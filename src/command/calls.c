@@ -197,29 +197,18 @@ static bool needs_history(const struct call *call)
     return false;
 }
 
-/* A SET with a condition is prepared into a SETV, too, which answers something else. */
-static bool answers_index(const struct call *call)
-{
-    return call->command != NULL && call->command->id == COMMAND_ID_setv &&
-           (call->argv[0].data[0] != '\0' ||
-            (call->argc > 3 && slice_equal(call->argv[3], slice_from("VERSION"))));
-}
-
-/* A condition that only one node can judge takes the transaction out of the log.  But SETV answers
- * with the index of its entry: beside it, conditions compare versions alone. */
+/* A condition that only one node can judge takes the transaction out of the log. */
 uint32_t exec_effect(uint32_t argc, const struct slice *argv)
 {
     uint32_t effect = 0;
     bool runs_once = false;
-    bool needs_index = false;
     struct call call;
     for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
         bool has_effect = call.command != NULL && !is_nested(&call);
         effect |= has_effect ? command_effect(call.command, call.argc, call.argv) : 0;
         runs_once |= needs_history(&call);
-        needs_index |= answers_index(&call);
     }
-    return effect | (runs_once && !needs_index ? (uint32_t)COMMAND_OTHER_KEYS : 0);
+    return effect | (runs_once ? (uint32_t)COMMAND_OTHER_KEYS : 0);
 }
 
 uint64_t exec_digest(uint32_t argc, const struct slice *argv, uint64_t digest)

@@ -317,6 +317,9 @@ const struct kv_entry *db_look(const struct command_ctx *ctx, struct slice key);
 const struct kv_entry *db_ask(struct command_ctx *ctx, struct slice key);
 /* Seconds since the key's entry was used on this node. */
 uint64_t db_idle_s(const struct command_ctx *ctx, struct slice key, const struct kv_entry *entry);
+/* Answers the version that the key gets from this write.  An overlay may not know it. */
+bool db_knows_new_version(const struct command_ctx *ctx);
+void db_reply_new_version(struct command_ctx *ctx, struct slice key);
 void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint64_t expire_ms);
 /* The same without an expiry, for a command that has not looked at the key: it is used. */
 void db_replace(struct command_ctx *ctx, struct slice key, struct slice value);

@@ -85,6 +85,22 @@ bool db_may_write(const struct command_ctx *ctx)
            (ctx->version != 0 || ctx->effects != NULL);
 }
 
+bool db_knows_new_version(const struct command_ctx *ctx)
+{
+    return ctx->effects == NULL || (ctx->effects->fills_versions && !ctx->is_scripted);
+}
+
+void db_reply_new_version(struct command_ctx *ctx, struct slice key)
+{
+    ASSERT(db_knows_new_version(ctx));
+    if (ctx->effects != NULL && !ctx->reply->is_sink) {
+        struct effects_version version = { .at = reply_size(ctx->reply) + 1,
+                                           .partition = db_place_of(ctx, key).partition };
+        buffer_append(&ctx->effects->versions, &version, sizeof(version));
+    }
+    reply_integer(ctx->reply, (int64_t)ctx->version);
+}
+
 void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint64_t expire_ms)
 {
     ASSERT(db_may_write(ctx));

@@ -35,6 +35,8 @@ enum effect_kind {
     EFFECT_PLACE = 17,
     EFFECT_PIECES = 18,
     EFFECT_MESSAGES = 20,
+    EFFECT_DRAFT_TEXT = 40,
+    EFFECT_ADOPT = 41,
 };
 
 struct effect {
@@ -45,7 +47,8 @@ struct effect {
     enum kv_type type;
     bool is_large;
     uint32_t part, bits; /* CLEAR_DATABASE */
-    uint64_t size;       /* RANGES; PIECES: how many */
+    uint64_t size;       /* RANGES, DRAFT_TEXT; PIECES: how many; ADOPT: which */
+    uint64_t offset;     /* DRAFT_TEXT */
 };
 
 enum { TYPE_IS_LARGE = 128, PART_BITS_MAX = 16 };
@@ -173,6 +176,41 @@ void effect_append_ranges(struct buffer *body, const struct kv_entry *entry, str
     buffer_append_slice(body, ranges);
 }
 
+static void append_draft_head(struct buffer *body, enum effect_kind kind, struct effect_draft draft)
+{
+    char room[PIECE_KEY_BYTES];
+    append_head(body, kind, database_draft_key(room, draft.number));
+    append_varint(body, draft.now_ms);
+}
+
+char *effect_append_draft_text(struct buffer *body, struct effect_draft draft, size_t whole_size,
+                               size_t offset, size_t size)
+{
+    append_draft_head(body, EFFECT_DRAFT_TEXT, draft);
+    append_varint(body, whole_size);
+    append_varint(body, offset);
+    append_varint(body, size);
+    char *to = buffer_reserve(body, size);
+    body->size += size;
+    return to;
+}
+
+void effect_append_draft_items(struct buffer *body, struct effect_draft draft, enum kv_type type,
+                               bool is_first, struct slice text)
+{
+    append_draft_head(body, is_first ? EFFECT_ITEMS : EFFECT_MORE_ITEMS, draft);
+    buffer_append_byte(body, (char)((unsigned)type | TYPE_IS_LARGE));
+    append_varint(body, text.size);
+    buffer_append_slice(body, text);
+}
+
+void effect_append_adopt(struct buffer *body, const struct kv_entry *entry, uint32_t number)
+{
+    append_head(body, EFFECT_ADOPT, kv_entry_key(entry));
+    append_varint(body, kv_entry_expire_ms(entry));
+    append_varint(body, number);
+}
+
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* varint size, then that many bytes; the byte after them, or NULL. */
@@ -257,6 +295,17 @@ static const char *read_ranges(const char *at, const char *end, struct effect *o
     return at;
 }
 
+static const char *read_draft_text(const char *at, const char *end, struct effect *out)
+{
+    at = read_expiry(at, end, &out->expire_ms);
+    at = at == NULL ? NULL : varint_read(at, end, &out->size);
+    at = at == NULL ? NULL : varint_read(at, end, &out->offset);
+    at = at == NULL ? NULL : read_slice(at, end, &out->value);
+    bool is_good = database_is_piece(out->key) && out->size > KV_INLINE_VALUE_MAX &&
+                   out->size <= STRING_BYTES_MAX && out->offset < out->size;
+    return is_good ? at : NULL;
+}
+
 /* One effect of untrusted bytes (at < end); the byte after it, or NULL when malformed. */
 static const char *effect_read(const char *at, const char *end, struct effect *out)
 {
@@ -281,6 +330,12 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
         return at;
     case EFFECT_RANGES:
         return read_ranges(at, end, out);
+    case EFFECT_DRAFT_TEXT:
+        return read_draft_text(at, end, out);
+    case EFFECT_ADOPT:
+        at = read_expiry(at, end, &out->expire_ms);
+        at = at == NULL ? NULL : varint_read(at, end, &out->size);
+        return out->size <= INT32_MAX && !database_is_piece(out->key) ? at : NULL;
     case EFFECT_PIECES:
         at = varint_read(at, end, &out->size);
         return out->key.size == 0 && out->size <= UINT32_MAX ? at : NULL;
@@ -400,6 +455,27 @@ static bool run_place(struct kv *kv, const struct effect *effect, uint64_t hash,
     return entry != NULL;
 }
 
+static bool run_draft_text(struct kv *kv, const struct effect *effect, uint64_t hash,
+                           uint64_t version)
+{
+    if (effect->offset == 0) {
+        kv_put_blank(kv, effect->key, hash, effect->size, effect->expire_ms, version);
+    }
+    return kv_fill(kv, effect->key, hash, effect->offset, effect->value, version);
+}
+
+static bool run_adopt(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version)
+{
+    char room[PIECE_KEY_BYTES];
+    struct slice key = database_draft_key(room, (uint32_t)effect->size);
+    const struct kv_entry *draft = kv_find(kv, key, kv_hash(kv, key), /* now_ms= */ 0);
+    if (draft != NULL) {
+        kv_put_copy(kv, effect->key, hash, draft, effect->expire_ms, version);
+    }
+    (void)kv_delete(kv, key, kv_hash(kv, key));
+    return draft != NULL;
+}
+
 static void run_evict_volatile(struct kv *kv, const struct effect *effect, uint64_t hash)
 {
     const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
@@ -457,6 +533,10 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
         return run_change(kv, effect, hash, version);
     case EFFECT_RANGES:
         return run_ranges(kv, effect, hash, version);
+    case EFFECT_DRAFT_TEXT:
+        return run_draft_text(kv, effect, hash, version);
+    case EFFECT_ADOPT:
+        return run_adopt(kv, effect, hash, version);
     case EFFECT_TAKE:
         run_take(kv, effect, hash, taken);
         break;
@@ -488,6 +568,9 @@ static void run_checked(struct kv *kv, const struct effect *effect, uint64_t ver
     uint64_t hash = kv_hash(kv, effect->key);
     uint64_t broken = seals_broken;
     if (UNLIKELY(!effect_run(kv, effect, hash, version, taken))) {
+        if (database_is_piece(effect->key)) {
+            return; /* a flush has taken the draft; else its ADOPT will fail */
+        }
         kv_put(kv, effect->key, hash, slice_from(""), KV_NO_EXPIRY, version);
         kv_spoil(kv, hash);
     } else if (UNLIKELY(seals_broken != broken)) {

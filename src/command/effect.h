@@ -28,6 +28,11 @@
  * applies what they are together.  So a snapshot in between has them, and those of a leader that
  * never came to the end expire.
  *
+ * A large value is rather built beforehand under such a key, its draft (overlay/drafts.h): a
+ * collection by ITEMS and MORE_ITEMS, a string by DRAFT_TEXT (varint expiry, varint its whole size,
+ * varint offset, varint size, bytes; offset 0 begins it anew).  A part of a draft that is gone does
+ * nothing.  ADOPT (varint expiry, varint the draft's number) moves it to its key.
+ *
  * They are the difference between before and after.  While a command runs in effects mode nothing
  * is changed: what it does is kept here, over what is there, and the command reads it back.  When
  * it is done effects_finish says for each partition how it becomes what the command has seen.
@@ -54,12 +59,34 @@ struct effects {
     uint64_t steps;    /* numbers what was done */
     struct overlay *overlay; /* owned; NULL until something is */
     struct buffer messages;  /* owned: what was published, in order (push/push.h) */
+    struct spool *spool;     /* set by who runs a command: where its arguments lie; or NULL */
+
+    struct effects_seen {
+        uint64_t hash;
+        uint32_t partition;
+        const struct items_large *large; /* the keyspace's, if it has one there */
+    } * seen; /* owned: the keys that were read or written, some of them twice */
+    uint32_t seen_count, seen_capacity;
+    bool has_seen_all; /* there were too many, or the keys as a whole */
+
+    /* Set by who sees to them: `drafts` (partition/pieces.h), and `versions`. */
+    bool may_draft, fills_versions;
+    struct drafts *drafts;  /* owned; after effects_finish.  NULL: none */
+    struct buffer versions; /* owned: a struct effects_version for each one that was answered */
+
     struct effects_part {
         uint32_t partition;
         struct buffer body;
     } * parts; /* owned; after effects_finish */
     uint32_t count, capacity;
     uint16_t *part_of; /* owned: place in `parts` plus one, by partition; NULL until first use */
+};
+
+/* The version of a key that the overlay has written is known only when the effects are logged.
+ * Until then a 0 stands for it in the reply. */
+struct effects_version {
+    size_t at; /* of that digit */
+    uint32_t partition;
 };
 
 void effects_deinit(struct effects *effects);
@@ -87,6 +114,8 @@ struct effects_key {
 /* The key as it is by now; NULL: missing, or expired at now_ms. */
 const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,
                                     uint64_t now_ms);
+/* Above every index of a log: that of a key in the overlay. */
+#define EFFECTS_VERSION_LEAST (UINT64_C(1) << 47)
 /* It was changed in a way that WATCH sees. */
 bool effects_have_touched(const struct effects *effects, struct effects_key key);
 /* As kv_put, kv_write and kv_put_copy.  `value` may point into what effects_find returned, and

@@ -5,6 +5,8 @@
 
 #include "command/effect.h"
 
+enum { ITEMS_PIECE_BYTES = 64 << 10 }; /* of a large collection in one effect, about */
+
 enum items_effect { ITEMS_FIRST, ITEMS_MORE, ITEMS_CHANGE, ITEMS_CHANGE_GROUPS };
 enum key_effect { KEY_TAKE, KEY_PLACE };
 
@@ -15,3 +17,14 @@ void effect_append_key(struct buffer *body, enum key_effect which, struct slice 
 void effect_append_items(struct buffer *body, enum items_effect which, const struct kv_entry *entry,
                          struct slice text);
 void effect_append_ranges(struct buffer *body, const struct kv_entry *entry, struct slice ranges);
+
+struct effect_draft {
+    uint32_t number;
+    uint64_t now_ms; /* when it expires, unless it is held */
+};
+/* Returns where the `size` bytes go. */
+char *effect_append_draft_text(struct buffer *body, struct effect_draft draft, size_t whole_size,
+                               size_t offset, size_t size);
+void effect_append_draft_items(struct buffer *body, struct effect_draft draft, enum kv_type type,
+                               bool is_first, struct slice text);
+void effect_append_adopt(struct buffer *body, const struct kv_entry *entry, uint32_t number);

@@ -41,9 +41,6 @@ bool watch_holds(struct command_ctx *ctx, struct slice key, uint64_t token)
     }
     uint64_t index = token & KV_U48_MAX;
     bool was_missing = (token & WATCH_MISSING) != 0;
-    if (ctx->version != 0) { /* from the log (exec_effect says when): replicas have to agree */
-        return version == (was_missing ? 0 : index);
-    }
     struct db_place place = db_place_of(ctx, key);
     if (was_missing != (entry == NULL) ||
         (ctx->effects != NULL && effects_have_touched(ctx->effects, db_key(key, place)))) {

@@ -20,6 +20,7 @@ enum {
 
 static const char outside[] = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
 static const char damaged[] = "damage would go into the log";
+static const char not_alone[] = "pieces are for one request at a time";
 static const char too_large[] =
     "-ERR what it would change is too large for the log; nothing was written\r\n";
 
@@ -101,6 +102,8 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
         .stats = &shard->delta,
     };
     uint64_t start_ns = io_clock_ns(shard->io);
+    effects->spool = request->spool;
+    effects->fills_versions = true;
     run_sealed(&shard->standby, &ctx);
     meter_one(shard->meter, request->command, request->argv, request->argc,
               asker_conn(&request->asker), shard->now_ms, io_clock_ns(shard->io) - start_ns);
@@ -115,12 +118,39 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
         seals_broken != broken) {
         abandon(request, effects->is_outside ? outside : NULL);
         request->is_remembered &= seals_broken == broken;
+        effects->versions.size = 0;
     }
     effects->is_abandoned = effects->is_outside = false;
     return !request->is_abandoned || !has_changed || MUTANT(MUT_ABANDONED_STAYS);
 }
 
 /* ── logging ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Just before the append: the last of the requests gets the versions that it has left open. */
+static void versions_fill(const struct shard *shard, const struct replica *replica,
+                          struct overlay_request *requests, uint32_t count, struct slice versions)
+{
+    struct buffer *answer = &requests[count - 1].answer;
+    struct buffer filled = { 0 };
+    size_t from = 0;
+    for (size_t at = 0; at < versions.size; at += sizeof(struct effects_version)) {
+        struct effects_version version;
+        memcpy(&version, versions.data + at, sizeof(version));
+        uint32_t before = 0;
+        for (uint32_t i = 0; i < count; i++) {
+            before += requests[i].is_remembered && requests[i].home == version.partition;
+        }
+        uint64_t index = shard_next_index(shard, replica, version.partition, before);
+        buffer_append(&filled, answer->data + from, version.at - from);
+        buffer_printf(&filled, "%llu", (unsigned long long)index);
+        from = version.at + 1;
+    }
+    if (from > 0) {
+        buffer_append(&filled, answer->data + from, answer->size - from);
+        buffer_free(answer);
+        *answer = filled;
+    }
+}
 
 /* A repetition gets the same answer, unless that is too large to be kept. */
 static uint32_t answers_record(const struct shard *shard, const struct overlay_request *requests,
@@ -180,16 +210,17 @@ static size_t answers_size(const struct shard *shard, const struct overlay_reque
 
 struct logged {
     bool is_any;
+    bool has_failed;
     struct pieces *pieces; /* nothing is yet, and they have to go first; or NULL */
 };
 
 /* Returns why nothing could be logged, or NULL. */
 static const char *log_effects(struct shard *shard, struct replica *replica,
-                               const struct overlay_request *requests, uint32_t count,
-                               struct logged *out)
+                               struct overlay_request *requests, uint32_t count, struct logged *out)
 {
     struct effects *effects = &shard->effects;
     uint64_t broken = seals_broken;
+    effects->may_draft = requests[0].voided < 2; /* without them damage is found at once */
     io_standby_lend(&shard->standby);
     bool is_whole = effects_finish(effects);
     io_standby_take_back(&shard->standby);
@@ -197,9 +228,14 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
         return is_whole ? damaged : too_large;
     }
     if (UNLIKELY(pieces_are_needed(effects, answers_size(shard, requests, count)))) {
+        if (count > 1 || requests[0].is_beside_pieces) {
+            return not_alone;
+        }
+        effects->has_seen_all |= requests[0].voided > 0; /* nobody gets in its way again */
         out->pieces = pieces_begin(shard, effects);
         return NULL;
     }
+    versions_fill(shard, replica, requests, count, buffer_slice(&effects->versions));
     return log_parts(shard, replica, requests, count, effects->parts, effects->count, &out->is_any)
                ? NULL
                : too_large;
@@ -247,7 +283,7 @@ static bool run_all(struct shard *shard, const struct replica *replica,
     }
     for (uint32_t i = 0; i < *count; i++) {
         struct overlay_request *request = &requests[i];
-        if (request->is_answered || request->is_abandoned) {
+        if (request->is_answered || request->is_abandoned || request->is_postponed) {
             continue;
         }
         if (request->origin.node != 0) {
@@ -260,7 +296,9 @@ static bool run_all(struct shard *shard, const struct replica *replica,
         request->is_answered = was_done_before(shard, request);
         bool is_clean = request->is_answered || run_one(shard, request);
         bytes += request->answer.size;
-        if (!is_clean || bytes > ANSWERS_BYTES_MAX || io_clock_ns(shard->io) > until_ns) {
+        /* A version that is answered must be no later write's as well. */
+        if (!is_clean || bytes > ANSWERS_BYTES_MAX || io_clock_ns(shard->io) > until_ns ||
+            shard->effects.versions.size > 0) {
             *count = i + 1;
             return is_clean;
         }
@@ -278,10 +316,15 @@ static bool commit(struct shard *shard, struct replica *replica, struct overlay_
     }
     if (*count == 1 && failure == damaged) {
         spoil(shard, &requests[0]);
+    } else if (*count == 1 && failure == not_alone) {
+        requests[0].is_postponed = true;
+        requests[0].is_remembered = false;
     } else if (*count == 1) {
         abandon(&requests[0], failure);
     }
-    *count = (*count + 1) / 2;
+    /* What takes long has ended the run, and is not to run again and again. */
+    *count = *count > 1 && !out->has_failed ? *count - 1 : (*count + 1) / 2;
+    out->has_failed = true;
     return false;
 }
 
@@ -289,7 +332,7 @@ static void answer_all(struct shard *shard, struct replica *replica,
                        struct overlay_request *requests, uint32_t count, bool is_logged)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (!requests[i].is_answered) {
+        if (!requests[i].is_answered && !requests[i].is_postponed) {
             answer(shard, replica, &requests[i], is_logged);
         }
     }
@@ -297,23 +340,18 @@ static void answer_all(struct shard *shard, struct replica *replica,
 
 struct overlay_rest {
     struct shard *shard;
-    struct pieces *pieces; /* owned */
-    uint32_t count;
-    struct overlay_request requests[]; /* their answers are owned, their arguments gone */
+    struct pieces *pieces;          /* owned */
+    struct buffer versions;         /* owned: those of its effects */
+    struct overlay_request request; /* its answer is owned, its arguments gone */
 };
 
 static struct overlay_rest *rest_new(struct shard *shard, struct pieces *pieces,
-                                     struct overlay_request *requests, uint32_t count)
+                                     struct overlay_request *request)
 {
-    struct overlay_rest *rest = mem_alloc(sizeof(*rest) + count * sizeof(*requests));
-    rest->shard = shard;
-    rest->pieces = pieces;
-    rest->count = count;
-    for (uint32_t i = 0; i < count; i++) {
-        rest->requests[i] = requests[i];
-        rest->requests[i].argv = NULL;
-        requests[i].answer = (struct buffer){ 0 };
-    }
+    struct overlay_rest *rest = mem_alloc(sizeof(*rest));
+    *rest = (struct overlay_rest){ shard, pieces, shard->effects.versions, *request };
+    rest->request.argv = NULL;
+    shard->effects.versions = request->answer = (struct buffer){ 0 };
     return rest;
 }
 
@@ -325,34 +363,48 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
     while (!run_all(shard, replica, requests, &count) ||
            !commit(shard, replica, requests, &count, &logged)) {
     }
+    *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests) : NULL;
     effects_reset(&shard->effects, &shard->keyspace);
-    *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests, count) : NULL;
     if (*out_rest == NULL) {
         answer_all(shard, replica, requests, count, logged.is_any);
     }
     return count;
 }
 
+const struct pieces *overlay_pieces(const struct overlay_rest *rest)
+{
+    return rest->pieces;
+}
+
+/* Other writes have gone on, perhaps a repetition of this one. */
+static bool is_still_new(const struct shard *shard, const struct overlay_request *request)
+{
+    struct slice answer;
+    struct entry entry = shard_entry_of_origin(shard, request->home, &request->origin);
+    return request->origin.node == 0 ||
+           sessions_look_entry(&shard->sessions[request->home], &entry, &answer) == SESSION_NEW;
+}
+
 enum pieces_state overlay_go_on(struct overlay_rest *rest, struct replica *replica)
 {
     enum pieces_state state = pieces_step(rest->pieces, replica);
-    if (state == PIECES_APPLIED) {
-        const struct effects_part *parts = NULL;
-        uint32_t count = pieces_parts(rest->pieces, &parts);
-        bool is_logged = false;
-        bool fits =
-            log_parts(rest->shard, replica, rest->requests, rest->count, parts, count, &is_logged);
-        ASSERT(fits && is_logged); /* ANSWERS_BYTES_MAX, one more answer, and small parts */
-        answer_all(rest->shard, replica, rest->requests, rest->count, is_logged);
+    if (state != PIECES_APPLIED || !is_still_new(rest->shard, &rest->request)) {
+        return state == PIECES_GO_ON ? state : PIECES_VOID;
     }
+    const struct effects_part *parts = NULL;
+    uint32_t count = pieces_parts(rest->pieces, &parts);
+    bool is_logged = false;
+    versions_fill(rest->shard, replica, &rest->request, 1, buffer_slice(&rest->versions));
+    bool fits = log_parts(rest->shard, replica, &rest->request, 1, parts, count, &is_logged);
+    ASSERT(fits && is_logged); /* one answer, and small parts */
+    answer(rest->shard, replica, &rest->request, is_logged);
     return state;
 }
 
 void overlay_rest_free(struct overlay_rest *rest)
 {
-    for (uint32_t i = 0; i < rest->count; i++) {
-        buffer_free(&rest->requests[i].answer);
-    }
+    buffer_free(&rest->request.answer);
+    buffer_free(&rest->versions);
     pieces_end(rest->pieces);
     mem_free(rest);
 }

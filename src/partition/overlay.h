@@ -12,8 +12,8 @@
  * nothing behind.  The overlay is then dropped and the requests before it run again: nobody has
  * heard of their first run.
  *
- * Effects that no entry takes go ahead in pieces (pieces.h).  The requests then stay unanswered,
- * and nothing of them is done, until overlay_go_on has come to the end.
+ * Effects that no entry takes go ahead in pieces (pieces.h).  Such a request runs alone.  It then
+ * stays unanswered, and nothing of it is done, until overlay_go_on has come to the end.
  *
  * Read next: request/pipeline_queue.c (who waits for this, and in which order).
  */
@@ -28,12 +28,16 @@ struct overlay_request {
     const struct slice *argv;
     struct asker asker;
     struct request_origin origin; /* node 0: none */
+    struct spool *spool;          /* where large arguments lie; may be NULL */
+    uint32_t voided;              /* how often its pieces have been void */
+    bool is_beside_pieces;        /* another request's are under way in the group */
 
     struct buffer answer; /* RESP3 */
     uint32_t home;        /* the partition that remembers it */
     bool is_remembered;   /* with its effects */
     bool is_abandoned;    /* `answer` stays, and it does not run again */
     bool is_answered;     /* it had been carried out before */
+    bool is_postponed;    /* nothing was done: it needs pieces itself, and is beside others */
 };
 
 /* The partition that remembers a command over several: the first key's.  A watched one's only if
@@ -44,11 +48,12 @@ uint32_t overlay_home(const struct shard *shard, const struct command *command, 
 /* Runs the first of these requests, at least one, logs what they did and sees to their answers.
  * Returns how many; of the others some may be `is_answered` all the same, and their `answer` is the
  * caller's to free.  The group is drained and takes entries; no two requests have the same
- * origin.  *out_rest: NULL, or what remains to be done for those that have run. */
+ * origin.  *out_rest: NULL, or what remains to be done for the one that has run. */
 struct overlay_rest;
 uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
                      uint32_t count, struct overlay_rest **out_rest);
-/* Whenever the group is drained again, under the same leader.  PIECES_APPLIED: their answers are
- * seen to.  PIECES_VOID: they have to run anew. */
+const struct pieces *overlay_pieces(const struct overlay_rest *rest);
+/* Whenever pieces_are_ready, under the same leader.  PIECES_APPLIED: the answer is seen to.
+ * PIECES_VOID: it has to run anew. */
 enum pieces_state overlay_go_on(struct overlay_rest *rest, struct replica *replica);
 void overlay_rest_free(struct overlay_rest *rest); /* at any time */

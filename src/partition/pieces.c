@@ -5,10 +5,15 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/seal.h"
+#include "command/overlay/drafts.h"
+#include "replication/replica.h"
+
+#include <stdlib.h>
 
 enum {
     WHOLE_BYTES_MAX = 6 << 20, /* of one append, beside the heads of its records */
-    STEP_BYTES = 4 << 20,      /* and one piece more */
+    STEP_COST = 1 << 20,       /* and one piece more (drafts_cost): about a millisecond */
     SMALL_BODY_BYTES = 128,    /* stays as it is, also in all partitions at once */
     STEP_RECORDS_MAX = 1024,
 };
@@ -17,12 +22,21 @@ struct pieces {
     struct shard *shard;
     struct change_listener listener;
     uint32_t first, width; /* the group's partitions */
+    uint64_t *keys;        /* owned: the hashes of those that are held, in order; NULL: all are */
+    uint32_t keys_count;
     bool is_void;
-    uint32_t at; /* the part that is being logged, and how many of its pieces have been */
+
+    struct drafts *drafts; /* owned; they go first.  NULL: none */
+    uint32_t at;           /* the part that is being logged, and how many of its pieces have been */
     uint32_t logged;
     uint32_t count;
     struct effects_part *parts; /* owned; behind its last piece a body is what applies them */
     uint32_t *counts;           /* owned: of each part's pieces */
+
+    struct buffer bodies; /* owned: of a step that the log has not taken yet */
+    uint32_t records_count;
+    struct effect_record records[STEP_RECORDS_MAX];
+    uint64_t step_end; /* where the last one stands in the group's log */
 };
 
 bool pieces_are_needed(const struct effects *effects, size_t answers_bytes)
@@ -31,22 +45,72 @@ bool pieces_are_needed(const struct effects *effects, size_t answers_bytes)
     for (uint32_t i = 0; i < effects->count; i++) {
         bytes += effects->parts[i].body.size;
     }
-    return bytes > WHOLE_BYTES_MAX &&
-           feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS);
+    return effects->drafts != NULL ||
+           (bytes > WHOLE_BYTES_MAX &&
+            feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS));
+}
+
+/* ── the keys that are held ──────────────────────────────────────────────────────────────────── */
+
+static int hash_compare(const void *one, const void *other)
+{
+    uint64_t a = *(const uint64_t *)one;
+    uint64_t b = *(const uint64_t *)other;
+    return (a > b) - (a < b);
+}
+
+static bool is_held(const struct pieces *pieces, uint64_t hash)
+{
+    return pieces->keys == NULL ||
+           bsearch(&hash, pieces->keys, pieces->keys_count, sizeof(hash), hash_compare) != NULL;
+}
+
+bool pieces_hold(const struct pieces *pieces, const struct command *command, uint32_t argc,
+                 const struct slice *argv)
+{
+    bool holds = pieces->keys == NULL || command->spread == SPREAD_EVERYWHERE ||
+                 (command_effect(command, argc, argv) & COMMAND_KEYSPACE) != 0;
+    for (struct key_walk walk = { 0 }; !holds && command_key_next(command, argc, argv, &walk);) {
+        holds = is_held(pieces, keyspace_hash(&pieces->shard->keyspace, argv[walk.at]));
+    }
+    return holds;
 }
 
 static void on_change(void *context, const struct key_change *change)
 {
     struct pieces *pieces = context;
-    pieces->is_void |= change->partition - pieces->first < pieces->width;
+    bool has_key = change->kind != CHANGE_FLUSHED && change->kind != CHANGE_REPLACED;
+    pieces->is_void |= change->partition - pieces->first < pieces->width &&
+                       (!has_key || is_held(pieces, change->hash));
 }
 
-static void hold(const struct pieces *pieces, bool is_held)
+static void mark_all(const struct pieces *pieces, bool has_pieces)
 {
     for (uint32_t i = 0; i < pieces->width; i++) {
-        pieces->shard->groups[pieces->first + i].has_pieces = is_held;
+        pieces->shard->groups[pieces->first + i].has_pieces = has_pieces;
     }
 }
+
+static void hold(struct pieces *pieces, const struct effects *effects)
+{
+    changes_listen(&pieces->shard->keyspace.changes, &pieces->listener);
+    if (effects->has_seen_all || effects->seen_count == 0) {
+        mark_all(pieces, /* has_pieces= */ true);
+        return;
+    }
+    pieces->keys_count = effects->seen_count;
+    pieces->keys = mem_alloc(pieces->keys_count * sizeof(pieces->keys[0]));
+    for (uint32_t i = 0; i < pieces->keys_count; i++) {
+        pieces->keys[i] = effects->seen[i].hash;
+        pieces->shard->groups[effects->seen[i].partition].has_pieces = true;
+    }
+    qsort(pieces->keys, pieces->keys_count, sizeof(pieces->keys[0]), hash_compare);
+    for (uint32_t i = 0; i < pieces->count; i++) {
+        pieces->shard->groups[pieces->parts[i].partition].has_pieces = true;
+    }
+}
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
 struct pieces *pieces_begin(struct shard *shard, struct effects *effects)
 {
@@ -56,6 +120,7 @@ struct pieces *pieces_begin(struct shard *shard, struct effects *effects)
         .listener = { .on_change = on_change, .context = pieces },
         .first = effects->range.first,
         .width = effects->range.count != 0 ? effects->range.count : shard->keyspace.count,
+        .drafts = effects->drafts,
         .count = effects->count,
         .parts = mem_alloc(effects->count * sizeof(effects->parts[0])),
         .counts = mem_zalloc(effects->count * sizeof(uint32_t)),
@@ -68,33 +133,41 @@ struct pieces *pieces_begin(struct shard *shard, struct effects *effects)
             pieces->counts[i] = (uint32_t)((size + EFFECTS_PIECE_BYTES - 1) / EFFECTS_PIECE_BYTES);
         }
     }
-    changes_listen(&shard->keyspace.changes, &pieces->listener);
-    hold(pieces, /* is_held= */ true);
+    effects->drafts = NULL;
+    hold(pieces, effects);
     return pieces;
 }
 
 void pieces_end(struct pieces *pieces)
 {
-    hold(pieces, /* is_held= */ false);
+    mark_all(pieces, /* has_pieces= */ false);
     changes_unlisten(&pieces->shard->keyspace.changes, &pieces->listener);
     for (uint32_t i = 0; i < pieces->count; i++) {
         buffer_free(&pieces->parts[i].body);
     }
+    drafts_free(pieces->drafts);
+    buffer_free(&pieces->bodies);
+    mem_free(pieces->keys);
     mem_free(pieces->parts);
     mem_free(pieces->counts);
     mem_free(pieces);
 }
 
-/* Appends the next piece to `bodies`; false: there are no more. */
-static bool piece_take(struct pieces *pieces, struct buffer *bodies, uint32_t *out_partition)
+/* ── steps ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* False: all have been taken. */
+static bool has_more(struct pieces *pieces)
 {
     while (pieces->at < pieces->count && pieces->logged == pieces->counts[pieces->at]) {
         pieces->at += 1;
         pieces->logged = 0;
     }
-    if (pieces->at == pieces->count) {
-        return false;
-    }
+    return pieces->at < pieces->count || !drafts_are_logged(pieces->drafts);
+}
+
+/* Appends the next piece to `bodies`, and returns its size. */
+static size_t piece_take(struct pieces *pieces, struct buffer *bodies, uint32_t *out_partition)
+{
     struct buffer *body = &pieces->parts[pieces->at].body;
     size_t offset = (size_t)pieces->logged * EFFECTS_PIECE_BYTES;
     size_t left = body->size - offset;
@@ -106,7 +179,7 @@ static bool piece_take(struct pieces *pieces, struct buffer *bodies, uint32_t *o
         effect_append_pieces(body, pieces->logged);
     }
     *out_partition = pieces->parts[pieces->at].partition;
-    return true;
+    return piece.size;
 }
 
 /* A replica that lacks one could not go on. */
@@ -122,33 +195,70 @@ static bool are_all_there(const struct pieces *pieces)
             }
         }
     }
-    return true;
+    return drafts_are_applied(pieces->drafts, &pieces->shard->keyspace);
+}
+
+static void step_make(struct pieces *pieces)
+{
+    struct buffer *bodies = &pieces->bodies;
+    struct effect_record *records = pieces->records;
+    uint32_t count = 0;
+    bodies->size = 0;
+    for (uint64_t cost = 0; has_more(pieces) && count < STEP_RECORDS_MAX && cost < STEP_COST;) {
+        size_t before = bodies->size;
+        uint32_t partition = 0;
+        cost += drafts_are_logged(pieces->drafts)
+                    ? piece_take(pieces, bodies, &partition)
+                    : drafts_write(pieces->drafts, STEP_COST - cost, pieces->shard->now_ms, bodies,
+                                   &partition);
+        records[count++] =
+            (struct effect_record){ partition, NULL, { NULL, bodies->size - before } };
+    }
+    for (size_t i = 0, at = 0; i < count; at += records[i++].body.size) {
+        records[i].body.data = bodies->data + at;
+    }
+    pieces->records_count = count;
+}
+
+bool pieces_need_drain(const struct pieces *pieces)
+{
+    return pieces->records_count > 0 ||
+           (pieces->at == pieces->count && drafts_are_logged(pieces->drafts));
+}
+
+/* With some to spare: who finds none holds up all clients. */
+static enum aof_room log_room(const struct pieces *pieces)
+{
+    return aof_room(pieces->shard->aof, 4 * (uint64_t)STEP_COST);
+}
+
+bool pieces_are_ready(const struct pieces *pieces, const struct replica *replica)
+{
+    return pieces_need_drain(pieces)
+               ? replica_is_drained(replica)
+               : replica->applied >= pieces->step_end && log_room(pieces) != AOF_ROOM_SOON;
 }
 
 enum pieces_state pieces_step(struct pieces *pieces, struct replica *replica)
 {
-    if (pieces->is_void || aof_is_full(pieces->shard->aof)) {
+    struct shard *shard = pieces->shard;
+    uint64_t broken = seals_broken;
+    if (pieces->records_count == 0) {
+        step_make(pieces);
+    }
+    if (pieces->is_void || seals_broken != broken || log_room(pieces) == AOF_ROOM_NONE) {
         return PIECES_VOID;
     }
-    struct effect_record *records = mem_alloc(STEP_RECORDS_MAX * sizeof(*records));
-    struct buffer bodies = { 0 };
-    uint32_t count = 0;
-    uint32_t partition = 0;
-    for (size_t before = 0;
-         count < STEP_RECORDS_MAX && before < STEP_BYTES && piece_take(pieces, &bodies, &partition);
-         before = bodies.size) {
-        records[count++] =
-            (struct effect_record){ partition, NULL, { NULL, bodies.size - before } };
+    if (pieces->records_count == 0) {
+        return are_all_there(pieces) ? PIECES_APPLIED : PIECES_VOID;
     }
-    for (size_t i = 0, at = 0; i < count; at += records[i++].body.size) {
-        records[i].body.data = bodies.data + at;
-    }
-    bool is_good = count > 0
-                       ? shard_propose_effects(pieces->shard, replica, records, count) == PROPOSE_OK
-                       : are_all_there(pieces);
-    buffer_free(&bodies);
-    mem_free(records);
-    return !is_good ? PIECES_VOID : count > 0 ? PIECES_GO_ON : PIECES_APPLIED;
+    enum propose_result result =
+        shard_propose_effects(shard, replica, pieces->records, pieces->records_count);
+    pieces->step_end = replica->window_last;
+    pieces->records_count = result == PROPOSE_OK ? 0 : pieces->records_count;
+    return result == PROPOSE_OK || (result == PROPOSE_BUSY && !replica_is_drained(replica))
+               ? PIECES_GO_ON
+               : PIECES_VOID;
 }
 
 uint32_t pieces_parts(const struct pieces *pieces, const struct effects_part **out)

@@ -1,15 +1,21 @@
 /*
  * pieces.h — effects that are too large for one entry go into the log piece by piece.
  *
- * Each step logs a few megabytes and waits for their commit, so reads, heartbeats and other groups
- * go on.  Pieces change no key (command/effect.h).  One last append, which the caller makes of
- * pieces_parts, applies them in all partitions at once; a leader that never gets there has done
- * nothing.
+ *   pieces_are_needed, pieces_begin     behind effects_finish
+ *   pieces_step                         whenever the group is drained, until it is PIECES_APPLIED
+ *   pieces_parts                        small bodies that stand for the large ones: to be logged
+ *   pieces_end
  *
- * The effects hold only for the keys as they were.  So the group's writes have to wait meanwhile,
- * and nothing of it expires or is evicted.  Should a key change all the same, the pieces are void.
+ * Each step logs a megabyte or two, so the node goes on serving.  Pieces change no key
+ * (command/effect.h).  The last append applies them in all partitions at once; a leader that never
+ * gets there has done nothing.
  *
- * Read next: overlay.h.
+ * The effects hold only for the keys as the command has seen them.  So writes to those have to wait
+ * meanwhile (pieces_hold), and nothing expires or is evicted in their partitions.  Should one
+ * change all the same, the pieces are void.  Other writes may go on: then the group is never
+ * drained, and pieces_are_ready says when a step is due.
+ *
+ * Read next: overlay.h, command/overlay/drafts.h.
  */
 #pragma once
 
@@ -19,12 +25,18 @@ struct pieces;
 
 /* Whether finished effects need this, beside so many bytes of answers. */
 bool pieces_are_needed(const struct effects *effects, size_t answers_bytes);
-/* Takes over the bodies of the effects. */
+/* Takes over the bodies and drafts of the effects.  One at a time in a group. */
 struct pieces *pieces_begin(struct shard *shard, struct effects *effects);
 void pieces_end(struct pieces *pieces);
 
+/* Whether a write has to wait. */
+bool pieces_hold(const struct pieces *pieces, const struct command *command, uint32_t argc,
+                 const struct slice *argv);
+/* The next step is taken only by a group that is drained. */
+bool pieces_need_drain(const struct pieces *pieces);
+bool pieces_are_ready(const struct pieces *pieces, const struct replica *replica);
+
 enum pieces_state { PIECES_GO_ON, PIECES_APPLIED, PIECES_VOID };
-/* The group is drained. */
 enum pieces_state pieces_step(struct pieces *pieces, struct replica *replica);
 /* After PIECES_APPLIED: the parts that take the place of the effects' own; returns how many. */
 uint32_t pieces_parts(const struct pieces *pieces, const struct effects_part **out);

@@ -156,6 +156,9 @@ struct effect_record {
     struct slice body;
 };
 
+/* The index that the next append gives a record of the partition, behind so many others of it. */
+uint64_t shard_next_index(const struct shard *shard, const struct replica *replica,
+                          uint32_t partition, uint32_t before);
 /* Logs at least one, all or nothing. */
 enum propose_result shard_propose_effects(struct shard *shard, struct replica *replica,
                                           const struct effect_record *records, uint32_t count);

@@ -272,6 +272,13 @@ enum propose_result shard_propose_split(struct shard *shard, struct replica *rep
 
 /* ── effects ─────────────────────────────────────────────────────────────────────────────────── */
 
+uint64_t shard_next_index(const struct shard *shard, const struct replica *replica,
+                          uint32_t partition, uint32_t before)
+{
+    return shard->consensus->is_lone ? shard->groups[partition].last_index + 1 + before
+                                     : replica->window_last + 1;
+}
+
 enum propose_result shard_propose_effects(struct shard *shard, struct replica *replica,
                                           const struct effect_record *records, uint32_t count)
 {

@@ -13,7 +13,8 @@
  * transaction of a pipeline that has a plain write between the two waits for the next commit.  Of
  * another node's requests only the link is known, and whether they follow others.
  *
- * Requests whose effects go in pieces stay here, and so hold the others back, until the last step.
+ * A request whose effects go in pieces stays here until the last step.  It holds back the writes to
+ * its keys, other large changes, and what follows any of those on a connection.  All others go on.
  *
  * Order: life, order, running, the loop.
  */
@@ -38,17 +39,34 @@ struct queued {
     uint64_t since_ms;
     bool needs_overlay;
     bool has_run; /* over the overlay of which the queue has the rest */
+    bool is_held; /* until that has ended */
     bool is_done;
+    uint32_t voided; /* how often its pieces were */
+};
+
+/* Where requests have come from that go on waiting: what follows them must wait as well. */
+struct sources {
+    uint32_t count;
+    struct {
+        const struct conn *conn;
+        uint64_t link;
+    } items[SOURCES_MAX];
+    bool has_unknown; /* one came by way of this node's forward.c: from any of them */
 };
 
 struct request_queue {
     struct queued *first, *last; /* owned */
-    uint32_t overlaid;           /* of them: need the overlay */
+    uint32_t unheld;             /* of them: are not held */
+    uint32_t overlaid;           /* of those: need the overlay */
     uint32_t direct;             /* came from their clients, not by way of forward.c */
     uint64_t term;               /* in which this node led when they came */
     uint64_t retry_ms;
     struct overlay_rest *rest; /* owned; NULL: there is none */
+    struct sources *held;      /* owned, with `rest` */
+    uint64_t progress_ms;      /* its last step */
 };
+
+static void judge(struct request_queue *queue, struct queued *item);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -99,18 +117,33 @@ void queue_add(struct pipeline *pipeline, const struct replica *replica,
         queue->last->next = item;
     }
     queue->last = item;
+    queue->unheld += 1;
     queue->overlaid += needs_overlay;
     queue->direct += is_direct(item);
+    if (UNLIKELY(queue->rest != NULL)) {
+        judge(queue, item);
+    }
 }
 
-/* Those who have run are done, or else are to run again. */
+static void set_held(struct request_queue *queue, struct queued *item, bool is_held)
+{
+    uint32_t change = (uint32_t)item->is_held - (uint32_t)is_held;
+    queue->unheld += change;
+    queue->overlaid += item->needs_overlay ? change : 0;
+    item->is_held = is_held;
+}
+
+/* The one that has run is done, or else is to run again. */
 static void rest_end(struct request_queue *queue, bool is_done)
 {
     for (struct queued *item = queue->first; item != NULL; item = item->next) {
         item->is_done |= item->has_run && is_done;
+        item->voided += item->has_run;
         item->has_run = false;
+        set_held(queue, item, /* is_held= */ false);
     }
     overlay_rest_free(queue->rest);
+    mem_free(queue->held);
     queue->rest = NULL;
 }
 
@@ -126,7 +159,7 @@ static void queue_sweep(struct request_queues *queues, uint32_t place)
         }
         if (item->is_done) {
             *at = item->next;
-            queue->overlaid -= item->needs_overlay;
+            set_held(queue, item, /* is_held= */ true); /* it counts no more */
             queue->direct -= is_direct(item);
             late_request_free(item->copy);
             mem_free(item);
@@ -218,16 +251,6 @@ void pipeline_leave_groups(struct pipeline *pipeline)
 
 /* ── order ───────────────────────────────────────────────────────────────────────────────────── */
 
-/* Where requests have come from that go on waiting: what follows them must wait as well. */
-struct sources {
-    uint32_t count;
-    struct {
-        const struct conn *conn;
-        uint64_t link;
-    } items[SOURCES_MAX];
-    bool has_unknown; /* one came by way of this node's forward.c: from any of them */
-};
-
 static uint64_t link_of(const struct queued *item)
 {
     const struct asker *asker = &item->routed.staged.asker;
@@ -265,13 +288,38 @@ static void sources_add(struct sources *sources, const struct queued *item)
  * it. */
 static bool takes_turn(struct sources *waiting, const struct queued *item, bool needs_overlay)
 {
-    if (item->needs_overlay == needs_overlay &&
+    if (item->needs_overlay == needs_overlay && !item->is_held &&
         (!item->routed.follows_writes || !sources_have(waiting, item) ||
          MUTANT(MUT_QUEUE_OVERTAKEN))) {
         return true;
     }
     sources_add(waiting, item);
     return false;
+}
+
+/* While there is a rest, for each request in order. */
+static void judge(struct request_queue *queue, struct queued *item)
+{
+    const struct routed *routed = &item->routed;
+    const struct staged *staged = &routed->staged;
+    if (item->is_held || (routed->follows_writes && sources_have(queue->held, item)) ||
+        (routed->is_write &&
+         pieces_hold(overlay_pieces(queue->rest), staged->command, staged->argc, staged->argv))) {
+        set_held(queue, item, /* is_held= */ true);
+        sources_add(queue->held, item);
+    }
+}
+
+/* One of them has turned out to be large. */
+static void judge_all(struct request_queue *queue, struct queued *large)
+{
+    set_held(queue, large, /* is_held= */ true);
+    *queue->held = (struct sources){ 0 };
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        if (!item->is_done) {
+            judge(queue, item);
+        }
+    }
 }
 
 /* ── running ─────────────────────────────────────────────────────────────────────────────────── */
@@ -315,7 +363,8 @@ static bool request_make(struct pipeline *pipeline, const struct replica *replic
                                      .argc = staged->argc,
                                      .argv = staged->argv,
                                      .asker = staged->asker,
-                                     .origin = item->routed.origin };
+                                     .origin = item->routed.origin,
+                                     .voided = item->voided };
     shard_seal_origin(&out->origin, staged->command, staged->argc, staged->argv);
     if (command_needs_prepare(staged->command, staged->argc)) {
         struct command_ctx *ctx = arena_alloc(&pipeline->arena, sizeof(*ctx)); /* holds arguments */
@@ -346,15 +395,24 @@ static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
             break;
         }
         item->is_done = !request_make(pipeline, replica, item, &requests[count]);
+        requests[count].is_beside_pieces = queue->rest != NULL;
         items[count] = item;
         count += !item->is_done;
     }
-    uint32_t ran =
-        count > 0 ? overlay_run(pipeline->shard, replica, requests, count, &queue->rest) : 0;
+    struct overlay_rest *rest = NULL;
+    uint32_t ran = count > 0 ? overlay_run(pipeline->shard, replica, requests, count, &rest) : 0;
+    bool is_large = rest != NULL || (ran > 0 && requests[0].is_postponed);
     for (uint32_t i = 0; i < count; i++) {
-        items[i]->has_run = i < ran && queue->rest != NULL && !requests[i].is_answered;
-        items[i]->is_done = (i < ran && queue->rest == NULL) || requests[i].is_answered;
+        items[i]->is_done = (i < ran && !is_large) || requests[i].is_answered;
         buffer_free(&requests[i].answer);
+    }
+    if (UNLIKELY(rest != NULL)) {
+        queue->rest = rest;
+        queue->held = mem_alloc(sizeof(*queue->held));
+        items[0]->has_run = true;
+    }
+    if (UNLIKELY(is_large)) {
+        judge_all(queue, items[0]);
     }
 }
 
@@ -365,10 +423,7 @@ static void run_rest(struct pipeline *pipeline, struct replica *replica,
     if (state != PIECES_GO_ON) {
         rest_end(queue, state == PIECES_APPLIED);
     }
-    for (struct queued *item = queue->first; item != NULL; item = item->next) {
-        item->since_ms =
-            item->has_run ? pipeline->shard->timer_ms : item->since_ms; /* it gets on */
-    }
+    queue->progress_ms = pipeline->shard->timer_ms;
 }
 
 static void run_plain(struct pipeline *pipeline, struct replica *replica,
@@ -389,18 +444,44 @@ static void run_plain(struct pipeline *pipeline, struct replica *replica,
     }
 }
 
+static bool rest_needs_drain(const struct request_queue *queue)
+{
+    return queue->rest != NULL && pieces_need_drain(overlay_pieces(queue->rest));
+}
+
+static bool rest_is_ready(const struct request_queue *queue, const struct replica *replica)
+{
+    return queue->rest != NULL && pieces_are_ready(overlay_pieces(queue->rest), replica);
+}
+
+static void run(struct pipeline *pipeline, struct replica *replica, struct request_queue *queue)
+{
+    bool is_rest_first = UNLIKELY(rest_needs_drain(queue));
+    if (is_rest_first) {
+        run_rest(pipeline, replica, queue);
+    } else if (queue->overlaid > 0) {
+        run_overlaid(pipeline, replica, queue);
+    }
+    run_plain(pipeline, replica, queue);
+    if (!is_rest_first && UNLIKELY(rest_is_ready(queue, replica))) {
+        run_rest(pipeline, replica, queue);
+    }
+}
+
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
-/* When its first request has waited as long as it may. */
-static uint64_t expiry_ms(const struct pipeline *pipeline, const struct queued *item)
+/* When a request has waited as long as it may. */
+static uint64_t expiry_ms(const struct pipeline *pipeline, const struct request_queue *queue,
+                          const struct queued *item)
 {
-    return item->since_ms + pipeline->shard->consensus->options.request_timeout_ms;
+    uint64_t since_ms = item->since_ms > queue->progress_ms ? item->since_ms : queue->progress_ms;
+    return since_ms + pipeline->shard->consensus->options.request_timeout_ms;
 }
 
 static bool expire(struct pipeline *pipeline, struct request_queue *queue)
 {
     for (struct queued *item = queue->first;
-         item != NULL && expiry_ms(pipeline, item) <= pipeline->shard->timer_ms;
+         item != NULL && expiry_ms(pipeline, queue, item) <= pipeline->shard->timer_ms;
          item = item->next) {
         item->is_done = true;
         pipeline_answer_error(pipeline, &item->routed.staged,
@@ -413,8 +494,14 @@ static bool expire(struct pipeline *pipeline, struct request_queue *queue)
 static bool is_ready(const struct pipeline *pipeline, uint32_t slot)
 {
     const struct replica *replica = replica_in(pipeline, slot);
-    return !replica->has_transfer && (pipeline->queues.of[slot].overlaid == 0 ||
-                                      MUTANT(MUT_OVERLAY_UNDRAINED) || replica_is_drained(replica));
+    const struct request_queue *queue = &pipeline->queues.of[slot];
+    if (replica->has_transfer) {
+        return false;
+    }
+    if ((queue->overlaid > 0 && !MUTANT(MUT_OVERLAY_UNDRAINED)) || rest_needs_drain(queue)) {
+        return replica_is_drained(replica);
+    }
+    return queue->unheld > 0 || rest_is_ready(queue, replica);
 }
 
 void queues_resume(struct pipeline *pipeline)
@@ -428,14 +515,7 @@ void queues_resume(struct pipeline *pipeline)
         uint32_t slot = queues->busy[i];
         struct request_queue *queue = &queues->of[slot];
         if (is_ready(pipeline, slot) && pipeline->shard->timer_ms >= queue->retry_ms) {
-            if (UNLIKELY(queue->rest != NULL)) {
-                run_rest(pipeline, replica_in(pipeline, slot), queue);
-            } else if (queue->overlaid > 0) {
-                run_overlaid(pipeline, replica_in(pipeline, slot), queue);
-            }
-            if (LIKELY(queue->rest == NULL)) {
-                run_plain(pipeline, replica_in(pipeline, slot), queue);
-            }
+            run(pipeline, replica_in(pipeline, slot), queue);
             arena_reset(&pipeline->arena);
             queues->ran_ns = pipeline->shard->now_sampled_ns;
             queues->patience_ns = STARVED_NS;
@@ -459,7 +539,7 @@ uint64_t queues_deadline_ms(const struct pipeline *pipeline)
         const struct request_queue *queue = &pipeline->queues.of[slot];
         uint64_t due_ms = is_stale(pipeline, slot)   ? 0
                           : is_ready(pipeline, slot) ? queue->retry_ms
-                                                     : expiry_ms(pipeline, queue->first);
+                                                     : expiry_ms(pipeline, queue, queue->first);
         deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
     }
     return deadline_ms;

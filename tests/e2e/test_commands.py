@@ -96,8 +96,13 @@ class TestConditions(harness.TestCase):
                        ("EXEC",)]
             answers = client.pipeline(several)[-1]
             self.assertEqual([answers[0], *answers[2:]], [b"OK", b"OK", None])
-            self.assertIn("use SET", str(answers[1]))      # its number comes later
-            self.assertEqual(client.call("MGET", "b", "c", "d"), [b"1", None, b"w"])
+            self.assertEqual(client.call("GETV", "c"), [b"v", answers[1]])
+            self.assertEqual(client.call("MGET", "b", "d"), [b"1", b"w"])
+            numbered = client.call("ONCE", "me", 1, "EXEC", 3, "SETV", "c", 1, 3, "SETV", "e", 2,
+                                   2, "GETV", "c")
+            self.assertEqual([client.call("GETV", key)[1] for key in "ce"], numbered[:2])
+            self.assertEqual(numbered[2], [b"1", numbered[0]])
+            self.assertIn("use SET", str(client.call("EVAL", "return redis.call('SETV', 1, 1)", 0)))
 
     def test_a_digest_is_what_the_library_says(self):
         """Clients compute it themselves: XXH3, whose ways differ with the size."""

@@ -189,8 +189,8 @@ class Limits(Lone):
         self.assertEqual(self.run_script("for i = 1, 2e5 do local t = {i} end return 1"), 1)
 
     def test_changes_that_the_log_cannot_take(self):
-        self.is_stopped("local s = ('x'):rep(2^22) for i = 1, 1e4 do redis.call('SET', i, s) end",
-                        "too large for the log")
+        self.is_stopped("redis.call('SET', 0, ('x'):rep(2^22)) "
+                        "for i = 1, 1100 do redis.call('COPY', 0, i) end", "too large for the log")
 
     def test_a_stopped_script_takes_its_transaction_with_it(self):
         self.call("CONFIG", "SET", "script-time-limit", 30)

@@ -246,6 +246,16 @@ class Three(harness.TestCase, Clients):
                         self.assertNotIsInstance(other.command(*words), cluster.Error)
                     answers = client.pipeline([("MULTI",), ("INCR", "count"), ("EXEC",)])
                     self.assertEqual(answers[-1], expected, writes)
+                setv = [("MULTI",), ("SETV", "missing", "v"), ("EXEC",)]
+                client.call("WATCH", "missing")
+                other.command("SET", "missing", 1)
+                other.command("DEL", "missing")
+                self.assertIsNone(client.pipeline(setv)[-1])
+                version, = client.pipeline([("WATCH", "missing"), *setv])[-1]
+                self.assertEqual(client.call("GETV", "missing"), [b"v", version])
+                # Those that are there together still get a version each.
+                both = ("EXEC", 3, "SETV", "a", 1, 3, "SETV", "b", 1)
+                self.assertEqual(len({versions[0] for versions in client.pipeline([both] * 9)}), 9)
 
     def test_keys_of_several_groups_are_refused(self) -> None:
         with cluster.Cluster(3, "--partitions", "16", is_sharded=True) as nodes, \

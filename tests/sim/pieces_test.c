@@ -23,10 +23,10 @@ static struct several prepared(uint64_t seed)
 }
 
 /* Until a follower has applied the first pieces, and not the last. */
-static void begin(const struct several *nodes, struct machine *asked)
+static void begin_with(const struct several *nodes, struct machine *asked, const char *line)
 {
     asked->answer.size = 0;
-    CHECK_EQ(sim_client_send(asked->client, slice_from(script)), strlen(script));
+    CHECK_EQ(sim_client_send(asked->client, slice_from(line)), strlen(line));
     for (uint32_t i = 0; i < 100000 && pieces_on(nodes, nodes->second) == 0; i++) {
         pass(asked, SECOND / 50000, /* until_answer= */ false);
     }
@@ -34,10 +34,20 @@ static void begin(const struct several *nodes, struct machine *asked)
     CHECK(nodes->leader->minidb->shard.groups[nodes->partition].has_pieces);
 }
 
-static void check_done_once(const struct several *nodes, struct machine *asked)
+static void begin(const struct several *nodes, struct machine *asked)
+{
+    begin_with(nodes, asked, script);
+}
+
+static void check_answer(struct machine *asked, const char *wanted)
 {
     pass(asked, 20 * SECOND, /* until_answer= */ true);
-    CHECK(is_whole(&asked->answer) && begins(asked->answer.data, ":1\r\n"));
+    CHECK(is_whole(&asked->answer) && begins(asked->answer.data, wanted));
+}
+
+static void check_done_once(const struct several *nodes, struct machine *asked)
+{
+    check_answer(asked, ":1\r\n");
     CHECK(begins(ASK(asked, "GET", "{k}runs"), "$1\r\n1"));
     CHECK(begins(ASK(asked, "BITCOUNT", "{k}ones", "0", "9999998"), ":79999992"));
     wait_ms(nodes, 2000);
@@ -51,6 +61,47 @@ TEST(reads_go_on_and_writes_come_behind)
     CHECK(begins(ASK(nodes.leader, "EXISTS", "{k}ones", "{k}runs"), ":0"));
     CHECK(begins(ASK(nodes.leader, "APPEND", "{k}ones", "y"), ":10000001"));
     check_done_once(&nodes, nodes.first);
+    several_free(&nodes);
+}
+
+static struct several renaming(uint64_t seed)
+{
+    struct several nodes = prepared(seed);
+    CHECK(begins(
+        ASK(nodes.leader, "EVAL", "for i = 1, 40000 do redis.call('SADD', 'tmp', i) end", "0"),
+        "$-1"));
+    wait_ms(&nodes, 100);
+    begin_with(&nodes, nodes.first, "RENAME tmp {k}ones\r\n");
+    return nodes;
+}
+
+TEST(only_the_writes_to_its_keys_wait)
+{
+    struct several nodes = renaming(6);
+    CHECK(begins(ASK(nodes.leader, "SET", "{k}a", "1"), "+OK"));
+    CHECK(begins(ASK(nodes.second, "RENAME", "{k}a", "b"), "+OK"));
+    CHECK(begins(ASK(nodes.second, "EXISTS", "{k}ones"), ":0"));
+    CHECK(begins(ASK(nodes.second, "SADD", "tmp", "1"), ":1"));
+    check_answer(nodes.first, "+OK");
+    CHECK(begins(ASK(nodes.first, "SCARD", "{k}ones"), ":40000"));
+    several_free(&nodes);
+}
+
+TEST(a_script_that_changes_the_source_comes_first)
+{
+    struct several nodes = renaming(7);
+    CHECK(begins(ASK(nodes.second, "EVAL", "return redis.call('SADD', 'tmp', 'x')", "0"), ":1"));
+    check_answer(nodes.first, "+OK");
+    CHECK(begins(ASK(nodes.first, "SCARD", "{k}ones"), ":40001"));
+    several_free(&nodes);
+}
+
+TEST(a_second_large_change_waits_its_turn)
+{
+    struct several nodes = renaming(8);
+    CHECK(begins(ASK(nodes.second, "BITOP", "NOT", "other", "{k}zeros"), ":10000000"));
+    CHECK(begins(ASK(nodes.second, "SCARD", "{k}ones"), ":40000"));
+    CHECK(begins(ASK(nodes.second, "BITCOUNT", "other"), ":79999996"));
     several_free(&nodes);
 }
 
@@ -85,8 +136,7 @@ TEST(a_change_in_between_makes_them_void)
     CHECK(shard_propose_entry(&nodes.leader->minidb->shard, nodes.partition, ENTRY_EFFECT,
                               buffer_slice(&body)));
     io_wake(nodes.leader->io);
-    pass(nodes.first, 20 * SECOND, /* until_answer= */ true);
-    CHECK(is_whole(&nodes.first->answer) && begins(nodes.first->answer.data, ":42\r\n"));
+    check_answer(nodes.first, ":42\r\n");
     buffer_free(&body);
     several_free(&nodes);
 }

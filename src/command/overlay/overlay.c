@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "command/overlay/drafts.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
@@ -13,6 +14,7 @@ enum {
     NOTES_FIRST = 64,
     NOTES_KEPT = 4096,          /* tables for more are not kept for the next use */
     BODY_KEPT_BYTES = 16 << 10, /* likewise */
+    SEEN_RECENT = 8,            /* a key is looked for among so many before it is added */
     NOTE_BYTES = 128,           /* with its places in tables, about */
 };
 
@@ -31,22 +33,28 @@ static struct overlay *overlay_of(struct effects *effects)
     return effects->overlay;
 }
 
-static void overlay_free(struct effects *effects)
+struct kv *overlay_give_trees(struct effects *effects)
 {
     struct overlay *overlay = effects->overlay;
-    if (overlay == NULL) {
-        return;
-    }
+    struct kv *trees = overlay->trees;
     for (uint32_t i = 0; i < overlay->partitions; i++) {
         kv_free(overlay->layers[i].kv);
     }
-    kv_free(overlay->trees);
+    effects_reclaim(effects);
     mem_free(overlay->notes);
     mem_free(overlay->index);
     mem_free(overlay->used);
     arena_free(&overlay->arena);
     mem_free(overlay);
     effects->overlay = NULL;
+    return trees;
+}
+
+static void overlay_free(struct effects *effects)
+{
+    if (effects->overlay != NULL) {
+        kv_free(overlay_give_trees(effects));
+    }
 }
 
 static uint32_t *index_place(const struct overlay *overlay, struct slice key, uint64_t hash)
@@ -95,7 +103,10 @@ void effects_deinit(struct effects *effects)
     mem_free(effects->parts);
     mem_free(effects->part_of);
     buffer_free(&effects->messages);
+    buffer_free(&effects->versions);
+    mem_free(effects->seen);
     overlay_free(effects);
+    drafts_free(effects->drafts);
     *effects = (struct effects){ 0 };
 }
 
@@ -114,7 +125,11 @@ void effects_reset(struct effects *effects, const struct keyspace *keyspace)
         }
     }
     buffer_free(&effects->messages);
+    buffer_free(&effects->versions);
+    drafts_free(effects->drafts);
     *effects = (struct effects){
+        .seen = effects->seen,
+        .seen_capacity = effects->seen_capacity,
         .keyspace = keyspace,
         .overlay = effects->overlay,
         .parts = effects->parts,
@@ -124,6 +139,30 @@ void effects_reset(struct effects *effects, const struct keyspace *keyspace)
 }
 
 /* ── notes ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* `stored`: the keyspace's entry, if its value is used. */
+static void note_seen(struct effects *effects, struct effects_key key,
+                      const struct kv_entry *stored)
+{
+    const struct items_large *large = stored == NULL ? NULL : kv_entry_large(stored);
+    uint32_t count = effects->seen_count;
+    for (uint32_t i = count; i > 0 && i + SEEN_RECENT > count; i--) {
+        const struct effects_seen *seen = &effects->seen[i - 1];
+        if (seen->hash == key.hash && seen->partition == key.partition &&
+            (large == NULL || seen->large == large)) {
+            return;
+        }
+    }
+    if (UNLIKELY(count == EFFECTS_KEYS_SEEN_MAX)) {
+        effects->has_seen_all = true;
+        return;
+    }
+    if (count == effects->seen_capacity) {
+        effects->seen_capacity = count == 0 ? NOTES_FIRST : 2 * count;
+        effects->seen = mem_realloc(effects->seen, effects->seen_capacity * sizeof(*effects->seen));
+    }
+    effects->seen[effects->seen_count++] = (struct effects_seen){ key.hash, key.partition, large };
+}
 
 struct layer *layer_use(struct effects *effects, uint32_t partition)
 {
@@ -167,6 +206,8 @@ static struct note *note_new(struct effects *effects, struct layer *layer, struc
     const struct kv_entry *stored =
         kv_peek(effects->keyspace->partitions[key.partition], key.name, key.hash);
     uint32_t database = database_of(key.name);
+    note_seen(effects, key, /* stored= */ NULL);
+    effects->has_seen_all |= database == DATABASE_CATALOG; /* its changes are not reported */
     bool is_origin =
         stored != NULL && !layer_is_cleared(layer, database) && kv_entry_flaw(stored) == 0;
     *index_place(overlay, key.name, key.hash) = overlay->count + 1;
@@ -202,8 +243,8 @@ static struct writing write_begin(struct effects *effects, struct effects_key ke
     return (struct writing){
         .note = note != NULL ? note : note_new(effects, layer, key),
         .kv = layer->kv,
-        /* Above every index of a log: to who compares versions the key is another one now. */
-        .version = UINT64_C(1) << 47 | effects->steps,
+        /* To who compares versions the key is another one now. */
+        .version = EFFECTS_VERSION_LEAST | effects->steps,
     };
 }
 
@@ -243,14 +284,17 @@ const struct kv_entry *effects_find(struct effects *effects, struct effects_key 
     if (!effects_reach(effects, key.partition)) {
         return NULL;
     }
-    const struct kv *kv = effects->keyspace->partitions[key.partition];
     const struct layer *layer = layer_look(effects, key.partition);
     if (layer != NULL && note_find(effects->overlay, key.name, key.hash) != NULL) {
-        kv = layer->kv;
-    } else if (layer != NULL && layer_is_cleared(layer, database_of(key.name))) {
+        return kv_find(layer->kv, key.name, key.hash, now_ms);
+    }
+    if (layer != NULL && layer_is_cleared(layer, database_of(key.name))) {
         return NULL;
     }
-    return kv_find(kv, key.name, key.hash, now_ms);
+    const struct kv_entry *stored =
+        kv_find(effects->keyspace->partitions[key.partition], key.name, key.hash, now_ms);
+    note_seen(effects, key, stored);
+    return stored;
 }
 
 bool effects_have_touched(const struct effects *effects, struct effects_key key)
@@ -287,7 +331,11 @@ void effects_put(struct effects *effects, struct effects_key key, struct slice v
         return;
     }
     struct writing to = write_begin(effects, key);
-    (raw ? kv_put_raw : kv_put)(to.kv, to.note->key, key.hash, value, expire_ms, to.version);
+    if (UNLIKELY(value.size > KV_INLINE_VALUE_MAX) && spool_holds(effects->spool, value)) {
+        kv_put_spooled(to.kv, to.note->key, key.hash, effects->spool, value, expire_ms, to.version);
+    } else {
+        (raw ? kv_put_raw : kv_put)(to.kv, to.note->key, key.hash, value, expire_ms, to.version);
+    }
     write_end(effects, to.note, key.name.size + value.size, /* is_touched= */ true);
 }
 

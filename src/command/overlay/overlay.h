@@ -4,6 +4,7 @@
  *   overlay.c        finding and changing keys
  *   overlay_keys.c   counting, walking, emptying and swapping databases
  *   overlay_log.c    from all that to effects
+ *   drafts.c         the large values among them
  *
  * Each key that was changed has a *note*, and its value stands in the *layer* of its partition, a
  * kv of its own.  A key without a note is what the keyspace says, unless its database was emptied.
@@ -87,3 +88,5 @@ void overlay_put_copy(struct effects *effects, struct effects_key key, const str
                       const struct kv_entry *origin, uint64_t expire_ms);
 /* Forgets all keys, and lets go of what they share with the keyspace. */
 void overlay_release(struct effects *effects);
+/* The same, and the caller gets the kv in whose heap the trees have lived. */
+struct kv *overlay_give_trees(struct effects *effects);

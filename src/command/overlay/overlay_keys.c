@@ -16,6 +16,12 @@ enum {
 
 /* ── looking ─────────────────────────────────────────────────────────────────────────────────── */
 
+static bool reach_all_of(struct effects *effects, uint32_t partition)
+{
+    effects->has_seen_all = true;
+    return effects_reach(effects, partition);
+}
+
 static uint64_t own_count(const struct layer *layer, uint32_t database)
 {
     return layer->kv == NULL ? 0 : kv_database(layer->kv, database).keys;
@@ -23,7 +29,7 @@ static uint64_t own_count(const struct layer *layer, uint32_t database)
 
 uint64_t effects_count(struct effects *effects, uint32_t partition, uint32_t database)
 {
-    if (!effects_reach(effects, partition)) {
+    if (!reach_all_of(effects, partition)) {
         return 0;
     }
     uint64_t stored = kv_database(effects->keyspace->partitions[partition], database).keys;
@@ -48,7 +54,7 @@ static bool is_hidden(const struct effects *effects, const struct layer *layer,
 uint32_t effects_scan(struct effects *effects, uint32_t partition, uint64_t *position,
                       uint32_t count, const struct kv_entry **out, uint32_t out_max)
 {
-    if (!effects_reach(effects, partition)) {
+    if (!reach_all_of(effects, partition)) {
         *position = 0;
         return 0;
     }
@@ -131,7 +137,7 @@ const struct kv_entry *effects_random(struct effects *effects, uint32_t partitio
 
 static void clear(struct effects *effects, uint32_t partition, uint32_t databases)
 {
-    if (!effects_reach(effects, partition)) {
+    if (!reach_all_of(effects, partition)) {
         return;
     }
     struct layer *layer = layer_use(effects, partition);

@@ -5,6 +5,7 @@
  * key.  Between partitions there is none: all parts enter the log as one atomic batch.
  *
  * A key that has an origin is told by how it differs from that, unless the whole value is shorter.
+ * When whole values come to more than the loop should handle at once, large ones become drafts.
  *
  * Read next: command/effect.h (the layout).
  */
@@ -14,11 +15,14 @@
 #include "base/mem.h"
 #include "base/varint.h"
 #include "command/effect_internal.h"
+#include "command/overlay/drafts.h"
 #include "storage/collections/items_change.h"
+#include "storage/collections/items_large.h"
 #include "storage/kv/kv_block.h"
 
 enum {
-    ITEMS_PIECE_BYTES = 64 << 10,
+    AT_ONCE_COST = 4 << 20, /* of all whole values that are no drafts (drafts_cost) */
+    DRAFT_COST_MIN = 64 << 10,
     SHORT_BYTES = 64, /* such a value is put whatever it was */
 };
 
@@ -29,6 +33,9 @@ struct logging {
     uint64_t room;      /* for this body and those that follow */
     bool has_parts;     /* FEATURE_SMALL_EFFECTS */
     size_t end;         /* of the last range in `text` */
+    uint32_t partition;
+    bool may_draft; /* there */
+    uint64_t cost;  /* of the whole values so far */
 };
 
 static struct buffer *body_of(struct effects *effects, uint32_t partition)
@@ -57,6 +64,36 @@ static uint64_t room_left(const struct logging *logging)
 }
 
 /* ── one key ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* A value has to be logged whole.  True: that is seen to. */
+static bool log_draft(struct logging *logging, const struct kv_entry *entry, uint64_t items)
+{
+    uint64_t bytes = kv_entry_value_size(entry);
+    uint64_t cost = drafts_cost(bytes, items);
+    logging->cost += cost;
+    if (LIKELY(logging->cost <= AT_ONCE_COST) || cost < DRAFT_COST_MIN || !logging->may_draft ||
+        (items > 0 && logging->effects->has_seen_all)) {
+        return false;
+    }
+    if (bytes > room_left(logging)) {
+        logging->effects->is_too_large = true;
+        return true;
+    }
+    logging->room -= bytes;
+    effect_append_adopt(logging->body, entry,
+                        drafts_add(logging->effects, logging->partition, entry));
+    return true;
+}
+
+/* Of a string: it is not worth comparing. */
+static bool is_mostly_new(const struct kv_entry *entry, const struct kv_entry *origin)
+{
+    const struct kv_block *block = kv_entry_block(entry);
+    return block != NULL &&
+           ((origin != NULL && kv_entry_value_size(origin) > block->size) ||
+            kv_block_own_bytes(block, origin == NULL ? NULL : kv_entry_block(origin)) >=
+                block->size / 2);
+}
 
 static void add_range(void *context, size_t offset, struct slice part)
 {
@@ -112,7 +149,8 @@ static void log_text(struct logging *logging, const struct kv_entry *entry,
         effect_append_expiry(logging->body, key, kv_entry_expiry(entry));
     } else if (kv_entry_type(entry) != KV_STRING) {
         effect_append_items(logging->body, ITEMS_FIRST, entry, kv_entry_value(entry, &scratch));
-    } else if (log_ranges(logging, entry, origin)) {
+    } else if ((is_mostly_new(entry, origin) && log_draft(logging, entry, /* items= */ 0)) ||
+               log_ranges(logging, entry, origin)) {
         return;
     } else if (kv_entry_value_size(entry) > room_left(logging)) {
         logging->effects->is_too_large = true;
@@ -136,6 +174,9 @@ static void log_large(struct logging *logging, const struct kv_entry *entry,
         items_change_write(before, large, bytes < room && !is_quiet ? bytes : room, text)) {
         effect_append_items(logging->body, is_quiet ? ITEMS_CHANGE_GROUPS : ITEMS_CHANGE, entry,
                             buffer_slice(text));
+        return;
+    }
+    if (log_draft(logging, entry, items_large_count(large))) {
         return;
     }
     logging->effects->is_too_large |= bytes > room;
@@ -237,6 +278,9 @@ static void log_partition(struct logging *logging, uint32_t partition)
         return;
     }
     logging->body = body_of(effects, partition);
+    logging->partition = partition;
+    logging->may_draft = effects->may_draft && !clears && /* which would take the drafts, too */
+                         feature_is_on(effects->keyspace->cluster_version, FEATURE_DRAFTS);
     log_takes(logging, layer);
     if (clears) {
         log_clears(logging, layer, kv);
@@ -277,6 +321,9 @@ bool effects_finish(struct effects *effects)
         effects->is_too_large |= effects->parts[i].body.size > ENTRY_BYTES_MAX;
     }
     buffer_free(&logging.text);
+    if (effects->drafts != NULL) {
+        drafts_detach(effects);
+    }
     overlay_release(effects);
     return !effects->is_too_large;
 }

@@ -10,6 +10,7 @@
  */
 #include "command/args.h"
 #include "command/command_table.h"
+#include "command/effect.h"
 #include "command/notify/notify.h"
 #include "command/types/condition.h"
 #include "command/types/text_reply.h"
@@ -29,7 +30,11 @@ void getv_command(struct command_ctx *ctx)
     } else {
         text_reply(ctx, entry);
     }
-    reply_integer(ctx->reply, (int64_t)version);
+    if (ctx->effects != NULL && version >= EFFECTS_VERSION_LEAST && db_knows_new_version(ctx)) {
+        db_reply_new_version(ctx, ctx->argv[1]);
+    } else {
+        reply_integer(ctx->reply, (int64_t)version);
+    }
 }
 
 void digest_command(struct command_ctx *ctx)

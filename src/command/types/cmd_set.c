@@ -200,7 +200,7 @@ static void set_reply(struct command_ctx *ctx, enum set_answer answer, const str
     } else if (is_refused) {
         reply_null(ctx->reply);
     } else if (answer == SET_ANSWERS_VERSION) {
-        reply_integer(ctx->reply, (int64_t)ctx->version);
+        db_reply_new_version(ctx, ctx->argv[1]);
     } else {
         reply_ok(ctx->reply);
     }
@@ -258,10 +258,8 @@ void setv_command(struct command_ctx *ctx)
     for (uint32_t i = 0; i < ARRAY_COUNT(answer_words); i++) {
         options.answer = args_is(ctx, 3, answer_words[i]) ? (enum set_answer)i : options.answer;
     }
-    if (options.answer == SET_ANSWERS_VERSION && ctx->effects != NULL) {
-        /* The numbers of the entries come when all effects are known. */
-        reply_error(ctx->reply, "ERR SETV knows no version in a transaction over several "
-                                "partitions; use SET");
+    if (options.answer == SET_ANSWERS_VERSION && !db_knows_new_version(ctx)) {
+        reply_error(ctx->reply, "ERR SETV knows no version here; use SET");
         return;
     }
     set_if(ctx, &options);

@@ -11,7 +11,10 @@ enum { PAGE_BYTES = KV_PAGE_BYTES };
 
 struct kv_lazy {
     struct kv_block *origin; /* a share of one that is not lazy, and not longer; NULL: none */
-    uint64_t made[];         /* a bit for each page that the block has room for */
+    struct spool *spool;     /* a share, in the place of an origin ... */
+    struct slice text;       /* ... and what is copied from it */
+    size_t made_count;
+    uint64_t made[]; /* a bit for each page that the block has room for */
 };
 
 static size_t pages_of(size_t size)
@@ -68,9 +71,11 @@ struct kv_block *kv_block_new(struct slice text)
     return block;
 }
 
-struct kv_block *kv_block_copy(const struct kv_block *block)
+struct kv_block *kv_block_copy(struct kv_block *block)
 {
-    ASSERT(block->lazy == NULL);
+    if (UNLIKELY(block->lazy != NULL)) {
+        kv_block_complete(block);
+    }
     struct kv_block *copy = mem_alloc(kv_block_memory(block->size));
     memcpy(copy, block, kv_block_memory(block->size));
     copy->shared.refs = 1;
@@ -96,19 +101,34 @@ static bool is_made(const struct kv_block *block, size_t page)
     return block->lazy == NULL || (block->lazy->made[page / 64] >> page % 64 & 1) != 0;
 }
 
+static void note_made(struct kv_block *block, size_t page)
+{
+    if (!is_made(block, page)) {
+        block->lazy->made[page / 64] |= UINT64_C(1) << page % 64;
+        block->lazy->made_count += 1;
+    }
+}
+
+/* A page of a lazy block as `from` has it, or else its spool.  Returns its flaw. */
+static uint16_t page_read(const struct kv_block *block, size_t page, const struct kv_block *from,
+                          char *to)
+{
+    struct slice text = from != NULL ? slice_make(from->bytes, from->size) : block->lazy->text;
+    size_t left = text.size > page * PAGE_BYTES ? text.size - page * PAGE_BYTES : 0;
+    size_t size = left < PAGE_BYTES ? left : PAGE_BYTES;
+    if (size > 0) {
+        memcpy(to, text.data + page * PAGE_BYTES, size);
+    }
+    memset(to + size, 0, page_size(block, page) - size);
+    return size > 0 && from != NULL ? page_check(from, page) : 0;
+}
+
 /* What is damaged in `from` is so in the copy. */
 static void page_make(struct kv_block *block, size_t page, const struct kv_block *from)
 {
-    char *to = block->bytes + page * PAGE_BYTES;
-    size_t size = from == NULL ? 0 : page_size(from, page);
-    uint16_t flaw = 0;
-    if (size > 0) {
-        flaw = page_check(from, page);
-        memcpy(to, from->bytes + page * PAGE_BYTES, size);
-    }
-    memset(to + size, 0, page_size(block, page) - size);
+    uint16_t flaw = page_read(block, page, from, block->bytes + page * PAGE_BYTES);
     store_u16(block->bytes + seal_at(block, page), seal_of(block, page) ^ flaw);
-    block->lazy->made[page / 64] |= UINT64_C(1) << page % 64;
+    note_made(block, page);
 }
 
 struct kv_block *kv_block_fork(struct kv_block *block, size_t size)
@@ -125,6 +145,10 @@ struct kv_block *kv_block_fork(struct kv_block *block, size_t size)
     if (copy->lazy->origin != NULL) {
         copy->lazy->origin->shared.refs += 1;
     }
+    if (is_lazy) {
+        copy->lazy->spool = spool_share(block->lazy->spool);
+        copy->lazy->text = block->lazy->text;
+    }
     for (size_t page = 0; is_lazy && (page = next_made(block, page)) < pages_of(block->size);
          page++) {
         page_make(copy, page, block);
@@ -132,11 +156,23 @@ struct kv_block *kv_block_fork(struct kv_block *block, size_t size)
     return copy;
 }
 
+struct kv_block *kv_block_borrow(struct spool *spool, struct slice text)
+{
+    struct kv_block *block = kv_block_fork(NULL, text.size);
+    block->lazy->spool = spool_share(spool);
+    block->lazy->text = text;
+    return block;
+}
+
 static void lazy_free(struct kv_block *block)
 {
-    if (block->lazy != NULL && block->lazy->origin != NULL) {
+    if (block->lazy == NULL) {
+        return;
+    }
+    if (block->lazy->origin != NULL) {
         kv_block_unref(block->lazy->origin);
     }
+    spool_drop(block->lazy->spool);
     mem_free(block->lazy);
     block->lazy = NULL;
 }
@@ -151,6 +187,17 @@ void kv_block_complete(struct kv_block *block)
     lazy_free(block);
 }
 
+size_t kv_block_own_bytes(const struct kv_block *block, const struct kv_block *other)
+{
+    const struct kv_lazy *lazy = block->lazy;
+    if (block == other || lazy == NULL) {
+        return block == other ? 0 : block->size;
+    }
+    size_t others = lazy->origin != NULL ? lazy->origin->size : lazy->text.size;
+    others = other != NULL && other->size > others ? other->size : others;
+    return lazy->made_count * PAGE_BYTES + (other != NULL && lazy->origin == other ? 0 : others);
+}
+
 size_t kv_block_skip_same(const struct kv_block *block, size_t offset, const struct kv_block *other,
                           size_t other_size)
 {
@@ -158,7 +205,8 @@ size_t kv_block_skip_same(const struct kv_block *block, size_t offset, const str
         return block->size;
     }
     const struct kv_block *origin = block->lazy == NULL ? NULL : block->lazy->origin;
-    bool are_zeros = offset >= other_size && (origin == NULL || offset >= origin->size);
+    bool are_zeros = block->lazy != NULL && offset >= other_size &&
+                     offset >= (origin != NULL ? origin->size : block->lazy->text.size);
     if (block->lazy != NULL && (are_zeros || (origin != NULL && origin == other))) {
         offset = next_made(block, offset / PAGE_BYTES) * PAGE_BYTES;
     }
@@ -215,4 +263,33 @@ void kv_block_write(struct kv_block *block, size_t offset, struct slice part)
     }
     memcpy(block->bytes + offset, part.data, part.size);
     seal_pages(block, begin, end);
+}
+
+void kv_block_read(const struct kv_block *block, size_t offset, size_t size, char *to)
+{
+    ASSERT(offset % PAGE_BYTES == 0 && (size % PAGE_BYTES == 0 || offset + size == block->size));
+    for (size_t page = offset / PAGE_BYTES; page < pages_of(offset + size); page++) {
+        char *at = to + (page * PAGE_BYTES - offset);
+        if (is_made(block, page)) {
+            (void)page_check(block, page);
+            memcpy(at, block->bytes + page * PAGE_BYTES, page_size(block, page));
+        } else {
+            (void)page_read(block, page, block->lazy->origin, at);
+        }
+    }
+}
+
+void kv_block_fill(struct kv_block *block, size_t offset, struct slice pages)
+{
+    size_t end = offset + pages.size;
+    ASSERT(offset % PAGE_BYTES == 0 && end <= block->size);
+    ASSERT(end % PAGE_BYTES == 0 || end == block->size);
+    memcpy(block->bytes + offset, pages.data, pages.size);
+    seal_pages(block, offset, end);
+    for (size_t page = offset / PAGE_BYTES; page < pages_of(end); page++) {
+        note_made(block, page);
+    }
+    if (block->lazy != NULL && block->lazy->made_count == pages_of(block->size)) {
+        lazy_free(block);
+    }
 }

@@ -6,12 +6,14 @@
  * A command that reads or changes a few bytes of a long text checks only their pages (base/seal.h).
  *
  * A *lazy* block is a copy whose pages are made when they are first checked, of its origin or of
- * zeros.  So an overlay changes a few bytes of a long text at the cost of a few pages.
+ * zeros.  So an overlay changes a few bytes of a long text at the cost of a few pages, and a text
+ * that arrives in parts takes its memory as they come.  The origin may also be a part of a spool.
  *
  * Read next: kv_entry.h.
  */
 #pragma once
 
+#include "base/spool.h"
 #include "storage/kv/kv_entry.h"
 
 enum { KV_PAGE_BYTES = 1024 };
@@ -28,8 +30,9 @@ size_t kv_block_memory(size_t size);
 
 /* With one reference, the caller's. */
 struct kv_block *kv_block_new(struct slice text);
-/* Of one that is not lazy. */
-struct kv_block *kv_block_copy(const struct kv_block *block);
+struct kv_block *kv_block_copy(struct kv_block *block);
+/* A lazy one, of a text that lies in the spool. */
+struct kv_block *kv_block_borrow(struct spool *spool, struct slice text);
 /* A lazy copy, with zeros behind the text up to `size`.  `block` NULL: only zeros. */
 struct kv_block *kv_block_fork(struct kv_block *block, size_t size);
 /* Makes all pages: it is lazy no more. */
@@ -41,6 +44,12 @@ void kv_block_check(const struct kv_block *block, size_t offset, size_t size);
 /* Writes over part of the text or behind it, zeros in between; its memory has room for that.  The
  * pages get new seals, after the old ones were checked. */
 void kv_block_write(struct kv_block *block, size_t offset, struct slice part);
+/* Copies whole pages, checked, without making those that a lazy block lacks. */
+void kv_block_read(const struct kv_block *block, size_t offset, size_t size, char *to);
+/* Writes whole pages, whatever they were.  With its last one a block is lazy no more. */
+void kv_block_fill(struct kv_block *block, size_t offset, struct slice pages);
+/* At most so many bytes differ from `other` (may be NULL) with zeros behind it. */
+size_t kv_block_own_bytes(const struct kv_block *block, const struct kv_block *other);
 /* The first page from `offset` on, which begins one, that may differ from a text of `other_size`
  * bytes with zeros behind it; block->size: none.  `other`: its block, or NULL if it has none. */
 size_t kv_block_skip_same(const struct kv_block *block, size_t offset, const struct kv_block *other,

@@ -25,6 +25,7 @@
 struct kv;
 struct kv_entry; /* opaque; valid until the next mutating call on its kv */
 struct items_large;
+struct spool;
 struct tree_heap;
 
 /* 4 bits; they stand in snapshots: never renumber. */
@@ -110,6 +111,16 @@ MUST_USE bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_
  * to there; it gets its expiry, too.  `from` is the key's entry, here or below an overlay. */
 void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
               size_t offset, struct slice part, uint64_t version);
+/* A long text that arrives in parts.  kv_put_blank makes it of zeros, in constant time.  kv_fill
+ * writes whole pages (kv_block.h) of it, each only once and also for who shares it; false: the key
+ * has no such pages. */
+void kv_put_blank(struct kv *kv, struct slice key, uint64_t hash, size_t size, uint64_t expire_ms,
+                  uint64_t version);
+MUST_USE bool kv_fill(struct kv *kv, struct slice key, uint64_t hash, size_t offset,
+                      struct slice pages, uint64_t version);
+/* As kv_put in an overlay, in constant time, of a long text that lies in the spool. */
+void kv_put_spooled(struct kv *kv, struct slice key, uint64_t hash, struct spool *spool,
+                    struct slice value, uint64_t expire_ms, uint64_t version);
 /* Puts the value of an entry, in constant time.  It is this kv's, unless that is an overlay. */
 void kv_put_copy(struct kv *kv, struct slice key, uint64_t hash, const struct kv_entry *from,
                  uint64_t expire_ms, uint64_t version);

@@ -15,6 +15,44 @@ enum { SAME_BYTES_MIN = 8 }; /* fewer between two differences are taken along */
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* Takes over the caller's share. */
+static void put_block(struct kv *kv, struct slice key, uint64_t hash, struct kv_block *block,
+                      uint64_t expire_ms, uint64_t version)
+{
+    struct kv_entry_plan plan;
+    kv_entry_plan_block(&plan, key, block, expire_ms, version, KV_ENTRY_RAW);
+    kv_put_plan(kv, &plan, hash);
+    kv_block_unref(block);
+}
+
+void kv_put_blank(struct kv *kv, struct slice key, uint64_t hash, size_t size, uint64_t expire_ms,
+                  uint64_t version)
+{
+    ASSERT(size > KV_INLINE_VALUE_MAX);
+    put_block(kv, key, hash, kv_block_fork(NULL, size), expire_ms, version);
+}
+
+bool kv_fill(struct kv *kv, struct slice key, uint64_t hash, size_t offset, struct slice pages,
+             uint64_t version)
+{
+    const struct kv_entry *entry = kv_find(kv, key, hash, /* now_ms= */ 0);
+    struct kv_block *block = entry == NULL ? NULL : kv_entry_block(entry);
+    size_t end = offset + pages.size;
+    if (block == NULL || offset % KV_PAGE_BYTES != 0 || end > block->size ||
+        (end % KV_PAGE_BYTES != 0 && end != block->size)) {
+        return false;
+    }
+    kv_block_fill(block, offset, pages);
+    return kv_set_expiry(kv, key, hash, kv_entry_expiry(entry), version);
+}
+
+void kv_put_spooled(struct kv *kv, struct slice key, uint64_t hash, struct spool *spool,
+                    struct slice value, uint64_t expire_ms, uint64_t version)
+{
+    ASSERT(kv_is_overlay(kv) && value.size > KV_INLINE_VALUE_MAX);
+    put_block(kv, key, hash, kv_block_borrow(spool, value), expire_ms, version);
+}
+
 bool kv_overwrite(struct kv *kv, struct slice key, uint64_t hash, size_t offset, struct slice part,
                   uint64_t version)
 {
@@ -63,10 +101,7 @@ void kv_write(struct kv *kv, struct slice key, uint64_t hash, const struct kv_en
     if (!kv_is_overlay(kv)) {
         kv_block_complete(block);
     }
-    struct kv_entry_plan plan;
-    kv_entry_plan_block(&plan, key, block, expire_ms, version, KV_ENTRY_RAW);
-    kv_put_plan(kv, &plan, hash);
-    kv_block_unref(block);
+    put_block(kv, key, hash, block, expire_ms, version);
 }
 
 /* ── comparing ───────────────────────────────────────────────────────────────────────────────── */

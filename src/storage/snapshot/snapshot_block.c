@@ -257,11 +257,11 @@ static bool load_text_part(struct kv *kv, const struct snapshot_entry *entry)
     size_t offset = load_u32(entry->value.data);
     struct slice part =
         slice_make(entry->value.data + sizeof(uint32_t), entry->value.size - sizeof(uint32_t));
-    if (offset + part.size > STRING_BYTES_MAX) {
-        return false;
+    size_t end = offset + part.size;
+    if (kv_entry_value_size(begun) == 0 && end > VALUE_BYTES_MAX && end <= STRING_BYTES_MAX) {
+        kv_put_blank(kv, entry->key, hash, end, kv_entry_expiry(begun), entry->version);
     }
-    kv_write(kv, entry->key, hash, begun, offset, part, entry->version);
-    return true;
+    return kv_fill(kv, entry->key, hash, offset, part, entry->version);
 }
 
 enum snapshot_check snapshot_block_check_load(struct kv *kv, struct slice body, uint32_t entries,

@@ -135,16 +135,4 @@ TEST(a_node_that_was_not_asked_has_not_looked)
     test_db_deinit(&other);
 }
 
-TEST(setv_keeps_its_transaction_in_the_log)
-{
-    struct test_db db;
-    test_db_init(&db);
-    unsigned long long token = watch(&db, "k");
-    CHECK(is(say(&db, "EXEC 3 WATCH k %llu 3 SETV k v", token), "*1 :1"));
-    CHECK(is(say(&db, "EXEC 3 WATCH k %llu 3 SETV k v", token), "*-1"));
-    say(&db, "DEL k");
-    CHECK(is(say(&db, "EXEC 3 WATCH k %llu 5 SET k v IFNE x", token), "*-1"));
-    test_db_deinit(&db);
-}
-
 TEST_MAIN

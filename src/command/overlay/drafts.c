@@ -1,0 +1,170 @@
+/*
+ * drafts.c — see drafts.h.
+ *
+ * A node of a tree is counted in the heap that made it, and has to be freed there.  A collection of
+ * the overlay may have nodes of any that the command has seen.  So those are pinned, in their own
+ * heaps, until the overlay's heap is empty.
+ */
+#include "command/overlay/drafts.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "command/effect_internal.h"
+#include "command/overlay/overlay.h"
+#include "storage/collections/items_large.h"
+#include "storage/kv/kv_block.h"
+
+struct draft {
+    uint32_t partition;
+    struct kv_block *text;     /* a share; or NULL */
+    struct items_large *items; /* owned; or NULL */
+    uint64_t size, logged;     /* in bytes of the text, or in items */
+};
+
+struct drafts {
+    struct draft *list; /* owned */
+    uint32_t count, capacity;
+    uint32_t at;               /* the first that is not logged in full */
+    struct kv *trees;          /* owned: the heap of the collections; NULL: there are none */
+    struct items_large **pins; /* owned, and each of them */
+    uint32_t pins_count;
+    struct buffer part; /* scratch */
+};
+
+/* Good for items_large_write alone. */
+static struct items_large *items_share(const struct items_large *large, struct tree_heap *heap)
+{
+    struct items_large *share = items_large_new(large->type, heap);
+    share->key_hash = large->key_hash;
+    share->ranked = tree_share(&large->ranked);
+    if (large->type != KV_ZSET) {
+        share->members = tree_share(&large->members);
+    }
+    return share;
+}
+
+uint32_t drafts_add(struct effects *effects, uint32_t partition, const struct kv_entry *entry)
+{
+    if (effects->drafts == NULL) {
+        effects->drafts = mem_zalloc(sizeof(struct drafts));
+    }
+    struct drafts *drafts = effects->drafts;
+    if (drafts->count == drafts->capacity) {
+        drafts->capacity = drafts->capacity == 0 ? 4 : 2 * drafts->capacity;
+        drafts->list = mem_realloc(drafts->list, drafts->capacity * sizeof(struct draft));
+    }
+    struct draft *draft = &drafts->list[drafts->count];
+    *draft = (struct draft){ .partition = partition, .text = kv_entry_block(entry) };
+    if (draft->text != NULL) {
+        draft->text->shared.refs += 1;
+        draft->size = draft->text->size;
+    } else {
+        ASSERT(!effects->has_seen_all);
+        draft->items = items_share(kv_entry_large(entry), effects_heap(effects));
+        draft->size = items_large_count(draft->items);
+    }
+    return drafts->count++;
+}
+
+void drafts_detach(struct effects *effects)
+{
+    struct drafts *drafts = effects->drafts;
+    bool has_items = false;
+    for (uint32_t i = 0; i < drafts->count; i++) {
+        has_items |= drafts->list[i].items != NULL;
+    }
+    if (!has_items) {
+        return;
+    }
+    drafts->pins = mem_alloc(effects->seen_count * sizeof(struct items_large *));
+    for (uint32_t i = 0; i < effects->seen_count; i++) {
+        const struct items_large *large = effects->seen[i].large;
+        if (large != NULL) {
+            drafts->pins[drafts->pins_count++] = items_share(large, large->heap);
+            large->heap->frozen += 1;
+        }
+    }
+    drafts->trees = overlay_give_trees(effects);
+}
+
+void drafts_free(struct drafts *drafts)
+{
+    if (drafts == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < drafts->count; i++) {
+        if (drafts->list[i].text != NULL) {
+            kv_block_unref(drafts->list[i].text);
+        } else {
+            items_large_unref(drafts->list[i].items);
+        }
+    }
+    kv_free(drafts->trees);
+    for (uint32_t i = 0; i < drafts->pins_count; i++) {
+        items_large_thaw(drafts->pins[i]);
+    }
+    buffer_free(&drafts->part);
+    mem_free(drafts->pins);
+    mem_free(drafts->list);
+    mem_free(drafts);
+}
+
+bool drafts_are_logged(const struct drafts *drafts)
+{
+    return drafts == NULL || drafts->at == drafts->count;
+}
+
+static uint64_t text_write(struct draft *draft, struct effect_draft to, uint64_t budget,
+                           struct buffer *body)
+{
+    uint64_t left = draft->size - draft->logged;
+    uint64_t pages = (budget / KV_PAGE_BYTES + 1) * KV_PAGE_BYTES;
+    size_t size = left < pages ? left : pages;
+    kv_block_read(draft->text, draft->logged, size,
+                  effect_append_draft_text(body, to, draft->size, draft->logged, size));
+    draft->logged += size;
+    return size;
+}
+
+static uint64_t items_write(struct draft *draft, struct effect_draft to, struct buffer *part,
+                            struct buffer *body)
+{
+    part->size = 0;
+    uint32_t count = items_large_write(draft->items, draft->logged, ITEMS_PIECE_BYTES, part);
+    effect_append_draft_items(body, to, draft->items->type, draft->logged == 0, buffer_slice(part));
+    draft->logged = count > 0 ? draft->logged + count : draft->size; /* 0: it is damaged */
+    return drafts_cost(part->size, count);
+}
+
+uint64_t drafts_write(struct drafts *drafts, uint64_t budget, uint64_t now_ms, struct buffer *body,
+                      uint32_t *out_partition)
+{
+    ASSERT(!drafts_are_logged(drafts));
+    struct draft *draft = &drafts->list[drafts->at];
+    struct effect_draft to = { .number = drafts->at, .now_ms = now_ms };
+    uint64_t cost = 0;
+    while (cost < budget && draft->logged < draft->size) {
+        cost += draft->text != NULL ? text_write(draft, to, budget, body)
+                                    : items_write(draft, to, &drafts->part, body);
+    }
+    drafts->at += draft->logged == draft->size;
+    *out_partition = draft->partition;
+    return cost;
+}
+
+bool drafts_are_applied(const struct drafts *drafts, const struct keyspace *keyspace)
+{
+    for (uint32_t i = 0; drafts != NULL && i < drafts->count; i++) {
+        const struct draft *draft = &drafts->list[i];
+        const struct kv *kv = keyspace->partitions[draft->partition];
+        char room[PIECE_KEY_BYTES];
+        struct slice key = database_draft_key(room, i);
+        const struct kv_entry *entry = kv_find(kv, key, kv_hash(kv, key), /* now_ms= */ 0);
+        const struct items_large *items = entry == NULL ? NULL : kv_entry_large(entry);
+        if (entry == NULL || (items != NULL ? items_large_count(items)
+                                            : kv_entry_value_size(entry)) != draft->size) {
+            return false;
+        }
+    }
+    return true;
+}
