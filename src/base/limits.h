@@ -121,6 +121,11 @@ enum {
     SESSION_CLIENTS_BYTES_MAX = 1000 << 10,   /* encoded, beside SESSIONS_BYTES_MAX */
     SESSION_CLIENTS_LONG_BYTES_MAX = 1 << 20, /* long answers beside that, likewise */
 
+    /* Nodes of a cluster. */
+    MEMBERS_MAX = 256,     /* a byte names a member by its place in the list */
+    MEMBERS_MESH_MAX = 16, /* so many are all linked to each other; the most before version 0.3 */
+    NODES_KNOWN_MAX = MEMBERS_MAX + 16, /* all members, and some that come or go */
+
     /* Raft: one replica of one group (src/cluster). */
     RAFT_VOTERS_MAX = 7,             /* more voters make writes slower, not safer */
     RAFT_PEERS_MAX = 16,             /* both halves of a joint configuration, and learners */
@@ -134,18 +139,18 @@ enum {
     RAFT_LOG_CAPACITY_MAX = 1 << 24, /* slots of 16 bytes: a log in memory is never longer */
 
     /* Gossip (src/cluster/swim/membership.h). */
-    MEMBERSHIP_MEMBERS_MAX = RAFT_PEERS_MAX, /* whoever belongs to the cluster */
+    MEMBERSHIP_MEMBERS_MAX = MEMBERS_MAX, /* whoever belongs to the cluster */
     MEMBERSHIP_ACCUSERS_MAX = 4, /* who suspects; after 3 more than one nothing gets faster */
     MEMBERSHIP_RELAYS_MAX = 32,  /* pings for others at a time; further ones are not made */
     MEMBERSHIP_TAG_BYTES = 16,   /* of the code that authenticates a packet */
-    MEMBERSHIP_PACKET_BYTES_MAX = 1184, /* with the tag 1200: fits every path's packets */
-    MEMBERSHIP_OUTBOX_MAX = 48,         /* packets in one step's output */
+    MEMBERSHIP_PACKET_BYTES_MAX = 1184,           /* with the tag 1200: fits every path's packets */
+    MEMBERSHIP_OUTBOX_MAX = 2 * MEMBERS_MAX + 16, /* packets in one step's output */
 
     /* Placement. */
     RING_POINTS_PER_WEIGHT =
         128,              /* fewer: shares of nodes differ more before they are evened out */
     RING_WEIGHT_MAX = 16, /* a node 16 times another's size; bounds the ring's memory */
-    RING_POINTS_MAX = RAFT_PEERS_MAX * RING_WEIGHT_MAX * RING_POINTS_PER_WEIGHT,
+    RING_POINTS_MAX = MEMBERS_MESH_MAX * RING_WEIGHT_MAX * RING_POINTS_PER_WEIGHT,
     PLACEMENT_SLACK_PERCENT = 5,   /* above its share of replicas: less would move more data */
     PLACEMENT_MOVED_PERCENT = 110, /* of a newcomer's share: less would move more when one leaves */
 
@@ -156,16 +161,16 @@ enum {
     MIGRATION_GROUP_BYTES = 128 << 10,  /* of any group, so that empty ones count as well */
 
     /* Links between nodes. */
-    IO_NAMES_MAX = 64,           /* names of machines whose addresses are remembered */
+    IO_NAMES_MAX = NODES_KNOWN_MAX + 48, /* names of machines whose addresses are remembered */
     PEER_HELLO_BYTES_MAX = 4096, /* every text escaped, and room for members of later versions */
     PEER_FRAME_BYTES_MAX =
         ENTRY_BYTES_MAX + (1 << 20), /* a frame's body: the largest entry with its neighbours */
     PEER_JOIN_BYTES_MAX = 64 << 10,  /* a frame's body from a stranger: it asks, it has no data */
-    PEER_MEMBERS_MAX = 64,           /* nodes of a cluster */
-    PEER_REMOVED_MAX = 16,           /* nodes that left, and are told so when they come back */
-    PEER_LINKS_MAX = 512,            /* two in each direction to every member, and as many again */
-    PEER_LINKS_INBOUND_MAX = 256,    /* of them accepted, so that dialing always finds room */
-    PEER_DIALED_MAX = 128,           /* outgoing links at which only members are dialed any more */
+    PEER_MEMBERS_MAX = NODES_KNOWN_MAX, /* nodes of a cluster */
+    PEER_REMOVED_MAX = 16,              /* nodes that left, and are told so when they come back */
+    PEER_LINKS_MAX = 2048,         /* two in each direction to every member, and as many again */
+    PEER_LINKS_INBOUND_MAX = 1024, /* of them accepted, so that dialing always finds room */
+    PEER_DIALED_MAX = 128,         /* outgoing links for snapshots and for joining */
     PEER_STRANGERS_MAX = 32, /* accepted, not yet let in: the oldest makes way for the newest */
     PEER_JOINS_MAX = 8,      /* accepted PEER_JOIN links: nodes join one by one */
     PEER_RAFT_QUEUE_BYTES_MAX = 8 << 20, /* unsent bytes of a link at which it takes no further */
@@ -199,7 +204,7 @@ enum {
     QUORUM_REPLY_BYTES_MAX = 1 << 20, /* a reply that another replica gives in full */
 
     /* Admin commands that nodes run for each other (request/forward/ask.h). */
-    ASKS_MAX = 64, /* under way at a time: people ask, not programs */
+    ASKS_MAX = 2 * MEMBERS_MAX, /* under way at a time: people ask, not programs */
     ASK_BYTES_MAX = KEY_BYTES_MAX + 4096,
     ASK_REPLY_BYTES_MAX = 4 << 20, /* one frame, which others wait behind */
 
@@ -207,10 +212,10 @@ enum {
     SUBSCRIPTIONS_BYTES_MAX = 256 << 20, /* of one kind on a node: a million with short names */
     TRACKING_PREFIXES_MAX = 256,         /* of a client: each is compared with all others */
     MONITOR_LINE_BYTES_MAX = 1 << 20,    /* of the arguments that a line shows */
-    PUSH_NODES_MAX = 20,                 /* all members, and some that come or go */
-    RELAY_BYTES_MAX = 128 << 20,         /* that wait for a link, or behind a commit */
-    RELAY_LINKS_MS = 2000,  /* missing links are waited for: more than between two dials */
-    RELAY_BEHIND_MS = 5000, /* a message waits for a commit: more than an election takes */
+    PUSH_NODES_MAX = NODES_KNOWN_MAX,
+    RELAY_BYTES_MAX = 128 << 20, /* that wait for a link, or behind a commit */
+    RELAY_LINKS_MS = 2000,       /* missing links are waited for: more than between two dials */
+    RELAY_BEHIND_MS = 5000,      /* a message waits for a commit: more than an election takes */
 
     /* Faults on purpose, and rates (src/chaos). */
     FAULTS_MAX = 32,                /* of a node at a time */

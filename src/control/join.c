@@ -334,7 +334,7 @@ static const char *member_trouble(const struct members *members, const struct me
         return "this node was removed from the cluster, or another copy of its log has taken its "
                "place: start it with an empty data directory";
     }
-    return known == NULL && members->count == MEMBERS_MAX ? "the cluster is full" : NULL;
+    return known == NULL && members->count == MEMBERS_MESH_MAX ? "the cluster is full" : NULL;
 }
 
 static bool welcome(struct cluster *cluster, const struct join_ask *ask)

@@ -224,7 +224,8 @@ static void fence(struct cluster *cluster)
 /* ── the node that was asked ─────────────────────────────────────────────────────────────────── */
 
 /* Says of each member whether it is lost or has to report. */
-static bool members_sort(struct cluster *cluster, uint32_t named, struct buffer *error)
+static bool members_sort(struct cluster *cluster, const struct node_set *named,
+                         struct buffer *error)
 {
     struct quorum_loss *loss = cluster->loss;
     loss->lost.count = 0;
@@ -233,7 +234,7 @@ static bool members_sort(struct cluster *cluster, uint32_t named, struct buffer 
         enum node_state state = coordinator_state(cluster, member->number);
         bool is_there = member->number == cluster->consensus->options.node ||
                         peers_link(cluster->peers, member->number, PEER_RAFT) != 0;
-        bool is_named = (named >> i & 1) != 0;
+        bool is_named = node_set_has(named, i);
         if (is_there) {
             loss->witnesses[loss->witnesses_count++] =
                 (struct witness){ .node = member->number, .incarnation = member->incarnation };
@@ -254,7 +255,7 @@ static bool members_sort(struct cluster *cluster, uint32_t named, struct buffer 
     return true;
 }
 
-bool quorum_loss_begin(struct cluster *cluster, uint32_t named, struct buffer *error)
+bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named, struct buffer *error)
 {
     struct quorum_loss *loss = cluster->loss;
     if (!feature_is_on(cluster->shard->keyspace.cluster_version, FEATURE_LOSS_FRAMES)) {

@@ -20,6 +20,7 @@
 
 #include "base/buffer.h"
 #include "base/compiler.h"
+#include "base/node_set.h"
 
 struct cluster;
 struct peer_event;
@@ -36,8 +37,9 @@ enum {
 struct quorum_loss *quorum_loss_new(void);
 void quorum_loss_free(struct quorum_loss *loss); /* NULL is allowed */
 
-/* named: a bit for each place in the list of members.  False: `error` says why not. */
-MUST_USE bool quorum_loss_begin(struct cluster *cluster, uint32_t named, struct buffer *error);
+/* named: by place in the list of members.  False: `error` says why not. */
+MUST_USE bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named,
+                                struct buffer *error);
 bool quorum_loss_is_over(const struct cluster *cluster);
 /* Once it is over. */
 void quorum_loss_answer(const struct cluster *cluster, struct reply *reply);

@@ -249,7 +249,7 @@ static void ready_note(struct cluster *cluster, uint64_t node, uint64_t attempt,
     struct regrouping *regrouping = &cluster->regrouping;
     const struct member *member = members_find(&cluster->members, node);
     if (member != NULL && attempt == regrouping->attempt) {
-        regrouping->ready |= 1u << (member - cluster->members.items);
+        node_set_add(&regrouping->ready, (uint32_t)(member - cluster->members.items));
         regrouping->index = index > regrouping->index ? index : regrouping->index;
     }
 }
@@ -381,7 +381,7 @@ static void decide(struct cluster *cluster)
     bool are_ready = true;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         are_ready &=
-            cluster->members.items[i].state != MEMBER_ACTIVE || (regrouping->ready >> i & 1) != 0;
+            cluster->members.items[i].state != MEMBER_ACTIVE || node_set_has(&regrouping->ready, i);
     }
     uint64_t late_ms =
         regrouping->began_ms + ATTEMPT_MS + (uint64_t)ROUND_TRIPS * consensus->timing.slack_ms;

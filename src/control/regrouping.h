@@ -21,6 +21,7 @@
  */
 #pragma once
 
+#include "base/node_set.h"
 #include "meta/members.h"
 
 struct cluster;
@@ -35,8 +36,8 @@ struct regrouping {
     uint64_t sequence; /* what it is ready by is in the log up to here; 0: it is not ready */
     uint64_t tell_ms;
     /* The meta group's leader. */
-    uint32_t ready; /* members, by their place in the list (bits) */
-    uint64_t index; /* the highest that they have named */
+    struct node_set ready; /* members, by their place in the list */
+    uint64_t index;        /* the highest that they have named */
     uint64_t next_ms;
     uint32_t pause_ms; /* after an attempt that failed */
 };

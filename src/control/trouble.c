@@ -122,8 +122,8 @@ static void stuck_count(struct trouble_word *word, uint64_t node, uint32_t repli
     while (at < word->count && word->stuck[at].node != node) {
         at++;
     }
-    if (at == MEMBERS_MAX) {
-        return; /* members come and go */
+    if (at == TROUBLE_STUCK_MAX) {
+        return;
     }
     if (at == word->count) {
         word->stuck[word->count++].node = node;

@@ -10,7 +10,7 @@ enum { TROUBLE_FORMAT = 1, LOADING = 1 << 0, FAULTS = 1 << 1, DISK_SHIFT = 2 };
 
 size_t trouble_word_write(const struct trouble_word *word, char *to)
 {
-    ASSERT(word->count <= MEMBERS_MAX);
+    ASSERT(word->count <= TROUBLE_STUCK_MAX);
     char *at = to + TROUBLE_HEAD_BYTES;
     to[0] = TROUBLE_FORMAT;
     to[1] = (char)((word->is_loading ? LOADING : 0) | (word->has_faults ? FAULTS : 0) |

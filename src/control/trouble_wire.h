@@ -20,7 +20,8 @@
 enum {
     TROUBLE_HEAD_BYTES = 1 + 1,
     TROUBLE_ITEM_BYTES = 8 + 4,
-    TROUBLE_BYTES_MAX = TROUBLE_HEAD_BYTES + MEMBERS_MAX * TROUBLE_ITEM_BYTES,
+    TROUBLE_STUCK_MAX = 16, /* nodes that one leader names */
+    TROUBLE_BYTES_MAX = TROUBLE_HEAD_BYTES + TROUBLE_STUCK_MAX * TROUBLE_ITEM_BYTES,
 };
 
 struct trouble_word {
@@ -31,7 +32,7 @@ struct trouble_word {
     struct {
         uint64_t node;
         uint32_t replicas;
-    } stuck[MEMBERS_MAX];
+    } stuck[TROUBLE_STUCK_MAX];
 };
 
 /* Returns the size, at most TROUBLE_BYTES_MAX. */

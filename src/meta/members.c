@@ -285,7 +285,7 @@ static void member_add(struct members *members, const struct member *member)
         return;
     }
     bool is_gone = members_is_gone(members, member->number, member->incarnation);
-    if (members->count < MEMBERS_MAX && !is_gone) {
+    if (members->count < MEMBERS_MESH_MAX && !is_gone) {
         members->items[members->count] = *member;
         members->items[members->count++].state = MEMBER_ACTIVE;
         members->epoch++;
@@ -568,7 +568,7 @@ bool members_decode(struct members *members, struct slice bytes)
         return false;
     }
     found.count = (unsigned char)*count;
-    if (found.count < 1 || found.count > MEMBERS_MAX) {
+    if (found.count < 1 || found.count > MEMBERS_MESH_MAX) {
         return false;
     }
     for (uint32_t i = 0; i < found.count; i++) {

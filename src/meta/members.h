@@ -36,11 +36,10 @@
 #include <stdint.h>
 
 enum {
-    MEMBERS_MAX = RAFT_PEERS_MAX,
     MEMBER_TEXT_MAX = 64,
-    MEMBERS_GONE_MAX = 16,    /* removed ones remembered: as many as a full list */
-    MEMBERS_SAFE = 3,         /* with fewer to place on, a partition has one voter */
-    MEMBERS_BYTES_MAX = 4096, /* of the whole list, encoded */
+    MEMBERS_GONE_MAX = 16,        /* removed ones remembered */
+    MEMBERS_SAFE = 3,             /* with fewer to place on, a partition has one voter */
+    MEMBERS_BYTES_MAX = 84 << 10, /* of the whole list, encoded */
 };
 
 enum member_state {

@@ -152,7 +152,8 @@ static enum host_change host_drain(struct host *host, uint32_t at, bool is_cance
 
 /* ── CLUSTER RECOVER ─────────────────────────────────────────────────────────────────────────── */
 
-static enum host_change host_recover(struct host *host, uint32_t lost, struct buffer *error)
+static enum host_change host_recover(struct host *host, const struct node_set *lost,
+                                     struct buffer *error)
 {
     return quorum_loss_begin(&node_of(host)->cluster, lost, error) ? HOST_CHANGE_OK
                                                                    : HOST_CHANGE_REFUSED;

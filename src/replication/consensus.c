@@ -539,7 +539,7 @@ void consensus_tick(struct consensus *consensus)
 
 struct raft_source *consensus_source(struct consensus *consensus, uint64_t link)
 {
-    for (uint32_t i = 0; i < 2 * RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < 2 * MEMBERS_MAX; i++) {
         if (consensus->sources[i].link == link) {
             return &consensus->sources[i];
         }
@@ -552,7 +552,7 @@ void consensus_pace_follow(struct consensus *consensus)
 {
     uint32_t heartbeat_ms = consensus->options.heartbeat_ms;
     uint32_t promise_ms = consensus->options.election_timeout_ms;
-    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         const struct member_pace *pace = &consensus->paces[i];
         if (pace->node != 0 && members_find(consensus->members, pace->node) != NULL &&
             !MUTANT(MUT_LEASE_BY_OWN_PACE)) {
@@ -570,7 +570,7 @@ void consensus_pace_follow(struct consensus *consensus)
 static void pace_note(struct consensus *consensus, const struct peer_hello *hello)
 {
     struct member_pace *place = NULL;
-    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         struct member_pace *pace = &consensus->paces[i];
         if (pace->node == hello->number) {
             place = pace;
@@ -603,6 +603,7 @@ void consensus_on_up(struct consensus *consensus, uint64_t link, const struct pe
         peers_close(consensus->peers, link); /* it will be dialed again */
         return;
     }
+    consensus->sources_count += source == &consensus->sources[consensus->sources_count];
     *source = (struct raft_source){
         .link = link,
         .node = hello->number,

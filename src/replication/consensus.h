@@ -112,11 +112,7 @@ struct consensus {
     uint64_t marks_head, marks_tail;
 
     uint64_t busy_ms; /* when much was proposed at once */
-    struct raft_source sources[2 * RAFT_PEERS_MAX];
-    struct member_pace paces[RAFT_PEERS_MAX];
-    struct outboxes outboxes;
     struct uphold uphold;
-    struct timing timing;
 
     uint32_t *dirty; /* owned: slots of replicas with is_dirty */
     uint32_t *taken; /* owned: the list that is being worked off */
@@ -142,6 +138,13 @@ struct consensus {
     struct raft_entry *entries;         /* scratch: RAFT_APPEND_ENTRIES_MAX */
     uint64_t elections, leader_changes; /* statistics */
     uint64_t leadership_changes; /* grows whenever some replica's role, term or leader changes */
+
+    /* Of each other node. */
+    uint32_t sources_count; /* places at and behind this one are free */
+    struct raft_source sources[2 * MEMBERS_MAX];
+    struct member_pace paces[MEMBERS_MAX];
+    struct outboxes outboxes;
+    struct timing timing;
 };
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */

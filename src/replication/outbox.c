@@ -18,14 +18,14 @@ static struct outbox *outbox_of(struct outboxes *outboxes, uint64_t node)
         }
     }
     uint32_t at = outboxes->count;
-    if (at == RAFT_PEERS_MAX) { /* members come and go */
-        for (at = 0; at < RAFT_PEERS_MAX && outboxes->items[at].bytes.size > 0;) {
+    if (at == MEMBERS_MAX) { /* members come and go */
+        for (at = 0; at < MEMBERS_MAX && outboxes->items[at].bytes.size > 0;) {
             at++;
         }
     } else {
         outboxes->count++;
     }
-    if (at == RAFT_PEERS_MAX) {
+    if (at == MEMBERS_MAX) {
         return NULL;
     }
     outboxes->items[at].node = node;

@@ -23,7 +23,7 @@ struct outbox {
 
 struct outboxes {
     struct peers *peers; /* borrowed */
-    struct outbox items[RAFT_PEERS_MAX];
+    struct outbox items[MEMBERS_MAX];
     uint32_t count;
 };
 

@@ -66,7 +66,7 @@ void uphold_send(struct consensus *consensus)
         uphold->asked_seq = uphold->begun_seq;
         uphold->late_ms = consensus->now_ms + LATE_MS;
     }
-    for (uint32_t i = 0; i < 2 * RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < consensus->sources_count; i++) {
         struct raft_source *source = &consensus->sources[i];
         if (source->link == 0) {
             continue;

@@ -18,7 +18,7 @@ static void points_sort(const struct ring_member *members, struct ring_point *po
 
 uint32_t ring_size(const struct ring_member *members, uint32_t count)
 {
-    ASSERT(count <= RAFT_PEERS_MAX);
+    ASSERT(count <= MEMBERS_MESH_MAX);
     uint32_t size = 0;
     for (uint32_t i = 0; i < count; i++) {
         ASSERT(members[i].weight >= 1);

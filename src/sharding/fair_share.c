@@ -7,7 +7,7 @@
 #include "base/limits.h"
 
 /* The sum of all shares misses its total by at most 1 a member, so does each share. */
-enum { ROUNDING = 2 * RAFT_PEERS_MAX };
+enum { ROUNDING = 2 * MEMBERS_MESH_MAX };
 
 static uint64_t bounded(uint64_t value, uint64_t lowest, uint64_t highest)
 {

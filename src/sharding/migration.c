@@ -32,7 +32,7 @@ static uint64_t *arriving_at(struct migration_budget *budget, uint64_t node)
             return &budget->arriving[i].bytes;
         }
     }
-    if (budget->count == RAFT_PEERS_MAX) {
+    if (budget->count == MEMBERS_MAX) {
         return NULL;
     }
     budget->arriving[budget->count].node = node;

@@ -54,7 +54,7 @@ struct migration_budget {
     struct {
         uint64_t node;
         uint64_t bytes;
-    } arriving[RAFT_PEERS_MAX];
+    } arriving[MEMBERS_MAX];
 };
 
 enum migration_action {

@@ -28,7 +28,7 @@ void placement_compute(const struct ring_member *members, uint32_t count, uint32
                        struct placement *out)
 {
     ASSERT(count >= 1);
-    ASSERT(count <= RAFT_PEERS_MAX);
+    ASSERT(count <= MEMBERS_MESH_MAX);
     ASSERT(partitions >= 1 && partitions <= PARTITIONS_MAX && (partitions & (partitions - 1)) == 0);
     ASSERT(replication_factor >= 1);
     ASSERT(replication_factor <= RAFT_VOTERS_MAX);
@@ -87,7 +87,7 @@ static void distances_measure(struct placement_work *work, uint32_t count)
 {
     const struct placement *out = work->out;
     uint32_t points = ring_size(work->members, count);
-    uint64_t next[RAFT_PEERS_MAX] = { 0 };
+    uint64_t next[MEMBERS_MESH_MAX] = { 0 };
     ring_build(work->members, count, work->points);
     for (uint32_t at = points; at-- > 0;) {
         next[work->points[at].member] = work->points[at].position; /* beyond 0: the first */
@@ -108,7 +108,7 @@ static void distances_measure(struct placement_work *work, uint32_t count)
 
 /* The nearest node not chosen yet in a zone that has fewest of the chosen. */
 static uint32_t walk_next(const struct placement_work *work, uint32_t partition, uint32_t chosen,
-                          const uint8_t in_zone[RAFT_PEERS_MAX])
+                          const uint8_t in_zone[MEMBERS_MESH_MAX])
 {
     const uint32_t *distance = work->distance[partition];
     uint32_t best = UINT32_MAX;
@@ -128,7 +128,7 @@ static uint32_t walk_next(const struct placement_work *work, uint32_t partition,
 
 static void partition_walk(struct placement_work *work, uint32_t partition)
 {
-    uint8_t in_zone[RAFT_PEERS_MAX] = { 0 };
+    uint8_t in_zone[MEMBERS_MESH_MAX] = { 0 };
     uint32_t chosen = 0;
     for (uint32_t r = 0; r < work->out->replicas_count; r++) {
         uint32_t node = walk_next(work, partition, chosen, in_zone);
@@ -142,8 +142,8 @@ static void partition_walk(struct placement_work *work, uint32_t partition)
 
 /* Replicas of one partition that a zone has at least and at most: the walk takes one from every
  * zone that has a node left, then from every zone again, and so on. */
-static void zone_bounds(const struct placement_work *work, const uint32_t size[RAFT_PEERS_MAX],
-                        uint64_t lowest[RAFT_PEERS_MAX], uint64_t highest[RAFT_PEERS_MAX])
+static void zone_bounds(const struct placement_work *work, const uint32_t size[MEMBERS_MESH_MAX],
+                        uint64_t lowest[MEMBERS_MESH_MAX], uint64_t highest[MEMBERS_MESH_MAX])
 {
     uint32_t left = work->out->replicas_count;
     uint32_t open = work->zones_count; /* zones that take part in this round */
@@ -166,11 +166,11 @@ static void zone_bounds(const struct placement_work *work, const uint32_t size[R
 static void shares_of_replicas(struct placement_work *work)
 {
     const uint64_t whole = (uint64_t)work->out->partitions * SHARE_ONE;
-    uint32_t size[RAFT_PEERS_MAX] = { 0 };
-    uint32_t weight[RAFT_PEERS_MAX] = { 0 };
-    uint64_t lowest[RAFT_PEERS_MAX] = { 0 };
-    uint64_t highest[RAFT_PEERS_MAX] = { 0 };
-    uint64_t zones[RAFT_PEERS_MAX];
+    uint32_t size[MEMBERS_MESH_MAX] = { 0 };
+    uint32_t weight[MEMBERS_MESH_MAX] = { 0 };
+    uint64_t lowest[MEMBERS_MESH_MAX] = { 0 };
+    uint64_t highest[MEMBERS_MESH_MAX] = { 0 };
+    uint64_t zones[MEMBERS_MESH_MAX];
     for (uint32_t i = 0; i < work->out->members_count; i++) {
         size[work->zone[i]]++;
         weight[work->zone[i]] += work->members[i].weight;
@@ -183,7 +183,7 @@ static void shares_of_replicas(struct placement_work *work)
     share_fill(lowest, highest, weight, work->zones_count, whole * work->out->replicas_count,
                zones);
     for (uint32_t z = 0; z < work->zones_count; z++) {
-        uint64_t shares[RAFT_PEERS_MAX];
+        uint64_t shares[MEMBERS_MESH_MAX];
         uint32_t count = 0;
         for (uint32_t i = 0; i < work->out->members_count; i++) {
             if (work->zone[i] == z) {
@@ -214,11 +214,11 @@ static uint32_t holders(const struct placement *placement, uint32_t partition)
 
 /* Offers the giver's seat at one partition to all of a set who may have it. */
 static void replica_offer(const struct placement_work *work, uint32_t partition, uint32_t giver,
-                          uint32_t takers, struct settle_move out[RAFT_PEERS_MAX])
+                          uint32_t takers, struct settle_move out[MEMBERS_MESH_MAX])
 {
     const uint32_t *distance = work->distance[partition];
     const uint8_t *replicas = work->out->replicas[partition];
-    uint8_t in_zone[RAFT_PEERS_MAX] = { 0 };
+    uint8_t in_zone[MEMBERS_MESH_MAX] = { 0 };
     takers &= ~holders(work->out, partition);
     for (uint32_t r = 0; r < work->out->replicas_count; r++) {
         in_zone[work->zone[replicas[r]]]++;
@@ -231,7 +231,8 @@ static void replica_offer(const struct placement_work *work, uint32_t partition,
     }
 }
 
-static void replica_moves(const void *state, uint32_t giver, struct settle_move out[RAFT_PEERS_MAX])
+static void replica_moves(const void *state, uint32_t giver,
+                          struct settle_move out[MEMBERS_MESH_MAX])
 {
     const struct placement_work *work = state;
     for (uint32_t p = 0; p < work->out->partitions; p++) {
@@ -323,7 +324,7 @@ static uint32_t replicas_moved(const struct placement_work *work)
 
 /* Seats move to the newcomer, or back to who had them: never from one old node to another. */
 static void newcomer_moves(const void *state, uint32_t giver,
-                           struct settle_move out[RAFT_PEERS_MAX])
+                           struct settle_move out[MEMBERS_MESH_MAX])
 {
     const struct placement_work *work = state;
     uint32_t newcomer = UINT32_C(1) << (work->out->members_count - 1);
@@ -336,7 +337,7 @@ static void newcomer_moves(const void *state, uint32_t giver,
 
 /* What an old node could give back of what it did not have before. */
 static void returns_offer(const struct placement_work *work, uint32_t giver,
-                          struct settle_move out[RAFT_PEERS_MAX])
+                          struct settle_move out[MEMBERS_MESH_MAX])
 {
     for (uint32_t p = 0; p < work->out->partitions; p++) {
         uint32_t gained = holders(work->out, p) & ~(uint32_t)work->before[p];
@@ -349,11 +350,11 @@ static void returns_offer(const struct placement_work *work, uint32_t giver,
 /* One seat goes back from one old node to another, which may be above its limit then. */
 static bool replica_return(struct placement_work *work, struct settle *settle)
 {
-    struct settle_move moves[RAFT_PEERS_MAX][RAFT_PEERS_MAX] = { { { .from = 0 } } };
+    struct settle_move moves[MEMBERS_MESH_MAX][MEMBERS_MESH_MAX] = { { { .from = 0 } } };
     struct settle_move best = { .from = 0 };
-    for (uint32_t pair = 0; pair < (settle->count - 1) * RAFT_PEERS_MAX; pair++) {
-        uint32_t giver = pair / RAFT_PEERS_MAX;
-        uint32_t taker = pair % RAFT_PEERS_MAX;
+    for (uint32_t pair = 0; pair < (settle->count - 1) * MEMBERS_MESH_MAX; pair++) {
+        uint32_t giver = pair / MEMBERS_MESH_MAX;
+        uint32_t taker = pair % MEMBERS_MESH_MAX;
         if (taker == 0) {
             returns_offer(work, giver, moves[giver]);
         }
@@ -364,8 +365,8 @@ static bool replica_return(struct placement_work *work, struct settle *settle)
     if (best.from == 0) {
         return false;
     }
-    uint32_t giver = best.seat / RAFT_PEERS_MAX;
-    uint32_t taker = best.seat % RAFT_PEERS_MAX;
+    uint32_t giver = best.seat / MEMBERS_MESH_MAX;
+    uint32_t taker = best.seat % MEMBERS_MESH_MAX;
     settle->load[giver]--;
     settle->load[taker]++;
     replica_move(work, giver, taker, moves[giver][taker].seat);
@@ -388,7 +389,8 @@ static void movement_cap(struct placement_work *work, struct settle *settle)
 
 /* ── leaders ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void leader_moves(const void *state, uint32_t giver, struct settle_move out[RAFT_PEERS_MAX])
+static void leader_moves(const void *state, uint32_t giver,
+                         struct settle_move out[MEMBERS_MESH_MAX])
 {
     const struct placement_work *work = state;
     for (uint32_t p = 0; p < work->out->partitions; p++) {
@@ -424,9 +426,9 @@ static void leaders_choose(struct placement_work *work)
         .move = leader_move,
         .state = work,
     };
-    uint64_t lowest[RAFT_PEERS_MAX] = { 0 };
-    uint64_t highest[RAFT_PEERS_MAX] = { 0 };
-    uint32_t weight[RAFT_PEERS_MAX] = { 0 };
+    uint64_t lowest[MEMBERS_MESH_MAX] = { 0 };
+    uint64_t highest[MEMBERS_MESH_MAX] = { 0 };
+    uint32_t weight[MEMBERS_MESH_MAX] = { 0 };
     for (uint32_t p = 0; p < work->out->partitions; p++) {
         settle.load[work->out->replicas[p][0]]++;
         for (uint32_t r = 0; r < work->out->replicas_count; r++) {

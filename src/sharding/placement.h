@@ -38,29 +38,29 @@
 
 struct placement {
     uint32_t members_count, partitions;
-    uint32_t replicas_count;        /* of each partition: the replication factor, or all members */
-    uint64_t nodes[RAFT_PEERS_MAX]; /* as in the list; replicas are places in it */
+    uint32_t replicas_count;     /* of each partition: the replication factor, or all members */
+    uint64_t nodes[MEMBERS_MAX]; /* as in the list; replicas are places in it */
     /* The first leads; the others by distance. */
     uint8_t replicas[PARTITIONS_MAX][RAFT_VOTERS_MAX];
     uint8_t meta[RAFT_VOTERS_MAX];
 };
 
-_Static_assert(RAFT_PEERS_MAX <= 16, "a set of nodes fits into before");
+_Static_assert(MEMBERS_MESH_MAX <= 16, "a set of nodes fits into before");
 
 /* Memory for a computation; large, from the caller, and of no use afterwards. */
 struct placement_work {
-    struct ring_member members[RAFT_PEERS_MAX];
-    uint8_t zone[RAFT_PEERS_MAX]; /* of each: 0..zones_count-1 */
+    struct ring_member members[MEMBERS_MESH_MAX];
+    uint8_t zone[MEMBERS_MESH_MAX]; /* of each: 0..zones_count-1 */
     uint32_t zones_count;
-    uint64_t share[RAFT_PEERS_MAX];
+    uint64_t share[MEMBERS_MESH_MAX];
     struct placement *out;
     uint16_t before[PARTITIONS_MAX]; /* holders, without the newcomer: a bit for each */
     struct ring_point points[RING_POINTS_MAX];
     /* How far it is clockwise to the member's next point, > 0. */
-    uint32_t distance[PARTITIONS_MAX][RAFT_PEERS_MAX];
+    uint32_t distance[PARTITIONS_MAX][MEMBERS_MESH_MAX];
 };
 
-/* members: each once, the latest last.  count: 1..RAFT_PEERS_MAX; partitions: a power of two;
+/* members: each once, the latest last.  count: 1..MEMBERS_MESH_MAX; partitions: a power of two;
  * replication_factor: 1..RAFT_VOTERS_MAX. */
 void placement_compute(const struct ring_member *members, uint32_t count, uint32_t partitions,
                        uint32_t replication_factor, struct placement_work *work,

@@ -11,21 +11,21 @@ enum { NOBODY = UINT8_MAX };
 
 /* A breadth-first search from one giver. */
 struct search {
-    uint8_t giver[RAFT_PEERS_MAX]; /* from whom a node would take; NOBODY: not reached */
-    uint32_t seat[RAFT_PEERS_MAX]; /* and which seat */
-    uint8_t queue[RAFT_PEERS_MAX];
+    uint8_t giver[MEMBERS_MESH_MAX]; /* from whom a node would take; NOBODY: not reached */
+    uint32_t seat[MEMBERS_MESH_MAX]; /* and which seat */
+    uint8_t queue[MEMBERS_MESH_MAX];
     uint32_t queued;
 };
 
-static uint32_t heaviest(const struct settle *settle, const bool stuck[RAFT_PEERS_MAX]);
+static uint32_t heaviest(const struct settle *settle, const bool stuck[MEMBERS_MESH_MAX]);
 static uint32_t chain_find(const struct settle *settle, uint32_t from, struct search *search);
 static void chain_move(struct settle *settle, const struct search *search, uint32_t from,
                        uint32_t to);
 
 void settle_run(struct settle *settle)
 {
-    bool stuck[RAFT_PEERS_MAX] = { false };
-    ASSERT(settle->count <= RAFT_PEERS_MAX);
+    bool stuck[MEMBERS_MESH_MAX] = { false };
+    ASSERT(settle->count <= MEMBERS_MESH_MAX);
     for (;;) {
         struct search search;
         uint32_t from = heaviest(settle, stuck);
@@ -42,7 +42,7 @@ void settle_run(struct settle *settle)
 }
 
 /* The node furthest above its limit. */
-static uint32_t heaviest(const struct settle *settle, const bool stuck[RAFT_PEERS_MAX])
+static uint32_t heaviest(const struct settle *settle, const bool stuck[MEMBERS_MESH_MAX])
 {
     uint32_t found = NOBODY;
     uint32_t most = 0;
@@ -71,7 +71,7 @@ static bool seat_is_moved(const struct search *search, uint32_t giver, uint32_t 
 /* Reaches whoever `giver` can give to; the cheapest taker among them with room, or NOBODY. */
 static uint32_t takers_reach(const struct settle *settle, uint32_t giver, struct search *search)
 {
-    struct settle_move moves[RAFT_PEERS_MAX] = { { .from = 0 } };
+    struct settle_move moves[MEMBERS_MESH_MAX] = { { .from = 0 } };
     struct settle_move best = { .from = 0 };
     settle->moves(settle->state, giver, moves);
     for (uint32_t i = 0; i < settle->count; i++) {

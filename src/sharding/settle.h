@@ -24,10 +24,10 @@ struct settle_move {
 
 struct settle {
     uint32_t count; /* nodes */
-    uint32_t load[RAFT_PEERS_MAX];
-    uint32_t limit[RAFT_PEERS_MAX];
+    uint32_t load[MEMBERS_MESH_MAX];
+    uint32_t limit[MEMBERS_MESH_MAX];
     /* For each other node, the cheapest seat that `giver` can give it. */
-    void (*moves)(const void *state, uint32_t giver, struct settle_move out[RAFT_PEERS_MAX]);
+    void (*moves)(const void *state, uint32_t giver, struct settle_move out[MEMBERS_MESH_MAX]);
     void (*move)(void *state, uint32_t giver, uint32_t taker, uint32_t seat);
     void *state;
 };

@@ -359,7 +359,7 @@ static void on_members(struct membership *m, const struct membership_input *inpu
 {
     struct membership_peer before[MEMBERSHIP_MEMBERS_MAX];
     uint32_t before_count = m->peers_count;
-    memcpy(before, m->peers, sizeof(before));
+    memcpy(before, m->peers, before_count * sizeof(before[0]));
     m->peers_count = 0;
     for (uint32_t i = 0; i < input->members_count; i++) {
         const struct membership_member *member = &input->members[i];

@@ -8,6 +8,7 @@
 #include "cluster/swim/membership_internal.h"
 
 #include "base/assert.h"
+#include "base/node_set.h"
 
 enum { SENDS_PER_DOUBLING = 3 }; /* lambda */
 
@@ -51,7 +52,7 @@ void membership_farewell(struct membership *m)
 /* A packet being filled. */
 struct filling {
     struct membership_datagram *datagram;
-    uint32_t states, advices; /* sets of peers that are in it; bit peers_count: ourselves */
+    struct node_set states, advices; /* peers that are in it; peers_count: ourselves */
 };
 
 static bool fill(struct filling *filling, const struct membership_item *item)
@@ -77,14 +78,14 @@ static bool fill_state(struct membership *m, struct filling *filling, uint32_t a
         .incarnation = peer->incarnation,
         .accusers_count = peer->accusers_count,
     };
-    if (peer->incarnation == 0 || (filling->states >> at & 1) != 0) {
+    if (peer->incarnation == 0 || node_set_has(&filling->states, at)) {
         return true; /* nothing to say, or said already */
     }
     memcpy(item.accusers, peer->accusers, sizeof(item.accusers));
     if (!fill(filling, &item)) {
         return false;
     }
-    filling->states |= UINT32_C(1) << at;
+    node_set_add(&filling->states, at);
     peer->state_sends -= peer->state_sends > 0;
     return true;
 }
@@ -100,13 +101,13 @@ static bool fill_advice(struct membership *m, struct filling *filling, uint32_t 
         .identity = is_own ? m->options.identity : peer->identity,
         .advice = is_own ? m->advice : peer->advice,
     };
-    if (item.advice.serial == 0 || (filling->advices >> at & 1) != 0) {
+    if (item.advice.serial == 0 || node_set_has(&filling->advices, at)) {
         return true;
     }
     if (!fill(filling, &item)) {
         return false;
     }
-    filling->advices |= UINT32_C(1) << at;
+    node_set_add(&filling->advices, at);
     *sends -= *sends > 0;
     return true;
 }

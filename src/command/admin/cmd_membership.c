@@ -114,18 +114,18 @@ void cluster_recover_command(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
     struct buffer error = { 0 };
-    uint32_t lost = 0;
+    struct node_set lost = { 0 };
     for (uint32_t i = 2; i < ctx->argc; i++) {
         int32_t at = admin_member_find(host, ctx->argv[i]);
         if (at < 0) {
             reply_errorf(ctx->reply, "ERR Unknown node %.*s", ADMIN_QUOTED(ctx->argv[i]));
             return;
         }
-        lost |= 1u << at;
+        node_set_add(&lost, (uint32_t)at);
     }
     if (host->member_count(host) < 2) {
         reply_error(ctx->reply, "ERR this node is alone: there is no majority to lose");
-    } else if (host->recover(host, lost, &error) == HOST_CHANGE_OK) {
+    } else if (host->recover(host, &lost, &error) == HOST_CHANGE_OK) {
         ctx->wait = COMMAND_WAIT_RECOVER;
     } else {
         change_reply(ctx, HOST_CHANGE_REFUSED, &error);

@@ -36,15 +36,13 @@ struct slot_map {
     uint32_t count; /* of members */
     uint32_t self;
     uint32_t unled; /* partitions without a leader */
-    struct host_member members[RAFT_PEERS_MAX];
-    char ids[RAFT_PEERS_MAX][ADMIN_SLOT_ID_BYTES];
-    uint8_t masters[RAFT_PEERS_MAX]; /* of each member: whose replica it is; itself: a master */
-    uint32_t partitions;             /* of these: */
+    struct host_member members[MEMBERS_MAX];
+    char ids[MEMBERS_MAX][ADMIN_SLOT_ID_BYTES];
+    uint8_t masters[MEMBERS_MAX]; /* of each member: whose replica it is; itself: a master */
+    uint32_t partitions;          /* of these: */
     uint8_t owners[PARTITIONS_MAX];
-    uint16_t replicas[PARTITIONS_MAX]; /* a bit for each member that is one and holds it */
+    struct node_set replicas[]; /* of each partition: the members that are one, and hold it */
 };
-
-_Static_assert(RAFT_PEERS_MAX <= 16, "a bit for each member");
 
 static struct slot_map *map_new(struct command_ctx *ctx);
 static uint32_t run_end(const struct slot_map *map, uint32_t at);
@@ -110,13 +108,13 @@ void cluster_slots_command(struct command_ctx *ctx)
     reply_array(reply, runs);
     for (uint32_t at = 0; at < map->partitions;) {
         uint32_t end = run_end(map, at);
-        uint16_t replicas = map->replicas[at];
-        reply_array(reply, 3 + (uint32_t)__builtin_popcount(replicas));
+        const struct node_set *replicas = &map->replicas[at];
+        reply_array(reply, 3 + node_set_count(replicas));
         reply_integer(reply, (int64_t)(at << shift));
         reply_integer(reply, (int64_t)(end << shift) - 1);
         node_reply(reply, map, map->owners[at]);
         for (uint32_t i = 0; i < map->count; i++) {
-            if ((replicas >> i & 1) != 0) {
+            if (node_set_has(replicas, i)) {
                 node_reply(reply, map, i);
             }
         }
@@ -467,46 +465,56 @@ static void map_partition(struct slot_map *map, struct host *host, uint32_t at)
     bool is_shown_leader = is_led && map->members[found.leader].slot_port != 0;
     map->owners[at] = (uint8_t)(is_shown_leader ? (uint32_t)found.leader : map->self);
     for (uint32_t i = 0; i < found.replica_count; i++) {
-        unsigned bit = found.replicas[i].is_learner ? 0 : 1u << found.replicas[i].member;
-        map->replicas[at] = (uint16_t)(map->replicas[at] | bit);
+        if (!found.replicas[i].is_learner) {
+            node_set_add(&map->replicas[at], found.replicas[i].member);
+        }
     }
+}
+
+static uint32_t master_of(const struct slot_map *map, uint32_t member)
+{
+    uint32_t shared[MEMBERS_MAX] = { 0 };
+    uint32_t master = member;
+    for (uint32_t at = 0; at < map->partitions; at++) {
+        shared[map->owners[at]] += node_set_has(&map->replicas[at], member);
+    }
+    for (uint32_t i = 0; i < map->count; i++) {
+        master = shared[i] > shared[master] ? i : master;
+    }
+    return master;
 }
 
 /* Who leads nothing is a replica of the master with which it shares most.  (Dead ones that lead
  * nothing are masters that failed, as they were.) */
 static void map_replicas(struct slot_map *map)
 {
-    uint32_t shared[RAFT_PEERS_MAX][RAFT_PEERS_MAX] = { 0 };
-    uint32_t leading = 0;
+    struct node_set leading = { 0 };
     for (uint32_t at = 0; at < map->partitions; at++) {
-        leading |= 1u << map->owners[at];
-        for (uint32_t i = 0; i < map->count; i++) {
-            shared[i][map->owners[at]] += map->replicas[at] >> i & 1;
-        }
+        node_set_add(&leading, map->owners[at]);
     }
-    uint32_t replicas = 0;
     for (uint32_t i = 0; i < map->count; i++) {
-        uint32_t master = i;
-        bool may_be_one = (leading >> i & 1) == 0 && is_shown(map, i) && !is_dead(&map->members[i]);
-        for (uint32_t j = 0; may_be_one && j < map->count; j++) {
-            master = shared[i][j] > shared[i][master] ? j : master;
-        }
-        map->masters[i] = (uint8_t)master;
-        replicas |= master != i ? 1u << i : 0;
+        bool may_be_one =
+            !node_set_has(&leading, i) && is_shown(map, i) && !is_dead(&map->members[i]);
+        map->masters[i] = (uint8_t)(may_be_one ? master_of(map, i) : i);
     }
     for (uint32_t at = 0; at < map->partitions; at++) {
-        map->replicas[at] = (uint16_t)(map->replicas[at] & replicas);
+        NODE_SET_EACH (i, &map->replicas[at]) {
+            if (!is_replica(map, i)) {
+                node_set_remove(&map->replicas[at], i);
+            }
+        }
     }
 }
 
 static struct slot_map *map_new(struct command_ctx *ctx)
 {
     struct host *host = ctx->host;
-    struct slot_map *map = mem_zalloc(sizeof(*map));
+    struct slot_map *map =
+        mem_zalloc(sizeof(*map) + host->keyspace->count * sizeof(map->replicas[0]));
     map->keyspace = host->keyspace;
     map->count = host->member_count(host);
     map->partitions = host->keyspace->count;
-    ASSERT(map->count >= 1 && map->count <= RAFT_PEERS_MAX);
+    ASSERT(map->count >= 1 && map->count <= MEMBERS_MAX);
     for (uint32_t i = 0; i < map->count; i++) {
         struct host_member *member = &map->members[i];
         host->member(host, i, member);
@@ -528,7 +536,7 @@ static uint32_t run_end(const struct slot_map *map, uint32_t at)
 {
     uint32_t end = at + 1;
     while (end < map->partitions && map->owners[end] == map->owners[at] &&
-           map->replicas[end] == map->replicas[at]) {
+           memcmp(&map->replicas[end], &map->replicas[at], sizeof(map->replicas[0])) == 0) {
         end++;
     }
     return end;

@@ -27,6 +27,7 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "base/node_set.h"
 #include "base/slice.h"
 #include "command/stats/latency.h"
 #include "command/stats/slowlog.h"
@@ -318,9 +319,10 @@ struct host {
     /* Lets a member leave when what it holds has moved away; or not, after all. */
     enum host_change (*drain)(struct host *host, uint32_t member, bool is_cancelled,
                               struct buffer *error);
-    /* Groups without a majority go on with what is left.  lost: a bit for each member whose disk is
+    /* Groups without a majority go on with what is left.  lost: the members whose disks are
      * gone.  When it has begun, recover_answer has the reply as soon as is_recovered. */
-    enum host_change (*recover)(struct host *host, uint32_t lost, struct buffer *error);
+    enum host_change (*recover)(struct host *host, const struct node_set *lost,
+                                struct buffer *error);
     bool (*is_recovered)(struct host *host);
     void (*recover_answer)(struct host *host, struct reply *reply);
     /* A lone, empty node begins anew as one that joins the cluster of this member ("host:port").

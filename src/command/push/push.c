@@ -179,7 +179,11 @@ static void audience_add(struct audience *audience, const struct topic *topic)
 {
     if (topic != NULL) {
         audience->count += topic->here + topic->elsewhere;
-        audience->nodes |= topic->nodes;
+        for (uint32_t i = 0; i < topic->nodes; i++) {
+            if (topic->counts[i] > 0) {
+                node_set_add(&audience->nodes, i);
+            }
+        }
         audience->is_here |= topic->here > 0;
     }
 }

@@ -15,6 +15,7 @@
  */
 #pragma once
 
+#include "base/node_set.h"
 #include "command/command.h"
 #include "command/push/topics.h"
 
@@ -91,8 +92,8 @@ void push_deliver(struct push *push, const struct event *event);
 
 /* Who is there to get an event, in the whole cluster. */
 struct audience {
-    uint32_t count; /* of subscriptions */
-    uint32_t nodes; /* a bit for each other node that has some (topics.h) */
+    uint32_t count;        /* of subscriptions */
+    struct node_set nodes; /* the others that have some (topics.h) */
     bool is_here;
 };
 struct audience push_audience(const struct push *push, const struct event *event);

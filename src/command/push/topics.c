@@ -134,7 +134,7 @@ struct topic *topics_get(struct topics *topics, enum topic_kind kind, struct sli
 
 void topics_trim(struct topics *topics, struct topic *topic)
 {
-    if (topic->here == 0 && topic->nodes == 0 && list_is_empty(&topic->of_changed)) {
+    if (topic->here == 0 && topic->elsewhere == 0 && list_is_empty(&topic->of_changed)) {
         topic_free(topics, topic);
     }
 }
@@ -152,7 +152,7 @@ uint64_t topics_subscribed(const struct topics *topics, enum topic_kind kind)
     uint64_t count = topics->counts[kind].topics;
     for (struct list *at = topics->changed.next; at != &topics->changed; at = at->next) {
         const struct topic *topic = OWNER_OF(at, struct topic, of_changed);
-        count -= topic->kind == kind && topic->here == 0 && topic->nodes == 0;
+        count -= topic->kind == kind && topic->here == 0 && topic->elsewhere == 0;
     }
     return count;
 }
@@ -270,12 +270,14 @@ bool subscriber_has_channels(const struct subscriber *subscriber)
 static void count_set(struct topics *topics, struct topic *topic, uint32_t node, uint32_t count)
 {
     ASSERT(node < PUSH_NODES_MAX);
-    if (topic->counts == NULL) {
-        topic->counts = mem_zalloc(PUSH_NODES_MAX * sizeof(topic->counts[0]));
+    if (node >= topic->nodes) {
+        topic->counts = mem_realloc(topic->counts, (node + 1) * sizeof(topic->counts[0]));
+        memset(topic->counts + topic->nodes, 0,
+               (node + 1 - topic->nodes) * sizeof(topic->counts[0]));
+        topic->nodes = node + 1;
     }
     topic->elsewhere += count - topic->counts[node];
     topic->counts[node] = count;
-    topic->nodes = count > 0 ? topic->nodes | 1U << node : topic->nodes & ~(1U << node);
     topics_trim(topics, topic);
 }
 
@@ -292,7 +294,7 @@ void topics_forget_node(struct topics *topics, uint32_t node)
         while (next != NULL) {
             struct topic *topic = next;
             next = topics_next(topics, kind, topic);
-            if ((topic->nodes >> node & 1) != 0) {
+            if (node < topic->nodes && topic->counts[node] > 0) {
                 count_set(topics, topic, node, 0);
             }
         }

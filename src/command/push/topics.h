@@ -51,7 +51,7 @@ struct topic {
     uint32_t *counts;          /* owned, by node; NULL: no other node ever had one */
     uint64_t writer;           /* TOPIC_CHANGED_KEY: as push->writer */
     uint32_t here, elsewhere;  /* subscriptions */
-    uint32_t nodes;            /* a bit for each count that is not 0 */
+    uint32_t nodes;            /* places in `counts` */
     enum topic_kind kind;
     uint32_t size;
     char name[];

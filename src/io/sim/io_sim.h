@@ -47,7 +47,7 @@ struct sim_world;
 struct sim_node;
 struct sim_client;
 
-enum { SIM_NODES_MAX = 32, SIM_SECTOR_BYTES = 512 };
+enum { SIM_NODES_MAX = 254, SIM_SECTOR_BYTES = 512 };
 
 /* Rates are per million (ppm) of the operations they concern; 0: never. */
 struct sim_options {

@@ -394,7 +394,8 @@ static uint32_t outgoing_count(const struct peers *peers)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < peers->places_used; i++) {
-        count += peers->links[i] != NULL && peers->links[i]->is_outgoing;
+        count += peers->links[i] != NULL && peers->links[i]->is_outgoing &&
+                 peers->links[i]->channel > PEER_CLIENT;
     }
     return count;
 }
@@ -590,7 +591,7 @@ static void event_make(struct peer_link *link, enum peer_event_kind kind, struct
 /* A link that ended since the last call and whose end somebody wants to know. */
 static struct peer_link *ended_next(struct peers *peers)
 {
-    for (uint32_t word = 0; word < LINK_WORDS; word++) {
+    for (uint32_t word = 0; word * 64 < peers->places_used; word++) {
         while (peers->ended[word] != 0) {
             uint32_t bit = (uint32_t)__builtin_ctzll(peers->ended[word]);
             struct peer_link *link = peers->links[word * 64 + bit];
@@ -657,7 +658,7 @@ bool peers_next(struct peers *peers, struct peer_event *out_event)
 bool peers_has_work(const struct peers *peers)
 {
     uint64_t bits = 0;
-    for (uint32_t word = 0; word < LINK_WORDS; word++) {
+    for (uint32_t word = 0; word * 64 < peers->places_used; word++) {
         bits |= peers->dirty[word] | peers->ended[word];
     }
     return bits != 0 || peers->current != NULL;
@@ -674,7 +675,7 @@ void peers_mark_dirty(struct peer_link *link)
 
 void peers_flush(struct peers *peers)
 {
-    for (uint32_t word = 0; word < LINK_WORDS; word++) {
+    for (uint32_t word = 0; word * 64 < peers->places_used; word++) {
         while (peers->dirty[word] != 0) {
             uint32_t bit = (uint32_t)__builtin_ctzll(peers->dirty[word]);
             peers->dirty[word] &= peers->dirty[word] - 1;

@@ -141,11 +141,14 @@ static bool is_in_force(const struct budget *budget, const struct quota *quota)
 static void quota_take(struct budget *budget, uint64_t node, uint64_t bytes, uint32_t lasts_ms)
 {
     struct quota *place = NULL;
-    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < budget->quotas_count; i++) {
         struct quota *quota = &budget->quotas[i];
         if (quota->node == node || (place == NULL && !is_in_force(budget, quota))) {
             place = quota;
         }
+    }
+    if (place == NULL && budget->quotas_count < MEMBERS_MAX) {
+        place = &budget->quotas[budget->quotas_count++];
     }
     if (place != NULL) {
         budget->has_taken = true;
@@ -185,7 +188,7 @@ uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota
 
 bool budget_has_room(const struct budget *budget, uint64_t node)
 {
-    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < budget->quotas_count; i++) {
         const struct quota *quota = &budget->quotas[i];
         if (quota->node == node && is_in_force(budget, quota)) {
             return shared_with(budget, node).quota_bytes < quota->bytes;

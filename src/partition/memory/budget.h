@@ -36,7 +36,8 @@ struct budget {
     uint64_t entries_applied; /* ... when the shard had applied so many */
     bool has_given;           /* quotas: then the others also hear that there is none any more */
     bool has_taken;           /* some member's */
-    struct quota quotas[RAFT_PEERS_MAX];
+    uint32_t quotas_count;
+    struct quota quotas[MEMBERS_MAX];
 };
 
 /* A few times a second, with the allocator's count.  Gives the other members their quotas. */

@@ -210,7 +210,7 @@ static uint64_t fullest_find(struct evict *evict)
     const struct budget *budget = &evict->budget;
     uint64_t most = budget_excess(budget);
     evict->quota = NULL;
-    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < budget->quotas_count; i++) {
         uint64_t excess = budget_excess_of(budget, &budget->quotas[i]);
         if (excess > most) {
             most = excess;

@@ -19,8 +19,6 @@ enum {
     NEWS_STALE_MS = 1000, /* so long after a link has begun, word by others is about the last one */
 };
 
-_Static_assert(PUSH_NODES_MAX <= 32 && (int)PUSH_NODES_MAX > (int)MEMBERS_MAX, "a bit for each");
-
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
 struct relay *relay_new(struct shard *shard, struct peers *peers, const struct members *members,
@@ -34,6 +32,7 @@ struct relay *relay_new(struct shard *shard, struct peers *peers, const struct m
     relay->log = log;
     relay->partitions = mem_zalloc(shard->keyspace.count * sizeof(relay->partitions[0]));
     relay->recent = mem_alloc(shard->keyspace.count * sizeof(relay->recent[0]));
+    relay->nodes_count = RELAY_SELF + 1;
     relay->round = 1;
     relay->state = RELAY_LINKING;
     return relay;
@@ -73,7 +72,7 @@ void relay_free(struct relay *relay)
     if (relay->push != NULL) {
         relay->push->router = NULL;
     }
-    for (uint32_t i = 0; i < PUSH_NODES_MAX; i++) {
+    for (uint32_t i = 0; i < relay->nodes_count; i++) {
         stream_reset(&relay->nodes[i].to);
         stream_reset(&relay->nodes[i].from);
         buffer_free(&relay->nodes[i].held);
@@ -120,8 +119,8 @@ static struct relay_waiter *waiters_of(const struct relay *relay, size_t *out_co
 
 void relay_await(struct relay *relay, const struct relay_waiter *waiter)
 {
-    for (uint32_t left = waiter->nodes; left != 0; left &= left - 1) {
-        stream_awaited(relay, waiter, (uint32_t)__builtin_ctz(left))->wants_sync = true;
+    NODE_SET_EACH (node, &waiter->nodes) {
+        stream_awaited(relay, waiter, node)->wants_sync = true;
     }
     buffer_append(&relay->waiters, waiter, sizeof(*waiter));
     relay->is_due = true;
@@ -130,8 +129,10 @@ void relay_await(struct relay *relay, const struct relay_waiter *waiter)
 void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_fn *answer)
 {
     struct relay_waiter waiter = { .asker = *asker, .answer = answer, .round = relay->round };
-    for (uint32_t i = 0; relay->push != NULL && i < PUSH_NODES_MAX; i++) {
-        waiter.nodes |= relay->nodes[i].from.link != 0 ? 1U << i : 0;
+    for (uint32_t i = 0; relay->push != NULL && i < relay->nodes_count; i++) {
+        if (relay->nodes[i].from.link != 0) {
+            node_set_add(&waiter.nodes, i);
+        }
     }
     relay_await(relay, &waiter);
 }
@@ -162,13 +163,12 @@ static void waiters_answer(struct relay *relay)
     struct relay_waiter *waiters = waiters_of(relay, &count);
     for (size_t i = 0; i < count; i++) {
         struct relay_waiter *waiter = &waiters[i];
-        for (uint32_t left = waiter->nodes; left != 0; left &= left - 1) {
-            uint32_t node = (uint32_t)__builtin_ctz(left);
+        NODE_SET_EACH (node, &waiter->nodes) {
             if (stream_awaited(relay, waiter, node)->synced >= waiter->round) {
-                waiter->nodes &= ~(1U << node);
+                node_set_remove(&waiter->nodes, node);
             }
         }
-        if (waiter->nodes == 0) {
+        if (node_set_is_empty(&waiter->nodes)) {
             waiter_answer(relay, waiter);
         } else {
             waiters[kept++] = *waiter;
@@ -182,9 +182,9 @@ static void waiters_give_up(struct relay *relay, uint32_t node, const struct rel
     size_t count = 0;
     struct relay_waiter *waiters = waiters_of(relay, &count);
     for (size_t i = 0; i < count; i++) {
-        if ((waiters[i].nodes >> node & 1) != 0 &&
+        if (node_set_has(&waiters[i].nodes, node) &&
             stream_awaited(relay, &waiters[i], node) == stream) {
-            waiters[i].nodes &= ~(1U << node);
+            node_set_remove(&waiters[i].nodes, node);
             waiters[i].has_lost_node |= stream->synced < waiters[i].round;
         }
     }
@@ -196,12 +196,15 @@ static void waiters_give_up(struct relay *relay, uint32_t node, const struct rel
 static struct relay_node *node_of(struct relay *relay, uint64_t number, bool may_add)
 {
     struct relay_node *vacant = NULL;
-    for (struct relay_node *node = &relay->nodes[PUSH_NODES_MAX - 1];
+    for (struct relay_node *node = &relay->nodes[relay->nodes_count - 1];
          node != &relay->nodes[RELAY_SELF]; node--) {
         if (node->number == number && number != 0) {
             return node;
         }
         vacant = node->number == 0 ? node : vacant;
+    }
+    if (may_add && vacant == NULL && relay->nodes_count < PUSH_NODES_MAX) {
+        vacant = &relay->nodes[relay->nodes_count++];
     }
     if (!may_add || vacant == NULL) {
         return NULL;
@@ -426,7 +429,7 @@ bool relay_on_event(struct relay *relay, const struct peer_event *event)
 static void follow_members(struct relay *relay)
 {
     const struct members *members = relay->members;
-    for (uint32_t i = RELAY_SELF + 1; i < PUSH_NODES_MAX; i++) {
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
         if (node->to.link == 0 && node->from.link == 0 &&
             members_find(members, node->number) == NULL) {
@@ -481,14 +484,14 @@ static void send_counts(struct relay *relay)
 {
     struct topics *topics = &relay->push->topics;
     for (struct topic *topic = NULL; (topic = topics_take_changed(topics)) != NULL;) {
-        for (uint32_t i = 0; i < PUSH_NODES_MAX; i++) {
+        for (uint32_t i = 0; i < relay->nodes_count; i++) {
             if (relay->nodes[i].from.asked != 0) {
                 send_count(relay, &relay->nodes[i], topic);
             }
         }
         topics_trim(topics, topic);
     }
-    for (struct relay_node *node = relay->nodes; node < relay->nodes + PUSH_NODES_MAX; node++) {
+    for (struct relay_node *node = relay->nodes; node < relay->nodes + relay->nodes_count; node++) {
         if (node->from.link == 0 || node->from.asked != 0) {
             continue;
         }
@@ -510,7 +513,7 @@ static bool send_news(struct relay *relay, struct relay_node *about)
         return false;
     }
     about->news_ms = relay_now_ms(relay);
-    for (uint32_t i = RELAY_SELF + 1; i < PUSH_NODES_MAX; i++) {
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         send_missed(relay, &relay->nodes[i], about->number, relay->nodes[RELAY_SELF].number);
     }
     return true;
@@ -546,12 +549,12 @@ void relay_flush(struct relay *relay)
     follow_links(relay);
     send_counts(relay);
     loop_back(relay);
-    for (struct relay_node *node = relay->nodes; node < relay->nodes + PUSH_NODES_MAX; node++) {
+    for (struct relay_node *node = relay->nodes; node < relay->nodes + relay->nodes_count; node++) {
         relay_release(relay, node);
         node->is_news = node->is_news && !send_news(relay, node);
     }
     relay->is_waiting = relay->state != RELAY_READY || relay->nodes[RELAY_SELF].held.size > 0;
-    for (uint32_t i = RELAY_SELF + 1; i < PUSH_NODES_MAX; i++) {
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
         stream_send(relay, node, &node->to);
         stream_send(relay, node, &node->from);
@@ -565,7 +568,7 @@ void relay_flush(struct relay *relay)
 
 bool relay_has_work(const struct relay *relay)
 {
-    for (uint32_t i = RELAY_SELF + 1; UNLIKELY(relay->is_waiting) && i < PUSH_NODES_MAX; i++) {
+    for (uint32_t i = RELAY_SELF + 1; UNLIKELY(relay->is_waiting) && i < relay->nodes_count; i++) {
         if (stream_may_send(relay, &relay->nodes[i].to) ||
             stream_may_send(relay, &relay->nodes[i].from)) {
             return true;

@@ -49,7 +49,7 @@ static void send_afters(struct relay *relay)
         struct relay_partition *of = &relay->partitions[partition];
         struct relay_item item = { RELAY_AFTER, .numbers = { partition, of->committed } };
         of->is_recent = false;
-        for (uint32_t i = 0; i < PUSH_NODES_MAX; i++) {
+        for (uint32_t i = 0; i < relay->nodes_count; i++) {
             if (relay->nodes[i].to.is_open) {
                 relay_send(relay, &relay->nodes[i].to, &item);
             }
@@ -61,18 +61,19 @@ static void send_afters(struct relay *relay)
 static struct audience send_event(struct relay *relay, const struct event *event)
 {
     struct audience audience = push_audience(relay->push, event);
-    audience.nodes |= audience.is_here ? 1U << RELAY_SELF : 0;
-    if (audience.nodes == 0) {
+    if (audience.is_here) {
+        node_set_add(&audience.nodes, RELAY_SELF);
+    }
+    if (node_set_is_empty(&audience.nodes)) {
         return audience;
     }
     event_append(scratch_begin(relay), event);
     struct relay_item item = { RELAY_EVENTS, .bytes = buffer_slice(&relay->scratch) };
-    for (uint32_t left = audience.nodes; left != 0; left &= left - 1) {
-        uint32_t i = (uint32_t)__builtin_ctz(left);
+    NODE_SET_EACH (i, &audience.nodes) {
         if (relay->nodes[i].to.is_open) {
             relay_send(relay, &relay->nodes[i].to, &item);
         } else {
-            audience.nodes &= ~(1U << i);
+            node_set_remove(&audience.nodes, i);
         }
     }
     return audience;
@@ -82,7 +83,7 @@ void relay_publish(struct relay *relay, const struct event *event, const struct 
 {
     send_afters(relay);
     struct audience audience = send_event(relay, event);
-    for (uint32_t i = 0; i < PUSH_NODES_MAX; i++) {
+    for (uint32_t i = 0; i < relay->nodes_count; i++) {
         if (relay->nodes[i].number != 0 && !relay->nodes[i].to.is_open) {
             relay_note_missed(relay, &relay->nodes[i]);
         }
@@ -135,7 +136,8 @@ static void send_entry(struct relay *relay, uint32_t node, struct relay_item ite
 {
     struct buffer *wanted = scratch_begin(relay);
     for (struct event event; event_next(&item.bytes, &event);) {
-        if ((push_audience(relay->push, &event).nodes >> node & 1) != 0) {
+        struct audience audience = push_audience(relay->push, &event);
+        if (node_set_has(&audience.nodes, node)) {
             event_append(wanted, &event);
         }
     }
@@ -150,7 +152,7 @@ static void pass_on(struct relay *relay, const struct replica *replica,
                     const struct relay_item *entry, bool is_published)
 {
     bool leads = replica_is_leader(replica);
-    for (uint32_t i = RELAY_SELF + 1; i < PUSH_NODES_MAX; i++) {
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
         if (node->number == 0) {
             continue;

@@ -47,8 +47,8 @@ struct relay_waiter {
     struct asker asker;
     relay_answer_fn *answer; /* NULL: a PUBLISH */
     uint64_t round;
-    uint32_t nodes; /* a bit for each whose answer is missing */
-    uint32_t count; /* of a PUBLISH */
+    struct node_set nodes; /* whose answers are missing */
+    uint32_t count;        /* of a PUBLISH */
     bool has_lost_node;
 };
 
@@ -63,6 +63,7 @@ struct relay {
     struct push *push; /* NULL: it has not begun */
     struct log *log;
     struct relay_node nodes[PUSH_NODES_MAX];
+    uint32_t nodes_count;               /* places at and behind this one are free */
     uint64_t epoch;                     /* of the members that they follow */
     struct relay_partition *partitions; /* owned */
     uint32_t *recent;                   /* owned: those whose `committed` no AFTER has named yet */

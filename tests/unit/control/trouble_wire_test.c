@@ -12,7 +12,7 @@ static void word_make(struct prng *prng, struct trouble_word *out)
     *out = (struct trouble_word){ .is_loading = prng_chance(prng, 1, 2),
                                   .has_faults = prng_chance(prng, 1, 2),
                                   .disk = (enum disk_state)prng_below(prng, DISK_STATES) };
-    out->count = (uint32_t)prng_below(prng, MEMBERS_MAX + 1);
+    out->count = (uint32_t)prng_below(prng, TROUBLE_STUCK_MAX + 1);
     for (uint32_t i = 0; i < out->count; i++) {
         out->stuck[i].node = prng_next(prng);
         out->stuck[i].replicas = (uint32_t)prng_next(prng);

@@ -267,8 +267,8 @@ TEST(a_few_groups_are_spread_evenly)
         for (uint32_t nodes = FACTOR; nodes <= 7; nodes++) {
             for (uint32_t groups = 1; groups <= 4; groups *= 2) {
                 struct members members = cluster_of(nodes, name);
-                uint32_t leads[MEMBERS_MAX] = { 0 };
-                uint32_t holds[MEMBERS_MAX] = { 0 };
+                uint32_t leads[MEMBERS_MESH_MAX] = { 0 };
+                uint32_t holds[MEMBERS_MESH_MAX] = { 0 };
                 set(&members, SETTING_GROUPS, groups);
                 if (name % 2 == 0) { /* else they are still to be merged */
                     regroup(&members, groups);
@@ -287,8 +287,8 @@ TEST(one_group_stays_where_it_is_until_it_is_split)
 {
     for (uint32_t nodes = FACTOR; nodes <= 7; nodes++) {
         struct members members = cluster_of(nodes, 0);
-        uint32_t leads[MEMBERS_MAX] = { 0 };
-        uint32_t holds[MEMBERS_MAX] = { 0 };
+        uint32_t leads[MEMBERS_MESH_MAX] = { 0 };
+        uint32_t holds[MEMBERS_MESH_MAX] = { 0 };
         set(&members, SETTING_GROUPS, GROUPS_AUTO);
         CHECK_EQ(members_groups_wanted(&members, PARTITIONS, FACTOR),
                  nodes == FACTOR ? 1 : PARTITIONS);

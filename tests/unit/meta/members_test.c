@@ -117,11 +117,11 @@ TEST(state_round_trips_and_is_canonical)
     prng_init(&prng, 1);
     for (unsigned round = 0; round < 500; round++) {
         struct members members =
-            random_cluster(&prng, 1 + (uint32_t)prng_below(&prng, MEMBERS_MAX));
+            random_cluster(&prng, 1 + (uint32_t)prng_below(&prng, MEMBERS_MESH_MAX));
         members.index = prng_next(&prng) >> 16;
         members.term = prng_next(&prng) >> 16;
         members.config = target_of(&members, 3, 3);
-        for (unsigned step = 0; step < 2 * MEMBERS_MAX; step++) {
+        for (unsigned step = 0; step < 2 * MEMBERS_MESH_MAX; step++) {
             const struct member *at = &members.items[prng_below(&prng, members.count)];
             struct member moved = in_state(at, 1 + (enum member_state)prng_below(&prng, 4));
             moved.weight = (uint8_t)(1 + prng_below(&prng, RING_WEIGHT_MAX));
@@ -249,12 +249,12 @@ TEST(a_full_list_takes_no_more)
 {
     struct prng prng;
     prng_init(&prng, 4);
-    struct members members = random_cluster(&prng, MEMBERS_MAX);
+    struct members members = random_cluster(&prng, MEMBERS_MESH_MAX);
     struct member more = random_member(&prng);
     CHECK(change(&members, MEMBER_ADD, &more));
-    CHECK_EQ(members.count, MEMBERS_MAX);
-    CHECK_EQ(members.epoch, MEMBERS_MAX);
-    CHECK_EQ(members.index, MEMBERS_MAX);
+    CHECK_EQ(members.count, MEMBERS_MESH_MAX);
+    CHECK_EQ(members.epoch, MEMBERS_MESH_MAX);
+    CHECK_EQ(members.index, MEMBERS_MESH_MAX);
 }
 
 /* Two replicas that apply the same changes hold the same bytes, by way of a snapshot or not. */
@@ -501,7 +501,7 @@ TEST(targets_are_valid_and_need_no_more_than_the_list)
     struct prng prng;
     prng_init(&prng, 7);
     for (unsigned round = 0; round < CLUSTERS; round++) {
-        uint32_t count = 3 + (uint32_t)prng_below(&prng, MEMBERS_MAX - 2);
+        uint32_t count = 3 + (uint32_t)prng_below(&prng, MEMBERS_MESH_MAX - 2);
         struct members members = random_cluster(&prng, count);
         struct members copy; /* as another node reads it */
         struct buffer bytes = { 0 };
@@ -552,8 +552,8 @@ TEST(larger_clusters_are_balanced)
     for (unsigned round = 0; round < CLUSTERS; round++) {
         uint32_t count = 4 + (uint32_t)prng_below(&prng, 6);
         struct members members = random_cluster(&prng, count);
-        uint32_t led[MEMBERS_MAX] = { 0 };
-        uint32_t votes[MEMBERS_MAX] = { 0 };
+        uint32_t led[MEMBERS_MESH_MAX] = { 0 };
+        uint32_t votes[MEMBERS_MESH_MAX] = { 0 };
         for (uint32_t group = 0; group < GROUPS; group++) {
             struct raft_config target = target_of(&members, group, 3);
             uint64_t home = home_of(&members, &target, group);
@@ -602,7 +602,7 @@ TEST(voters_lie_in_different_zones_where_there_are_enough)
     struct prng prng;
     prng_init(&prng, 11);
     for (unsigned round = 0; round < CLUSTERS; round++) {
-        uint32_t count = 3 + (uint32_t)prng_below(&prng, MEMBERS_MAX - 2);
+        uint32_t count = 3 + (uint32_t)prng_below(&prng, MEMBERS_MESH_MAX - 2);
         uint32_t zones = 1 + (uint32_t)prng_below(&prng, 4);
         struct members members = random_cluster(&prng, count);
         for (uint32_t i = 0; i < count; i++) {
@@ -628,7 +628,7 @@ TEST(only_active_members_are_placed)
     prng_init(&prng, 22);
     for (unsigned round = 0; round < CLUSTERS; round++) {
         struct members members =
-            random_cluster(&prng, 4 + (uint32_t)prng_below(&prng, MEMBERS_MAX - 3));
+            random_cluster(&prng, 4 + (uint32_t)prng_below(&prng, MEMBERS_MESH_MAX - 3));
         members.items[0].state = (uint8_t)(MEMBER_DRAINING + prng_below(&prng, 3));
         members.items[1].weight = 4;
         uint64_t out = members.items[0].number;
@@ -652,7 +652,7 @@ TEST(weights_count)
     struct members members = random_cluster(&prng, 8);
     members.items[2].state = MEMBER_DOWN;
     members.items[5].weight = 2;
-    uint32_t led[MEMBERS_MAX] = { 0 };
+    uint32_t led[MEMBERS_MESH_MAX] = { 0 };
     for (uint32_t group = 0; group < GROUPS; group++) {
         struct raft_config target = target_of(&members, group, 3);
         uint64_t home = home_of(&members, &target, group);
@@ -666,7 +666,7 @@ TEST(weights_count)
     }
     struct targets targets = { .epoch = 0 };
     targets_follow(&targets, &members, GROUPS, 3);
-    uint32_t points[MEMBERS_MAX] = { 0 };
+    uint32_t points[MEMBERS_MESH_MAX] = { 0 };
     for (uint32_t i = 0; i < targets.points_count; i++) {
         points[targets.points[i].member]++;
     }

@@ -14,7 +14,7 @@ enum { STEP_MS = 250 };
 struct world {
     struct members members;
     struct roster roster;
-    struct roster_fact facts[MEMBERS_MAX];
+    struct roster_fact facts[MEMBERS_MESH_MAX];
     uint64_t now_ms, term;
     uint32_t changes; /* proposed so far */
     struct roster_change last;
@@ -56,7 +56,7 @@ static void world_init(struct world *world, uint32_t count, uint64_t factor, uin
     }
     world->members.settings.values[SETTING_REPLICATION_FACTOR] = factor;
     world->members.settings.values[SETTING_DOWN_REPLACE_AFTER] = after_s;
-    for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+    for (unsigned i = 0; i < MEMBERS_MESH_MAX; i++) {
         world->facts[i] = (struct roster_fact){ .is_alive = true, .is_free = false };
     }
 }
@@ -169,7 +169,7 @@ TEST(a_new_leader_counts_anew)
 TEST(never_too_many_are_replaced)
 {
     for (uint32_t factor = 1; factor <= RAFT_VOTERS_MAX; factor++) {
-        for (uint32_t count = 1; count <= MEMBERS_MAX; count++) {
+        for (uint32_t count = 1; count <= MEMBERS_MESH_MAX; count++) {
             struct world world;
             world_init(&world, count, factor, 10);
             for (uint32_t dead = 1; dead < count; dead++) {
@@ -244,7 +244,7 @@ TEST(random_lives_settle)
     prng_init(&prng, 1);
     for (unsigned life = 0; life < 300; life++) {
         struct world world;
-        world_init(&world, 1 + (uint32_t)prng_below(&prng, MEMBERS_MAX),
+        world_init(&world, 1 + (uint32_t)prng_below(&prng, MEMBERS_MESH_MAX),
                    prng_below(&prng, RAFT_VOTERS_MAX + 1), prng_below(&prng, 5));
         for (unsigned i = 0; i < 300; i++) {
             uint32_t at = (uint32_t)prng_below(&prng, world.members.count);
@@ -262,13 +262,13 @@ TEST(random_lives_settle)
             world.term += prng_chance(&prng, 1, 30);
             (void)step(&world);
             CHECK(members_active(&world.members) >= 1);
-            CHECK_EQ(world.roster.count <= MEMBERS_MAX, true);
+            CHECK_EQ(world.roster.count <= MEMBERS_MESH_MAX, true);
         }
-        for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        for (uint32_t i = 0; i < MEMBERS_MESH_MAX; i++) {
             rise(&world, i);
             world.facts[i].is_free = true;
         }
-        (void)run(&world, 2 * MEMBERS_MAX * ROSTER_LEFT_MS);
+        (void)run(&world, 2 * MEMBERS_MESH_MAX * ROSTER_LEFT_MS);
         CHECK_EQ(run(&world, 60000), 0);
         CHECK_EQ(members_active(&world.members), world.members.count);
     }

@@ -587,7 +587,7 @@ TEST(bulk_links_on_demand)
     while (dialed < 1000 && peers_dial(host->peers, "n3", 1234, PEER_BULK, 0) != 0) {
         dialed++;
     }
-    CHECK_EQ(dialed, PEER_DIALED_MAX - 5); /* four to members, and b */
+    CHECK_EQ(dialed, PEER_DIALED_MAX - 1); /* and b */
     peers_free(host->peers);
     host->peers = NULL;
     io_free(host->io);

@@ -12,9 +12,9 @@ enum { ROUNDS = 100 };
 static struct ring_point points[RING_POINTS_MAX];
 static struct ring_point others[RING_POINTS_MAX];
 
-static uint32_t random_members(struct prng *prng, struct ring_member members[RAFT_PEERS_MAX])
+static uint32_t random_members(struct prng *prng, struct ring_member members[MEMBERS_MESH_MAX])
 {
-    uint32_t count = 1 + (uint32_t)prng_below(prng, RAFT_PEERS_MAX);
+    uint32_t count = 1 + (uint32_t)prng_below(prng, MEMBERS_MESH_MAX);
     for (uint32_t i = 0; i < count; i++) {
         members[i] = (struct ring_member){
             .node = prng_next(prng) | 1,
@@ -29,10 +29,10 @@ TEST(points_are_in_order_and_follow_weights)
     struct prng prng;
     prng_init(&prng, 1);
     for (unsigned round = 0; round < ROUNDS; round++) {
-        struct ring_member members[RAFT_PEERS_MAX];
+        struct ring_member members[MEMBERS_MESH_MAX];
         uint32_t count = random_members(&prng, members);
         uint32_t size = ring_size(members, count);
-        uint32_t owned[RAFT_PEERS_MAX] = { 0 };
+        uint32_t owned[MEMBERS_MESH_MAX] = { 0 };
         ring_build(members, count, points);
         for (uint32_t i = 0; i < size; i++) {
             CHECK(i == 0 || points[i].position > points[i - 1].position);
@@ -50,11 +50,11 @@ TEST(a_member_brings_and_takes_its_own_points)
     struct prng prng;
     prng_init(&prng, 2);
     for (unsigned round = 0; round < ROUNDS; round++) {
-        struct ring_member members[RAFT_PEERS_MAX];
+        struct ring_member members[MEMBERS_MESH_MAX];
         uint32_t count = random_members(&prng, members);
         uint32_t size = ring_size(members, count);
         uint32_t gone = (uint32_t)prng_below(&prng, count);
-        struct ring_member left[RAFT_PEERS_MAX];
+        struct ring_member left[MEMBERS_MESH_MAX];
         uint32_t left_count = 0;
         for (uint32_t i = count; i-- > 0;) { /* and in another order */
             if (i != gone) {
@@ -79,21 +79,21 @@ TEST(a_member_brings_and_takes_its_own_points)
 TEST(arcs_follow_weights)
 {
     struct prng prng;
-    struct ring_member members[RAFT_PEERS_MAX];
-    double arc[RAFT_PEERS_MAX] = { 0 };
+    struct ring_member members[MEMBERS_MESH_MAX];
+    double arc[MEMBERS_MESH_MAX] = { 0 };
     uint32_t weights = 0;
     prng_init(&prng, 3);
-    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < MEMBERS_MESH_MAX; i++) {
         members[i] = (struct ring_member){ .node = prng_next(&prng) | 1, .weight = i + 1 };
         weights += i + 1;
     }
-    uint32_t size = ring_size(members, RAFT_PEERS_MAX);
-    ring_build(members, RAFT_PEERS_MAX, points);
+    uint32_t size = ring_size(members, MEMBERS_MESH_MAX);
+    ring_build(members, MEMBERS_MESH_MAX, points);
     for (uint32_t i = 0; i < size; i++) {
         uint64_t before = points[i > 0 ? i - 1 : size - 1].position;
         arc[points[i].member] += (double)(points[i].position - before) / 0x1p64;
     }
-    for (uint32_t i = 0; i < RAFT_PEERS_MAX; i++) {
+    for (uint32_t i = 0; i < MEMBERS_MESH_MAX; i++) {
         double share = (double)members[i].weight / weights;
         CHECK(arc[i] > share * 0.7);
         CHECK(arc[i] < share * 1.3);

@@ -7,18 +7,18 @@
 #include "base/prng.h"
 #include "test.h"
 
-enum { ROUNDS = 20000, ROUNDING = RAFT_PEERS_MAX };
+enum { ROUNDS = 20000, ROUNDING = MEMBERS_MESH_MAX };
 
 TEST(shares_are_proportional_within_bounds)
 {
     struct prng prng;
     prng_init(&prng, 1);
     for (unsigned round = 0; round < ROUNDS; round++) {
-        uint64_t lowest[RAFT_PEERS_MAX];
-        uint64_t highest[RAFT_PEERS_MAX];
-        uint64_t shares[RAFT_PEERS_MAX];
-        uint32_t weight[RAFT_PEERS_MAX];
-        uint32_t count = 1 + (uint32_t)prng_below(&prng, RAFT_PEERS_MAX);
+        uint64_t lowest[MEMBERS_MESH_MAX];
+        uint64_t highest[MEMBERS_MESH_MAX];
+        uint64_t shares[MEMBERS_MESH_MAX];
+        uint32_t weight[MEMBERS_MESH_MAX];
+        uint32_t count = 1 + (uint32_t)prng_below(&prng, MEMBERS_MESH_MAX);
         uint64_t least = 0;
         uint64_t most = 0;
         for (uint32_t i = 0; i < count; i++) {

@@ -12,7 +12,7 @@
 enum { PARTITIONS = 256, CLUSTERS = 400, FACTOR = 3 };
 
 struct cluster {
-    struct ring_member members[RAFT_PEERS_MAX];
+    struct ring_member members[MEMBERS_MESH_MAX];
     uint32_t count;
 };
 
@@ -59,11 +59,11 @@ static bool holds(const struct placement *placement, uint32_t partition, uint64_
     return false;
 }
 
-static void loads_count(const struct placement *placement, uint32_t held[RAFT_PEERS_MAX],
-                        uint32_t led[RAFT_PEERS_MAX])
+static void loads_count(const struct placement *placement, uint32_t held[MEMBERS_MESH_MAX],
+                        uint32_t led[MEMBERS_MESH_MAX])
 {
-    memset(held, 0, RAFT_PEERS_MAX * sizeof(*held));
-    memset(led, 0, RAFT_PEERS_MAX * sizeof(*led));
+    memset(held, 0, MEMBERS_MESH_MAX * sizeof(*held));
+    memset(led, 0, MEMBERS_MESH_MAX * sizeof(*led));
     for (uint32_t p = 0; p < placement->partitions; p++) {
         led[placement->replicas[p][0]]++;
         for (uint32_t r = 0; r < placement->replicas_count; r++) {
@@ -120,7 +120,7 @@ static bool are_distinct(const struct placement *placement, const uint8_t *repli
 /* Any size, weights and zones. */
 static struct cluster wild_cluster(struct prng *prng)
 {
-    struct cluster cluster = random_cluster(prng, 1 + (uint32_t)prng_below(prng, RAFT_PEERS_MAX));
+    struct cluster cluster = random_cluster(prng, 1 + (uint32_t)prng_below(prng, MEMBERS_MESH_MAX));
     uint32_t zones = (uint32_t)prng_below(prng, 6);
     uint32_t weights =
         1 + (uint32_t)prng_below(prng, prng_chance(prng, 1, 10) ? RING_WEIGHT_MAX : 4);
@@ -204,8 +204,8 @@ TEST(the_answer_never_changes)
 static bool zones_are_spread(const struct cluster *cluster, const struct placement *placement,
                              const uint8_t *replicas)
 {
-    uint32_t in_zone[RAFT_PEERS_MAX] = { 0 }; /* by the zone's first member */
-    uint32_t free_in_zone[RAFT_PEERS_MAX] = { 0 };
+    uint32_t in_zone[MEMBERS_MESH_MAX] = { 0 }; /* by the zone's first member */
+    uint32_t free_in_zone[MEMBERS_MESH_MAX] = { 0 };
     for (uint32_t i = 0; i < placement->members_count; i++) {
         uint64_t zone = member_of(cluster, placement, i)->zone;
         uint32_t first = 0;
@@ -250,8 +250,8 @@ TEST(nodes_carry_alike)
     prng_init(&prng, 4);
     for (unsigned round = 0; round < 3 * CLUSTERS; round++) {
         struct cluster cluster = random_cluster(&prng, 3 + (uint32_t)prng_below(&prng, 10));
-        uint32_t held[RAFT_PEERS_MAX];
-        uint32_t led[RAFT_PEERS_MAX];
+        uint32_t held[MEMBERS_MESH_MAX];
+        uint32_t led[MEMBERS_MESH_MAX];
         place(&cluster, PARTITIONS, FACTOR, &placement);
         loads_count(&placement, held, led);
         for (uint32_t i = 0; i < cluster.count; i++) {
@@ -270,8 +270,8 @@ TEST(three_nodes_lead_86_85_85)
     prng_init(&prng, 5);
     for (unsigned round = 0; round < CLUSTERS; round++) {
         struct cluster cluster = random_cluster(&prng, 3);
-        uint32_t held[RAFT_PEERS_MAX];
-        uint32_t led[RAFT_PEERS_MAX];
+        uint32_t held[MEMBERS_MESH_MAX];
+        uint32_t led[MEMBERS_MESH_MAX];
         place(&cluster, PARTITIONS, FACTOR, &placement);
         loads_count(&placement, held, led);
         CHECK_EQ((led[0] == 86) + (led[1] == 86) + (led[2] == 86), 1);
@@ -293,8 +293,8 @@ TEST(weights_are_respected)
             cluster.members[i].weight = 1 + (uint32_t)prng_below(&prng, 2);
             sum += cluster.members[i].weight;
         }
-        uint32_t held[RAFT_PEERS_MAX];
-        uint32_t led[RAFT_PEERS_MAX];
+        uint32_t held[MEMBERS_MESH_MAX];
+        uint32_t led[MEMBERS_MESH_MAX];
         place(&cluster, PARTITIONS, FACTOR, &placement);
         loads_count(&placement, held, led);
         for (uint32_t i = 0; i < cluster.count; i++) {
@@ -315,8 +315,8 @@ TEST(a_heavy_node_holds_everything_once)
     prng_init(&prng, 7);
     for (unsigned round = 0; round < CLUSTERS; round++) {
         struct cluster cluster = random_cluster(&prng, 5);
-        uint32_t held[RAFT_PEERS_MAX];
-        uint32_t led[RAFT_PEERS_MAX];
+        uint32_t held[MEMBERS_MESH_MAX];
+        uint32_t led[MEMBERS_MESH_MAX];
         cluster.members[0].weight = 16;
         place(&cluster, PARTITIONS, FACTOR, &placement);
         loads_count(&placement, held, led);
@@ -342,8 +342,8 @@ TEST(nodes_of_a_zone_share_what_it_holds)
             cluster.members[i].zone = zone;
             size[zone]++;
         }
-        uint32_t held[RAFT_PEERS_MAX];
-        uint32_t led[RAFT_PEERS_MAX];
+        uint32_t held[MEMBERS_MESH_MAX];
+        uint32_t led[MEMBERS_MESH_MAX];
         place(&cluster, PARTITIONS, FACTOR, &placement);
         loads_count(&placement, held, led);
         for (uint32_t i = 0; i < cluster.count; i++) {

@@ -17,7 +17,7 @@ struct seats {
     uint32_t distance[SEATS_MAX][NODES_MAX];
 };
 
-static void seat_moves(const void *state, uint32_t giver, struct settle_move out[RAFT_PEERS_MAX])
+static void seat_moves(const void *state, uint32_t giver, struct settle_move out[MEMBERS_MESH_MAX])
 {
     const struct seats *seats = state;
     for (uint32_t s = 0; s < seats->count; s++) {
@@ -116,7 +116,7 @@ struct chain {
     uint32_t moved;
 };
 
-static void chain_moves(const void *state, uint32_t giver, struct settle_move out[RAFT_PEERS_MAX])
+static void chain_moves(const void *state, uint32_t giver, struct settle_move out[MEMBERS_MESH_MAX])
 {
     const struct chain *chain = state;
     if (giver < 3) {
