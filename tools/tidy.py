@@ -45,7 +45,23 @@ BANNED = [
      ["src"], set(), "base/prng.h and the clock of io.h"),
     (r"\b(alloca|setjmp|longjmp|system|popen)\s*\(", ["src"], set(), "nothing"),
     (r"\bgoto\b", ["src"], set(), "early returns"),
+    (r"\bconsensus [!=]= NULL", ["src"], set(), "its replicas: a lone node has them, too"),
 ]
+
+# The seam between a lone node and a member (docs/ARCHITECTURE.md): file -> how often it asks.
+SEAM = {
+    "src/partition/shard_propose.c": 3,
+    "src/partition/shard_apply.c": 1,
+    "src/partition/shard.c": 1,
+    "src/partition/snapshot/snapshots.c": 1,
+    "src/control/join.c": 1,
+    "src/control/upgrade.c": 1,
+    "src/node/host_cluster.c": 2,
+    "src/node/host_membership.c": 2,
+    "src/node/host_notify.c": 1,
+    "src/node/host_users.c": 1,
+}
+ASKS_ALONE = re.compile(r"(->|\.)is_lone\b(?! = )|[!=]= &(lone|member)_role\b")
 
 
 class Tidy:
@@ -136,6 +152,16 @@ def check_statics(tidy, path, lines):
             tidy.report(path, number, "a mutable static: state hangs off a struct")
 
 
+def check_seam(tidy, path, lines):
+    asked = sum(len(ASKS_ALONE.findall(line)) for line in lines)
+    allowed = SEAM.get(path, 0)
+    if asked > allowed:
+        tidy.report(path, 1, f"asks {asked} times whether the node is alone, at most {allowed}: "
+                    "ask its replicas or its list of members what you need to know")
+    elif asked < allowed:
+        tidy.report(path, 1, f"asks only {asked} times whether the node is alone: lower SEAM")
+
+
 def check_c(tidy, path):
     text = read(path)
     check_lines(tidy, path, text)
@@ -148,6 +174,7 @@ def check_c(tidy, path):
     check_banned(tidy, path, lines)
     if path.startswith("src/"):
         check_statics(tidy, path, lines)
+        check_seam(tidy, path, lines)
 
 
 def places(path):

@@ -33,7 +33,7 @@ bool busy_script_is_killed(struct cluster *cluster, bool is_function)
 {
     struct busy_script *busy = &cluster->busy_script;
     uint64_t now_ns = io_clock_ns(cluster->io);
-    if (cluster->consensus == NULL) {
+    if (cluster->members.count < 2) {
         return false;
     }
     if (busy->number == 0 || now_ns >= busy->say_at_ns) {

@@ -329,6 +329,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     };
     struct consensus *consensus = consensus_new(&ground, &options, logs, count);
     cluster->consensus = consensus;
+    cluster->role = &member_role;
     cluster->forward =
         forward_new(cluster->peers, consensus, &cluster->shard->answers, cluster->log, options.node,
                     options.boot, config->request_timeout);
@@ -398,7 +399,8 @@ int cluster_meta_write(struct cluster *cluster)
     }
     buffer_free(&bytes);
     data_dir_set_users(cluster->data_dir, buffer_slice(&cluster->users));
-    recovery_stamp(cluster->io, recovery_is_settled(cluster->consensus),
+    bool is_newcomer = cluster->role == NULL;
+    recovery_stamp(cluster->io, is_newcomer || recovery_is_settled(cluster->consensus),
                    cluster->config->appendfsync, &cluster->meta);
     log_event(cluster->log, LOG_DEBUG, "meta_writing", LOG_U64("epoch", cluster->members.epoch));
     int written = data_dir_write(cluster->data_dir, &cluster->meta);
@@ -414,9 +416,6 @@ int cluster_meta_write(struct cluster *cluster)
 
 bool cluster_decides_here(const struct cluster *cluster)
 {
-    if (cluster->consensus == NULL) {
-        return true;
-    }
     const struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
     return replica_is_leader(meta) && !meta->has_transfer && meta->applied == meta->window_last;
 }
@@ -512,7 +511,6 @@ static struct replica_log *logs_of_lone(const struct cluster *cluster)
 
 int cluster_begin(struct cluster *cluster)
 {
-    ASSERT(cluster->consensus == NULL);
     ASSERT(cluster->peers != NULL);
     ASSERT(cluster->data_dir != NULL);
     ASSERT(!pipeline_is_busy(cluster->pipeline));

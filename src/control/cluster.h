@@ -15,7 +15,7 @@
  *   trouble        what needs a person: replicas that stand still, groups without a majority
  *   upgrade        how the cluster version rises
  *
- * A lone node has a list of one, and no consensus; perhaps `peers`, which listens for a second.
+ * A lone node has a list of one, and perhaps `peers`, which listens for a second (role.h).
  *
  * Read next: join.h, coordinator.h, ../replication/consensus.h.
  */
@@ -25,6 +25,7 @@
 #include "control/busy_script.h"
 #include "control/disk_watch.h"
 #include "control/regrouping.h"
+#include "control/role.h"
 #include "control/seek.h"
 #include "control/upgrade.h"
 #include "meta/members.h"
@@ -78,8 +79,9 @@ struct cluster {
     struct roster roster;   /* of the leader of the meta group */
     struct join *join;      /* asks to join, or takes in those who ask */
     struct peers *peers;
+    const struct role *role;     /* NULL while a newcomer waits to be welcomed */
+    struct consensus *consensus; /* the shard's; likewise */
     /* Of a member; NULL on a lone node. */
-    struct consensus *consensus;
     struct forward *forward;
     struct asks *asks;
     struct relay *relay;
@@ -140,7 +142,7 @@ void cluster_dial(struct cluster *cluster);
  * < 0: the disk failed, nothing has changed. */
 MUST_USE int cluster_begin(struct cluster *cluster);
 /* Changes of the cluster are decided here and now: this node leads the meta group and has applied
- * all of its log, or is alone. */
+ * all of its log. */
 bool cluster_decides_here(const struct cluster *cluster);
 /* Where the list of members puts partitions, now. */
 const struct targets *cluster_targets(struct cluster *cluster);
@@ -186,5 +188,4 @@ void member_step(struct cluster *cluster);
 void member_send(struct cluster *cluster, uint64_t now_ns);
 /* While a command keeps the loop away; `context`: the cluster. */
 void member_stand_in(void *context);
-bool member_has_work(const struct cluster *cluster);
 uint64_t member_deadline_ns(const struct cluster *cluster);

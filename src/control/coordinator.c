@@ -468,7 +468,7 @@ static uint64_t successor_of(const struct cluster *cluster, const struct replica
 
 enum failover_result coordinator_failover(struct cluster *cluster, uint32_t group, uint64_t target)
 {
-    if (cluster->consensus == NULL || cluster->members.count < 2) {
+    if (cluster->members.count < 2) {
         return FAILOVER_LONE;
     }
     const struct consensus *consensus = cluster->consensus;
@@ -519,6 +519,9 @@ static void last_step(struct cluster *cluster)
 uint32_t coordinator_rebalance(struct cluster *cluster)
 {
     uint32_t away = 0;
+    if (cluster->members.count < 2) {
+        return 0;
+    }
     cluster->coordinator->last_ms = 0;
     stay(cluster, 0);
     coordinator_hurry(cluster->coordinator);
@@ -553,7 +556,7 @@ static bool handed_over(struct cluster *cluster, struct replica *replica)
 bool coordinator_may_stop(struct cluster *cluster)
 {
     struct coordinator *coordinator = cluster->coordinator;
-    if (coordinator == NULL || cluster->consensus->leaders_count == 0) {
+    if (cluster->consensus->leaders_count == 0) {
         return true;
     }
     uint64_t now_ms = cluster->consensus->now_ms;

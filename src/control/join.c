@@ -288,6 +288,14 @@ static void ask_take(struct cluster *cluster, uint64_t link, struct slice body)
     }
 }
 
+static void pause_end(struct cluster *cluster)
+{
+    if (cluster->join->is_pausing) {
+        cluster->join->is_pausing = false;
+        pipeline_pause(cluster->pipeline, 0, false);
+    }
+}
+
 void join_step(struct cluster *cluster)
 {
     struct join *join = cluster->join;
@@ -302,9 +310,8 @@ void join_step(struct cluster *cluster)
             ask_remove(join, i);
         }
     }
-    if (join->is_pausing && (cluster->consensus != NULL || join->asks_count == 0)) {
-        join->is_pausing = false;
-        pipeline_pause(cluster->pipeline, 0, false);
+    if (join->asks_count == 0) {
+        pause_end(cluster);
     }
 }
 
@@ -448,7 +455,7 @@ static bool ask_step(struct cluster *cluster, struct join_ask *ask)
     if (trouble != NULL) {
         return refuse(cluster, ask, trouble);
     }
-    if (cluster->consensus == NULL) {
+    if (cluster->consensus->is_lone) {
         return ask_found(cluster, ask);
     }
     struct replica *meta = consensus_replica(cluster->consensus, GROUP_META);
@@ -495,6 +502,7 @@ static bool ask_found(struct cluster *cluster, const struct join_ask *ask)
     }
     if (!pipeline_is_busy(cluster->pipeline)) {
         int status = cluster_begin(cluster);
+        pause_end(cluster);
         return status < 0 ? later(cluster, ask, "the node's disk failed; see its log") : false;
     }
     if (cluster->pipeline->pause_until_ms == 0) {
@@ -608,7 +616,7 @@ static bool listed_choose(const struct cluster *cluster, uint32_t at)
 static void seed_choose(const struct cluster *cluster)
 {
     struct join *join = cluster->join;
-    uint32_t members = cluster->consensus != NULL ? cluster->members.count - 1 : 0;
+    uint32_t members = cluster->members.count > 0 ? cluster->members.count - 1 : 0;
     bool is_found = join->seed < members ? member_choose(cluster, join->seed)
                                          : listed_choose(cluster, join->seed - members);
     if (!is_found) {
@@ -698,7 +706,7 @@ static void welcomed(struct cluster *cluster, struct slice body)
         join->welcome.cluster_version < VERSION_OLDEST) {
         join->is_welcomed = false;
         waits(cluster, "a welcome that makes no sense: another version?");
-    } else if (cluster->consensus != NULL && cluster_admitted(cluster, &join->welcome) < 0) {
+    } else if (cluster->meta.is_outside && cluster_admitted(cluster, &join->welcome) < 0) {
         join->is_welcomed = false; /* the disk is full, or fails: it asks again */
     }
 }

@@ -11,6 +11,7 @@
  */
 #include "control/cluster.h"
 
+#include "answer/trace.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
@@ -106,6 +107,24 @@ static void on_client_event(struct cluster *cluster, const struct peer_event *ev
     }
 }
 
+static void on_peer_event(struct cluster *cluster, const struct peer_event *event)
+{
+    if (event->kind == PEER_EVENT_UP) {
+        coordinator_on_hello(cluster, event);
+        cluster_look_at_epoch(cluster, event->hello->epoch);
+    }
+    if (event->channel == PEER_BULK && seek_on_event(cluster, event)) {
+        return;
+    }
+    if (event->channel == PEER_RAFT) {
+        on_raft_event(cluster, event);
+    } else if (event->channel == PEER_CLIENT) {
+        on_client_event(cluster, event);
+    } else {
+        snapshot_transfers_on_peer_event(cluster->transfers, event);
+    }
+}
+
 void member_on_peer_events(struct cluster *cluster)
 {
     struct peer_event event;
@@ -118,28 +137,10 @@ void member_on_peer_events(struct cluster *cluster)
             join_on_peer_event(cluster, &event);
             continue;
         }
-        if (cluster->consensus == NULL) {
-            peers_close(cluster->peers, event.link); /* a lone node has nothing to say */
-            continue;
-        }
-        if (event.kind == PEER_EVENT_UP) {
-            coordinator_on_hello(cluster, &event);
-            cluster_look_at_epoch(cluster, event.hello->epoch);
-        }
-        if (event.channel == PEER_BULK && seek_on_event(cluster, &event)) {
-            continue;
-        }
-        if (event.channel == PEER_RAFT) {
-            on_raft_event(cluster, &event);
-        } else if (event.channel == PEER_CLIENT) {
-            on_client_event(cluster, &event);
-        } else {
-            snapshot_transfers_on_peer_event(cluster->transfers, &event);
-        }
+        cluster->role->on_peer_event(cluster, &event);
     }
-    if (UNLIKELY(cluster->consensus != NULL &&
-                 peers_verdict(cluster->peers, NULL) != PEER_VERDICT_NONE)) {
-        cluster_hear_verdict(cluster);
+    if (UNLIKELY(peers_verdict(cluster->peers, NULL) != PEER_VERDICT_NONE)) {
+        cluster->role->on_verdict(cluster);
     }
     const char *complaint = peers_complaint(cluster->peers);
     if (complaint != NULL) {
@@ -161,17 +162,9 @@ static void compare_doubted(struct cluster *cluster)
     }
 }
 
-void member_step(struct cluster *cluster)
+static void step(struct cluster *cluster)
 {
     struct consensus *consensus = cluster->consensus;
-    if (cluster->peers != NULL) {
-        member_on_peer_events(cluster); /* of links that ended at the last tick or flush */
-        join_step(cluster);
-        consensus = cluster->consensus; /* it may have begun just now */
-    }
-    if (consensus == NULL) {
-        return;
-    }
     timing_excuse(consensus);
     consensus->is_held = UNLIKELY(!cluster->has_asked_around) && !cluster_has_asked_around(cluster);
     consensus_tick(consensus);
@@ -194,30 +187,47 @@ void member_step(struct cluster *cluster)
     consensus_flush(consensus); /* what the steps above proposed */
 }
 
+void member_step(struct cluster *cluster)
+{
+    if (cluster->peers != NULL) {
+        member_on_peer_events(cluster); /* of links that ended at the last tick or flush */
+        join_step(cluster);             /* it may begin a cluster */
+    }
+    cluster->role->step(cluster);
+}
+
+static void flush(struct cluster *cluster)
+{
+    consensus_flush(cluster->consensus);
+    trace_logged(cluster->shard->answers.tracer, aof_stats(cluster->shard->aof).next_sequence - 1);
+}
+
+static void send_all(struct cluster *cluster)
+{
+    peers_set_synced(cluster->peers, aof_synced(cluster->shard->aof));
+    shard_apply_committed(cluster->shard);
+    (void)upgrade_follow(cluster); /* before CLUSTER UPGRADE is answered */
+    regrouping_follow(cluster);
+    struct replica *changed = NULL;
+    while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
+        forward_leader_changed(cluster->forward, changed->group);
+    }
+    relay_flush(cluster->relay); /* word of a commit goes before its answer */
+    local_reads_flush(cluster->pipeline);
+    quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
+    forward_flush(cluster->forward, cluster->consensus->now_ms);
+    asks_step(cluster->asks, cluster->consensus->now_ms);
+    consensus_flush(cluster->consensus); /* requests that waited for this node to lead */
+    consensus_send(cluster->consensus);
+}
+
 void member_send(struct cluster *cluster, uint64_t now_ns)
 {
-    if (cluster->peers == NULL) {
-        return;
+    cluster->role->send(cluster);
+    if (cluster->peers != NULL) {
+        peers_tick(cluster->peers, now_ns);
+        peers_flush(cluster->peers);
     }
-    if (cluster->consensus != NULL) {
-        peers_set_synced(cluster->peers, aof_synced(cluster->shard->aof));
-        shard_apply_committed(cluster->shard);
-        (void)upgrade_follow(cluster); /* before CLUSTER UPGRADE is answered */
-        regrouping_follow(cluster);
-        struct replica *changed = NULL;
-        while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
-            forward_leader_changed(cluster->forward, changed->group);
-        }
-        relay_flush(cluster->relay); /* word of a commit goes before its answer */
-        local_reads_flush(cluster->pipeline);
-        quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
-        forward_flush(cluster->forward, cluster->consensus->now_ms);
-        asks_step(cluster->asks, cluster->consensus->now_ms);
-        consensus_flush(cluster->consensus); /* requests that waited for this node to lead */
-        consensus_send(cluster->consensus);
-    }
-    peers_tick(cluster->peers, now_ns);
-    peers_flush(cluster->peers);
 }
 
 void member_stand_in(void *context)
@@ -227,18 +237,11 @@ void member_stand_in(void *context)
                     cluster->shard->keyspace.cluster_version);
 }
 
-bool member_has_work(const struct cluster *cluster)
+static bool has_work(const struct cluster *cluster)
 {
-    if (cluster->peers == NULL) {
-        return false;
-    }
-    if (peers_has_work(cluster->peers)) {
-        return true;
-    }
-    return cluster->consensus != NULL &&
-           (consensus_has_work(cluster->consensus) || relay_has_work(cluster->relay) ||
-            snapshot_transfers_has_work(cluster->transfers) ||
-            shard_has_discarded(cluster->shard) || removal_has_work(cluster));
+    return consensus_has_work(cluster->consensus) || relay_has_work(cluster->relay) ||
+           snapshot_transfers_has_work(cluster->transfers) || shard_has_discarded(cluster->shard) ||
+           removal_has_work(cluster);
 }
 
 static uint64_t earlier(uint64_t a, uint64_t b)
@@ -246,26 +249,51 @@ static uint64_t earlier(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+static uint64_t next_deadline_ns(const struct cluster *cluster)
+{
+    if (has_work(cluster)) {
+        return 0;
+    }
+    uint64_t deadline_ns = UINT64_MAX;
+    uint64_t forward_ms =
+        earlier(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
+    forward_ms = earlier(forward_ms, regrouping_deadline_ms(cluster));
+    forward_ms = earlier(forward_ms, local_reads_deadline_ms(&cluster->pipeline->local_reads));
+    forward_ms = earlier(forward_ms, quorum_deadline_ms(cluster->quorum));
+    deadline_ns = earlier(deadline_ns, consensus_deadline_ns(cluster->consensus));
+    deadline_ns = earlier(deadline_ns, snapshot_transfers_deadline_ns(cluster->transfers));
+    if (LIKELY(!cluster->meta.is_outside)) {
+        deadline_ns = earlier(deadline_ns, gossip_deadline_ns(cluster->gossip));
+    }
+    if (forward_ms < UINT64_MAX / NS_PER_MS) {
+        deadline_ns = earlier(deadline_ns, forward_ms * NS_PER_MS);
+    }
+    return deadline_ns;
+}
+
 uint64_t member_deadline_ns(const struct cluster *cluster)
 {
     if (cluster->peers == NULL) {
         return UINT64_MAX;
     }
-    uint64_t deadline_ns = peers_deadline_ns(cluster->peers);
-    if (cluster->consensus != NULL) {
-        uint64_t forward_ms =
-            earlier(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
-        forward_ms = earlier(forward_ms, regrouping_deadline_ms(cluster));
-        forward_ms = earlier(forward_ms, local_reads_deadline_ms(&cluster->pipeline->local_reads));
-        forward_ms = earlier(forward_ms, quorum_deadline_ms(cluster->quorum));
-        deadline_ns = earlier(deadline_ns, consensus_deadline_ns(cluster->consensus));
-        deadline_ns = earlier(deadline_ns, snapshot_transfers_deadline_ns(cluster->transfers));
-        if (LIKELY(!cluster->meta.is_outside)) {
-            deadline_ns = earlier(deadline_ns, gossip_deadline_ns(cluster->gossip));
-        }
-        if (forward_ms < UINT64_MAX / NS_PER_MS) {
-            deadline_ns = earlier(deadline_ns, forward_ms * NS_PER_MS);
-        }
-    }
-    return deadline_ns;
+    return peers_has_work(cluster->peers)
+               ? 0
+               : earlier(peers_deadline_ns(cluster->peers), cluster->role->deadline_ns(cluster));
 }
+
+static bool may_stop(struct cluster *cluster)
+{
+    return cluster->pipeline->queues.count == 0 && coordinator_may_stop(cluster) &&
+           !forward_has_lent(cluster->forward);
+}
+
+const struct role member_role = {
+    .on_peer_event = on_peer_event,
+    .on_verdict = cluster_hear_verdict,
+    .step = step,
+    .flush = flush,
+    .send = send_all,
+    .deadline_ns = next_deadline_ns,
+    .may_stop = may_stop,
+    .end = cluster_end,
+};

@@ -469,7 +469,7 @@ static bool move_look(struct cluster *cluster, const struct replica *replica, st
 
 bool rebalance_next(struct cluster *cluster, uint32_t *at, struct move *out_move)
 {
-    while (cluster->consensus != NULL && *at < cluster->consensus->count) {
+    while (cluster->moves != NULL && *at < cluster->consensus->count) {
         if (move_look(cluster, cluster->consensus->replicas[(*at)++], out_move)) {
             return true;
         }
@@ -493,7 +493,7 @@ void rebalance_sum(struct cluster *cluster, struct rebalance_sum *out_sum)
         *(is_waiting(&move) ? &out_sum->waiting : &out_sum->running) += partitions;
         out_sum->bytes_left += move.bytes_left;
     }
-    if (out_sum->running + out_sum->waiting == 0 && regrouping_is_due(cluster)) {
+    if (out_sum->running + out_sum->waiting == 0 && moves != NULL && regrouping_is_due(cluster)) {
         out_sum->waiting = cluster->meta.partitions; /* for their new groups */
     }
     if (moves != NULL && moves->samples > 1) {

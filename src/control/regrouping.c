@@ -47,7 +47,7 @@ static uint32_t groups_wanted(struct cluster *cluster)
 
 bool regrouping_is_due(struct cluster *cluster)
 {
-    return cluster->consensus != NULL && groups_wanted(cluster) != cluster->consensus->count - 1;
+    return groups_wanted(cluster) != cluster->consensus->count - 1;
 }
 
 void regrouping_found(struct cluster *cluster)

@@ -63,7 +63,7 @@ enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct b
 {
     struct buffer old = { 0 };
     struct buffer unheard = { 0 };
-    for (uint32_t i = 0; cluster->consensus != NULL && i < cluster->members.count; i++) {
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
         if (member->number == cluster->consensus->options.node || member->state == MEMBER_LEFT) {
             continue;
@@ -93,17 +93,17 @@ enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct b
     return readiness;
 }
 
-bool upgrade_propose(struct cluster *cluster)
+enum upgrade_outcome upgrade_propose(struct cluster *cluster)
 {
-    if (cluster->consensus == NULL) {
-        return rise(cluster, VERSION_NEWEST);
+    if (cluster->consensus->is_lone) {
+        return rise(cluster, VERSION_NEWEST) ? UPGRADE_DONE : UPGRADE_UNWRITTEN;
     }
     struct buffer body = { 0 };
     members_upgrade_encode(VERSION_NEWEST, &body);
     bool is_proposed =
         shard_propose_entry(cluster->shard, GROUP_META, ENTRY_META, buffer_slice(&body));
     buffer_free(&body);
-    return is_proposed;
+    return is_proposed ? UPGRADE_PROPOSED : UPGRADE_NOT_NOW;
 }
 
 /* An upgrade may be among the entries that are not applied yet. */

@@ -40,7 +40,8 @@ enum upgrade_readiness {
 };
 /* Whether the version could rise now.  `advice` says what is to be done before it can. */
 enum upgrade_readiness upgrade_readiness(const struct cluster *cluster, struct buffer *advice);
-/* Of a lone node, or the meta group's leader that is ready.  False: not now. */
-MUST_USE bool upgrade_propose(struct cluster *cluster);
+enum upgrade_outcome { UPGRADE_PROPOSED, UPGRADE_NOT_NOW, UPGRADE_DONE, UPGRADE_UNWRITTEN };
+/* Of the meta group's leader that is ready. */
+MUST_USE enum upgrade_outcome upgrade_propose(struct cluster *cluster);
 /* The meta group's leader may take in a program that runs at no later version than this. */
 bool upgrade_admits(const struct cluster *cluster, uint32_t version_max);

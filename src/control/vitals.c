@@ -197,8 +197,7 @@ void vitals_step(struct cluster *cluster)
     timings_report(vitals, &tracer->samples, report);
     uint64_t self = members_number(cluster->meta.node_id);
     report_take(cluster, self, report);
-    if (cluster->consensus == NULL ||
-        !feature_is_on(shard->keyspace.cluster_version, FEATURE_VITALS_FRAME)) {
+    if (!feature_is_on(shard->keyspace.cluster_version, FEATURE_VITALS_FRAME)) {
         return;
     }
     for (uint32_t i = 0; i < cluster->members.count; i++) {

@@ -279,7 +279,7 @@ static void apply_options(struct node *node)
     aof_set_sync(node->shard.aof, config->appendfsync);
     node_tell_keyspace(config, &node->shard.keyspace);
     host_notify_follow(node);
-    if (node->cluster.consensus != NULL) {
+    if (node->cluster.forward != NULL) {
         node->cluster.consensus->options.request_timeout_ms = config->request_timeout;
         forward_set_timeout(node->cluster.forward, config->request_timeout);
         snapshot_transfers_set_rate(node->cluster.transfers, (uint64_t)config->migrate_rate << 20);

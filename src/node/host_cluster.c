@@ -83,9 +83,6 @@ static void member_self(const struct node *node, struct host_member *out)
 static uint32_t groups_held_by(const struct node *node, uint64_t number)
 {
     uint32_t held = 0;
-    if (node->cluster.consensus == NULL) {
-        return node->shard.keyspace.count;
-    }
     if (number != node->cluster.consensus->options.node) {
         return leader_hints_held(node->cluster.hints, number).partitions;
     }
@@ -111,10 +108,7 @@ static void member_trouble(const struct node *node, uint64_t number, struct host
     struct trouble_quorum quorum = trouble_quorum(&node->cluster, number);
     out->replicas_stuck = trouble_stuck(&node->cluster, number);
     out->has_faults = trouble_has_faults(&node->cluster, number);
-    bool is_lone = node->cluster.consensus == NULL;
-    out->disk = disk_state_name(!is_lone ? trouble_disk(&node->cluster, number)
-                                : aof_is_full(node->shard.aof) ? DISK_FULL
-                                                               : DISK_OK);
+    out->disk = disk_state_name(trouble_disk(&node->cluster, number));
     since_write(node, &quorum, out->no_majority_since);
 }
 
@@ -123,25 +117,22 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
     struct node *node = node_of(host);
     ASSERT(at < node->cluster.members.count);
     const struct member *member = &node->cluster.members.items[at];
-    bool is_member = node->cluster.consensus != NULL;
     bool has_left = member->state == MEMBER_LEFT;
-    uint64_t leader =
-        is_member ? consensus_replica(node->cluster.consensus, GROUP_META)->leader : member->number;
+    uint64_t leader = consensus_replica(node->cluster.consensus, GROUP_META)->leader;
     *out = (struct host_member){
         .role = member->number == leader ? "leader" : "follower",
         .state = has_left
                      ? "LEFT"
                      : coordinator_state_name(coordinator_state(&node->cluster, member->number)),
         .membership = member_state_name(member->state),
-        .is_linked = is_member && peers_link(node->cluster.peers, member->number, PEER_RAFT) != 0,
+        .is_linked = consensus_link(node->cluster.consensus, member->number, PEER_RAFT) != 0,
         .weight = member->weight,
         .version = coordinator_version(&node->cluster, member->number),
         .number = member->number,
         .port = member->port,
         .slot_port = member->slot_port,
         .cluster_port = member->cluster_port,
-        .partitions_led =
-            is_member ? groups_led_by(node, member->number) : node->shard.keyspace.count,
+        .partitions_led = groups_led_by(node, member->number),
         .partitions_held = groups_held_by(node, member->number),
         .memory_percent = leader_hints_held(node->cluster.hints, member->number).memory_percent,
         .virtual_nodes = cluster_targets(&node->cluster)->virtual_nodes[at],
@@ -227,7 +218,7 @@ static void replica_add(const struct node *node, const struct replica *replica,
 static void host_partition(struct host *host, uint32_t partition, struct host_partition *out)
 {
     const struct node *node = node_of(host);
-    if (node->cluster.consensus == NULL) {
+    if (node->cluster.consensus->is_lone) {
         lone_partition(node, partition, out);
         return;
     }
@@ -327,7 +318,7 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
         out->cluster_bytes_in = stats->bytes_in;
         out->cluster_bytes_out = stats->bytes_out;
     }
-    if (node->cluster.consensus == NULL) {
+    if (node->cluster.consensus->is_lone) {
         out->groups = out->raft_groups = out->raft_groups_led = 1;
         out->term = 1;
         return;

@@ -175,7 +175,7 @@ static enum host_change host_meet(struct host *host, const char *seed, struct bu
 {
     struct node *node = node_of(host);
     uint64_t keys = keyspace_stats(&node->shard.keyspace).keys;
-    if (node->cluster.consensus != NULL) {
+    if (!node->cluster.consensus->is_lone) {
         return refused(error, "ERR this node is a member of a cluster already");
     }
     if (node->cluster.data_dir == NULL || node->cluster.peers == NULL) {
@@ -220,13 +220,18 @@ static enum host_change host_upgrade(struct host *host, struct buffer *error)
     if (readiness != UPGRADE_READY) {
         return HOST_CHANGE_REFUSED;
     }
-    if (cluster->consensus != NULL) {
-        return upgrade_propose(cluster) ? HOST_CHANGE_OK : HOST_CHANGE_BUSY;
+    switch (upgrade_propose(cluster)) {
+    case UPGRADE_PROPOSED:
+        return HOST_CHANGE_OK;
+    case UPGRADE_NOT_NOW:
+        return HOST_CHANGE_BUSY;
+    case UPGRADE_DONE:
+        return HOST_CHANGE_DONE;
+    case UPGRADE_UNWRITTEN:
+        break;
     }
     error->size = 0;
-    return upgrade_propose(cluster)
-               ? HOST_CHANGE_DONE
-               : refused(error, "ERR the meta files cannot be written; see the log");
+    return refused(error, "ERR the meta files cannot be written; see the log");
 }
 
 /* ── moves ───────────────────────────────────────────────────────────────────────────────────── */
@@ -278,8 +283,7 @@ static void host_moves(struct host *host, struct host_moves *out)
 
 static uint32_t host_rebalance(struct host *host)
 {
-    struct node *node = node_of(host);
-    return node->cluster.consensus != NULL ? coordinator_rebalance(&node->cluster) : 0;
+    return coordinator_rebalance(&node_of(host)->cluster);
 }
 
 /* ── settings ────────────────────────────────────────────────────────────────────────────────── */
@@ -298,7 +302,7 @@ static void host_setting_get(struct host *host, uint32_t at, struct buffer *out)
     if (value == 0 && at == SETTING_REPLICATION_FACTOR) {
         value = node->config->replication_factor;
     } else if (value == 0 && at == SETTING_GROUPS) {
-        value = node->cluster.consensus == NULL ? node->config->groups : node->shard.keyspace.count;
+        value = node->shard.keyspace.count;
     }
     if (at == SETTING_GROUPS && value == GROUPS_AUTO) {
         buffer_append_text(out, "auto");
@@ -380,7 +384,7 @@ static enum host_change host_settings_set(struct host *host, const struct slice 
             return HOST_CHANGE_REFUSED;
         }
     }
-    if (node->cluster.consensus == NULL) {
+    if (node->cluster.consensus->is_lone) {
         return refused(error, "ERR this node is alone: the options of a cluster are set when it "
                               "has become one");
     }

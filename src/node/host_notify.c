@@ -9,6 +9,7 @@
 #include "config/config.h"
 #include "meta/roster.h"
 #include "node/node.h"
+#include "replication/consensus.h"
 
 void host_notify_follow(struct node *node)
 {
@@ -28,7 +29,7 @@ void host_notify_follow(struct node *node)
 
 bool host_is_member(struct host *host)
 {
-    return ((const struct node *)host->node)->cluster.consensus != NULL;
+    return !((const struct node *)host->node)->cluster.consensus->is_lone;
 }
 
 enum host_change host_events_set(struct host *host, uint32_t classes)

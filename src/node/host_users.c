@@ -12,6 +12,7 @@
 #include "io/log.h"
 #include "meta/user_list.h"
 #include "node/node.h"
+#include "replication/consensus.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -187,7 +188,7 @@ static enum host_change host_users_set(struct host *host, struct slice text, str
     if (!is_good) {
         return HOST_CHANGE_REFUSED;
     }
-    if (cluster->consensus != NULL) {
+    if (!cluster->consensus->is_lone) {
         struct buffer body = { 0 };
         user_list_change_encode(text, &body);
         bool is_proposed =

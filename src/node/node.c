@@ -123,10 +123,7 @@ int node_run_once(struct node *node)
     scrub_step(&node->scrub, now_ns);
     snapshots_step(&node->snapshots);
     verify_step(node->cluster.verify);
-    if (node->cluster.consensus != NULL) {
-        consensus_flush(shard->consensus);
-        trace_logged(shard->answers.tracer, aof_stats(shard->aof).next_sequence - 1);
-    }
+    node->cluster.role->flush(&node->cluster);
     bool is_lingering = must_linger(node, events);
     if (!is_lingering) {
         aof_flush(shard->aof, now_ns);
@@ -171,7 +168,7 @@ static bool must_linger(struct node *node, uint32_t events)
 {
     size_t ready = aof_ready_bytes(node->shard.aof);
     bool is_first = node->lingered == 0;
-    bool lingers = node->cluster.consensus != NULL && ready > 0 && ready < LINGER_BYTES &&
+    bool lingers = node->cluster.members.count > 1 && ready > 0 && ready < LINGER_BYTES &&
                    node->lingered < LINGER_MAX && (is_first || events > 0);
     node->lingered = lingers ? node->lingered + 1 : 0;
     return lingers;
@@ -227,8 +224,7 @@ static uint64_t next_deadline_ns(const struct node *node)
 {
     bool has_work = server_has_work(node->server) || node->has_more_due ||
                     node->shard.has_more_fields || relief_has_work(&node->relief) ||
-                    snapshots_has_work(&node->snapshots) || verify_has_work(node->cluster.verify) ||
-                    member_has_work(&node->cluster);
+                    snapshots_has_work(&node->snapshots) || verify_has_work(node->cluster.verify);
     if (has_work) {
         return 0;
     }
@@ -323,11 +319,11 @@ static bool configure_eviction(struct node *node)
                            eviction_of(config->maxmemory_policy));
 }
 
-/* Others write to a member also while it pauses its clients. */
+/* Other members write to it also while it pauses its clients. */
 static bool may_evict(const struct node *node)
 {
     return node->evict.is_on &&
-           (node->cluster.consensus != NULL ? pipeline_lets_evict
+           (node->cluster.members.count > 1 ? pipeline_lets_evict
                                             : pipeline_lets_log)(&node->pipeline);
 }
 
@@ -538,11 +534,7 @@ static bool stop_is_complete(struct node *node)
     if (node->stop_waits_snapshot && node->snapshots.is_running) {
         return false;
     }
-    bool is_idle = !server_has_work(node->server) &&
-                   (node->cluster.consensus == NULL ? !pipeline_is_busy(&node->pipeline)
-                                                    : (node->pipeline.queues.count == 0 &&
-                                                       coordinator_may_stop(&node->cluster) &&
-                                                       !forward_has_lent(node->cluster.forward))) &&
+    bool is_idle = !server_has_work(node->server) && node->cluster.role->may_stop(&node->cluster) &&
                    !server_has_gaps(node->server);
     return is_idle || io_clock_ns(node->io) >= node->stop_deadline_ns;
 }
@@ -589,10 +581,9 @@ void node_deinit(struct node *node)
         snapshots_deinit(&node->snapshots);
     }
     pipeline_deinit(&node->pipeline);
-    bool was_member = node->cluster.consensus != NULL;
     snapshot_transfers_free(
         node->cluster.transfers); /* before the log: it waits for files of its own */
-    if (was_member && node->shard.aof != NULL && aof_failure(node->shard.aof) == 0) {
+    if (node->shard.aof != NULL && aof_failure(node->shard.aof) == 0) {
         consensus_hint_all(node->cluster.consensus);
     }
     if (node->server != NULL) {
@@ -607,9 +598,7 @@ void node_deinit(struct node *node)
             is_clean = aof_close(node->shard.aof) == 0 && !was_failed &&
                        node->cluster.is_stopping && recovery_is_settled(node->cluster.consensus);
         }
-        if (was_member) {
-            cluster_end(&node->cluster);
-        }
+        node->cluster.role->end(&node->cluster);
         push_free(node->pipeline.push);
         script_engine_free(node->shard.keyspace.scripts);
         shard_deinit(&node->shard);

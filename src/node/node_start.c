@@ -284,6 +284,7 @@ static int load_members(struct node *node, const struct recovery_result *result,
     if (!node->cluster.meta.is_clustered) {
         cluster_self(&node->cluster, &self);
         members_found(&node->cluster.members, &self);
+        node->cluster.members.settings.values[SETTING_GROUPS] = node->config->groups;
         return 0;
     }
     node->cluster.members = result->members;
@@ -407,6 +408,8 @@ int node_serve(struct node *node, char *error, size_t error_size)
     shard_init(&node->shard, node->io, members_number(node->cluster.meta.node_id),
                node->cluster.meta.partitions, node->cluster.meta.hash_seed, &node->meter);
     node->shard.consensus->members = &node->cluster.members;
+    node->cluster.consensus = node->shard.consensus;
+    node->cluster.role = &lone_role;
     node_tell_keyspace(config, &node->shard.keyspace);
     node->shard.keyspace.cluster_version = node->cluster.meta.cluster_version;
     node->has_shard = true;

@@ -11,9 +11,7 @@ void sentinel_tick(struct node *node)
 {
     const struct consensus *consensus = node->cluster.consensus;
     const struct member *leader =
-        consensus == NULL
-            ? NULL
-            : members_find(&node->cluster.members, consensus_replica(consensus, 0)->leader);
+        members_find(&node->cluster.members, consensus_replica(consensus, 0)->leader);
     struct sentinel *last = &node->sentinel;
     if (leader == NULL || (leader->port == last->port && strcmp(leader->host, last->host) == 0)) {
         return;

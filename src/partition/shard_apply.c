@@ -69,7 +69,7 @@ void shard_stage_free(struct shard_stage *stage)
 /* Lone node: durable is committed. */
 static void apply_lone(struct shard *shard)
 {
-    struct replica *replica = consensus_whole(shard->consensus);
+    struct replica *replica = shard->consensus->replicas[0];
     struct aof_record record;
     uint32_t count = 0;
     while (aof_durable_next(shard->aof, &record)) {

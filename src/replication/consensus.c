@@ -141,9 +141,6 @@ struct consensus *consensus_new(const struct consensus_ground *ground,
 
 void consensus_free(struct consensus *consensus)
 {
-    if (consensus == NULL) {
-        return;
-    }
     for (uint32_t i = 0; i < consensus->count; i++) {
         replica_free(consensus->replicas[i]);
     }

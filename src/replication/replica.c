@@ -231,6 +231,8 @@ static void take_hint(struct replica *replica)
 void replica_refresh(struct replica *replica)
 {
     const struct raft *raft = replica->raft;
+    uint64_t at = 0;
+    replica->has_others = raft_config(raft, &at)->members_count > 1;
     replica->role = raft_role(raft);
     replica->term = raft_term(raft);
     replica->leader = raft_leader(raft);

@@ -70,7 +70,8 @@ struct replica {
     enum raft_role role;
     uint64_t term, leader, commit_index;
     uint64_t hint_term, hint_leader; /* leader 0: nobody leads in that term any more */
-    bool is_vacant; /* holds nothing of the group, and does not vote, as far as it knows */
+    bool is_vacant;  /* holds nothing of the group, and does not vote, as far as it knows */
+    bool has_others; /* its group has other replicas, voters or not */
     bool is_lease_known;
     uint64_t lease_ms; /* is_lease_known: raft_lease_until_ms */
 
@@ -157,10 +158,10 @@ static inline bool replica_is_leader(const struct replica *replica)
 {
     return replica->role == RAFT_LEADER;
 }
-/* It leads as the only voter: no majority can be lost, and no other replica knows better. */
-static inline bool replica_is_sole(struct replica *replica)
+/* It leads, and is the only one: no majority can be lost, and nobody else could be asked. */
+static inline bool replica_is_sole(const struct replica *replica)
 {
-    return replica_lease_until_ms(replica) == UINT64_MAX;
+    return !replica->has_others && replica_is_leader(replica);
 }
 /* Nothing of the group is here nor on its way, and nothing that was here is missed. */
 static inline bool replica_is_empty(const struct replica *replica)

@@ -337,7 +337,7 @@ static bool are_any_here(const struct pipeline *pipeline, const struct staged *s
 {
     const struct shard *shard = pipeline->shard;
     struct replica *whole = consensus_whole(shard->consensus);
-    if (whole != NULL) { /* a sole voter loses nothing by answering as the leader */
+    if (whole != NULL) { /* a sole replica loses nothing by answering as the leader */
         return !replica_is_sole(whole) && route_may_read_replica(pipeline, whole, staged->conn);
     }
     bool are_here = !may_leave_group(shard, staged);

@@ -23,7 +23,7 @@ enum { QUIET_S = 4 };
 static bool is_inside(const struct sim_machine *machine)
 {
     return machine->is_serving && machine->node->is_serving &&
-           machine->node->cluster.consensus != NULL && !machine->node->cluster.meta.is_outside;
+           machine->node->cluster.role == &member_role && !machine->node->cluster.meta.is_outside;
 }
 
 static bool all_are_there(const struct sim *sim)

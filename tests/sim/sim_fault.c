@@ -119,7 +119,7 @@ static void clock_rate(struct sim *sim)
 
 static void failover(struct sim *sim, struct sim_machine *machine, bool all)
 {
-    if (machine->is_serving && machine->node->cluster.consensus != NULL) {
+    if (machine->is_serving && machine->node->cluster.role == &member_role) {
         uint32_t group = (uint32_t)prng_below(&sim->prng, SIM_PARTITIONS);
         (void)coordinator_failover(&machine->node->cluster, all ? UINT32_MAX : group,
                                    /* target= */ 0);

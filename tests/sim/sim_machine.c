@@ -176,7 +176,7 @@ static void shorten_log(struct sim_machine *machine)
 {
     const struct sim *sim = machine->sim;
     struct consensus *consensus = machine->node->cluster.consensus;
-    if (consensus != NULL && sim->plan.lag_entries != 0) {
+    if (machine->node->cluster.role == &member_role && sim->plan.lag_entries != 0) {
         consensus->lag_entries =
             sim->phase == PHASE_SAFETY ? sim->plan.lag_entries : LAG_ENTRIES_MAX;
     }

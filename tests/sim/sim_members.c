@@ -59,7 +59,7 @@ static uint64_t number_of(const struct sim_machine *machine)
 /* It serves, as a member. */
 static bool serves(const struct sim_machine *machine)
 {
-    return machine->is_serving && machine->node->cluster.consensus != NULL &&
+    return machine->is_serving && machine->node->cluster.role == &member_role &&
            machine->node->is_serving;
 }
 

@@ -12,7 +12,7 @@
 static const struct replica *replica_of(const struct sim_machine *machine, uint32_t group)
 {
     const struct consensus *consensus = machine->node->cluster.consensus;
-    if (consensus == NULL) {
+    if (machine->node->cluster.role != &member_role) {
         return NULL;
     }
     return consensus_replica(consensus, group == SIM_GROUP_META ? (uint32_t)GROUP_META : group);

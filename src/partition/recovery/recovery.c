@@ -721,7 +721,7 @@ void recovery_logs_drop(struct recovery_result *result)
 
 bool recovery_is_settled(const struct consensus *consensus)
 {
-    for (uint32_t i = 0; consensus != NULL && i < consensus->count; i++) {
+    for (uint32_t i = 0; i < consensus->count; i++) {
         const struct replica *replica = consensus->replicas[i];
         if (raft_is_suspect(replica->raft) && !replica->is_vacated) {
             return false;
@@ -810,7 +810,7 @@ static int open_log(struct recovery *recovery)
         aof_adopt_segment(shard->aof, number, first, bytes);
     }
     recovery->result->next_segment = recovery->next_segment;
-    struct replica *whole = consensus_whole(shard->first);
+    struct replica *whole = shard->first->replicas[0];
     whole->window_last = whole->commit_index = whole->applied = recovery->next_sequence - 1;
     if (!recovery->is_clustered) {
         place_groups(shard, recovery->next_sequence);

@@ -18,6 +18,20 @@ enum {
     SNAPSHOT_RETRY_MS = 10000, /* after a failed round (disk full) before the next automatic one */
 };
 
+/* What depends on whose log it is: a lone node's, in which each partition numbers its own entries,
+ * or that of Raft groups. */
+struct log_rules {
+    /* Both generations of files are needed, since no peer could make up for the newest.  So a new
+     * file has to have a new index. */
+    bool needs_older;
+    bool (*needs_file)(const struct shard *shard, uint32_t partition);
+    /* Notes where in the log the view stands, and among which members. */
+    void (*place)(struct snapshots *snapshots, struct raft_config *out_config);
+    void (*release)(struct snapshots *snapshots);
+};
+
+static const struct log_rules *rules_of(const struct snapshots *snapshots);
+static bool awaits_index(const struct snapshots *snapshots);
 static void round_finish(struct snapshots *snapshots);
 static void release_step(struct snapshots *snapshots);
 static void group_begin_next(struct snapshots *snapshots);
@@ -202,9 +216,7 @@ bool snapshots_has_work(const struct snapshots *snapshots)
     }
     switch (snapshot_writer_state(snapshots->writer)) {
     case SNAPSHOT_IDLE: /* else it waits for its empty entry, or for the log to be synced */
-        return snapshots->view == NULL &&
-               !(snapshots->shard->consensus->is_lone &&
-                 !replica_is_drained(consensus_whole(snapshots->shard->consensus)));
+        return snapshots->view == NULL && !awaits_index(snapshots);
     case SNAPSHOT_WAITING:
         return false;
     case SNAPSHOT_READY:
@@ -217,23 +229,38 @@ bool snapshots_has_work(const struct snapshots *snapshots)
 
 /* ── one group ───────────────────────────────────────────────────────────────────────────────── */
 
-/* True when the group's newest snapshot does not hold its newest entry, or when an older
- * generation pins the log: then an empty entry makes a new index, and so a new file.  A member
- * cannot make one: a file that it wants anew takes the place of that with the same index. */
-static bool group_needs_file(struct snapshots *snapshots, uint32_t number)
+static bool is_stale(const struct group *group, uint64_t applied)
 {
-    struct shard *shard = snapshots->shard;
-    struct group *group = &shard->groups[number];
-    uint64_t applied = shard->consensus->is_lone ? group->applied : shard_applied(shard, number);
-    if (group->is_damaged || (group->last_index == 0 && applied == 0)) {
+    return applied != group->snapshot_index || (group->wants_snapshot && applied > 0);
+}
+
+/* Also when an older generation pins the log. */
+static bool lone_needs_file(const struct shard *shard, uint32_t partition)
+{
+    const struct group *group = &shard->groups[partition];
+    return group->last_index + group->applied > 0 &&
+           (is_stale(group, group->applied) || group->needed_sequence != UINT64_MAX);
+}
+
+/* A file that is wanted anew takes the place of that with the same index. */
+static bool raft_needs_file(const struct shard *shard, uint32_t partition)
+{
+    const struct group *group = &shard->groups[partition];
+    const struct replica *replica = consensus_replica(shard->consensus, partition);
+    uint64_t applied = shard_applied(shard, partition);
+    return group->last_index + applied > 0 && is_stale(group, applied) && !replica->is_purging &&
+           applied == replica->applied;
+}
+
+/* The next partition has nothing applied that its newest file lacks, but will have. */
+static bool awaits_index(const struct snapshots *snapshots)
+{
+    if (!snapshots_need_older(snapshots) ||
+        snapshots->next_group == snapshots->shard->keyspace.count) {
         return false;
     }
-    bool is_stale = applied != group->snapshot_index || (group->wants_snapshot && applied > 0);
-    if (!shard->consensus->is_lone) {
-        const struct replica *replica = consensus_replica(shard->consensus, number);
-        return is_stale && !replica->is_purging && applied == replica->applied;
-    }
-    return is_stale || group->needed_sequence != UINT64_MAX;
+    const struct group *group = &snapshots->shard->groups[snapshots->next_group];
+    return group->applied == group->snapshot_index && group->last_index > group->applied;
 }
 
 /* Opens the view of the next group, or ends the round. */
@@ -241,7 +268,8 @@ static void group_begin_next(struct snapshots *snapshots)
 {
     struct shard *shard = snapshots->shard;
     while (snapshots->next_group < shard->keyspace.count &&
-           !group_needs_file(snapshots, snapshots->next_group)) {
+           (shard->groups[snapshots->next_group].is_damaged ||
+            !rules_of(snapshots)->needs_file(shard, snapshots->next_group))) {
         snapshots->next_group++;
     }
     if (snapshots->next_group == shard->keyspace.count) {
@@ -249,7 +277,7 @@ static void group_begin_next(struct snapshots *snapshots)
         return;
     }
     struct group *group = &shard->groups[snapshots->next_group];
-    if (group->applied == group->snapshot_index && shard->consensus->is_lone) {
+    if (group->applied == group->snapshot_index && snapshots_need_older(snapshots)) {
         if (group->last_index == group->applied) {
             shard_propose_entry(shard, snapshots->next_group, ENTRY_NOOP, (struct slice){ 0 });
         }
@@ -259,8 +287,28 @@ static void group_begin_next(struct snapshots *snapshots)
     view_begin(snapshots, shard->groups + snapshots->group);
 }
 
-/* Opens the view, and notes what it shows.  Of a replicated group `term` belongs to its newest
- * entry, which may not be applied. */
+static void lone_place(struct snapshots *snapshots, struct raft_config *out_config)
+{
+    (void)out_config;
+    snapshots->view_covers = snapshots->shard->consensus->replicas[0]->applied;
+    snapshots->view_sequence = snapshots->view_covers;
+}
+
+/* The partition's own `term` belongs to its newest entry, which may not be applied. */
+static void raft_place(struct snapshots *snapshots, struct raft_config *out_config)
+{
+    const struct shard *shard = snapshots->shard;
+    const struct replica *replica = consensus_replica(shard->consensus, snapshots->group);
+    struct group_place place = { shard->consensus->layout, replica->applied_end };
+    group_aux_encode_place(&place, &snapshots->aux);
+    *out_config = replica->applied_config;
+    snapshots->meta.index = replica->applied;
+    snapshots->meta.term = replica->applied_term;
+    snapshots->view_sequence = aof_recorded(shard->aof);
+    snapshots->view_covers = first_unapplied(shard, snapshots->group) - 1;
+}
+
+/* Opens the view, and notes what it shows. */
 static void view_begin(struct snapshots *snapshots, const struct group *group)
 {
     const struct shard *shard = snapshots->shard;
@@ -274,17 +322,7 @@ static void view_begin(struct snapshots *snapshots, const struct group *group)
         .time_ms = group->time_ms,
         .sequence = aof_recorded(shard->aof),
     };
-    snapshots->view_sequence = snapshots->view_covers = consensus_whole(shard->first)->applied;
-    if (!shard->consensus->is_lone) {
-        const struct replica *replica = consensus_replica(shard->consensus, snapshots->group);
-        struct group_place place = { shard->consensus->layout, replica->applied_end };
-        group_aux_encode_place(&place, &snapshots->aux);
-        config = replica->applied_config;
-        snapshots->meta.index = replica->applied;
-        snapshots->meta.term = replica->applied_term;
-        snapshots->view_sequence = aof_recorded(shard->aof);
-        snapshots->view_covers = first_unapplied(shard, snapshots->group) - 1;
-    }
+    rules_of(snapshots)->place(snapshots, &config);
     group_aux_encode(&config, &shard->sessions[snapshots->group], &snapshots->aux);
     snapshots->view = kv_view_begin(shard->keyspace.partitions[snapshots->group]);
 }
@@ -367,18 +405,36 @@ static uint64_t needed_by_groups(const struct shard *shard, uint64_t sequence)
     return sequence;
 }
 
-static void release_log(struct snapshots *snapshots)
+static void lone_release(struct snapshots *snapshots)
 {
     struct shard *shard = snapshots->shard;
-    if (shard->damaged_count > 0) {
-        return; /* what is left of the log shows the damage to the next start */
+    uint64_t next = shard->consensus->replicas[0]->applied + 1;
+    aof_release(shard->aof, needed_by_groups(shard, next));
+}
+
+static void raft_release(struct snapshots *snapshots)
+{
+    snapshots->release = RELEASE_MEMBERS;
+    release_step(snapshots);
+}
+
+static const struct log_rules *rules_of(const struct snapshots *snapshots)
+{
+    static const struct log_rules lone = { true, lone_needs_file, lone_place, lone_release };
+    static const struct log_rules raft = { false, raft_needs_file, raft_place, raft_release };
+    return snapshots->shard->consensus->is_lone ? &lone : &raft;
+}
+
+bool snapshots_need_older(const struct snapshots *snapshots)
+{
+    return rules_of(snapshots)->needs_older;
+}
+
+static void release_log(struct snapshots *snapshots)
+{
+    if (snapshots->shard->damaged_count == 0) { /* else the log shows it to the next start */
+        rules_of(snapshots)->release(snapshots);
     }
-    if (!shard->consensus->is_lone) {
-        snapshots->release = RELEASE_MEMBERS;
-        release_step(snapshots);
-        return;
-    }
-    aof_release(shard->aof, needed_by_groups(shard, consensus_whole(shard->first)->applied + 1));
 }
 
 /* A group whose newest snapshot holds all that is applied does without the one before: what it

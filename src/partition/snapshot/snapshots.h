@@ -83,3 +83,5 @@ bool snapshots_round_done(const struct snapshots *snapshots, uint64_t round);
 bool snapshots_last_ok(const struct snapshots *snapshots);
 /* Member: the meta file holds the list of members as of this entry of the meta group. */
 void snapshots_members_written(struct snapshots *snapshots, uint64_t index);
+/* Whether the older generation of a partition's files is needed beside the newest. */
+bool snapshots_need_older(const struct snapshots *snapshots);

@@ -83,19 +83,14 @@ void verify_leave_groups(struct verify *verify)
 
 uint64_t verify_self(const struct verify *verify)
 {
-    const struct consensus *consensus = verify->shard->consensus;
-    return !consensus->is_lone ? consensus->options.node : 0;
+    return verify->shard->consensus->options.node;
 }
 
 bool verify_leads(const struct verify *verify, uint32_t group)
 {
-    const struct consensus *consensus = verify->shard->consensus;
-    if (verify->shard->groups[group].is_damaged) {
-        return false;
-    }
-    const struct replica *replica =
-        !consensus->is_lone ? consensus_replica(consensus, group) : NULL;
-    return replica == NULL || (replica_is_leader(replica) && !replica->has_transfer);
+    const struct replica *replica = consensus_replica(verify->shard->consensus, group);
+    return !verify->shard->groups[group].is_damaged && replica_is_leader(replica) &&
+           !replica->has_transfer;
 }
 
 void verify_note(struct verify *verify, const struct verify_finding *finding)
@@ -117,17 +112,22 @@ struct verify_stats verify_stats(const struct verify *verify)
 
 /* ── what is compared, and when ──────────────────────────────────────────────────────────────── */
 
-static bool is_wide(const struct verify *verify)
+/* Comparing it makes other partitions pause, too. */
+static bool pauses_others(const struct verify *verify, uint32_t partition)
 {
-    return !verify->shard->consensus->is_lone && verify->shard->consensus->shift > 0;
+    const struct replica *replica = consensus_replica(verify->shard->consensus, partition);
+    return replica->width > 1 && replica->has_others;
 }
 
 /* Whether one more round may begin. */
 static bool has_room(const struct verify *verify)
 {
     uint64_t entries = 0;
-    for (uint32_t i = 0; is_wide(verify) && i < verify->rounds_count; i++) {
+    for (uint32_t i = 0; i < verify->rounds_count; i++) {
         const struct verify_round *round = verify->rounds[i];
+        if (!pauses_others(verify, round->look.group)) {
+            continue;
+        }
         entries += kv_stats(verify->shard->keyspace.partitions[round->look.group])->keys *
                    (uint64_t)__builtin_popcountll(round->leaves) / REPAIR_CHILDREN;
     }
@@ -138,8 +138,8 @@ static bool has_room(const struct verify *verify)
 static uint32_t turn_leaves(const struct verify *verify, uint32_t partition)
 {
     uint64_t keys = kv_stats(verify->shard->keyspace.partitions[partition])->keys;
-    uint64_t leaves =
-        (is_wide(verify) ? WIDE_ENTRIES : TURN_ENTRIES) / (keys / REPAIR_CHILDREN + 1);
+    uint64_t leaves = (pauses_others(verify, partition) ? WIDE_ENTRIES : TURN_ENTRIES) /
+                      (keys / REPAIR_CHILDREN + 1);
     return leaves > REPAIR_CHILDREN ? REPAIR_CHILDREN : (uint32_t)leaves + (leaves == 0);
 }
 
@@ -158,10 +158,12 @@ static uint64_t some_of(const struct verify *verify, uint32_t partition, uint64_
 static void look_at_wanted(struct verify *verify)
 {
     uint64_t now_ms = verify->shard->timer_ms;
-    bool has_disputes = !verify->shard->consensus->is_lone && verify->shard->disputed_count > 0;
+    bool has_disputes = verify->shard->disputed_count > 0;
     for (uint32_t i = 0; i < verify->shard->keyspace.count; i++) {
         struct verify_group *group = &verify->groups[i];
-        uint64_t disputed = has_disputes ? verify->shard->groups[i].disputed : 0; /* may be over */
+        bool may_be_over =
+            has_disputes && consensus_replica(verify->shard->consensus, i)->has_others;
+        uint64_t disputed = may_be_over ? verify->shard->groups[i].disputed : 0;
         uint64_t wanted = group->suspects | group->unseen | disputed;
         if (LIKELY(wanted == 0) || group->is_busy || now_ms < group->retry_ms ||
             !verify_leads(verify, i) || !has_room(verify)) {
@@ -225,7 +227,7 @@ static bool has_changed(const struct verify *verify, uint32_t partition)
 {
     uint64_t applied = verify->shard->groups[partition].applied;
     uint64_t compared = verify->groups[partition].compared_index;
-    return is_wide(verify) ? applied > compared : applied != compared;
+    return verify->shard->consensus->shift > 0 ? applied > compared : applied != compared;
 }
 
 /* The kept sums of partitions that were written. */
@@ -246,7 +248,7 @@ static void look_around(struct verify *verify)
 static void tell_suspects(struct verify *verify)
 {
     const struct consensus *consensus = verify->shard->consensus;
-    for (uint32_t i = 0; !consensus->is_lone && i < verify->shard->keyspace.count; i++) {
+    for (uint32_t i = 0; i < verify->shard->keyspace.count; i++) {
         struct verify_group *group = &verify->groups[i];
         uint64_t leader = group->suspects != 0 ? consensus_replica(consensus, i)->leader : 0;
         if (LIKELY(leader == 0) || leader == verify_self(verify)) {

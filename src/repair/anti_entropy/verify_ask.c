@@ -421,8 +421,7 @@ static bool has_leader_in_reach(const struct verify *verify, const struct wait *
             continue;
         }
         if (verify_leads(verify, i) ||
-            (!consensus->is_lone &&
-             peers_link(verify->peers, consensus_replica(consensus, i)->leader, PEER_RAFT) != 0)) {
+            consensus_link(consensus, consensus_replica(consensus, i)->leader, PEER_RAFT) != 0) {
             return true;
         }
     }
@@ -437,7 +436,7 @@ static void ask_everybody(struct verify *verify, struct wait *wait)
         wait->served_ms = verify->shard->timer_ms;
     }
     on_ask(verify, /* asker= */ 0, wait->id, &wait->request);
-    for (uint32_t i = 0; !consensus->is_lone && i < consensus->members->count; i++) {
+    for (uint32_t i = 0; i < consensus->members->count; i++) {
         uint64_t node = consensus->members->items[i].number;
         uint64_t link = 0;
         char *to =

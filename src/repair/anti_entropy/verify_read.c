@@ -54,8 +54,7 @@ static void answer_bad(const struct reader *reader, const struct reading *readin
 
 static struct replica *replica_of(const struct reader *reader, uint32_t group)
 {
-    struct consensus *consensus = reader->shard->consensus;
-    return !consensus->is_lone ? consensus_replica(consensus, group) : NULL;
+    return consensus_replica(reader->shard->consensus, group);
 }
 
 static int32_t find(const struct reader *reader, uint32_t group)
@@ -72,13 +71,11 @@ static int32_t find(const struct reader *reader, uint32_t group)
 static void halt_follow(struct reader *reader, uint32_t partition)
 {
     struct replica *replica = replica_of(reader, partition);
-    if (replica == NULL) {
-        return;
-    }
     replica->halt_index = 0;
     for (uint32_t i = 0; i < reader->count; i++) {
         const struct verify_look *look = &reader->readings[i]->look;
-        if (group_owns(replica->group, look->group) && look->index >= replica->applied &&
+        if (!look->is_unpinned && group_owns(replica->group, look->group) &&
+            look->index >= replica->applied &&
             (replica->halt_index == 0 || look->index < replica->halt_index)) {
             replica->halt_index = look->index;
         }
@@ -348,7 +345,7 @@ static bool has_arrived(const struct reader *reader, const struct reading *readi
     const struct replica *replica = replica_of(reader, look->group);
     const struct group *group = &reader->shard->groups[look->group];
     *out_is_lost = group->is_damaged;
-    if (replica == NULL) {
+    if (look->is_unpinned) {
         return !group->is_damaged;
     }
     bool is_here = (replica->applied == look->index && replica->applied_term == look->term) ||
@@ -370,7 +367,7 @@ void reader_on_look(struct reader *reader, const struct peer_event *event)
         return;
     }
     const struct replica *replica = replica_of(reader, look.group);
-    bool is_of_leader = replica != NULL && replica->leader == event->number; /* it may come late */
+    bool is_of_leader = replica->leader == event->number; /* it may come late */
     if (is_of_leader || MUTANT(MUT_DISPUTE_BY_ANYBODY)) {
         shard_set_disputed(reader->shard, look.group, look.disputed);
     }

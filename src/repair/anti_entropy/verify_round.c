@@ -49,10 +49,11 @@ static void look_at_end(const struct verify *verify, struct verify_look *look)
     const struct shard *shard = verify->shard;
     look->disputed = shard->groups[look->group].disputed;
     look->index = shard->groups[look->group].applied;
-    if (shard->consensus->is_lone) {
+    const struct replica *replica = consensus_replica(shard->consensus, look->group);
+    look->is_unpinned = !replica->has_others;
+    if (look->is_unpinned) {
         return;
     }
-    const struct replica *replica = consensus_replica(shard->consensus, look->group);
     uint8_t kind = 0;
     look->index = raft_last_index(replica->raft);
     if (!raft_entry_at(replica->raft, look->index, &look->term, &kind)) {
@@ -116,11 +117,6 @@ static void ask_all(struct verify *verify, struct verify_round *round, enum veri
 static bool find_members(const struct verify *verify, struct verify_round *round)
 {
     const struct consensus *consensus = verify->shard->consensus;
-    if (consensus->is_lone) {
-        round->members_count = 1; /* node 0: this one */
-        round->voters = 1;
-        return true;
-    }
     const struct replica *replica = consensus_replica(consensus, round->look.group);
     uint64_t at = 0;
     const struct raft_config *config = raft_config(replica->raft, &at);
@@ -335,7 +331,7 @@ static void note_disputed(struct verify *verify, const struct verify_round *roun
     log_event(verify->log, LOG_ERROR, "replicas_disputed", LOG_U64("partition", group),
               LOG_U64("keys", keys),
               LOG_STR("meaning",
-                      verify->shard->consensus->is_lone
+                      round->members_count == 1
                           ? "memory does not hold what was written: reads of this partition are "
                             "refused; restart the node, its files are right"
                           : "its replicas differ and no majority agrees: reads of it other than at "
@@ -346,7 +342,7 @@ static void note_disputed(struct verify *verify, const struct verify_round *roun
  * operator's word for it needs no majority. */
 static void end_dispute_alone(struct verify *verify, uint32_t group)
 {
-    if (!verify->shard->consensus->is_lone && verify->shard->groups[group].disputed != 0 &&
+    if (verify->shard->groups[group].disputed != 0 &&
         verify_asks_trusted(verify, group) == verify_self(verify)) {
         shard_set_disputed(verify->shard, group, 0);
     }
@@ -669,8 +665,7 @@ bool verify_round_step(struct verify *verify, struct verify_round *round)
 {
     const struct consensus *consensus = verify->shard->consensus;
     if (!verify_leads(verify, round->look.group) || round->members_count == 0 ||
-        (!consensus->is_lone &&
-         consensus_replica(consensus, round->look.group)->term != round->term)) {
+        consensus_replica(consensus, round->look.group)->term != round->term) {
         return false;
     }
     if (round->look.mode == VERIFY_HOLD) {

@@ -58,6 +58,7 @@ struct verify_look {
     uint64_t salt;        /* which parts of very large values are read */
     uint64_t index, term; /* of the entry that was applied last */
     uint64_t disputed;    /* struct group, as the leader has it */
+    bool is_unpinned;     /* there is no other replica: it is read while writes go on; not sent */
 };
 
 struct verify_seen {

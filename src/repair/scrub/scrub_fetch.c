@@ -13,7 +13,7 @@
 void scrub_fetch_want(struct scrub_fetch *fetch, uint32_t partition)
 {
     bool is_asked = fetch->id != 0 && (fetch->asked == VERIFY_ALL || fetch->asked == partition);
-    if (fetch->shard->consensus->is_lone || is_asked || MUTANT(MUT_SCRUB_ASKS_NOBODY)) {
+    if (fetch->shard->consensus->members->count < 2 || is_asked || MUTANT(MUT_SCRUB_ASKS_NOBODY)) {
         return;
     }
     fetch->wanted = fetch->is_wanted && fetch->wanted != partition ? VERIFY_ALL : partition;

@@ -115,13 +115,12 @@ static enum need mend_snapshot(struct scrub_mend *mend, struct scrub_flaw *flaw)
     struct shard *shard = mend->snapshots->shard;
     struct group *group = &shard->groups[flaw->file.group];
     uint64_t index = flaw->file.number;
-    bool is_lone = shard->consensus->is_lone;
-    if (!is_lone && consensus_replica(shard->consensus, flaw->file.group)->is_vacated) {
+    if (consensus_replica(shard->consensus, flaw->file.group)->is_vacated) {
         return NEED_NOTHING; /* its files go anyway */
     }
-    /* A member does without the older generation: what it might lack its peers have. */
     group->wants_snapshot |=
-        index > group->snapshot_index || (is_lone && index == group->snapshot_index_before);
+        index > group->snapshot_index ||
+        (snapshots_need_older(mend->snapshots) && index == group->snapshot_index_before);
     if (group->wants_snapshot) {
         return NEED_ROUND;
     }

@@ -11,7 +11,7 @@
 void check_levels_turn(const struct sim_machine *machine)
 {
     const struct quorum *quorum = machine->node->cluster.quorum;
-    if (quorum == NULL || machine->node->cluster.consensus == NULL) {
+    if (quorum == NULL) {
         return;
     }
     struct quorum_stats stats = quorum_stats(quorum);

@@ -153,7 +153,7 @@ static bool are_groups_settled(const struct sim *sim, char *out_why, size_t why_
     for (uint32_t i = 0; i < sim->count; i++) {
         struct cluster *cluster = &sim->machines[i].node->cluster;
         if ((sim->core >> i & 1) != 0 && sim->machines[i].is_serving &&
-            cluster->consensus != NULL &&
+            cluster->role == &member_role &&
             (cluster->members.attempt.number > cluster->consensus->attempts_over ||
              (are_all_in_core(sim) && regrouping_is_due(cluster)))) {
             (void)snprintf(out_why, why_size, "node%u: the groups are not as many as wanted",

@@ -116,8 +116,7 @@ static void check_same(struct life *one, struct life *other)
     CHECK_EQ(one->result.damages, other->result.damages);
     CHECK_EQ(one->result.newest_ms, other->result.newest_ms);
     CHECK_EQ(one->shard.damaged_count, other->shard.damaged_count);
-    CHECK_EQ(consensus_whole(one->shard.first)->applied,
-             consensus_whole(other->shard.first)->applied);
+    CHECK_EQ(one->shard.first->replicas[0]->applied, other->shard.first->replicas[0]->applied);
     for (uint32_t i = 0; i < PARTITIONS; i++) {
         CHECK(same_group(&one->shard.groups[i], &other->shard.groups[i]));
         CHECK(same_kv(one->shard.keyspace.partitions[i], other->shard.keyspace.partitions[i]));
