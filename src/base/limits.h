@@ -213,9 +213,10 @@ enum {
     TRACKING_PREFIXES_MAX = 256,         /* of a client: each is compared with all others */
     MONITOR_LINE_BYTES_MAX = 1 << 20,    /* of the arguments that a line shows */
     PUSH_NODES_MAX = NODES_KNOWN_MAX,
-    RELAY_BYTES_MAX = 128 << 20, /* that wait for a link, or behind a commit */
-    RELAY_LINKS_MS = 2000,       /* missing links are waited for: more than between two dials */
-    RELAY_BEHIND_MS = 5000,      /* a message waits for a commit: more than an election takes */
+    RELAY_BYTES_MAX = 128 << 20,    /* that wait for a link, or behind a commit */
+    RELAY_BACKLOG_BYTES = 16 << 20, /* messages of commits, for nodes that have missed them */
+    RELAY_LINKS_MS = 2000,          /* missing links are waited for: more than between two dials */
+    RELAY_BEHIND_MS = 5000,         /* a message waits for a commit: more than an election takes */
 
     /* Faults on purpose, and rates (src/chaos). */
     FAULTS_MAX = 32,                /* of a node at a time */

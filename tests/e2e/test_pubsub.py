@@ -1,15 +1,19 @@
 #!/usr/bin/python3
 """test_pubsub.py - messages, invalidations and MONITOR: as redis-server has them, whichever nodes
 the clients talk to, and what subscribers see when nodes or links fail."""
+import concurrent.futures
 import contextlib
+import itertools
 import json
 import os
 import re
 import socket
 import subprocess
+import threading
 
 import cluster
 import harness
+import shares
 import wire
 
 
@@ -470,8 +474,7 @@ class Failing(Case):
             self.assertEqual(self.connect(leader).call("PUBLISH", "c", "back"), 3)
             for subscriber in subscribers:
                 self.assertEqual(subscriber.messages(1), [b"back"])
-            with contextlib.suppress(ConnectionError):      # it may take a snapshot
-                self.assertEqual(newcomer.messages(1), [b"back"])
+            self.assertEqual(newcomer.messages(1), [b"back"])
 
             leader.kill()
             others[1].kill()
@@ -496,6 +499,85 @@ class Failing(Case):
             self.assert_closed(missing)
             self.assertEqual(publisher.call("PUBLISH", "c", 4), 1)
             self.assertEqual(served.messages(4), [b"1", b"2", b"3", b"4"])
+
+            third = self.connect(leader)
+            for later in [("PUBLISH", "c", 6), ("EXEC", 3, "PUBLISH", "c", 6)] * 5:
+                missing = self.subscriber(far, "c")
+                publisher.call("PUBLISH", "c", 5)
+                third.call(*later)
+                self.assert_closed(missing)
+
+    def test_a_node_that_takes_a_snapshot_is_told_what_it_has_skipped(self):
+        with cluster.Cluster(3, "--chaos", "yes", "--partitions", "16", is_steady=True) as nodes:
+            leader = nodes.leader_of("k")
+            far = next(node for node in nodes.nodes if node is not leader)
+            subscriber, client = self.subscriber(far, "c"), self.connect(leader)
+            self.assertEqual(far.command("FAULT", "DISK", "DELAY", 1000), "OK")
+            for number in range(100):
+                client.call("EXEC", 3, "SET", number, b"x" * (1 << 20), 3, "PUBLISH", "c", number)
+            far.command("FAULT", "CLEAR")
+            self.assertEqual(subscriber.messages(100), [b"%d" % number for number in range(100)])
+            nodes.wait_settled()
+            self.assertEqual(subscriber.until_pong(), [])
+
+
+class Moving(Case):
+    """Nodes join and leave, while transactions publish in all partitions."""
+
+    def await_rest(self, nodes, groups):
+        def is_at_rest():
+            shards = nodes[1].asked("SHARDS")
+            holders = {one["id"] for shard in shards for one in shard["replicas"]}
+            return (shards[-1]["group"] + 1 == groups and not shares.is_moving(nodes)
+                    and (groups == 1 or holders == nodes.names()))
+        cluster.await_true(f"{groups} groups are in their places", is_at_rest)
+
+    def check(self, groups, grown, arrange):
+        """`arrange` takes from a batch of messages what is open between groups."""
+        with cluster.Cluster(3, "--partitions", "16", "--groups", groups, spare=2) as nodes:
+            subscribers = [self.subscriber(nodes[at], "c") for at in (1, 2)]
+            monitor, reader = self.connect(nodes[2]), self.connect(nodes[2], resp=3)
+            monitor.call("MONITOR")
+            reader.call("CLIENT", "TRACKING", "on")
+            client, stopped = self.connect(nodes[1]), threading.Event()
+
+            def publish():
+                for first in itertools.count(0, 20):
+                    batch = [b"%d" % number for number in range(first, first + 20)]
+                    client.pipeline([("EXEC", 2, "INCR", b"k%d" % at, 3, "PUBLISH", "c", text)
+                                     for at, text in enumerate(batch)])
+                    is_last = stopped.is_set()
+                    barrier = b"last" if is_last else b"plain"
+                    self.assertEqual(client.call("PUBLISH", "c", barrier), 2)
+                    for subscriber in subscribers:
+                        self.assertEqual(arrange(subscriber.messages(20)), arrange(batch))
+                        self.assertEqual(subscriber.messages(1), [barrier])
+                    while not monitor.reply().endswith(b'"%s"' % barrier):
+                        pass
+                    if is_last:
+                        return
+
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                publishing = pool.submit(publish)
+                try:
+                    for node in nodes.nodes[3:]:
+                        node.start()
+                    self.await_rest(nodes, grown)
+                    for node in (nodes[0], nodes[4]):
+                        shares.drain(nodes, node)
+                    self.await_rest(nodes, 1)
+                finally:
+                    stopped.set()
+                publishing.result()
+            for subscriber in subscribers:
+                self.assertEqual(subscriber.until_pong(), [])
+            self.assertEqual(set(reader.until_pong()) - {(b"invalidate", None)}, set())
+
+    def test_groups_split_move_and_merge(self):
+        self.check("auto", 16, sorted)
+
+    def test_one_group_moves(self):
+        self.check("1", 1, list)
 
 
 class Libraries(Case):

@@ -246,6 +246,21 @@ void push_deliver(struct push *push, const struct event *event)
     }
 }
 
+void push_deliver_all(struct push *push, struct slice events)
+{
+    for (struct event event; event_next(&events, &event);) {
+        push_deliver(push, &event);
+    }
+}
+
+bool push_has_subscribers(const struct push *push)
+{
+    const struct topics_count *counts = push->topics.counts;
+    return counts[TOPIC_CHANNEL].subscriptions + counts[TOPIC_SHARD_CHANNEL].subscriptions +
+               counts[TOPIC_PATTERN].subscriptions >
+           0;
+}
+
 void push_soon(const struct keyspace *keyspace, const struct event *event)
 {
     struct push *push = keyspace->push;
@@ -341,9 +356,7 @@ void push_entry_events(struct push *push, uint32_t partition, uint64_t index)
 {
     struct slice events = buffer_slice(&push->events);
     if (push->router == NULL) {
-        for (struct event event; event_next(&events, &event);) {
-            push_deliver(push, &event);
-        }
+        push_deliver_all(push, events);
     } else {
         push->router->on_applied(push->router, partition, index, events);
     }
@@ -392,10 +405,16 @@ void push_refresh(struct push *push)
     bool has_topics = push->topics.by_name.count > 0;
     push->is_in_use = has_topics || !list_is_empty(&push->subscribers) || push->publishing > 0;
     /* A connection may be closed in the middle of an entry: push_flush ends the listening. */
-    if (has_topics && !push->is_listening) {
+    if ((has_topics || push->keeps_listening) && !push->is_listening) {
         changes_listen(&push->keyspace->changes, &push->listener);
         push->is_listening = true;
     }
+}
+
+void push_keep_listening(struct push *push, bool is_on)
+{
+    push->keeps_listening = is_on;
+    push_refresh(push);
 }
 
 static void scratch_trim(struct buffer *buffer)
@@ -418,7 +437,7 @@ void push_flush(struct push *push)
         scratch_trim(&push->encoded[i]);
     }
     push_refresh(push);
-    if (push->topics.by_name.count == 0) {
+    if (push->topics.by_name.count == 0 && !push->keeps_listening) {
         changes_unlisten(&push->keyspace->changes, &push->listener);
         push->is_listening = false;
     }

@@ -57,9 +57,10 @@ struct push {
     struct push_router *router; /* NULL: a lone node */
     struct topics topics;
     struct list subscribers;
-    uint32_t publishing; /* PUBLISHes whose answers wait for other nodes */
-    bool is_in_use;      /* else only the commands of this folder have to do with it */
-    bool is_listening;   /* to the keyspace's changes */
+    uint32_t publishing;  /* PUBLISHes whose answers wait for other nodes */
+    bool is_in_use;       /* else only the commands of this folder have to do with it */
+    bool is_listening;    /* to the keyspace's changes */
+    bool keeps_listening; /* though no subscriber is known */
     struct change_listener listener;
     struct buffer events; /* of the entry that is being applied */
     struct buffer soon;   /* push_soon */
@@ -89,6 +90,10 @@ void push_with_entry(const struct keyspace *keyspace, const struct event *event)
 void push_soon(const struct keyspace *keyspace, const struct event *event);
 /* To this node's subscribers, now.  Not while a reply to one of them is being written. */
 void push_deliver(struct push *push, const struct event *event);
+/* The same with encoded ones. */
+void push_deliver_all(struct push *push, struct slice events);
+/* To channels or patterns, on this node. */
+bool push_has_subscribers(const struct push *push);
 
 /* Who is there to get an event, in the whole cluster. */
 struct audience {
@@ -123,6 +128,8 @@ static inline void push_entry_end(struct push *push, uint32_t partition, uint64_
 void push_flush(struct push *push);
 /* Topics have changed, or `publishing` has. */
 void push_refresh(struct push *push);
+/* While it is not known what some node subscribes to. */
+void push_keep_listening(struct push *push, bool is_on);
 /* Disconnects all who are told anything, since something is missing; returns how many. */
 uint32_t push_disconnect_all(struct push *push);
 

@@ -15,8 +15,6 @@ enum {
     FRAME_BYTES = 256 << 10,
     QUEUED_BYTES_MAX = 1 << 20, /* of a link, which forwarded requests need as well */
     KEPT_BYTES_MAX = 64 << 10,  /* a larger buffer is freed when it is empty */
-    NEWS_EVERY_MS = 100,
-    NEWS_STALE_MS = 1000, /* so long after a link has begun, word by others is about the last one */
 };
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
@@ -30,8 +28,7 @@ struct relay *relay_new(struct shard *shard, struct peers *peers, const struct m
     relay->peers = peers;
     relay->members = members;
     relay->log = log;
-    relay->partitions = mem_zalloc(shard->keyspace.count * sizeof(relay->partitions[0]));
-    relay->recent = mem_alloc(shard->keyspace.count * sizeof(relay->recent[0]));
+    commits_init(&relay->commits, shard->keyspace.count);
     relay->nodes_count = RELAY_SELF + 1;
     relay->round = 1;
     relay->state = RELAY_LINKING;
@@ -54,6 +51,9 @@ static bool relay_begin(struct relay *relay)
     relay->is_starting = true;
     relay->linking_until_ms = relay_now_ms(relay) + RELAY_LINKS_MS;
     relay->is_due = true;
+    for (uint32_t p = 0; p < keyspace->count; p++) {
+        relay_on_skipped(&relay->router, p);
+    }
     return true;
 }
 
@@ -79,14 +79,28 @@ void relay_free(struct relay *relay)
     }
     buffer_free(&relay->waiters);
     buffer_free(&relay->scratch);
-    mem_free(relay->partitions);
-    mem_free(relay->recent);
+    buffer_free(&relay->selected);
+    commits_deinit(&relay->commits);
     mem_free(relay);
 }
 
 uint64_t relay_now_ms(const struct relay *relay)
 {
     return relay->shard->timer_ms;
+}
+
+struct buffer *relay_scratch(struct buffer *scratch)
+{
+    if (scratch->capacity > KEPT_BYTES_MAX) {
+        buffer_free(scratch);
+    }
+    scratch->size = 0;
+    return scratch;
+}
+
+bool relay_is_group(const struct relay *relay, uint64_t number)
+{
+    return number < GROUP_META && group_exists((uint32_t)number, relay->shard->keyspace.count);
 }
 
 enum relay_state relay_state(const struct relay *relay)
@@ -117,11 +131,25 @@ static struct relay_waiter *waiters_of(const struct relay *relay, size_t *out_co
     return (struct relay_waiter *)(void *)relay->waiters.data;
 }
 
-void relay_await(struct relay *relay, const struct relay_waiter *waiter)
+void relay_add_listeners(const struct relay *relay, struct node_set *nodes)
+{
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        if (relay->nodes[i].to.is_open) {
+            node_set_add(nodes, i);
+        }
+    }
+}
+
+static void waiter_ask(struct relay *relay, const struct relay_waiter *waiter)
 {
     NODE_SET_EACH (node, &waiter->nodes) {
         stream_awaited(relay, waiter, node)->wants_sync = true;
     }
+}
+
+void relay_await(struct relay *relay, const struct relay_waiter *waiter)
+{
+    waiter_ask(relay, waiter);
     buffer_append(&relay->waiters, waiter, sizeof(*waiter));
     relay->is_due = true;
 }
@@ -177,23 +205,30 @@ static void waiters_answer(struct relay *relay)
     relay->waiters.size = kept * sizeof(*waiters);
 }
 
-static void waiters_give_up(struct relay *relay, uint32_t node, const struct relay_stream *stream)
+/* A PUBLISH that the node may have missed now waits for those that tell it so. */
+static void waiters_give_up(struct relay *relay, uint32_t node, const struct relay_stream *stream,
+                            bool is_missed)
 {
     size_t count = 0;
     struct relay_waiter *waiters = waiters_of(relay, &count);
-    for (size_t i = 0; i < count; i++) {
-        if (node_set_has(&waiters[i].nodes, node) &&
-            stream_awaited(relay, &waiters[i], node) == stream) {
-            node_set_remove(&waiters[i].nodes, node);
-            waiters[i].has_lost_node |= stream->synced < waiters[i].round;
+    for (struct relay_waiter *waiter = waiters; waiter != NULL && waiter < waiters + count;
+         waiter++) {
+        if (!node_set_has(&waiter->nodes, node) || stream_awaited(relay, waiter, node) != stream) {
+            continue;
         }
+        if (stream->synced < waiter->round && is_missed) {
+            relay_add_listeners(relay, &waiter->nodes);
+            waiter->round = relay->round;
+            waiter_ask(relay, waiter);
+        }
+        waiter->has_lost_node |= stream->synced < waiter->round;
+        node_set_remove(&waiter->nodes, node);
     }
 }
 
 /* ── links ───────────────────────────────────────────────────────────────────────────────────── */
 
-/* NULL: it has no place, or there is none left for it. */
-static struct relay_node *node_of(struct relay *relay, uint64_t number, bool may_add)
+struct relay_node *relay_node_of(struct relay *relay, uint64_t number, bool may_add)
 {
     struct relay_node *vacant = NULL;
     for (struct relay_node *node = &relay->nodes[relay->nodes_count - 1];
@@ -221,25 +256,50 @@ void relay_send(struct relay *relay, struct relay_stream *stream, const struct r
     }
 }
 
+static void send_missed(struct relay *relay, struct relay_node *to, const struct relay_node *about,
+                        uint64_t teller, uint64_t round)
+{
+    relay_send(relay, &to->to,
+               &(struct relay_item){ RELAY_MISSED, .numbers = { about->number, teller, round } });
+}
+
+void relay_keep_missed(struct relay *relay, struct relay_node *node, uint64_t teller,
+                       uint64_t round)
+{
+    bool is_only = node->missed.teller == 0 || node->missed.teller == teller;
+    node->missed.teller = is_only ? teller : relay->nodes[RELAY_SELF].number;
+    node->missed.round = round;
+}
+
 void relay_note_missed(struct relay *relay, struct relay_node *node)
 {
-    node->has_missed = true;
-    node->is_news = true;
-    relay->is_due = true;
+    uint64_t self = relay->nodes[RELAY_SELF].number;
+    relay_keep_missed(relay, node, self, relay->round);
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        struct relay_node *other = &relay->nodes[i];
+        bool is_told = node->told_round == relay->round && other->to.opened != relay->round;
+        if (other != node && other->to.is_open && !is_told) {
+            send_missed(relay, other, node, self, relay->round);
+        }
+    }
+    node->told_round = relay->round;
 }
 
 static void stream_end(struct relay *relay, struct relay_node *node, struct relay_stream *stream)
 {
     uint32_t position = (uint32_t)(node - relay->nodes);
+    bool is_missed = false;
     if (stream == &node->from) {
         buffer_free(&node->held); /* it was not answered: if its sender lives, it tells */
     } else if (relay->push != NULL) {
         topics_forget_node(&relay->push->topics, position);
-        if (stream->wants_sync || stream->synced < stream->asked) {
+        push_keep_listening(relay->push, true);
+        is_missed = stream->wants_sync || stream->synced < stream->asked;
+        if (is_missed) {
             relay_note_missed(relay, node);
         }
     }
-    waiters_give_up(relay, position, stream);
+    waiters_give_up(relay, position, stream, is_missed);
     stream_reset(stream);
     relay->is_due = true;
 }
@@ -294,7 +354,7 @@ static void stream_send(struct relay *relay, struct relay_node *node, struct rel
         stream->sent += size;
     }
     if (stream->out.size - stream->sent > RELAY_BYTES_MAX && stream == &node->to) {
-        relay_note_missed(relay, node);
+        stream->wants_sync = true; /* it has missed them */
         stream_close(relay, node, stream, "the node does not take its messages");
     } else if (stream->sent > stream->out.size / 2) {
         stream_buffer_drop(&stream->out, stream->sent);
@@ -304,27 +364,12 @@ static void stream_send(struct relay *relay, struct relay_node *node, struct rel
 
 /* ── what comes in ───────────────────────────────────────────────────────────────────────────── */
 
-static void send_missed(struct relay *relay, struct relay_node *to, uint64_t node, uint64_t teller)
+/* Word from before the teller's present link has come over that link as well. */
+static void on_missed(struct relay *relay, const struct relay_node *from, uint64_t teller,
+                      uint64_t round)
 {
-    if (to->to.is_open) {
-        relay_send(relay, &to->to,
-                   &(struct relay_item){ RELAY_MISSED, .numbers = { node, teller } });
-    }
-}
-
-static void on_missed(struct relay *relay, const struct relay_node *from, uint64_t number,
-                      uint64_t teller)
-{
-    if (number != relay->nodes[RELAY_SELF].number) {
-        struct relay_node *node = node_of(relay, number, /* may_add= */ false);
-        if (node != NULL) {
-            send_missed(relay, node, number, teller);
-        }
-        return;
-    }
-    const struct relay_node *source = node_of(relay, teller, /* may_add= */ false);
-    if (source == from || source == NULL || !source->from.is_open ||
-        relay_now_ms(relay) >= source->opened_ms + NEWS_STALE_MS) {
+    const struct relay_node *source = relay_node_of(relay, teller, /* may_add= */ false);
+    if (source == from || source == NULL || !source->from.is_open || round > source->from.opened) {
         relay_disconnect(relay, "a node has published while its link to this one was down");
     }
 }
@@ -341,22 +386,35 @@ static bool listener_item(struct relay *relay, struct relay_node *node,
         push_refresh(relay->push);
         return true;
     }
+    if (item->type == RELAY_ASK && node->to.is_open && relay_is_group(relay, numbers[0])) {
+        commits_answer(relay, node, (uint32_t)numbers[0], numbers[1]);
+        return true;
+    }
     if (item->type != RELAY_SYNC) {
         return false;
     }
     if (!node->to.is_open) {
         node->to.is_open = true;
-        relay_send_applied(relay, node);
-        if (node->has_missed) {
-            send_missed(relay, node, node->number, relay->nodes[RELAY_SELF].number);
+        node->to.opened = relay->round;
+        if (node->missed.teller != 0) {
+            send_missed(relay, node, node, node->missed.teller, node->missed.round);
+            node->missed.teller = 0;
+            node->to.wants_sync = true; /* should this link break first, the next one says it */
         }
+        commits_say_reached(relay, node);
     }
-    /* Should this link break before that has arrived, the next one says it again. */
-    node->to.wants_sync |= node->has_missed;
-    node->has_missed = false;
-    node->is_news = false;
-    relay_send(relay, &node->to, &(struct relay_item){ RELAY_SYNCED, .numbers = { numbers[0] } });
+    relay_send(relay, &node->to,
+               &(struct relay_item){ RELAY_SYNCED, .numbers = { numbers[0], relay->round } });
     return true;
+}
+
+/* Changes of keys that it does not hold may have passed this node by. */
+static void on_opened(struct relay *relay)
+{
+    const struct consensus *consensus = relay->shard->consensus;
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        relay->push->is_flushed |= consensus->replicas[i]->is_vacant && relay->push->is_in_use;
+    }
 }
 
 static bool on_item(struct relay *relay, struct relay_node *node, struct relay_stream *stream,
@@ -366,15 +424,16 @@ static bool on_item(struct relay *relay, struct relay_node *node, struct relay_s
         stream->synced = item->numbers[0];
         if (stream == &node->from && !stream->is_open) {
             stream->is_open = true;
-            node->opened_ms = relay_now_ms(relay);
+            stream->opened = item->numbers[1];
+            on_opened(relay);
         }
         return stream->synced <= stream->asked;
     }
     if (stream == &node->to) {
         return listener_item(relay, node, item);
     }
-    if (item->type == RELAY_MISSED) {
-        on_missed(relay, node, item->numbers[0], item->numbers[1]);
+    if (item->type == RELAY_MISSED && item->numbers[0] == relay->nodes[RELAY_SELF].number) {
+        on_missed(relay, node, item->numbers[1], item->numbers[2]);
         return true;
     }
     return relay_receive(relay, node, item);
@@ -403,7 +462,7 @@ bool relay_on_event(struct relay *relay, const struct peer_event *event)
     if (LIKELY(is_frame && event->frame_kind != PEER_FRAME_PUSH)) {
         return false;
     }
-    struct relay_node *node = node_of(relay, event->number, event->kind == PEER_EVENT_UP);
+    struct relay_node *node = relay_node_of(relay, event->number, event->kind == PEER_EVENT_UP);
     if (node == NULL) {
         return is_frame;
     }
@@ -438,7 +497,7 @@ static void follow_members(struct relay *relay)
     }
     for (uint32_t i = 0; i < members->count; i++) {
         if (members->items[i].number != relay->nodes[RELAY_SELF].number) {
-            (void)node_of(relay, members->items[i].number, /* may_add= */ true);
+            (void)relay_node_of(relay, members->items[i].number, /* may_add= */ true);
         }
     }
     relay->epoch = members->epoch;
@@ -449,14 +508,17 @@ static void follow_links(struct relay *relay)
 {
     uint32_t expected = 1;
     uint32_t linked = 1;
+    bool are_all_known = true;
     for (uint32_t i = 0; i < relay->members->count; i++) {
         const struct member *member = &relay->members->items[i];
-        const struct relay_node *node = node_of(relay, member->number, /* may_add= */ false);
+        const struct relay_node *node = relay_node_of(relay, member->number, /* may_add= */ false);
         bool is_linked = node != NULL && node->to.is_open && node->from.is_open;
         bool is_there = member->state == MEMBER_ACTIVE || member->state == MEMBER_DRAINING;
         linked += is_linked;
         expected += node != NULL && (is_linked || is_there);
+        are_all_known &= node == NULL || node->to.is_open;
     }
+    push_keep_listening(relay->push, !are_all_known); /* the others may have subscribers */
     uint64_t now_ms = relay_now_ms(relay);
     relay->is_starting &= linked < expected && now_ms < relay->linking_until_ms;
     if (!relay->is_starting && 2 * linked >= expected) {
@@ -506,19 +568,6 @@ static void send_counts(struct relay *relay)
     }
 }
 
-/* False: it has to wait. */
-static bool send_news(struct relay *relay, struct relay_node *about)
-{
-    if (relay_now_ms(relay) < about->news_ms + NEWS_EVERY_MS) {
-        return false;
-    }
-    about->news_ms = relay_now_ms(relay);
-    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
-        send_missed(relay, &relay->nodes[i], about->number, relay->nodes[RELAY_SELF].number);
-    }
-    return true;
-}
-
 /* What this node has sent to itself. */
 static void loop_back(struct relay *relay)
 {
@@ -549,17 +598,17 @@ void relay_flush(struct relay *relay)
     follow_links(relay);
     send_counts(relay);
     loop_back(relay);
+    bool is_behind = commits_step(relay);
     for (struct relay_node *node = relay->nodes; node < relay->nodes + relay->nodes_count; node++) {
         relay_release(relay, node);
-        node->is_news = node->is_news && !send_news(relay, node);
     }
-    relay->is_waiting = relay->state != RELAY_READY || relay->nodes[RELAY_SELF].held.size > 0;
+    relay->is_waiting = is_behind || relay->commits.is_behind || relay->state != RELAY_READY ||
+                        relay->nodes[RELAY_SELF].held.size > 0;
     for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
         stream_send(relay, node, &node->to);
         stream_send(relay, node, &node->from);
-        relay->is_waiting |=
-            node->is_news || node->held.size + node->to.out.size + node->from.out.size > 0;
+        relay->is_waiting |= node->held.size + node->to.out.size + node->from.out.size > 0;
     }
     relay->round++;
     relay->is_due = false;

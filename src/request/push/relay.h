@@ -8,12 +8,13 @@
  *   PUBLISH     goes to the nodes that have subscribers, and is answered when they have delivered
  *               it.  It stays behind the messages of the commits that its node has heard of
  *   a commit    is delivered by each node that holds the partition, at apply.  Each holder also
- *               sends it to the other nodes, which deliver the first copy
+ *               sends it to the other nodes, which deliver the first copy.  Who misses one, as when
+ *               groups move, asks for it (relay_commits.c)
  *
  * A broken link alone disconnects nobody, since its other end may be dead.  A node that lives and
- * publishes meanwhile says so: by way of the others, and before all else on the next link.  Then
- * the subscribers are disconnected.  So they are when their node skips entries, or reaches less
- * than half of the cluster; there nothing is published either.
+ * publishes meanwhile says so: by way of the others, before the PUBLISH is answered, and before all
+ * else on the next link.  Then the subscribers are disconnected.  So they are when their node
+ * reaches less than half of the cluster; there nothing is published either.
  *
  * Read next: relay_wire.h, relay_internal.h.
  */

@@ -3,26 +3,8 @@
  */
 #include "request/push/relay_internal.h"
 
-#include "base/varint.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
-
-enum { SCRATCH_BYTES_MAX = 64 << 10 };
-
-static struct buffer *scratch_begin(struct relay *relay)
-{
-    if (relay->scratch.capacity > SCRATCH_BYTES_MAX) {
-        buffer_free(&relay->scratch);
-    }
-    relay->scratch.size = 0;
-    return &relay->scratch;
-}
-
-/* Behind all that this node has applied: an append is applied whole. */
-static uint64_t position_reached(const struct relay *relay, uint64_t partition)
-{
-    return ((relay->shard->groups[partition].applied + 1) << RELAY_RECORD_BITS) - 1;
-}
 
 static bool is_message(const struct event *event)
 {
@@ -31,23 +13,13 @@ static bool is_message(const struct event *event)
 
 /* ── PUBLISH ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void note_committed(struct relay *relay, uint32_t partition, uint64_t position)
-{
-    struct relay_partition *of = &relay->partitions[partition];
-    if (position > of->committed && !of->is_recent) {
-        of->is_recent = true;
-        relay->recent[relay->recent_count++] = partition;
-    }
-    of->committed = position > of->committed ? position : of->committed;
-}
-
 /* Whatever is published from now on follows the commits that this node has heard of. */
 static void send_afters(struct relay *relay)
 {
-    for (; relay->recent_count > 0; relay->recent_count--) {
-        uint32_t partition = relay->recent[relay->recent_count - 1];
-        struct relay_partition *of = &relay->partitions[partition];
-        struct relay_item item = { RELAY_AFTER, .numbers = { partition, of->committed } };
+    for (; relay->commits.recent_count > 0; relay->commits.recent_count--) {
+        uint32_t group = relay->commits.recent[relay->commits.recent_count - 1];
+        struct relay_group *of = commits_group(relay, group);
+        struct relay_item item = { RELAY_AFTER, .numbers = { group, of->committed } };
         of->is_recent = false;
         for (uint32_t i = 0; i < relay->nodes_count; i++) {
             if (relay->nodes[i].to.is_open) {
@@ -67,7 +39,7 @@ static struct audience send_event(struct relay *relay, const struct event *event
     if (node_set_is_empty(&audience.nodes)) {
         return audience;
     }
-    event_append(scratch_begin(relay), event);
+    event_append(relay_scratch(&relay->scratch), event);
     struct relay_item item = { RELAY_EVENTS, .bytes = buffer_slice(&relay->scratch) };
     NODE_SET_EACH (i, &audience.nodes) {
         if (relay->nodes[i].to.is_open) {
@@ -82,15 +54,20 @@ static struct audience send_event(struct relay *relay, const struct event *event
 void relay_publish(struct relay *relay, const struct event *event, const struct asker *asker)
 {
     send_afters(relay);
-    struct audience audience = send_event(relay, event);
+    bool is_missed = false;
     for (uint32_t i = 0; i < relay->nodes_count; i++) {
         if (relay->nodes[i].number != 0 && !relay->nodes[i].to.is_open) {
             relay_note_missed(relay, &relay->nodes[i]);
+            is_missed = true;
         }
     }
+    struct audience audience = send_event(relay, event);
     struct relay_waiter waiter = {
         .asker = *asker, .round = relay->round, .nodes = audience.nodes, .count = audience.count
     };
+    if (is_missed) {
+        relay_add_listeners(relay, &waiter.nodes);
+    }
     relay_await(relay, &waiter);
     conn_info(asker->client.conn)->publishing++;
     relay->push->publishing++;
@@ -112,63 +89,46 @@ void relay_on_numbered(struct relay *relay, const struct asker *asker,
     }
 }
 
-static void deliver(struct relay *relay, struct slice events, bool with_messages)
+/* Its roles in the group as of what this node has applied; 0: it has none. */
+static uint32_t roles_of(const struct replica *replica, const struct relay_node *node)
 {
+    int place = raft_config_find(&replica->applied_config, node->number);
+    return place < 0 ? 0 : replica->applied_config.members[place].roles;
+}
+
+bool relay_feeds(struct relay *relay, const struct replica *replica, struct relay_node *node)
+{
+    uint32_t roles = node->number != 0 ? roles_of(replica, node) : RAFT_VOTER;
+    if (roles == 0 && replica_is_leader(replica) && node->to.is_open) {
+        node->to.wants_sync = true;
+    } else if (roles == 0 && replica_is_leader(replica)) {
+        relay_note_missed(relay, node);
+    }
+    return node->to.is_open && (roles & RAFT_VOTER) == 0;
+}
+
+/* Those of the events that are messages, or the others. */
+static struct slice events_select(struct relay *relay, struct slice events, bool are_messages)
+{
+    struct buffer *selected = relay_scratch(&relay->selected);
     for (struct event event; event_next(&events, &event);) {
-        if (with_messages || !is_message(&event)) {
-            push_deliver(relay->push, &event);
+        if (is_message(&event) == are_messages) {
+            event_append(selected, &event);
         }
     }
+    return buffer_slice(selected);
 }
 
-static bool has_messages(struct slice events)
+static void pass_changes(struct relay *relay, const struct replica *replica, uint64_t position,
+                         struct slice changes)
 {
-    for (struct event event; event_next(&events, &event);) {
-        if (is_message(&event)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* To a node that does not hold the partition: the events that it has subscribers for. */
-static void send_entry(struct relay *relay, uint32_t node, struct relay_item item, bool must_know)
-{
-    struct buffer *wanted = scratch_begin(relay);
-    for (struct event event; event_next(&item.bytes, &event);) {
-        struct audience audience = push_audience(relay->push, &event);
-        if (node_set_has(&audience.nodes, node)) {
-            event_append(wanted, &event);
-        }
-    }
-    item.bytes = buffer_slice(wanted);
-    if (wanted->size > 0 || must_know) {
-        relay_send(relay, &relay->nodes[node].to, &item);
-    }
-}
-
-/* The leader answers for the others: whom it does not reach has missed something. */
-static void pass_on(struct relay *relay, const struct replica *replica,
-                    const struct relay_item *entry, bool is_published)
-{
-    bool leads = replica_is_leader(replica);
-    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+    uint64_t since = commits_group(relay, replica->group)->skipped;
+    struct relay_item item = { RELAY_CHANGES, { replica->group, position, since }, changes };
+    struct audience audience = push_audience(relay->push, &(struct event){ .kind = EVENT_FLUSH });
+    NODE_SET_EACH (i, &audience.nodes) {
         struct relay_node *node = &relay->nodes[i];
-        if (node->number == 0) {
-            continue;
-        }
-        if (raft_config_find(&replica->applied_config, node->number) >= 0) {
-            struct relay_item item = { RELAY_COMMITTED,
-                                       .numbers = { entry->numbers[0], entry->numbers[1] } };
-            if (leads && is_published && node->to.is_open) {
-                relay_send(relay, &node->to, &item);
-            }
-        } else if (node->to.is_open) {
-            size_t before = node->to.out.size;
-            send_entry(relay, i, *entry, is_published);
-            node->to.wants_sync |= leads && node->to.out.size > before;
-        } else if (leads) {
-            relay_note_missed(relay, node);
+        if (relay_feeds(relay, replica, node)) {
+            relay_send(relay, &node->to, &item);
         }
     }
 }
@@ -177,108 +137,107 @@ void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t i
                       struct slice events)
 {
     struct relay *relay = OWNER_OF(router, struct relay, router);
-    struct relay_partition *of = &relay->partitions[partition];
+    const struct replica *replica = consensus_replica(relay->shard->consensus, partition);
+    struct relay_group *of = commits_group(relay, replica->group);
     uint64_t position =
         of->applied >> RELAY_RECORD_BITS == index ? of->applied + 1 : index << RELAY_RECORD_BITS;
     of->applied = position;
     if (LIKELY(events.size == 0)) {
         return;
     }
-    const struct replica *replica = consensus_replica(relay->shard->consensus, partition);
-    bool is_published = has_messages(events);
-    /* A newcomer may apply entries from before its time. */
-    bool is_holder =
-        raft_config_find(&replica->applied_config, relay->nodes[RELAY_SELF].number) >= 0;
-    deliver(relay, events, is_holder && position > of->delivered);
+    /* A newcomer may apply entries from before its time, and parts of others. */
+    bool is_holder = roles_of(replica, &relay->nodes[RELAY_SELF]) != 0 &&
+                     replica_is_whole(replica) && !shard_lacks_partition(relay->shard, replica);
+    struct slice changes = events_select(relay, events, /* are_messages= */ false);
+    push_deliver_all(relay->push, changes);
     if (!is_holder) {
+        commits_skipped(relay, replica, index);
         return;
     }
-    of->delivered = position > of->delivered ? position : of->delivered;
-    of->since = of->since == UINT64_MAX ? position - 1 : of->since;
-    if (is_published) {
-        note_committed(relay, partition, position);
+    if (changes.size > 0) {
+        pass_changes(relay, replica, position, changes);
     }
-    struct relay_item entry = { RELAY_ENTRY, { partition, position, of->since }, events };
-    pass_on(relay, replica, &entry, is_published);
+    if (changes.size < events.size) {
+        commits_applied(relay, replica, position,
+                        changes.size == 0 ? events
+                                          : events_select(relay, events, /* are_messages= */ true));
+    }
 }
 
 void relay_on_skipped(struct push_router *router, uint32_t partition)
 {
     struct relay *relay = OWNER_OF(router, struct relay, router);
-    relay->partitions[partition].since = UINT64_MAX;
-    relay_disconnect(relay, "this node has taken a snapshot, a repair, or given up a partition");
-}
-
-void relay_send_applied(struct relay *relay, struct relay_node *node)
-{
-    struct buffer *positions = scratch_begin(relay);
-    for (uint32_t p = 0; p < relay->shard->keyspace.count; p++) {
-        char *to = buffer_reserve(positions, VARINT_BYTES_MAX);
-        relay->partitions[p].since = position_reached(relay, p);
-        positions->size += (size_t)(varint_write(to, relay->partitions[p].since) - to);
-    }
-    relay_send(relay, &node->to,
-               &(struct relay_item){ RELAY_APPLIED, .bytes = buffer_slice(positions) });
+    commits_skipped(relay, consensus_replica(relay->shard->consensus, partition),
+                    shard_applied(relay->shard, partition));
 }
 
 /* ── what comes in ───────────────────────────────────────────────────────────────────────────── */
 
-/* While a node catches up, those who subscribe to it get nothing that was published before. */
-static bool receive_applied(struct relay *relay, struct slice positions)
+/* The first copy counts, unless this node is going to apply the entry. */
+static void receive_changes(struct relay *relay, const struct relay_item *item)
 {
-    const char *at = positions.data;
-    const char *end = positions.data + positions.size;
-    bool has_subscribers = !list_is_empty(&relay->push->subscribers);
-    for (uint32_t p = 0; at != NULL && p < relay->shard->keyspace.count; p++) {
-        uint64_t position = 0;
-        at = varint_read(at, end, &position);
-        if (!has_subscribers && position > relay->partitions[p].delivered) {
-            relay->partitions[p].delivered = position;
-        }
-    }
-    return at == end;
-}
-
-static void receive_entry(struct relay *relay, const struct relay_item *item)
-{
-    uint32_t partition = (uint32_t)item->numbers[0];
+    uint32_t group = (uint32_t)item->numbers[0];
     uint64_t position = item->numbers[1];
-    uint64_t since = item->numbers[2];
-    struct relay_partition *of = &relay->partitions[partition];
-    if (position <= of->delivered) {
-        if (position > of->doubt_from && position <= of->doubt_to && item->bytes.size > 0) {
-            relay_disconnect(relay, "messages of a partition have come out of order");
-        }
+    const struct replica *replica = consensus_group(relay->shard->consensus, group);
+    struct relay_group *of = commits_group(relay, group);
+    if (replica != NULL && !replica->is_fetching && replica_is_whole(replica) &&
+        (roles_of(replica, &relay->nodes[RELAY_SELF]) & (RAFT_VOTER | RAFT_LEARNER)) != 0) {
         return;
     }
-    if (since > of->delivered) {
-        of->doubt_from = of->delivered;
-        of->doubt_to = since;
+    if (item->numbers[2] > of->changed) {
+        of->doubtful = item->numbers[2];
     }
-    of->delivered = position;
-    deliver(relay, item->bytes, /* with_messages= */ true);
-    if (item->bytes.size == 0 || has_messages(item->bytes)) {
-        note_committed(relay, partition, position);
+    if (position > of->changed || position <= of->doubtful) {
+        push_deliver_all(relay->push, item->bytes);
+    }
+    of->changed = position > of->changed ? position : of->changed;
+}
+
+/* Word that a third node has missed a message of `from`, which is on its way to subscribers. */
+static void pass_missed(struct relay *relay, struct relay_node *from, const struct relay_item *item)
+{
+    struct relay_node *node = relay_node_of(relay, item->numbers[0], /* may_add= */ false);
+    if (node != NULL && node->to.is_open) {
+        relay_send(relay, &node->to, item);
+        node->to.wants_sync = true;
+        node_set_add(&from->passed_to, (uint32_t)(node - relay->nodes));
+        from->passed_round = relay->round;
+    } else if (node != NULL) {
+        relay_keep_missed(relay, node, item->numbers[1], item->numbers[2]);
     }
 }
 
-/* An EVENTS, AFTER or SYNC whose turn has come; false: it has to wait. */
+static bool missed_has_arrived(const struct relay *relay, const struct relay_node *from)
+{
+    NODE_SET_EACH (i, &from->passed_to) {
+        const struct relay_stream *to = &relay->nodes[i].to;
+        if (to->is_open && to->synced < from->passed_round && to->opened < from->passed_round) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* An EVENTS, AFTER, MISSED or SYNC whose turn has come; false: it has to wait. */
 static bool take_in_order(struct relay *relay, struct relay_node *node,
                           const struct relay_item *item)
 {
     const uint64_t *numbers = item->numbers;
     if (item->type == RELAY_AFTER) {
-        return relay->partitions[numbers[0]].delivered >= numbers[1] ||
-               position_reached(relay, numbers[0]) >= numbers[1] ||
-               list_is_empty(&relay->push->subscribers);
+        return commits_have_come(relay, (uint32_t)numbers[0], numbers[1]);
     }
     if (item->type == RELAY_EVENTS) {
-        deliver(relay, item->bytes, /* with_messages= */ true);
+        push_deliver_all(relay->push, item->bytes);
+    } else if (item->type == RELAY_MISSED) {
+        pass_missed(relay, node, item);
     } else if (node == &relay->nodes[RELAY_SELF]) {
         node->to.synced = numbers[0];
-    } else {
+    } else if (missed_has_arrived(relay, node)) {
+        node->passed_to = (struct node_set){ 0 };
         relay_send(relay, &node->from,
                    &(struct relay_item){ RELAY_SYNCED, .numbers = { numbers[0] } });
+    } else {
+        return false;
     }
     return true;
 }
@@ -293,17 +252,15 @@ static bool are_events(struct slice events)
 bool relay_receive(struct relay *relay, struct relay_node *node, const struct relay_item *item)
 {
     enum relay_type type = item->type;
-    if (type == RELAY_APPLIED) {
-        return receive_applied(relay, item->bytes);
-    }
-    if (type == RELAY_COUNT || !are_events(item->bytes) ||
-        (type != RELAY_SYNC && item->numbers[0] >= relay->shard->keyspace.count)) {
+    bool has_group = type != RELAY_SYNC && type != RELAY_EVENTS && type != RELAY_MISSED;
+    if (type == RELAY_COUNT || type == RELAY_ASK || !are_events(item->bytes) ||
+        (has_group && !relay_is_group(relay, item->numbers[0]))) {
         return false;
     }
-    if (type == RELAY_ENTRY) {
-        receive_entry(relay, item);
-    } else if (type == RELAY_COMMITTED) {
-        note_committed(relay, (uint32_t)item->numbers[0], item->numbers[1]);
+    if (type == RELAY_ENTRY || type == RELAY_QUIET || type == RELAY_COMMITTED) {
+        commits_take(relay, item);
+    } else if (type == RELAY_CHANGES) {
+        receive_changes(relay, item);
     } else if (node->held.size > 0 || !take_in_order(relay, node, item)) {
         node->held_ms = node->held.size > 0 ? node->held_ms : relay_now_ms(relay);
         relay_item_append(&node->held, item);
@@ -330,7 +287,12 @@ void relay_release(struct relay *relay, struct relay_node *node)
         if (!is_over) {
             break;
         }
-        relay_disconnect(relay, "this node has fallen behind");
+        if (item.type == RELAY_AFTER) {
+            relay_disconnect(relay, "this node has fallen behind");
+        } else {
+            node->passed_to = (struct node_set){ 0 };
+            (void)take_in_order(relay, node, &item);
+        }
     }
     if (left.size == 0) {
         buffer_free(&node->held);

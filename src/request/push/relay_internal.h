@@ -3,11 +3,15 @@
  *
  *   relay.c          nodes and their links, sending, who waits for an answer
  *   relay_events.c   events on their way out and in, and their order
+ *   relay_commits.c  the messages of commits
  */
 #pragma once
 
+#include "request/push/positions.h"
 #include "request/push/relay.h"
 #include "request/push/relay_wire.h"
+
+struct replica;
 
 /* One link, in both directions. */
 struct relay_stream {
@@ -15,32 +19,46 @@ struct relay_stream {
     struct buffer in, out;  /* the beginning of an item; what the link has not taken */
     size_t sent;            /* of `out` */
     uint64_t asked, synced; /* rounds */
+    uint64_t opened;        /* in this round of the node that is listened to */
     bool wants_sync;
     bool is_open; /* the listener's first SYNC has been answered: all its counts are known */
 };
 
 struct relay_node {
-    uint64_t number;          /* 0: the place is free */
-    struct relay_stream to;   /* it listens to us */
-    struct relay_stream from; /* we listen to it */
-    uint64_t opened_ms;       /* `from` */
-    struct buffer held;       /* items of `from` that wait behind an AFTER, with it */
-    uint64_t held_ms;         /* since when that one is the first */
-    bool has_missed;          /* a message of ours, and has not been told on a link of its own */
-    bool is_news;             /* nor by way of the others */
-    uint64_t news_ms;         /* when it was last */
+    uint64_t number;           /* 0: the place is free */
+    struct relay_stream to;    /* it listens to us */
+    struct relay_stream from;  /* we listen to it */
+    struct buffer held;        /* items of `from` that wait behind an AFTER or SYNC, with it */
+    uint64_t held_ms;          /* since when that one is the first */
+    struct node_set passed_to; /* that a MISSED of this one is on its way to */
+    uint64_t passed_round;
+    struct {
+        uint64_t teller, round; /* teller 0: there is none */
+    } missed;                   /* the MISSED that its next link begins with */
+    uint64_t told_round;        /* in which the others were last told that it misses something */
 };
 
-/* Positions (relay_wire.h). */
-struct relay_partition {
+/* Positions (relay_wire.h), for each group of any layout. */
+struct relay_group {
     uint64_t applied;   /* of the last record that was applied while somebody subscribed */
-    uint64_t delivered; /* messages up to here have had their turn on this node */
-    uint64_t since;     /* this node has passed on all behind this; UINT64_MAX: from the
-                                      next one on */
-    uint64_t doubt_from, doubt_to; /* (from, to] were left out by who sent the next: they may still
-                                      come from another holder */
-    uint64_t committed;            /* the last with messages that this node has heard of */
-    bool is_recent;                /* in relay->recent */
+    uint64_t skipped;   /* this node has applied all behind this */
+    uint64_t committed; /* the last with messages that this node has heard of */
+    uint64_t changed;   /* the last whose CHANGES have come */
+    uint64_t doubtful;  /* up to here CHANGES may have been left out by who sent the next */
+    uint64_t stuck_before, stuck_ms; /* the position that is waited for, and how long */
+    bool is_recent;                  /* in commits.recent */
+};
+
+struct relay_commits {
+    struct positions delivered; /* messages up to here have had their turn on this node */
+    struct positions wanted;    /* there may be some up to here */
+    struct positions last;      /* link of the chain that this node makes by applying */
+    struct buffer backlog;      /* of that chain: ENTRYs and QUIETs, each followed by u32 size */
+    struct relay_group *groups; /* owned, by group_row */
+    uint32_t *recent;           /* owned: the groups whose `committed` no AFTER has named yet */
+    uint32_t recent_count;
+    uint64_t looked_ms;
+    bool is_behind, has_skipped;
 };
 
 struct relay_waiter {
@@ -63,11 +81,9 @@ struct relay {
     struct push *push; /* NULL: it has not begun */
     struct log *log;
     struct relay_node nodes[PUSH_NODES_MAX];
-    uint32_t nodes_count;               /* places at and behind this one are free */
-    uint64_t epoch;                     /* of the members that they follow */
-    struct relay_partition *partitions; /* owned */
-    uint32_t *recent;                   /* owned: those whose `committed` no AFTER has named yet */
-    uint32_t recent_count;
+    uint32_t nodes_count; /* places at and behind this one are free */
+    uint64_t epoch;       /* of the members that they follow */
+    struct relay_commits commits;
     uint64_t round;
     struct buffer waiters; /* struct relay_waiter, the oldest first */
     enum relay_state state;
@@ -75,7 +91,7 @@ struct relay {
     bool is_starting;
     bool is_due;     /* relay_flush has something to do */
     bool is_waiting; /* it may have: for the time, an entry, or room on a link */
-    struct buffer scratch;
+    struct buffer scratch, selected;
 };
 
 /* ── relay.c ─────────────────────────────────────────────────────────────────────────────────── */
@@ -83,8 +99,19 @@ struct relay {
 uint64_t relay_now_ms(const struct relay *relay);
 /* Nothing happens on a link that is down. */
 void relay_send(struct relay *relay, struct relay_stream *stream, const struct relay_item *item);
-/* Something is published that the node does not get, and whether it wanted to is not known. */
+/* Empties a buffer for its next use. */
+struct buffer *relay_scratch(struct buffer *scratch);
+/* Of a number that another node has sent. */
+bool relay_is_group(const struct relay *relay, uint64_t number);
+/* NULL: it has no place, or there is none left for it. */
+struct relay_node *relay_node_of(struct relay *relay, uint64_t number, bool may_add);
+/* Something is published that the node does not get, and whether it wanted to is not known.
+ * All that listen to this one pass word of it on. */
 void relay_note_missed(struct relay *relay, struct relay_node *node);
+void relay_add_listeners(const struct relay *relay, struct node_set *nodes);
+/* For its next link. */
+void relay_keep_missed(struct relay *relay, struct relay_node *node, uint64_t teller,
+                       uint64_t round);
 /* Waits for a round on `to` of these nodes if `answer` is NULL, else on `from`. */
 void relay_await(struct relay *relay, const struct relay_waiter *waiter);
 void relay_disconnect(struct relay *relay, const char *reason);
@@ -95,10 +122,30 @@ void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t i
                       struct slice events);
 void relay_on_soon(struct push_router *router, const struct event *event);
 void relay_on_skipped(struct push_router *router, uint32_t partition);
-/* The first item for a node that begins to listen. */
-void relay_send_applied(struct relay *relay, struct relay_node *node);
-/* An APPLIED, EVENTS, ENTRY, COMMITTED, AFTER or SYNC of `from`; false: it is malformed. */
+/* Whether the node is to be sent what this one applies of the group.  The leader answers for all
+ * holders: whom it does not reach has missed something. */
+bool relay_feeds(struct relay *relay, const struct replica *replica, struct relay_node *node);
+/* An item of `from` other than SYNCED; false: it is malformed. */
 MUST_USE bool relay_receive(struct relay *relay, struct relay_node *node,
                             const struct relay_item *item);
 /* Goes on with what is held, as far as entries have been delivered. */
 void relay_release(struct relay *relay, struct relay_node *node);
+
+/* ── relay_commits.c ─────────────────────────────────────────────────────────────────────────── */
+
+void commits_init(struct relay_commits *commits, uint32_t partitions);
+void commits_deinit(struct relay_commits *commits);
+struct relay_group *commits_group(const struct relay *relay, uint32_t group);
+/* This node has applied a record with these messages; will never apply those up to this index. */
+void commits_applied(struct relay *relay, const struct replica *replica, uint64_t position,
+                     struct slice messages);
+void commits_skipped(struct relay *relay, const struct replica *replica, uint64_t index);
+/* An ENTRY, QUIET or COMMITTED. */
+void commits_take(struct relay *relay, const struct relay_item *item);
+/* Whether all up to the position have been delivered.  If not, they are seen to. */
+bool commits_have_come(struct relay *relay, uint32_t group, uint64_t position);
+/* The first items for a node that begins to listen; those for one that asks. */
+void commits_say_reached(struct relay *relay, struct relay_node *node);
+void commits_answer(struct relay *relay, struct relay_node *node, uint32_t group, uint64_t from);
+/* Asks for what is missing.  True: it has to be called again soon. */
+bool commits_step(struct relay *relay);

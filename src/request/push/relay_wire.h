@@ -15,24 +15,26 @@
 enum { PEER_FRAME_PUSH = 80 }; /* CLIENT channel */
 
 /* The records of one append share their index.  A position is the index, shifted by this, plus the
- * number of the partition's records with the same index before it. */
+ * number of records with the same index before it. */
 enum { RELAY_RECORD_BITS = 20 };
 
 /* Never renumber. */
 enum relay_type {
     /* In both directions. */
     RELAY_SYNC = 1,   /* round: is answered when all before it has been dealt with */
-    RELAY_SYNCED = 2, /* round */
+    RELAY_SYNCED = 2, /* round; to the node that dialed also the sender's own round */
     /* From the node that dialed, which listens. */
     RELAY_COUNT = 3, /* topic_kind, subscribers; the name */
+    RELAY_ASK = 10,  /* group, position: for the ENTRYs behind it, and a QUIET */
     /* To it. */
-    RELAY_APPLIED = 4,   /* varints: the position of the sender in each partition */
+    RELAY_QUIET = 4,     /* group, position, before: no entry between the two has messages */
     RELAY_EVENTS = 5,    /* events (command/push/push.h) */
-    RELAY_ENTRY = 6,     /* partition, position, since: the events of an entry, to who does not hold
-                            it.  The sender has left out no entry behind `since` */
-    RELAY_COMMITTED = 7, /* partition, position: an entry with messages, to who holds it */
-    RELAY_AFTER = 8,     /* partition, position: the events that follow wait for that entry */
-    RELAY_MISSED = 9,    /* node, teller: the one has missed a message of the other */
+    RELAY_ENTRY = 6,     /* the same as QUIET, and the messages of the entry at the position */
+    RELAY_COMMITTED = 7, /* group, position: an entry with messages, to who applies it */
+    RELAY_AFTER = 8,     /* group, position: the events that follow wait for that entry */
+    RELAY_MISSED = 9,    /* node, teller, its round: the one has missed a message of the other */
+    RELAY_CHANGES = 11,  /* group, position, since: the keys that an entry has changed.  The sender
+                            has left out no entry behind `since` */
 };
 
 struct relay_item {
