@@ -124,6 +124,7 @@ enum {
     /* Nodes of a cluster. */
     MEMBERS_MAX = 256,     /* a byte names a member by its place in the list */
     MEMBERS_MESH_MAX = 16, /* so many are all linked to each other; the most before version 0.3 */
+    META_VOTERS_MAX = 5,   /* of a cluster that has had more than that: a zone may fail */
     NODES_KNOWN_MAX = MEMBERS_MAX + 16, /* all members, and some that come or go */
 
     /* Raft: one replica of one group (src/cluster). */
@@ -153,6 +154,7 @@ enum {
     RING_POINTS_MAX = MEMBERS_MESH_MAX * RING_WEIGHT_MAX * RING_POINTS_PER_WEIGHT,
     PLACEMENT_SLACK_PERCENT = 5,   /* above its share of replicas: less would move more data */
     PLACEMENT_MOVED_PERCENT = 110, /* of a newcomer's share: less would move more when one leaves */
+    ASSIGNMENT_SLACK_PERCENT = 10, /* between two nodes of a large cluster, likewise */
 
     /* Migration: what one leader has on its way at a time. */
     MIGRATION_NODE_BYTES = 32 << 20, /* to one node: it receives TRANSFERS_MAX at a time, more would
@@ -166,6 +168,8 @@ enum {
     PEER_FRAME_BYTES_MAX =
         ENTRY_BYTES_MAX + (1 << 20), /* a frame's body: the largest entry with its neighbours */
     PEER_JOIN_BYTES_MAX = 64 << 10,  /* a frame's body from a stranger: it asks, it has no data */
+    PEER_IDLE_MS = 60000,            /* in a large cluster, a link that nobody has asked for ends */
+    FLOOD_ITEM_BYTES_MAX = 2 << 20,  /* a node that leads every partition, each with many members */
     PEER_MEMBERS_MAX = NODES_KNOWN_MAX, /* nodes of a cluster */
     PEER_REMOVED_MAX = 16,              /* nodes that left, and are told so when they come back */
     PEER_LINKS_MAX = 2048,         /* two in each direction to every member, and as many again */
