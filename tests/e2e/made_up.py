@@ -20,14 +20,15 @@ PAGE = os.path.join(ROOT, "src", "node", "page.html")
 
 
 def document(count, trouble=False, asked=0, partitions=256, seed=1):
-    """status.json of a cluster of so many nodes; trouble: one is dead, one lags, some move."""
+    """status.json of a cluster of so many nodes; trouble: one is dead (of more than a hundred
+    nodes: a zone), one lags, some move."""
     rng = random.Random(seed)
     names = [f"n{i + 1}" if count < 10 else f"eu-{'abc'[i % 3]}-{i + 1:02}" for i in range(count)]
-    dead = count - 1 if trouble else None
+    dead = () if not trouble else range(2, count, 3) if count > 100 else (count - 1,)
     placed = []
     for number in range(partitions):
         held = rng.sample(range(count), min(3, count))
-        leader = next(node for node in held if node != dead)
+        leader = next((node for node in held if node not in dead), 0)
         last = 5000 + 10 * number + 40 * asked
         row = [leader, "OK", last]
         for node in held:
@@ -40,11 +41,11 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
             placed[number][:2] = [-1, "NOQUORUM"]
     nodes = [{"id": name, "address": f"10.0.{i // 9}.{i + 1}:7001",
               "zone": f"eu-{'abc'[i % 3]}" if count > 3 else "",
-              "state": "DEAD" if i == dead else "ALIVE", "membership": "ACTIVE",
+              "state": "DEAD" if i in dead else "ALIVE", "membership": "ACTIVE",
               "version": "0.3.0", "leads_cluster": i == 0, "weight": 1,
               "led": sum(row[0] == i for row in placed),
               "held": sum(i in row[3::2] for row in placed),
-              "uptime_seconds": 0 if i == dead else 4000 * (i + 1), "self": i == 0,
+              "uptime_seconds": 0 if i in dead else 4000 * (i + 1), "self": i == 0,
               "disk": "FULL" if trouble and i == 1 else "OK", "faults": False,
               "memory_percent": 58, "stuck": 0}
              for i, name in enumerate(names)]

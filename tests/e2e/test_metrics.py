@@ -265,6 +265,16 @@ class Page(harness.TestCase):
             self.assertIn("has a full disk", text)
             self.assertIn("now, and the last 1 h", text)
 
+    def test_two_hundred_nodes_of_which_a_zone_is_down(self):
+        with made_up.Server(200, True) as server:
+            text = look(f"http://127.0.0.1:{server.server_port}/")
+            server.shutdown()
+        self.assertIn("66 nodes are down or cut off: 66 of 66 in eu-c", text)
+        self.assertIn("eu-b-02 has a full disk", text)
+        table = text[text.index("those in trouble first"):]
+        rows = [table.index(f" {name} ") for name in ("eu-b-02", "eu-c-198", "eu-a-01")]
+        self.assertEqual(rows, sorted(rows))
+
 
 class Readiness(harness.TestCase):
     def test_a_node_without_a_majority_is_not_ready(self):

@@ -20,6 +20,7 @@
 #include <time.h>
 
 enum { COLUMNS_MAX = 32, CELL_COLUMNS_MAX = 60, ROWS_MAX = 100000, NODES_WIDTH = 100 };
+enum { FEW_NODES = 16, NAMED_MAX = 5 };
 
 struct cell {
     uint32_t at, size; /* in table.text */
@@ -268,6 +269,61 @@ static void addresses_fit(struct table *table)
     }
 }
 
+/* Then zones are a column, and a summary stands last, where it stays on the screen. */
+static bool are_many(const struct cli_reply *reply)
+{
+    return reply->nodes[0].count > FEW_NODES;
+}
+
+static bool is_in_zone(const struct cli_reply *reply, uint32_t map, struct slice zone)
+{
+    return slice_equal(field_text(reply, map, "zone"), zone);
+}
+
+/* "zone a: 67 nodes, 2 not ALIVE: n4 n9" */
+static void zone_print(struct buffer *out, const struct cli_reply *reply, struct slice zone)
+{
+    struct buffer names = { 0 };
+    uint32_t count = 0;
+    uint32_t missed = 0;
+    for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
+        if (!is_in_zone(reply, at, zone)) {
+            continue;
+        }
+        count++;
+        if (!slice_equal_nocase(field_text(reply, at, "state"), "ALIVE") && ++missed <= NAMED_MAX) {
+            buffer_append_byte(&names, ' ');
+            (void)text_copy(&names, field_text(reply, at, "id"));
+        }
+    }
+    if (zone.size > 0) {
+        buffer_append_text(out, "zone ");
+        (void)text_copy(out, zone);
+        buffer_append_text(out, ": ");
+    }
+    buffer_printf(out, "%u node%s, ", count, count == 1 ? "" : "s");
+    if (missed == 0) {
+        buffer_append_text(out, "all ALIVE\n");
+    } else {
+        buffer_printf(out, "%u not ALIVE:%.*s%s\n", missed, (int)names.size, names.data,
+                      missed > NAMED_MAX ? " ..." : "");
+    }
+    buffer_free(&names);
+}
+
+static void zones_print(struct buffer *out, const struct cli_reply *reply)
+{
+    for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
+        uint32_t first = 1;
+        while (!is_in_zone(reply, first, field_text(reply, at, "zone"))) {
+            first = reply->nodes[first].end;
+        }
+        if (first == at) {
+            zone_print(out, reply, field_text(reply, at, "zone"));
+        }
+    }
+}
+
 /* A line with the fields of the node that do not have their usual value, if there are any. */
 static void node_notes_print(struct buffer *out, const struct cli_reply *reply, uint32_t map)
 {
@@ -281,7 +337,7 @@ static void node_notes_print(struct buffer *out, const struct cli_reply *reply, 
     for (size_t i = 0; i < ARRAY_COUNT(usual); i++) {
         uint32_t at = cli_map_find(reply, map, usual[i][0]);
         value.size = 0;
-        if (at != 0) {
+        if (at != 0 && !(are_many(reply) && strcmp(usual[i][0], "zone") == 0)) {
             cli_print_cell(&value, reply, at);
         }
         if (value.size == 0 || slice_equal_nocase(buffer_slice(&value), usual[i][1])) {
@@ -306,19 +362,25 @@ static void node_notes_print(struct buffer *out, const struct cli_reply *reply, 
 static void nodes_print(struct buffer *out, const struct cli_reply *reply)
 {
     static const char *const headings[] = { "id",    "address", "state",   "role", "leads",
-                                            "holds", "memory",  "version", "up" };
-    struct table table = { .columns = ARRAY_COUNT(headings) };
+                                            "holds", "memory",  "version", "up",   "zone" };
+    struct table table = { .columns = (uint32_t)ARRAY_COUNT(headings) - (are_many(reply) ? 0 : 1) };
     for (uint32_t i = 0; i < table.columns; i++) {
         heading_add(&table, headings[i]);
     }
     for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
         node_row_add(&table, reply, at);
+        if (are_many(reply)) {
+            cell_add(&table, field_text(reply, at, "zone"), /* is_number= */ false);
+        }
     }
     addresses_fit(&table);
     table_print(out, &table);
     table_free(&table);
     for (uint32_t at = 1; at < reply->nodes[0].end; at = reply->nodes[at].end) {
         node_notes_print(out, reply, at);
+    }
+    if (are_many(reply)) {
+        zones_print(out, reply);
     }
 }
 
