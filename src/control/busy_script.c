@@ -18,7 +18,7 @@ enum {
 static void say(struct cluster *cluster, bool is_function)
 {
     for (uint32_t i = 0; i < cluster->members.count; i++) {
-        uint64_t link = peers_link(cluster->peers, cluster->members.items[i].number, PEER_RAFT);
+        uint64_t link = peers_linked(cluster->peers, cluster->members.items[i].number, PEER_RAFT);
         char *body = peers_frame_begin(cluster->peers, link, PEER_FRAME_SCRIPT_BUSY, BUSY_BYTES);
         if (body != NULL) {
             store_u64(body, cluster->busy_script.number);

@@ -27,6 +27,7 @@
 #include "control/quorum_loss.h"
 #include "control/rebalance.h"
 #include "control/removal.h"
+#include "control/reports.h"
 #include "control/trouble.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -361,6 +362,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     cluster->coordinator = coordinator_new(cluster->members.index, recovery_is_settled(consensus));
     cluster->trouble = trouble_new(ground.partitions + 1);
     cluster->loss = quorum_loss_new();
+    cluster->reports = reports_new(cluster);
     cluster->gossip = gossip_new(cluster);
     cluster->shard->consensus = consensus;
     verify_join(cluster->verify, cluster->peers);
@@ -370,6 +372,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     regrouping_follow(cluster);
     cluster_say_hello(cluster);
     cluster_dial(cluster);
+    reports_start(cluster);
 }
 
 /* ── the list of members ─────────────────────────────────────────────────────────────────────── */
@@ -545,6 +548,7 @@ void cluster_end(struct cluster *cluster)
     quorum_loss_free(cluster->loss);
     trouble_free(cluster->trouble);
     gossip_free(cluster->gossip);
+    reports_free(cluster->reports);
     coordinator_free(cluster->coordinator);
     wait_replicas_free(cluster->acks);
     rebalance_free(cluster->moves);

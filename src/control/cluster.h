@@ -8,6 +8,7 @@
  *   join           takes newcomers in, and asks for oneself
  *   coordinator    a few times a second: the list of members, leaders, moves, removals
  *   gossip         who is there
+ *   reports        how many members know of each other without being linked
  *   regrouping     groups are split and merged
  *   disk_watch     whether its disk lets a node lead
  *   seek           where the others are now, when nobody knows
@@ -57,6 +58,7 @@ struct snapshots;
 struct snapshot_transfers;
 struct relay;
 struct removal;
+struct reports;
 struct trouble;
 struct vitals;
 struct verify;
@@ -88,6 +90,7 @@ struct cluster {
     struct snapshot_transfers *transfers;
     struct coordinator *coordinator;
     struct gossip *gossip;
+    struct reports *reports;
     struct busy_script busy_script;
     struct wait_replicas *acks;
     struct rebalance *moves;

@@ -14,8 +14,10 @@
 #include "control/gossip.h"
 #include "control/rebalance.h"
 #include "control/removal.h"
+#include "control/reports.h"
 #include "control/trouble.h"
 #include "control/vitals.h"
+#include "io/io.h"
 #include "io/log.h"
 #include "meta/roster.h"
 #include "network/peer/peers.h"
@@ -53,6 +55,8 @@ struct node_watch {
 struct coordinator {
     struct node_watch watches[MEMBERS_MAX];
     uint32_t watches_count;
+    uint64_t watches_epoch;
+    bool has_moved; /* a member has named another address */
     uint64_t next_ms;
     uint64_t stay_until_ms;
     uint64_t written_index; /* of the list of members in the meta file */
@@ -95,6 +99,19 @@ void coordinator_hurry(struct coordinator *coordinator)
     coordinator->next_ms = 0;
 }
 
+void coordinator_end_stay(struct coordinator *coordinator)
+{
+    coordinator->stay_until_ms = 0;
+}
+
+/* NULL: the cluster is small, or that is no other member. */
+static const struct reported *reported_of(const struct cluster *cluster, uint64_t number)
+{
+    return cluster->reports != NULL && members_are_many(&cluster->members)
+               ? reports_of(cluster->reports, number)
+               : NULL;
+}
+
 static struct node_watch *watch_of(const struct cluster *cluster, uint64_t number)
 {
     struct coordinator *coordinator = cluster->coordinator;
@@ -109,7 +126,10 @@ static struct node_watch *watch_of(const struct cluster *cluster, uint64_t numbe
 enum node_state coordinator_state(const struct cluster *cluster, uint64_t number)
 {
     bool is_self = number == members_number(cluster->meta.node_id);
-    return is_self || cluster->gossip == NULL ? NODE_ALIVE : gossip_state(cluster->gossip, number);
+    const struct reported *reported = reported_of(cluster, number);
+    return is_self || cluster->gossip == NULL ? NODE_ALIVE
+           : reported != NULL                 ? reported->state
+                                              : gossip_state(cluster->gossip, number);
 }
 
 const char *coordinator_state_name(enum node_state state)
@@ -120,6 +140,10 @@ const char *coordinator_state_name(enum node_state state)
 
 uint64_t coordinator_alive_ms(const struct cluster *cluster, uint64_t number)
 {
+    const struct reported *reported = reported_of(cluster, number);
+    if (reported != NULL) {
+        return reported->state == NODE_ALIVE ? cluster->consensus->now_ms - reported->since_ms : 0;
+    }
     return cluster->gossip != NULL
                ? gossip_alive_ms(cluster->gossip, number, cluster->consensus->now_ms)
                : 0;
@@ -129,6 +153,11 @@ uint64_t coordinator_uptime_ms(const struct cluster *cluster, uint64_t number)
 {
     const struct node_watch *watch = watch_of(cluster, number);
     uint64_t alive_ms = coordinator_alive_ms(cluster, number);
+    const struct reported *reported = reported_of(cluster, number);
+    uint64_t wall_ms = io_wall_ms(cluster->io);
+    if (alive_ms != 0 && reported != NULL && reported->started_ms < wall_ms) {
+        return wall_ms - reported->started_ms;
+    }
     if (alive_ms == 0 || watch == NULL || watch->hello.uptime_ms == 0) {
         return alive_ms;
     }
@@ -138,13 +167,19 @@ uint64_t coordinator_uptime_ms(const struct cluster *cluster, uint64_t number)
 const char *coordinator_version(const struct cluster *cluster, uint64_t number)
 {
     const struct node_watch *watch = watch_of(cluster, number);
-    return watch != NULL ? watch->hello.version : "";
+    const struct reported *reported = reported_of(cluster, number);
+    return reported != NULL ? reported->version : watch != NULL ? watch->hello.version : "";
 }
 
 /* One watch for each other member. */
 static void watches_follow(struct cluster *cluster)
 {
     struct coordinator *coordinator = cluster->coordinator;
+    if (coordinator->watches_epoch == cluster->members.epoch) {
+        return;
+    }
+    coordinator->watches_epoch = cluster->members.epoch;
+    coordinator->has_moved = true;
     for (uint32_t i = coordinator->watches_count; i-- > 0;) {
         if (members_find(&cluster->members, coordinator->watches[i].number) == NULL) {
             coordinator->watches[i] = coordinator->watches[--coordinator->watches_count];
@@ -157,7 +192,7 @@ static void watches_follow(struct cluster *cluster)
             coordinator->watches_count < MEMBERS_MAX) {
             struct node_watch *watch = &coordinator->watches[coordinator->watches_count++];
             const struct peer_hello *hello =
-                peers_hello(cluster->peers, peers_link(cluster->peers, number, PEER_RAFT));
+                peers_hello(cluster->peers, peers_linked(cluster->peers, number, PEER_RAFT));
             *watch = (struct node_watch){ .number = number };
             if (hello != NULL) { /* it came before we knew who that is */
                 watch->hello = *hello;
@@ -172,6 +207,10 @@ void coordinator_on_hello(struct cluster *cluster, const struct peer_event *even
     struct node_watch *watch = watch_of(cluster, event->number);
     if (watch != NULL) {
         watch->is_stopping = watch->is_stopping && watch->hello.boot == event->hello->boot;
+        struct peer_member dialed;
+        cluster->coordinator->has_moved |= !peers_address(cluster->peers, event->number, &dialed) ||
+                                           dialed.port != event->hello->cluster_port ||
+                                           strcmp(dialed.host, event->hello->host) != 0;
         watch->hello = *event->hello;
         watch->heard_ms = cluster->consensus->now_ms;
     }
@@ -239,7 +278,9 @@ void coordinator_step(struct cluster *cluster)
     const struct consensus *consensus = cluster->consensus;
     meta_follow(cluster);
     wait_replicas_step(cluster->acks);
-    leader_hints_step(cluster->hints, coordinator_written_epoch(cluster));
+    uint64_t epoch = coordinator_written_epoch(cluster);
+    bool are_many = members_are_many(&cluster->members);
+    leader_hints_step(cluster->hints, are_many ? reports_epoch(cluster, epoch) : epoch);
     removal_step(cluster);
     if (LIKELY(consensus->now_ms < coordinator->next_ms)) {
         return;
@@ -258,9 +299,10 @@ void coordinator_step(struct cluster *cluster)
     rebalance_step(cluster);
     leadership_step(cluster);
     last_step(cluster);
-    cluster_dial(
-        cluster); /* where they are, whatever the list says: it may take their votes to change
-                           it */
+    if (!are_many || coordinator->has_moved) {
+        coordinator->has_moved = false;
+        cluster_dial(cluster); /* where they are: it may take their votes to change the list */
+    }
     roster_step(cluster);
     removal_ask(cluster);
 }
@@ -426,7 +468,7 @@ static void stay(struct cluster *cluster, uint32_t ms)
 {
     cluster->coordinator->stay_until_ms = cluster->consensus->now_ms + ms;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
-        uint64_t link = peers_link(cluster->peers, cluster->members.items[i].number, PEER_RAFT);
+        uint64_t link = peers_linked(cluster->peers, cluster->members.items[i].number, PEER_RAFT);
         char *to =
             link != 0 ? peers_frame_begin(cluster->peers, link, PEER_FRAME_STAY, STAY_BYTES) : NULL;
         if (to != NULL) {
@@ -524,6 +566,7 @@ uint32_t coordinator_rebalance(struct cluster *cluster)
     }
     cluster->coordinator->last_ms = 0;
     stay(cluster, 0);
+    reports_rebalance(cluster->reports);
     coordinator_hurry(cluster->coordinator);
     for (uint32_t i = 0; i < cluster->consensus->count; i++) {
         const struct replica *replica = cluster->consensus->replicas[i];

@@ -42,6 +42,8 @@ void coordinator_step(struct cluster *cluster);
 uint64_t coordinator_written_epoch(const struct cluster *cluster);
 /* The list of members has changed: the next step is due. */
 void coordinator_hurry(struct coordinator *coordinator);
+/* What FAILOVER has asked for is over. */
+void coordinator_end_stay(struct coordinator *coordinator);
 /* A link to or from a member is up: what it says of itself, its address above all, is the latest.
  */
 void coordinator_on_hello(struct cluster *cluster, const struct peer_event *event);

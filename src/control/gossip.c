@@ -9,10 +9,12 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "base/node_set.h"
 #include "base/version.h"
 #include "config/config_tls.h"
 #include "control/cluster.h"
 #include "control/gossip_seal.h"
+#include "control/reports.h"
 #include "io/io.h"
 #include "io/io_chaos.h"
 #include "io/log.h"
@@ -41,6 +43,7 @@ struct gossip {
     uint32_t sockets_count;
     uint64_t open_again_ms, next_advise_ms;
     uint64_t members_epoch;
+    struct node_set neighbours;      /* that it watches, of many members */
     struct membership_advice advice; /* as last given */
     uint64_t dropped_key;
     uint64_t drops_unlogged, drops_log_ms;
@@ -195,7 +198,7 @@ static bool must_go_by_link(const struct cluster *cluster, uint64_t number)
     enum io_tls_mode mode = config_cluster_tls(cluster->config);
     return mode == IO_TLS_YES ||
            (mode == IO_TLS_OPTIONAL &&
-            peers_is_encrypted(cluster->peers, peers_link(cluster->peers, number, PEER_RAFT)));
+            peers_is_encrypted(cluster->peers, peers_linked(cluster->peers, number, PEER_RAFT)));
 }
 
 /* Sends what the step wants sent.  Returns a member to whom it could not be; 0: none. */
@@ -218,16 +221,24 @@ static uint64_t output_send(const struct cluster *cluster)
     return failed;
 }
 
-static void event_log(const struct cluster *cluster, const struct membership_event *event)
+void gossip_log_state(const struct cluster *cluster, uint64_t number, enum node_state state,
+                      uint64_t incarnation)
 {
     static const char *const words[] = { "node_alive", "node_suspect", "node_dead", "node_left" };
-    bool is_self = event->number == cluster->consensus->options.node;
-    bool is_good = event->to == MEMBERSHIP_ALIVE || event->to == MEMBERSHIP_LEFT;
-    const struct member *member = members_find(&cluster->members, event->number);
-    log_event(cluster->log, is_good ? LOG_INFO : LOG_WARN,
-              is_self ? "gossip_refuted" : words[event->to],
-              LOG_STR("node", member != NULL ? member->id : "?"),
-              LOG_U64("incarnation", event->incarnation));
+    bool is_self = number == cluster->consensus->options.node;
+    log_event(cluster->log, state == NODE_ALIVE || state == NODE_LEFT ? LOG_INFO : LOG_WARN,
+              is_self ? "gossip_refuted" : words[state],
+              LOG_STR("node", members_id(&cluster->members, number)),
+              LOG_U64("incarnation", incarnation));
+}
+
+static void event_take(struct cluster *cluster, const struct membership_event *event)
+{
+    _Static_assert((int)NODE_LEFT == (int)MEMBERSHIP_LEFT, "both have the same order");
+    reports_hurry(cluster->reports);
+    if (!members_are_many(&cluster->members) || event->number == cluster->consensus->options.node) {
+        gossip_log_state(cluster, event->number, (enum node_state)event->to, event->incarnation);
+    }
 }
 
 /* One step, and what follows from it. */
@@ -239,7 +250,7 @@ static enum membership_drop step(struct cluster *cluster, struct membership_inpu
         input.now_ms = now_of(cluster);
         membership_step(gossip->core, &input, &gossip->output);
         for (uint32_t i = 0; i < gossip->output.events_count; i++) {
-            event_log(cluster, &gossip->output.events[i]);
+            event_take(cluster, &gossip->output.events[i]);
         }
         drop = round == 0 ? gossip->output.drop : drop;
         uint64_t failed = output_send(cluster);
@@ -327,6 +338,11 @@ bool gossip_on_peer_event(struct cluster *cluster, const struct peer_event *even
     return true;
 }
 
+void gossip_hear(struct cluster *cluster, const struct membership_item *item)
+{
+    (void)step(cluster, (struct membership_input){ .kind = MEMBERSHIP_TOLD, .item = item });
+}
+
 bool gossip_owns(const struct gossip *gossip, const struct io_event *event)
 {
     return event->owner == gossip;
@@ -338,17 +354,23 @@ static void members_follow(struct cluster *cluster)
 {
     struct membership_member list[MEMBERS_MAX];
     const struct members *members = &cluster->members;
-    if (LIKELY(members->epoch == cluster->gossip->members_epoch)) {
+    struct gossip *gossip = cluster->gossip;
+    const struct node_set *near = members_are_many(members) ? reports_neighbours(cluster) : NULL;
+    if (LIKELY(members->epoch == gossip->members_epoch &&
+               (near == NULL || memcmp(near, &gossip->neighbours, sizeof(*near)) == 0))) {
         return;
     }
-    cluster->gossip->members_epoch = members->epoch;
+    gossip->members_epoch = members->epoch;
+    gossip->neighbours = near != NULL ? *near : gossip->neighbours;
+    uint32_t count = 0;
     for (uint32_t i = 0; i < members->count; i++) {
-        list[i] = (struct membership_member){ .number = members->items[i].number,
-                                              .identity = members->items[i].incarnation };
+        if (near == NULL || node_set_has(near, i)) {
+            list[count++] = (struct membership_member){ .number = members->items[i].number,
+                                                        .identity = members->items[i].incarnation };
+        }
     }
-    (void)step(cluster, (struct membership_input){ .kind = MEMBERSHIP_MEMBERS,
-                                                   .members = list,
-                                                   .members_count = members->count });
+    (void)step(cluster, (struct membership_input){
+                            .kind = MEMBERSHIP_MEMBERS, .members = list, .members_count = count });
 }
 
 static void advice_make(const struct cluster *cluster, struct membership_advice *out)

@@ -7,6 +7,8 @@
  * blocked UDP kills nobody.  Blocked TCP does not either: Raft elects other leaders, gossip says
  * ALIVE.  Between nodes that speak TLS all packets go over the links.
  *
+ * In a large cluster it watches this node's neighbours, and the states of all are reports.h's.
+ *
  * Read next: gossip_seal.h, coordinator.h.
  */
 #pragma once
@@ -36,6 +38,10 @@ bool gossip_on_peer_event(struct cluster *cluster, const struct peer_event *even
 /* Once per iteration of a member's loop. */
 void gossip_step(struct cluster *cluster);
 uint64_t gossip_deadline_ns(const struct gossip *gossip);
+/* What a report says of a member's state. */
+void gossip_hear(struct cluster *cluster, const struct membership_item *item);
+void gossip_log_state(const struct cluster *cluster, uint64_t number, enum node_state state,
+                      uint64_t incarnation);
 /* The last thing before a clean stop: the others know at once that it was one. */
 void gossip_leave(struct cluster *cluster);
 

@@ -266,14 +266,15 @@ void cluster_begin_asking(struct cluster *cluster)
 static const struct member *unheard_member(const struct cluster *cluster)
 {
     bool is_over = cluster->consensus->now_ms >= cluster->ask_until_ms;
-    for (uint32_t i = 0; i < cluster->members.count; i++) {
-        const struct member *member = &cluster->members.items[i];
-        if (member->number == cluster->consensus->options.node) {
+    uint32_t at = 0;
+    for (uint64_t number = 0; (number = peers_needed_next(cluster->peers, &at)) != 0;) {
+        const struct member *member = members_find(&cluster->members, number);
+        if (member == NULL) {
             continue;
         }
         const char *trouble = peers_trouble(cluster->peers, member->number, PEER_RAFT);
         bool is_given_up = !cluster->meta.stays_copy && (trouble[0] != '\0' || is_over);
-        bool is_heard = peers_link(cluster->peers, member->number, PEER_RAFT) != 0 || is_given_up;
+        bool is_heard = peers_linked(cluster->peers, member->number, PEER_RAFT) != 0 || is_given_up;
         if (!is_heard || peers_is_contested(trouble)) {
             return member; /* contested: however long it takes, or two of us might count */
         }

@@ -248,7 +248,7 @@ enum join_claimant join_claimant(const struct cluster *cluster, const struct mem
     }
     bool waits = claim->number == member->number && claim->incarnation != member->incarnation &&
                  cluster->shard->timer_ms < claim->until_ms &&
-                 peers_link(cluster->peers, member->number, PEER_RAFT) == 0;
+                 !peers_is_there(cluster->peers, member->number);
     return !waits ? CLAIMANT_NONE : claim->is_copy ? CLAIMANT_COPY : CLAIMANT_EMPTY;
 }
 
@@ -317,7 +317,7 @@ void join_step(struct cluster *cluster)
 
 /* What is wrong with a newcomer, as the list of members stands; NULL: nothing. */
 static const char *member_trouble(const struct members *members, const struct member *member,
-                                  char text[REASON_BYTES_MAX])
+                                  uint32_t cluster_version, char text[REASON_BYTES_MAX])
 {
     const struct member *known = members_find(members, member->number);
     if (known != NULL && strcmp(known->id, member->id) != 0) {
@@ -341,7 +341,12 @@ static const char *member_trouble(const struct members *members, const struct me
         return "this node was removed from the cluster, or another copy of its log has taken its "
                "place: start it with an empty data directory";
     }
-    return known == NULL && members->count == MEMBERS_MESH_MAX ? "the cluster is full" : NULL;
+    if (known == NULL && members->count == MEMBERS_MESH_MAX &&
+        !feature_is_on(cluster_version, FEATURE_MANY_MEMBERS)) {
+        return "the cluster is full: more than 16 nodes need cluster version 0.3 (CLUSTER UPGRADE)";
+    }
+    return known == NULL && members->count == MEMBERS_MAX ? "the cluster is full: it has 256 nodes"
+                                                          : NULL;
 }
 
 static bool welcome(struct cluster *cluster, const struct join_ask *ask)
@@ -411,6 +416,7 @@ static enum holder holder_look(struct cluster *cluster, const struct join_ask *a
     if (known == NULL || known->incarnation == ask->member.incarnation) {
         return HOLDER_NONE;
     }
+    (void)peers_link(cluster->peers, known->number, PEER_RAFT);
     if (peers_lives(cluster->peers, known->number, ask->since_ns)) {
         return HOLDER_LIVES;
     }
@@ -437,7 +443,11 @@ static uint64_t ask_propose(struct cluster *cluster, const struct join_ask *ask,
     struct member member = ask->member;
     bool replaces = known != NULL && known->incarnation != member.incarnation;
     member.predecessor = replaces ? known->incarnation : 0;
-    members_change_encode(replaces ? MEMBER_REPLACE : MEMBER_ADD, &member, &body);
+    if (!replaces && feature_is_on(cluster->meta.cluster_version, FEATURE_MANY_MEMBERS)) {
+        members_add_encode(&member, cluster->meta.partitions, &body);
+    } else {
+        members_change_encode(replaces ? MEMBER_REPLACE : MEMBER_ADD, &member, &body);
+    }
     bool is_proposed =
         shard_propose_entry(cluster->shard, GROUP_META, ENTRY_META, buffer_slice(&body));
     buffer_free(&body);
@@ -451,7 +461,8 @@ static bool ask_step(struct cluster *cluster, struct join_ask *ask)
 {
     bool is_late = cluster->shard->timer_ms >= ask->until_ms;
     char text[REASON_BYTES_MAX];
-    const char *trouble = member_trouble(&cluster->members, &ask->member, text);
+    const char *trouble =
+        member_trouble(&cluster->members, &ask->member, cluster->meta.cluster_version, text);
     if (trouble != NULL) {
         return refuse(cluster, ask, trouble);
     }

@@ -17,6 +17,7 @@
 #include "control/join.h"
 #include "control/quorum_loss.h"
 #include "control/removal.h"
+#include "control/reports.h"
 #include "io/io.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
@@ -37,15 +38,18 @@ enum { NS_PER_MS = 1000000 };
 
 static void on_raft_event(struct cluster *cluster, const struct peer_event *event)
 {
-    if (gossip_on_peer_event(cluster, event) || coordinator_on_peer_event(cluster, event)) {
+    if (gossip_on_peer_event(cluster, event) || reports_on_peer_event(cluster, event) ||
+        coordinator_on_peer_event(cluster, event)) {
         return;
     }
     if (event->is_outgoing) {
+        bool are_many = members_are_many(&cluster->members); /* then links come and go */
         if (event->kind == PEER_EVENT_UP) {
-            log_event(cluster->log, LOG_INFO, "peer_connected",
+            log_event(cluster->log, are_many ? LOG_DEBUG : LOG_INFO, "peer_connected",
                       LOG_STR("node", event->hello->node));
         } else if (event->kind == PEER_EVENT_DOWN) {
-            log_event(cluster->log, LOG_INFO, "peer_lost",
+            bool was_idle = strcmp(event->reason, PEER_REASON_IDLE) == 0;
+            log_event(cluster->log, was_idle ? LOG_DEBUG : LOG_INFO, "peer_lost",
                       LOG_STR("node", members_id(&cluster->members, event->number)),
                       LOG_STR("reason", event->reason));
         }
@@ -170,6 +174,7 @@ static void step(struct cluster *cluster)
     consensus_tick(consensus);
     compare_doubted(cluster);
     consensus_flush(consensus);
+    reports_take_list(cluster);
     shard_apply_committed(cluster->shard);
     (void)upgrade_follow(cluster);
     regrouping_follow(cluster);
@@ -181,6 +186,7 @@ static void step(struct cluster *cluster)
         gossip_step(cluster);
     }
     coordinator_step(cluster); /* writes a list of members that was received before the log does */
+    reports_step(cluster);
     quorum_loss_step(cluster);
     regrouping_step(cluster);
     shard_reclaim(cluster->shard);
@@ -258,6 +264,7 @@ static uint64_t next_deadline_ns(const struct cluster *cluster)
     uint64_t forward_ms =
         earlier(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
     forward_ms = earlier(forward_ms, regrouping_deadline_ms(cluster));
+    forward_ms = earlier(forward_ms, reports_deadline_ms(cluster));
     forward_ms = earlier(forward_ms, local_reads_deadline_ms(&cluster->pipeline->local_reads));
     forward_ms = earlier(forward_ms, quorum_deadline_ms(cluster->quorum));
     deadline_ns = earlier(deadline_ns, consensus_deadline_ns(cluster->consensus));

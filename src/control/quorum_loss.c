@@ -19,8 +19,9 @@
 #include "replication/consensus.h"
 
 enum {
-    REPORTS_MS = 5000, /* the others have answered by then */
-    ORDERS_MS = 15000, /* and done what they were told */
+    REPORTS_MS = 5000,  /* the others have answered by then */
+    ORDERS_MS = 15000,  /* and done what they were told */
+    ASK_AGAIN_MS = 250, /* a link may have had to be made first */
     ID_BYTES = 8,
     REPORT_HEAD_BYTES = 16,
     LOST_BYTES = 16,
@@ -50,7 +51,7 @@ struct quorum_loss {
 
     /* The command that it was asked. */
     enum { LOSS_IDLE, LOSS_ASKING, LOSS_ORDERED } state;
-    uint64_t id, until_ms;
+    uint64_t id, until_ms, ask_ms;
     struct lost_disks lost;
     struct witness witnesses[MEMBERS_MAX];
     uint32_t witnesses_count;
@@ -233,7 +234,7 @@ static bool members_sort(struct cluster *cluster, const struct node_set *named,
         const struct member *member = &cluster->members.items[i];
         enum node_state state = coordinator_state(cluster, member->number);
         bool is_there = member->number == cluster->consensus->options.node ||
-                        peers_link(cluster->peers, member->number, PEER_RAFT) != 0;
+                        peers_is_there(cluster->peers, member->number);
         bool is_named = node_set_has(named, i);
         if (is_there) {
             loss->witnesses[loss->witnesses_count++] =
@@ -273,18 +274,14 @@ bool quorum_loss_begin(struct cluster *cluster, const struct node_set *named, st
         command_end(loss);
         return false;
     }
-    char id[ID_BYTES];
     loss->id = io_random(cluster->io);
     loss->state = LOSS_ASKING;
     loss->until_ms = cluster->consensus->now_ms + REPORTS_MS;
     loss->error.size = 0;
-    store_u64(id, loss->id);
+    loss->ask_ms = 0;
     for (uint32_t i = 0; i < loss->witnesses_count; i++) {
         if (loss->witnesses[i].node == cluster->consensus->options.node) {
             replicas_write(cluster, &loss->witnesses[i].report);
-        } else {
-            frame_send(cluster, loss->witnesses[i].node, PEER_FRAME_LOSS_ASK,
-                       slice_make(id, sizeof(id)));
         }
     }
     return true;
@@ -469,9 +466,26 @@ static void decide(struct cluster *cluster)
     }
 }
 
+static void witnesses_ask(struct cluster *cluster)
+{
+    struct quorum_loss *loss = cluster->loss;
+    char id[ID_BYTES];
+    store_u64(id, loss->id);
+    loss->ask_ms = cluster->consensus->now_ms + ASK_AGAIN_MS;
+    for (uint32_t i = 0; i < loss->witnesses_count; i++) {
+        if (loss->witnesses[i].report.size == 0) {
+            frame_send(cluster, loss->witnesses[i].node, PEER_FRAME_LOSS_ASK,
+                       slice_make(id, sizeof(id)));
+        }
+    }
+}
+
 static void asking_step(struct cluster *cluster)
 {
     struct quorum_loss *loss = cluster->loss;
+    if (cluster->consensus->now_ms >= loss->ask_ms) {
+        witnesses_ask(cluster);
+    }
     for (uint32_t i = 0; i < loss->witnesses_count; i++) {
         if (loss->witnesses[i].report.size > 0) {
             continue;

@@ -32,6 +32,8 @@ enum {
     ROUND_TRIPS = 6,   /* that it takes */
     PAUSE_FIRST_MS = 1000,
     PAUSE_MAX_MS = 30000,
+    COMPLAIN_FIRST_MS = 5000, /* of a node that it waits for */
+    COMPLAIN_MS = 60000,
 };
 
 static uint32_t groups_now(const struct cluster *cluster)
@@ -321,20 +323,63 @@ static void propose(struct cluster *cluster, const struct layout_step *step)
     buffer_free(&body);
 }
 
+/* Those who should hold a group.  The others have nothing to end, and follow when they hear. */
+static struct node_set holders_of(struct cluster *cluster)
+{
+    const struct placement *placement = &cluster_targets(cluster)->placement;
+    struct node_set placed = { 0 };
+    struct node_set holders = { 0 };
+    for (uint32_t p = 0; p < placement->partitions; p++) {
+        for (uint32_t r = 0; r < placement->replicas_count; r++) {
+            node_set_add(&placed, placement->replicas[p][r]);
+        }
+    }
+    for (uint32_t i = 0, at = 0; i < cluster->members.count; i++) {
+        if (cluster->members.items[i].state == MEMBER_ACTIVE &&
+            (node_set_has(&placed, at++) || placement->members_count < MEMBERS_SAFE)) {
+            node_set_add(&holders, i);
+        }
+    }
+    return holders;
+}
+
+static void note_waiting(struct cluster *cluster, const struct member *member, const char *reason)
+{
+    struct regrouping *regrouping = &cluster->regrouping;
+    uint64_t now_ms = cluster->consensus->now_ms;
+    if (regrouping->awaited != member->number) {
+        regrouping->awaited = member->number;
+        regrouping->complain_ms = now_ms + COMPLAIN_FIRST_MS;
+    } else if (now_ms >= regrouping->complain_ms) {
+        regrouping->complain_ms = now_ms + COMPLAIN_MS;
+        log_event(cluster->log, LOG_WARN, "regrouping_waits", LOG_STR("node", member->id),
+                  LOG_STR("reason", reason));
+    }
+}
+
 /* As far as this node can see, clients would wait for a moment only. */
 static bool may_begin(struct cluster *cluster, uint32_t groups)
 {
     const struct consensus *consensus = cluster->consensus;
     const struct replica *meta = consensus_replica(consensus, GROUP_META);
-    for (uint32_t i = 0; i < cluster->members.count; i++) {
+    struct node_set holders = holders_of(cluster);
+    NODE_SET_EACH (i, &holders) {
         const struct member *member = &cluster->members.items[i];
-        if (member->state == MEMBER_ACTIVE &&
-            (coordinator_state(cluster, member->number) != NODE_ALIVE ||
-             trouble_disk(cluster, member->number) != DISK_OK ||
-             !is_close(cluster, meta, member->number, /* entries= */ 0))) {
+        if (coordinator_state(cluster, member->number) != NODE_ALIVE) {
+            note_waiting(cluster, member,
+                         "it does not answer: bring it back, or CLUSTER FORGET it");
+            return false;
+        }
+        if (trouble_disk(cluster, member->number) != DISK_OK) {
+            note_waiting(cluster, member, "its disk is full or stalled");
+            return false;
+        }
+        if (!members_are_many(&cluster->members) &&
+            !is_close(cluster, meta, member->number, /* entries= */ 0)) {
             return false;
         }
     }
+    cluster->regrouping.awaited = 0;
     uint32_t width = consensus->partitions / groups;
     for (uint32_t i = 0; i + 1 < consensus->count; i++) {
         const struct replica *replica = consensus->replicas[i];
@@ -379,9 +424,9 @@ static void decide(struct cluster *cluster)
     struct regrouping *regrouping = &cluster->regrouping;
     const struct consensus *consensus = cluster->consensus;
     bool are_ready = true;
-    for (uint32_t i = 0; i < cluster->members.count; i++) {
-        are_ready &=
-            cluster->members.items[i].state != MEMBER_ACTIVE || node_set_has(&regrouping->ready, i);
+    struct node_set holders = holders_of(cluster);
+    NODE_SET_EACH (i, &holders) {
+        are_ready &= node_set_has(&regrouping->ready, i);
     }
     uint64_t late_ms =
         regrouping->began_ms + ATTEMPT_MS + (uint64_t)ROUND_TRIPS * consensus->timing.slack_ms;
@@ -414,12 +459,19 @@ void regrouping_step(struct cluster *cluster)
         return;
     }
     if (regrouping->attempt != attempt->number) {
+        struct node_set holders = holders_of(cluster);
+        const struct member *self = members_find(&cluster->members, consensus->options.node);
+        bool is_holder =
+            self != NULL && node_set_has(&holders, (uint32_t)(self - cluster->members.items));
         *regrouping = (struct regrouping){ .attempt = attempt->number,
+                                           .is_holder = is_holder,
                                            .began_ms = consensus->now_ms,
                                            .pause_ms = regrouping->pause_ms };
     }
     if (is_level) {
         end_groups(cluster);
+    }
+    if (is_level && regrouping->is_holder) {
         ready_step(cluster);
     }
     if (cluster_decides_here(cluster)) {

@@ -231,9 +231,11 @@ void removal_ask(struct cluster *cluster)
         vacate_unasked(cluster);
     }
     uint32_t count = asking_collect(cluster);
-    for (uint32_t i = 0; i < cluster->members.count && count > 0; i++) {
-        if (cluster->members.items[i].number != cluster->consensus->options.node) {
-            ask_one(cluster, cluster->members.items[i].number, count);
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t slot = cluster->removal->asking[i];
+        if (cluster->removal->asked_ms[slot] !=
+            cluster->consensus->now_ms) { /* with an earlier one */
+            ask_one(cluster, leader_of(cluster->consensus->replicas[slot]), count);
         }
     }
 }

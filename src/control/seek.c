@@ -17,11 +17,13 @@ enum {
 
 static bool reaches_majority(const struct cluster *cluster)
 {
+    uint32_t needed = 1;
     uint32_t reached = 1;
-    for (uint32_t i = 0; i < cluster->members.count; i++) {
-        reached += peers_link(cluster->peers, cluster->members.items[i].number, PEER_RAFT) != 0;
+    uint32_t at = 0;
+    for (uint64_t number = 0; (number = peers_needed_next(cluster->peers, &at)) != 0; needed++) {
+        reached += peers_linked(cluster->peers, number, PEER_RAFT) != 0;
     }
-    return reached > cluster->members.count / 2;
+    return reached > needed / 2;
 }
 
 static void dial_next(struct cluster *cluster)

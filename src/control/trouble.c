@@ -47,7 +47,7 @@ struct group_watch {
 };
 
 struct heard_word {
-    uint64_t from; /* 0: free */
+    uint64_t from;
     uint64_t heard_ms;
     struct trouble_word word;
 };
@@ -68,6 +68,8 @@ struct trouble {
     char told[TROUBLE_BYTES_MAX]; /* the same, as told last */
     size_t told_size;
     struct heard_word heard[MEMBERS_MAX];
+    uint32_t heard_count; /* of nodes that have trouble */
+    bool has_stuck;       /* as last logged, or seen */
     struct notice stuck[MEMBERS_MAX];
     struct notice leaderless, lost_disks, copies;
     uint64_t leaderless_ms; /* as last logged */
@@ -97,22 +99,35 @@ void trouble_free(struct trouble *trouble)
 
 /* ── followers that stand still ──────────────────────────────────────────────────────────────── */
 
-/* What the node has said lately; NULL: nothing. */
-static const struct trouble_word *word_of(const struct trouble *trouble, uint64_t node,
-                                          uint64_t now_ms)
+/* A report is not repeated: it counts until the next one. */
+static bool word_counts(const struct cluster *cluster, const struct heard_word *heard)
 {
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        const struct heard_word *heard = &trouble->heard[i];
+    return members_are_many(&cluster->members)
+               ? coordinator_state(cluster, heard->from) < NODE_DEAD &&
+                     members_find(&cluster->members, heard->from) != NULL
+               : cluster->consensus->now_ms < heard->heard_ms + WORD_MS;
+}
+
+/* What the node has said lately; NULL: nothing. */
+static const struct trouble_word *word_of(const struct cluster *cluster, uint64_t node)
+{
+    for (uint32_t i = 0; i < cluster->trouble->heard_count; i++) {
+        const struct heard_word *heard = &cluster->trouble->heard[i];
         if (heard->from == node) {
-            return now_ms < heard->heard_ms + WORD_MS ? &heard->word : NULL;
+            return word_counts(cluster, heard) ? &heard->word : NULL;
         }
     }
     return NULL;
 }
 
-static bool is_loading(const struct trouble *trouble, uint64_t node, uint64_t now_ms)
+static bool has_trouble(const struct trouble_word *word)
 {
-    const struct trouble_word *word = word_of(trouble, node, now_ms);
+    return word->is_loading || word->count > 0 || word->has_faults || word->disk != DISK_OK;
+}
+
+static bool is_loading(const struct cluster *cluster, uint64_t node)
+{
+    const struct trouble_word *word = word_of(cluster, node);
     return word != NULL && word->is_loading;
 }
 
@@ -138,8 +153,7 @@ static bool is_excused(const struct cluster *cluster, const struct replica *repl
 {
     bool has_all = view->match >= raft_last_index(replica->raft) && !view->is_suspect;
     return has_all || coordinator_state(cluster, node) != NODE_ALIVE ||
-           (view->state == RAFT_PROGRESS_SNAPSHOT &&
-            is_loading(cluster->trouble, node, cluster->consensus->now_ms));
+           (view->state == RAFT_PROGRESS_SNAPSHOT && is_loading(cluster, node));
 }
 
 static void followers_look(struct cluster *cluster, uint32_t slot)
@@ -173,11 +187,10 @@ uint32_t trouble_stuck(const struct cluster *cluster, uint64_t node)
 {
     const struct trouble *trouble = cluster->trouble;
     uint32_t replicas = 0;
-    for (uint32_t i = 0; trouble != NULL && i <= MEMBERS_MAX; i++) {
-        const struct heard_word *heard = i < MEMBERS_MAX ? &trouble->heard[i] : NULL;
+    for (uint32_t i = 0; trouble != NULL && i <= trouble->heard_count; i++) {
+        const struct heard_word *heard = i < trouble->heard_count ? &trouble->heard[i] : NULL;
         const struct trouble_word *word = heard != NULL ? &heard->word : &trouble->own;
-        bool counts = heard == NULL ||
-                      (heard->from != 0 && cluster->consensus->now_ms < heard->heard_ms + WORD_MS);
+        bool counts = heard == NULL || (word->count > 0 && word_counts(cluster, heard));
         for (uint32_t s = 0; counts && s < word->count; s++) {
             replicas += word->stuck[s].node == node ? word->stuck[s].replicas : 0;
         }
@@ -198,7 +211,7 @@ enum disk_state trouble_disk(const struct cluster *cluster, uint64_t node)
     if (cluster->trouble == NULL || node == cluster->consensus->options.node) {
         return cluster->disk.state;
     }
-    const struct trouble_word *word = word_of(cluster->trouble, node, cluster->consensus->now_ms);
+    const struct trouble_word *word = word_of(cluster, node);
     return word != NULL ? word->disk : DISK_OK;
 }
 
@@ -207,7 +220,7 @@ bool trouble_has_faults(const struct cluster *cluster, uint64_t node)
     if (cluster->trouble == NULL || node == cluster->consensus->options.node) {
         return has_own_faults(cluster);
     }
-    const struct trouble_word *word = word_of(cluster->trouble, node, cluster->consensus->now_ms);
+    const struct trouble_word *word = word_of(cluster, node);
     return word != NULL && word->has_faults;
 }
 
@@ -277,43 +290,52 @@ static void tell_all(struct cluster *cluster)
     char bytes[TROUBLE_BYTES_MAX];
     size_t size = trouble_word_write(&trouble->own, bytes);
     bool is_same = size == trouble->told_size && memcmp(bytes, trouble->told, size) == 0;
-    bool has_trouble = trouble->own.is_loading || trouble->own.count > 0 ||
-                       trouble->own.has_faults || trouble->own.disk != DISK_OK;
-    if (is_same && (!has_trouble || now_ms < trouble->tell_ms)) {
+    if (is_same && (!has_trouble(&trouble->own) || now_ms < trouble->tell_ms)) {
         return;
     }
     memcpy(trouble->told, bytes, size);
     trouble->told_size = size;
     trouble->tell_ms = now_ms + TELL_MS;
-    for (uint32_t i = 0; i < cluster->members.count; i++) {
+    for (uint32_t i = 0; !members_are_many(&cluster->members) && i < cluster->members.count; i++) {
         if (cluster->members.items[i].number != cluster->consensus->options.node) {
             tell(cluster, cluster->members.items[i].number);
         }
     }
 }
 
+struct slice trouble_own(const struct cluster *cluster)
+{
+    return slice_make(cluster->trouble->told, cluster->trouble->told_size);
+}
+
+bool trouble_take(struct cluster *cluster, uint64_t from, struct slice bytes)
+{
+    struct trouble *trouble = cluster->trouble;
+    struct trouble_word word = { .disk = DISK_OK };
+    if (bytes.size > 0 && !trouble_word_read(bytes, &word)) {
+        return false;
+    }
+    for (uint32_t i = trouble->heard_count; i-- > 0;) {
+        if (trouble->heard[i].from == from ||
+            members_find(&cluster->members, trouble->heard[i].from) == NULL) {
+            trouble->heard[i] = trouble->heard[--trouble->heard_count];
+        }
+    }
+    if (has_trouble(&word) && trouble->heard_count < MEMBERS_MAX) {
+        trouble->heard[trouble->heard_count++] =
+            (struct heard_word){ from, cluster->consensus->now_ms, word };
+    }
+    return true;
+}
+
 bool trouble_on_frame(struct cluster *cluster, const struct peer_event *event)
 {
-    struct heard_word *place = NULL;
-    struct trouble_word word;
     if (event->frame_kind != PEER_FRAME_TROUBLE) {
         return false;
     }
-    if (event->number == 0 || !trouble_word_read(event->body, &word)) {
+    if (event->number == 0 || event->body.size == 0 ||
+        !trouble_take(cluster, event->number, event->body)) {
         peers_close(cluster->peers, event->link);
-        return true;
-    }
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        struct heard_word *heard = &cluster->trouble->heard[i];
-        if (heard->from == event->number) {
-            place = heard;
-            break;
-        }
-        bool is_free = members_find(&cluster->members, heard->from) == NULL;
-        place = is_free && place == NULL ? heard : place;
-    }
-    if (place != NULL) {
-        *place = (struct heard_word){ event->number, cluster->consensus->now_ms, word };
     }
     return true;
 }
@@ -334,6 +356,11 @@ static bool notice_is_due(struct notice *notice, uint32_t now)
 
 static void stuck_log(struct cluster *cluster)
 {
+    struct trouble *trouble = cluster->trouble;
+    if (!trouble->has_stuck && trouble->own.count + trouble->heard_count == 0) {
+        return;
+    }
+    trouble->has_stuck = false;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct member *member = &cluster->members.items[i];
         struct notice *notice = &cluster->trouble->stuck[i];
@@ -341,6 +368,7 @@ static void stuck_log(struct cluster *cluster)
             *notice = (struct notice){ .node = member->number };
         }
         uint32_t replicas = trouble_stuck(cluster, member->number);
+        trouble->has_stuck |= replicas + notice->logged > 0;
         if (!notice_is_due(notice, replicas)) {
             continue;
         }
@@ -409,7 +437,8 @@ static bool is_lost_disk(const struct cluster *cluster, const struct member *mem
 static void lost_disks_log(struct cluster *cluster)
 {
     char names[NAMES_BYTES];
-    uint32_t count = names_write(cluster, is_lost_disk, names);
+    bool is_led = trouble_quorum(cluster, /* node= */ 0).groups == 0;
+    uint32_t count = is_led ? 0 : names_write(cluster, is_lost_disk, names);
     if (notice_is_due(&cluster->trouble->lost_disks, count) && count > 0) {
         log_event(cluster->log, LOG_ERROR, "disks_lost", LOG_STR("nodes", names),
                   LOG_STR("meaning", "they are back without their data, and partitions that needed "

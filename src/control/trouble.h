@@ -14,6 +14,7 @@
 #pragma once
 
 #include "base/compiler.h"
+#include "base/slice.h"
 #include "control/disk_watch.h"
 
 #include <stdbool.h>
@@ -34,6 +35,10 @@ void trouble_step(struct cluster *cluster);
 void trouble_hurry(struct cluster *cluster);
 /* Events of the RAFT links.  True: the frame was for us. */
 bool trouble_on_frame(struct cluster *cluster, const struct peer_event *event);
+
+/* For reports: what this node says, borrowed; what another one says (false: malformed). */
+struct slice trouble_own(const struct cluster *cluster);
+MUST_USE bool trouble_take(struct cluster *cluster, uint64_t from, struct slice bytes);
 
 /* Replicas of the node that have not moved for ten seconds although their leaders have more for
  * them, as all leaders say. */

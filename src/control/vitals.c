@@ -17,6 +17,7 @@ enum {
     WINDOW_REPORTS = VITALS_POINT_MS / VITALS_REPORT_MS,
     FRAME_BYTES = VITALS * 8,
     NS_PER_MS = 1000000,
+    WANTED_MS = 10000, /* after a look: the page asks more often */
 };
 
 /* The histograms at the time of a report. */
@@ -27,6 +28,7 @@ struct timings {
 struct vitals {
     struct vitals_node nodes[MEMBERS_MAX];
     uint64_t reports, reported_ms;
+    uint64_t wanted_until_ms;
     uint64_t requests, errors; /* at that time */
     struct timings before[WINDOW_REPORTS];
 };
@@ -105,8 +107,38 @@ static void report_take(struct cluster *cluster, uint64_t number, const uint64_t
     point->memory = higher(point->memory, report[VITAL_MEMORY]);
 }
 
+static void tell(struct cluster *cluster, uint64_t link, const uint64_t report[VITALS])
+{
+    char *to = peers_frame_begin(cluster->peers, link, PEER_FRAME_VITALS, FRAME_BYTES);
+    if (to != NULL) {
+        for (size_t i = 0; i < VITALS; i++) {
+            store_u64(to + 8 * i, report[i]);
+        }
+        peers_frame_end(cluster->peers, link, FRAME_BYTES);
+    }
+}
+
+static void ask(struct cluster *cluster, uint64_t link)
+{
+    if (peers_frame_begin(cluster->peers, link, PEER_FRAME_VITALS_ASK, 0) != NULL) {
+        peers_frame_end(cluster->peers, link, 0);
+    }
+}
+
+void vitals_want(struct cluster *cluster)
+{
+    cluster->vitals->wanted_until_ms = io_clock_ns(cluster->io) / NS_PER_MS + WANTED_MS;
+}
+
 bool vitals_on_frame(struct cluster *cluster, const struct peer_event *event)
 {
+    if (event->frame_kind == PEER_FRAME_VITALS_ASK) {
+        const struct vitals_node *own = vitals_of(cluster, members_number(cluster->meta.node_id));
+        if (own != NULL) {
+            tell(cluster, event->link, own->latest);
+        }
+        return true;
+    }
     if (event->frame_kind != PEER_FRAME_VITALS) {
         return false;
     }
@@ -165,18 +197,6 @@ static void timings_report(struct vitals *vitals, const struct samples *samples,
     *before = now;
 }
 
-static void tell(struct cluster *cluster, uint64_t number, const uint64_t report[VITALS])
-{
-    uint64_t link = peers_link(cluster->peers, number, PEER_RAFT);
-    char *to = peers_frame_begin(cluster->peers, link, PEER_FRAME_VITALS, FRAME_BYTES);
-    if (to != NULL) {
-        for (size_t i = 0; i < VITALS; i++) {
-            store_u64(to + 8 * i, report[i]);
-        }
-        peers_frame_end(cluster->peers, link, FRAME_BYTES);
-    }
-}
-
 void vitals_step(struct cluster *cluster)
 {
     struct vitals *vitals = cluster->vitals;
@@ -200,9 +220,14 @@ void vitals_step(struct cluster *cluster)
     if (!feature_is_on(shard->keyspace.cluster_version, FEATURE_VITALS_FRAME)) {
         return;
     }
-    for (uint32_t i = 0; i < cluster->members.count; i++) {
-        if (cluster->members.items[i].number != self) {
-            tell(cluster, cluster->members.items[i].number, report);
+    bool are_many = members_are_many(&cluster->members);
+    for (uint32_t i = 0;
+         (!are_many || now_ms < vitals->wanted_until_ms) && i < cluster->members.count; i++) {
+        uint64_t link = peers_link(cluster->peers, cluster->members.items[i].number, PEER_RAFT);
+        if (are_many) {
+            ask(cluster, link);
+        } else {
+            tell(cluster, link, report);
         }
     }
 }

@@ -4,6 +4,9 @@
  * Each node measures itself every VITALS_REPORT_MS and tells all others.  So any node can show the
  * whole cluster, and what a node did before it died.  Nothing is decided by any of this.
  *
+ * In a large cluster a node is told only while somebody looks at its page, and asks for that.
+ *
+ *   PEER_FRAME_VITALS_ASK: empty
  *   PEER_FRAME_VITALS: a u64 for each of enum vital, in that order; more may follow
  */
 #pragma once
@@ -14,7 +17,7 @@
 struct cluster;
 struct peer_event;
 
-enum { PEER_FRAME_VITALS = 60 }; /* RAFT channel */
+enum { PEER_FRAME_VITALS = 60, PEER_FRAME_VITALS_ASK = 124 }; /* RAFT channel */
 
 enum {
     VITALS_REPORT_MS = 2000,
@@ -57,5 +60,7 @@ void vitals_free(struct vitals *vitals); /* NULL is allowed */
 void vitals_step(struct cluster *cluster);
 /* Events of the RAFT links.  True: the frame was for us. */
 bool vitals_on_frame(struct cluster *cluster, const struct peer_event *event);
+/* Somebody looks at them. */
+void vitals_want(struct cluster *cluster);
 /* NULL: the node has not reported. */
 const struct vitals_node *vitals_of(const struct cluster *cluster, uint64_t number);

@@ -15,6 +15,10 @@
  * latest attempt (layout.h), u64 the setting of keyspace events.
  * A step of an attempt is u8 format (5) and the step.
  *
+ * Last, if there is an assignment: u8 format (6), u16 partitions, u16 groups, u8 replicas of each,
+ * and their places in the list, a byte each.  A count of 0 members then means 256.
+ * A MEMBER_ADD that may go beyond 16 members is u8 format (6), u16 partitions, and the change.
+ *
  * A member's number is not written: it follows from its id.
  */
 #include "meta/members.h"
@@ -25,10 +29,14 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "cluster/raft/confchange.h"
+#include "meta/targets.h"
 
 enum {
     MEMBERS_FORMAT = 3,
     LAYOUT_FORMAT = 5,
+    MANY_FORMAT = 6,
+    MANY_ADD_HEADER_BYTES = 1 + 2,
+    ASSIGNMENT_HEADER_BYTES = 1 + 2 + 2 + 1,
     FIRST_SETTINGS = SETTING_GROUPS, /* those that every release knows */
     LAYOUT_PART_BYTES = 1 + 8 + LAYOUT_BYTES + LAYOUT_ATTEMPT_BYTES + 8,
     MEMBER_FIXED_BYTES = 8 + 2 + 2 + 2 + 1 + 1, /* behind the texts */
@@ -37,13 +45,16 @@ enum {
     SETTING_VALUE_BYTES = 1 + 8,
     SETTING_UPGRADE = 255, /* the form of a setting, which release 0.2.0 passes over */
     MEMBERS_HEADER_BYTES = 1 + 3 * 8 + 2,
-    MEMBERS_TAIL_BYTES_MAX = 1 + FIRST_SETTINGS * 8 + 1 + MEMBERS_GONE_MAX * 16 + LAYOUT_PART_BYTES,
+    MEMBERS_TAIL_BYTES_MAX = 1 + FIRST_SETTINGS * 8 + 1 + MEMBERS_GONE_MAX * 16 +
+                             LAYOUT_PART_BYTES + ASSIGNMENT_HEADER_BYTES +
+                             PARTITIONS_MAX * RAFT_VOTERS_MAX,
 };
 
 _Static_assert(MEMBERS_HEADER_BYTES + RAFT_CONFIG_BYTES_MAX + 1 + MEMBERS_MAX * MEMBER_BYTES_MAX +
                        MEMBERS_TAIL_BYTES_MAX <=
                    MEMBERS_BYTES_MAX,
                "a full list keeps its bound");
+_Static_assert(MEMBERS_MAX == UINT8_MAX + 1, "a byte is a place, and every place a byte");
 _Static_assert(RING_WEIGHT_MAX <= UINT8_MAX, "a weight fits");
 
 /* Fixed for ever: every node of a cluster must compute the same numbers. */
@@ -53,7 +64,7 @@ static char *member_write(const struct member *member, char *to);
 static bool member_read(struct slice *left, struct member *out);
 static void member_change(struct members *members, enum member_change change,
                           const struct member *member);
-static void member_add(struct members *members, const struct member *member);
+static void member_add(struct members *members, const struct member *member, uint32_t partitions);
 static void member_update(struct members *members, const struct member *member);
 static void member_remove(struct members *members, const struct member *member);
 static void member_move(struct members *members, const struct member *member);
@@ -114,6 +125,13 @@ uint32_t members_active(const struct members *members)
     return active;
 }
 
+bool member_is_elsewhere(const struct member *a, const struct member *b)
+{
+    return a->port != b->port || a->cluster_port != b->cluster_port ||
+           a->slot_port != b->slot_port || a->weight != b->weight ||
+           strcmp(a->host, b->host) != 0 || strcmp(a->zone, b->zone) != 0;
+}
+
 bool members_is_gone(const struct members *members, uint64_t number, uint64_t incarnation)
 {
     for (uint32_t i = 0; i < members->gone_count; i++) {
@@ -171,6 +189,31 @@ bool members_change_decode(struct slice body, enum member_change *out_change,
     const char *predecessor = change == MEMBER_REPLACE ? take(&left, 8) : NULL;
     out_member->predecessor = predecessor != NULL ? load_u64(predecessor) : 0;
     return left.size == 0 && (change != MEMBER_REPLACE || out_member->predecessor != 0);
+}
+
+void members_add_encode(const struct member *member, uint32_t partitions, struct buffer *out)
+{
+    char head[MANY_ADD_HEADER_BYTES] = { MANY_FORMAT };
+    store_u16(head + 1, (uint16_t)partitions);
+    buffer_append(out, head, sizeof(head));
+    members_change_encode(MEMBER_ADD, member, out);
+}
+
+static bool is_power_of_two(uint32_t number, uint32_t most)
+{
+    return number >= 1 && number <= most && (number & (number - 1)) == 0;
+}
+
+static bool add_decode(struct slice body, uint32_t *out_partitions, struct member *out_member)
+{
+    enum member_change change;
+    if (body.size < MANY_ADD_HEADER_BYTES || body.data[0] != MANY_FORMAT) {
+        return false;
+    }
+    *out_partitions = load_u16(body.data + 1);
+    body = slice_make(body.data + MANY_ADD_HEADER_BYTES, body.size - MANY_ADD_HEADER_BYTES);
+    return is_power_of_two(*out_partitions, PARTITIONS_MAX) &&
+           members_change_decode(body, &change, out_member) && change == MEMBER_ADD;
 }
 
 void members_settings_encode(const struct setting_value *values, uint32_t count, struct buffer *out)
@@ -235,10 +278,13 @@ bool members_apply(struct members *members, struct slice body, uint64_t index, u
     ASSERT(term >= members->term);
     struct layout_step step;
     uint64_t epoch = members->epoch;
+    uint32_t partitions = 0;
     if (is_settings_change(body)) {
         settings_change(members, body);
     } else if (members_change_decode(body, &change, &member)) {
         member_change(members, change, &member);
+    } else if (add_decode(body, &partitions, &member)) {
+        member_add(members, &member, partitions);
     } else if (body.size > 0 && body.data[0] == LAYOUT_FORMAT &&
                layout_step_read(slice_make(body.data + 1, body.size - 1), &step)) {
         members->epoch += layout_step_apply(&step, epoch, &members->layout, &members->attempt);
@@ -247,6 +293,7 @@ bool members_apply(struct members *members, struct slice body, uint64_t index, u
     }
     if (members->epoch != epoch) { /* an attempt counts on who holds what */
         members->attempt = (struct layout_attempt){ .number = members->attempt.number };
+        targets_assign(members);
     }
     members->index = index;
     members->term = term;
@@ -258,7 +305,7 @@ static void member_change(struct members *members, enum member_change change,
 {
     switch (change) {
     case MEMBER_ADD:
-        member_add(members, member);
+        member_add(members, member, /* partitions= */ 0);
         break;
     case MEMBER_UPDATE:
         member_update(members, member);
@@ -277,15 +324,19 @@ static void member_change(struct members *members, enum member_change change,
     }
 }
 
-/* A member that is there already asked twice, perhaps from another address. */
-static void member_add(struct members *members, const struct member *member)
+/* A member that is there already asked twice, perhaps from another address.  partitions 0: the
+ * entry is of cluster version 0.2. */
+static void member_add(struct members *members, const struct member *member, uint32_t partitions)
 {
     if (member_position(members, member->number) >= 0) {
         member_update(members, member);
         return;
     }
     bool is_gone = members_is_gone(members, member->number, member->incarnation);
-    if (members->count < MEMBERS_MESH_MAX && !is_gone) {
+    if (members->count < (partitions != 0 ? MEMBERS_MAX : MEMBERS_MESH_MAX) && !is_gone) {
+        if (members->count == MEMBERS_MESH_MAX && members->partitions == 0) {
+            targets_begin_assigning(members, partitions);
+        }
         members->items[members->count] = *member;
         members->items[members->count++].state = MEMBER_ACTIVE;
         members->epoch++;
@@ -304,11 +355,7 @@ static void member_update(struct members *members, const struct member *member)
         return;
     }
     struct member *known = &members->items[at];
-    bool is_same = strcmp(known->host, member->host) == 0 &&
-                   strcmp(known->zone, member->zone) == 0 && known->port == member->port &&
-                   known->cluster_port == member->cluster_port &&
-                   known->slot_port == member->slot_port && known->weight == member->weight;
-    if (!is_same) {
+    if (member_is_elsewhere(known, member)) {
         uint8_t state = known->state;
         *known = *member;
         known->state = state;
@@ -364,6 +411,9 @@ static void member_remove(struct members *members, const struct member *member)
         return;
     }
     gone_remember(members, member);
+    members->items[at].state = MEMBER_LEFT;
+    targets_assign(members);
+    assignment_close_gap(&members->assignment, (uint32_t)at);
     uint32_t behind = members->count - (uint32_t)at - 1;
     memmove(&members->items[at], &members->items[at + 1], behind * sizeof(members->items[0]));
     members->count--;
@@ -498,6 +548,50 @@ static bool layout_part_read(struct slice *left, struct members *out)
            out->layout.generation <= layout_attempts_over(&out->attempt) && has_layout_part(out);
 }
 
+static char *assignment_write(const struct members *members, char *to)
+{
+    const struct assignment *assignment = &members->assignment;
+    if (members->partitions == 0) {
+        return to;
+    }
+    to[0] = MANY_FORMAT;
+    store_u16(to + 1, (uint16_t)members->partitions);
+    store_u16(to + 3, (uint16_t)assignment->groups);
+    to[5] = (char)assignment->replicas_count;
+    to += ASSIGNMENT_HEADER_BYTES;
+    for (uint32_t group = 0; group < assignment->groups; group++) {
+        memcpy(to, assignment->replicas[group], assignment->replicas_count);
+        to += assignment->replicas_count;
+    }
+    return to;
+}
+
+/* Every group has distinct members that are ACTIVE. */
+static bool assignment_read(struct slice *left, struct members *out)
+{
+    struct assignment *assignment = &out->assignment;
+    const char *head = take(left, ASSIGNMENT_HEADER_BYTES);
+    if (head == NULL || head[0] != MANY_FORMAT) {
+        return false;
+    }
+    out->partitions = load_u16(head + 1);
+    assignment->groups = load_u16(head + 3);
+    assignment->replicas_count = (unsigned char)head[5];
+    bool is_good = is_power_of_two(out->partitions, PARTITIONS_MAX) &&
+                   is_power_of_two(assignment->groups, out->partitions) &&
+                   assignment->replicas_count >= 1 && assignment->replicas_count <= RAFT_VOTERS_MAX;
+    for (uint32_t group = 0; is_good && group < assignment->groups; group++) {
+        const char *row = take(left, assignment->replicas_count);
+        is_good = row != NULL;
+        for (uint32_t r = 0; is_good && r < assignment->replicas_count; r++) {
+            uint8_t place = (uint8_t)row[r];
+            is_good = out->items[place].state == MEMBER_ACTIVE && memchr(row, place, r) == NULL;
+            assignment->replicas[group][r] = place;
+        }
+    }
+    return is_good;
+}
+
 static bool tail_read(struct slice *left, struct members *out)
 {
     const char *count = take(left, 1);
@@ -523,7 +617,9 @@ static bool tail_read(struct slice *left, struct members *out)
         }
         out->gone[i] = (struct member_gone){ load_u64(gone), load_u64(gone + 8) };
     }
-    return (left->size == 0 || layout_part_read(left, out)) && settings_are_sane(&out->settings);
+    bool has_layout = left->size > 0 && left->data[0] == LAYOUT_FORMAT;
+    return (!has_layout || layout_part_read(left, out)) &&
+           (left->size == 0 || assignment_read(left, out)) && settings_are_sane(&out->settings);
 }
 
 void members_encode(const struct members *members, struct buffer *out)
@@ -546,7 +642,7 @@ void members_encode(const struct members *members, struct buffer *out)
     for (uint32_t i = 0; i < members->count; i++) {
         to = member_write(&members->items[i], to);
     }
-    to = tail_write(members, to);
+    to = assignment_write(members, tail_write(members, to));
     ASSERT((size_t)(to - start) <= most);
     out->size += (size_t)(to - start);
 }
@@ -567,10 +663,7 @@ bool members_decode(struct members *members, struct slice bytes)
     if (count == NULL || !raft_config_decode(slice_make(config, config_size), &found.config)) {
         return false;
     }
-    found.count = (unsigned char)*count;
-    if (found.count < 1 || found.count > MEMBERS_MESH_MAX) {
-        return false;
-    }
+    found.count = *count != 0 ? (unsigned char)*count : MEMBERS_MAX;
     for (uint32_t i = 0; i < found.count; i++) {
         if (!member_read(&bytes, &found.items[i])) {
             return false;
@@ -591,7 +684,8 @@ static bool members_are_sane(const struct members *members)
             return false;
         }
     }
-    return members->epoch >= 1 && members_active(members) >= 1;
+    return members->epoch >= 1 && members_active(members) >= 1 &&
+           (members->partitions != 0 || !members_are_many(members));
 }
 
 /* ── who should hold and lead what ───────────────────────────────────────────────────────────── */
@@ -606,6 +700,11 @@ uint32_t members_groups_wanted(const struct members *members, uint32_t partition
     return setting == 0 || setting > partitions ? partitions : (uint32_t)setting;
 }
 
+static uint32_t replicas_count_of(const struct placement *placement, uint32_t group)
+{
+    return group == GROUP_META ? placement->meta_count : placement->replicas_count;
+}
+
 void members_target(const struct members *members, const struct placement *placement,
                     uint32_t group, const struct raft_config *current,
                     struct raft_config *out_target)
@@ -615,20 +714,21 @@ void members_target(const struct members *members, const struct placement *place
     voters[0] = lone_voter(members, current);
     if (placement->members_count >= MEMBERS_SAFE) {
         const uint8_t *replicas = replicas_of(placement, group);
-        voters_count = placement->replicas_count;
+        voters_count = replicas_count_of(placement, group);
         for (uint32_t r = 0; r < voters_count; r++) {
             voters[r] = placement->nodes[replicas[r]];
         }
     }
     struct raft_config target = { .members_count = 0 };
     bool all_learn = placement->members_count < MEMBERS_SAFE;
+    bool all_follow = group == GROUP_META && !members_are_many(members);
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *member = &members->items[i];
         bool votes = false;
         for (uint32_t v = 0; v < voters_count; v++) {
             votes = votes || voters[v] == member->number;
         }
-        if (votes || group == GROUP_META || (all_learn && member->state == MEMBER_ACTIVE)) {
+        if (votes || all_follow || (all_learn && member->state == MEMBER_ACTIVE)) {
             bool added = raft_config_add(&target, member->number, member->incarnation,
                                          votes ? RAFT_VOTER : RAFT_LEARNER);
             ASSERT(added);
@@ -673,7 +773,7 @@ uint64_t members_home(const struct placement *placement, const struct raft_confi
                       uint32_t group)
 {
     const uint8_t *replicas = replicas_of(placement, group);
-    for (uint32_t r = 0; r < placement->replicas_count; r++) {
+    for (uint32_t r = 0; r < replicas_count_of(placement, group); r++) {
         const struct raft_member *member = find(config, placement->nodes[replicas[r]]);
         if (member != NULL && (member->roles & RAFT_VOTER) != 0) {
             return member->node;

@@ -29,6 +29,7 @@
 #include "cluster/raft/quorum.h"
 #include "meta/layout.h"
 #include "meta/settings.h"
+#include "sharding/assignment.h"
 #include "sharding/group_number.h"
 #include "sharding/placement.h"
 
@@ -72,6 +73,8 @@ struct members {
     uint32_t count;
     struct member items[MEMBERS_MAX]; /* as they joined: the placement depends on it */
     struct settings settings;
+    uint32_t partitions; /* 0 until there have been more than MEMBERS_MESH_MAX; from then on ... */
+    struct assignment assignment; /* ... this says where groups belong */
     struct layout layout;
     struct layout_attempt attempt;
     uint32_t gone_count;
@@ -91,6 +94,13 @@ const struct member *members_find(const struct members *members, uint64_t number
 /* For logs: its id; "?" when it is no member (any more), "" for 0. */
 const char *members_id(const struct members *members, uint64_t number);
 uint32_t members_active(const struct members *members);
+/* A large cluster: not all are linked, nor follow the meta group (control/reports.h). */
+static inline bool members_are_many(const struct members *members)
+{
+    return members->count > MEMBERS_MESH_MAX;
+}
+/* They differ in address, zone or weight. */
+bool member_is_elsewhere(const struct member *a, const struct member *b);
 /* True when this data directory's node was removed. */
 bool members_is_gone(const struct members *members, uint64_t number, uint64_t incarnation);
 /* "ACTIVE", "DRAINING", "LEFT", "DOWN" */
@@ -115,6 +125,8 @@ void members_change_encode(enum member_change change, const struct member *membe
 /* Untrusted bytes; false when they are no change. */
 MUST_USE bool members_change_decode(struct slice body, enum member_change *out_change,
                                     struct member *out_member);
+/* The same of MEMBER_ADD, from cluster version 0.3 on: it goes beyond MEMBERS_MESH_MAX. */
+void members_add_encode(const struct member *member, uint32_t partitions, struct buffer *out);
 /* The body of a META entry that changes settings: one or more, together. */
 void members_settings_encode(const struct setting_value *values, uint32_t count,
                              struct buffer *out);
@@ -137,8 +149,8 @@ MUST_USE bool members_decode(struct members *members, struct slice bytes);
 
 /* The configuration a group should have: with fewer than three ACTIVE members its one voter stays
  * (the founder, or `current`'s voter, or who is ACTIVE) and the others learn; with three and more
- * the replicas of the placement (of this list: targets.h) vote, and nobody else holds it.  All
- * members follow the meta group: there the others learn. */
+ * the replicas of the placement (of this list: targets.h) vote, and nobody else holds it.  In
+ * the meta group the others learn, unless they are many. */
 void members_target(const struct members *members, const struct placement *placement,
                     uint32_t group, const struct raft_config *current,
                     struct raft_config *out_target);

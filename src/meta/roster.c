@@ -15,9 +15,10 @@ static bool is_as_seen(const struct roster_sight *sight, const struct member *me
 }
 
 /* The list moves up when somebody goes: a sight is found by its number. */
-static const struct roster_sight *sight_find(const struct roster *roster, uint64_t number)
+static const struct roster_sight *sight_find(const struct roster *roster, uint64_t number,
+                                             uint32_t place)
 {
-    for (uint32_t i = 0; i < roster->count; i++) {
+    for (uint32_t i = place; i < roster->count; i++) {
         if (roster->sights[i].number == number) {
             return &roster->sights[i];
         }
@@ -32,7 +33,7 @@ void roster_look(struct roster *roster, const struct members *members,
     bool is_new = roster->term != term;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *member = &members->items[i];
-        const struct roster_sight *seen = sight_find(roster, member->number);
+        const struct roster_sight *seen = sight_find(roster, member->number, i);
         bool is_same = !is_new && seen != NULL && is_as_seen(seen, member, &facts[i]);
         next.sights[i] = (struct roster_sight){
             .number = member->number,
@@ -49,13 +50,6 @@ uint32_t roster_fewest(const struct members *members)
 {
     uint64_t factor = members->settings.values[SETTING_REPLICATION_FACTOR];
     return factor == 1 ? 1 : factor > MEMBERS_SAFE ? (uint32_t)factor : MEMBERS_SAFE;
-}
-
-static bool is_elsewhere(const struct member *a, const struct member *b)
-{
-    return a->port != b->port || a->cluster_port != b->cluster_port ||
-           a->slot_port != b->slot_port || a->weight != b->weight ||
-           strcmp(a->host, b->host) != 0 || strcmp(a->zone, b->zone) != 0;
 }
 
 /* Others that can take over what this one holds. */
@@ -103,7 +97,7 @@ static bool change_of(const struct roster *roster, const struct members *members
         out->change = MEMBER_REMOVE;
         return true;
     }
-    if (facts[at].has_said && is_elsewhere(member, &facts[at].now)) {
+    if (facts[at].has_said && member_is_elsewhere(member, &facts[at].now)) {
         out->change = MEMBER_UPDATE;
         out->member = facts[at].now;
         return true;

@@ -22,16 +22,23 @@ static struct ring_member ring_member_of(const struct member *member)
     };
 }
 
-/* The partitions of a group lie together.  Groups that are to be merged go where the merged one
- * will be; one that is to be split stays with the oldest members until it is. */
+/* Groups that are to be merged go where the merged one will be. */
+static uint32_t groups_placed(const struct members *members, uint32_t partitions,
+                              uint32_t replication_factor)
+{
+    uint32_t now = layout_groups(&members->layout, partitions);
+    uint32_t wanted = members_groups_wanted(members, partitions, replication_factor);
+    return now < wanted ? now : wanted;
+}
+
+/* The partitions of a group lie together.  One that is to be split stays with the oldest members
+ * until it is. */
 static void place_groups(const struct members *members, const struct ring_member *list,
                          uint32_t replication_factor, struct placement_work *work,
                          struct placement *placement)
 {
     uint32_t partitions = placement->partitions;
-    uint32_t now = layout_groups(&members->layout, partitions);
-    uint32_t wanted = members_groups_wanted(members, partitions, replication_factor);
-    uint32_t groups = now < wanted ? now : wanted;
+    uint32_t groups = groups_placed(members, partitions, replication_factor);
     if (groups == partitions) {
         return;
     }
@@ -44,6 +51,46 @@ static void place_groups(const struct members *members, const struct ring_member
                sizeof(placement->replicas[p]));
     }
     mem_free(wide);
+}
+
+/* list: the ACTIVE members. */
+static void place_as_assigned(const struct members *members, const struct ring_member *list,
+                              const uint32_t *places, uint32_t count, struct placement *out)
+{
+    const struct assignment *assignment = &members->assignment;
+    uint8_t placed[MEMBERS_MAX] = { 0 };
+    *out = (struct placement){ .members_count = count,
+                               .partitions = members->partitions,
+                               .replicas_count = assignment->replicas_count };
+    for (uint32_t i = 0; i < count; i++) {
+        out->nodes[i] = list[i].node;
+        placed[places[i]] = (uint8_t)i;
+    }
+    for (uint32_t p = 0; p < out->partitions; p++) {
+        const uint8_t *row = assignment->replicas[p / (out->partitions / assignment->groups)];
+        for (uint32_t r = 0; r < out->replicas_count; r++) {
+            out->replicas[p][r] = placed[row[r]];
+        }
+    }
+    out->meta_count = assignment_eldest(list, count, META_VOTERS_MAX, out->meta);
+}
+
+static void place_on_ring(struct targets *targets, const struct members *members,
+                          const struct ring_member *list, const uint32_t *places, uint32_t count,
+                          uint32_t partitions)
+{
+    struct placement_work *work = mem_alloc(sizeof(*work));
+    placement_compute(list, count, partitions, targets->replication_factor, work,
+                      &targets->placement);
+    place_groups(members, list, targets->replication_factor, work, &targets->placement);
+    mem_free(work);
+    targets->points_count = ring_size(list, count);
+    targets->points = mem_alloc(targets->points_count * sizeof(*targets->points));
+    ring_build(list, count, targets->points);
+    for (uint32_t i = 0; i < targets->points_count; i++) {
+        targets->points[i].member = places[targets->points[i].member];
+        targets->virtual_nodes[targets->points[i].member]++;
+    }
 }
 
 void targets_follow(struct targets *targets, const struct members *members, uint32_t partitions,
@@ -60,28 +107,63 @@ void targets_follow(struct targets *targets, const struct members *members, uint
     for (uint32_t i = 0; i < members->count; i++) {
         bool is_placed = members->items[i].state == MEMBER_ACTIVE;
         list[count] = ring_member_of(&members->items[i]);
-        targets->virtual_nodes[i] = is_placed ? ring_size(&list[count], 1) : 0;
         places[count] = i;
         count += is_placed;
     }
     ASSERT(count >= 1);
-    struct placement_work *work = mem_alloc(sizeof(*work));
-    placement_compute(list, count, partitions, replication_factor, work, &targets->placement);
-    place_groups(members, list, replication_factor, work, &targets->placement);
-    mem_free(work);
-    mem_free(targets->points);
-    targets->points_count = ring_size(list, count);
-    targets->points = mem_alloc(targets->points_count * sizeof(*targets->points));
-    ring_build(list, count, targets->points);
-    for (uint32_t i = 0; i < targets->points_count; i++) {
-        targets->points[i].member = places[targets->points[i].member];
-    }
+    targets_deinit(targets);
     targets->epoch = members->epoch;
     targets->replication_factor = replication_factor;
+    if (members->partitions != 0) {
+        place_as_assigned(members, list, places, count, &targets->placement);
+    } else {
+        place_on_ring(targets, members, list, places, count, partitions);
+    }
 }
 
 void targets_deinit(struct targets *targets)
 {
     mem_free(targets->points);
     *targets = (struct targets){ .epoch = 0 };
+}
+
+/* The setting is fixed long before there are many members. */
+static uint32_t factor_of(const struct members *members)
+{
+    uint64_t factor = members->settings.values[SETTING_REPLICATION_FACTOR];
+    return factor != 0 ? (uint32_t)factor : MEMBERS_SAFE;
+}
+
+void targets_begin_assigning(struct members *members, uint32_t partitions)
+{
+    struct targets *targets = mem_zalloc(sizeof(*targets));
+    const struct placement *placement = &targets->placement;
+    targets_follow(targets, members, partitions, factor_of(members));
+    members->partitions = partitions;
+    members->assignment.groups = partitions;
+    members->assignment.replicas_count = placement->replicas_count;
+    for (uint32_t p = 0; p < partitions; p++) {
+        for (uint32_t r = 0; r < placement->replicas_count; r++) {
+            const struct member *member =
+                members_find(members, placement->nodes[placement->replicas[p][r]]);
+            members->assignment.replicas[p][r] = (uint8_t)(member - members->items);
+        }
+    }
+    targets_deinit(targets);
+    mem_free(targets);
+}
+
+void targets_assign(struct members *members)
+{
+    if (members->partitions == 0) {
+        return;
+    }
+    struct ring_member list[MEMBERS_MAX];
+    for (uint32_t i = 0; i < members->count; i++) {
+        list[i] = ring_member_of(&members->items[i]);
+        list[i].weight = members->items[i].state == MEMBER_ACTIVE ? list[i].weight : 0;
+    }
+    uint32_t factor = factor_of(members);
+    assignment_follow(&members->assignment, list, members->count,
+                      groups_placed(members, members->partitions, factor), factor);
 }

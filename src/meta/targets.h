@@ -5,6 +5,9 @@
  * that are ACTIVE; this keeps it, and the ring's
  * points for whoever wants to look at them, until the list changes.
  *
+ * A cluster that has had more than MEMBERS_MESH_MAX members has no ring: its list holds a table
+ * (sharding/assignment.h), which begins as the placement was then.
+ *
  * Read next: sharding/placement.h; members.h, which makes configurations of it.
  */
 #pragma once
@@ -27,3 +30,7 @@ struct targets {
 void targets_follow(struct targets *targets, const struct members *members, uint32_t partitions,
                     uint32_t replication_factor);
 void targets_deinit(struct targets *targets);
+
+/* For members.c: the list gets its table; the table follows a change of the list. */
+void targets_begin_assigning(struct members *members, uint32_t partitions);
+void targets_assign(struct members *members);

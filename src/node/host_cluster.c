@@ -125,7 +125,8 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
                      ? "LEFT"
                      : coordinator_state_name(coordinator_state(&node->cluster, member->number)),
         .membership = member_state_name(member->state),
-        .is_linked = consensus_link(node->cluster.consensus, member->number, PEER_RAFT) != 0,
+        .is_linked =
+            node->cluster.peers != NULL && peers_is_there(node->cluster.peers, member->number),
         .weight = member->weight,
         .version = coordinator_version(&node->cluster, member->number),
         .number = member->number,
@@ -182,7 +183,7 @@ static void lone_partition(const struct node *node, uint32_t partition, struct h
 /* It holds something that does not count.  (Who was vacated holds nothing.) */
 static bool is_doubtful(const struct replica *replica)
 {
-    return raft_is_suspect(replica->raft) && !replica->is_vacated;
+    return raft_is_suspect(replica->raft) && !replica->is_vacated && !replica_is_bystander(replica);
 }
 
 static const char *state_of(const struct node *node, const struct replica *replica)
@@ -280,7 +281,8 @@ static void facts_of_groups(const struct node *node, struct host_facts *out)
         out->raft_groups_led += replica_is_leader(replica);
         out->raft_suspects += is_doubtful(replica);
         /* What raft knows: a hint may name a leader that is gone with the majority. */
-        out->raft_leaderless += raft_leader(replica->raft) == 0 && !replica->is_vacant;
+        out->raft_leaderless += raft_leader(replica->raft) == 0 && !replica->is_vacant &&
+                                !replica_is_bystander(replica);
         out->raft_apply_lag += replica->commit_index - replica->applied;
         out->raft_commit_lag += raft_last_index(replica->raft) - replica->commit_index;
         out->raft_follower_lag = lag > out->raft_follower_lag ? lag : out->raft_follower_lag;

@@ -90,6 +90,7 @@ static void events_write(struct reply *reply, struct log *log)
 void monitor_recent_write(struct node *node, struct buffer *out)
 {
     struct reply reply;
+    vitals_want(&node->cluster);
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
     reply_map(&reply, 2);
     nodes_write(&reply, node, io_clock_ns(node->io) / NS_PER_MS, latest_write);

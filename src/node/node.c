@@ -361,7 +361,7 @@ static void guess_quotas(struct node *node)
     const struct members *members = &node->cluster.members;
     for (uint32_t i = 0; i < members->count; i++) {
         uint64_t number = members->items[i].number;
-        if (peers_link(node->cluster.peers, number, PEER_RAFT) != 0 &&
+        if (peers_linked(node->cluster.peers, number, PEER_RAFT) != 0 &&
             leader_hints_held(node->cluster.hints, number).memory_percent >= MEMORY_AT_LIMIT) {
             budget_guess_quota(&node->evict.budget, number);
         }

@@ -913,6 +913,19 @@ bool consensus_snapshot_done(struct consensus *consensus, struct replica *replic
     return consensus->output->snapshot_adopted;
 }
 
+bool consensus_meta_learn(struct consensus *consensus, const struct raft_snapshot *snapshot)
+{
+    struct replica *meta = consensus_replica(consensus, GROUP_META);
+    consensus_step(consensus, meta,
+                   (struct raft_input){ .kind = RAFT_INPUT_LEARN, .snapshot_done = { snapshot } });
+    if (consensus->output->snapshot_adopted) {
+        meta->applied = snapshot->index;
+        meta->applied_term = snapshot->term;
+        meta->applied_config = snapshot->config;
+    }
+    return consensus->output->snapshot_adopted;
+}
+
 void consensus_hint(struct consensus *consensus, struct replica *replica, uint64_t leader,
                     uint64_t term)
 {

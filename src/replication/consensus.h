@@ -330,6 +330,9 @@ enum raft_result consensus_change(struct consensus *consensus, struct replica *r
  * adopts it: the caller then makes it the group's state at once. */
 bool consensus_snapshot_done(struct consensus *consensus, struct replica *replica,
                              const struct raft_snapshot *snapshot);
+/* Another node has applied the meta group's log up to here.  True: this node is not in that group,
+ * and its log begins there now; the caller makes the list of members that one at once. */
+bool consensus_meta_learn(struct consensus *consensus, const struct raft_snapshot *snapshot);
 /* Another node says who leads the group (0: that the sender does so no more) in this term. */
 void consensus_hint(struct consensus *consensus, struct replica *replica, uint64_t leader,
                     uint64_t term);

@@ -220,7 +220,8 @@ static bool is_vacant(const struct raft *raft)
 static void take_hint(struct replica *replica)
 {
     bool is_member_in_doubt = replica->leader == 0 && replica->hint_term == replica->term;
-    bool is_stranger = replica->leader == 0 && replica->is_vacant && replica->hint_term > 0;
+    bool is_stranger = replica->leader == 0 && replica->hint_term > 0 &&
+                       (replica->is_vacant || replica_is_bystander(replica));
     bool is_newer = replica->hint_term > replica->term || is_member_in_doubt || is_stranger;
     if (replica->role != RAFT_LEADER && is_newer) {
         replica->term = replica->hint_term;

@@ -163,6 +163,12 @@ static inline bool replica_is_sole(const struct replica *replica)
 {
     return !replica->has_others && replica_is_leader(replica);
 }
+/* Of the meta group, without being in it: others tell it all (control/reports.h). */
+static inline bool replica_is_bystander(const struct replica *replica)
+{
+    return replica->width == 0 && !raft_self_is_member(replica->raft);
+}
+
 /* Nothing of the group is here nor on its way, and nothing that was here is missed. */
 static inline bool replica_is_empty(const struct replica *replica)
 {

@@ -54,9 +54,10 @@ void timing_measure(struct consensus *consensus)
 {
     struct timing *timing = &consensus->timing;
     uint32_t slowest_ms = 0;
-    for (uint32_t i = 0; i < consensus->members->count; i++) {
-        struct link_timing *link = &timing->links[i];
-        link_measure(consensus, link, consensus->members->items[i].number);
+    uint32_t at = 0;
+    for (uint64_t node = 0; (node = peers_needed_next(consensus->peers, &at)) != 0;) {
+        struct link_timing *link = &timing->links[at - 1];
+        link_measure(consensus, link, node);
         slowest_ms = link->round_trip_ms > slowest_ms ? link->round_trip_ms : slowest_ms;
     }
     bool is_quick = slowest_ms < consensus->options.heartbeat_ms / 2;
@@ -69,9 +70,10 @@ void timing_measure(struct consensus *consensus)
 
 uint32_t timing_round_trip_ms(const struct consensus *consensus, uint64_t node)
 {
-    for (uint32_t i = 0; i < consensus->members->count; i++) {
-        if (consensus->timing.links[i].node == node) {
-            return consensus->timing.links[i].round_trip_ms;
+    uint32_t at = 0;
+    for (uint64_t linked = 0; (linked = peers_needed_next(consensus->peers, &at)) != 0;) {
+        if (linked == node && consensus->timing.links[at - 1].node == node) {
+            return consensus->timing.links[at - 1].round_trip_ms;
         }
     }
     return 0;

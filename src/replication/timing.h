@@ -35,7 +35,7 @@ struct link_timing {
 };
 
 struct timing {
-    struct link_timing links[MEMBERS_MAX]; /* by place in the list of members */
+    struct link_timing links[PEER_MEMBERS_MAX]; /* by place among the peers */
     uint32_t slack_ms;
     uint64_t busy_ms;       /* so long this node has been busy, in all ... */
     uint64_t excused_ms;    /* ... and so much of that its replicas know */

@@ -38,7 +38,7 @@ static void numbers_send(const struct consensus *consensus, uint64_t node, uint8
                          uint64_t read_seq, uint64_t word)
 {
     size_t size = kind == PEER_FRAME_UPHOLD ? UPHOLD_BYTES : UPHELD_BYTES;
-    uint64_t link = peers_link(consensus->peers, node, PEER_RAFT);
+    uint64_t link = peers_linked(consensus->peers, node, PEER_RAFT);
     char *to = link != 0 ? peers_frame_begin(consensus->peers, link, kind, UPHELD_BYTES) : NULL;
     if (to != NULL) {
         store_u64(to, read_seq);

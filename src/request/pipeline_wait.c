@@ -134,7 +134,7 @@ static bool users_have_spread(const struct pipeline *pipeline, struct waiting_an
     }
     for (uint32_t i = 0; i < members->count; i++) {
         uint64_t node = members->items[i].number;
-        if (peers_link(consensus->peers, node, PEER_RAFT) != 0 &&
+        if (peers_is_there(consensus->peers, node) &&
             leader_hints_held(pipeline->hints, node).epoch < waiting->epoch) {
             return false;
         }

@@ -36,6 +36,7 @@ void placement_compute(const struct ring_member *members, uint32_t count, uint32
         .partitions = partitions,
         .replicas_count = replication_factor < count ? replication_factor : count,
     };
+    out->meta_count = out->replicas_count;
     work->out = out;
     members_take(work, members, count);
     distances_measure(work, count);

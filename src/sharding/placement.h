@@ -43,6 +43,7 @@ struct placement {
     /* The first leads; the others by distance. */
     uint8_t replicas[PARTITIONS_MAX][RAFT_VOTERS_MAX];
     uint8_t meta[RAFT_VOTERS_MAX];
+    uint32_t meta_count;
 };
 
 _Static_assert(MEMBERS_MESH_MAX <= 16, "a set of nodes fits into before");

@@ -1,10 +1,11 @@
 /*
  * fuzz_hints.c — frames of who leads what, and of groups that were left, made of anything.
  *
- * The first byte chooses: hints, groups asked for, groups that are gone.  What is read is sane, and
- * says the same when it is written and read again.
+ * The first byte chooses: hints, groups asked for, groups that are gone, a report.  What is read is
+ * sane, and says the same when it is written and read again.
  */
 #include "control/removal_wire.h"
+#include "control/report_wire.h"
 #include "request/forward/leader_hints_wire.h"
 
 #include "base/assert.h"
@@ -89,6 +90,22 @@ static void gone_read(struct slice left)
     }
 }
 
+static void report_again(struct slice body)
+{
+    struct report report;
+    struct buffer again = { 0 };
+    if (!report_read(body, &report)) {
+        return;
+    }
+    report_write(&report, &again);
+    ASSERT(again.size == body.size && memcmp(again.data + 2, body.data + 2, body.size - 2) == 0);
+    buffer_free(&again);
+    for (struct report_verdict verdict; report_verdict_next(&report.verdicts, &verdict);) {
+        ASSERT(verdict.state <= MEMBERSHIP_LEFT);
+    }
+    hints_read(report.hints);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0) {
@@ -98,12 +115,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char *copy = mem_alloc(size);
     memcpy(copy, data + 1, size - 1);
     struct slice input = slice_make(copy, size - 1);
-    switch (data[0] % 3) {
+    switch (data[0] % 4) {
     case 0:
         hints_read(input);
         break;
     case 1:
         asks_read(input);
+        break;
+    case 3:
+        report_again(input);
         break;
     default:
         gone_read(input);

@@ -244,11 +244,13 @@ def make_hints():
                 struct.pack("<H", len(members)) + members)
     entries = [entry(0, 1, 0, 0, config), entry(3, 300, 4, 1 << 30, joint),
                entry(9, 2, 1, 0, b""), entry(15, (1 << 48) - 1, 0, (1 << 64) - 1, config)]
-    # First byte: 0 hints, 1 groups asked for, 2 groups that are gone.
+    # First byte: 0 hints, 1 groups asked for, 2 groups that are gone, 3 a report.
     for is_all in range(2):
         for count in (0, 1, len(entries)):
             write("hints", f"hints-{'all' if is_all else 'changes'}-{count}",
                   struct.pack("<BBBQII", 0, 2, is_all, 7, 5, count) + b"".join(entries[:count]))
+    write("hints", "report", b"\3" + struct.pack("<4BHHI4Q3QB", 1, 1, 50, 5, 2, 1, 0, 7, 99, 3, 1,
+                                                 2, 3, 4, 2) + b"0.3.0" + b"\0\0")
     write("hints", "ask", b"\1" + struct.pack("<4H", 0, 3, 15, 0xffff))
     write("hints", "gone", b"\2" + struct.pack("<HQQHQQ", 3, 7, 99, 15, (1 << 48) - 1, 0))
 

@@ -77,13 +77,19 @@ static inline struct machine *machine_add(struct sim_world *world, const char *n
     return machine;
 }
 
-static inline void machine_remove(struct machine *machine)
+/* One that is stopped. */
+static inline void machine_forget(struct machine *machine)
 {
-    stop(machine);
     buffer_free(&machine->answer);
     config_deinit(&machine->config);
     mem_free(machine->minidb);
     mem_free(machine);
+}
+
+static inline void machine_remove(struct machine *machine)
+{
+    stop(machine);
+    machine_forget(machine);
 }
 
 /* The same in a world of its own. */

@@ -1,4 +1,4 @@
-# Nodes: 1, or 3 to 16.  Change it with `helm upgrade`, which drains those that go.
+# Nodes: 1, or 3 to 256.  Change it with `helm upgrade`, which drains those that go.
 replicas: 3
 
 # Build it from dist/container/Dockerfile, and push it to where the cluster can pull it.

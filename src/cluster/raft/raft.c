@@ -47,6 +47,9 @@ void raft_step(struct raft *raft, const struct raft_input *input, struct raft_ou
     case RAFT_INPUT_SNAPSHOT_DONE:
         raft_snapshot_done(raft, input->snapshot_done.snapshot, input->snapshot_done.has_failed);
         break;
+    case RAFT_INPUT_LEARN:
+        raft_learn(raft, input->snapshot_done.snapshot);
+        break;
     case RAFT_INPUT_TRANSFER:
         output->result = raft_transfer(raft, input->transfer.target);
         break;

@@ -80,13 +80,14 @@ enum raft_input_kind {
     RAFT_INPUT_PERSISTED,     /* this output and all before it are durable */
     RAFT_INPUT_SNAPSHOT_DONE, /* the wanted snapshot is received, verified and durable (or failed)
                                */
-    RAFT_INPUT_TRANSFER,      /* leader: hand leadership to this voter */
-    RAFT_INPUT_CONFCHANGE,    /* leader: change the members to these */
-    RAFT_INPUT_COMPACT,       /* a snapshot is durable; entries <= index may be forgotten */
-    RAFT_INPUT_VACATE,        /* a leader said that this replica is no member: forget everything */
-    RAFT_INPUT_BUSY,          /* a node lives, but does not listen now; this one: did not */
-    RAFT_INPUT_CAMPAIGN,      /* the group is new: stand in its first term, without waiting */
-    RAFT_INPUT_FORCE,         /* the majority is lost for good: lead without votes (election.c) */
+    RAFT_INPUT_LEARN,    /* snapshot_done: a committed state, of a group that this one is not in */
+    RAFT_INPUT_TRANSFER, /* leader: hand leadership to this voter */
+    RAFT_INPUT_CONFCHANGE, /* leader: change the members to these */
+    RAFT_INPUT_COMPACT,    /* a snapshot is durable; entries <= index may be forgotten */
+    RAFT_INPUT_VACATE,     /* a leader said that this replica is no member: forget everything */
+    RAFT_INPUT_BUSY,       /* a node lives, but does not listen now; this one: did not */
+    RAFT_INPUT_CAMPAIGN,   /* the group is new: stand in its first term, without waiting */
+    RAFT_INPUT_FORCE,      /* the majority is lost for good: lead without votes (election.c) */
 };
 
 struct raft_input {
@@ -233,6 +234,7 @@ bool raft_entry_at(const struct raft *raft, uint64_t index, uint64_t *out_term, 
 /* The configuration in force (the latest in the log), and the index of its entry. */
 const struct raft_config *raft_config(const struct raft *raft, uint64_t *out_index);
 /* This replica votes in that configuration. */
+bool raft_self_is_member(const struct raft *raft); /* of its newest configuration */
 bool raft_self_is_voter(const struct raft *raft, const struct raft_config *config);
 bool raft_is_suspect(const struct raft *raft);
 /* ... as the hard state of the last output said. */

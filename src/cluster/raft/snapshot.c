@@ -105,3 +105,20 @@ void raft_snapshot_done(struct raft *raft, const struct raft_snapshot *snapshot,
     raft->out->snapshot_adopted = true;
     raft->must_reset_log = true;
 }
+
+/* No leader has offered it, so none is owed word of it: an acknowledgement says that the log is
+ * that leader's. */
+void raft_learn(struct raft *raft, const struct raft_snapshot *snapshot)
+{
+    if (raft->role == RAFT_LEADER || raft->installing_index != 0 ||
+        snapshot->index <= raft->commit_index ||
+        raft_config_find(&snapshot->config, raft->options.node) >= 0) {
+        return;
+    }
+    raft_become_follower(raft, snapshot->term > raft->term ? snapshot->term : raft->term,
+                         /* leader= */ 0);
+    raft_snapshot_done(raft, snapshot, /* has_failed= */ false);
+    raft->verified_index = 0;
+    raft->acked_index = 0;
+    raft->owes_ack = false;
+}

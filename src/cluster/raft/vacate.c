@@ -77,3 +77,8 @@ enum raft_result raft_vacate(struct raft *raft, uint64_t term, uint64_t index,
     raft->must_reset_log = true;
     return RAFT_OK;
 }
+
+bool raft_self_is_member(const struct raft *raft)
+{
+    return raft_config_find(&raft->config.config, raft->options.node) >= 0;
+}

@@ -14,6 +14,7 @@ enum {
 
 static void tick(struct membership *m);
 static void on_packet(struct membership *m, const struct membership_input *input);
+static void item_take(struct membership *m, const struct membership_item *item);
 static void on_heard(struct membership *m, const struct membership_input *input);
 static void on_send_failed(struct membership *m, uint64_t number);
 static void on_members(struct membership *m, const struct membership_input *input);
@@ -95,6 +96,9 @@ void membership_step(struct membership *m, const struct membership_input *input,
         break;
     case MEMBERSHIP_HEARD:
         on_heard(m, input);
+        break;
+    case MEMBERSHIP_TOLD:
+        item_take(m, input->item);
         break;
     case MEMBERSHIP_SEND_FAILED:
         on_send_failed(m, input->number);
@@ -400,6 +404,9 @@ bool membership_view(const struct membership *m, uint64_t number, struct members
                                              .since_ms = peer->since_ms,
                                              .accusers = peer->accusers_count,
                                              .advice = peer->advice };
+            for (uint32_t k = 0; k < peer->accusers_count; k++) {
+                out->is_accused_here |= peer->accusers[k] == m->options.number;
+            }
             return true;
         }
     }

@@ -60,6 +60,7 @@ enum membership_input_kind {
     MEMBERSHIP_TICK,        /* not later than the last output's deadline_ms */
     MEMBERSHIP_PACKET,      /* authenticated by the caller */
     MEMBERSHIP_HEARD,       /* a member's TCP link shows life, from this boot of it */
+    MEMBERSHIP_TOLD,        /* what others say of a member, by another way than a packet */
     MEMBERSHIP_SEND_FAILED, /* a datagram to the member could not be sent */
     MEMBERSHIP_MEMBERS,     /* the list of members, with or without ourselves */
     MEMBERSHIP_ADVISE,      /* what to say of ourselves; `serial` is set here */
@@ -75,6 +76,7 @@ struct membership_input {
     bool by_link;                            /* PACKET: it came over a TCP link */
     const struct membership_member *members; /* MEMBERS */
     uint32_t members_count;                  /* at most MEMBERSHIP_MEMBERS_MAX others count */
+    const struct membership_item *item;      /* TOLD */
     const struct membership_advice *advice;  /* ADVISE */
 };
 
@@ -128,6 +130,7 @@ struct membership_view {
     uint64_t boot;
     uint64_t since_ms; /* in this state, without a restart */
     uint32_t accusers;
+    bool is_accused_here; /* this node is one of them */
     struct membership_advice advice;
 };
 /* Of another member; false when there is none of that number. */

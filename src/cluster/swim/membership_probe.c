@@ -155,7 +155,7 @@ void membership_relay_begin(struct membership *m, const struct membership_head *
     for (uint32_t i = 0; i < MEMBERSHIP_RELAYS_MAX && relay == NULL; i++) {
         relay = m->relays[i].origin == 0 ? &m->relays[i] : NULL;
     }
-    if (target == NULL || relay == NULL || head->about == head->from) {
+    if (relay == NULL || head->about == head->from) {
         return;
     }
     *relay = (struct membership_relay){
@@ -165,6 +165,9 @@ void membership_relay_begin(struct membership *m, const struct membership_head *
         .token = ++m->token,
         .end_ms = m->now_ms + RELAY_MS,
     };
+    if (target == NULL) {
+        return; /* no neighbour of ours: the NACK still says that the asker is heard */
+    }
     membership_send(m, target,
                     (struct membership_head){
                         .kind = MEMBERSHIP_PING, .to_boot = target->boot, .token = relay->token },

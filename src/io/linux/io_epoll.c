@@ -863,12 +863,13 @@ static uint32_t epoll_connections_limit(struct io *io, uint32_t wanted)
         return wanted;
     }
     rlim_t needed = (rlim_t)wanted + IO_DESCRIPTORS_RESERVED;
-    if (limit.rlim_cur < needed) {
+    rlim_t ample = needed + PEER_LINKS_MAX; /* for a large cluster */
+    if (limit.rlim_cur < ample) {
         struct rlimit raised = limit;
-        raised.rlim_cur = needed;
-        raised.rlim_max = needed > limit.rlim_max ? needed : limit.rlim_max;
+        raised.rlim_cur = ample;
+        raised.rlim_max = ample > limit.rlim_max ? ample : limit.rlim_max;
         if (setrlimit(RLIMIT_NOFILE, &raised) != 0) { /* only root may raise the hard limit */
-            raised.rlim_cur = limit.rlim_max < needed ? limit.rlim_max : needed;
+            raised.rlim_cur = limit.rlim_max < ample ? limit.rlim_max : ample;
             raised.rlim_max = limit.rlim_max;
             (void)setrlimit(RLIMIT_NOFILE, &raised);
         }

@@ -17,6 +17,7 @@
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "io/sim/io_sim_internal.h"
 
 #include <errno.h>
@@ -645,10 +646,14 @@ struct sim_node *sim_host_find(struct sim_node *self, const char *host)
         return self;
     }
     struct sim_world *world = self->world;
+    static const char net[] = "10.0.0.";
+    uint64_t last = 0;
+    if (strncmp(host, net, strlen(net)) == 0 &&
+        text_to_u64(slice_from(host + strlen(net)), &last)) {
+        return last >= 1 && last <= world->nodes_count ? world->nodes[last - 1] : NULL;
+    }
     for (uint32_t i = 0; i < world->nodes_count; i++) {
-        char address[SIM_NAME_MAX];
-        (void)snprintf(address, sizeof(address), "10.0.0.%u", i + 1);
-        if (strcmp(host, world->nodes[i]->name) == 0 || strcmp(host, address) == 0) {
+        if (strcmp(host, world->nodes[i]->name) == 0) {
             return world->nodes[i];
         }
     }

@@ -252,7 +252,7 @@ static void hello_admit(struct peer_link *link)
     }
     link->number = link->channel == PEER_JOIN ? 0 : link->hello.number;
     link_up(link);
-    peers_hasten(link->peers, link->number);
+    peers_hasten(link->peers, link->number, link->channel);
 }
 
 /* Now it is known which node is there.  False: a fault keeps it away, and the link goes on waiting

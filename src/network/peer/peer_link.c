@@ -288,6 +288,9 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
     link->frames_in += 1;
     link->peers->stats.frames_in += 1;
     if (LIKELY(frame->kind < PEER_KIND_INTERNAL)) {
+        if (link->peers->are_many && link->is_outgoing && link->channel == PEER_CLIENT) {
+            (void)peers_link(link->peers, link->number, PEER_CLIENT); /* answers still come */
+        }
         return LINK_RECEIVED_FRAME;
     }
     if (frame->kind > KIND_VERSION || frame->body.size != INTERNAL_BYTES) {

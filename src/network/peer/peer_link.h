@@ -23,6 +23,8 @@
 
 #include "base/buffer.h"
 #include "base/limits.h"
+#include "base/node_index.h"
+#include "base/node_set.h"
 #include "base/prng.h"
 #include "io/io.h"
 #include "network/peer/peer_proof.h"
@@ -98,6 +100,7 @@ struct peer_link {
 struct peer_dial {
     struct peer_link *link; /* NULL: none; then due_ns counts */
     uint64_t due_ns;
+    uint64_t needed_ns; /* among many members: until then; 0: it is not needed */
     uint32_t backoff_ms;
     char trouble[LINK_REASON_MAX];
 };
@@ -106,6 +109,7 @@ struct peers_member {
     struct peer_member at;
     char reached[64]; /* the numeric address at which it answered last; "": it has not */
     uint64_t epoch;   /* 0: of our list; else only of a later one: it knows that list, we do not */
+    bool is_alive;    /* peers_set_alive */
     struct peer_dial dials[MEMBER_DIALS]; /* by channel */
 };
 
@@ -135,6 +139,9 @@ struct peers {
 
     struct peers_member members[PEER_MEMBERS_MAX];
     uint32_t members_count;
+    struct node_index index; /* of the members */
+    struct node_set needed;  /* members that are dialed */
+    bool are_many;           /* links are dialed when they are needed */
     struct peer_removed removed[PEER_REMOVED_MAX];
     uint32_t removed_count;
     enum peer_verdict verdict; /* a member's, of us */
@@ -204,16 +211,26 @@ const struct peers_member *peers_member_find(const struct peers *peers, uint64_t
 bool peers_knows_later(const struct peers *peers, const struct peer_hello *hello);
 /* Makes it one of ours until our list is as late as its own. */
 void peers_take_in(struct peers *peers, const struct peer_hello *hello);
-/* A member has just dialed us: it is there, so no more patience with our own links to it. */
-void peers_hasten(struct peers *peers, uint64_t number);
 /* It has answered a link that we dialed: that is where it is. */
 void peers_note_reached(const struct peer_link *link);
-/* A link goes down: it is dialed again later if it is one of those we keep. */
-void peers_note_down(struct peer_link *link);
+void peers_now_update(struct peers *peers);
 void peers_mark_dirty(struct peer_link *link);
 void peers_wake_at(struct peers *peers, uint64_t deadline_ns);
 /* Notes it for the log. */
 void peers_complain(struct peer_link *link, const char *text);
+
+/* ── peer_dial.c ─────────────────────────────────────────────────────────────────────────────── */
+
+void link_connect(struct peer_link *link, const char *host, uint16_t port);
+/* The members are others now, or so many that links are dialed only when needed. */
+void peers_dials_follow(struct peers *peers, bool are_many);
+/* Dials what is due, and ends what is not needed any more. */
+void peers_dials_tick(struct peers *peers);
+void peers_dials_wake(struct peers *peers);
+/* A member has just dialed us: it is there, so no more patience with our own links to it. */
+void peers_hasten(struct peers *peers, uint64_t number, enum peer_channel channel);
+/* A link goes down: it is dialed again later if it is one of those we keep. */
+void peers_note_down(struct peer_link *link);
 
 /* ── peer_witness.c ──────────────────────────────────────────────────────────────────────────── */
 

@@ -1,7 +1,7 @@
 /*
- * peers.c — all links together: who is dialed, who is accepted, and what is due when.
+ * peers.c — all links together: who the members are, events, and what is due when.
  *
- * Idea: the links are a small table (tens, not thousands), so whatever is rare walks it: ticks,
+ * Idea: the links are a small table (tens as a rule), so whatever is rare walks it: ticks,
  * changes of the members.  What is frequent does not: sending finds its links by bits, events by
  * the owner's address, frames by the link's id.
  *
@@ -21,13 +21,10 @@
 #include <errno.h>
 #include <stdio.h>
 
-enum { NAME_LOOK_MS = 10 }; /* so often, whether a name has been looked up */
-
 static const uint64_t NS_PER_MS = 1000000;
 static const uint64_t NS_PER_S = 1000000000;
 
 static void link_end(struct peer_link *link, const char *reason);
-static void now_update(struct peers *peers);
 static bool is_member(const struct peers *peers, uint64_t number, uint64_t incarnation);
 static void deadline_update(struct peers *peers);
 
@@ -55,7 +52,7 @@ struct peers *peers_new(struct io *io, const struct peers_options *options)
     default_set(&peers->options.redial_max_ms, 1000);
     prng_init(&peers->prng, options->seed);
     peers->deadline_ns = UINT64_MAX;
-    now_update(peers);
+    peers_now_update(peers);
     return peers;
 }
 
@@ -67,7 +64,7 @@ void peers_free(struct peers *peers)
     for (uint32_t i = 0; i < peers->listeners_count; i++) {
         io_close(peers->io, peers->listeners[i]);
     }
-    peers->members_count = 0; /* nothing is dialed again */
+    memset(&peers->index, 0, sizeof(peers->index)); /* nothing is dialed again */
     for (uint32_t i = 0; i < peers->places_used; i++) {
         struct peer_link *link = peers->links[i];
         if (link != NULL) {
@@ -100,7 +97,7 @@ uint16_t peers_port(const struct peers *peers)
     return peers->listeners_count == 0 ? 0 : io_socket_port(peers->io, peers->listeners[0]);
 }
 
-static void now_update(struct peers *peers)
+void peers_now_update(struct peers *peers)
 {
     uint64_t now_ns = io_clock_ns(peers->io);
     peers->now_ns = now_ns > peers->now_ns ? now_ns : peers->now_ns;
@@ -141,7 +138,7 @@ void peers_set_self(struct peers *peers, const struct peer_hello *self)
 {
     const struct peer_hello *old = &peers->options.self;
     ASSERT(self->number != 0);
-    now_update(peers);
+    peers_now_update(peers);
     bool is_same = old->number == self->number && old->incarnation == self->incarnation &&
                    strcmp(old->cluster, self->cluster) == 0;
     bool has_risen = self->cluster_version > old->cluster_version;
@@ -188,25 +185,30 @@ static void member_add(struct peers *peers, const struct peer_member *member,
     if (peers_member_find(peers, member->number) != NULL) {
         return; /* named twice */
     }
+    node_index_put(&peers->index, member->number, peers->members_count);
     struct peers_member *to = &peers->members[peers->members_count++];
     *to = (struct peers_member){ .at = *member };
     for (uint32_t i = 0; i < old_count; i++) {
         if (is_same_member(&old[i].at, member)) {
             *to = old[i];
             memset(old[i].dials, 0, sizeof(old[i].dials)); /* taken over */
+        } else if (old[i].at.number == member->number) {
+            to->is_alive = old[i].is_alive;
         }
     }
 }
 
 /* The members are these and, of those of before, who came with a later list than ours. */
-static void members_replace(struct peers *peers, const struct peer_member *members, uint32_t count)
+static void members_replace(struct peers *peers, const struct peer_member *members, uint32_t count,
+                            bool are_many)
 {
-    now_update(peers);
+    peers_now_update(peers);
     uint32_t old_count = peers->members_count;
     size_t old_bytes = old_count * sizeof(peers->members[0]);
     struct peers_member *old = mem_alloc(old_bytes + 1);
     memcpy(old, peers->members, old_bytes);
     peers->members_count = 0;
+    memset(&peers->index, 0, sizeof(peers->index));
     for (uint32_t i = 0; i < old_count; i++) {
         if (old[i].epoch > peers->options.self.epoch) {
             member_add(peers, &old[i].at, old, old_count);
@@ -222,6 +224,7 @@ static void members_replace(struct peers *peers, const struct peer_member *membe
         }
     }
     mem_free(old);
+    peers_dials_follow(peers, are_many);
     for (uint32_t i = 0; i < peers->places_used; i++) {
         struct peer_link *link = peers->links[i];
         if (link != NULL && !link_is_wanted(link)) {
@@ -234,7 +237,7 @@ static void members_replace(struct peers *peers, const struct peer_member *membe
 void peers_set_members(struct peers *peers, const struct peer_member *members, uint32_t count)
 {
     ASSERT(count <= PEER_MEMBERS_MAX);
-    members_replace(peers, members, count);
+    members_replace(peers, members, count, count > MEMBERS_MESH_MAX);
 }
 
 bool peers_knows_later(const struct peers *peers, const struct peer_hello *hello)
@@ -262,7 +265,7 @@ void peers_take_in(struct peers *peers, const struct peer_hello *hello)
         .port = hello->cluster_port,
     };
     memcpy(last->host, hello->host, sizeof(last->host));
-    members_replace(peers, members, count);
+    members_replace(peers, members, count, peers->are_many);
     for (uint32_t i = 0; i < peers->members_count; i++) {
         struct peers_member *member = &peers->members[i];
         member->epoch = member->at.number == hello->number ? hello->epoch : member->epoch;
@@ -325,7 +328,7 @@ enum peer_verdict peers_verdict(const struct peers *peers, const char **out_text
 bool peers_lives(struct peers *peers, uint64_t number, uint64_t since_ns)
 {
     bool lives = false;
-    now_update(peers);
+    peers_now_update(peers);
     for (uint32_t i = 0; i < peers->places_used; i++) {
         struct peer_link *link = peers->links[i];
         if (link != NULL && link->state == LINK_UP && link->number == number) {
@@ -337,11 +340,11 @@ bool peers_lives(struct peers *peers, uint64_t number, uint64_t since_ns)
 
 uint64_t peers_measure(struct peers *peers, uint64_t number)
 {
-    struct peer_link *link = link_find(peers, peers_link(peers, number, PEER_RAFT));
+    struct peer_link *link = link_find(peers, peers_linked(peers, number, PEER_RAFT));
     if (link == NULL) {
         return 0;
     }
-    now_update(peers);
+    peers_now_update(peers);
     bool lives = link_lives(link, peers->now_ns);
     (void)lives; /* it has been asked */
     return link->rtt_ns;
@@ -352,7 +355,7 @@ void peers_keep_alive(struct peers *peers, uint8_t kind)
     if (peers->framing != NULL) {
         return;
     }
-    now_update(peers);
+    peers_now_update(peers);
     for (uint32_t i = 0; i < peers->places_used; i++) {
         struct peer_link *link = peers->links[i];
         if (link == NULL || link->state != LINK_UP) {
@@ -374,145 +377,14 @@ void peers_set_synced(struct peers *peers, uint64_t sequence)
 
 const struct peers_member *peers_member_find(const struct peers *peers, uint64_t number)
 {
-    for (uint32_t i = 0; i < peers->members_count; i++) {
-        if (peers->members[i].at.number == number) {
-            return &peers->members[i];
-        }
-    }
-    return NULL;
+    uint32_t place = node_index_find(&peers->index, number);
+    return place != NODE_INDEX_NONE ? &peers->members[place] : NULL;
 }
 
 static bool is_member(const struct peers *peers, uint64_t number, uint64_t incarnation)
 {
     const struct peers_member *member = peers_member_find(peers, number);
     return member != NULL && member->at.incarnation == incarnation;
-}
-
-/* ── dialing ─────────────────────────────────────────────────────────────────────────────────── */
-
-static uint32_t outgoing_count(const struct peers *peers)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < peers->places_used; i++) {
-        count += peers->links[i] != NULL && peers->links[i]->is_outgoing &&
-                 peers->links[i]->channel > PEER_CLIENT;
-    }
-    return count;
-}
-
-static void link_connect(struct peer_link *link, const char *host, uint16_t port)
-{
-    struct peers *peers = link->peers;
-    struct io_socket *socket = NULL;
-    int status = io_connect(peers->io, host, port, &peers->links[link->place], &socket);
-    link->connect_ns = 0;
-    if (status == -EAGAIN) { /* its name is being looked up */
-        (void)snprintf(link->host, sizeof(link->host), "%s", host);
-        link->port = port;
-        link->connect_ns = peers->now_ns + NAME_LOOK_MS * NS_PER_MS;
-        peers_wake_at(peers, link->connect_ns);
-        return;
-    }
-    if (status < 0) {
-        link_down(link, link_error_text(link, status));
-        return;
-    }
-    link->socket = socket;
-    io_socket_role(peers->io, socket, IO_ROLE_NODE);
-    if (link->number != 0) {
-        (void)io_toward(peers->io, socket, &peers->links[link->place], link->number);
-    }
-}
-
-static struct peer_link *link_dial_new(struct peers *peers, enum peer_channel channel,
-                                       uint64_t number)
-{
-    struct peer_link *link = link_new(peers, LINK_CONNECTING);
-    if (link != NULL) {
-        link->is_outgoing = true;
-        link->channel = channel;
-        link->number = number;
-    }
-    return link;
-}
-
-uint64_t peers_dial(struct peers *peers, const char *host, uint16_t port, enum peer_channel channel,
-                    uint64_t number)
-{
-    ASSERT(channel < PEER_CHANNELS);
-    now_update(peers);
-    bool has_room = outgoing_count(peers) < PEER_DIALED_MAX;
-    struct peer_link *link = has_room ? link_dial_new(peers, channel, number) : NULL;
-    if (link == NULL) {
-        return 0;
-    }
-    link->is_down_owed = true;
-    link_connect(link, host, port);
-    return link->id;
-}
-
-static void member_dial(struct peers *peers, struct peers_member *member, enum peer_channel channel)
-{
-    struct peer_dial *dial = &member->dials[channel];
-    bool is_due = dial->link == NULL && dial->due_ns <= peers->now_ns;
-    if (!is_due || member->at.number == peers->options.self.number) {
-        return;
-    }
-    dial->link = link_dial_new(peers, channel, member->at.number);
-    if (dial->link == NULL) { /* only while very many DOWNs wait to be handed out */
-        dial->due_ns = peers->now_ns + peers->options.redial_max_ms * NS_PER_MS;
-        return;
-    }
-    link_connect(dial->link, member->at.host, member->at.port);
-}
-
-static void members_dial(struct peers *peers)
-{
-    bool has_cluster = peers->options.self.cluster[0] != '\0';
-    for (uint32_t i = 0; has_cluster && i < peers->members_count; i++) {
-        member_dial(peers, &peers->members[i], PEER_RAFT);
-        member_dial(peers, &peers->members[i], PEER_CLIENT);
-    }
-}
-
-static struct peer_dial *dial_find(struct peers *peers, uint64_t number, enum peer_channel channel)
-{
-    for (uint32_t i = 0; channel <= PEER_CLIENT && i < peers->members_count; i++) {
-        if (peers->members[i].at.number == number) {
-            return &peers->members[i].dials[channel];
-        }
-    }
-    return NULL;
-}
-
-void peers_note_down(struct peer_link *link)
-{
-    struct peers *peers = link->peers;
-    struct peer_dial *dial = dial_find(peers, link->number, link->channel);
-    if (dial == NULL || dial->link != link) {
-        return;
-    }
-    uint32_t min_ms = peers->options.redial_min_ms;
-    uint32_t max_ms = peers->options.redial_max_ms;
-    bool was_good = link->up_ns != 0 && peers->now_ns - link->up_ns > max_ms * NS_PER_MS;
-    uint32_t backoff_ms = was_good || dial->backoff_ms == 0 ? 2 * min_ms : dial->backoff_ms;
-    uint64_t half_ns = backoff_ms * NS_PER_MS / 2;
-    dial->link = NULL;
-    dial->due_ns = peers->now_ns + half_ns + prng_below(&peers->prng, half_ns + 1);
-    dial->backoff_ms = 2 * backoff_ms < max_ms ? 2 * backoff_ms : max_ms;
-    memcpy(dial->trouble, link->reason, sizeof(dial->trouble));
-    peers_wake_at(peers, dial->due_ns);
-}
-
-void peers_hasten(struct peers *peers, uint64_t number)
-{
-    for (unsigned i = 0; i < MEMBER_DIALS; i++) {
-        struct peer_dial *dial = dial_find(peers, number, (enum peer_channel)i);
-        if (dial != NULL && dial->link == NULL) {
-            dial->due_ns = peers->now_ns;
-            peers_wake_at(peers, peers->now_ns);
-        }
-    }
 }
 
 /* ── events ──────────────────────────────────────────────────────────────────────────────────── */
@@ -529,7 +401,7 @@ bool peers_owns(const struct peers *peers, const struct io_event *event)
 void peers_on_event(struct peers *peers, const struct io_event *event)
 {
     ASSERT(peers->current == NULL); /* what the last event brought has been taken */
-    now_update(peers);
+    peers_now_update(peers);
     if (event->owner == peers) {
         ASSERT(event->kind == IO_EVENT_ACCEPT);
         peers_accept(peers, event);
@@ -715,7 +587,7 @@ void peers_close(struct peers *peers, uint64_t id)
 
 void peers_close_plain(struct peers *peers)
 {
-    now_update(peers);
+    peers_now_update(peers);
     for (uint32_t i = 0; i < peers->places_used; i++) {
         struct peer_link *link = peers->links[i];
         if (link != NULL && !link_is_encrypted(link)) {
@@ -734,7 +606,7 @@ void peers_close_after_flush(struct peers *peers, uint64_t id)
         link_down(link, "closed");
         return;
     }
-    now_update(peers);
+    peers_now_update(peers);
     link->state = LINK_CLOSING;
     link->deadline_ns = peers->now_ns + peers->options.silence_timeout_ms * NS_PER_MS;
     peers->stats.links_up -= 1;
@@ -795,14 +667,7 @@ static void deadline_update(struct peers *peers)
             peers_wake_at(peers, link_deadline_ns(peers->links[i]));
         }
     }
-    uint32_t dials = peers->options.self.cluster[0] == '\0' ? 0 : peers->members_count;
-    for (uint32_t i = 0; i < dials * MEMBER_DIALS; i++) {
-        const struct peers_member *member = &peers->members[i / MEMBER_DIALS];
-        const struct peer_dial *dial = &member->dials[i % MEMBER_DIALS];
-        if (dial->link == NULL && member->at.number != peers->options.self.number) {
-            peers_wake_at(peers, dial->due_ns > peers->now_ns ? dial->due_ns : peers->now_ns);
-        }
-    }
+    peers_dials_wake(peers);
 }
 
 static uint64_t later(uint64_t time_ns, uint64_t by_ns, uint64_t now_ns)
@@ -838,21 +703,11 @@ void peers_tick(struct peers *peers, uint64_t now_ns)
             link_tick(link);
         }
     }
-    members_dial(peers);
+    peers_dials_tick(peers);
     deadline_update(peers);
 }
 
 /* ── for people ──────────────────────────────────────────────────────────────────────────────── */
-
-uint64_t peers_link(const struct peers *peers, uint64_t number, enum peer_channel channel)
-{
-    const struct peers_member *member = peers_member_find(peers, number);
-    if (member == NULL || channel > PEER_CLIENT) {
-        return 0;
-    }
-    const struct peer_link *link = member->dials[channel].link;
-    return link != NULL && link->state == LINK_UP && link->is_announced ? link->id : 0;
-}
 
 bool peers_is_encrypted(const struct peers *peers, uint64_t id)
 {
@@ -924,7 +779,7 @@ bool peers_link_next(const struct peers *peers, uint32_t *at, struct peer_link_i
 const char *peers_trouble(const struct peers *peers, uint64_t number, enum peer_channel channel)
 {
     const struct peers_member *member = peers_member_find(peers, number);
-    if (member == NULL || channel > PEER_CLIENT || peers_link(peers, number, channel) != 0) {
+    if (member == NULL || channel > PEER_CLIENT || peers_linked(peers, number, channel) != 0) {
         return "";
     }
     return member->dials[channel].trouble;

@@ -7,6 +7,9 @@
  * The others do the same, so between two nodes there are usually four links.  Frames go both ways
  * over a link; answer a question on the link it came over.
  *
+ * With more than MEMBERS_MESH_MAX members, those two are dialed only while somebody asks for them
+ * (peers_link), and end PEER_IDLE_MS later.  Who dials a RAFT link to us is dialed back.
+ *
  * There are no callbacks.  The loop of the program:
  *
  *   while (io_next(io, &event))
@@ -51,6 +54,8 @@ struct peers;
 enum {
     PEER_KIND_INTERNAL = 240, /* frame kinds from here on are the links' own */
 };
+
+#define PEER_REASON_IDLE "not needed any more" /* of a DOWN */
 
 /* Times of 0 stand for the default in brackets. */
 struct peers_options {
@@ -193,8 +198,21 @@ void peers_close(struct peers *peers, uint64_t link);
 void peers_close_plain(struct peers *peers);
 /* As peers_close, but what was queued is sent first; nothing more is received or queued. */
 void peers_close_after_flush(struct peers *peers, uint64_t link);
-/* The established link we dialed to this member (PEER_RAFT or PEER_CLIENT); 0: down. */
-uint64_t peers_link(const struct peers *peers, uint64_t number, enum peer_channel channel);
+/* The established link we dialed to this member (PEER_RAFT or PEER_CLIENT); 0: down.  To ask is
+ * to need it: it is dialed if it is not yet, and UP follows. */
+uint64_t peers_link(struct peers *peers, uint64_t number, enum peer_channel channel);
+/* The same for who can do without it. */
+uint64_t peers_linked(const struct peers *peers, uint64_t number, enum peer_channel channel);
+/* The next member whose RAFT link is needed; *at is 0 to begin, and then its place + 1.  0: no
+ * more. */
+uint64_t peers_needed_next(const struct peers *peers, uint32_t *at);
+/* The link is not up only because it was not needed until now. */
+bool peers_is_dialing(const struct peers *peers, uint64_t number, enum peer_channel channel);
+/* Its RAFT link is up; or it is one of many members, and said to be alive. */
+bool peers_is_there(const struct peers *peers, uint64_t number);
+void peers_set_alive(struct peers *peers, uint64_t number, bool is_alive);
+/* Since something came over the RAFT link that we dialed; UINT64_MAX: it is down. */
+uint64_t peers_silent_ms(const struct peers *peers, uint64_t number);
 /* False also for a link that is gone. */
 bool peers_is_encrypted(const struct peers *peers, uint64_t link);
 /* Queued and not yet taken by the operating system; 0 for a link that is gone. */

@@ -111,7 +111,8 @@ static void quotas_give(const struct budget *budget)
     const struct consensus *consensus = budget->shard->consensus;
     for (uint32_t i = 0; i < consensus->members->count; i++) {
         uint64_t node = consensus->members->items[i].number;
-        uint64_t link = consensus_link(consensus, node, PEER_RAFT);
+        uint64_t link =
+            node != consensus->options.node ? peers_linked(consensus->peers, node, PEER_RAFT) : 0;
         char *to = link != 0
                        ? peers_frame_begin(consensus->peers, link, PEER_FRAME_QUOTA, QUOTA_BYTES)
                        : NULL;

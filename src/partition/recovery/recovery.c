@@ -723,7 +723,9 @@ bool recovery_is_settled(const struct consensus *consensus)
 {
     for (uint32_t i = 0; i < consensus->count; i++) {
         const struct replica *replica = consensus->replicas[i];
-        if (raft_is_suspect(replica->raft) && !replica->is_vacated) {
+        if (raft_is_suspect(replica->raft) && !replica->is_vacated &&
+            !(replica_is_bystander(replica) && /* no leader cures it, and the log knows */
+              aof_stats(consensus->aof).synced_sequence > replica->hard_state_sequence)) {
             return false;
         }
     }

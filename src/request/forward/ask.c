@@ -163,6 +163,8 @@ static void question_step(struct asks *asks, struct question *question)
 {
     if (question->link == 0) {
         question_send(asks, question);
+    } else {
+        (void)peers_link(asks->peers, question->node, PEER_CLIENT); /* it is still needed */
     }
     if (question->id == 0) {
         return;

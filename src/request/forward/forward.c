@@ -413,14 +413,10 @@ bool forward_holds(const struct forward *forward, uint32_t group)
     return !have_all_run;
 }
 
-/* Looks at the link to the node.  All that was under way over another one is sent again. */
-static void route_refresh(struct forward *forward, struct route *route)
+/* This is the link to the node now.  All that was under way over another one is sent again. */
+static void route_refresh(struct forward *forward, struct route *route, uint64_t link)
 {
-    if (route == own_route(forward)) {
-        return;
-    }
-    uint64_t link = peers_link(forward->peers, route->number, PEER_CLIENT);
-    if (link == route->link) {
+    if (route == own_route(forward) || link == route->link) {
         return;
     }
     route->link = link;
@@ -436,7 +432,8 @@ static void number_refresh(struct forward *forward, uint64_t number)
 {
     for (uint32_t i = 0; i < forward->routes_count; i++) {
         if (forward->routes[i]->number == number) {
-            route_refresh(forward, forward->routes[i]);
+            route_refresh(forward, forward->routes[i],
+                          peers_linked(forward->peers, number, PEER_CLIENT));
         }
     }
 }
@@ -660,7 +657,7 @@ void forward_flush(struct forward *forward, uint64_t now_ms)
     for (uint32_t i = 1; i < forward->routes_count; i++) {
         struct route *route = forward->routes[i];
         if (!list_is_empty(&route->ready)) {
-            route_refresh(forward, route);
+            route_refresh(forward, route, peers_link(forward->peers, route->number, PEER_CLIENT));
             while (route->link != 0 && !route_is_silent(forward, route) &&
                    route_send_frame(forward, route)) {
             }

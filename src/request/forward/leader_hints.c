@@ -10,10 +10,13 @@
 #include "replication/consensus.h"
 #include "replication/replica.h"
 
+#include <stdlib.h>
+
 enum {
-    CHANGES_MS = 50, /* what changes within it is told together */
-    LOOK_MS = 250,   /* configurations are looked at so often */
-    ALL_MS = 5000,   /* everything is told again: a frame may have been lost */
+    CHANGES_MS = 50,         /* what changes within it is told together */
+    LOOK_MS = 250,           /* configurations are looked at so often */
+    MEMORY_STEP_PERCENT = 5, /* is worth a report */
+    ALL_MS = 5000,           /* everything is told again: a frame may have been lost */
 };
 
 _Static_assert(HINTS_WIRE_HEAD_BYTES + PARTITIONS_MAX * HINTS_WIRE_ENTRY_BYTES_MAX <=
@@ -55,7 +58,10 @@ struct leader_hints {
     struct leader_hints_held told_held;   /* what we said of ourselves last */
     uint64_t changes_seen;                /* consensus->leadership_changes */
     uint64_t changes_ms, look_ms, all_ms; /* not before */
-    struct buffer frame;                  /* scratch */
+    struct buffer own;                    /* all, for reports; empty: not made yet */
+    uint8_t own_percent;
+    bool is_own_new;
+    struct buffer frame; /* scratch */
 };
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
@@ -81,6 +87,7 @@ void leader_hints_free(struct leader_hints *hints)
         return;
     }
     buffer_free(&hints->frame);
+    buffer_free(&hints->own);
     mem_free(hints->moving);
     mem_free(hints->told);
     mem_free(hints->hints);
@@ -134,7 +141,10 @@ uint64_t leader_hints_full_member(const struct leader_hints *hints,
     uint64_t self = hints->consensus->options.node;
     for (uint32_t i = 0; i < members->members_count; i++) {
         uint64_t node = members->members[i].node;
-        if (leader_hints_is_full(node == self ? hints->memory_percent
+        bool counts =
+            node == self || !members_are_many(hints->members) || peers_is_there(hints->peers, node);
+        if (counts &&
+            leader_hints_is_full(node == self ? hints->memory_percent
                                               : leader_hints_held(hints, node).memory_percent)) {
             return node;
         }
@@ -260,6 +270,30 @@ static void frame_send_to_all(const struct leader_hints *hints)
     }
 }
 
+static void own_write(struct leader_hints *hints)
+{
+    (void)frame_write(hints, /* is_all= */ true);
+    hints->own.size = 0;
+    buffer_append_slice(&hints->own, buffer_slice(&hints->frame));
+    hints->own_percent = hints->memory_percent;
+    hints->is_own_new = true;
+}
+
+struct slice leader_hints_own(struct leader_hints *hints, uint8_t *out_memory_percent)
+{
+    if (hints->own.size == 0) {
+        own_write(hints);
+    }
+    hints->is_own_new = false;
+    *out_memory_percent = hints->own_percent;
+    return buffer_slice(&hints->own);
+}
+
+bool leader_hints_have_changed(const struct leader_hints *hints)
+{
+    return hints->is_own_new;
+}
+
 void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch)
 {
     const struct consensus *consensus = hints->consensus;
@@ -273,7 +307,15 @@ void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch)
     hints->changes_seen = consensus->leadership_changes;
     hints->changes_ms = now_ms + CHANGES_MS;
     hints->look_ms = now_ms + LOOK_MS;
-    if (frame_write(hints, /* is_all= */ false)) {
+    bool has_news = frame_write(hints, /* is_all= */ false);
+    if (members_are_many(hints->members)) {
+        if (has_news || abs(hints->memory_percent - hints->own_percent) >= MEMORY_STEP_PERCENT) {
+            own_write(hints);
+        }
+        return;
+    }
+    hints->own.size = 0;
+    if (has_news) {
         frame_send_to_all(hints);
     }
     if (now_ms >= hints->all_ms) {
@@ -303,8 +345,10 @@ static void held_note(struct leader_hints *hints, uint64_t number, uint8_t memor
             place = held;
             break;
         }
-        bool is_free = held->node == 0 || members_find(hints->members, held->node) == NULL;
-        place = is_free && place == NULL ? held : place;
+        place = held->node == 0 && place == NULL ? held : place;
+    }
+    for (uint32_t i = 0; place == NULL && i < MEMBERS_MAX; i++) {
+        place = members_find(hints->members, hints->held[i].node) == NULL ? &hints->held[i] : NULL;
     }
     if (place != NULL) {
         *place = (struct told_held){ number, { head->held, head->epoch, memory_percent } };
@@ -341,6 +385,7 @@ static void hint_set(struct leader_hints *hints, uint32_t partition, const struc
 void leader_hints_regroup(struct leader_hints *hints)
 {
     memset(hints->told, 0, hints->partitions * sizeof(*hints->told));
+    hints->own.size = 0;
     memset(hints->moving, 0, hints->partitions * sizeof(*hints->moving));
     for (uint32_t i = 0; i < hints->partitions; i++) {
         hint_pass_on(hints, i); /* other nodes may have been quicker */
@@ -378,8 +423,8 @@ static void entry_take(struct leader_hints *hints, uint64_t from,
     hint_set(hints, entry->partition, &hint);
 }
 
-/* False: malformed, at least in part. */
-static bool frame_take(struct leader_hints *hints, uint64_t from, uint8_t flags, struct slice body)
+bool leader_hints_take(struct leader_hints *hints, uint64_t from, uint8_t memory_percent,
+                       struct slice body)
 {
     struct leader_hints_wire_reader reader;
     struct leader_hints_wire_head head;
@@ -388,7 +433,7 @@ static bool frame_take(struct leader_hints *hints, uint64_t from, uint8_t flags,
         return false;
     }
     uint32_t next = 0; /* partitions ascend: what lies between is not led */
-    held_note(hints, from, flags, &head);
+    held_note(hints, from, memory_percent, &head);
     while (leader_hints_wire_next(&reader, &entry)) {
         for (; head.is_all && next < entry.partition; next++) {
             hint_drop(hints, next, from);
@@ -407,17 +452,18 @@ static bool frame_take(struct leader_hints *hints, uint64_t from, uint8_t flags,
 
 bool leader_hints_on_peer_event(struct leader_hints *hints, const struct peer_event *event)
 {
-    if (event->kind == PEER_EVENT_UP && event->is_outgoing) {
+    bool is_direct = !members_are_many(hints->members);
+    if (is_direct && event->kind == PEER_EVENT_UP && event->is_outgoing) {
         (void)frame_write(hints, /* is_all= */ true);
         frame_send(hints, event->number);
     }
-    if (event->kind == PEER_EVENT_DOWN) {
+    if (is_direct && event->kind == PEER_EVENT_DOWN) {
         memory_forget(hints, event->number);
     }
     if (event->kind != PEER_EVENT_FRAME || event->frame_kind != PEER_FRAME_HINTS) {
         return false;
     }
-    if (event->number == 0 || !frame_take(hints, event->number, event->flags, event->body)) {
+    if (event->number == 0 || !leader_hints_take(hints, event->number, event->flags, event->body)) {
         peers_close(hints->peers, event->link);
     }
     return true;

@@ -6,6 +6,8 @@
  * groups it leads, in which term and with which members, and how many partitions it holds; when
  * that changes (gathered for a moment), and all of it when a link comes up and every few seconds.
  *
+ * In a large cluster all of it is a part of the node's report instead (control/reports.h).
+ *
  * Of one group the word of the highest term counts.  Hints are advice: a wrong one costs a refusal
  * (forward.h), and no group's configuration follows from any.  What WAIT counts of groups that are
  * not held here (wait_replicas.c) is as old as the hint.
@@ -60,6 +62,13 @@ void leader_hints_step(struct leader_hints *hints, uint64_t written_epoch);
 void leader_hints_set_memory(struct leader_hints *hints, uint8_t percent);
 /* Events of the RAFT links.  True: the frame was for us. */
 bool leader_hints_on_peer_event(struct leader_hints *hints, const struct peer_event *event);
+
+/* For reports: what this node says, borrowed until the next step; whether that has changed since it
+ * was taken; what another node says (false: malformed). */
+struct slice leader_hints_own(struct leader_hints *hints, uint8_t *out_memory_percent);
+bool leader_hints_have_changed(const struct leader_hints *hints);
+MUST_USE bool leader_hints_take(struct leader_hints *hints, uint64_t from, uint8_t memory_percent,
+                                struct slice body);
 
 /* What is known of a group, or that of a partition, which another node leads; NULL: nothing. */
 const struct leader_hint *leader_hints_of(const struct leader_hints *hints, uint32_t number);

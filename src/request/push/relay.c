@@ -156,6 +156,7 @@ void relay_await(struct relay *relay, const struct relay_waiter *waiter)
 
 void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_fn *answer)
 {
+    relay_follow_listening(relay);
     struct relay_waiter waiter = { .asker = *asker, .answer = answer, .round = relay->round };
     for (uint32_t i = 0; relay->push != NULL && i < relay->nodes_count; i++) {
         if (relay->nodes[i].from.link != 0) {
@@ -196,7 +197,8 @@ static void waiters_answer(struct relay *relay)
                 node_set_remove(&waiter->nodes, node);
             }
         }
-        if (node_set_is_empty(&waiter->nodes)) {
+        if (node_set_is_empty(&waiter->nodes) &&
+            (waiter->answer == NULL || relay->waking_until_ms == 0)) {
             waiter_answer(relay, waiter);
         } else {
             waiters[kept++] = *waiter;
@@ -230,22 +232,20 @@ static void waiters_give_up(struct relay *relay, uint32_t node, const struct rel
 
 struct relay_node *relay_node_of(struct relay *relay, uint64_t number, bool may_add)
 {
-    struct relay_node *vacant = NULL;
-    for (struct relay_node *node = &relay->nodes[relay->nodes_count - 1];
-         node != &relay->nodes[RELAY_SELF]; node--) {
-        if (node->number == number && number != 0) {
-            return node;
-        }
-        vacant = node->number == 0 ? node : vacant;
+    uint32_t place = node_index_find(&relay->index, number);
+    if (place != NODE_INDEX_NONE || !may_add || number == 0) {
+        return place != NODE_INDEX_NONE ? &relay->nodes[place] : NULL;
     }
-    if (may_add && vacant == NULL && relay->nodes_count < PUSH_NODES_MAX) {
-        vacant = &relay->nodes[relay->nodes_count++];
+    for (place = RELAY_SELF + 1; place < PUSH_NODES_MAX && relay->nodes[place].number != 0;) {
+        place++;
     }
-    if (!may_add || vacant == NULL) {
+    if (place == PUSH_NODES_MAX) {
         return NULL;
     }
-    *vacant = (struct relay_node){ .number = number };
-    return vacant;
+    relay->nodes_count += place == relay->nodes_count;
+    relay->nodes[place] = (struct relay_node){ .number = number };
+    node_index_put(&relay->index, number, place);
+    return &relay->nodes[place];
 }
 
 void relay_send(struct relay *relay, struct relay_stream *stream, const struct relay_item *item)
@@ -273,6 +273,9 @@ void relay_keep_missed(struct relay *relay, struct relay_node *node, uint64_t te
 
 void relay_note_missed(struct relay *relay, struct relay_node *node)
 {
+    if (node->is_quiet) {
+        return;
+    }
     uint64_t self = relay->nodes[RELAY_SELF].number;
     relay_keep_missed(relay, node, self, relay->round);
     for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
@@ -368,6 +371,9 @@ static void stream_send(struct relay *relay, struct relay_node *node, struct rel
 static void on_missed(struct relay *relay, const struct relay_node *from, uint64_t teller,
                       uint64_t round)
 {
+    if (relay->waking_until_ms != 0) {
+        return; /* nobody has been promised anything yet */
+    }
     const struct relay_node *source = relay_node_of(relay, teller, /* may_add= */ false);
     if (source == from || source == NULL || !source->from.is_open || round > source->from.opened) {
         relay_disconnect(relay, "a node has published while its link to this one was down");
@@ -384,6 +390,7 @@ static bool listener_item(struct relay *relay, struct relay_node *node,
         topics_set_count(&relay->push->topics, (uint32_t)(node - relay->nodes),
                          (enum topic_kind)numbers[0], item->bytes, (uint32_t)numbers[1]);
         push_refresh(relay->push);
+        node->is_quiet &= numbers[1] == 0; /* its report may be on its way */
         return true;
     }
     if (item->type == RELAY_ASK && node->to.is_open && relay_is_group(relay, numbers[0])) {
@@ -488,11 +495,15 @@ bool relay_on_event(struct relay *relay, const struct peer_event *event)
 static void follow_members(struct relay *relay)
 {
     const struct members *members = relay->members;
+    memset(&relay->index, 0, sizeof(relay->index));
     for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
         if (node->to.link == 0 && node->from.link == 0 &&
             members_find(members, node->number) == NULL) {
             *node = (struct relay_node){ .number = 0 };
+        } else {
+            node->is_quiet &= members_are_many(members);
+            node_index_put(&relay->index, node->number, i);
         }
     }
     for (uint32_t i = 0; i < members->count; i++) {
@@ -509,18 +520,30 @@ static void follow_links(struct relay *relay)
     uint32_t expected = 1;
     uint32_t linked = 1;
     bool are_all_known = true;
+    bool are_many = members_are_many(relay->members);
+    bool lacks_listener = false;
+    bool lacks_speaker = false;
     for (uint32_t i = 0; i < relay->members->count; i++) {
         const struct member *member = &relay->members->items[i];
         const struct relay_node *node = relay_node_of(relay, member->number, /* may_add= */ false);
         bool is_linked = node != NULL && node->to.is_open && node->from.is_open;
         bool is_there = member->state == MEMBER_ACTIVE || member->state == MEMBER_DRAINING;
+        if (are_many && node != NULL) {
+            is_linked = peers_is_there(relay->peers, member->number);
+            lacks_listener |= is_there && relay_lacks_listener(node);
+            lacks_speaker |= is_linked && !node->from.is_open;
+        }
         linked += is_linked;
         expected += node != NULL && (is_linked || is_there);
-        are_all_known &= node == NULL || node->to.is_open;
+        are_all_known &= node == NULL || !relay_lacks_listener(node);
     }
     push_keep_listening(relay->push, !are_all_known); /* the others may have subscribers */
     uint64_t now_ms = relay_now_ms(relay);
-    relay->is_starting &= linked < expected && now_ms < relay->linking_until_ms;
+    if (!lacks_speaker || now_ms >= relay->waking_until_ms) {
+        relay->waking_until_ms = 0;
+    }
+    relay->is_starting &=
+        (are_many ? lacks_listener : linked < expected) && now_ms < relay->linking_until_ms;
     if (!relay->is_starting && 2 * linked >= expected) {
         relay->state = RELAY_READY;
         relay->linking_until_ms = 0;
@@ -602,8 +625,8 @@ void relay_flush(struct relay *relay)
     for (struct relay_node *node = relay->nodes; node < relay->nodes + relay->nodes_count; node++) {
         relay_release(relay, node);
     }
-    relay->is_waiting = is_behind || relay->commits.is_behind || relay->state != RELAY_READY ||
-                        relay->nodes[RELAY_SELF].held.size > 0;
+    relay->is_waiting = is_behind || relay->waking_until_ms != 0 || relay->commits.is_behind ||
+                        relay->state != RELAY_READY || relay->nodes[RELAY_SELF].held.size > 0;
     for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
         stream_send(relay, node, &node->to);

@@ -16,6 +16,9 @@
  * else on the next link.  Then the subscribers are disconnected.  So they are when their node
  * reaches less than half of the cluster; there nothing is published either.
  *
+ * In a large cluster only a node that has subscribers dials all others; its first SUBSCRIBE waits
+ * for that.  Reports (control/reports.h) say which nodes have some, and which are alive.
+ *
  * Read next: relay_wire.h, relay_internal.h.
  */
 #pragma once
@@ -52,6 +55,12 @@ void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_
 /* A forward_numbered_fn: so NOLOOP knows a write that another node has logged. */
 void relay_on_numbered(struct relay *relay, const struct asker *asker,
                        const struct request_origin *origin);
+/* Of a large cluster: whether this node has subscribers, and so needs its links (to be called a few
+ * times a second); what another node reports. */
+bool relay_is_listening(const struct relay *relay);
+void relay_keep_links(struct relay *relay);
+void relay_note_listener(struct relay *relay, uint64_t number, bool is_listening);
+
 /* Sees all events of the CLIENT links.  True: it was a frame of its own. */
 bool relay_on_event(struct relay *relay, const struct peer_event *event);
 /* Once per iteration, behind apply: delivers, answers and sends. */

@@ -59,7 +59,7 @@ struct relay_group *commits_group(const struct relay *relay, uint32_t group)
 bool commits_have_come(struct relay *relay, uint32_t group, uint64_t position)
 {
     struct relay_commits *commits = &relay->commits;
-    if (!push_has_subscribers(relay->push)) {
+    if (!push_has_subscribers(relay->push) || relay->waking_until_ms != 0) {
         positions_raise(&commits->delivered, group, position);
     }
     if (positions_lowest(&commits->delivered, group) >= position) {

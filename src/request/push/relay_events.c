@@ -56,7 +56,7 @@ void relay_publish(struct relay *relay, const struct event *event, const struct 
     send_afters(relay);
     bool is_missed = false;
     for (uint32_t i = 0; i < relay->nodes_count; i++) {
-        if (relay->nodes[i].number != 0 && !relay->nodes[i].to.is_open) {
+        if (relay_lacks_listener(&relay->nodes[i])) {
             relay_note_missed(relay, &relay->nodes[i]);
             is_missed = true;
         }

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include "base/node_index.h"
 #include "request/push/positions.h"
 #include "request/push/relay.h"
 #include "request/push/relay_wire.h"
@@ -35,6 +36,7 @@ struct relay_node {
     struct {
         uint64_t teller, round; /* teller 0: there is none */
     } missed;                   /* the MISSED that its next link begins with */
+    bool is_quiet;              /* in a large cluster: it reports that it has no subscribers */
     uint64_t told_round;        /* in which the others were last told that it misses something */
 };
 
@@ -89,12 +91,24 @@ struct relay {
     enum relay_state state;
     uint64_t linking_until_ms; /* 0: nothing is waited for */
     bool is_starting;
-    bool is_due;     /* relay_flush has something to do */
-    bool is_waiting; /* it may have: for the time, an entry, or room on a link */
+    bool was_listening;
+    uint64_t waking_until_ms; /* its first subscribers wait for links; 0: they do not */
+    struct node_index index;  /* of `nodes` */
+    bool is_due;              /* relay_flush has something to do */
+    bool is_waiting;          /* it may have: for the time, an entry, or room on a link */
     struct buffer scratch, selected;
 };
 
 /* ── relay.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* It may have subscribers, and this node has no link to tell them anything. */
+static inline bool relay_lacks_listener(const struct relay_node *node)
+{
+    return node->number != 0 && !node->to.is_open && !node->is_quiet;
+}
+
+/* relay_many.c: the first subscribers of a node of a large cluster have it dial all others. */
+void relay_follow_listening(struct relay *relay);
 
 uint64_t relay_now_ms(const struct relay *relay);
 /* Nothing happens on a link that is down. */

@@ -247,7 +247,7 @@ bool quorum_holds(const struct conn *conn, uint32_t partition, bool is_write)
 
 static void peer_refresh(struct quorum *quorum, struct level_peer *peer, uint64_t node)
 {
-    uint64_t link = peers_link(quorum->ground.peers, node, PEER_CLIENT);
+    uint64_t link = peers_linked(quorum->ground.peers, node, PEER_CLIENT);
     if (peer->node == node && peer->link == link) {
         return;
     }
@@ -276,6 +276,7 @@ void quorum_peers_refresh(struct quorum *quorum)
 
 const struct level_peer *quorum_peer(const struct quorum *quorum, uint64_t node)
 {
+    (void)peers_link(quorum->ground.peers, node, PEER_CLIENT); /* it is needed */
     for (uint32_t i = 0; i < quorum->peers_count; i++) {
         if (quorum->peers[i].node == node && quorum->peers[i].link != 0) {
             return &quorum->peers[i];
@@ -731,7 +732,8 @@ static bool misses_somebody(const struct quorum *quorum, const struct inquiry *i
         const struct raft_member *member = &inquiry->config.members[i];
         if (inquiry_awaits(quorum, inquiry, i) &&
             member->node != quorum->ground.consensus->options.node &&
-            quorum_peer(quorum, member->node) == NULL) {
+            quorum_peer(quorum, member->node) == NULL &&
+            !peers_is_dialing(quorum->ground.peers, member->node, PEER_CLIENT)) {
             return true;
         }
     }

@@ -718,4 +718,41 @@ TEST(the_meta_group_is_placed_too)
     }
 }
 
+/* An entry of version 0.2 keeps its meaning; names and addresses are as long as they can be. */
+TEST(a_list_of_256_keeps_its_bound_and_its_table)
+{
+    struct members *members = calloc(2, sizeof(*members));
+    struct buffer body = { 0 };
+    for (uint32_t i = 0; i <= MEMBERS_MAX; i++) {
+        struct member member = { .incarnation = 1, .weight = 1, .state = MEMBER_ACTIVE };
+        (void)snprintf(member.id, sizeof(member.id), "%063u", i);
+        (void)snprintf(member.host, sizeof(member.host), "%063u", i);
+        (void)snprintf(member.zone, sizeof(member.zone), "%063u", i % 7);
+        member.number = members_number(member.id);
+        if (i == 0) {
+            members_found(members, &member);
+            members->settings.values[SETTING_REPLICATION_FACTOR] = RAFT_VOTERS_MAX;
+            continue;
+        }
+        body.size = 0;
+        members_change_encode(MEMBER_ADD, &member, &body);
+        CHECK(members_apply(members, buffer_slice(&body), 2 * (uint64_t)i, 1));
+        CHECK_EQ(members->count, i < 16 ? i + 1 : i);
+        body.size = 0;
+        members_add_encode(&member, 256, &body);
+        CHECK(members_apply(members, buffer_slice(&body), 2 * (uint64_t)i + 1, 1));
+        CHECK_EQ(members->count, i < 256 ? i + 1 : 256);
+    }
+    body.size = 0;
+    members_encode(members, &body);
+    CHECK(body.size <= MEMBERS_BYTES_MAX && members_decode(&members[1], buffer_slice(&body)));
+    CHECK_EQ(members[1].count, 256);
+    CHECK(memcmp(&members[0].assignment, &members[1].assignment, sizeof(members->assignment)) == 0);
+    body.data[body.size - 1] = body.data[body.size - 2]; /* a node holds a group twice */
+    CHECK(!members_decode(&members[1], buffer_slice(&body)));
+    CHECK(!members_decode(&members[1], slice_make(body.data, body.size - 1)));
+    buffer_free(&body);
+    free(members);
+}
+
 TEST_MAIN

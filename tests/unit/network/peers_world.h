@@ -358,7 +358,8 @@ static bool is_linked(struct world *world, uint32_t a, uint32_t b)
 {
     const struct peers *peers = world->hosts[a].peers;
     uint64_t number = world->hosts[b].options.self.number;
-    return peers_link(peers, number, PEER_RAFT) != 0 && peers_link(peers, number, PEER_CLIENT) != 0;
+    return peers_linked(peers, number, PEER_RAFT) != 0 &&
+           peers_linked(peers, number, PEER_CLIENT) != 0;
 }
 
 static bool all_linked(struct world *world)

@@ -42,7 +42,12 @@ const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link)
     return peers->is_up && link == LINK ? &hello : NULL;
 }
 
-uint64_t peers_link(const struct peers *peers, uint64_t number, enum peer_channel channel)
+uint64_t peers_link(struct peers *peers, uint64_t number, enum peer_channel channel)
+{
+    return peers_linked(peers, number, channel);
+}
+
+uint64_t peers_linked(const struct peers *peers, uint64_t number, enum peer_channel channel)
 {
     CHECK_EQ(channel, PEER_CLIENT);
     return peers->is_up && number == ASKED ? LINK : 0;

@@ -166,7 +166,12 @@ const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link)
     return NULL;
 }
 
-uint64_t peers_link(const struct peers *peers, uint64_t number, enum peer_channel channel)
+uint64_t peers_link(struct peers *peers, uint64_t number, enum peer_channel channel)
+{
+    return peers_linked(peers, number, channel);
+}
+
+uint64_t peers_linked(const struct peers *peers, uint64_t number, enum peer_channel channel)
 {
     const struct fake_peers *self = fake(peers);
     CHECK(channel == PEER_CLIENT);

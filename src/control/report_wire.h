@@ -1,0 +1,43 @@
+/*
+ * report_wire.h — what a member of a large cluster says to all others, as bytes.  Pure.
+ *
+ *   u8 format (1)   u8 1: it has subscribers   u8 memory, in percent   u8 size of the program's
+ *   version   u16 size of the health report   u16 verdicts   u32 REBALANCE commands so far
+ *   u64 term in which it leads the meta group, or 0   u64 when its process began (Unix ms)
+ *   u64 incarnation of its log   u64 incarnation in gossip
+ *   verdicts: u64 node, u64 incarnation of its log, u64 incarnation in gossip, u8 state
+ *   the version   the health report (trouble_wire.h)   what it leads (leader_hints_wire.h)
+ *
+ * Read next: reports.h.
+ */
+#pragma once
+
+#include "base/buffer.h"
+#include "base/compiler.h"
+#include "cluster/swim/membership_wire.h"
+
+enum { REPORT_VERDICT_BYTES = 25, REPORT_VERSION_BYTES_MAX = 31 };
+
+/* Its slices are borrowed. */
+struct report {
+    bool is_listening;
+    uint8_t memory_percent;
+    uint32_t rebalances;
+    uint64_t meta_term, started_ms;
+    uint64_t identity, incarnation;
+    struct slice verdicts; /* on neighbours that it doubts, or that stand in for dead ones */
+    struct slice version, health, hints;
+};
+
+struct report_verdict {
+    uint64_t number, identity, incarnation;
+    enum membership_state state;
+};
+
+void report_write(const struct report *report, struct buffer *out);
+/* Untrusted bytes; false: malformed. */
+MUST_USE bool report_read(struct slice bytes, struct report *out);
+
+void report_verdict_write(const struct report_verdict *verdict, struct buffer *out);
+/* Takes one off the front; false at the end. */
+MUST_USE bool report_verdict_next(struct slice *verdicts, struct report_verdict *out);
