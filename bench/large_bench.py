@@ -8,9 +8,11 @@ usage: bench/large_bench.py [--elements N] PART ...
   redis     the memory of the same in redis-server, and of small hashes in both
   slow      what is still done in one step
   move      a list of N elements of 100 bytes goes to a node that joins
+  changes   long strings are set, and large values renamed, on a lone node and through a follower
   hits      a Zipf load with about a tenth of the keys in memory, beside redis-server
 
-The pause is the longest that a client waits who sends PING to each node every millisecond.
+The pause is the longest that a client waits who sends PING to each node every millisecond; in
+`changes` it sends a SET.
 """
 import argparse
 import contextlib
@@ -36,20 +38,21 @@ WORDS = {"RPUSH": lambda n: b"$16\r\nm%015d\r\n" % n, "SADD": lambda n: b"$16\r\
          "ZADD": lambda n: b"$8\r\n%08d\r\n$16\r\nm%015d\r\n" % (n * 7919 % 99999989, n)}
 
 
-def probe(nodes: Sequence[Server], stop: Event, longest: ctypes.c_double) -> None:
+def probe(nodes: Sequence[Server], line: bytes, stop: Event, longest: ctypes.c_double) -> None:
     links = [node.connect() for node in nodes]
     while not stop.wait(0.001):
         for link in links:
             begun = time.monotonic()
-            link.sendall(b"PING\r\n")
-            link.recv(256)
+            link.sendall(line)
+            assert link.recv(256)[:1] == b"+"
             longest.value = max(longest.value, time.monotonic() - begun)
 
 
 @contextlib.contextmanager
-def paused(what: str, *nodes: Server, after_s: float = 0.05) -> Iterator[None]:
+def paused(what: str, *nodes: Server, after_s: float = 0.05,
+           line: bytes = b"PING\r\n") -> Iterator[None]:
     stop, longest = multiprocessing.Event(), multiprocessing.RawValue(ctypes.c_double)
-    prober = multiprocessing.Process(target=probe, args=(nodes, stop, longest), daemon=True)
+    prober = multiprocessing.Process(target=probe, args=(nodes, line, stop, longest), daemon=True)
     prober.start()
     time.sleep(0.05)
     longest.value, begun = 0.0, time.monotonic()
@@ -210,8 +213,38 @@ def hits(directory: str, count: int) -> None:
             node.stop()
 
 
+def change(node: Server, nodes: Sequence[Server]) -> None:
+    def timed(line: str, *more: bytes) -> None:
+        request = encode([*line.split(), *more])
+        with node.connect() as link, paused(f"{len(nodes)}: {line}", *nodes, line=b"SET p 1\r\n"):
+            link.sendall(request)
+            reply = link.recv(256)
+            assert reply[:1] != b"-", reply
+
+    timed("PING")
+    fill(node, "SADD", "tmp", 600_000)
+    fill(node, "ZADD", "scores", 600_000)
+    for line in "RENAME tmp live", "COPY live copy", "RENAME scores ranks":
+        timed(line)
+    timed("SET 200MiB", os.urandom(1 << 20) * 200)
+    timed("BITOP NOT not 200MiB")
+    timed("SET 512MiB", os.urandom(1 << 20) * 512)
+    timed("RENAME 512MiB other")
+
+
+def changes(directory: str, _count: int) -> None:
+    node = servers.minidb(os.path.join(directory, "lone"))
+    change(node, [node])
+    node.stop()
+    nodes = cluster_bench.minidb_cluster(directory)
+    leader = cluster_bench.ask(nodes[0], "SHARDS")[0]["leader"]
+    change(next(node for node in nodes if node.name != leader), nodes)
+    for node in nodes:
+        node.stop()
+
+
 def main() -> None:
-    parts = {part.__name__: part for part in (replies, whole, redis, slow, move, hits)}
+    parts = {part.__name__: part for part in (replies, whole, redis, slow, move, changes, hits)}
     parser = argparse.ArgumentParser()
     parser.add_argument("--elements", type=int, default=10_000_000)
     parser.add_argument("parts", nargs="+", choices=parts)

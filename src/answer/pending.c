@@ -15,15 +15,27 @@ enum { PENDING_FIRST = 16 }; /* slots of a ring at first: there is one for every
 struct late_request *late_request_new(const struct asker *asker, const struct command *command,
                                       uint32_t argc, const struct slice *argv)
 {
+    return late_request_share(asker, command, argc, argv, /* spool= */ NULL);
+}
+
+struct late_request *late_request_share(const struct asker *asker, const struct command *command,
+                                        uint32_t argc, const struct slice *argv,
+                                        struct spool *spool)
+{
     size_t bytes = 0;
     for (uint32_t i = 0; i < argc; i++) {
-        bytes += argv[i].size;
+        bytes += spool_holds(spool, argv[i]) ? 0 : argv[i].size;
     }
     struct late_request *late = mem_alloc(sizeof(*late) + argc * sizeof(struct slice) + bytes);
     *late = (struct late_request){ .asker = *asker, .command = command, .argc = argc };
     late->argv = (struct slice *)(void *)(late + 1);
+    late->spool = spool_share(spool);
     char *to = (char *)(late->argv + argc);
     for (uint32_t i = 0; i < argc; i++) {
+        if (spool_holds(spool, argv[i])) {
+            late->argv[i] = argv[i];
+            continue;
+        }
         late->argv[i] = slice_make(to, argv[i].size);
         if (argv[i].size > 0) {
             memcpy(to, argv[i].data, argv[i].size);
@@ -35,6 +47,7 @@ struct late_request *late_request_new(const struct asker *asker, const struct co
 
 void late_request_free(struct late_request *late)
 {
+    spool_drop(late != NULL ? late->spool : NULL);
     mem_free(late);
 }
 

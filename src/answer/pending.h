@@ -10,6 +10,7 @@
 
 #include "answer/answers.h"
 #include "base/slice.h"
+#include "base/spool.h"
 
 struct command;
 struct slowlog_args;
@@ -19,8 +20,9 @@ struct late_request {
     struct asker asker;
     const struct command *command;
     uint32_t argc;
-    struct slice *argv; /* lies behind the struct, in the same allocation */
-    bool is_part;       /* of KEYS, SCAN ...: about this partition alone */
+    struct slice *argv;  /* lies behind the struct, in the same allocation */
+    struct spool *spool; /* a share: arguments that lie in it were not copied; may be NULL */
+    bool is_part;        /* of KEYS, SCAN ...: about this partition alone */
     uint32_t partition;
     uint64_t since_ms; /* shard time at which it came */
     /* Of requests that the pipeline keeps: */
@@ -33,6 +35,10 @@ struct late_request {
 
 struct late_request *late_request_new(const struct asker *asker, const struct command *command,
                                       uint32_t argc, const struct slice *argv);
+/* The same, but arguments that lie in the spool stay there. */
+struct late_request *late_request_share(const struct asker *asker, const struct command *command,
+                                        uint32_t argc, const struct slice *argv,
+                                        struct spool *spool);
 void late_request_free(struct late_request *late);
 
 enum pending_kind {

@@ -5,11 +5,12 @@
 
 enum {
     /* Protocol: what one client may make us hold. */
-    VALUE_BYTES_MAX = 8 << 20, /* one argument: with its key it is a log entry, which stays whole in
+    VALUE_BYTES_MAX = 8 << 20,    /* an element, or an argument in a log entry, which stays whole in
                                   memory, in a Raft message and in a frame between nodes */
-    STRING_BYTES_MAX = 512 << 20,        /* that grows part by part: Redis's bound, 2^32 bits */
-    REQUEST_BYTES_MAX = 128 << 20,       /* of many keys (DEL of a million): an entry a partition */
-    REQUEST_ARGS_MAX = 1 << 20,          /* Redis's own bound on a multibulk count */
+    STRING_BYTES_MAX = 512 << 20, /* Redis's bound, 2^32 bits */
+    REQUEST_BYTES_MAX = 1 << 30,  /* and a transaction: Redis's client-query-buffer-limit */
+    SPLIT_BYTES_MAX = 128 << 20,  /* of many keys (DEL of a million): an entry a partition */
+    REQUEST_ARGS_MAX = 1 << 20,   /* Redis's own bound on a multibulk count */
     REQUEST_NOAUTH_BYTES_MAX = 16 << 10, /* before AUTH: nobody's memory for nobody's request */
     REQUEST_NOAUTH_ARGS_MAX = 10,
     INLINE_BYTES_MAX = 64 << 10,            /* an inline command line (Redis: 64 KiB) */
@@ -26,6 +27,7 @@ enum {
         256 << 20, /* values in one reply (MGET k k k ...): the output limit's size */
     RESTORE_BYTES_MAX = 80 << 20, /* a collection that a payload becomes, 64 more for each item:
                                      compressed, 8 MiB could be 700, or 300 million items */
+    RESTORE_GROWTH_MAX = 10,      /* or so many times the payload, if that is more */
     LCS_CELLS_MAX = 16 << 20,     /* LCS's table: 64 MiB and tens of milliseconds */
     BITOP_BYTES_MAX = 1 << 30,    /* of all sources: some hundred milliseconds */
     RANDOM_ITEMS_MAX = 1 << 20,   /* SRANDMEMBER key -n: some hundred milliseconds */
@@ -259,6 +261,8 @@ enum {
 
 /* What a script, or a command or transaction that is logged as its effects, may change. */
 #define EFFECTS_BYTES_MAX (4ull << 30)
+/* Requests of other nodes that are larger than a frame, until their leader is done with them. */
+#define FORWARD_ARRIVING_BYTES_MAX (2ull << 30)
 
 /* Expiries are 48 bits of milliseconds; later ones are kept as this (the year 10889). */
 #define EXPIRE_MS_MAX ((1ull << 48) - 1)

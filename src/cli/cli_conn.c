@@ -221,15 +221,19 @@ enum cli_parse cli_conn_next(struct cli_conn *conn)
 
 static int output_send(struct cli_conn *conn)
 {
-    while (conn->output.size > 0) {
+    struct slice left = buffer_slice(&conn->output); /* not moved up: it may be half a gigabyte */
+    while (left.size > 0) {
         int result = socket_wait(conn, POLLOUT, -1);
         if (result < 0) {
             return broken(conn, result, result == -EINTR ? "cancelled" : strerror(-result));
         }
-        if (cli_conn_flush(conn) < 0) {
-            return -ECONNRESET;
+        int64_t sent = client_link_send(&conn->link, left);
+        if (sent < 0) {
+            return broken(conn, -ECONNRESET, conn->link.error);
         }
+        left = slice_make(left.data + sent, left.size - (size_t)sent);
     }
+    conn->output.size = 0;
     return 0;
 }
 

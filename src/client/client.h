@@ -23,8 +23,9 @@
 
 enum {
     CLIENT_TIMEOUT_MS = 10000,
-    CLIENT_TIMEOUT_MS_MAX = 300000, /* nodes remember numbers for twice as long */
-    CLIENT_PATIENCE_MS = 1000,      /* with a node that says nothing; doubles each time */
+    CLIENT_TIMEOUT_MS_MAX = 300000,     /* nodes remember numbers for twice as long */
+    CLIENT_PATIENCE_MS = 1000,          /* with a node that says nothing; doubles each time */
+    CLIENT_LOGGED_BYTES_PER_MS = 20000, /* a large request gets time at this rate on top */
 };
 
 enum client_state {

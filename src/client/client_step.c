@@ -445,7 +445,8 @@ static uint64_t patience_end_ms(const struct minidb *db)
     }
     const struct client_waiting *first = is_served ? client_queue_first(queue) : NULL;
     bool must_stay = first != NULL && first->kind == CLIENT_SINGLE && !first->is_over;
-    return must_stay ? UINT64_MAX : db->heard_ms + db->patience_ms;
+    uint64_t logging_ms = first != NULL ? first->size / CLIENT_LOGGED_BYTES_PER_MS : 0;
+    return must_stay ? UINT64_MAX : db->heard_ms + db->patience_ms + logging_ms;
 }
 
 /* Over a connection that stands. */

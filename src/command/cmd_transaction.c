@@ -19,6 +19,7 @@
 #include "command/admin/admin.h"
 #include "command/calls.h"
 #include "command/effect.h"
+#include "command/sizes.h"
 #include "command/watch.h"
 #include "network/server/transaction.h"
 
@@ -214,7 +215,10 @@ int exec_prepare(struct command_ctx *ctx)
             words_add(&words, ctx->argv[i]);
         }
     }
-    if (words.bytes > VALUE_BYTES_MAX || words.argc >= REQUEST_ARGS_MAX) {
+    bool outgrows_entry =
+        words.bytes > VALUE_BYTES_MAX &&
+        !sizes_need_overlay(ctx->command, ctx->argc, ctx->argv, ctx->keyspace->cluster_version);
+    if (outgrows_entry || words.argc >= REQUEST_ARGS_MAX) {
         reply_error(ctx->reply, calls_too_large);
         return 1;
     }

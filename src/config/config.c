@@ -153,8 +153,6 @@ static const struct {
 #define ALIAS(name, field)
 #include "config/config_table.def"
 
-_Static_assert(VALUE_BYTES_MAX == 8388608, "the constant proto-max-bulk-len says so");
-
 const struct config_option *config_option_at(enum config_id id)
 {
     ASSERT((uint32_t)id < CONFIG_OPTIONS_COUNT);

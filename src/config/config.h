@@ -160,6 +160,7 @@ struct config {
     uint32_t timeout; /* seconds */
     uint64_t client_output_limit;
     uint64_t maxmemory_clients;
+    uint64_t proto_max_bulk_len;
     uint32_t tracking_table_max_keys;
     uint32_t rate_limit_user;
     uint32_t rate_limit_connection, rate_limit_address, rate_limit_node; /* a second; 0: none */

@@ -259,6 +259,7 @@ static void apply_options(struct node *node)
     server->output_limit_bytes = config->client_output_limit;
     server->buffers_limit_bytes = container_maxmemory_clients(node);
     server->idle_timeout_s = config->timeout;
+    server_limit_arguments(node->server, config->proto_max_bulk_len);
     meter_set_slower_than(&node->meter, config->slowlog_log_slower_than);
     slowlog_resize(&node->meter.slowlog, config->slowlog_max_len);
     node->meter.latency.threshold_ms = config->latency_monitor_threshold;

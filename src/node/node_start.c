@@ -211,6 +211,7 @@ int node_listen(struct node *node, char *error, size_t error_size)
     };
     node->server = server_new(node->io, &options);
     node->cluster.server = node->server;
+    server_limit_arguments(node->server, config->proto_max_bulk_len);
     for (uint32_t i = 0; config_has_plain_port(config) && i < config->host.count; i++) {
         int status = server_listen(node->server, config->host.items[i], config->port);
         if (status < 0) {

@@ -15,6 +15,10 @@
 
 enum { RDB_VERSION = 6 }; /* of the first servers with DUMP and RESTORE */
 
+enum { RDB_FOOTER_BYTES = 2 + 8 };
+
+/* Ends a payload whose value has this checksum. */
+void rdb_payload_footer(struct buffer *out, uint64_t crc);
 /* Ends a payload whose value begins at `start`. */
 void rdb_payload_end(struct buffer *out, size_t start);
 /* Whether the checksum is right.  It is no protection: anybody can make one. */

@@ -398,6 +398,12 @@ enum rdb_result rdb_visit_items(struct rdb_reader *reader, struct rdb_form form,
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
+void rdb_put_text_head(struct buffer *out, size_t size)
+{
+    buffer_append_byte(out, plain_forms[KV_STRING]);
+    rdb_put_length(out, size);
+}
+
 void rdb_put_text(struct buffer *out, struct slice text)
 {
     buffer_append_byte(out, plain_forms[KV_STRING]);

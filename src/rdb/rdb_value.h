@@ -55,6 +55,8 @@ MUST_USE enum rdb_result rdb_visit_items(struct rdb_reader *reader, struct rdb_f
                                          rdb_visit_fn *visit, void *context);
 
 void rdb_put_text(struct buffer *out, struct slice text);
+/* The same up to the bytes themselves. */
+void rdb_put_text_head(struct buffer *out, size_t size);
 void rdb_put_items(struct buffer *out, const struct items *items);
 /* Fields lose their expiries in a dialect that has none.  One without streams is given none. */
 void rdb_put_items_for(struct buffer *out, const struct items *items,

@@ -24,10 +24,6 @@ enum { WRITE_ARG_BYTES = 32 };
 
 enum { LARGE_REQUEST_BYTES = 16 << 10 }; /* only few of them may be under way for a connection */
 
-const char pipeline_too_large[] =
-    "ERR what this command needs in one place is more than 8 MiB: send it in smaller pieces "
-    "(nothing was written)";
-
 static void dispatch(struct pipeline *pipeline, struct staged *staged);
 static bool must_hold(struct pipeline *pipeline, const struct staged *staged);
 static void hold(struct pipeline *pipeline, struct staged *staged);
@@ -96,6 +92,7 @@ static uint32_t take_batch(struct pipeline *pipeline, struct conn *conn, struct 
         staged->has_run = false;
         staged->is_rejected = false;
         staged->wire_bytes = request.wire_bytes;
+        staged->spool = staged_is_large(staged) ? conn_spool(conn) : NULL;
         stage(pipeline, staged);
         const struct command *command = staged->command;
         if (command == NULL || command->spread >= SPREAD_EFFECTS || block_is_for(command) ||
@@ -353,18 +350,16 @@ static bool admit(struct pipeline *pipeline, struct staged *staged)
     return false;
 }
 
-/* Answers and returns true when a large request would have to stay whole: an entry of the log and a
- * frame between nodes are bounded. */
+/* Answers and returns true when a request is too large for what it is. */
 COLD static bool refuse_large(struct pipeline *pipeline, struct staged *staged)
 {
-    const struct command *command = staged->command;
-    if (command->spread == SPREAD_SPLIT ||
-        command_encode_max(staged->argc, staged->argv) <= COMMAND_BYTES_MAX) {
-        return false;
+    const char *trouble = sizes_trouble(staged->command, staged->argc, staged->argv,
+                                        pipeline->shard->keyspace.cluster_version);
+    if (trouble != NULL) {
+        pipeline_note_rejected(pipeline, staged);
+        pipeline_answer_error(pipeline, staged, trouble);
     }
-    pipeline_note_rejected(pipeline, staged);
-    pipeline_answer_error(pipeline, staged, pipeline_too_large);
-    return true;
+    return trouble != NULL;
 }
 
 static void run_read(struct pipeline *pipeline, struct staged *staged);
@@ -457,8 +452,8 @@ void pipeline_read_now(struct pipeline *pipeline, struct staged *staged)
 
 struct late_request *pipeline_late(const struct pipeline *pipeline, struct staged *staged)
 {
-    struct late_request *late =
-        late_request_new(pipeline_asker(staged), staged->command, staged->argc, staged->argv);
+    struct late_request *late = late_request_share(pipeline_asker(staged), staged->command,
+                                                   staged->argc, staged->argv, staged->spool);
     late->since_ms = pipeline->shard->now_ms;
     late->is_part = staged->place.is_known && staged->command != NULL &&
                     (staged->command->flags & COMMAND_KEYSPACE) != 0;
@@ -526,6 +521,13 @@ static enum aof_room log_room(const struct pipeline *pipeline, const struct comm
 {
     for (uint32_t i = 0; i < argc; i++) {
         size += argv[i].size + WRITE_ARG_BYTES;
+    }
+    if (UNLIKELY(size > SIZES_PLAIN_BYTES) &&
+        (command->id == COMMAND_ID_exec
+             ? size > COMMAND_BYTES_MAX
+             : sizes_need_overlay(command, argc, argv,
+                                  pipeline->shard->keyspace.cluster_version))) {
+        size = COMMAND_BYTES_MAX; /* its pieces ask for themselves */
     }
     struct aof *aof = pipeline->shard->aof;
     return UNLIKELY((command->flags & COMMAND_FREES) != 0) ? aof_room_to_free(aof, size)
@@ -630,6 +632,12 @@ static bool follows_own_writes(const struct pipeline *pipeline, const struct sta
     }
     if (multi_must_wait(staged) || conn_is_selecting(staged->conn) ||
         flush_holds(pipeline, staged->conn)) {
+        return true;
+    }
+    /* What is larger than a frame leaves the order of requests (forward_long.c). */
+    if (UNLIKELY(staged_is_large(staged) ||
+                 (staged->command != NULL && staged->command->id == COMMAND_ID_exec &&
+                  multi_bytes(staged->conn) > VALUE_BYTES_MAX))) {
         return true;
     }
     if (staged->command != NULL && (staged->command->flags & COMMAND_DENYOOM) != 0 &&
@@ -757,7 +765,7 @@ static bool held_may_run(const struct pipeline *pipeline)
     }
     struct conn *conn = late->asker.client.conn;
     /* What it has to wait for may have been held as well, and have begun only now. */
-    bool must_wait = conn_is_selecting(conn) ||
+    bool must_wait = conn_is_selecting(conn) || conn_is_heavy(conn) ||
                      multi_must_wait(&(struct staged){ .conn = conn, .command = late->command });
     return (route_may_follow(late) && !must_wait) || conn_is_next(conn, late->asker.client.ticket);
 }
@@ -783,6 +791,7 @@ static void held_run(struct pipeline *pipeline)
             .has_asker = true,
             .asker = late->asker,
             .wire_bytes = command_encode_max(late->argc, late->argv),
+            .spool = late->spool,
         };
         arena_reset(&pipeline->names);
         stage(pipeline, &staged);

@@ -146,6 +146,7 @@ static void lookup_finish(struct pipeline *pipeline, struct lookup *lookup)
         .has_asker = true,
         .asker = late->asker,
         .wire_bytes = command_encode_max(late->argc, late->argv),
+        .spool = late->spool,
     };
     conn_info(lookup->conn)->selecting--;
     if (lookup->needs_code && answer.data[0] != '*') {

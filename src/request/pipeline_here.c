@@ -50,6 +50,9 @@ static void refuse_unfit(struct pipeline *pipeline, struct staged *staged, uint3
 static bool needs_overlay(const struct shard *shard, const struct routed *routed)
 {
     const struct staged *staged = &routed->staged;
+    if (staged_is_oversized(shard, staged) && routed->is_write) {
+        return true;
+    }
     if (LIKELY(staged->command->spread == SPREAD_NONE && routed->scope < GROUP_WIDE &&
                (staged->command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS)) == 0) ||
         staged->command->spread == SPREAD_SPLIT) {
@@ -240,7 +243,7 @@ static enum propose_result propose(struct pipeline *pipeline, struct replica *re
     }
     mem_free(proposal.typed);
     if (result == PROPOSE_TOO_LARGE) {
-        pipeline_answer_error(pipeline, staged, pipeline_too_large);
+        pipeline_answer_error(pipeline, staged, sizes_too_large);
         return PROPOSE_OK;
     }
     return result;

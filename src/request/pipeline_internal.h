@@ -21,6 +21,7 @@
 
 #include "answer/trace.h"
 #include "command/command_table.h"
+#include "command/sizes.h"
 #include "replication/consensus.h"
 #include "request/forward/forward.h"
 #include "request/pipeline.h"
@@ -40,16 +41,17 @@ struct staged {
     struct asker asker;
     const struct command *command; /* NULL: unknown */
     struct key_place place;
-    bool by_slots;     /* came by the slot port */
-    bool is_metered;   /* was timed by itself */
-    bool has_run;      /* a read that ran and shares the batch's time */
-    bool is_rejected;  /* answered without running: no failure of the command's */
-    size_t wire_bytes; /* what it took on the wire; 0: another node's */
+    bool by_slots;       /* came by the slot port */
+    bool is_metered;     /* was timed by itself */
+    bool has_run;        /* a read that ran and shares the batch's time */
+    bool is_rejected;    /* answered without running: no failure of the command's */
+    size_t wire_bytes;   /* what it took on the wire */
+    struct spool *spool; /* borrowed: where a large one lies; may be NULL */
 };
 
 /* ── pipeline.c ──────────────────────────────────────────────────────────────────────────────── */
 
-/* More than a log entry may take: it has to be split. */
+/* More than a log entry may take: it has to be split, or is oversized. */
 static inline bool staged_is_large(const struct staged *staged)
 {
     return UNLIKELY(staged->wire_bytes > VALUE_BYTES_MAX);
@@ -62,7 +64,14 @@ static inline bool has_one_key(const struct command *command)
            (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0;
 }
 
-extern const char pipeline_too_large[];
+/* See command/sizes.h. */
+static inline bool staged_is_oversized(const struct shard *shard, const struct staged *staged)
+{
+    return UNLIKELY(staged->wire_bytes > SIZES_PLAIN_BYTES) &&
+           sizes_need_overlay(staged->command, staged->argc, staged->argv,
+                              shard->keyspace.cluster_version);
+}
+
 /* Opens the answer to a request, wherever its place is. */
 struct reply *pipeline_answer_begin(struct pipeline *pipeline, const struct staged *staged);
 void pipeline_answer_end(struct pipeline *pipeline, const struct staged *staged,
@@ -207,7 +216,8 @@ struct routed {
     bool is_write;
     bool follows_writes;
     bool is_partial;
-    bool is_again; /* it was with forward.c when the groups changed, and goes there again */
+    bool is_again;   /* it was with forward.c when the groups changed, and goes there again */
+    uint16_t source; /* of another node's: forward_request.source */
     enum consistency level; /* of a read */
     struct request_origin origin;
 };

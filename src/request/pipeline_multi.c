@@ -70,19 +70,30 @@ static const char *queue_trouble(const struct pipeline *pipeline, const struct s
     if (!may_stand_inside(staged->command, staged->argc, staged->argv)) {
         return not_allowed;
     }
+    const char *trouble = staged_is_large(staged)
+                              ? sizes_trouble(staged->command, staged->argc, staged->argv,
+                                              pipeline->shard->keyspace.cluster_version)
+                              : NULL;
+    if (trouble != NULL) {
+        return trouble;
+    }
     bool is_write = (staged->command->flags & COMMAND_WRITE) != 0;
     struct replica *whole = consensus_whole(pipeline->shard->consensus);
     bool decides = whole != NULL && replica_is_sole(whole); /* else whoever leads at EXEC does */
     return is_write && decides ? pipeline_refusal(pipeline, staged) : NULL;
 }
 
-static bool keep_call(struct transaction *transaction, const struct staged *staged)
+static bool keep_call(struct shard *shard, struct transaction *transaction,
+                      const struct staged *staged)
 {
     char text[TEXT_I64_BYTES_MAX];
     struct slice count = slice_make(text, text_from_u64(staged->argc, text));
     transaction->calls++;
-    return transaction_add(transaction, &transaction->queue, 1, &count) &&
-           transaction_add(transaction, &transaction->queue, staged->argc, staged->argv);
+    io_standby_lend(&shard->standby); /* it may be half a gigabyte */
+    bool fits = transaction_add(transaction, &transaction->queue, 1, &count) &&
+                transaction_add(transaction, &transaction->queue, staged->argc, staged->argv);
+    io_standby_take_back(&shard->standby);
+    return fits;
 }
 
 static void queue(struct pipeline *pipeline, struct staged *staged)
@@ -102,7 +113,8 @@ static void queue(struct pipeline *pipeline, struct staged *staged)
         transaction->is_broken = true;
         return;
     }
-    if (trouble == NULL && !transaction->is_broken && !keep_call(transaction, staged)) {
+    if (trouble == NULL && !transaction->is_broken &&
+        !keep_call(pipeline->shard, transaction, staged)) {
         trouble = calls_too_large;
     }
     if (trouble != NULL) {
@@ -172,7 +184,10 @@ static bool add_call(struct pipeline *pipeline, const struct staged *staged,
 /* Why these calls cannot run as one, or NULL. */
 static const char *exec_trouble(const struct pipeline *pipeline, const struct exec *exec)
 {
-    if (exec->words.bytes > VALUE_BYTES_MAX || exec->words.argc >= REQUEST_ARGS_MAX) {
+    bool has_pieces =
+        feature_is_on(pipeline->shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS);
+    if (exec->words.bytes > (has_pieces ? REQUEST_BYTES_MAX : VALUE_BYTES_MAX) ||
+        exec->words.argc >= REQUEST_ARGS_MAX) {
         return calls_too_large;
     }
     if (consensus_whole(pipeline->shard->consensus) == NULL &&
@@ -205,7 +220,7 @@ static void exec_run(struct pipeline *pipeline, struct staged *staged, uint32_t 
     words_begin(&exec.words, &pipeline->arena, staged->command->name);
     struct call call;
     /* Answers of this node may be large: enough is enough. */
-    for (uint32_t at = 1; at < argc && exec.words.bytes <= VALUE_BYTES_MAX;) {
+    for (uint32_t at = 1; at < argc && exec.words.bytes <= REQUEST_BYTES_MAX;) {
         if (!calls_next(argc, argv, &at, &call) || !add_call(pipeline, staged, &call, &exec)) {
             info->database = database;
             pipeline_note_rejected(pipeline, staged);
@@ -219,6 +234,10 @@ static void exec_run(struct pipeline *pipeline, struct staged *staged, uint32_t 
     struct staged whole = *staged;
     whole.argc = exec.words.argc;
     whole.argv = exec.words.argv;
+    whole.wire_bytes = exec.words.bytes > whole.wire_bytes ? exec.words.bytes : whole.wire_bytes;
+    if (staged_is_large(&whole) && whole.has_asker) { /* else pipeline_asker does it */
+        conn_weigh(whole.conn, whole.asker.client.ticket, whole.wire_bytes);
+    }
     if (trouble == NULL && command_check(staged->command, whole.argc, whole.argv) != COMMAND_FITS) {
         trouble = "EXECABORT Transaction discarded because of wrong arguments.";
     }
@@ -266,9 +285,13 @@ static void exec(struct pipeline *pipeline, struct staged *staged)
     for (uint32_t i = 1; i < staged->argc; i++) {
         words_add(&given, staged->argv[i]);
     }
+    struct spool *spool = queue.size > VALUE_BYTES_MAX ? spool_new(&queue) : NULL;
+    staged->spool = spool != NULL ? spool : staged->spool;
     if (!info->is_checked || acl_admits_calls(pipeline, staged, given.argc, given.argv)) {
         exec_run(pipeline, staged, given.argc, given.argv);
     }
+    staged->spool = NULL;
+    spool_drop(spool);
     buffer_free(&queue);
     buffer_free(&watches);
     arena_reset(&pipeline->arena);

@@ -11,7 +11,8 @@
  * So under load one commit follows the other, and each carries all that came during the last.
  * Requests of different connections may change places; those of one keep their order, so the second
  * transaction of a pipeline that has a plain write between the two waits for the next commit.  Of
- * another node's requests only the link is known, and whether they follow others.
+ * another node's requests the link is known, a number for the connection, and whether they follow
+ * others.
  *
  * A request whose effects go in pieces stays here until the last step.  It holds back the writes to
  * its keys, other large changes, and what follows any of those on a connection.  All others go on.
@@ -50,6 +51,7 @@ struct sources {
     struct {
         const struct conn *conn;
         uint64_t link;
+        uint16_t source; /* 0: any connection behind that link */
     } items[SOURCES_MAX];
     bool has_unknown; /* one came by way of this node's forward.c: from any of them */
 };
@@ -100,7 +102,8 @@ void queue_add(struct pipeline *pipeline, const struct replica *replica,
     struct queued *item = mem_alloc(sizeof(*item));
     *item = (struct queued){
         .routed = *routed,
-        .copy = late_request_new(&staged->asker, staged->command, staged->argc, staged->argv),
+        .copy = late_request_share(&staged->asker, staged->command, staged->argc, staged->argv,
+                                   staged->spool),
         .since_ms = pipeline->shard->timer_ms,
         .needs_overlay = needs_overlay,
     };
@@ -266,7 +269,9 @@ static bool sources_have(const struct sources *sources, const struct queued *ite
         return true;
     }
     for (uint32_t i = 0; i < sources->count; i++) {
-        if (sources->items[i].conn == conn && sources->items[i].link == link) {
+        uint16_t source = sources->items[i].source;
+        if (sources->items[i].conn == conn && sources->items[i].link == link &&
+            (source == item->routed.source || source == 0 || item->routed.source == 0)) {
             return true;
         }
     }
@@ -277,7 +282,11 @@ static void sources_add(struct sources *sources, const struct queued *item)
 {
     const struct conn *conn = item->routed.staged.conn;
     uint64_t link = link_of(item);
+    for (uint32_t i = 0; link != 0 && item->routed.source == 0 && i < sources->count; i++) {
+        sources->items[i].source = sources->items[i].link == link ? 0 : sources->items[i].source;
+    }
     if (!sources_have(sources, item)) {
+        sources->items[sources->count].source = item->routed.source;
         sources->items[sources->count].conn = conn;
         sources->items[sources->count++].link = link;
     }
@@ -364,6 +373,7 @@ static bool request_make(struct pipeline *pipeline, const struct replica *replic
                                      .argv = staged->argv,
                                      .asker = staged->asker,
                                      .origin = item->routed.origin,
+                                     .spool = staged->spool,
                                      .voided = item->voided };
     shard_seal_origin(&out->origin, staged->command, staged->argc, staged->argv);
     if (command_needs_prepare(staged->command, staged->argc)) {
@@ -424,6 +434,9 @@ static void run_rest(struct pipeline *pipeline, struct replica *replica,
         rest_end(queue, state == PIECES_APPLIED);
     }
     queue->progress_ms = pipeline->shard->timer_ms;
+    if (pipeline->forward != NULL) {
+        forward_progress(pipeline->forward, replica->group, pipeline->shard->consensus->now_ms);
+    }
 }
 
 static void run_plain(struct pipeline *pipeline, struct replica *replica,

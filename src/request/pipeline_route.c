@@ -41,6 +41,22 @@ uint64_t pipeline_session(struct slice client)
 
 /* ── to the leader ───────────────────────────────────────────────────────────────────────────── */
 
+static uint32_t home_of(const struct shard *shard, const struct routed *routed)
+{
+    const struct staged *staged = &routed->staged;
+    if (LIKELY(routed->scope < GROUP_WIDE) || !routed->is_write || routed->scope == GROUP_META ||
+        (staged->command->spread == SPREAD_SPLIT && !staged_is_oversized(shard, staged))) {
+        return routed->scope;
+    }
+    return overlay_home(shard, staged->command, staged->argc, staged->argv);
+}
+
+static uint16_t source_of(const struct shard *shard, const struct conn *conn)
+{
+    bool is_told = conn != NULL && feature_is_on(shard->keyspace.cluster_version, FEATURE_SOURCES);
+    return is_told ? (uint16_t)(conn_id(conn) % UINT16_MAX + 1) : 0;
+}
+
 static void send_on(struct pipeline *pipeline, const struct routed *routed)
 {
     struct forward_request request = {
@@ -48,6 +64,9 @@ static void send_on(struct pipeline *pipeline, const struct routed *routed)
         .command = routed->staged.command,
         .argc = routed->staged.argc,
         .argv = routed->staged.argv,
+        .spool = routed->staged.spool,
+        .source = source_of(pipeline->shard, routed->staged.conn),
+        .home = home_of(pipeline->shard, routed),
         .is_write = routed->is_write,
         .follows_writes = routed->follows_writes,
         .origin = routed->origin,
@@ -230,7 +249,7 @@ static void route_split(struct pipeline *pipeline, struct routed *whole)
     if (UNLIKELY(whole->is_write &&
                  parts->has_chunks)) { /* a partition's part would not be atomic */
         pipeline_note_rejected(pipeline, staged);
-        pipeline_answer_error(pipeline, staged, pipeline_too_large);
+        pipeline_answer_error(pipeline, staged, sizes_too_large);
         return;
     }
     uint32_t *order = NULL;
@@ -290,7 +309,8 @@ static uint32_t scope_of(const struct shard *shard, const struct staged *staged)
     bool has_overlay = feature_is_on(shard->keyspace.cluster_version, FEATURE_BATCHES);
     bool is_within = is_one_group(shard) ||
                      (differing < width && (effect & COMMAND_KEYSPACE) == 0 && has_overlay);
-    return is_within && (command->spread != SPREAD_SPLIT || fits_whole(shard, staged))
+    return is_within && (command->spread != SPREAD_SPLIT || fits_whole(shard, staged) ||
+                         ((effect & COMMAND_WRITE) != 0 && staged_is_oversized(shard, staged)))
                ? group_number(first / width * width, width)
                : SCOPE_NONE;
 }
@@ -440,12 +460,16 @@ void route_to_leader(struct pipeline *pipeline, struct staged *staged)
 static uint32_t scope_again(const struct shard *shard, const struct forward_request *request)
 {
     const struct command *command = request->command;
-    struct staged staged = { .command = command, .argc = request->argc, .argv = request->argv };
+    struct staged staged = { .command = command,
+                             .argc = request->argc,
+                             .argv = request->argv,
+                             .wire_bytes = command_encode_max(request->argc, request->argv) };
     bool is_keyspace = (command->flags & COMMAND_KEYSPACE) != 0;
     uint32_t scope = is_keyspace && request->group < GROUP_WIDE ? request->group /* a part */
                                                                 : scope_of(shard, &staged);
-    bool has_parts =
-        command->spread == SPREAD_SPLIT || (is_keyspace && command->id != COMMAND_ID_swapdb);
+    bool has_parts = (command->spread == SPREAD_SPLIT &&
+                      !(request->is_write && staged_is_oversized(shard, &staged))) ||
+                     (is_keyspace && command->id != COMMAND_ID_swapdb);
     /* Who remembers it knows whether it was carried out before. */
     return scope == SCOPE_NONE && !has_parts
                ? overlay_home(shard, command, request->argc, request->argv)
@@ -585,6 +609,8 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
             .argv = request->argv,
             .argc = request->argc,
             .command = request->command,
+            .wire_bytes = request->bytes,
+            .spool = request->spool,
             .has_asker = true,
             .asker = {
                 .kind = ASKER_REMOTE,
@@ -595,6 +621,7 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
         .scope = request->group,
         .is_write = request->is_write,
         .follows_writes = request->follows_writes,
+        .source = request->source,
         .origin = request->origin,
     };
     if ((request->command->flags & COMMAND_KEYSPACE) != 0 && request->group < GROUP_WIDE) {

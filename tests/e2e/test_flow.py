@@ -118,6 +118,7 @@ class LargeRequests:
         """It gets its error in its place, and what is sent behind it is served."""
         limit = 8 * self.MIB
         with wire.Client(self.port) as client:
+            self.assertEqual(client.call("CONFIG", "SET", "proto-max-bulk-len", limit), b"OK")
             largest = b"x" * limit
             self.assertEqual(client.call("SET", "large", largest), b"OK")
             self.assertEqual(client.call("GET", "large"), largest)
@@ -126,27 +127,23 @@ class LargeRequests:
                 client.send(wire.encode("SET", "large", b"y" * size) + wire.encode("GET", "small"))
                 self.assertEqual(client.reply(), b"OK")
                 self.assertRegex(str(client.reply()), "^-ERR the request was skipped: an argument "
-                                 "has at most 8388608 bytes, a request 134217728$")
+                                 "has at most 8388608 bytes, a request 1073741824$")
                 self.assertEqual(client.reply(), b"1")
             self.assertEqual(client.call("STRLEN", "large"), limit)
             self.assertEqual(client.call("DEL", "large"), 1)
-
-    def test_request_that_is_too_large(self):
-        """All its arguments are small enough, but together they are not."""
-        with wire.Client(self.port) as client:
-            pair = wire.encode("k", b"v" * self.MIB)[4:]
-            client.send(b"*401\r\n$4\r\nMSET\r\n")
-            for _ in range(200):
-                client.send(pair)
-            self.assertRegex(str(client.reply()), "^-ERR the request was skipped")
-            self.assertEqual(client.call("EXISTS", "k"), 0)
+            self.assertEqual(client.call("CONFIG", "SET", "proto-max-bulk-len", "1gb"), b"OK")
 
     def test_what_stays_whole(self):
-        """One partition takes 8 MiB in one piece: more of it is refused before anything is done."""
+        """An element, an entry of a stream and a message take 8 MiB, and so does a part of MSET."""
         words = [word for i in range(12) for word in (f"{{tag}}{i}", b"v" * self.MIB)]
+        long = b"v" * (8 * self.MIB + 1)
         with wire.Client(self.port) as client:
-            self.assertRegex(str(client.call("MSETNX", *words)), "^-ERR .* 8 MiB")
-            self.assertRegex(str(client.call("SET", "k", "v", *words)), "^-ERR .* 8 MiB")
+            for refused in (("XADD", "k", "*", *words), ("BLPOP", *[b"k" * 60000] * 200, 1),
+                            ("HSET", "k", "f", long), ("PUBLISH", "c", long), ("ECHO", long),
+                            ("EXEC", 3, "SET", "k", "v", 3, "RPUSH", "k", long),
+                            ("EVAL", "return redis.call('SADD', 'k', ARGV[1])", 0, long)):
+                self.assertRegex(str(client.call(*refused)), "^-ERR .*8 MiB")
+            self.assertEqual(client.call("EXISTS", "k"), 0)
             self.assertEqual(client.call("MSET", *words), self.one_partition)
             self.assertEqual(client.call("EXISTS", *words[::2]),
                              12 if self.one_partition == b"OK" else 0)

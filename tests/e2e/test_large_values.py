@@ -2,6 +2,7 @@
 """Values that are larger than a request or an entry of the log: wherever they have to go."""
 
 import base64
+import contextlib
 import os
 import random
 import subprocess
@@ -39,7 +40,7 @@ class Strings(harness.TestCase):
             self.assertEqual(client.call("BITPOS", "k", 1, -9), 2**32 - 2)
             self.assertRegex(str(client.call("APPEND", "k", "x")), "maximum allowed size")
             # No reply that has to be kept takes it, and so it stays.
-            for words in (("GETDEL", "k"), ("SET", "k", "v", "GET"), ("DUMP", "k"),
+            for words in (("GETDEL", "k"), ("SET", "k", "v", "GET"),
                           ("EVAL", "return #redis.call('GET', 'k')", 0)):
                 self.assertRegex(str(client.call(*words)), "size of a reply")
             self.assertEqual(client.call("GETRANGE", "k", -2, -1), b"\0\3")
@@ -78,6 +79,77 @@ class Strings(harness.TestCase):
                 self.check(client.call("GETRANGE", "k", 5, -6), LONG[5:-5])
             answer = other.json({"type": "CLIENT", "args": ["GET", "k"]})
             self.check(base64.b64decode(answer["data"]["base64"]), LONG)
+
+
+class Requests(harness.TestCase):
+    """Each is larger than an entry of the log, and than a frame between nodes."""
+
+    def write(self, port: int) -> None:
+        many = [b"%0100000d" % i for i in range(110)]
+        with wire.Client(port) as client:
+            answers = client.pipeline([
+                ("SET", "a", "before"), ("SET", "a", LONG, "PXAT", 4102444800000, "GET"),
+                ("APPEND", "a", "behind"), ("SET", "a", LONG, "NX"), ("RPUSH", "list", *many),
+                ("MULTI",), ("SETV", "b", LONG), ("SETRANGE", "b", 5, "new"), ("INCR", "n"),
+                ("EXEC",), ("INCR", "n"), ("GETRANGE", "b", 5, 7), ("MSET", "c", LONG, "d", "")])
+            version = answers[9][0]
+            self.assertEqual(answers, [b"OK", b"before", len(LONG) + 6, None, 110, b"OK",
+                                       *[b"QUEUED"] * 3, [version, len(LONG), 1], 2, b"new", b"OK"])
+            self.assertEqual(client.call("DELEX", "b", "IFVERSION", version), 1)
+            self.assertTrue(client.call("LRANGE", "list", 0, -1) == many)
+            self.assertEqual(client.call("RESTORE", "e", 0, client.call("DUMP", "c")), b"OK")
+
+    def check(self, port: int) -> None:
+        with wire.Client(port) as client:
+            self.assertTrue(client.call("MGET", *"abcde") ==
+                            [LONG + b"behind", None, LONG, b"", LONG])
+            self.assertEqual(client.call("PEXPIRETIME", "a"), 4102444800000)
+
+    def test_on_a_lone_node(self) -> None:
+        with cluster.Cluster(1) as nodes:
+            self.write(nodes[0].port)
+            nodes[0].kill()
+            nodes[0].start()
+            self.check(nodes[0].port)
+
+    def test_through_a_follower_while_another_is_away(self) -> None:
+        with cluster.Calm(3, "--snapshot-log-size", "16mb") as nodes:
+            asked, away = (node for node in nodes.nodes if node is not nodes.leader_of("k"))
+            away.stop()
+            self.write(asked.port)
+            away.start()
+            cluster.await_true("all have the same", lambda: len(
+                {node.command("DEBUG", "DIGEST") for node in nodes.nodes}) == 1)
+            self.check(away.port)
+
+    @harness.needs("redis-server")
+    def test_redis_takes_its_dump(self) -> None:
+        with (harness.Server() as server, wire.Client(server.port) as client,
+              harness.Server(kind="redis") as witness, wire.Client(witness.port) as other):
+            client.call("SET", "k", LONG)
+            self.assertEqual(other.call("RESTORE", "k", 0, client.call("DUMP", "k")), b"OK")
+            other.call("SETRANGE", "k", 30 * MIB, "compressed")
+            self.assertEqual(client.call("RESTORE", "k", 0, other.call("DUMP", "k"), "REPLACE"),
+                             b"OK")
+            self.assertTrue(client.call("GET", "k") == LONG.ljust(30 * MIB, b"\0") + b"compressed")
+
+    def test_what_is_announced_counts_for_the_clients_memory(self) -> None:
+        with harness.Server("--maxmemory-clients", "64mb") as server:
+            with wire.Client(server.port) as client:
+                self.assertEqual(client.call("SET", "k", LONG), b"OK")
+                client.send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100000000\r\n")
+                with contextlib.suppress(OSError):
+                    client.send(LONG)
+                harness.await_true("its end", lambda: "limit=maxmemory-clients" in server.log())
+
+    def test_not_before_the_upgrade(self) -> None:
+        with (harness.Server("--initial-cluster-version", "0.2") as server,
+              wire.Client(server.port) as client):
+            for words in (("SET", "k", LONG[:8 * MIB + 1]), ("MSET", "k", LONG)):
+                self.assertRegex(str(client.call(*words)), "^-ERR .* 8 MiB")
+            answers = client.pipeline([("MULTI",), *[("SET", "k", LONG[:MIB])] * 9, ("EXEC",)])
+            self.assertRegex(str(answers[-1]), "too large together")
+            self.assertEqual(client.call("EXISTS", "k"), 0)
 
 
 def fill(client: wire.Client) -> None:

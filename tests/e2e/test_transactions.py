@@ -17,7 +17,6 @@ import wire
 
 SESSION = os.path.join(harness.ROOT, "tests", "e2e", "clients", "node_multi.mjs")
 NODE = os.path.join(harness.ROOT, "build", "node")
-REQUEST_BYTES_MAX = 8 << 20
 
 
 def run_session(port: int) -> None:
@@ -120,10 +119,10 @@ class Lone(harness.TestCase, Clients):
     def test_what_is_queued_is_bounded(self) -> None:
         with harness.Server() as server, wire.Client(server.port) as client:
             self.assertEqual(client.call("MULTI"), b"OK")
-            value = "x" * (REQUEST_BYTES_MAX // 4)
-            for _ in range(3):
-                self.assertEqual(client.call("SET", "a", value), b"QUEUED")
-            self.assertRegex(str(client.call("SET", "a", value)), "too large")
+            keys = ["a"] * (1 << 19)
+            self.assertEqual(client.call("DEL", *keys), b"QUEUED")
+            self.assertEqual(client.call("SET", "a", "v"), b"QUEUED")
+            self.assertRegex(str(client.call("DEL", *keys)), "too large")
             self.assertRegex(str(client.call("EXEC")), "-EXECABORT")
             self.assertIsNone(client.call("GET", "a"))
 

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/spool.h"
 #include "network/protocol/reply_check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -73,6 +74,22 @@ static void requests_read(struct slice left)
     mem_free(args.argv);
 }
 
+static void outline_read(struct slice left)
+{
+    struct slice outline;
+    size_t bytes = 0;
+    if (!forward_wire_outline_read(&left, &outline, &bytes) || bytes > 1 << 20) {
+        return;
+    }
+    struct command_args args = { 0 };
+    struct spool *spool = spool_new(&(struct buffer){ .data = mem_alloc(bytes), .size = bytes });
+    struct forward_wire_call call = forward_wire_outline_fill(outline, spool, &args);
+    ASSERT(call.argv[call.argc - 1].data + call.argv[call.argc - 1].size ==
+           spool->bytes.data + bytes);
+    spool_drop(spool);
+    mem_free(args.argv);
+}
+
 static void answers_read(struct slice left)
 {
     struct forward_wire_answer answer;
@@ -122,6 +139,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     switch (data[0] % 3) {
     case 0:
         requests_read(input);
+        outline_read(input);
         break;
     case 1:
         answers_read(input);

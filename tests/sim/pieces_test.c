@@ -5,6 +5,7 @@
 #include "several.h"
 
 #include "base/database.h"
+#include "request/forward/forward_internal.h"
 
 static const char script[] = "EVAL \"redis.call('BITOP', 'NOT', KEYS[1], '{k}zeros') "
                              "return redis.call('INCR', '{k}runs')\" 1 {k}ones\r\n";
@@ -102,6 +103,99 @@ TEST(a_second_large_change_waits_its_turn)
     CHECK(begins(ASK(nodes.second, "BITOP", "NOT", "other", "{k}zeros"), ":10000000"));
     CHECK(begins(ASK(nodes.second, "SCARD", "{k}ones"), ":40000"));
     CHECK(begins(ASK(nodes.second, "BITCOUNT", "other"), ":79999996"));
+    several_free(&nodes);
+}
+
+/* Another connection to the same node. */
+static struct machine beside(const struct several *nodes, const struct machine *machine)
+{
+    struct machine other = *machine;
+    other.client = sim_client_connect(nodes->world, machine->node, PORT, NULL);
+    other.answer = (struct buffer){ 0 };
+    wait_ms(nodes, 10);
+    return other;
+}
+
+static void send_all(struct machine *asked, struct slice bytes)
+{
+    for (uint32_t i = 0; i < 1000000 && bytes.size > 0; i++) {
+        size_t sent = sim_client_send(asked->client, bytes);
+        bytes = slice_make(bytes.data + sent, bytes.size - sent);
+        pass(asked, SECOND / 50000, /* until_answer= */ false);
+    }
+}
+
+/* More than a partition remembers of one node. */
+TEST(a_pipeline_through_the_same_node_overtakes)
+{
+    enum { WRITES = SESSION_RESULTS_MAX + 500 };
+    struct several nodes = prepared(9);
+    struct machine other = beside(&nodes, nodes.first);
+    struct buffer lines = { 0 };
+    for (unsigned i = 0; i < WRITES; i++) {
+        buffer_printf(&lines, "SET key%u 1\r\n", i);
+    }
+    CHECK(begins(ASK(nodes.leader, "SETRANGE", "other", "29999999", "x"), ":30000000"));
+    begin_with(&nodes, nodes.first, "BITOP NOT {k}ones other\r\n");
+    send_all(&other, buffer_slice(&lines));
+    for (uint32_t i = 0; i < 100000 && other.answer.size < WRITES * strlen("+OK\r\n"); i++) {
+        pass(&other, SECOND / 50000, /* until_answer= */ false);
+    }
+    CHECK(other.answer.size == WRITES * strlen("+OK\r\n") &&
+          !holds(&nodes, nodes.leader, "{k}ones"));
+    check_answer(nodes.first, ":30000000");
+    sim_client_close(other.client);
+    buffer_free(&other.answer);
+    buffer_free(&lines);
+    several_free(&nodes);
+}
+
+enum { LONG_BYTES = 20 << 20 };
+
+static void append_long(struct machine *asked)
+{
+    struct buffer request = { 0 };
+    buffer_printf(&request, "*3\r\n$6\r\nAPPEND\r\n$7\r\n{k}ones\r\n$%d\r\n", LONG_BYTES);
+    memset(buffer_reserve(&request, LONG_BYTES), 0xff, LONG_BYTES);
+    request.size += LONG_BYTES;
+    buffer_append_text(&request, "\r\n");
+    asked->answer.size = 0;
+    send_all(asked, buffer_slice(&request));
+    buffer_free(&request);
+}
+
+TEST(what_gets_on_does_not_time_out)
+{
+    enum { TIMEOUT_MS = 25 };
+    struct several nodes = prepared(10);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(begins(ASK(nodes.machines[i], "CONFIG", "SET", "request-timeout", "25"), "+OK"));
+    }
+    append_long(nodes.first);
+    for (uint32_t i = 0; i < 100000 && pieces_on(&nodes, nodes.second) == 0; i++) {
+        pass(nodes.first, SECOND / 50000, /* until_answer= */ false);
+    }
+    uint64_t began_ns = sim_world_now_ns(nodes.world);
+    CHECK(begins(ASK(nodes.second, "APPEND", "{k}ones", "y"), ":20971521"));
+    CHECK(sim_world_now_ns(nodes.world) - began_ns > TIMEOUT_MS * (SECOND / 1000));
+    check_answer(nodes.first, ":20971520");
+    several_free(&nodes);
+}
+
+TEST(a_long_request_goes_to_the_next_leader)
+{
+    struct several nodes = prepared(11);
+    append_long(nodes.first);
+    const struct forward *forward = nodes.leader->minidb->cluster.forward;
+    for (uint32_t i = 0; i < 100000 && forward->arriving == NULL; i++) {
+        pass(nodes.first, SECOND / 50000, /* until_answer= */ false);
+    }
+    CHECK(forward->arriving != NULL && pieces_on(&nodes, nodes.leader) == 0);
+    cut_off(&nodes, nodes.leader);
+    check_answer(nodes.first, ":20971520");
+    CHECK(begins(ASK(nodes.second, "BITCOUNT", "{k}ones"), ":167772160"));
+    wait_ms(&nodes, 10000);
+    CHECK(forward->arriving == NULL && forward->arriving_bytes == 0);
     several_free(&nodes);
 }
 

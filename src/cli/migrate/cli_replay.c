@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "cli/migrate/cli_key_set.h"
 #include "command/command_table.h"
+#include "command/sizes.h"
 
 enum { STILL_MS = 1 };
 
@@ -320,12 +321,12 @@ static const char *write_run(struct replay *replay, const struct command *comman
 static bool is_too_large(const struct command *command, uint32_t argc, const struct slice *argv)
 {
     for (uint32_t i = 0; i < argc; i++) {
-        if (argv[i].size > VALUE_BYTES_MAX) {
+        if (argv[i].size > STRING_BYTES_MAX) {
             return true;
         }
     }
-    return argc > REQUEST_ARGS_MAX ||
-           (command->spread != SPREAD_SPLIT && command_encode_max(argc, argv) > COMMAND_BYTES_MAX);
+    return argc > REQUEST_ARGS_MAX || command_encode_max(argc, argv) > REQUEST_BYTES_MAX ||
+           sizes_trouble(command, argc, argv, VERSION_NEWEST) != NULL;
 }
 
 static const char *command_run(struct replay *replay, uint32_t argc, struct slice *argv)

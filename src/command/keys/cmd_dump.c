@@ -17,6 +17,7 @@
 #include "command/command_table.h"
 #include "command/notify/notify.h"
 #include "command/types/stream_request.h"
+#include "command/types/text_reply.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
 
@@ -51,6 +52,9 @@ void dump_command(struct command_ctx *ctx)
     const struct kv_entry *entry = db_read(ctx, ctx->argv[1]);
     if (entry == NULL) {
         reply_null(ctx->reply);
+        return;
+    }
+    if (text_reply_payload(ctx, entry)) {
         return;
     }
     struct buffer payload = { 0 };
@@ -130,16 +134,20 @@ static bool restore_expire_ms(struct command_ctx *ctx, const struct restore_opti
     return true;
 }
 
-static enum rdb_result check_value(struct slice value, bool is_0_2)
+static enum rdb_result check_value(const struct command_ctx *ctx, struct slice value, bool is_0_2)
 {
-    struct rdb_reader reader = { .rest = value, .bytes_left = RESTORE_BYTES_MAX, .is_0_2 = is_0_2 };
+    uint64_t grown = (uint64_t)RESTORE_GROWTH_MAX * value.size;
+    struct rdb_reader reader = { .rest = value,
+                                 .bytes_left =
+                                     grown > RESTORE_BYTES_MAX ? grown : RESTORE_BYTES_MAX,
+                                 .is_0_2 = is_0_2 };
     struct rdb_form form;
     enum rdb_result result = rdb_take_form(&reader, &form);
     if (result == RDB_OK && form.type == KV_STRING) {
         struct buffer room = { 0 };
         struct slice text;
         result = rdb_take_text(&reader, &room, &text);
-        result = result == RDB_OK && text.size > VALUE_BYTES_MAX ? RDB_TOO_LARGE : result;
+        result = result == RDB_OK && text.size > text_bytes_max(ctx) ? RDB_TOO_LARGE : result;
         buffer_free(&room);
     } else if (result == RDB_OK) {
         result = rdb_take_items(&reader, form, NULL);
@@ -156,11 +164,11 @@ static bool payload_check(struct command_ctx *ctx, struct slice payload)
     }
     struct slice value = rdb_payload_value(payload);
     bool is_0_2 = !command_has(ctx, FEATURE_RESTORE_8_8);
-    switch (check_value(value, is_0_2)) {
+    switch (check_value(ctx, value, is_0_2)) {
     case RDB_OK:
         return true;
     case RDB_MALFORMED:
-        if (!is_0_2 || check_value(value, false) != RDB_OK ||
+        if (!is_0_2 || check_value(ctx, value, false) != RDB_OK ||
             !command_lacks(ctx, FEATURE_RESTORE_8_8)) {
             reply_error(ctx->reply, "ERR Bad data format");
         }
@@ -187,13 +195,16 @@ int restore_prepare(struct command_ctx *ctx)
     if (!payload_check(ctx, payload)) {
         return 1;
     }
-    char *stamped = arena_alloc(ctx->arena, payload.size);
-    memcpy(stamped, payload.data, payload.size);
-    rdb_payload_restamp(stamped, payload.size);
+    if (payload.size <= VALUE_BYTES_MAX) { /* else only its effects are logged */
+        char *stamped = arena_alloc(ctx->arena, payload.size);
+        memcpy(stamped, payload.data, payload.size);
+        rdb_payload_restamp(stamped, payload.size);
+        payload.data = stamped;
+    }
     args_begin(ctx, COMMAND_ID_restore);
     args_add(ctx, key);
     args_add_u64(ctx, expire_ms);
-    args_add(ctx, slice_make(stamped, payload.size));
+    args_add(ctx, payload);
     if (options.is_replace) {
         args_add_word(ctx, "REPLACE");
     }

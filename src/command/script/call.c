@@ -16,6 +16,7 @@
 #include "command/effect.h"
 #include "command/push/monitor.h"
 #include "command/script/convert.h"
+#include "command/sizes.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -148,21 +149,26 @@ static const char *write_trouble(const struct script_engine *engine, const struc
     return asks && api_is_full(engine) ? api_out_of_memory : NULL;
 }
 
-static const char *size_trouble(const struct call *call)
+static const char *size_trouble(const struct script_engine *engine, const struct call *call)
 {
+    size_t longest = 0;
     for (uint32_t i = 1; i < call->argc; i++) {
-        if (UNLIKELY(call->argv[i].size > VALUE_BYTES_MAX)) {
-            return "ERR an argument exceeds maximum allowed size (8 MiB)";
-        }
+        longest = call->argv[i].size > longest ? call->argv[i].size : longest;
     }
-    return NULL;
+    if (LIKELY(longest <= VALUE_BYTES_MAX) || call->command == NULL) {
+        return NULL;
+    }
+    return longest > STRING_BYTES_MAX
+               ? "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
+               : sizes_trouble(call->command, call->argc, call->argv,
+                               engine->run->ctx->keyspace->cluster_version);
 }
 
 /* False: the error stands in `reply`. */
 static bool admit(lua_State *lua, struct call *call, struct slice *argv, struct reply *reply)
 {
     struct script_engine *engine = engine_of(lua);
-    const char *trouble = size_trouble(call);
+    const char *trouble = size_trouble(engine, call);
     if (!arity_fits(call)) {
         trouble = in_words_of(lua, "ERR Wrong number of args calling Redis command from script",
                               "ERR Wrong number of args calling command from script");

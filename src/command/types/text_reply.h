@@ -1,8 +1,8 @@
 /*
  * text_reply.h — how long a string may be, and a string as an answer.
  *
- * One that is longer than any argument leaves a gap in the reply where it may (gap.h), and is sent
- * slice by slice as it was when the command ran.
+ * One that is longer than VALUE_BYTES_MAX leaves a gap in the reply where it may (gap.h), and is
+ * sent slice by slice as it was when the command ran.
  */
 #pragma once
 
@@ -19,5 +19,7 @@ COLD void text_reply_long(struct command_ctx *ctx, const struct kv_entry *entry,
 /* For a write that answers with the string it changes.  False: no reply takes it, and that was
  * answered.  Every replica says the same. */
 MUST_USE bool text_reply_fits(struct command_ctx *ctx, const struct kv_entry *entry);
+/* What DUMP answers, in slices.  False: it is no such long string, or the reply takes no gap. */
+MUST_USE bool text_reply_payload(struct command_ctx *ctx, const struct kv_entry *entry);
 /* The whole string of an entry. */
 void text_reply(struct command_ctx *ctx, const struct kv_entry *entry);

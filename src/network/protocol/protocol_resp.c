@@ -24,9 +24,6 @@ enum {
     LENGTH_DIGITS_MAX = 10,  /* digits a length can have: all limits are below 10^10 */
 };
 
-/* What an argument may announce: Redis's own bound.  One that is too large for us is skipped. */
-enum { ANNOUNCED_BYTES_MAX = 512 << 20 };
-
 enum length_result { LENGTH_OK, LENGTH_MORE, LENGTH_BAD };
 
 static enum parse_result parse_multibulk(struct resp_parser *parser, struct slice input,
@@ -148,7 +145,7 @@ static enum parse_result read_any_bulk(struct resp_parser *parser, struct cursor
     if (result == LENGTH_MORE) {
         return PARSE_MORE;
     }
-    if (result == LENGTH_BAD || size < 0 || size > ANNOUNCED_BYTES_MAX) {
+    if (result == LENGTH_BAD || size < 0 || size > STRING_BYTES_MAX) {
         return parse_fail(parser, "invalid bulk length");
     }
     if (size > cursor->limits->arg_bytes_max ||
@@ -156,6 +153,7 @@ static enum parse_result read_any_bulk(struct resp_parser *parser, struct cursor
         return fail_too_large(parser, cursor->limits);
     }
     if (end - p < size + 2) {
+        parser->awaited = (size_t)(p - cursor->begin + size + 2);
         return PARSE_MORE;
     }
     if (load_u16(p + size) != CRLF) {
@@ -311,7 +309,7 @@ static enum parse_result skip(struct resp_parser *parser, struct slice input,
         if (result == LENGTH_MORE) {
             return p == input.data ? PARSE_MORE : PARSE_SKIP;
         }
-        if (result == LENGTH_BAD || length < 0 || length > ANNOUNCED_BYTES_MAX) {
+        if (result == LENGTH_BAD || length < 0 || length > STRING_BYTES_MAX) {
             return parse_fail(parser, "invalid bulk length");
         }
         parser->skip_bytes = (uint64_t)length + 2;
@@ -372,7 +370,7 @@ static enum parse_result parse_multibulk(struct resp_parser *parser, struct slic
         parser->scanned = used;
         return result;
     }
-    if (UNLIKELY(parser->argv != NULL)) {
+    if (UNLIKELY(begun || parser->argv != NULL)) {
         resp_parser_deinit(parser);
     }
     parser->args_count = 0;

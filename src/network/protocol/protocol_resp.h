@@ -20,6 +20,7 @@ struct resp_parser {
     uint32_t argc;
     uint32_t args_count; /* arguments announced; 0: the header has not been read */
     size_t scanned;      /* bytes of the input already understood */
+    size_t awaited;      /* where the argument that has arrived in part will end; 0: none has */
     const char *base;    /* where the input lay at the last call: argv points there */
     bool is_skipping;    /* the rest of a request that is too large: */
     uint32_t skip_args;  /* arguments still to come */

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/spool.h"
 #include "io/log.h"
 #include "network/server/transaction.h"
 
@@ -17,12 +18,6 @@ enum {
     INPUT_SHRINK_BYTES = 64 << 10, /* a larger input buffer that is mostly empty is given back */
 };
 
-static const struct parse_limits limits_open = {
-    .args_max = REQUEST_ARGS_MAX,
-    .bytes_max = REQUEST_BYTES_MAX,
-    .arg_bytes_max = VALUE_BYTES_MAX,
-    .may_skip = true,
-};
 static const struct parse_limits limits_noauth = {
     .args_max = REQUEST_NOAUTH_ARGS_MAX,
     .bytes_max = REQUEST_NOAUTH_BYTES_MAX,
@@ -55,8 +50,36 @@ void conn_open(struct server *server, struct io_socket *socket, bool by_slots)
     io_socket_own(server->io, socket, conn);
 }
 
+struct spool *conn_spool(struct conn *conn)
+{
+    ASSERT(conn->is_in_pass && conn->input_at > 0);
+    if (conn->spool == NULL) {
+        struct buffer same = conn->input;
+        conn->spool = spool_new(&same);
+    }
+    return conn->spool;
+}
+
+/* If somebody has kept the spool, what was not parsed gets memory of its own. */
+COLD static void input_take_back(struct conn *conn)
+{
+    if (conn->spool->refs == 1) {
+        conn->spool->bytes = (struct buffer){ 0 };
+    } else {
+        struct buffer rest = { 0 };
+        buffer_append(&rest, conn->input.data + conn->input_at, conn->input.size - conn->input_at);
+        conn->input = rest;
+        conn->input_at = 0;
+    }
+    spool_drop(conn->spool);
+    conn->spool = NULL;
+}
+
 static void input_free(struct conn *conn)
 {
+    if (conn->spool != NULL) {
+        input_take_back(conn);
+    }
     buffer_free(&conn->input);
     conn->input_at = 0;
     conn->input_copied = 0;
@@ -468,7 +491,7 @@ static enum parse_result parse_next(struct conn *conn, struct slice input,
         }
     }
     const struct parse_limits *limits =
-        LIKELY(conn->info.authenticated) ? &limits_open : &limits_noauth;
+        LIKELY(conn->info.authenticated) ? &conn->server->limits : &limits_noauth;
     struct arena *arena = &conn->server->arena;
     if (UNLIKELY(conn->is_json)) {
         return json_parse(&conn->json, input, limits, arena, out_request, out_consumed);
@@ -624,6 +647,18 @@ static void input_shrink(struct conn *conn)
     }
 }
 
+/* A very long argument has begun in earnest: one move now, instead of ever longer ones. */
+static void input_make_room(struct conn *conn)
+{
+    struct buffer *input = &conn->input;
+    size_t wanted = conn->input_at + conn->resp.awaited + 2 * (size_t)CONN_RECV_BYTES;
+    if (conn->resp.awaited > input_waiting(conn) && wanted > input->capacity) {
+        size_t least = input->size + input->size / 2; /* there may be many such arguments */
+        input->capacity = wanted > least ? wanted : least;
+        input->data = mem_realloc(input->data, input->capacity);
+    }
+}
+
 /* Whole requests may be left: they are parsed in another pass, not when more arrives. */
 static void another_pass(struct conn *conn)
 {
@@ -643,13 +678,18 @@ static void another_pass(struct conn *conn)
 static void input_keep(struct conn *conn)
 {
     if (UNLIKELY(conn->input.capacity > 0 || conn->fresh.size > 0)) {
+        if (conn->spool != NULL) {
+            input_take_back(conn);
+        }
         if (!conn->is_blocked || conn->input_at >= input_waiting(conn)) {
             buffer_consume(&conn->input, conn->input_at);
             conn->input_at = 0;
         }
         buffer_append_slice(&conn->input, conn->fresh);
         conn->input_copied = 0;
-        input_shrink(conn);
+        bool is_long = !conn->is_json && conn->resp.awaited > VALUE_BYTES_MAX &&
+                       input_waiting(conn) > VALUE_BYTES_MAX / 2;
+        (is_long ? input_make_room : input_shrink)(conn);
         conn_count(conn);
     }
     conn->fresh = (struct slice){ 0 };
@@ -685,6 +725,16 @@ void conn_input_end(struct conn *conn)
 
 /* ── state ───────────────────────────────────────────────────────────────────────────────────── */
 
+uint64_t conn_id(const struct conn *conn)
+{
+    return conn->info.id;
+}
+
+bool conn_is_heavy(const struct conn *conn)
+{
+    return conn->owed_bytes > VALUE_BYTES_MAX;
+}
+
 void conn_count(struct conn *conn)
 {
     struct server_stats *stats = &conn->server->stats;
@@ -692,6 +742,9 @@ void conn_count(struct conn *conn)
     size_t input = conn->input.capacity;
     if (UNLIKELY(transaction != NULL)) {
         input += transaction->queue.capacity + transaction->watches.capacity;
+    }
+    if (UNLIKELY(conn_is_heavy(conn)) && conn->socket != NULL) {
+        input += conn->owed_bytes;
     }
     size_t output = conn->output.capacity + conn->later.capacity + conn->early_bytes;
     if (UNLIKELY(conn->gaps_count > 0)) {

@@ -120,6 +120,7 @@ struct conn {
     struct slice fresh;         /* not yet parsed bytes of this pass; not owned */
     const char *fresh_uncopied; /* the first byte of `fresh` that was not copied to `input` */
     struct buffer input;        /* owned */
+    struct spool *spool;        /* a share: it has the memory of `input` for this pass; or NULL */
     size_t input_at;            /* bytes of `input` parsed in this pass */
     size_t input_copied;        /* of the last bytes of `input`: came from `fresh` */
     uint32_t in_hand;           /* requests handed out and not yet answered or deferred */
@@ -169,6 +170,7 @@ struct taken {
 struct server {
     struct io *io;
     struct server_options options;
+    struct parse_limits limits; /* of who is authenticated */
     struct server_stats stats;
     uint64_t now_ms;
     uint64_t next_id;

@@ -223,8 +223,8 @@ uint64_t conn_defer(struct conn *conn, struct slice id)
 
 void conn_weigh(struct conn *conn, uint64_t ticket, size_t request_bytes)
 {
+    conn->owed_bytes += request_bytes - slot_at(conn, ticket)->request_bytes;
     slot_at(conn, ticket)->request_bytes = request_bytes;
-    conn->owed_bytes += request_bytes;
 }
 
 struct reply *conn_deferred_begin(struct conn *conn, uint64_t ticket)

@@ -27,7 +27,18 @@ struct server *server_new(struct io *io, const struct server_options *options)
     server->io = io;
     server->options = *options;
     server->now_ms = options->now_ms;
+    server_limit_arguments(server, STRING_BYTES_MAX);
     return server;
+}
+
+void server_limit_arguments(struct server *server, uint64_t bytes)
+{
+    server->limits = (struct parse_limits){
+        .args_max = REQUEST_ARGS_MAX,
+        .bytes_max = REQUEST_BYTES_MAX,
+        .arg_bytes_max = bytes < STRING_BYTES_MAX ? (uint32_t)bytes : STRING_BYTES_MAX,
+        .may_skip = true,
+    };
 }
 
 static int listen_for(struct server *server, const char *host, uint16_t port, void *owner,

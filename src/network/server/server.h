@@ -40,6 +40,7 @@ struct io_event;
 struct log;
 struct server;
 struct conn;
+struct spool;
 struct subscriber;
 struct transaction;
 
@@ -70,6 +71,8 @@ struct server_stats {
 
 struct server *server_new(struct io *io, const struct server_options *options);
 void server_free(struct server *server);
+/* STRING_BYTES_MAX at first, and at most. */
+void server_limit_arguments(struct server *server, uint64_t bytes);
 /* May be called for several addresses.  port 0: the kernel chooses, see server_port (of the first).
  * < 0: -errno. */
 int server_listen(struct server *server, const char *host, uint16_t port);
@@ -160,6 +163,11 @@ bool conn_is_gone(const struct conn *conn);
 /* True when nobody waits for an answer any more, so that what has waited for `waited_ms` need not
  * begin.  Who only says that he sends nothing more may still read, but not for long. */
 bool conn_has_left(const struct conn *conn, uint64_t waited_ms);
+/* Where a request of more than VALUE_BYTES_MAX lies that was taken in this pass.  Borrowed. */
+struct spool *conn_spool(struct conn *conn);
+uint64_t conn_id(const struct conn *conn);
+/* Requests of more than VALUE_BYTES_MAX are deferred, and not answered yet. */
+bool conn_is_heavy(const struct conn *conn);
 /* True when every answer before this deferred one has been given. */
 bool conn_is_next(const struct conn *conn, uint64_t ticket);
 /* So many tickets were given: the next one's number. */

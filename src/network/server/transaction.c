@@ -29,7 +29,7 @@ bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_
     for (uint32_t i = 0; i < count; i++) {
         bytes += varint_size(words[i].size) + words[i].size;
     }
-    if (bytes > VALUE_BYTES_MAX || count >= REQUEST_ARGS_MAX - transaction->words) {
+    if (bytes > REQUEST_BYTES_MAX || count >= REQUEST_ARGS_MAX - transaction->words) {
         return false;
     }
     for (uint32_t i = 0; i < count; i++) {

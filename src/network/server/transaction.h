@@ -2,7 +2,7 @@
  * transaction.h — what a connection has queued since MULTI, and the keys it watches.
  *
  * Both are kept as words of the EXEC that is to come (command/calls.h): varint size, then the
- * bytes. Together they are bounded like a request (VALUE_BYTES_MAX, REQUEST_ARGS_MAX).  A
+ * bytes. Together they are bounded like a request (REQUEST_BYTES_MAX, REQUEST_ARGS_MAX).  A
  * connection that does neither has no struct transaction at all.
  *
  * Read next: request/pipeline_multi.c (who fills it), answer/watching.h (how versions arrive).

@@ -77,6 +77,8 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     list_init(&forward->ages);
     list_init(&forward->writes);
     list_init(&forward->refused);
+    list_init(&forward->long_calls);
+    forward->home_writes = mem_zalloc((consensus->partitions + 1) * sizeof(uint64_t));
     forward->groups_count = consensus->partitions + 1;
     forward->groups = mem_zalloc(forward->groups_count * sizeof(*forward->groups));
     for (uint32_t i = 0; i < forward->groups_count; i++) {
@@ -112,8 +114,7 @@ void forward_free(struct forward *forward)
         struct kept *kept = OWNER_OF(forward->ages.next, struct kept, in_age);
         list_remove(&kept->in_age);
         answer_drop(&kept->asker);
-        buffer_free(&kept->partial);
-        mem_free(kept);
+        forward_kept_free(kept);
     }
     for (uint32_t i = 0; i < forward->routes_count; i++) {
         mem_free(forward->routes[i]);
@@ -123,6 +124,7 @@ void forward_free(struct forward *forward)
         mem_free(forward->links[i]);
     }
     loans_deinit(&forward->loans);
+    forward_long_deinit(forward);
     mem_free(forward->routes);
     mem_free(forward->links);
     mem_free(forward->slots);
@@ -180,18 +182,7 @@ static uint32_t slot_take(struct forward *forward, struct kept *kept)
 
 static struct kept *kept_new(struct forward *forward, const struct forward_request *request)
 {
-    size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
-    struct kept *kept = mem_alloc(sizeof(*kept) + size);
-    *kept = (struct kept){
-        .arrived_ms = forward->now_ms,
-        .scope = request->group,
-        .is_write = request->is_write,
-        .follows_writes = request->follows_writes,
-        .asker = request->asker,
-        .command = request->command,
-        .call_size = size,
-    };
-    forward_wire_call_write(request->command, request->argc, request->argv, kept->call);
+    struct kept *kept = forward_kept_new(forward, request);
     ASSERT(kept_wire_bytes(kept) <= PEER_FRAME_BYTES_MAX); /* a request is bounded, too */
     bool has_session = request->group != GROUP_META;       /* which would know it again */
     ASSERT(has_session || request->is_write);
@@ -271,8 +262,7 @@ void forward_settle(struct forward *forward, struct kept *kept)
     forward->free_slots[forward->free_count++] = kept->slot;
     forward->stats.bytes -= kept_bytes(kept);
     forward->wire_bytes -= kept_wire_bytes(kept);
-    buffer_free(&kept->partial);
-    mem_free(kept);
+    forward_kept_free(kept);
     group_place(forward, group);
 }
 
@@ -331,7 +321,8 @@ static bool group_window_is_open(const struct kept_group *group)
 static void group_place(struct forward *forward, struct kept_group *group)
 {
     struct list *list = NULL;
-    if (group->cursor != &group->requests && group_window_is_open(group)) {
+    if (group->cursor != &group->requests &&
+        (group_window_is_open(group) || forward_may_overtake(forward, group))) {
         list = group->is_refused      ? &forward->refused
                : group->route != NULL ? &group->route->ready
                                       : NULL;
@@ -529,6 +520,7 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .term = group->term,
         .is_write = kept->is_write,
         .follows_writes = kept->follows_writes,
+        .source = kept->source,
         .is_renewed = is_renewed,
         .origin = kept_origin(forward, kept),
     };
@@ -582,10 +574,7 @@ static void route_run(struct forward *forward, struct route *route)
     struct kept *kept = NULL;
     while ((kept = route_next(forward, route)) != NULL) {
         ASSERT(forward->pipeline != NULL);
-        struct slice left = slice_make(kept->call, kept->call_size);
-        struct forward_wire_call call;
-        bool is_call = forward_wire_call_read(&left, &forward->args, &call);
-        ASSERT(is_call && left.size == 0);
+        struct forward_wire_call call = forward_kept_call(forward, kept);
         kept_begin(forward, kept);
         struct remote_request request = {
             .link = 0,
@@ -595,6 +584,8 @@ static void route_run(struct forward *forward, struct route *route)
             .command = kept->command,
             .argc = call.argc,
             .argv = call.argv,
+            .bytes = call.bytes,
+            .spool = call.spool,
             .is_write = kept->is_write,
             .follows_writes = kept->follows_writes,
             .origin = kept_origin(forward, kept),
@@ -663,19 +654,12 @@ void forward_flush(struct forward *forward, uint64_t now_ms)
             }
         }
     }
+    forward_long_step(forward);
     forward_answers_send(forward);
     loans_step(&forward->loans, now_ms);
 }
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
-
-/* True when it was sent in this term over this link. */
-static bool kept_is_under_way(const struct kept *kept)
-{
-    const struct kept_group *group = kept->group;
-    return group->cursor == &group->requests ||
-           kept->order < OWNER_OF(group->cursor, struct kept, in_group)->order;
-}
 
 /* Puts it to the queue's end, as if it had just come: what was sent behind it is under way. */
 static void kept_requeue(struct forward *forward, struct kept *kept)
@@ -699,7 +683,7 @@ static void kept_refused(struct forward *forward, uint64_t id)
     kept->doubts--;
     forward->stats.refused++;
     struct kept_group *group = kept->group;
-    if (id == kept->id && kept_is_under_way(kept)) {
+    if (id == kept->id && forward_is_under_way(kept)) {
         if (group->number == GROUP_META) {
             kept_requeue(forward, kept);
         } else {
@@ -797,7 +781,7 @@ static void reads_behind_forget(struct kept *write)
 /* A read that is to be sent again, behind another one: that may get a newer answer than this is. */
 static bool read_is_overtaken(const struct kept *kept)
 {
-    if (LIKELY(kept->is_write || kept_is_under_way(kept))) {
+    if (LIKELY(kept->is_write || forward_is_under_way(kept))) {
         return false;
     }
     for (struct list *at = kept->group->requests.next; at != &kept->in_group; at = at->next) {
@@ -890,6 +874,9 @@ void forward_on_frame(struct forward *forward, struct pipeline *pipeline,
         route_to(forward, event->number)->asked_ms = 0;
         forward->answering_link = event->link;
         is_good = answers_take(forward, event->body);
+    } else if (event->frame_kind ==
+               (event->is_outgoing ? PEER_FRAME_PROGRESS : PEER_FRAME_ARGUMENTS)) {
+        is_good = forward_long_on_frame(forward, event);
     } else {
         is_good = loans_on_frame(&forward->loans, event);
     }
@@ -953,28 +940,21 @@ static void kept_expire(struct forward *forward, struct kept *kept)
     kept_fail(forward, kept, message);
 }
 
-/* All have the same time: the oldest are due first. */
-static struct kept *kept_oldest(const struct forward *forward)
-{
-    return list_is_empty(&forward->ages) ? NULL : OWNER_OF(forward->ages.next, struct kept, in_age);
-}
-
 static void kept_expire_due(struct forward *forward)
 {
-    struct kept *oldest = NULL;
-    while ((oldest = kept_oldest(forward)) != NULL &&
-           oldest->arrived_ms + forward->timeout_ms <= forward->now_ms) {
-        kept_expire(forward, oldest);
+    uint64_t later_ms = 0;
+    for (struct kept *due = NULL; (due = forward_first_due(forward, &later_ms)) != NULL;) {
+        kept_expire(forward, due);
     }
 }
 
 uint64_t forward_deadline_ms(const struct forward *forward)
 {
-    if (forward->has_news || forward->answers->passed.size > 0) {
+    if (forward->has_news || forward->answers->passed.size > 0 || forward_long_has_work(forward)) {
         return 0;
     }
-    const struct kept *oldest = kept_oldest(forward);
-    uint64_t deadline_ms = oldest == NULL ? UINT64_MAX : oldest->arrived_ms + forward->timeout_ms;
+    uint64_t deadline_ms = UINT64_MAX;
+    (void)forward_first_due(forward, &deadline_ms);
     if (!list_is_empty(&forward->refused)) {
         uint64_t retry_ms = OWNER_OF(forward->refused.next, struct kept_group, in_list)->retry_ms;
         deadline_ms = retry_ms < deadline_ms ? retry_ms : deadline_ms;

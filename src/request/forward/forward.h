@@ -47,17 +47,22 @@ struct entry;
 struct forward;
 struct pipeline;
 struct log;
+struct spool;
 
-enum { PEER_FRAME_REQUESTS = 10, PEER_FRAME_ANSWERS = 11 }; /* kinds 10-19: CLIENT channel */
+enum { PEER_FRAME_REQUESTS = 10, PEER_FRAME_ANSWERS = 11 };     /* kinds 10-19: CLIENT channel */
+enum { PEER_FRAME_ARGUMENTS = 110, PEER_FRAME_PROGRESS = 111 }; /* likewise (forward_long.c) */
 
 struct forward_request {
     uint32_t group; /* the one partition that it is about; else the number of its group */
     const struct command *command;
     uint32_t argc;
-    const struct slice *argv; /* copied */
+    const struct slice *argv; /* copied ... */
+    struct spool *spool;      /* ... unless they lie here; may be NULL */
+    uint32_t home;            /* the partition that remembers a write; if it is none, any may */
     bool is_write;
     bool follows_writes;          /* its connection has requests under way: a read must see their
                                      writes, a write must not be seen by their reads */
+    uint16_t source;              /* tells most connections apart; 0: it may be any */
     struct request_origin origin; /* node 0: forward numbers it (writes), or none is needed */
     struct asker asker;
 };
@@ -114,6 +119,8 @@ struct forward_stats forward_stats(const struct forward *forward);
  * applied of the group that was asked; 0: not to be said. */
 void forward_answer(struct forward *forward, uint64_t link, uint64_t request, struct slice resp,
                     uint64_t version, uint64_t applied);
+/* The group has taken a step of something long: requests that wait for it are not to time out. */
+void forward_progress(struct forward *forward, uint32_t number, uint64_t now_ms);
 /* True while clients of other nodes read long replies from this one (loans.h). */
 bool forward_has_lent(const struct forward *forward);
 /* Surely not done: we do not lead the group in that term. */
@@ -127,7 +134,10 @@ struct remote_request {
     const struct command *command;
     uint32_t argc;
     const struct slice *argv; /* borrowed for the call */
+    size_t bytes;             /* that they took */
+    struct spool *spool;      /* where they lie; may be NULL */
     bool is_write, follows_writes;
+    uint16_t source;
     struct request_origin origin;
 };
 void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request *request);

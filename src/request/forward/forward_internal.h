@@ -28,10 +28,14 @@ struct kept {
     uint32_t scope;  /* forward_request.group */
     uint32_t doubts; /* sendings that were not refused */
     bool is_write, follows_writes, is_numbered;
+    uint16_t source;
     struct request_origin origin;
     struct asker asker;
     const struct command *command;
-    struct buffer partial; /* of an answer that comes in parts */
+    struct buffer partial;       /* of an answer that comes in parts */
+    uint32_t home;               /* forward_request.home; the number of partitions: any */
+    uint64_t home_writes_before; /* see forward->home_writes */
+    struct long_call *long_call; /* owned; NULL: `call` is more than an outline */
     size_t call_size;
     char call[]; /* forward_wire_call_write */
 };
@@ -47,6 +51,7 @@ struct kept_group {
     uint64_t writes; /* kept so far */
     uint32_t reads;  /* among the requests */
     uint64_t retry_ms;
+    uint64_t progress_ms, next_notice_ms; /* of something long (forward_long.c); 0: none */
     struct list in_list;
     struct list *list; /* where it is; NULL: nowhere */
 };
@@ -104,6 +109,10 @@ struct forward {
     uint32_t links_count;
 
     const struct kept *whole; /* while forward_regroup has one split: its parts stand in for it */
+    struct list long_calls;
+    uint64_t *home_writes;    /* owned: kept so far, by kept->home */
+    struct arrival *arriving; /* owned: long calls of other nodes */
+    uint64_t arriving_bytes;
     struct loans loans;
     uint64_t answering_link; /* whose answers are being taken; 0: our own */
 
@@ -120,11 +129,44 @@ struct kept_group *forward_group(const struct forward *forward, uint32_t number)
 void forward_keep(struct forward *forward, struct kept *kept);
 void forward_settle(struct forward *forward, struct kept *kept);
 
+/* True when it was sent in this term over this link. */
+static inline bool forward_is_under_way(const struct kept *kept)
+{
+    const struct kept_group *group = kept->group;
+    return group->cursor == &group->requests ||
+           kept->order < OWNER_OF(group->cursor, struct kept, in_group)->order;
+}
+
+/* ── forward_long.c ──────────────────────────────────────────────────────────────────────────── */
+
+/* With its call or its outline, without an origin, and in no list of forward.c. */
+struct kept *forward_kept_new(struct forward *forward, const struct forward_request *request);
+void forward_kept_free(struct kept *kept);
+/* Its argv may be forward->args. */
+struct forward_wire_call forward_kept_call(struct forward *forward, const struct kept *kept);
+/* A request whose time is up; or NULL, and *out_ms is when to ask again. */
+struct kept *forward_first_due(const struct forward *forward, uint64_t *out_ms);
+/* The group's oldest requests wait for something long, and each of them would still be recognised
+ * by its own partition behind the one at the cursor. */
+bool forward_may_overtake(const struct forward *forward, const struct kept_group *group);
+/* Another node's outline, of arguments with so many bytes.  False: it is refused. */
+bool forward_long_begin(struct forward *forward, uint64_t link,
+                        const struct forward_wire_request *request, struct slice outline,
+                        size_t bytes);
+/* PEER_FRAME_ARGUMENTS or PEER_FRAME_PROGRESS.  False: malformed. */
+MUST_USE bool forward_long_on_frame(struct forward *forward, const struct peer_event *event);
+bool forward_long_has_work(const struct forward *forward);
+void forward_long_step(struct forward *forward);
+void forward_long_deinit(struct forward *forward);
+
 /* ── forward_leader.c ────────────────────────────────────────────────────────────────────────── */
 
 /* The requests in a frame with these flags.  False: malformed. */
 MUST_USE bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags,
                                     struct slice body);
+void forward_request_run(struct forward *forward, uint64_t link,
+                         const struct forward_wire_request *request,
+                         const struct forward_wire_call *call);
 /* Takes what has been answered to other nodes since the last call. */
 void forward_answers_take(struct forward *forward);
 /* Sends the answers that fit. */

@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "command/sizes.h"
 #include "io/log.h"
 #include "replication/consensus.h"
 #include "request/forward/ask.h"
@@ -277,6 +278,8 @@ static const char *call_trouble(const struct forward_wire_request *request,
     /* What the meta group is asked for stands in no log as it is. */
     bool is_for_cluster = request->group == GROUP_META;
     if (command_check(command, call->argc, call->argv) != COMMAND_FITS ||
+        (UNLIKELY(call->bytes > VALUE_BYTES_MAX) &&
+         sizes_trouble(command, call->argc, call->argv, VERSION_NEWEST) != NULL) ||
         (!is_for_cluster && request->is_write != writes(command, call))) {
         return "-ERR the partition's leader understands the command in another way: it is of "
                "another version\r\n";
@@ -284,9 +287,9 @@ static const char *call_trouble(const struct forward_wire_request *request,
     return NULL;
 }
 
-static void request_run(struct forward *forward, uint64_t link,
-                        const struct forward_wire_request *request,
-                        const struct forward_wire_call *call)
+void forward_request_run(struct forward *forward, uint64_t link,
+                         const struct forward_wire_request *request,
+                         const struct forward_wire_call *call)
 {
     const struct command *command = command_resolve(call->argc, call->argv);
     const char *trouble = call_trouble(request, command, call);
@@ -303,8 +306,11 @@ static void request_run(struct forward *forward, uint64_t link,
         .command = command,
         .argc = call->argc,
         .argv = call->argv,
+        .bytes = call->bytes,
+        .spool = call->spool,
         .is_write = request->is_write,
         .follows_writes = request->follows_writes,
+        .source = request->source,
         .origin = request->origin,
     };
     forward->running_link = link;
@@ -348,7 +354,9 @@ bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags
         if (!request.is_write && rest.size <= unfetched) { /* writes are fetched at apply */
             unfetched = requests_fetch(forward, rest);
         }
-        if (!forward_wire_call_read(&body, &forward->args, &call) ||
+        struct slice outline = { 0 };
+        if ((!forward_wire_outline_read(&body, &outline, &call.bytes) &&
+             !forward_wire_call_read(&body, &forward->args, &call)) ||
             (request.group != GROUP_META &&
              !group_exists(request.group, forward->consensus->partitions))) {
             return false;
@@ -360,7 +368,12 @@ bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags
             forward_refuse(forward, link, request.id);
             continue;
         }
-        request_run(forward, link, &request, &call);
+        if (UNLIKELY(outline.size > 0)) {
+            forward->running_is_refused =
+                !forward_long_begin(forward, link, &request, outline, call.bytes);
+        } else {
+            forward_request_run(forward, link, &request, &call);
+        }
         refused_set(link_get(forward, link), group->number, forward->running_is_refused);
     }
     return true;

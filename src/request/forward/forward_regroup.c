@@ -7,7 +7,6 @@
  */
 #include "request/forward/forward_internal.h"
 
-#include "base/assert.h"
 #include "request/read/seen.h"
 
 static void groups_begin_anew(struct forward *forward)
@@ -42,10 +41,7 @@ static void sort_anew(struct forward *forward, struct kept *kept)
         drop(forward, kept);
         return;
     }
-    struct slice left = slice_make(kept->call, kept->call_size);
-    struct forward_wire_call call;
-    bool is_call = forward_wire_call_read(&left, &forward->args, &call);
-    ASSERT(is_call);
+    struct forward_wire_call call = forward_kept_call(forward, kept);
     struct forward_request request = {
         .group = kept->scope,
         .command = kept->command,

@@ -7,6 +7,7 @@
 #include "base/endian.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/spool.h"
 #include "base/varint.h"
 
 enum {
@@ -14,7 +15,8 @@ enum {
     FLAG_FOLLOWS_WRITES = 1 << 1,
     FLAG_RENEWED = 1 << 2,
     FLAG_HAS_ORIGIN = 1 << 3,
-    FLAGS_ALL = FLAG_WRITE | FLAG_FOLLOWS_WRITES | FLAG_RENEWED | FLAG_HAS_ORIGIN,
+    FLAG_HAS_SOURCE = 1 << 6,
+    FLAGS_ALL = FLAG_HAS_SOURCE | FLAG_WRITE | FLAG_FOLLOWS_WRITES | FLAG_RENEWED | FLAG_HAS_ORIGIN,
     NAME_BYTES_MAX = 64, /* of a command: the longest has a third of it */
 };
 
@@ -56,6 +58,27 @@ void forward_wire_call_write(const struct command *command, uint32_t argc, const
     }
 }
 
+size_t forward_wire_outline_size(const struct command *command, uint32_t argc,
+                                 const struct slice *argv)
+{
+    size_t size = 1 + forward_wire_call_size(command, argc, argv);
+    for (uint32_t i = 1; i < argc; i++) {
+        size -= argv[i].size;
+    }
+    return size;
+}
+
+void forward_wire_outline_write(const struct command *command, uint32_t argc,
+                                const struct slice *argv, char *to)
+{
+    *to++ = 0;
+    to = text_write(to, slice_from(command_container(command)->name));
+    to = varint_write(to, argc - 1);
+    for (uint32_t i = 1; i < argc; i++) {
+        to = varint_write(to, argv[i].size);
+    }
+}
+
 size_t forward_wire_request_write(const struct forward_wire_request *request, struct slice call,
                                   char *to)
 {
@@ -67,13 +90,15 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
     at = varint_write(at, request->term);
     *at++ = (char)((request->is_write ? FLAG_WRITE : 0) |
                    (request->follows_writes ? FLAG_FOLLOWS_WRITES : 0) |
-                   (request->is_renewed ? FLAG_RENEWED : 0) | (has_origin ? FLAG_HAS_ORIGIN : 0));
+                   (request->is_renewed ? FLAG_RENEWED : 0) | (has_origin ? FLAG_HAS_ORIGIN : 0) |
+                   (request->source != 0 ? FLAG_HAS_SOURCE : 0));
     if (has_origin) {
         store_u64(at, request->origin.node);
         at = varint_write(at + 8, request->origin.boot);
         at = varint_write(at, request->origin.seq);
         at = varint_write(at, request->origin.floor);
     }
+    at = request->source != 0 ? varint_write(at, request->source) : at;
     ASSERT(at - to <= FORWARD_WIRE_HEAD_BYTES_MAX);
     memcpy(at, call.data, call.size);
     return (size_t)(at - to) + call.size;
@@ -169,6 +194,7 @@ bool forward_wire_request_read(struct slice *left, struct forward_wire_request *
             return false;
         }
     }
+    out->source = (flags & FLAG_HAS_SOURCE) != 0 ? (uint16_t)read_varint(&reader) : 0;
     if (reader.at == NULL || group > UINT32_MAX || (flags & ~FLAGS_ALL) != 0) {
         return false;
     }
@@ -204,9 +230,53 @@ bool forward_wire_call_read(struct slice *left, struct command_args *args,
     if (reader.at == NULL) {
         return false;
     }
-    *out = (struct forward_wire_call){ (uint32_t)count + 1, args->argv };
+    *out = (struct forward_wire_call){ (uint32_t)count + 1, args->argv,
+                                       (size_t)(reader.at - left->data), NULL };
     reader_end(&reader, left);
     return true;
+}
+
+bool forward_wire_outline_read(struct slice *left, struct slice *out, size_t *out_bytes)
+{
+    if (LIKELY(left->size == 0 || left->data[0] != 0)) {
+        return false;
+    }
+    struct reader reader = reader_over(left);
+    (void)read_u8(&reader);
+    struct slice name = read_text(&reader);
+    uint64_t count = read_varint(&reader);
+    uint64_t bytes = 0;
+    bool is_good = name.size > 0 && name.size <= NAME_BYTES_MAX && count <= REQUEST_ARGS_MAX;
+    for (uint64_t i = 0; is_good && i < count; i++) {
+        uint64_t size = read_varint(&reader);
+        is_good = reader.at != NULL && size <= STRING_BYTES_MAX;
+        bytes += size;
+    }
+    if (!is_good || bytes == 0) {
+        return false;
+    }
+    *out = slice_make(left->data, (size_t)(reader.at - left->data));
+    *out_bytes = bytes;
+    reader_end(&reader, left);
+    return true;
+}
+
+struct forward_wire_call forward_wire_outline_fill(struct slice outline, struct spool *spool,
+                                                   struct command_args *args)
+{
+    struct reader reader = reader_over(&outline);
+    (void)read_u8(&reader);
+    struct slice name = read_text(&reader);
+    uint32_t argc = (uint32_t)read_varint(&reader) + 1;
+    size_t at = 0;
+    args_reserve(args, argc);
+    args->argv[0] = name;
+    for (uint32_t i = 1; i < argc; i++) {
+        args->argv[i] = slice_make(spool->bytes.data + at, read_varint(&reader));
+        at += args->argv[i].size;
+    }
+    ASSERT(at == spool->bytes.size);
+    return (struct forward_wire_call){ argc, args->argv, outline.size + at, spool };
 }
 
 bool forward_wire_answer_read(struct slice *left, struct forward_wire_answer *out)

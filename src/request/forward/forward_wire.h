@@ -3,8 +3,12 @@
  *
  *   PEER_FRAME_REQUESTS: one request after another
  *     u64 id, varint group, varint term, u8 flags,
- *     [u64 node, varint boot, varint seq, varint floor: HAS_ORIGIN]
+ *     [u64 node, varint boot, varint seq, varint floor: HAS_ORIGIN] [varint source: HAS_SOURCE]
  *     call: varint size and name, varint arguments, each varint size and bytes
+ *     or its outline: u8 0, then the same without the arguments' bytes
+ *
+ *   PEER_FRAME_ARGUMENTS: u64 id, the next of these bytes
+ *   PEER_FRAME_PROGRESS: u32 group
  *
  *   PEER_FRAME_ANSWERS: one answer after another
  *     u64 id, u8 kind, [varint applied: kind has FORWARD_ANSWER_APPLIED],
@@ -31,6 +35,7 @@ struct forward_wire_request {
     uint32_t group; /* any 32 bits: the reader's caller knows which there are */
     uint64_t term;
     bool is_write, follows_writes;
+    uint16_t source;              /* forward_request.source */
     bool is_renewed;              /* the first of its group since one was refused or sent again */
     struct request_origin origin; /* node 0: none; else floor <= seq */
 };
@@ -39,9 +44,11 @@ struct forward_wire_request {
 struct forward_wire_call {
     uint32_t argc;
     const struct slice *argv;
+    size_t bytes;        /* that it took, about */
+    struct spool *spool; /* where the arguments lie; may be NULL */
 };
 
-enum { FORWARD_WIRE_HEAD_BYTES_MAX = 8 + 10 + 10 + 1 + 8 + 3 * 10 };
+enum { FORWARD_WIRE_HEAD_BYTES_MAX = 8 + 10 + 10 + 1 + 8 + 3 * 10 + 3 };
 
 size_t forward_wire_call_size(const struct command *command, uint32_t argc,
                               const struct slice *argv);
@@ -57,6 +64,17 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
 MUST_USE bool forward_wire_request_read(struct slice *left, struct forward_wire_request *out);
 MUST_USE bool forward_wire_call_read(struct slice *left, struct command_args *args,
                                      struct forward_wire_call *out);
+
+/* As forward_wire_call_size and forward_wire_call_write. */
+size_t forward_wire_outline_size(const struct command *command, uint32_t argc,
+                                 const struct slice *argv);
+void forward_wire_outline_write(const struct command *command, uint32_t argc,
+                                const struct slice *argv, char *to);
+/* *out_bytes: of the arguments, at least one.  False: it is none, and *left stays. */
+MUST_USE bool forward_wire_outline_read(struct slice *left, struct slice *out, size_t *out_bytes);
+/* The call of an outline that was read, and of its arguments' bytes; it borrows from both. */
+struct forward_wire_call forward_wire_outline_fill(struct slice outline, struct spool *spool,
+                                                   struct command_args *args);
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
 
