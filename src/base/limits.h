@@ -21,8 +21,11 @@ enum {
     KEY_FORM_BYTES_MAX = KEY_BYTES_MAX + 8, /* with its database (base/database.h) */
     CONN_SLOTS_MAX = 4096,         /* replies owed to one connection before we stop reading it */
     CONN_OWED_BYTES_MAX = 2 << 20, /* large requests under way of one connection, likewise */
-    CONN_OUTPUT_PAUSE_BYTES = 1 << 20, /* unsent output at which we stop reading a connection */
-    CONN_RECV_BYTES = 64 << 10,        /* one receive; the buffer is shared by all connections */
+    CONN_OUTPUT_PAUSE_BYTES = 1 << 20,  /* unsent output at which we stop reading a connection */
+    IO_THREADS_MAX = 128,               /* io-threads */
+    IO_THREAD_WINDOW_BYTES = 128 << 10, /* of a connection, between the loop and the kernel */
+    IO_THREAD_NEWS_BYTES = 1 << 20,     /* that a thread has received and the loop has not taken */
+    CONN_RECV_BYTES = 64 << 10,         /* one receive; the buffer is shared by all connections */
     REPLY_VALUES_BYTES_MAX =
         256 << 20, /* values in one reply (MGET k k k ...): the output limit's size */
     RESTORE_BYTES_MAX = 80 << 20, /* a collection that a payload becomes, 64 more for each item:

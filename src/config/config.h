@@ -154,6 +154,7 @@ struct config {
     uint32_t tls_session_cache_size, tls_session_cache_timeout;
     /* limits */
     uint32_t maxclients;
+    uint32_t io_threads;
     uint64_t maxmemory;
     enum config_maxmemory_policy maxmemory_policy;
     bool activedefrag;

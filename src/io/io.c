@@ -114,6 +114,22 @@ struct io_security io_socket_security(struct io *io, struct io_socket *socket,
                                                 : (struct io_security){ .is_encrypted = false };
 }
 
+bool io_socket_is_drained(struct io *io, struct io_socket *socket)
+{
+    return io->backend->socket_is_drained == NULL || io->backend->socket_is_drained(io, socket);
+}
+
+bool io_socket_detach(struct io *io, struct io_socket *socket, struct io_wire *out)
+{
+    return io->backend->socket_detach(io, socket, out);
+}
+
+int io_socket_attach(struct io *io, const struct io_wire *wire, void *owner,
+                     struct io_socket **out_socket)
+{
+    return io->backend->socket_attach(io, wire, owner, out_socket);
+}
+
 void io_recv_pause(struct io *io, struct io_socket *socket)
 {
     io->backend->recv_pause(io, socket);
@@ -197,5 +213,13 @@ void io_free(struct io *io)
 
 const char *io_backend_name(const struct io *io)
 {
-    return io->backend->name;
+    return io->backend->name != NULL ? io->backend->name : io->inner->backend->name;
+}
+
+struct io *io_find(struct io *io, const struct io_backend *backend)
+{
+    while (io != NULL && io->backend != backend) {
+        io = io->inner;
+    }
+    return io;
 }

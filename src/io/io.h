@@ -114,6 +114,9 @@ void io_recv_resume(struct io *io, struct io_socket *socket);
 /* Sends what fits, in order; returns the bytes taken (0 when there is no room) or < 0.  After a
  * short send IO_EVENT_SEND_READY follows once.  The data is borrowed for the call only. */
 MUST_USE int64_t io_send(struct io *io, struct io_socket *socket, struct slice data);
+/* True when the kernel has all that io_send took, so that closing loses none of it.  Else
+ * IO_EVENT_SEND_READY follows once. */
+bool io_socket_is_drained(struct io *io, struct io_socket *socket);
 /* Closes at once.  No event about this socket is handed out afterwards. */
 void io_close(struct io *io, struct io_socket *socket);
 /* Writes "ip:port" of the local or the remote end (NUL-terminated, cut to size). */

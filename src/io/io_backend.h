@@ -10,8 +10,14 @@
 
 #include "io/io.h"
 
+/* An open connection on its way from one io to that of another thread. */
+struct io_wire {
+    int descriptor;
+    struct tls_stream *stream; /* NULL: it is plain */
+};
+
 struct io_backend {
-    const char *name;
+    const char *name; /* NULL: that of the inner io */
     uint64_t (*clock_ns)(struct io *io);
     uint64_t (*wall_us)(struct io *io);
     uint64_t (*random)(struct io *io);
@@ -35,6 +41,11 @@ struct io_backend {
     void (*socket_role)(struct io *io, struct io_socket *socket, enum io_role role);
     struct io_security (*socket_security)(struct io *io, struct io_socket *socket,
                                           struct buffer *out_name);
+    bool (*socket_is_drained)(struct io *io, struct io_socket *socket); /* NULL: true */
+    /* Both NULL but on the real machine. */
+    bool (*socket_detach)(struct io *io, struct io_socket *socket, struct io_wire *out);
+    int (*socket_attach)(struct io *io, const struct io_wire *wire, void *owner,
+                         struct io_socket **out_socket);
     void (*recv_pause)(struct io *io, struct io_socket *socket);
     void (*recv_resume)(struct io *io, struct io_socket *socket);
     int64_t (*send)(struct io *io, struct io_socket *socket, struct slice data);
@@ -57,4 +68,15 @@ struct io_backend {
 
 struct io {
     const struct io_backend *backend;
+    struct io *inner; /* that it stands in front of; NULL: it is a machine */
 };
+
+/* The io with this backend, among `io` and those behind it; NULL: there is none. */
+struct io *io_find(struct io *io, const struct io_backend *backend);
+
+/* Gives up a connection, right before an io_wait.  False: not now, something of it is under way.
+ * The socket stays, to be asked what it is, and to be closed before the one that it has become. */
+MUST_USE bool io_socket_detach(struct io *io, struct io_socket *socket, struct io_wire *out);
+/* Takes it over, whatever the result, and begins to receive. */
+MUST_USE int io_socket_attach(struct io *io, const struct io_wire *wire, void *owner,
+                              struct io_socket **out_socket);

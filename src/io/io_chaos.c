@@ -60,7 +60,6 @@ struct late_file {
 
 struct chaos_io {
     struct io io;
-    struct io *inner;
     struct faults faults;
     struct toward *links;
     size_t held; /* bytes that wait on all links */
@@ -81,11 +80,6 @@ static struct chaos_io *chaos_of(struct io *io)
 struct faults *io_faults(struct io *io)
 {
     return io->backend == &chaos_backend ? &chaos_of(io)->faults : NULL;
-}
-
-struct io *io_below_chaos(struct io *io)
-{
-    return io->backend == &chaos_backend ? chaos_of(io)->inner : io;
 }
 
 static uint64_t earlier(uint64_t a, uint64_t b)
@@ -122,9 +116,9 @@ static void toward_listen(struct chaos_io *chaos, struct toward *link)
     if (is_deaf != link->is_deaf) {
         link->is_deaf = is_deaf;
         if (is_deaf) {
-            io_recv_pause(chaos->inner, link->socket);
+            io_recv_pause(chaos->io.inner, link->socket);
         } else {
-            io_recv_resume(chaos->inner, link->socket);
+            io_recv_resume(chaos->io.inner, link->socket);
         }
     }
 }
@@ -160,11 +154,11 @@ static uint64_t release_ns(const struct chaos_io *chaos, uint64_t now_ns)
  * the standby sends (io/linux/io_standby.h). */
 static void toward_flush(struct chaos_io *chaos, struct toward *link)
 {
-    uint64_t until_ns = release_ns(chaos, io_clock_ns(chaos->inner));
+    uint64_t until_ns = release_ns(chaos, io_clock_ns(chaos->io.inner));
     while (link->first != NULL && link->first->due_ns <= until_ns && !link->is_full &&
            link->error == 0 && !is_cut(chaos, link, FAULT_OUT)) {
         struct late_bytes *bytes = link->first;
-        int64_t sent = io_send(chaos->inner, link->socket,
+        int64_t sent = io_send(chaos->io.inner, link->socket,
                                slice_make(bytes->data + bytes->sent, bytes->size - bytes->sent));
         if (sent < 0) {
             link->error = sent;
@@ -187,11 +181,11 @@ static int64_t chaos_send(struct io *io, struct io_socket *socket, struct slice 
 {
     struct chaos_io *chaos = chaos_of(io);
     if (LIKELY(faults_active(&chaos->faults) == 0 && chaos->held == 0)) {
-        return io_send(chaos->inner, socket, data);
+        return io_send(chaos->io.inner, socket, data);
     }
     struct toward *link = toward_find(chaos, socket);
     if (link == NULL) {
-        return io_send(chaos->inner, socket, data);
+        return io_send(chaos->io.inner, socket, data);
     }
     if (link->error != 0) {
         return link->error;
@@ -202,7 +196,7 @@ static int64_t chaos_send(struct io *io, struct io_socket *socket, struct slice 
     if (taken == 0) {
         return 0;
     }
-    uint64_t due_ns = io_clock_ns(chaos->inner) + faults_stream_delay_ns(&chaos->faults);
+    uint64_t due_ns = io_clock_ns(chaos->io.inner) + faults_stream_delay_ns(&chaos->faults);
     struct late_bytes *bytes = mem_alloc(sizeof(*bytes) + taken);
     *bytes = (struct late_bytes){ .due_ns = due_ns > link->due_ns ? due_ns : link->due_ns,
                                   .size = taken };
@@ -236,7 +230,7 @@ static void chaos_close(struct io *io, struct io_socket *socket)
     for (struct late_packet *packet = chaos->packets; packet != NULL; packet = packet->next) {
         packet->socket = packet->socket == socket ? NULL : packet->socket;
     }
-    io_close(chaos->inner, socket);
+    io_close(chaos->io.inner, socket);
 }
 
 /* What a link's owner has to be told that does not come from the io behind. */
@@ -287,7 +281,7 @@ static int chaos_datagram_send(struct io *io, struct io_socket *socket, const ch
         return 0; /* it is on its way, which promises nothing */
     }
     if (delay_ns == 0) {
-        return io_datagram_send(chaos->inner, socket, host, port, data);
+        return io_datagram_send(chaos->io.inner, socket, host, port, data);
     }
     struct late_packet *packet = mem_alloc(sizeof(*packet) + data.size);
     *packet = (struct late_packet){ .next = chaos->packets,
@@ -311,7 +305,7 @@ static void packets_flush(struct chaos_io *chaos)
             continue;
         }
         if (packet->socket != NULL) {
-            int sent = io_datagram_send(chaos->inner, packet->socket, packet->host, packet->port,
+            int sent = io_datagram_send(chaos->io.inner, packet->socket, packet->host, packet->port,
                                         slice_make(packet->data, packet->size));
             (void)sent; /* packets may be lost */
         }
@@ -373,7 +367,7 @@ static bool file_ends(const struct chaos_io *chaos, struct io_file_op *op)
 static int64_t chaos_file_run(struct io *io, struct io_file_op *op)
 {
     const struct chaos_io *chaos = chaos_of(io);
-    return file_ends(chaos, op) ? op->result : io_file_run(chaos->inner, op);
+    return file_ends(chaos, op) ? op->result : io_file_run(chaos->io.inner, op);
 }
 
 static void file_hold(struct chaos_io *chaos, struct io_file_op *op, uint64_t ended_ns)
@@ -392,7 +386,7 @@ static void chaos_file_submit(struct io *io, struct io_file_op *op)
     if (file_ends(chaos, op)) {
         file_hold(chaos, op, /* ended_ns= */ 0);
     } else {
-        io_file_submit(chaos->inner, op);
+        io_file_submit(chaos->io.inner, op);
     }
 }
 
@@ -422,7 +416,7 @@ static bool file_next(struct chaos_io *chaos, struct io_event *out)
 
 static void chaos_step(struct chaos_io *chaos)
 {
-    faults_step(&chaos->faults, io_clock_ns(chaos->inner));
+    faults_step(&chaos->faults, io_clock_ns(chaos->io.inner));
     for (struct toward *link = chaos->links; link != NULL; link = link->next) {
         toward_listen(chaos, link);
         toward_flush(chaos, link);
@@ -477,7 +471,7 @@ static void chaos_wait(struct io *io, uint64_t deadline_ns)
     struct chaos_io *chaos = chaos_of(io);
     chaos_step(chaos);
     deadline_ns = has_own(chaos) ? 0 : earlier(deadline_ns, chaos_deadline_ns(chaos));
-    io_wait(chaos->inner, deadline_ns);
+    io_wait(chaos->io.inner, deadline_ns);
     chaos->has_waited = true;
 }
 
@@ -485,7 +479,7 @@ static void chaos_yield(struct io *io)
 {
     struct chaos_io *chaos = chaos_of(io);
     chaos_step(chaos);
-    io_yield(chaos->inner);
+    io_yield(chaos->io.inner);
     chaos->has_waited = true;
 }
 
@@ -530,7 +524,7 @@ static bool chaos_next(struct io *io, struct io_event *out_event)
     if (own_next(chaos, out_event)) {
         return true;
     }
-    while (io_next(chaos->inner, out_event)) {
+    while (io_next(chaos->io.inner, out_event)) {
         if (event_passes(chaos, out_event)) {
             return true;
         }
@@ -542,7 +536,7 @@ static bool chaos_next(struct io *io, struct io_event *out_event)
 static bool chaos_poll(struct io *io, struct io_socket *socket, struct buffer *room,
                        struct io_event *out_event)
 {
-    return io_poll(chaos_of(io)->inner, socket, room, out_event);
+    return io_poll(io->inner, socket, room, out_event);
 }
 
 static void chaos_free(struct io *io)
@@ -561,7 +555,7 @@ static void chaos_free(struct io *io)
         mem_free(chaos->files);
         chaos->files = next;
     }
-    io_free(chaos->inner);
+    io_free(chaos->io.inner);
     mem_free(chaos);
 }
 
@@ -569,124 +563,129 @@ static void chaos_free(struct io *io)
 
 static uint64_t chaos_clock_ns(struct io *io)
 {
-    return io_clock_ns(chaos_of(io)->inner);
+    return io_clock_ns(io->inner);
 }
 
 static uint64_t chaos_wall_us(struct io *io)
 {
     struct chaos_io *chaos = chaos_of(io);
-    return io_wall_us(chaos->inner) + (uint64_t)(faults_clock_ms(&chaos->faults) * 1000);
+    return io_wall_us(chaos->io.inner) + (uint64_t)(faults_clock_ms(&chaos->faults) * 1000);
 }
 
 static uint64_t chaos_random(struct io *io)
 {
-    return io_random(chaos_of(io)->inner);
+    return io_random(io->inner);
 }
 
 static void chaos_machine_boot(struct io *io, char *out)
 {
-    io_machine_boot(chaos_of(io)->inner, out);
+    io_machine_boot(io->inner, out);
 }
 
 static bool chaos_is_virtual(struct io *io)
 {
-    return io_is_virtual(chaos_of(io)->inner);
+    return io_is_virtual(io->inner);
 }
 
 /* The threads of a start meet no faults: these come by command, when all is loaded. */
 static uint32_t chaos_processors(struct io *io)
 {
-    return io_processors(chaos_of(io)->inner);
+    return io_processors(io->inner);
 }
 
 static struct io_quota chaos_quota(struct io *io)
 {
-    return io_quota(chaos_of(io)->inner);
+    return io_quota(io->inner);
 }
 
 static int chaos_notify(struct io *io, const char *state)
 {
-    return io_notify(chaos_of(io)->inner, state);
+    return io_notify(io->inner, state);
 }
 
 static void chaos_wake(struct io *io)
 {
-    io_wake(chaos_of(io)->inner);
+    io_wake(io->inner);
 }
 
 static int chaos_listen(struct io *io, const char *host, uint16_t port, void *owner,
                         struct io_socket **out_socket)
 {
-    return io_listen(chaos_of(io)->inner, host, port, owner, out_socket);
+    return io_listen(io->inner, host, port, owner, out_socket);
 }
 
 static int chaos_connect(struct io *io, const char *host, uint16_t port, void *owner,
                          struct io_socket **out_socket)
 {
-    return io_connect(chaos_of(io)->inner, host, port, owner, out_socket);
+    return io_connect(io->inner, host, port, owner, out_socket);
 }
 
 static void chaos_socket_own(struct io *io, struct io_socket *socket, void *owner)
 {
-    io_socket_own(chaos_of(io)->inner, socket, owner);
+    io_socket_own(io->inner, socket, owner);
 }
 
 static void chaos_socket_role(struct io *io, struct io_socket *socket, enum io_role role)
 {
-    io_socket_role(chaos_of(io)->inner, socket, role);
+    io_socket_role(io->inner, socket, role);
 }
 
 static struct io_security chaos_socket_security(struct io *io, struct io_socket *socket,
                                                 struct buffer *out_name)
 {
-    return io_socket_security(chaos_of(io)->inner, socket, out_name);
+    return io_socket_security(io->inner, socket, out_name);
+}
+
+static bool chaos_socket_is_drained(struct io *io, struct io_socket *socket)
+{
+    return io_socket_is_drained(io->inner, socket);
 }
 
 static void chaos_recv_pause(struct io *io, struct io_socket *socket)
 {
-    io_recv_pause(chaos_of(io)->inner, socket);
+    io_recv_pause(io->inner, socket);
 }
 
 static void chaos_recv_resume(struct io *io, struct io_socket *socket)
 {
-    io_recv_resume(chaos_of(io)->inner, socket);
+    io_recv_resume(io->inner, socket);
 }
 
 static int chaos_datagram_open(struct io *io, const char *host, uint16_t port, void *owner,
                                struct io_socket **out_socket)
 {
-    return io_datagram_open(chaos_of(io)->inner, host, port, owner, out_socket);
+    return io_datagram_open(io->inner, host, port, owner, out_socket);
 }
 
 static void chaos_datagram_from(struct io *io, struct io_socket *socket, char *out, size_t size)
 {
-    io_datagram_from(chaos_of(io)->inner, socket, out, size);
+    io_datagram_from(io->inner, socket, out, size);
 }
 
 static void chaos_socket_name(struct io *io, struct io_socket *socket, bool remote, char *out,
                               size_t size)
 {
-    io_socket_name(chaos_of(io)->inner, socket, remote, out, size);
+    io_socket_name(io->inner, socket, remote, out, size);
 }
 
 static uint16_t chaos_socket_port(struct io *io, struct io_socket *socket)
 {
-    return io_socket_port(chaos_of(io)->inner, socket);
+    return io_socket_port(io->inner, socket);
 }
 
 static int chaos_socket_descriptor(struct io *io, struct io_socket *socket)
 {
-    return io_socket_descriptor(chaos_of(io)->inner, socket);
+    return io_socket_descriptor(io->inner, socket);
 }
 
 static uint32_t chaos_socket_silent_ms(struct io *io, struct io_socket *socket)
 {
-    return io_socket_silent_ms(chaos_of(io)->inner, socket);
+    return io_socket_silent_ms(io->inner, socket);
 }
 
 static uint32_t chaos_connections_limit(struct io *io, uint32_t wanted)
 {
-    return io_connections_limit(chaos_of(io)->inner, wanted);
+    return io_connections_limit(io->inner, wanted);
 }
 
 static const struct io_backend chaos_backend = {
@@ -708,6 +707,7 @@ static const struct io_backend chaos_backend = {
     .connect = chaos_connect,
     .socket_own = chaos_socket_own,
     .socket_role = chaos_socket_role,
+    .socket_is_drained = chaos_socket_is_drained,
     .socket_security = chaos_socket_security,
     .recv_pause = chaos_recv_pause,
     .recv_resume = chaos_recv_resume,
@@ -729,8 +729,7 @@ static const struct io_backend chaos_backend = {
 struct io *io_chaos_new(struct io *inner)
 {
     struct chaos_io *chaos = mem_zalloc(sizeof(*chaos));
-    chaos->io.backend = &chaos_backend;
-    chaos->inner = inner;
+    chaos->io = (struct io){ &chaos_backend, inner };
     faults_init(&chaos->faults, io_random(inner));
     faults_step(&chaos->faults, io_clock_ns(inner));
     return &chaos->io;

@@ -33,8 +33,6 @@ struct faults;
 struct io *io_chaos_new(struct io *inner);
 /* The plan that it obeys, which may be changed at any time; NULL: this io is not one of these. */
 struct faults *io_faults(struct io *io);
-/* The io that it has taken over; any other io is its own answer. */
-struct io *io_below_chaos(struct io *io);
 
 /* The node at the other end of a connection, or to which the next packet of a UDP socket goes.
  * `owner`: the connection's; NULL: a UDP socket.  False: no connection with that node can have been

@@ -13,6 +13,7 @@
 #include "io/io_chaos.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
+#include "io/threads/io_threads.h"
 #include "node/node.h"
 #include "node/node_load.h"
 #include "node/node_tls.h"
@@ -45,6 +46,9 @@ static void facts_of_build(const struct node *node, struct host_facts *out)
     out->run_id = node->run_id;
     out->executable = "minidb";
     out->config_file = node->config->file;
+    struct io_threads_stats threads = io_threads_stats(node->io);
+    out->io_threads = threads.threads;
+    out->io_threaded_clients = threads.connections;
     out->io_backend = io_backend_name(node->io);
     out->compiler = __VERSION__;
     out->allocator = mem_allocator_name();

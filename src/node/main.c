@@ -12,6 +12,7 @@
 #include "io/io_chaos.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
+#include "io/threads/io_threads.h"
 #include "node/check.h"
 #include "node/node.h"
 #include "node/node_tls.h"
@@ -320,6 +321,11 @@ static struct io *machine_wrap(struct io *io, const struct config *config,
         struct io_tls *tls = io_tls_new(io, log);
         io_tls_set_policy(tls, policy);
         io = io_tls_io(tls);
+    }
+    bool is_given = config->io_threads != 0;
+    uint32_t threads = is_given ? config->io_threads : io_threads_suited(io_processors(io));
+    if (threads > 1) {
+        io = io_threads_new(io, threads - 1, /* is_eager= */ is_given, log);
     }
     return config->chaos ? io_chaos_new(io) : io;
 }

@@ -5,7 +5,7 @@
  * stream keeps the one that it began with.  Sessions are resumed only within the context that made
  * them, so a replaced authority lets nobody back in.
  *
- * A context and its streams belong to one thread.
+ * A context belongs to one thread.  A stream whose handshake is over may move to another one.
  *
  * Read next: tls_stream.h.
  */
@@ -15,6 +15,7 @@
 #include "base/compiler.h"
 
 #include <openssl/types.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -41,7 +42,7 @@ struct tls_settings {
 struct tls_context {
     SSL_CTX *ssl;
     struct bio_method_st *wire; /* made by the first stream */
-    uint32_t references;
+    atomic_uint references;
     bool is_server, demands_server_usage;
     /* In seconds since 1970; 0: there is none. */
     int64_t expiry_s;           /* of the first to expire in cert_file */

@@ -213,6 +213,12 @@ void tls_stream_free(struct tls_stream *stream)
     mem_free(stream);
 }
 
+void tls_stream_rewire(struct tls_stream *stream, tls_wire_send *send, void *owner)
+{
+    stream->send = send;
+    stream->owner = owner;
+}
+
 /* ── receiving ───────────────────────────────────────────────────────────────────────────────── */
 
 /* What a call of OpenSSL that has returned no success means. */

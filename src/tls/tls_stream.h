@@ -33,6 +33,8 @@ struct tls_stream *tls_stream_new(struct tls_context *context, const char *name,
                                   tls_wire_send *send, void *owner);
 /* Says goodbye if the wire has room.  NULL is allowed. */
 void tls_stream_free(struct tls_stream *stream);
+/* Its bytes leave another way from now on. */
+void tls_stream_rewire(struct tls_stream *stream, tls_wire_send *send, void *owner);
 
 enum tls_result {
     TLS_OPEN,

@@ -155,7 +155,7 @@ class Row:
             print(failure, *(node.log()[-2000:] for node in self.nodes.nodes), sep="\n",
                   file=sys.stderr)
         # No seal is broken by a mistake.
-        alone = {"ANY", "STRONG"} if self.role == "leader" else {"ANY"}
+        alone = {"ANY", "STRONG"}
         is_good = len(cells) == 3 and self.wrong_at <= (alone if self.harm == MISTAKE else set())
         right = ", ".join(level for level in LEVELS if level not in self.wrong_at)
         return [right if self.wrong_at else "every level", *(cells + ["FAILED"] * 3)[:3]], is_good

@@ -17,7 +17,7 @@
  *   operators              bind port requirepass loglevel logfile daemonize hz tcp-backlog
  *                          tcp-keepalive maxclients client-output-buffer-limit
  *                          latency-monitor-threshold slowlog-max-len slowlog-log-slower-than
- *                          cluster-enabled cluster-node-timeout io-threads
+ *                          cluster-enabled cluster-node-timeout
  *                          lazyfree-lazy-* proto-max-bulk-len busy-reply-threshold lua-time-limit
  *                          enable-debug-command stop-writes-on-bgsave-error maxmemory-samples
  *                          repl-backlog-size min-replicas-to-write protected-mode
@@ -89,6 +89,7 @@ struct host_facts {
     uint64_t clock_steps;        /* times that it was set since the start */
     int64_t clock_step_ms;       /* by how much the last time */
     const char *version, *git_revision, *build_id, *node_id, *run_id, *executable, *config_file;
+    uint32_t io_threads, io_threaded_clients; /* beside the loop's; that they serve */
     const char *io_backend, *compiler, *allocator, *aof_sync_name;
     const char *os;     /* "Linux 6.1.0 x86_64" */
     bool is_by_systemd; /* it is told how the node is */

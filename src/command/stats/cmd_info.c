@@ -263,7 +263,9 @@ static void info_server(struct info *info)
     line_number(info, "lru_clock", facts->now_ms / 1000 & 0xffffff);
     line_text(info, "executable", facts->executable);
     line_text(info, "config_file", facts->config_file);
-    line_number(info, "io_threads_active", 0);
+    line_number(info, "io_threads_active", facts->io_threaded_clients > 0);
+    line_number(info, "io_threads_started", facts->io_threads);
+    line_number(info, "io_threaded_clients", facts->io_threaded_clients);
     info_faults(info);
 }
 

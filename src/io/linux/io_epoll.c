@@ -37,6 +37,7 @@
 #include "io/linux/io_file.h"
 #include "io/linux/io_in_place.h"
 #include "io/linux/io_machine.h"
+#include "io/linux/io_make.h"
 #include "io/linux/io_names.h"
 #include "io/linux/io_notify.h"
 #include "io/linux/io_worker.h"
@@ -59,7 +60,6 @@ enum {
     ACCEPTS_MAX = 64,      /* new connections per io_wait: the others want a turn too */
     DATAGRAMS_MAX = 64,    /* packets per io_wait, likewise */
     ACCEPT_PAUSE_MS = 100, /* how long a listener rests when the machine has no descriptors */
-    LISTEN_BACKLOG = 4096, /* the kernel cuts it to net.core.somaxconn */
     RANDOM_POOL = 64,      /* random words fetched at a time */
 };
 
@@ -71,6 +71,7 @@ enum socket_state {
     SOCKET_CONNECTING,
     SOCKET_OPEN,
     SOCKET_DATAGRAM,
+    SOCKET_DETACHED, /* its descriptor is another io's */
     SOCKET_CLOSED
 };
 
@@ -378,6 +379,7 @@ static bool socket_next(struct epoll_io *epoll, struct epoll_event *ready, struc
         return open_next(epoll, ready, out);
     case SOCKET_DATAGRAM:
         return datagram_next(epoll, socket, out);
+    case SOCKET_DETACHED:
     case SOCKET_CLOSED:
         return false;
     }
@@ -605,32 +607,6 @@ static uint32_t socket_wanted(const struct io_socket *socket)
     return wanted != 0 ? wanted : (uint32_t)EPOLLET;
 }
 
-static void option_set(int fd, int level, int option, int value)
-{
-    (void)setsockopt(fd, level, option, &value, sizeof(value)); /* each is a refinement only */
-}
-
-/* Connections inherit these from their listener, so an accept costs no further calls. */
-static void options_set(int fd)
-{
-    option_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    option_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1); /* finds peers that vanished: 300 s + 3 * 100 s */
-    option_set(fd, IPPROTO_TCP, TCP_KEEPIDLE, 300);
-    option_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, 100);
-    option_set(fd, IPPROTO_TCP, TCP_KEEPCNT, 3);
-}
-
-/* A non-blocking TCP socket for `address`, or -errno. */
-static int socket_make(const struct io_address *address)
-{
-    int fd = socket(address->storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return -errno;
-    }
-    options_set(fd);
-    return fd;
-}
-
 /* Where this machine is to listen. */
 static int own_address(struct epoll_io *epoll, const char *host, uint16_t port,
                        struct io_address *out)
@@ -645,19 +621,9 @@ static int epoll_listen(struct io *io, const char *host, uint16_t port, void *ow
 {
     struct io_address address;
     int result = own_address(epoll_from(io), host, port, &address);
-    int fd = result < 0 ? result : socket_make(&address);
+    int fd = result < 0 ? result : io_make_listener(&address);
     if (fd < 0) {
         return fd;
-    }
-    option_set(fd, SOL_SOCKET, SO_REUSEADDR, 1); /* a restart need not wait for TIME_WAIT */
-    if (address.storage.ss_family == AF_INET6) {
-        option_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1); /* "::" and "0.0.0.0" side by side */
-    }
-    if (bind(fd, (const struct sockaddr *)&address.storage, address.size) != 0 ||
-        listen(fd, LISTEN_BACKLOG) != 0) {
-        int error = errno;
-        (void)close(fd);
-        return -error;
     }
     result = socket_register(epoll_from(io), fd, SOCKET_LISTENING, EPOLLIN, out_socket);
     if (result == 0) {
@@ -674,7 +640,7 @@ static int epoll_connect(struct io *io, const char *host, uint16_t port, void *o
     if (result < 0 && text_is_host_name(host)) {
         result = io_names_find(epoll_from(io)->names, host, port, &address);
     }
-    int fd = result < 0 ? result : socket_make(&address);
+    int fd = result < 0 ? result : io_make_stream(&address);
     if (fd < 0) {
         return fd;
     }
@@ -712,6 +678,28 @@ static void epoll_socket_own(struct io *io, struct io_socket *socket, void *owne
     epoll_recv_resume(io, socket);
 }
 
+static bool epoll_socket_detach(struct io *io, struct io_socket *socket, struct io_wire *out)
+{
+    if (socket->state != SOCKET_OPEN || socket->recv_ended || socket->send_wanted ||
+        epoll_ctl(epoll_from(io)->epoll_fd, EPOLL_CTL_DEL, socket->fd, NULL) != 0) {
+        return false;
+    }
+    socket->state = SOCKET_DETACHED;
+    out->descriptor = socket->fd;
+    return true;
+}
+
+static int epoll_socket_attach(struct io *io, const struct io_wire *wire, void *owner,
+                               struct io_socket **out_socket)
+{
+    int result =
+        socket_register(epoll_from(io), wire->descriptor, SOCKET_OPEN, EPOLLIN, out_socket);
+    if (result == 0) {
+        (*out_socket)->owner = owner;
+    }
+    return result;
+}
+
 static int64_t epoll_send(struct io *io, struct io_socket *socket, struct slice data)
 {
     ASSERT(socket->state != SOCKET_CLOSED);
@@ -733,30 +721,12 @@ static int64_t epoll_send(struct io *io, struct io_socket *socket, struct slice 
     return sent < 0 ? 0 : sent;
 }
 
-/* A non-blocking UDP socket bound to `address`, or -errno. */
-static int datagram_make(const struct io_address *address)
-{
-    int fd = socket(address->storage.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return -errno;
-    }
-    if (address->storage.ss_family == AF_INET6) {
-        option_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
-    }
-    if (bind(fd, (const struct sockaddr *)&address->storage, address->size) != 0) {
-        int error = errno;
-        (void)close(fd);
-        return -error;
-    }
-    return fd;
-}
-
 static int epoll_datagram_open(struct io *io, const char *host, uint16_t port, void *owner,
                                struct io_socket **out_socket)
 {
     struct io_address address;
     int result = own_address(epoll_from(io), host, port, &address);
-    int fd = result < 0 ? result : datagram_make(&address);
+    int fd = result < 0 ? result : io_make_datagram(&address);
     if (fd < 0) {
         return fd;
     }
@@ -796,7 +766,9 @@ static void epoll_close(struct io *io, struct io_socket *socket)
     struct epoll_io *epoll = epoll_from(io);
     ASSERT(socket->state != SOCKET_CLOSED);
     list_remove(socket_list(epoll, socket), socket);
-    (void)close(socket->fd); /* leaves the epoll set with its last descriptor */
+    if (socket->state != SOCKET_DETACHED) {
+        (void)close(socket->fd); /* leaves the epoll set with its last descriptor */
+    }
     socket->fd = -1;
     socket->state = SOCKET_CLOSED;
     list_add(&epoll->closed, socket);
@@ -955,6 +927,8 @@ static const struct io_backend epoll_backend = {
     .listen = epoll_listen,
     .connect = epoll_connect,
     .socket_own = epoll_socket_own,
+    .socket_detach = epoll_socket_detach,
+    .socket_attach = epoll_socket_attach,
     .recv_pause = epoll_recv_pause,
     .recv_resume = epoll_recv_resume,
     .send = epoll_send,

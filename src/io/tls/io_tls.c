@@ -1,5 +1,5 @@
 /*
- * io_tls.c — see io_tls.h.  Order: lists, handshakes, events, sockets, the rest.
+ * io_tls.c — see io_tls.h.  Order: lists, handshakes, events, sockets.
  *
  * Each socket that is handed out stands for one of the inner io, and is that one's owner.
  *
@@ -17,8 +17,7 @@
 #include "base/buffer.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "io/io_backend.h"
-#include "io/io_chaos.h"
+#include "io/io_pass.h"
 #include "io/log.h"
 #include "tls/tls_context.h"
 #include "tls/tls_stream.h"
@@ -39,8 +38,8 @@ enum list {
 };
 
 struct io_socket {
-    struct io_tls *tls;
     struct io_socket *inner; /* of the inner io: only that knows what it is */
+    struct io_tls *tls;
     void *owner;
     struct tls_stream *stream;
     enum state state;
@@ -56,6 +55,8 @@ struct io_socket {
     const char *failure; /* static, or the stream's; NULL: none */
     struct buffer stash; /* received, and not looked at yet */
     struct buffer host;  /* that was dialed, with its NUL */
+    struct buffer name;  /* once it is detached: of its certificate ... */
+    bool has_name;       /* ... if that has one */
     uint16_t port;
     struct {
         struct io_socket *previous, *next;
@@ -65,7 +66,6 @@ struct io_socket {
 
 struct io_tls {
     struct io io;
-    struct io *inner;
     struct log *log;
     struct io_tls_policy policy;
     struct io_tls_stats stats;
@@ -125,9 +125,9 @@ static void socket_steer(struct io_socket *socket)
 {
     bool has_stash = socket->stash.size > 0;
     if (socket->is_paused || socket->has_ended || has_stash) {
-        io_recv_pause(socket->tls->inner, socket->inner);
+        io_recv_pause(socket->tls->io.inner, socket->inner);
     } else {
-        io_recv_resume(socket->tls->inner, socket->inner);
+        io_recv_resume(socket->tls->io.inner, socket->inner);
     }
     (has_stash && !socket->is_paused ? list_add : list_remove)(socket, LIST_QUEUED);
     bool is_due = socket->owes_end && (!socket->is_paused || socket->owes_connect);
@@ -140,13 +140,13 @@ static void socket_steer(struct io_socket *socket)
 static void complain(struct io_socket *socket)
 {
     struct io_tls *tls = socket->tls;
-    uint64_t now_ns = io_clock_ns(tls->inner);
+    uint64_t now_ns = io_clock_ns(tls->io.inner);
     if (now_ns < tls->complaint_ns) {
         tls->complaints_left_out++;
         return;
     }
     char address[64];
-    io_socket_name(tls->inner, socket->inner, /* remote= */ true, address, sizeof(address));
+    io_socket_name(tls->io.inner, socket->inner, /* remote= */ true, address, sizeof(address));
     log_event(
         tls->log, LOG_WARN, "tls_failed", LOG_STR(socket->host.size > 0 ? "to" : "from", address),
         LOG_STR("reason", socket->failure),
@@ -176,13 +176,13 @@ static void socket_fail(struct io_socket *socket, const char *why)
 static int64_t wire_send(void *owner, struct slice bytes)
 {
     struct io_socket *socket = owner;
-    return io_send(socket->tls->inner, socket->inner, bytes);
+    return io_send(socket->tls->io.inner, socket->inner, bytes);
 }
 
 static void handshake_time(struct io_socket *socket)
 {
     if (!socket->links[LIST_HANDSHAKES].is_listed) {
-        socket->begun_ns = io_clock_ns(socket->tls->inner);
+        socket->begun_ns = io_clock_ns(socket->tls->io.inner);
         list_add(socket, LIST_HANDSHAKES);
     }
 }
@@ -190,7 +190,7 @@ static void handshake_time(struct io_socket *socket)
 /* Ends those that took too long.  Returns when the next one has. */
 static uint64_t handshakes_expire(struct io_tls *tls)
 {
-    uint64_t now_ns = io_clock_ns(tls->inner);
+    uint64_t now_ns = io_clock_ns(tls->io.inner);
     struct io_socket *oldest = NULL;
     while ((oldest = tls->lists[LIST_HANDSHAKES].first) != NULL) {
         bool is_crowded =
@@ -207,7 +207,7 @@ static uint64_t handshakes_expire(struct io_tls *tls)
 /* The other side speaks no TLS, and need not. */
 static void dial_plain(struct io_socket *socket)
 {
-    struct io *inner = socket->tls->inner;
+    struct io *inner = socket->tls->io.inner;
     struct io_socket *again = NULL;
     int status = io_connect(inner, socket->host.data, socket->port, socket, &again);
     if (status < 0) {
@@ -428,7 +428,7 @@ static bool tls_next(struct io *io, struct io_event *out_event)
     if (ended_next(tls, out_event)) {
         return true;
     }
-    while (io_next(tls->inner, out_event)) {
+    while (io_next(tls->io.inner, out_event)) {
         if (on_event(out_event)) {
             return true;
         }
@@ -444,7 +444,7 @@ static bool tls_poll(struct io *io, struct io_socket *socket, struct buffer *roo
     struct buffer lent = tls->plain;
     struct buffer received = { 0 };
     tls->plain = *room;
-    bool is_event = io_poll(tls->inner, socket->inner, &received, out_event);
+    bool is_event = io_poll(tls->io.inner, socket->inner, &received, out_event);
     tls->steps_left = TLS_HANDSHAKE_STEPS_PER_TURN;
     is_event = is_event && on_event(out_event);
     bool is_plain = is_event && out_event->data == received.data;
@@ -467,13 +467,13 @@ static uint64_t turn_begin(struct io_tls *tls)
 static void tls_wait(struct io *io, uint64_t deadline_ns)
 {
     uint64_t own_ns = turn_begin(tls_of(io));
-    io_wait(tls_of(io)->inner, own_ns < deadline_ns ? own_ns : deadline_ns);
+    io_wait(io->inner, own_ns < deadline_ns ? own_ns : deadline_ns);
 }
 
 static void tls_yield(struct io *io)
 {
     (void)turn_begin(tls_of(io));
-    io_yield(tls_of(io)->inner);
+    io_yield(io->inner);
 }
 
 /* ── sockets ─────────────────────────────────────────────────────────────────────────────────── */
@@ -484,13 +484,14 @@ static void tls_close(struct io *io, struct io_socket *socket)
     tls->stats.connections -= socket->state == STATE_ENCRYPTED;
     tls_stream_free(socket->stream);
     if (socket->inner != NULL) {
-        io_close(tls->inner, socket->inner);
+        io_close(tls->io.inner, socket->inner);
     }
     for (unsigned list = 0; list < LISTS; list++) {
         list_remove(socket, (enum list)list);
     }
     buffer_free(&socket->stash);
     buffer_free(&socket->host);
+    buffer_free(&socket->name);
     mem_free(socket);
 }
 
@@ -510,7 +511,7 @@ static int tls_listen(struct io *io, const char *host, uint16_t port, void *owne
                       struct io_socket **out_socket)
 {
     struct io_socket *socket = socket_new(tls_of(io), STATE_PLAIN, owner);
-    int status = io_listen(tls_of(io)->inner, host, port, socket, &socket->inner);
+    int status = io_listen(io->inner, host, port, socket, &socket->inner);
     return socket_opened(socket, status, out_socket);
 }
 
@@ -521,7 +522,7 @@ static int tls_connect(struct io *io, const char *host, uint16_t port, void *own
     buffer_append(&socket->host, host, strlen(host) + 1);
     socket->port = port;
     socket->owes_connect = true;
-    int status = io_connect(tls_of(io)->inner, host, port, socket, &socket->inner);
+    int status = io_connect(io->inner, host, port, socket, &socket->inner);
     return socket_opened(socket, status, out_socket);
 }
 
@@ -529,14 +530,14 @@ static int tls_datagram_open(struct io *io, const char *host, uint16_t port, voi
                              struct io_socket **out_socket)
 {
     struct io_socket *socket = socket_new(tls_of(io), STATE_PLAIN, owner);
-    int status = io_datagram_open(tls_of(io)->inner, host, port, socket, &socket->inner);
+    int status = io_datagram_open(io->inner, host, port, socket, &socket->inner);
     return socket_opened(socket, status, out_socket);
 }
 
 static void tls_socket_own(struct io *io, struct io_socket *socket, void *owner)
 {
     socket->owner = owner;
-    io_socket_own(tls_of(io)->inner, socket->inner, socket);
+    io_socket_own(io->inner, socket->inner, socket);
 }
 
 static void tls_socket_role(struct io *io, struct io_socket *socket, enum io_role role)
@@ -550,12 +551,50 @@ static struct io_security tls_socket_security(struct io *io, struct io_socket *s
 {
     (void)io;
     bool is_encrypted = socket->state == STATE_ENCRYPTED;
-    return (struct io_security){
-        .is_encrypted = is_encrypted,
-        .has_name =
-            is_encrypted && out_name != NULL && tls_stream_common_name(socket->stream, out_name),
-        .failure = socket->failure,
-    };
+    bool has_name = socket->has_name && out_name != NULL;
+    if (has_name) {
+        buffer_append_slice(out_name, buffer_slice(&socket->name));
+    } else if (is_encrypted && out_name != NULL && socket->stream != NULL) {
+        has_name = tls_stream_common_name(socket->stream, out_name);
+    }
+    return (struct io_security){ is_encrypted, has_name, socket->failure };
+}
+
+static bool tls_socket_detach(struct io *io, struct io_socket *socket, struct io_wire *out)
+{
+    bool is_quiet = socket->state == STATE_PLAIN ||
+                    (socket->state == STATE_ENCRYPTED && !tls_stream_has_output(socket->stream));
+    if (!is_quiet || socket->has_ended || socket->wants_ready || socket->stash.size > 0 ||
+        !io_socket_detach(io->inner, socket->inner, out)) {
+        return false;
+    }
+    socket->has_name =
+        socket->stream != NULL && tls_stream_common_name(socket->stream, &socket->name);
+    out->stream = socket->stream;
+    socket->stream = NULL;
+    return true;
+}
+
+static int64_t wire_gone(void *owner, struct slice bytes)
+{
+    (void)owner;
+    (void)bytes;
+    return -EPIPE;
+}
+
+static int tls_socket_attach(struct io *io, const struct io_wire *wire, void *owner,
+                             struct io_socket **out_socket)
+{
+    struct io_tls *tls = tls_of(io);
+    bool is_encrypted = wire->stream != NULL;
+    struct io_socket *socket = socket_new(tls, is_encrypted ? STATE_ENCRYPTED : STATE_PLAIN, owner);
+    int status = io_socket_attach(io->inner, wire, socket, &socket->inner);
+    socket->stream = wire->stream;
+    if (is_encrypted) {
+        tls_stream_rewire(socket->stream, status == 0 ? wire_send : wire_gone, socket);
+        tls->stats.connections++;
+    }
+    return socket_opened(socket, status, out_socket);
 }
 
 static void tls_recv_pause(struct io *io, struct io_socket *socket)
@@ -584,8 +623,7 @@ static int64_t tls_send(struct io *io, struct io_socket *socket, struct slice da
     if (socket->state == STATE_UNDECIDED && rule_of(socket)->mode != IO_TLS_YES) {
         socket->state = STATE_PLAIN;
     }
-    return socket->state == STATE_PLAIN ? io_send(tls_of(io)->inner, socket->inner, data)
-                                        : -ENOTCONN;
+    return socket->state == STATE_PLAIN ? io_send(io->inner, socket->inner, data) : -ENOTCONN;
 }
 
 static void tls_free(struct io *io)
@@ -596,140 +634,40 @@ static void tls_free(struct io *io)
         next = socket->links[LIST_ALL].next;
         tls_close(io, socket);
     }
-    io_free(tls->inner);
+    io_free(tls->io.inner);
     io_tls_policy_release(&tls->policy);
     buffer_free(&tls->plain);
     mem_free(tls);
 }
 
-/* ── the rest goes on as it is ───────────────────────────────────────────────────────────────── */
-
-static uint64_t tls_clock_ns(struct io *io)
-{
-    return io_clock_ns(tls_of(io)->inner);
-}
-
-static uint64_t tls_wall_us(struct io *io)
-{
-    return io_wall_us(tls_of(io)->inner);
-}
-
-static uint64_t tls_random(struct io *io)
-{
-    return io_random(tls_of(io)->inner);
-}
-
-static void tls_machine_boot(struct io *io, char *out)
-{
-    io_machine_boot(tls_of(io)->inner, out);
-}
-
-static bool tls_is_virtual(struct io *io)
-{
-    return io_is_virtual(tls_of(io)->inner);
-}
-
-static uint32_t tls_processors(struct io *io)
-{
-    return io_processors(tls_of(io)->inner);
-}
-
-static struct io_quota tls_quota(struct io *io)
-{
-    return io_quota(tls_of(io)->inner);
-}
-
-static int tls_notify(struct io *io, const char *state)
-{
-    return io_notify(tls_of(io)->inner, state);
-}
-
-static void tls_wake(struct io *io)
-{
-    io_wake(tls_of(io)->inner);
-}
-
-static int tls_datagram_send(struct io *io, struct io_socket *socket, const char *host,
-                             uint16_t port, struct slice data)
-{
-    return io_datagram_send(tls_of(io)->inner, socket->inner, host, port, data);
-}
-
-static void tls_datagram_from(struct io *io, struct io_socket *socket, char *out, size_t size)
-{
-    io_datagram_from(tls_of(io)->inner, socket->inner, out, size);
-}
-
-static void tls_socket_name(struct io *io, struct io_socket *socket, bool remote, char *out,
-                            size_t size)
-{
-    io_socket_name(tls_of(io)->inner, socket->inner, remote, out, size);
-}
-
-static uint16_t tls_socket_port(struct io *io, struct io_socket *socket)
-{
-    return io_socket_port(tls_of(io)->inner, socket->inner);
-}
-
-static int tls_socket_descriptor(struct io *io, struct io_socket *socket)
-{
-    return io_socket_descriptor(tls_of(io)->inner, socket->inner);
-}
-
-static uint32_t tls_socket_silent_ms(struct io *io, struct io_socket *socket)
-{
-    return io_socket_silent_ms(tls_of(io)->inner, socket->inner);
-}
-
 static uint32_t tls_connections_limit(struct io *io, uint32_t wanted)
 {
-    return io_connections_limit(tls_of(io)->inner, wanted);
+    return io_connections_limit(io->inner, wanted);
 }
 
-static int64_t tls_file_run(struct io *io, struct io_file_op *op)
-{
-    return io_file_run(tls_of(io)->inner, op);
-}
-
-static void tls_file_submit(struct io *io, struct io_file_op *op)
-{
-    io_file_submit(tls_of(io)->inner, op);
-}
+_Static_assert(offsetof(struct io_socket, inner) == 0, "io_pass.h finds it there");
 
 static const struct io_backend tls_backend = {
     .name = "tls",
-    .clock_ns = tls_clock_ns,
-    .wall_us = tls_wall_us,
-    .random = tls_random,
-    .machine_boot = tls_machine_boot,
-    .is_virtual = tls_is_virtual,
-    .processors = tls_processors,
-    .quota = tls_quota,
-    .notify = tls_notify,
+    IO_PASS_MACHINE,
+    IO_PASS_SOCKETS,
     .wait = tls_wait,
     .yield = tls_yield,
     .next = tls_next,
     .poll = tls_poll,
-    .wake = tls_wake,
     .listen = tls_listen,
     .connect = tls_connect,
     .socket_own = tls_socket_own,
     .socket_role = tls_socket_role,
     .socket_security = tls_socket_security,
+    .socket_detach = tls_socket_detach,
+    .socket_attach = tls_socket_attach,
     .recv_pause = tls_recv_pause,
     .recv_resume = tls_recv_resume,
     .send = tls_send,
     .datagram_open = tls_datagram_open,
-    .datagram_send = tls_datagram_send,
-    .datagram_from = tls_datagram_from,
     .close = tls_close,
-    .socket_name = tls_socket_name,
-    .socket_port = tls_socket_port,
-    .socket_descriptor = tls_socket_descriptor,
-    .socket_silent_ms = tls_socket_silent_ms,
     .connections_limit = tls_connections_limit,
-    .file_run = tls_file_run,
-    .file_submit = tls_file_submit,
     .free = tls_free,
 };
 
@@ -737,7 +675,7 @@ struct io_tls *io_tls_new(struct io *inner, struct log *log)
 {
     struct io_tls *tls = mem_zalloc(sizeof(*tls));
     tls->io.backend = &tls_backend;
-    tls->inner = inner;
+    tls->io.inner = inner;
     tls->log = log;
     return tls;
 }
@@ -749,8 +687,7 @@ struct io *io_tls_io(struct io_tls *tls)
 
 struct io_tls *io_tls_find(struct io *io)
 {
-    struct io *below = io_below_chaos(io);
-    return below->backend == &tls_backend ? tls_of(below) : NULL;
+    return tls_of(io_find(io, &tls_backend));
 }
 
 void io_tls_policy_release(struct io_tls_policy *policy)

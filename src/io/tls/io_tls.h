@@ -44,7 +44,7 @@ struct io_tls_stats {
 /* Takes the io over: io_free of io_tls_io frees both.  `log` is borrowed; NULL: none. */
 struct io_tls *io_tls_new(struct io *inner, struct log *log);
 struct io *io_tls_io(struct io_tls *tls);
-/* The one that this io is, or has its faults in front of; NULL: none. */
+/* The one that this io is, or stands in front of; NULL: none. */
 struct io_tls *io_tls_find(struct io *io);
 /* For handshakes that begin from now on.  Takes the contexts over. */
 void io_tls_set_policy(struct io_tls *tls, const struct io_tls_policy *policy);

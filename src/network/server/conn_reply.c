@@ -488,7 +488,8 @@ void conn_flush(struct conn *conn)
         return;
     }
     bool is_over = conn->is_closing || (conn->is_ended && !conn->is_blocked);
-    if (UNLIKELY(is_over && conn->owed == 0 && queued == 0)) {
+    if (UNLIKELY(is_over && conn->owed == 0 && queued == 0) &&
+        io_socket_is_drained(server->io, conn->socket)) {
         conn_kill(conn);
         return;
     }

@@ -6,14 +6,13 @@
 
 #include "base/buffer.h"
 #include "base/limits.h"
+#include "certificate.h"
 #include "io/io_chaos.h"
 #include "io/sim/io_sim.h"
 #include "test.h"
 #include "tls/tls_context.h"
 
 #include <errno.h>
-#include <openssl/pem.h>
-#include <openssl/x509.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -42,24 +41,8 @@ struct program {
 struct world {
     struct sim_world *sim;
     struct program programs[2];
-    char file[32]; /* a key, and a certificate for the host "b" that it has signed itself */
+    char file[32]; /* certificate.h */
 };
-
-static void certificate_write(char *path)
-{
-    EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
-    X509 *own = X509_new();
-    X509_NAME *name = X509_get_subject_name(own);
-    FILE *file = fdopen(mkstemp(path), "w");
-    CHECK(X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const unsigned char *)"b", 1, -1,
-                                     0) &&
-          X509_set_issuer_name(own, name) && X509_gmtime_adj(X509_getm_notBefore(own), -3600) &&
-          X509_gmtime_adj(X509_getm_notAfter(own), 86400) && X509_set_pubkey(own, key) &&
-          X509_sign(own, key, NULL) && PEM_write_X509(file, own) &&
-          PEM_write_PrivateKey(file, key, NULL, NULL, 0, NULL, NULL) && fclose(file) == 0);
-    X509_free(own);
-    EVP_PKEY_free(key);
-}
 
 static void end_send(struct program *program, struct end *end)
 {

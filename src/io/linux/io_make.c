@@ -1,0 +1,72 @@
+/*
+ * io_make.c — see io_make.h.
+ */
+#include "io/linux/io_make.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <unistd.h>
+
+enum { LISTEN_BACKLOG = 4096 }; /* the kernel cuts it to net.core.somaxconn */
+
+static void option_set(int fd, int level, int option, int value)
+{
+    (void)setsockopt(fd, level, option, &value, sizeof(value)); /* each is a refinement only */
+}
+
+/* Connections inherit these from their listener, so an accept costs no further calls. */
+static void options_set(int fd)
+{
+    option_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+    option_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1); /* finds peers that vanished: 300 s + 3 * 100 s */
+    option_set(fd, IPPROTO_TCP, TCP_KEEPIDLE, 300);
+    option_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, 100);
+    option_set(fd, IPPROTO_TCP, TCP_KEEPCNT, 3);
+}
+
+int io_make_stream(const struct io_address *address)
+{
+    int fd = socket(address->storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return -errno;
+    }
+    options_set(fd);
+    return fd;
+}
+
+int io_make_listener(const struct io_address *address)
+{
+    int fd = io_make_stream(address);
+    if (fd < 0) {
+        return fd;
+    }
+    option_set(fd, SOL_SOCKET, SO_REUSEADDR, 1); /* a restart need not wait for TIME_WAIT */
+    if (address->storage.ss_family == AF_INET6) {
+        option_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1); /* "::" and "0.0.0.0" side by side */
+    }
+    if (bind(fd, (const struct sockaddr *)&address->storage, address->size) != 0 ||
+        listen(fd, LISTEN_BACKLOG) != 0) {
+        int error = errno;
+        (void)close(fd);
+        return -error;
+    }
+    return fd;
+}
+
+int io_make_datagram(const struct io_address *address)
+{
+    int fd = socket(address->storage.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return -errno;
+    }
+    if (address->storage.ss_family == AF_INET6) {
+        option_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
+    }
+    if (bind(fd, (const struct sockaddr *)&address->storage, address->size) != 0) {
+        int error = errno;
+        (void)close(fd);
+        return -error;
+    }
+    return fd;
+}

@@ -1,0 +1,215 @@
+/*
+ * io_thread.c — see io_thread.h.  Order: the thread, the loop's side.
+ */
+#include "io/threads/io_thread.h"
+
+#include "base/assert.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "io/io_backend.h"
+
+#include <signal.h>
+#include <string.h>
+
+/* ── the thread ──────────────────────────────────────────────────────────────────────────────── */
+
+static void tell(struct io_thread *thread, struct io_served *served, enum io_letter_kind kind,
+                 int64_t error, struct slice bytes)
+{
+    struct io_letter letter = { served, served->sent, (uint32_t)bytes.size, (int32_t)error, kind };
+    io_mail_write(&thread->news, &letter, bytes.data);
+}
+
+static void tell_if_drained(struct io_thread *thread, struct io_served *served)
+{
+    if (served->owes_drained && served->backlog.size == 0) {
+        served->owes_drained = false;
+        tell(thread, served, LETTER_DRAINED, served->error, slice_make(NULL, 0));
+    }
+}
+
+/* Returns how many bytes are dealt with: all of them once the connection is broken. */
+static size_t send_some(struct io_thread *thread, struct io_served *served, struct slice bytes)
+{
+    int64_t taken = served->error != 0 ? served->error : io_send(thread->io, served->socket, bytes);
+    if (UNLIKELY(taken < 0)) {
+        served->owes_drained |= served->error == 0;
+        served->error = (int32_t)taken;
+        taken = (int64_t)bytes.size;
+    }
+    served->sent += (uint32_t)taken;
+    return (size_t)taken;
+}
+
+static void send_new(struct io_thread *thread, struct io_served *served, struct slice bytes)
+{
+    size_t taken = served->backlog.size == 0 ? send_some(thread, served, bytes) : 0;
+    if (UNLIKELY(taken < bytes.size)) {
+        buffer_append(&served->backlog, bytes.data + taken, bytes.size - taken);
+    }
+    tell_if_drained(thread, served);
+}
+
+static void send_backlog(struct io_thread *thread, struct io_served *served)
+{
+    if (served->backlog.size > 0) {
+        buffer_consume(&served->backlog, send_some(thread, served, buffer_slice(&served->backlog)));
+    }
+    if (served->backlog.size == 0) {
+        buffer_free(&served->backlog);
+    }
+    tell_if_drained(thread, served);
+}
+
+static void attach(struct io_thread *thread, struct io_served *served, struct slice bytes)
+{
+    struct io_wire wire;
+    memcpy(&wire, bytes.data, sizeof(wire));
+    served->error = io_socket_attach(thread->io, &wire, served, &served->socket);
+    if (served->error != 0) {
+        served->socket = NULL;
+        tell(thread, served, LETTER_RECV, served->error, slice_make(NULL, 0));
+    }
+}
+
+/* False: it is to end. */
+static bool follow_orders(struct io_thread *thread)
+{
+    struct io_letter letter;
+    struct slice bytes;
+    (void)io_mail_take(&thread->orders);
+    while (io_mail_read(&thread->orders, &letter, &bytes)) {
+        struct io_served *served = letter.about;
+        if (letter.kind == LETTER_RESUME) {
+            io_recv_resume(thread->io, served->socket);
+        } else if (letter.kind == LETTER_SEND) {
+            send_new(thread, served, bytes);
+        } else if (letter.kind == LETTER_DRAIN) {
+            served->owes_drained = true;
+            tell_if_drained(thread, served);
+        } else if (letter.kind == LETTER_ATTACH) {
+            attach(thread, served, bytes);
+        } else if (letter.kind == LETTER_CLOSE) {
+            if (served->socket != NULL) {
+                io_close(thread->io, served->socket);
+            }
+            buffer_free(&served->backlog);
+            tell(thread, served, LETTER_CLOSED, 0, slice_make(NULL, 0));
+        } else {
+            ASSERT(letter.kind == LETTER_STOP);
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_full(struct io_thread *thread)
+{
+    return atomic_load(&thread->news.bytes) + thread->news.written.size >= IO_THREAD_NEWS_BYTES;
+}
+
+static void handle_events(struct io_thread *thread)
+{
+    struct io_event event;
+    while (!is_full(thread) && io_next(thread->io, &event)) {
+        if (event.kind == IO_EVENT_RECV) {
+            size_t size = event.result > 0 ? (size_t)event.result : 0;
+            io_recv_pause(thread->io, event.socket);
+            tell(thread, event.owner, LETTER_RECV, size > 0 ? 0 : event.result,
+                 slice_make(event.data, size));
+        } else if (event.kind == IO_EVENT_SEND_READY) {
+            send_backlog(thread, event.owner);
+        }
+    }
+}
+
+/* Until the loop takes news or posts orders.  It first does that and then looks at is_held. */
+static void await_room(struct io_thread *thread)
+{
+    atomic_store(&thread->is_held, true);
+    if (is_full(thread) && atomic_load(&thread->orders.bytes) == 0) {
+        (void)sem_wait(&thread->room); /* one that is left over costs a turn */
+    }
+    atomic_store(&thread->is_held, false);
+}
+
+static void *thread_main(void *argument)
+{
+    struct io_thread *thread = argument;
+    for (bool goes_on = true; goes_on;) {
+        if (UNLIKELY(is_full(thread))) {
+            await_room(thread);
+        } else { /* the wake that came with these orders may have been taken already */
+            io_wait(thread->io, atomic_load(&thread->orders.bytes) > 0 ? 0 : UINT64_MAX);
+        }
+        goes_on = follow_orders(thread);
+        handle_events(thread);
+        if (io_mail_post(&thread->news)) {
+            io_wake(thread->loop);
+        }
+    }
+    return NULL;
+}
+
+/* ── the loop's side ─────────────────────────────────────────────────────────────────────────── */
+
+struct io_thread *io_thread_start(struct io *io, struct io *loop)
+{
+    struct io_thread *thread = mem_zalloc(sizeof(*thread));
+    thread->io = io;
+    thread->loop = loop;
+    io_mailbox_init(&thread->orders);
+    io_mailbox_init(&thread->news);
+    (void)sem_init(&thread->room, /* between processes= */ 0, 0);
+    sigset_t all, before; /* signals are for the loop's thread */
+    (void)sigfillset(&all);
+    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
+    int failed = pthread_create(&thread->id, NULL, thread_main, thread);
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (failed != 0) {
+        io_thread_free(thread);
+        return NULL;
+    }
+    (void)pthread_setname_np(thread->id, "minidb-net");
+    return thread;
+}
+
+static void release(struct io_thread *thread)
+{
+    if (UNLIKELY(atomic_load(&thread->is_held)) && atomic_exchange(&thread->is_held, false)) {
+        (void)sem_post(&thread->room);
+    }
+}
+
+void io_thread_post(struct io_thread *thread)
+{
+    if (io_mail_post(&thread->orders)) {
+        io_wake(thread->io);
+        release(thread);
+    }
+}
+
+bool io_thread_take(struct io_thread *thread)
+{
+    bool has_news = io_mail_take(&thread->news);
+    if (has_news) {
+        release(thread);
+    }
+    return has_news;
+}
+
+void io_thread_stop(struct io_thread *thread)
+{
+    io_mail_write(&thread->orders, &(struct io_letter){ .kind = LETTER_STOP }, NULL);
+    io_thread_post(thread);
+    (void)pthread_join(thread->id, NULL);
+}
+
+void io_thread_free(struct io_thread *thread)
+{
+    io_free(thread->io);
+    io_mailbox_deinit(&thread->orders);
+    io_mailbox_deinit(&thread->news);
+    (void)sem_destroy(&thread->room);
+    mem_free(thread);
+}
