@@ -127,7 +127,7 @@ def median(pairs, at):
 
 # ── minidb ────────────────────────────────────────────────────────────────────────────────────────
 
-def minidb_cluster(directory, *extra, program=MINIDB):
+def minidb_cluster(directory, *extra, program=MINIDB, strong_reads="lease") -> list[Server]:
     seed_port, nodes = free_port(), []
     for number in range(1, NODES + 1):
         port, slot_port = free_port(), free_port()
@@ -137,7 +137,7 @@ def minidb_cluster(directory, *extra, program=MINIDB):
             program, "--node-id", f"n{number}", "--port", str(port), "--cluster-port",
             str(cluster_port), "--slot-port", str(slot_port),
             "--data-dir", os.path.join(directory, f"n{number}"),
-            "--log-level", "warn", "--strong-reads", "lease", *seed, *extra], port))
+            "--log-level", "warn", "--strong-reads", strong_reads, *seed, *extra], port))
         nodes[-1].slot_port = slot_port
     wait_still(nodes[0])
     return nodes

@@ -1,8 +1,6 @@
 #!/usr/bin/python3
-"""group_bench.py [set] [transactions] [pause] - three nodes as one group.
+"""group_bench.py [transactions] [pause] - three nodes as one group.
 
-set           processor time of all three nodes for a synced SET, beside a Redis or Valkey
-              (REDIS_SERVER) with two asynchronous replicas and `appendfsync always`
 transactions  throughput of transactions over two keys of any partitions, beside two SETs
 pause         the longest wait of a client while the group is split and merged (KEYS=n)
 
@@ -28,35 +26,6 @@ def say(figure: str, pairs: list[tuple[float, float]], unit: str) -> None:
     print(f"{figure}: {statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f}); "
           f"{statistics.median(pair[0] for pair in pairs):.1f} against "
           f"{statistics.median(pair[1] for pair in pairs):.1f} {unit}", flush=True)
-
-
-def replicated(directory: str) -> list[servers.Server]:
-    group: list[servers.Server] = []
-    for number in range(3):
-        place = os.path.join(directory, f"r{number}")
-        os.mkdir(place)
-        follows = ["--replicaof", "127.0.0.1", str(group[0].port)] if group else []
-        group.append(servers.redis("--save", "", "--appendonly", "yes", "--appendfsync", "always",
-                                   "--auto-aof-rewrite-percentage", "0",
-                                   "--repl-diskless-sync-delay", "0", *follows, directory=place))
-    for _ in range(300):
-        if group[0].command("INFO", "replication").count(b"state=online") == 2:
-            return group
-        time.sleep(0.1)
-    sys.exit("the replicas did not come")
-
-
-def bench_set(nodes: list[servers.Server], directory: str) -> None:
-    theirs = replicated(directory)
-    for group in (nodes, theirs):
-        servers.load(group[0], "set", 300_000, 64, keys=100_000)
-    for pipeline, requests in ((16, 150_000), (1, 20_000)):
-        pairs = [(servers.load(nodes[i % 3], "set", requests, pipeline, 100_000, measured=nodes)[1],
-                  servers.load(theirs[0], "set", requests, pipeline, 100_000, measured=theirs)[1])
-                 for i in range(SLICES)]
-        say(f"SET at pipeline {pipeline}", pairs, "us")
-    for server in theirs:
-        server.stop()
 
 
 def bench_transactions(nodes: list[servers.Server]) -> None:
@@ -96,11 +65,9 @@ def bench_pause(nodes: list[servers.Server]) -> None:
 
 
 def main() -> None:
-    wanted = sys.argv[1:] or ["set", "transactions", "pause"]
+    wanted = sys.argv[1:] or ["transactions", "pause"]
     with tempfile.TemporaryDirectory() as directory:
         nodes = cluster_bench.minidb_cluster(directory)
-        if "set" in wanted:
-            bench_set(nodes, directory)
         if "transactions" in wanted:
             bench_transactions(nodes)
         if "pause" in wanted:

@@ -5,6 +5,7 @@ The server under load has core 0 (all processes of a cluster share it), the load
 they do not take time from each other; what is compared is what the servers used.
 """
 import atexit
+import functools
 import os
 import random
 import re
@@ -79,7 +80,12 @@ class Process:
                 total += int(f.read().split()[0])
         return total / 1e9
 
-    def rss(self):
+    def loop_cpu_s(self) -> float:
+        """Of its first thread."""
+        with open(f"/proc/{self.process.pid}/task/{self.process.pid}/schedstat") as f:
+            return int(f.read().split()[0]) / 1e9
+
+    def rss(self) -> int:
         with open(f"/proc/{self.process.pid}/status") as f:
             return int(re.search(r"VmRSS:\s+(\d+) kB", f.read()).group(1)) * 1024
 
@@ -127,9 +133,9 @@ def minidb(directory: str, *extra: str, program: str = MINIDB) -> Server:
                              "--log-level", "warn", *extra], port)
 
 
-def redis(*extra: str, directory: str = "/tmp") -> Server:
+def redis(*extra: str, directory: str = "/tmp", program: str = REDIS) -> Server:
     port = free_port()
-    return Server("redis", [REDIS, "--bind", "127.0.0.1", "--port", str(port), "--dir",
+    return Server("redis", [program, "--bind", "127.0.0.1", "--port", str(port), "--dir",
                             directory, *(extra or ("--save", "", "--appendonly", "no"))], port)
 
 
@@ -155,27 +161,29 @@ def load(server, test, requests, pipeline, keys=KEYS, clients=50, measured=None,
     return requests / wall, (cpu_of(measured) - before) * 1e6 / requests
 
 
-def cpu_of(servers):
+def cpu_of(servers) -> float:
     return sum(server.cpu_s() for server in servers)
 
 
-def fill(server, keys, ttl=False, batch=1000):
+@functools.lru_cache(maxsize=1000)
+def sets(first: int, end: int, ttl: bool) -> bytes:
+    one = encode((b"SET", b"k" * KEY_BYTES, b"v" * VALUE_BYTES, *((b"EX", b"100000") * ttl)))
+    one = one.replace(b"k" * KEY_BYTES, b"key:%012d").replace(b"v" * VALUE_BYTES, b"%064d")
+    return b"".join(one % (i, i) for i in range(first, end))
+
+
+def fill(server, keys, ttl=False, batch=2000) -> None:
     """Exactly `keys` keys of 16 bytes with 64-byte values."""
     with server.connect() as s:
         f = s.makefile("rb")
         for first in range(0, keys, batch):
-            out = []
-            for i in range(first, min(first + batch, keys)):
-                key = b"key:%012d" % i
-                value = b"%064d" % i
-                out.append(encode((b"SET", key, value, b"EX", b"100000") if ttl
-                                  else (b"SET", key, value)))
-            s.sendall(b"".join(out))
-            for _ in range(len(out)):
-                line = f.readline()
-                assert line == b"+OK\r\n", line
+            count = min(batch, keys - first)
+            s.sendall(sets(first, first + count, ttl))
+            got = f.readline()
+            assert got == b"+OK\r\n" and f.read(5 * (count - 1)) == got * (count - 1), got
             if first % 500000 == 0:
                 progress(f"filling {server.name}: {first:,} of {keys:,}")
+    progress("")
 
 
 def progress(text):
@@ -201,5 +209,3 @@ class Table:
     def print_row(self, row):
         print("  ".join(c.ljust(w) if i in (0, 8) else c.rjust(w)
                         for i, (c, w) in enumerate(zip(row, self.WIDTH))), flush=True)
-
-

@@ -165,7 +165,7 @@ $(B)/sim/libsim.a: $(sim_parts)
 $(SIMS) $(SIM_TESTS): $(B)/sim/%: tests/sim/%.c $(B)/sim/libsim.a $(libs) $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -MMD -MP $< $(B)/sim/libsim.a $(libs) $(LDFLAGS) $(LDLIBS) -o $@
-.PHONY: sim sim-build sim-list sim-link sim-mutants sim-points bench
+.PHONY: sim sim-build sim-list sim-link sim-mutants sim-points bench bench-more
 sim-build: $(SIMS) $(SIM_TESTS)
 sim-list:
 	@printf '%s\n' $(SIM_TESTS) $(SIMS)
@@ -198,9 +198,13 @@ chaos-overload: all                ## more load than the machine can take: nobod
 	@$(PYTHON) tests/chaos/overload.py --minutes $(MINUTES)
 
 # ── speed ───────────────────────────────────────────────────────────────────────────────────────
-bench: pgo                         ## minidb beside redis-server and etcd: CPU, memory, start, latency, three nodes (ARGS=--quick)
+bench: all                         ## minidb beside Valkey and Redis: processor time, throughput, latency, memory (ARGS=--quick)
+	@tools/deps.sh bench
+	@$(MAKE) --no-print-directory -f Makefile -f bench/bench.mk $(B)/bench/paced_load
+	@$(PYTHON) bench/compare.py $(ARGS)
+bench-more: all                    ## the start, three nodes beside etcd, and nodes that come and go (ARGS=--quick)
 	@tools/deps.sh bench
 	@$(MAKE) --no-print-directory -f Makefile -f bench/bench.mk $(B)/bench/cluster_load
-	@MINIDB=$${MINIDB:-build/pgo/minidb} $(PYTHON) bench/bench.py $(ARGS)
+	@$(PYTHON) bench/bench.py $(ARGS)
 
 -include $(SIMS:=.d) $(SIM_TESTS:=.d) $(sim_parts:.o=.d)

@@ -1,0 +1,265 @@
+#!/usr/bin/python3
+"""minidb beside Valkey and Redis, in one run: processor time, throughput, latency and memory.
+
+The others are VALKEY_SERVER and REDIS_8_SERVER where these name programs, else redis-server.
+Servers share core 0, and the load has core 1.  All run at the same time, and short slices of load
+go to each in turn, since the speed of a machine drifts.  A cell is the median of the slices; in
+brackets stands the median of minidb's figure divided by that one, in the slices side by side.
+
+  strings   GET and SET; the others keep nothing on disk, minidb writes its log
+  types     one collection that grows; all write a log, and sync it every second
+  latency   SETs at a fixed rate, also while a snapshot is taken
+  memory    bytes a key
+  three     three nodes, beside a primary with two asynchronous replicas; all sync every write
+  threads   minidb with io-threads, beside minidb without
+"""
+import argparse
+import functools
+import os
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from dataclasses import dataclass, field
+from typing import Callable, Union
+
+import cluster_bench
+import plot
+import servers
+from servers import Server
+
+PACED_LOAD = os.path.join(servers.ROOT, "build/release/bench/paced_load")
+RATE = 20_000       # SETs a second
+Test = Union[str, list[str]]
+System = list[Server]       # the processes of one database
+
+
+@dataclass
+class Run:
+    programs: list[str]     # of the others
+    directory: str
+    keys: int
+    slices: int
+    scale: float            # of a slice
+    rows: list[tuple[str, list[float]]] = field(default_factory=list)
+
+    def place(self) -> str:
+        return tempfile.mkdtemp(dir=self.directory)
+
+    def say(self, figure: str, rounds: list[list[float]], more_is_better: bool = False) -> None:
+        """rounds: in each minidb's figure, then those of the others."""
+        medians = [statistics.median(column) for column in zip(*rounds)]
+        ratios = [statistics.median(each[0] / each[i] for each in rounds)
+                  for i in range(1, len(medians))]
+        cells = [f"{value:,.0f}" if value >= 100 else f"{value:#.3g}" for value in medians]
+        cells[1:] = [f"{cell} ({ratio:.2f})" for cell, ratio in zip(cells[1:], ratios)]
+        is_behind = any(round(ratio, 2) < 1 if more_is_better else round(ratio, 2) > 1
+                        for ratio in ratios)
+        print("|", " | ".join([figure, *cells, "behind" if is_behind else ""]), "|", flush=True)
+        if not more_is_better:
+            self.rows.append((figure, ratios))
+
+
+def name_of(program: str) -> str:
+    said = subprocess.run([program, "--version"], check=True, capture_output=True, text=True).stdout
+    found = re.search(r"(\w+).*v=(\d+\.\d+)", said)
+    return " ".join(found.groups()) if found else program
+
+
+def other(run: Run, program: str, sync: str = "", *more: str) -> Server:
+    log = ("--appendonly", "yes", "--appendfsync", sync) if sync else ("--appendonly", "no")
+    return servers.redis("--save", "", "--auto-aof-rewrite-percentage", "0", *log, *more,
+                         directory=run.place(), program=program)
+
+
+def lone_nodes(run: Run, sync: str = "") -> list[System]:
+    return [[servers.minidb(run.place(), "--io-threads", "1")],
+            *([other(run, program, sync)] for program in run.programs)]
+
+
+def replicated(run: Run, program: str) -> System:
+    primary = other(run, program, "always", "--repl-diskless-sync-delay", "0")
+    return [primary, *(other(run, program, "always", "--replicaof", "127.0.0.1", str(primary.port))
+                       for _ in range(2))]
+
+
+def wait_for(what: str, holds: Callable[[], bool]) -> None:
+    for _ in range(3000):
+        if holds():
+            return
+        time.sleep(0.02)
+    sys.exit(f"a minute has passed without {what}")
+
+
+def end(systems: list[System]) -> None:
+    for server in sum(systems, []):
+        server.process.kill()
+        server.process.wait()
+
+
+def asked(systems: list[System], which: int, turn: int) -> Server:
+    """Clients may use any node of minidb's; of the others only the primary."""
+    return systems[which][turn % len(systems[which]) if which == 0 else 0]
+
+
+def throughput(run: Run, systems: list[System], figure: str, test: Test, pipeline: int,
+               requests: int) -> None:
+    """What a server does behind its slice counts, too: until the next one begins."""
+    requests = int(requests * run.scale)
+    times, rates = [], []
+    for turn in range(run.slices):
+        before = [servers.cpu_of(system) for system in systems]
+        rates.append([servers.load(asked(systems, i, turn), test, requests, pipeline, run.keys)[0]
+                      / 1000 for i in range(len(systems))])
+        times.append([(servers.cpu_of(system) - begun) * 1e6 / requests
+                      for system, begun in zip(systems, before)])
+    run.say(f"{figure}, pipeline {pipeline}: µs of processor time", times)
+    run.say(f"{figure}, pipeline {pipeline}: thousands a second", rates, more_is_better=True)
+
+
+def paced(run: Run, server: Server, connections: int, rate: int, ms: int) -> list[float]:
+    """The median and the 99th percentile, in microseconds."""
+    numbers = (server.port, connections, rate, ms, run.keys, servers.VALUE_BYTES)
+    said = subprocess.run(["taskset", "-c", servers.LOAD_CORE, PACED_LOAD, *map(str, numbers)],
+                          check=True, stdout=subprocess.PIPE).stdout
+    return [float(word) for word in said.split()]
+
+
+def filled(run: Run, systems: list[System]) -> list[System]:
+    for system in systems:
+        servers.fill(system[0], run.keys)
+    return systems
+
+
+# ── the parts ─────────────────────────────────────────────────────────────────────────────────────
+
+def strings(run: Run) -> None:
+    systems = filled(run, lone_nodes(run))
+    for pipeline, requests in ((1, 25_000), (16, 200_000), (64, 256_000)):
+        for test in ("get", "set"):
+            throughput(run, systems, test.upper(), test, pipeline, requests)
+    end(systems)
+
+
+def types(run: Run) -> None:
+    systems = lone_nodes(run, "everysec")
+    tests: list[Test] = ["hset", "zadd", "lpush", ["XADD", "mystream", "*", "field",
+                                                   "x" * servers.VALUE_BYTES], "sadd"]
+    for test in tests:
+        throughput(run, systems, test.upper() if isinstance(test, str) else test[0], test, 16,
+                   120_000)
+    end(systems)
+
+
+def is_saved(server: Server) -> bool:
+    return b"rdb_bgsave_in_progress:0" in server.command("INFO", "persistence")
+
+
+def slowest_while_saving(run: Run, server: Server, ms: int) -> float:
+    """The snapshot begins when the load has run for a tenth of its time."""
+    servers.load(server, "set", 5000, 64, run.keys)     # each partition has changed
+    with server.connect() as connection:
+        timer = threading.Timer(ms / 10_000, connection.sendall, [b"BGSAVE\r\n"])
+        timer.start()
+        slowest = paced(run, server, 50, RATE, ms)[1]
+        timer.join()
+        if not connection.recv(100).startswith(b"+"):
+            sys.exit(f"{server.name} has refused BGSAVE")
+    wait_for("the end of a snapshot", lambda: is_saved(server))
+    return slowest
+
+
+def latency(run: Run) -> None:
+    systems = filled(run, lone_nodes(run))
+    ms = int(600 * run.scale)
+    figure = f"SET at {RATE:,} a second, 99th percentile"
+    run.say(f"{figure}: µs", [[paced(run, server, 50, RATE, ms)[1] for server, in systems]
+                              for _ in range(run.slices)])
+    run.say(f"{figure} in a snapshot: µs",
+            [[slowest_while_saving(run, server, ms) for server, in systems]
+             for _ in range(run.slices // 2)])
+    end(systems)
+
+
+def memory(run: Run) -> None:
+    for has_expiry in (False, True):
+        systems = lone_nodes(run)
+        before = [server.rss() for server, in systems]
+        for server, in systems:
+            servers.fill(server, run.keys, has_expiry)
+        run.say(f"a key{' with an expiry' * has_expiry}: resident bytes",
+                [[(server.rss() - empty) / run.keys for (server,), empty in zip(systems, before)]])
+        end(systems)
+
+
+def has_replicas(primary: Server) -> bool:
+    return primary.command("INFO", "replication").count(b"state=online") == 2
+
+
+def three(run: Run) -> None:
+    systems = [replicated(run, program) for program in run.programs]
+    systems.insert(0, cluster_bench.minidb_cluster(run.place(), "--io-threads", "1",
+                                                   strong_reads="readindex"))
+    for system in systems[1:]:
+        wait_for("replicas", functools.partial(has_replicas, system[0]))
+    filled(run, systems)
+    for test, pipeline, requests in (("get", 1, 25_000), ("get", 16, 200_000), ("set", 1, 10_000),
+                                     ("set", 16, 64_000)):
+        throughput(run, systems, f"three nodes, {test.upper()}", test, pipeline, requests)
+    run.say("three nodes, SET of one client, median: µs",
+            [[paced(run, asked(systems, i, turn), 1, 0, int(200 * run.scale))[0]
+              for i in range(len(systems))] for turn in range(run.slices)])
+    end(systems)
+
+
+def threads(run: Run) -> None:
+    systems = filled(run, [[servers.minidb(run.place(), "--io-threads", count)] for count in "21"])
+    requests = int(25_000 * run.scale)
+    own, whole = [], []
+    for _ in range(run.slices):
+        before = [server.loop_cpu_s() for server, in systems]
+        used = [servers.load(server, "get", requests, 1, run.keys)[1] for server, in systems]
+        loops = [server.loop_cpu_s() - begun for (server,), begun in zip(systems, before)]
+        own.append(loops[0] / loops[1])
+        whole.append(used[0] / used[1])
+    print(f"\nWith io-threads 2, a GET at pipeline 1 takes {statistics.median(own):.2f} of the "
+          f"data thread's time without, and {statistics.median(whole):.2f} of all threads'.")
+    end(systems)
+
+
+PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, threads)}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("--quick", action="store_true",
+                        help="a tenth of the keys, and fewer and shorter slices")
+    parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, metavar="PART")
+    parser.add_argument("--plot", metavar="FILE", help="writes the ratios as an SVG file")
+    options = parser.parse_args()
+    programs = [os.environ[name] for name in ("VALKEY_SERVER", "REDIS_8_SERVER")
+                if os.environ.get(name)] or [servers.REDIS]
+    for program in (servers.MINIDB, PACED_LOAD, *programs):
+        if shutil.which(program) is None:
+            sys.exit(f"{program} is missing")
+    names = [name_of(program) for program in programs]
+    print("|", " | ".join(["figure", "minidb", *names, ""]), "|\n|" + "---|" * (len(names) + 3))
+    with tempfile.TemporaryDirectory(prefix="minidb-bench-") as directory:
+        run = (Run(programs, directory, servers.KEYS // 10, 3, 0.4) if options.quick
+               else Run(programs, directory, servers.KEYS, 6, 1))
+        for name, part in PARTS.items():
+            if name in options.only:
+                part(run)
+    if options.plot:
+        with open(options.plot, "w", encoding="utf-8") as file:
+            file.write(plot.svg("minidb's cost, divided by the other's: shorter is better", names,
+                                run.rows))
+
+
+if __name__ == "__main__":
+    main()
