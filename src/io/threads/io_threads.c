@@ -12,7 +12,7 @@
 #include "base/mem.h"
 #include "base/prefetch.h"
 #include "io/io_pass.h"
-#include "io/threads/io_thread.h"
+#include "io/threads/io_helper.h"
 #include "io/tls/io_tls.h"
 
 enum {
@@ -23,7 +23,7 @@ enum {
 };
 
 struct helper {
-    struct io_thread *thread; /* owned; NULL: it has not started */
+    struct io_helper *thread; /* owned; NULL: it has not started */
     uint32_t connections;
 };
 
@@ -102,7 +102,7 @@ static struct helper *helper_pick(struct io_threads *threads)
     struct io *io = helper->thread == NULL ? io_epoll_new() : NULL;
     if (io != NULL) {
         bool has_tls = io_tls_find(threads->io.inner) != NULL;
-        helper->thread = io_thread_start(has_tls ? io_tls_io(io_tls_new(io, threads->log)) : io,
+        helper->thread = io_helper_start(has_tls ? io_tls_io(io_tls_new(io, threads->log)) : io,
                                          threads->io.inner);
     }
     return helper->thread != NULL ? helper : NULL;
@@ -161,7 +161,7 @@ static void hand_out_stash(struct io_socket *socket, struct buffer *room, struct
 }
 
 /* Reads letters until one is a RECV that can be handed out; with `out` NULL all are kept. */
-static bool news_read(struct io_threads *threads, struct io_thread *thread, struct io_event *out)
+static bool news_read(struct io_threads *threads, struct io_helper *thread, struct io_event *out)
 {
     struct io_letter letter;
     struct slice bytes;
@@ -197,10 +197,10 @@ static bool mail_exchange(struct io_threads *threads)
 {
     bool has_news = false;
     for (uint32_t i = 0; i < threads->helpers_count; i++) {
-        struct io_thread *thread = threads->helpers[i].thread;
+        struct io_helper *thread = threads->helpers[i].thread;
         if (thread != NULL) {
-            io_thread_post(thread);
-            has_news |= io_thread_take(thread);
+            io_helper_post(thread);
+            has_news |= io_helper_take(thread);
         }
     }
     return has_news;
@@ -281,7 +281,7 @@ static bool threads_next(struct io *io, struct io_event *out_event)
         return true;
     }
     for (uint32_t i = 0; i < threads->helpers_count; i++) {
-        struct io_thread *thread = threads->helpers[threads->reading].thread;
+        struct io_helper *thread = threads->helpers[threads->reading].thread;
         if (thread != NULL && news_read(threads, thread, out_event)) {
             return true;
         }
@@ -292,14 +292,14 @@ static bool threads_next(struct io *io, struct io_event *out_event)
 
 /* All news of the thread goes to its sockets.  The letters that were taken stay where they are: the
  * bytes of one of them may be lent. */
-static void news_spill(struct io_threads *threads, struct io_thread *thread)
+static void news_spill(struct io_threads *threads, struct io_helper *thread)
 {
     struct io_mailbox *news = &thread->news;
     (void)news_read(threads, thread, NULL);
     struct buffer lent = news->taken;
     news->taken = (struct buffer){ 0 };
     news->taken_at = 0;
-    (void)io_thread_take(thread);
+    (void)io_helper_take(thread);
     (void)news_read(threads, thread, NULL);
     buffer_free(&news->taken);
     news->taken = lent;
@@ -324,7 +324,7 @@ static bool threads_poll(struct io *io, struct io_socket *socket, struct buffer 
         hand_out_stash(socket, room, out_event);
         socket_steer(threads, socket);
     }
-    io_thread_post(socket->helper->thread);
+    io_helper_post(socket->helper->thread);
     return is_event;
 }
 
@@ -358,7 +358,7 @@ static int64_t threads_send(struct io *io, struct io_socket *socket, struct slic
     /* Much is not kept back, and nothing while a command runs long. */
     if (UNLIKELY(threads_of(io)->is_polled ||
                  socket->helper->thread->orders.written.size >= IO_THREAD_WINDOW_BYTES)) {
-        io_thread_post(socket->helper->thread);
+        io_helper_post(socket->helper->thread);
     }
     return (int64_t)size;
 }
@@ -385,7 +385,7 @@ static void threads_close(struct io *io, struct io_socket *socket)
     socket->helper->connections--;
     order(socket, LETTER_CLOSE, slice_make(NULL, 0));
     if (UNLIKELY(threads_of(io)->is_polled)) {
-        io_thread_post(socket->helper->thread);
+        io_helper_post(socket->helper->thread);
     }
 }
 
@@ -479,11 +479,11 @@ static void threads_free(struct io *io)
         }
     }
     for (uint32_t i = 0; i < threads->helpers_count; i++) {
-        struct io_thread *thread = threads->helpers[i].thread;
+        struct io_helper *thread = threads->helpers[i].thread;
         if (thread != NULL) {
-            io_thread_stop(thread);
+            io_helper_stop(thread);
             news_spill(threads, thread);
-            io_thread_free(thread);
+            io_helper_free(thread);
         }
     }
     ASSERT(list_is_empty(&threads->all));

@@ -8,13 +8,13 @@
  *
  *   epoll [+ TLS] ──> io_threads [──> io_chaos] ──> the loop
  *                        │  mail, once a turn (io_mail.h)
- *   epoll [+ TLS] ──> a thread (io_thread.h)
+ *   epoll [+ TLS] ──> a thread (io_helper.h)
  *
  * What is bounded.  One receive of a connection is under way at a time: its thread reads on when
  * the loop has taken that.  io_send takes IO_THREAD_WINDOW_BYTES of a connection that the kernel
  * does not have yet; they leave with the next io_wait.
  *
- * Read next: io_threads.c, io_thread.h.
+ * Read next: io_threads.c, io_helper.h.
  */
 #pragma once
 

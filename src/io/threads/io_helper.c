@@ -1,7 +1,7 @@
 /*
- * io_thread.c — see io_thread.h.  Order: the thread, the loop's side.
+ * io_helper.c — see io_helper.h.  Order: the thread, the loop's side.
  */
-#include "io/threads/io_thread.h"
+#include "io/threads/io_helper.h"
 
 #include "base/assert.h"
 #include "base/limits.h"
@@ -13,14 +13,14 @@
 
 /* ── the thread ──────────────────────────────────────────────────────────────────────────────── */
 
-static void tell(struct io_thread *thread, struct io_served *served, enum io_letter_kind kind,
+static void tell(struct io_helper *thread, struct io_served *served, enum io_letter_kind kind,
                  int64_t error, struct slice bytes)
 {
     struct io_letter letter = { served, served->sent, (uint32_t)bytes.size, (int32_t)error, kind };
     io_mail_write(&thread->news, &letter, bytes.data);
 }
 
-static void tell_if_drained(struct io_thread *thread, struct io_served *served)
+static void tell_if_drained(struct io_helper *thread, struct io_served *served)
 {
     if (served->owes_drained && served->backlog.size == 0) {
         served->owes_drained = false;
@@ -29,7 +29,7 @@ static void tell_if_drained(struct io_thread *thread, struct io_served *served)
 }
 
 /* Returns how many bytes are dealt with: all of them once the connection is broken. */
-static size_t send_some(struct io_thread *thread, struct io_served *served, struct slice bytes)
+static size_t send_some(struct io_helper *thread, struct io_served *served, struct slice bytes)
 {
     int64_t taken = served->error != 0 ? served->error : io_send(thread->io, served->socket, bytes);
     if (UNLIKELY(taken < 0)) {
@@ -41,7 +41,7 @@ static size_t send_some(struct io_thread *thread, struct io_served *served, stru
     return (size_t)taken;
 }
 
-static void send_new(struct io_thread *thread, struct io_served *served, struct slice bytes)
+static void send_new(struct io_helper *thread, struct io_served *served, struct slice bytes)
 {
     size_t taken = served->backlog.size == 0 ? send_some(thread, served, bytes) : 0;
     if (UNLIKELY(taken < bytes.size)) {
@@ -50,7 +50,7 @@ static void send_new(struct io_thread *thread, struct io_served *served, struct 
     tell_if_drained(thread, served);
 }
 
-static void send_backlog(struct io_thread *thread, struct io_served *served)
+static void send_backlog(struct io_helper *thread, struct io_served *served)
 {
     if (served->backlog.size > 0) {
         buffer_consume(&served->backlog, send_some(thread, served, buffer_slice(&served->backlog)));
@@ -61,7 +61,7 @@ static void send_backlog(struct io_thread *thread, struct io_served *served)
     tell_if_drained(thread, served);
 }
 
-static void attach(struct io_thread *thread, struct io_served *served, struct slice bytes)
+static void attach(struct io_helper *thread, struct io_served *served, struct slice bytes)
 {
     struct io_wire wire;
     memcpy(&wire, bytes.data, sizeof(wire));
@@ -73,7 +73,7 @@ static void attach(struct io_thread *thread, struct io_served *served, struct sl
 }
 
 /* False: it is to end. */
-static bool follow_orders(struct io_thread *thread)
+static bool follow_orders(struct io_helper *thread)
 {
     struct io_letter letter;
     struct slice bytes;
@@ -103,12 +103,12 @@ static bool follow_orders(struct io_thread *thread)
     return true;
 }
 
-static bool is_full(struct io_thread *thread)
+static bool is_full(struct io_helper *thread)
 {
     return atomic_load(&thread->news.bytes) + thread->news.written.size >= IO_THREAD_NEWS_BYTES;
 }
 
-static void handle_events(struct io_thread *thread)
+static void handle_events(struct io_helper *thread)
 {
     struct io_event event;
     while (!is_full(thread) && io_next(thread->io, &event)) {
@@ -124,7 +124,7 @@ static void handle_events(struct io_thread *thread)
 }
 
 /* Until the loop takes news or posts orders.  It first does that and then looks at is_held. */
-static void await_room(struct io_thread *thread)
+static void await_room(struct io_helper *thread)
 {
     atomic_store(&thread->is_held, true);
     if (is_full(thread) && atomic_load(&thread->orders.bytes) == 0) {
@@ -135,7 +135,7 @@ static void await_room(struct io_thread *thread)
 
 static void *thread_main(void *argument)
 {
-    struct io_thread *thread = argument;
+    struct io_helper *thread = argument;
     for (bool goes_on = true; goes_on;) {
         if (UNLIKELY(is_full(thread))) {
             await_room(thread);
@@ -153,9 +153,9 @@ static void *thread_main(void *argument)
 
 /* ── the loop's side ─────────────────────────────────────────────────────────────────────────── */
 
-struct io_thread *io_thread_start(struct io *io, struct io *loop)
+struct io_helper *io_helper_start(struct io *io, struct io *loop)
 {
-    struct io_thread *thread = mem_zalloc(sizeof(*thread));
+    struct io_helper *thread = mem_zalloc(sizeof(*thread));
     thread->io = io;
     thread->loop = loop;
     io_mailbox_init(&thread->orders);
@@ -167,21 +167,21 @@ struct io_thread *io_thread_start(struct io *io, struct io *loop)
     int failed = pthread_create(&thread->id, NULL, thread_main, thread);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (failed != 0) {
-        io_thread_free(thread);
+        io_helper_free(thread);
         return NULL;
     }
     (void)pthread_setname_np(thread->id, "minidb-net");
     return thread;
 }
 
-static void release(struct io_thread *thread)
+static void release(struct io_helper *thread)
 {
     if (UNLIKELY(atomic_load(&thread->is_held)) && atomic_exchange(&thread->is_held, false)) {
         (void)sem_post(&thread->room);
     }
 }
 
-void io_thread_post(struct io_thread *thread)
+void io_helper_post(struct io_helper *thread)
 {
     if (io_mail_post(&thread->orders)) {
         io_wake(thread->io);
@@ -189,7 +189,7 @@ void io_thread_post(struct io_thread *thread)
     }
 }
 
-bool io_thread_take(struct io_thread *thread)
+bool io_helper_take(struct io_helper *thread)
 {
     bool has_news = io_mail_take(&thread->news);
     if (has_news) {
@@ -198,14 +198,14 @@ bool io_thread_take(struct io_thread *thread)
     return has_news;
 }
 
-void io_thread_stop(struct io_thread *thread)
+void io_helper_stop(struct io_helper *thread)
 {
     io_mail_write(&thread->orders, &(struct io_letter){ .kind = LETTER_STOP }, NULL);
-    io_thread_post(thread);
+    io_helper_post(thread);
     (void)pthread_join(thread->id, NULL);
 }
 
-void io_thread_free(struct io_thread *thread)
+void io_helper_free(struct io_helper *thread)
 {
     io_free(thread->io);
     io_mailbox_deinit(&thread->orders);

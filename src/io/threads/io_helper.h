@@ -1,5 +1,5 @@
 /*
- * io_thread.h — one thread that serves connections with an io of its own, as letters tell it to.
+ * io_helper.h — one thread that serves connections with an io of its own, as letters tell it to.
  *
  * Read next: io_mail.h, io_threads.h.
  */
@@ -20,7 +20,7 @@ struct io_served {
     bool owes_drained;
 };
 
-struct io_thread {
+struct io_helper {
     struct io_mailbox orders; /* to the thread */
     struct io_mailbox news;   /* to the loop */
     struct io *io;            /* owned */
@@ -31,11 +31,11 @@ struct io_thread {
 };
 
 /* Takes `io` over.  NULL: the machine gives no thread, and `io` is freed. */
-struct io_thread *io_thread_start(struct io *io, struct io *loop);
+struct io_helper *io_helper_start(struct io *io, struct io *loop);
 /* Posts the orders that were written. */
-void io_thread_post(struct io_thread *thread);
+void io_helper_post(struct io_helper *thread);
 /* io_mail_take of its news. */
-bool io_thread_take(struct io_thread *thread);
+bool io_helper_take(struct io_helper *thread);
 /* It follows its orders and ends; its news can still be read. */
-void io_thread_stop(struct io_thread *thread);
-void io_thread_free(struct io_thread *thread);
+void io_helper_stop(struct io_helper *thread);
+void io_helper_free(struct io_helper *thread);
