@@ -11,6 +11,8 @@
 #include <signal.h>
 #include <string.h>
 
+enum { GATHERED_MAX = 24 }; /* receives: more would keep the loop waiting */
+
 /* ── the thread ──────────────────────────────────────────────────────────────────────────────── */
 
 static void tell(struct io_helper *thread, struct io_served *served, enum io_letter_kind kind,
@@ -108,18 +110,32 @@ static bool is_full(struct io_helper *thread)
     return atomic_load(&thread->news.bytes) + thread->news.written.size >= IO_THREAD_NEWS_BYTES;
 }
 
-static void handle_events(struct io_helper *thread)
+/* Returns how many connections have sent something. */
+static uint32_t handle_events(struct io_helper *thread)
 {
     struct io_event event;
+    uint32_t heard = 0;
     while (!is_full(thread) && io_next(thread->io, &event)) {
         if (event.kind == IO_EVENT_RECV) {
             size_t size = event.result > 0 ? (size_t)event.result : 0;
+            heard++;
             io_recv_pause(thread->io, event.socket);
             tell(thread, event.owner, LETTER_RECV, size > 0 ? 0 : event.result,
                  slice_make(event.data, size));
         } else if (event.kind == IO_EVENT_SEND_READY) {
             send_backlog(thread, event.owner);
         }
+    }
+    return heard;
+}
+
+/* Each post costs the loop a turn.  So while more keeps coming, that goes with it. */
+static void gather_news(struct io_helper *thread)
+{
+    uint32_t heard = handle_events(thread);
+    for (uint32_t more = heard; more > 0 && heard > 1 && heard < GATHERED_MAX; heard += more) {
+        io_wait(thread->io, 0);
+        more = handle_events(thread);
     }
 }
 
@@ -143,7 +159,7 @@ static void *thread_main(void *argument)
             io_wait(thread->io, atomic_load(&thread->orders.bytes) > 0 ? 0 : UINT64_MAX);
         }
         goes_on = follow_orders(thread);
-        handle_events(thread);
+        gather_news(thread);
         if (io_mail_post(&thread->news)) {
             io_wake(thread->loop);
         }
