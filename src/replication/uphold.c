@@ -50,7 +50,8 @@ static void numbers_send(const struct consensus *consensus, uint64_t node, uint8
 uint64_t uphold_deadline_ms(const struct consensus *consensus)
 {
     const struct uphold *uphold = &consensus->uphold;
-    return uphold->begun_seq > uphold->asked_seq ? uphold->late_ms : UINT64_MAX;
+    return uphold->begun_seq > uphold->asked_seq || uphold->is_narrow ? uphold->late_ms
+                                                                      : UINT64_MAX;
 }
 
 void uphold_send(struct consensus *consensus)
@@ -62,7 +63,12 @@ void uphold_send(struct consensus *consensus)
         return;
     }
     uphold->is_asked = false;
+    uint64_t only = 0;
     if (asks) {
+        bool is_only_read = consensus->count == 2 && replica_is_drained(consensus->replicas[0]);
+        only = is_only_read ? uphold->enough_link : 0;
+        uphold->enough_link = 0;
+        uphold->is_narrow = only != 0;
         uphold->asked_seq = uphold->begun_seq;
         uphold->late_ms = consensus->now_ms + LATE_MS;
     }
@@ -71,7 +77,7 @@ void uphold_send(struct consensus *consensus)
         if (source->link == 0) {
             continue;
         }
-        if (asks) {
+        if (asks && (only == 0 || source->link == only)) {
             numbers_send(consensus, source->node, PEER_FRAME_UPHOLD, uphold->asked_seq, 0);
             asked++;
         }
@@ -86,13 +92,20 @@ void uphold_send(struct consensus *consensus)
 
 /* ── being answered ──────────────────────────────────────────────────────────────────────────── */
 
+/* Then one answer makes a majority. */
+static bool is_of_three(const struct replica *replica)
+{
+    uint64_t at = 0;
+    return raft_config(replica->raft, &at)->members_count == 3;
+}
+
 static void answer_take(struct consensus *consensus, const struct raft_source *source,
                         uint64_t read_seq)
 {
     struct uphold *uphold = &consensus->uphold;
-    if (read_seq == uphold->asked_seq && uphold->answers_left > 0 && --uphold->answers_left == 0) {
-        uphold->late_ms = 0;
-    }
+    uint64_t confirmed = consensus->replicas[0]->confirmed_read_id;
+    bool is_awaited =
+        read_seq == uphold->asked_seq && uphold->answers_left > 0 && --uphold->answers_left == 0;
     struct raft_input input = {
         .kind = RAFT_INPUT_UPHELD,
         .upheld = { source->node, source->word, read_seq },
@@ -106,6 +119,12 @@ static void answer_take(struct consensus *consensus, const struct raft_source *s
             replica->is_reading = false;
             uphold->reading[i] = uphold->reading[--uphold->reading_count];
         }
+    }
+    if (is_awaited) {
+        bool is_enough = consensus->replicas[0]->confirmed_read_id > confirmed;
+        uphold->late_ms = 0;
+        uphold->enough_link = is_enough && is_of_three(consensus->replicas[0]) ? source->link : 0;
+        uphold->is_narrow &= !is_enough;
     }
 }
 

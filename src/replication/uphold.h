@@ -20,6 +20,9 @@
  * One question is under way at a time, unless answers are late: what is read meanwhile shares the
  * next one.  So the more is read, the less a read costs.
  *
+ * Of a single group that is only read, the node is asked alone whose answer was enough the last
+ * time; the others when it is late.  Beside writes all are asked: any of them may be at its disk.
+ *
  * Lost frames cost nothing but time: heartbeats confirm rounds as well.
  *
  * Read next: cluster/raft/read_index.c, consensus.h.
@@ -41,6 +44,8 @@ struct uphold {
     uint64_t asked_seq;     /* ... and up to here were asked about */
     uint64_t late_ms;       /* the question under way is not waited for any longer; 0: none is */
     uint32_t answers_left;  /* so many until a majority of the nodes has answered it */
+    uint64_t enough_link;   /* the first answer to the last question confirmed reads; 0: no */
+    bool is_narrow;         /* the question under way went to that node alone, and is open */
     bool is_asked;          /* somebody waits for an answer */
     uint32_t *reading;      /* owned: slots of groups whose rounds wait */
     uint32_t reading_count; /* at most the number of replicas */

@@ -55,6 +55,23 @@ TEST(one_that_is_cut_off_does_not)
     several_free(&nodes);
 }
 
+TEST(a_leader_asks_the_other_follower_when_the_usual_one_is_silent)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct several nodes = warmed(8, 3);
+        const struct uphold *uphold = &nodes.leader->minidb->shard.consensus->uphold;
+        for (uint32_t read = 0; read < 3; read++) {
+            CHECK(begins(ASK(nodes.leader, "GET", "k"), "$3\r\nold"));
+        }
+        CHECK(uphold->enough_link != 0);
+        cut_off(&nodes, i == 0 ? nodes.first : nodes.second);
+        uint64_t began_ns = sim_world_now_ns(nodes.world);
+        CHECK(begins(ASK(nodes.leader, "GET", "k"), "$3\r\nold"));
+        CHECK(sim_world_now_ns(nodes.world) - began_ns < SECOND / 100); /* no heartbeat's time */
+        several_free(&nodes);
+    }
+}
+
 TEST(a_slow_disk_delays_no_read_and_a_follower_that_is_behind_asks_the_leader)
 {
     static char large[200 << 10];
