@@ -118,6 +118,9 @@ static bool options_read(struct command_ctx *ctx, bool is_add, struct add_reques
     for (uint32_t at = 2; at < ctx->argc; at++) {
         bool has_more = at + 1 < ctx->argc;
         bool is_ok = true;
+        if (is_add && ctx->argv[at].size == 1) { /* as a rule "*"; no option is so short */
+            return id_read(ctx, at, out);
+        }
         if (has_more && (args_is(ctx, at, "maxlen") || args_is(ctx, at, "minid"))) {
             is_ok = trim_read(ctx, &at, out);
         } else if (has_more && args_is(ctx, at, "limit")) {
@@ -276,8 +279,9 @@ enum added { ADDED_NOTHING, ADDED, ADDED_AND_TRIMMED };
 static enum added add(struct command_ctx *ctx, const struct add_request *request,
                       struct items *items)
 {
-    struct stream_id last =
-        items->large == NULL ? (struct stream_id){ 0 } : stream_head(items->large).last;
+    struct stream_head head =
+        items->large == NULL ? (struct stream_head){ 0 } : stream_head(items->large);
+    struct stream_id last = head.last;
     struct stream_id id;
     uint64_t room[2] = { 0, 0 };
     struct slice producer = ctx->argv[request->producer];
@@ -299,7 +303,8 @@ static enum added add(struct command_ctx *ctx, const struct add_request *request
         return ADDED_NOTHING;
     }
     stream_create(items);
-    stream_append(items->large, id, &ctx->argv[request->first], (ctx->argc - request->first) / 2);
+    stream_append_behind(items->large, head, id, &ctx->argv[request->first],
+                         (ctx->argc - request->first) / 2);
     if (request->producer != 0) {
         stream_idmp_add(items->large, producer, iid, ctx->now_ms, id);
     }

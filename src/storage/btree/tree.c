@@ -429,6 +429,15 @@ static void tree_set_root(struct tree_heap *heap, struct tree *tree, const struc
     tree->root = root;
 }
 
+static bool way_is_own(const struct tree_walk *way)
+{
+    bool is_own = true;
+    for (uint32_t depth = 0; depth < way->depth; depth++) {
+        is_own &= way->nodes[depth]->refs == 1;
+    }
+    return is_own;
+}
+
 /* The usual insertion: no node on the way is shared, the leaf has room, and its first order stays.
  * Then only sums change above it.  False: nothing was done. */
 static bool insert_in_place(const struct tree *tree, const struct change *change)
@@ -436,10 +445,7 @@ static bool insert_in_place(const struct tree *tree, const struct change *change
     const struct tree_walk *way = change->way;
     uint32_t last = way->depth - 1;
     bool may = change->item != NULL && change->removed == 0 &&
-               (way->at[last] > 0 || tree->kind == TREE_LIST);
-    for (uint32_t depth = 0; depth <= last; depth++) {
-        may &= way->nodes[depth]->refs == 1;
-    }
+               (way->at[last] > 0 || tree->kind == TREE_LIST) && way_is_own(way);
     if (!may || !tree_leaf_change((struct tree_leaf *)(uintptr_t)way->nodes[last], way->at[last], 0,
                                   change->item)) {
         return false;
@@ -463,6 +469,16 @@ static void tree_change(struct tree *tree, const struct change *change)
     tree_set_root(change->heap, tree, &row);
 }
 
+/* A value of the same size takes the place of the item's: nothing above it changes. */
+static bool replace_in_place(const struct tree_walk *way, const struct tree_item *item)
+{
+    uint32_t last = way->depth - 1;
+    struct tree_leaf *leaf = (struct tree_leaf *)(uintptr_t)way->nodes[last];
+    return tree_leaf_item_size(leaf, way->at[last]) ==
+               item->key.size + item->value.size + TREE_SEAL_BYTES &&
+           way_is_own(way) && tree_leaf_change(leaf, way->at[last], 1, item);
+}
+
 bool tree_put(struct tree_heap *heap, struct tree *tree, const struct tree_item *item)
 {
     ASSERT(tree->kind == TREE_SORTED);
@@ -479,9 +495,28 @@ bool tree_put(struct tree_heap *heap, struct tree *tree, const struct tree_item 
             return false;
         }
     }
-    struct change change = { heap, &way, is_there ? 1 : 0, item };
-    tree_change(tree, &change);
+    if (!is_there || !replace_in_place(&way, item)) {
+        struct change change = { heap, &way, is_there ? 1 : 0, item };
+        tree_change(tree, &change);
+    }
     return !is_there;
+}
+
+void tree_put_last(struct tree_heap *heap, struct tree *tree, const struct tree_item *item)
+{
+    if (tree->root == NULL) {
+        tree->root = tree_leaf_new(heap, tree->kind, item);
+        return;
+    }
+    struct tree_walk way;
+    const struct tree_node *node = tree->root;
+    for (way.depth = 0; node->level > 0;
+         node = tree_inner_of(node)->branches[node->count - 1].node) {
+        way_add(&way, node, node->count - 1);
+    }
+    way_add(&way, node, node->count);
+    struct change change = { heap, &way, 0, item };
+    tree_change(tree, &change);
 }
 
 bool tree_delete(struct tree_heap *heap, struct tree *tree, uint64_t order, struct slice key)

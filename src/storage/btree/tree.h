@@ -104,6 +104,8 @@ void tree_find_shared(struct tree_walk *a, struct tree_walk *b, uint64_t *out_a,
 
 /* TREE_SORTED: true when the item is new; else its value was replaced. */
 bool tree_put(struct tree_heap *heap, struct tree *tree, const struct tree_item *item);
+/* The same, without a search, for one that belongs behind all others. */
+void tree_put_last(struct tree_heap *heap, struct tree *tree, const struct tree_item *item);
 /* TREE_SORTED: false when there is no such item. */
 bool tree_delete(struct tree_heap *heap, struct tree *tree, uint64_t order, struct slice key);
 /* TREE_LIST: the item becomes the one of this rank; rank <= count. */

@@ -349,7 +349,12 @@ static unsigned slot_for(struct items_large *stream, struct stream_id id, const 
 void stream_append(struct items_large *stream, struct stream_id id, const struct slice *words,
                    uint32_t fields)
 {
-    struct stream_head head = stream_head(stream);
+    stream_append_behind(stream, stream_head(stream), id, words, fields);
+}
+
+void stream_append_behind(struct items_large *stream, struct stream_head head, struct stream_id id,
+                          const struct slice *words, uint32_t fields)
+{
     ASSERT(stream->shared.refs == 1 && stream_id_compare(id, head.last) > 0 && fields > 0);
     unsigned slot = slot_for(stream, id, words, fields);
     struct buffer value = { 0 };
@@ -367,7 +372,7 @@ void stream_append(struct items_large *stream, struct stream_id id, const struct
     struct tree_item row = { .order = id.ms,
                              .key = seq_key(room, id),
                              .value = buffer_slice(&value) };
-    (void)tree_put(stream->heap, &stream->ranked, &row);
+    tree_put_last(stream->heap, &stream->ranked, &row);
     buffer_free(&value);
     head.last = id;
     head.added += 1;

@@ -86,6 +86,9 @@ void stream_entry_next(struct stream_entry *entry, struct slice *out_name, struc
 /* `words`: name, value, name, value ...  The id is higher than the last one. */
 void stream_append(struct items_large *stream, struct stream_id id, const struct slice *words,
                    uint32_t fields);
+/* The same for who has just read the head. */
+void stream_append_behind(struct items_large *stream, struct stream_head head, struct stream_id id,
+                          const struct slice *words, uint32_t fields);
 /* False: there is no such entry. */
 bool stream_delete(struct items_large *stream, struct stream_id id);
 /* The first `count` entries; there are so many. */
