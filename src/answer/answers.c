@@ -92,14 +92,12 @@ bool answers_take_passed(struct answers *answers, size_t *at, struct passed_answ
 }
 
 /* Ends the answer of an asker that is no part. */
-static void answer_close(struct answers *answers, const struct asker *asker,
-                         const struct command *command)
+static ALWAYS_INLINE void answer_close(struct answers *answers, const struct asker *asker,
+                                       const struct command *command)
 {
     struct reply *reply = answers->reply;
     answers->reply = NULL;
-    if (trace_may_be(answers->tracer, asker)) {
-        trace_answered(answers->tracer, asker);
-    }
+    trace_answered(answers->tracer, asker);
     if (LIKELY(asker->kind == ASKER_CLIENT)) {
         if (UNLIKELY(reply->is_error)) {
             meter_error(answers->meter, command, reply);

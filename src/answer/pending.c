@@ -53,7 +53,7 @@ void late_request_free(struct late_request *late)
 
 /* ── the queue ───────────────────────────────────────────────────────────────────────────────── */
 
-static void pending_grow(struct pending_queue *queue)
+void pending_grow(struct pending_queue *queue)
 {
     uint32_t capacity = queue->capacity == 0 ? PENDING_FIRST : queue->capacity * 2;
     ASSERT(capacity > queue->capacity);
@@ -64,23 +64,6 @@ static void pending_grow(struct pending_queue *queue)
     mem_free(queue->items);
     queue->items = items;
     queue->capacity = capacity;
-}
-
-void pending_push(struct pending_queue *queue, const struct pending *pending)
-{
-    ASSERT(queue->tail - queue->head <= queue->capacity);
-    struct pending item = *pending; /* growing may free what it points into */
-    if (UNLIKELY(queue->tail - queue->head == queue->capacity)) {
-        pending_grow(queue);
-    }
-    if (queue->tail == queue->head) {
-        queue->head = 0; /* the same few slots, still in the cache, again and again */
-        queue->tail = 0;
-    } else {
-        const struct pending *last = pending_at(queue, queue->tail - 1);
-        ASSERT(last->term < item.term || last->position <= item.position);
-    }
-    *pending_at(queue, queue->tail++) = item;
 }
 
 void pending_free(const struct pending *pending)

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "answer/answers.h"
+#include "base/assert.h"
 #include "base/slice.h"
 #include "base/spool.h"
 
@@ -79,7 +80,6 @@ static inline bool pending_is_write(const struct pending *pending)
 /* Frees what it owns. */
 void pending_free(const struct pending *pending);
 
-void pending_push(struct pending_queue *queue, const struct pending *pending);
 /* The next one that waits for `position` or an earlier one; NULL when there is none. */
 static inline struct pending *pending_front(const struct pending_queue *queue, uint64_t position)
 {
@@ -92,6 +92,22 @@ static inline struct pending *pending_front(const struct pending_queue *queue, u
 static inline struct pending *pending_at(const struct pending_queue *queue, uint64_t at)
 {
     return &queue->items[at & (queue->capacity - 1)];
+}
+COLD void pending_grow(struct pending_queue *queue);
+/* `pending` is none of the queue's own. */
+static inline void pending_push(struct pending_queue *queue, const struct pending *pending)
+{
+    if (UNLIKELY(queue->tail - queue->head == queue->capacity)) {
+        pending_grow(queue);
+    }
+    if (queue->tail == queue->head) {
+        queue->head = 0; /* the same few slots, still in the cache, again and again */
+        queue->tail = 0;
+    } else {
+        const struct pending *last = pending_at(queue, queue->tail - 1);
+        ASSERT(last->position <= pending->position || last->term < pending->term);
+    }
+    *pending_at(queue, queue->tail++) = *pending;
 }
 /* Frees the queue and what its items own; the askers get no answer. */
 void pending_queue_deinit(struct pending_queue *queue);

@@ -186,7 +186,7 @@ void trace_enter_found(struct tracer *tracer, const struct asker *asker, enum re
     }
 }
 
-void trace_answered(struct tracer *tracer, const struct asker *asker)
+void trace_answered_found(struct tracer *tracer, const struct asker *asker)
 {
     bool is_last = asker->kind == ASKER_CLIENT && conn_owed(asker->client.conn) == 1;
     for (uint32_t i = 0; i < tracer->count; i++) {

@@ -88,8 +88,9 @@ void trace_dispatched(struct tracer *tracer, struct trace *trace);
 
 static inline uint64_t trace_bit(const struct asker *asker)
 {
-    uint64_t name = asker->kind == ASKER_REMOTE ? asker->remote.request
-                                                : (uint64_t)(uintptr_t)asker->client.conn;
+    uint64_t name = asker->kind == ASKER_REMOTE
+                        ? asker->remote.request
+                        : (uintptr_t)asker->client.conn + asker->client.ticket;
     return UINT64_C(1) << (name * UINT64_C(0x9e3779b97f4a7c15) >> 58);
 }
 
@@ -109,8 +110,16 @@ static inline void trace_enter(struct tracer *tracer, const struct asker *asker,
         trace_enter_found(tracer, asker, part);
     }
 }
-/* After trace_may_be, and before the connection is told. */
-void trace_answered(struct tracer *tracer, const struct asker *asker);
+void trace_answered_found(struct tracer *tracer, const struct asker *asker);
+/* Before the connection is told.  Its last answer lets the replies of all its traces leave. */
+static inline void trace_answered(struct tracer *tracer, const struct asker *asker)
+{
+    if (tracer != NULL && UNLIKELY(tracer->filter != 0) &&
+        ((tracer->filter & trace_bit(asker)) != 0 ||
+         (asker->kind == ASKER_CLIENT && conn_owed(asker->client.conn) == 1))) {
+        trace_answered_found(tracer, asker);
+    }
+}
 
 /* A member's log has all that was proposed so far, up to this record. */
 void trace_logged(struct tracer *tracer, uint64_t sequence);

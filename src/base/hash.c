@@ -57,7 +57,16 @@ uint16_t hash_crc16(const char *data, size_t size)
                         t[1][at[6]] ^ t[0][at[7]];
         crc = (unsigned)t[7][at[0] ^ (crc >> 8)] ^ t[6][at[1] ^ (crc & 0xff)] ^ late;
     }
-    for (; size > 0; at++, size--) {
+    if (size >= 4) {
+        crc = (unsigned)t[3][at[0] ^ (crc >> 8)] ^ t[2][at[1] ^ (crc & 0xff)] ^ t[1][at[2]] ^
+              t[0][at[3]];
+        at += 4;
+    }
+    if ((size & 2) != 0) {
+        crc = (unsigned)t[1][at[0] ^ (crc >> 8)] ^ t[0][at[1] ^ (crc & 0xff)];
+        at += 2;
+    }
+    if ((size & 1) != 0) {
         crc = ((crc << 8) & 0xffff) ^ t[0][*at ^ (crc >> 8)];
     }
     return (uint16_t)crc;

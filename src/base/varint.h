@@ -31,6 +31,10 @@ static inline char *varint_write(char *to, uint64_t value)
 /* Reads one; returns the byte after it, or NULL when the bytes up to `end` hold no valid varint. */
 static inline const char *varint_read(const char *from, const char *end, uint64_t *out)
 {
+    if (from < end && (unsigned char)*from < 0x80) {
+        *out = (unsigned char)*from;
+        return from + 1;
+    }
     uint64_t value = 0;
     for (unsigned shift = 0; from < end && shift < 64; shift += 7) {
         uint64_t byte = (unsigned char)*from++;

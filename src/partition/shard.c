@@ -406,17 +406,10 @@ uint64_t shard_applied(const struct shard *shard, uint32_t partition)
     return own > group ? own : group;
 }
 
-void shard_run_read(struct shard *shard, const struct command *command, uint32_t argc,
-                    const struct slice *argv, struct key_place place, struct reply *reply)
-{
-    struct read_moment moment = { shard->now_ms, prng_next(&shard->prng) };
-    shard_run_read_as_of(shard, command, argc, argv, place, moment, &shard->delta, reply);
-}
-
-void shard_run_read_as_of(struct shard *shard, const struct command *command, uint32_t argc,
-                          const struct slice *argv, struct key_place place,
-                          struct read_moment moment, struct command_stats_delta *stats,
-                          struct reply *reply)
+static ALWAYS_INLINE void run_read(struct shard *shard, const struct command *command,
+                                   uint32_t argc, const struct slice *argv, struct key_place place,
+                                   struct read_moment moment, struct command_stats_delta *stats,
+                                   struct reply *reply)
 {
     struct command_ctx *ctx = &shard->reading;
     ctx->command = command;
@@ -433,4 +426,19 @@ void shard_run_read_as_of(struct shard *shard, const struct command *command, ui
     ctx->has_first_key_hash = place.is_known;
     ctx->stats = stats;
     run_sealed(&shard->standby, ctx);
+}
+
+void shard_run_read(struct shard *shard, const struct command *command, uint32_t argc,
+                    const struct slice *argv, struct key_place place, struct reply *reply)
+{
+    struct read_moment moment = { shard->now_ms, prng_next(&shard->prng) };
+    run_read(shard, command, argc, argv, place, moment, &shard->delta, reply);
+}
+
+void shard_run_read_as_of(struct shard *shard, const struct command *command, uint32_t argc,
+                          const struct slice *argv, struct key_place place,
+                          struct read_moment moment, struct command_stats_delta *stats,
+                          struct reply *reply)
+{
+    run_read(shard, command, argc, argv, place, moment, stats, reply);
 }

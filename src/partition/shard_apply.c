@@ -203,7 +203,7 @@ void shard_apply_committed(struct shard *shard)
 /* ── running an entry ────────────────────────────────────────────────────────────────────────── */
 
 /* Decodes a command entry and finds out where its key lies. */
-static void stage_decode(struct shard *shard, struct shard_stage *stage)
+static ALWAYS_INLINE void stage_decode(struct shard *shard, struct shard_stage *stage)
 {
     stage->has_key = false;
     stage->is_metered = false;
@@ -313,8 +313,8 @@ static bool apply_once(struct shard *shard, const struct shard_stage *stage,
     return is_good;
 }
 
-static bool apply_write(struct shard *shard, const struct shard_stage *stage,
-                        const struct asker *asker)
+static ALWAYS_INLINE bool apply_write(struct shard *shard, const struct shard_stage *stage,
+                                      const struct asker *asker)
 {
     const struct command *command = stage->entry.kind == ENTRY_COMMAND ? stage->asked : NULL;
     bool has_origin = (stage->entry.flags & ENTRY_HAS_ORIGIN) != 0;
@@ -504,8 +504,7 @@ static void run_proved_reads(struct shard *shard, struct replica *replica,
 }
 
 /* Takes the one who waits for this very entry out of its queue; false: nobody does. */
-static inline __attribute__((always_inline)) bool take_owner(const struct shard_stage *stage,
-                                                             struct pending *out_owner)
+static ALWAYS_INLINE bool take_owner(const struct shard_stage *stage, struct pending *out_owner)
 {
     struct pending_queue *queue = &stage->replica->pending;
     const struct pending *front = pending_front(queue, stage->position);
@@ -526,7 +525,7 @@ static bool times_alone(const struct shard *shard, const struct shard_stage *sta
 }
 
 /* Applies a write for whoever waits for it, if somebody does. */
-static void apply_owned(struct shard *shard, struct shard_stage *stage)
+static ALWAYS_INLINE void apply_owned(struct shard *shard, struct shard_stage *stage)
 {
     struct pending owner = { .asker = nobody };
     bool is_owned = take_owner(stage, &owner);
@@ -537,7 +536,9 @@ static void apply_owned(struct shard *shard, struct shard_stage *stage)
     stage->is_metered = times_alone(shard, stage);
     bool is_good = false;
     if (LIKELY(!stage->is_metered)) {
-        mem_free(owner.typed);
+        if (UNLIKELY(owner.typed != NULL)) {
+            mem_free(owner.typed);
+        }
         is_good = apply_write(shard, stage, &owner.asker);
     } else {
         uint64_t start_ns = io_clock_ns(shard->io);
@@ -569,7 +570,7 @@ static void apply_meta(struct shard *shard, const struct entry *entry)
     members->term = entry->term;
 }
 
-static void apply_to_partition(struct shard *shard, struct shard_stage *stage)
+static ALWAYS_INLINE void apply_to_partition(struct shard *shard, struct shard_stage *stage)
 {
     const struct entry *entry = &stage->entry;
     struct group *group = &shard->groups[entry->group];
@@ -677,9 +678,8 @@ static void apply_entry(struct shard *shard, struct shard_stage *stage)
     replica->applied_ms = entry->time_ms;
 }
 
-static inline __attribute__((always_inline)) void
-apply_staged(struct shard *shard, uint32_t count,
-             void (*apply_one)(struct shard *, struct shard_stage *))
+static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
+                                       void (*apply_one)(struct shard *, struct shard_stage *))
 {
     uint64_t start_ns = io_clock_ns(shard->io);
     struct fetch fetch;

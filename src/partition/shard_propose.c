@@ -161,8 +161,8 @@ static bool append_body(struct append *append, struct entry *entry, struct slice
 }
 
 /* `ahead`: 1 while the Raft entry that it waits for is still open. */
-static inline void await(struct shard *shard, struct replica *replica, struct pending *pending,
-                         uint64_t ahead)
+static ALWAYS_INLINE void await(struct shard *shard, struct replica *replica,
+                                struct pending *pending, uint64_t ahead)
 {
     pending->position = replica->window_last + ahead;
     pending->term = replica->term;
@@ -176,8 +176,8 @@ void shard_await(struct shard *shard, struct replica *replica, struct pending *p
 }
 
 /* The proposer of the newest record waits for it. */
-static inline void append_await(const struct append *append, const struct proposal *proposal,
-                                bool more)
+static ALWAYS_INLINE void append_await(const struct append *append, const struct proposal *proposal,
+                                       bool more)
 {
     struct pending pending = {
         .kind = PENDING_WRITE,
@@ -209,8 +209,8 @@ void shard_seal_origin(struct request_origin *origin, const struct command *comm
     origin->digest = digest | 1ull << 63; /* never 0 */
 }
 
-static inline enum propose_result append_write(struct append *append, uint32_t partition,
-                                               const struct proposal *proposal, bool more)
+static ALWAYS_INLINE enum propose_result append_write(struct append *append, uint32_t partition,
+                                                      const struct proposal *proposal, bool more)
 {
     struct entry entry = entry_new(append->shard, ENTRY_COMMAND, partition);
     set_origin(&entry, proposal->origin);

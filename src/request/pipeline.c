@@ -24,8 +24,8 @@ enum { WRITE_ARG_BYTES = 32 };
 
 enum { LARGE_REQUEST_BYTES = 16 << 10 }; /* only few of them may be under way for a connection */
 
-static void dispatch(struct pipeline *pipeline, struct staged *staged);
-static bool must_hold(struct pipeline *pipeline, const struct staged *staged);
+static ALWAYS_INLINE void dispatch(struct pipeline *pipeline, struct staged *staged);
+static ALWAYS_INLINE bool must_hold(struct pipeline *pipeline, const struct staged *staged);
 static void hold(struct pipeline *pipeline, struct staged *staged);
 static void set_hold(struct pipeline *pipeline, enum pipeline_hold reason, bool on);
 
@@ -51,7 +51,7 @@ void pipeline_deinit(struct pipeline *pipeline)
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* Looks the command up and finds out where its first key lies. */
-static void stage(struct pipeline *pipeline, struct staged *staged)
+static ALWAYS_INLINE void stage(struct pipeline *pipeline, struct staged *staged)
 {
     staged->command = command_resolve(staged->argc, staged->argv);
     once_enter(staged);
@@ -296,7 +296,7 @@ void pipeline_note_rejected(struct pipeline *pipeline, struct staged *staged)
 }
 
 /* The usual connection, and a command that fits and that its user may send. */
-static bool is_usual(const struct pipeline *pipeline, const struct staged *staged)
+static ALWAYS_INLINE bool is_usual(const struct pipeline *pipeline, const struct staged *staged)
 {
     const struct command *command = staged->command;
     return conn_is_plain(staged->conn) && command != NULL &&
@@ -362,9 +362,9 @@ COLD static bool refuse_large(struct pipeline *pipeline, struct staged *staged)
     return trouble != NULL;
 }
 
-static void run_read(struct pipeline *pipeline, struct staged *staged);
+static ALWAYS_INLINE void run_read(struct pipeline *pipeline, struct staged *staged);
 
-static void dispatch(struct pipeline *pipeline, struct staged *staged)
+static ALWAYS_INLINE void dispatch(struct pipeline *pipeline, struct staged *staged)
 {
     pipeline->commands_processed++;
     if ((LIKELY(!pipeline->is_loading) && LIKELY(is_usual(pipeline, staged))) ||
@@ -492,7 +492,7 @@ static bool may_read_at_once(const struct pipeline *pipeline, const struct stage
     return replica_is_drained(replica) || !pipeline_meets_due(pipeline, staged);
 }
 
-static void run_read(struct pipeline *pipeline, struct staged *staged)
+static ALWAYS_INLINE void run_read(struct pipeline *pipeline, struct staged *staged)
 {
     const struct command *command = staged->command;
     struct command_ctx ctx;
@@ -625,7 +625,8 @@ static void set_hold(struct pipeline *pipeline, enum pipeline_hold reason, bool 
 
 /* True for commands that may look at data in ways of their own (INFO, MEMORY USAGE, DEBUG): they
  * wait for the writes that their connection sent before them. */
-static bool follows_own_writes(const struct pipeline *pipeline, const struct staged *staged)
+static ALWAYS_INLINE bool follows_own_writes(const struct pipeline *pipeline,
+                                             const struct staged *staged)
 {
     if (conn_owed(staged->conn) == 0) {
         return false;
@@ -664,9 +665,9 @@ COLD static bool logs_writes(const struct shard *shard)
 
 /* True for a write while the space it would be logged in is being prepared: once taken it could be
  * neither refused nor answered, should the disk turn out to be full. */
-static inline __attribute__((always_inline)) bool
-waits_for_room(const struct pipeline *pipeline, struct conn *conn, const struct command *command,
-               uint32_t argc, const struct slice *argv)
+static ALWAYS_INLINE bool waits_for_room(const struct pipeline *pipeline, struct conn *conn,
+                                         const struct command *command, uint32_t argc,
+                                         const struct slice *argv)
 {
     if (command == NULL || (command->flags & COMMAND_WRITE) == 0) {
         return false;
@@ -692,7 +693,7 @@ static bool held_waits_for_room(const struct pipeline *pipeline)
 
 /* True when the request must wait: writes while paused or without room, and whatever its connection
  * sent behind a request that waits already. */
-static bool must_hold(struct pipeline *pipeline, const struct staged *staged)
+static ALWAYS_INLINE bool must_hold(struct pipeline *pipeline, const struct staged *staged)
 {
     if (follows_own_writes(pipeline, staged)) {
         return true;

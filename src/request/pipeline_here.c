@@ -47,7 +47,7 @@ static void refuse_unfit(struct pipeline *pipeline, struct staged *staged, uint3
     pipeline_answer_end(pipeline, staged, reply);
 }
 
-static bool needs_overlay(const struct shard *shard, const struct routed *routed)
+static ALWAYS_INLINE bool needs_overlay(const struct shard *shard, const struct routed *routed)
 {
     const struct staged *staged = &routed->staged;
     if (staged_is_oversized(shard, staged) && routed->is_write) {
@@ -123,8 +123,8 @@ static bool refuse_over_memory(struct pipeline *pipeline, const struct replica *
     return true;
 }
 
-static inline __attribute__((always_inline)) bool
-admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed)
+static ALWAYS_INLINE bool admits(struct pipeline *pipeline, const struct replica *replica,
+                                 struct routed *routed)
 {
     struct staged *staged = &routed->staged;
     if (routed->is_write && pipeline->hints != NULL &&
@@ -214,9 +214,10 @@ static void read_here(struct pipeline *pipeline, struct replica *replica, struct
 
 /* ── writes ──────────────────────────────────────────────────────────────────────────────────── */
 
-static enum propose_result propose(struct pipeline *pipeline, struct replica *replica,
-                                   struct routed *routed, const struct command *command,
-                                   uint32_t argc, const struct slice *argv)
+static ALWAYS_INLINE enum propose_result propose(struct pipeline *pipeline, struct replica *replica,
+                                                 struct routed *routed,
+                                                 const struct command *command, uint32_t argc,
+                                                 const struct slice *argv)
 {
     struct shard *shard = pipeline->shard;
     struct staged *staged = &routed->staged;

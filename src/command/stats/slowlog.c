@@ -56,7 +56,9 @@ void slowlog_put(struct slowlog *log, const struct slowlog_entry *entry)
 
 void slowlog_entry_name(struct slowlog_entry *entry, const char *address, struct slice client_name)
 {
-    (void)snprintf(entry->address, sizeof(entry->address), "%s", address);
+    size_t length = strnlen(address, sizeof(entry->address) - 1);
+    memcpy(entry->address, address, length);
+    entry->address[length] = '\0';
     size_t size = client_name.size < SLOWLOG_TEXT_MAX ? client_name.size : SLOWLOG_TEXT_MAX - 1;
     if (size > 0) {
         memcpy(entry->client_name, client_name.data, size);

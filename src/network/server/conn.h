@@ -249,7 +249,11 @@ void conn_mark_dirty(struct conn *conn);
 /* Every so often: finds out whether a clogged connection takes anything. */
 void conn_listen(struct conn *conn);
 /* Output not yet sent, whether it may be sent or not. */
-size_t conn_queued_bytes(const struct conn *conn);
+static inline size_t conn_queued_bytes(const struct conn *conn)
+{
+    return conn->output.size - conn->output_sent + conn->later.size - conn->later_at +
+           conn->early_bytes;
+}
 /* The same for backpressure: with a weight for each gap. */
 static inline size_t conn_queued_weight(const struct conn *conn)
 {

@@ -396,12 +396,6 @@ void conn_push(struct conn *conn, struct slice bytes)
 
 /* ── sending ─────────────────────────────────────────────────────────────────────────────────── */
 
-size_t conn_queued_bytes(const struct conn *conn)
-{
-    return conn->output.size - conn->output_sent + conn->later.size - conn->later_at +
-           conn->early_bytes;
-}
-
 void conn_mark_dirty(struct conn *conn)
 {
     if (!conn->is_dirty && conn->socket != NULL) {
