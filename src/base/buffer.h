@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/slice.h"
+#include "base/varint.h"
 
 #include <stdint.h>
 
@@ -54,4 +55,17 @@ static inline void buffer_append_slice(struct buffer *buffer, struct slice slice
 static inline struct slice buffer_slice(const struct buffer *buffer)
 {
     return (struct slice){ buffer->data, buffer->size };
+}
+
+static inline void buffer_append_varint(struct buffer *buffer, uint64_t number)
+{
+    char *to = buffer_reserve(buffer, VARINT_BYTES_MAX);
+    buffer->size += (size_t)(varint_write(to, number) - to);
+}
+
+/* Its size as a varint, then its bytes. */
+static inline void buffer_append_sized(struct buffer *buffer, struct slice bytes)
+{
+    buffer_append_varint(buffer, bytes.size);
+    buffer_append_slice(buffer, bytes);
 }

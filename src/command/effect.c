@@ -55,17 +55,11 @@ enum { TYPE_IS_LARGE = 128, PART_BITS_MAX = 16 };
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void append_varint(struct buffer *body, uint64_t value)
-{
-    char *from = buffer_reserve(body, VARINT_BYTES_MAX);
-    body->size += (size_t)(varint_write(from, value) - from);
-}
-
 static void append_head(struct buffer *body, enum effect_kind kind, struct slice key)
 {
     ASSERT(key.size <= KEY_FORM_BYTES_MAX);
     buffer_append_byte(body, (char)kind);
-    append_varint(body, key.size);
+    buffer_append_varint(body, key.size);
     buffer_append_slice(body, key);
 }
 
@@ -101,22 +95,22 @@ void effect_append_clear_database(struct buffer *body, const struct kv *kv, uint
     }
     append_head(body, EFFECT_CLEAR_DATABASE, slice_make(mark, sizeof(mark)));
     buffer_append_byte(body, (char)bits);
-    append_varint(body, part);
+    buffer_append_varint(body, part);
 }
 
 void effect_append_put(struct buffer *body, struct slice key, struct slice value,
                        uint64_t expire_ms, bool raw)
 {
     append_head(body, raw ? EFFECT_PUT_RAW : EFFECT_PUT, key);
-    append_varint(body, expire_ms);
-    append_varint(body, value.size);
+    buffer_append_varint(body, expire_ms);
+    buffer_append_varint(body, value.size);
     buffer_append_slice(body, value);
 }
 
 void effect_append_answer(struct buffer *body, struct slice resp)
 {
     append_head(body, EFFECT_ANSWER, (struct slice){ NULL, 0 });
-    append_varint(body, resp.size);
+    buffer_append_varint(body, resp.size);
     buffer_append_slice(body, resp);
 }
 
@@ -129,20 +123,20 @@ void effect_append_piece(struct buffer *body, uint32_t number, struct slice piec
 void effect_append_pieces(struct buffer *body, uint32_t count)
 {
     append_head(body, EFFECT_PIECES, (struct slice){ NULL, 0 });
-    append_varint(body, count);
+    buffer_append_varint(body, count);
 }
 
 void effect_append_messages(struct buffer *body, struct slice messages)
 {
     append_head(body, EFFECT_MESSAGES, (struct slice){ NULL, 0 });
-    append_varint(body, messages.size);
+    buffer_append_varint(body, messages.size);
     buffer_append_slice(body, messages);
 }
 
 void effect_append_expiry(struct buffer *body, struct slice key, uint64_t expire_ms)
 {
     append_head(body, EFFECT_EXPIRY, key);
-    append_varint(body, expire_ms);
+    buffer_append_varint(body, expire_ms);
 }
 
 void effect_append_key(struct buffer *body, enum key_effect which, struct slice key)
@@ -161,18 +155,18 @@ void effect_append_items(struct buffer *body, enum items_effect which, const str
     };
     bool is_large = kv_entry_large(entry) != NULL;
     append_head(body, kinds[which], kv_entry_key(entry));
-    append_varint(body, kv_entry_expire_ms(entry));
+    buffer_append_varint(body, kv_entry_expire_ms(entry));
     buffer_append_byte(body, (char)(kv_entry_type(entry) | (is_large ? TYPE_IS_LARGE : 0)));
-    append_varint(body, text.size);
+    buffer_append_varint(body, text.size);
     buffer_append_slice(body, text);
 }
 
 void effect_append_ranges(struct buffer *body, const struct kv_entry *entry, struct slice ranges)
 {
     append_head(body, EFFECT_RANGES, kv_entry_key(entry));
-    append_varint(body, kv_entry_expire_ms(entry));
-    append_varint(body, kv_entry_value_size(entry));
-    append_varint(body, ranges.size);
+    buffer_append_varint(body, kv_entry_expire_ms(entry));
+    buffer_append_varint(body, kv_entry_value_size(entry));
+    buffer_append_varint(body, ranges.size);
     buffer_append_slice(body, ranges);
 }
 
@@ -180,16 +174,16 @@ static void append_draft_head(struct buffer *body, enum effect_kind kind, struct
 {
     char room[PIECE_KEY_BYTES];
     append_head(body, kind, database_draft_key(room, draft.number));
-    append_varint(body, draft.now_ms);
+    buffer_append_varint(body, draft.now_ms);
 }
 
 char *effect_append_draft_text(struct buffer *body, struct effect_draft draft, size_t whole_size,
                                size_t offset, size_t size)
 {
     append_draft_head(body, EFFECT_DRAFT_TEXT, draft);
-    append_varint(body, whole_size);
-    append_varint(body, offset);
-    append_varint(body, size);
+    buffer_append_varint(body, whole_size);
+    buffer_append_varint(body, offset);
+    buffer_append_varint(body, size);
     char *to = buffer_reserve(body, size);
     body->size += size;
     return to;
@@ -200,15 +194,15 @@ void effect_append_draft_items(struct buffer *body, struct effect_draft draft, e
 {
     append_draft_head(body, is_first ? EFFECT_ITEMS : EFFECT_MORE_ITEMS, draft);
     buffer_append_byte(body, (char)((unsigned)type | TYPE_IS_LARGE));
-    append_varint(body, text.size);
+    buffer_append_varint(body, text.size);
     buffer_append_slice(body, text);
 }
 
 void effect_append_adopt(struct buffer *body, const struct kv_entry *entry, uint32_t number)
 {
     append_head(body, EFFECT_ADOPT, kv_entry_key(entry));
-    append_varint(body, kv_entry_expire_ms(entry));
-    append_varint(body, number);
+    buffer_append_varint(body, kv_entry_expire_ms(entry));
+    buffer_append_varint(body, number);
 }
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */

@@ -102,13 +102,6 @@ void push_send(const struct subscriber *to, struct push_value *value)
 
 /* ── events ──────────────────────────────────────────────────────────────────────────────────── */
 
-static void append_sized(struct buffer *out, struct slice bytes)
-{
-    char *to = buffer_reserve(out, VARINT_BYTES_MAX);
-    out->size += (size_t)(varint_write(to, bytes.size) - to);
-    buffer_append_slice(out, bytes);
-}
-
 static bool take_sized(struct slice *from, struct slice *out)
 {
     uint64_t size = 0;
@@ -125,8 +118,8 @@ static bool take_sized(struct slice *from, struct slice *out)
 void event_append(struct buffer *events, const struct event *event)
 {
     buffer_append_byte(events, (char)event->kind);
-    append_sized(events, event->name);
-    append_sized(events, event->text);
+    buffer_append_sized(events, event->name);
+    buffer_append_sized(events, event->text);
 }
 
 bool event_next(struct slice *events, struct event *out)

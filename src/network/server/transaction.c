@@ -33,9 +33,7 @@ bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_
         return false;
     }
     for (uint32_t i = 0; i < count; i++) {
-        char *at = buffer_reserve(to, VARINT_BYTES_MAX);
-        to->size += (size_t)(varint_write(at, words[i].size) - at);
-        buffer_append_slice(to, words[i]);
+        buffer_append_sized(to, words[i]);
     }
     transaction->words += count;
     return true;

@@ -7,44 +7,32 @@
 
 enum { FLAG_FIRST = 1, FLAG_AFTER_LAST = 2, FLAG_CLAIMS = 4, FLAGS_END = 8 };
 
-static void put_number(struct buffer *to, uint64_t number)
-{
-    char *at = buffer_reserve(to, VARINT_BYTES_MAX);
-    to->size += (size_t)(varint_write(at, number) - at);
-}
-
-static void put_text(struct buffer *to, struct slice text)
-{
-    put_number(to, text.size);
-    buffer_append_slice(to, text);
-}
-
 static void put_id(struct buffer *to, struct stream_id id)
 {
-    put_number(to, id.ms);
-    put_number(to, id.seq);
+    buffer_append_varint(to, id.ms);
+    buffer_append_varint(to, id.seq);
 }
 
 void block_message_write(const struct block_message *message, struct buffer *to)
 {
     const struct wait_condition *condition = &message->condition;
-    put_number(to, message->type);
-    put_number(to, message->id);
+    buffer_append_varint(to, message->type);
+    buffer_append_varint(to, message->id);
     if (!block_is_for_leader(message)) {
         put_id(to, message->after);
     } else if (message->type == BLOCK_ENTER) {
-        put_number(to, condition->kind);
-        put_number(to, (message->is_first ? FLAG_FIRST : 0u) |
-                           (condition->is_after_last ? FLAG_AFTER_LAST : 0u) |
-                           (condition->claims ? FLAG_CLAIMS : 0u));
-        put_number(to, condition->count);
-        put_number(to, condition->min_idle_ms);
+        buffer_append_varint(to, condition->kind);
+        buffer_append_varint(to, (message->is_first ? FLAG_FIRST : 0u) |
+                                     (condition->is_after_last ? FLAG_AFTER_LAST : 0u) |
+                                     (condition->claims ? FLAG_CLAIMS : 0u));
+        buffer_append_varint(to, condition->count);
+        buffer_append_varint(to, condition->min_idle_ms);
         put_id(to, condition->after);
-        put_number(to, message->client);
-        put_number(to, message->seq);
-        put_text(to, condition->key);
-        put_text(to, condition->group);
-        put_text(to, condition->consumer);
+        buffer_append_varint(to, message->client);
+        buffer_append_varint(to, message->seq);
+        buffer_append_sized(to, condition->key);
+        buffer_append_sized(to, condition->group);
+        buffer_append_sized(to, condition->consumer);
     }
 }
 

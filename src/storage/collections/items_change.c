@@ -16,18 +16,6 @@ enum { ROW_IS_MEMBER = 1, ROW_GOES = 2, ROW_FLAGS = 4 };
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void put_number(struct buffer *out, uint64_t number)
-{
-    char *to = buffer_reserve(out, VARINT_BYTES_MAX);
-    out->size += (size_t)(varint_write(to, number) - to);
-}
-
-static void put_slice(struct buffer *out, struct slice slice)
-{
-    put_number(out, slice.size);
-    buffer_append_slice(out, slice);
-}
-
 /* One of the two trees that are compared, with the item that was read and not yet used. */
 struct side {
     struct tree_walk walk;
@@ -66,10 +54,10 @@ static void put_row(const struct writing *writing, unsigned flags, const struct 
         return; /* the same once more, by time */
     }
     buffer_append_byte(writing->out, (char)flags);
-    put_number(writing->out, has_order ? item->order : 0);
-    put_slice(writing->out, item->key);
+    buffer_append_varint(writing->out, has_order ? item->order : 0);
+    buffer_append_sized(writing->out, item->key);
     if ((flags & ROW_GOES) == 0) {
-        put_slice(writing->out, item->value);
+        buffer_append_sized(writing->out, item->value);
     }
 }
 
@@ -154,12 +142,12 @@ static void write_hunk(const struct writing *writing, const struct tree *from,
     uint64_t come = hunk->come - before - behind;
     struct tree_walk walk;
     struct tree_item item;
-    put_number(writing->out, hunk->kept + before);
-    put_number(writing->out, hunk->gone - before - behind);
-    put_number(writing->out, come);
+    buffer_append_varint(writing->out, hunk->kept + before);
+    buffer_append_varint(writing->out, hunk->gone - before - behind);
+    buffer_append_varint(writing->out, come);
     tree_walk_begin(&walk, to, hunk->new_rank + before);
     while (come-- > 0 && writing->out->size <= writing->size_max && tree_next(&walk, &item)) {
-        put_slice(writing->out, item.key);
+        buffer_append_sized(writing->out, item.key);
     }
     *hunk = (struct hunk){ .old_rank = old_end, .new_rank = new_end, .kept = behind };
 }

@@ -267,18 +267,6 @@ void stream_entry_next(struct stream_entry *entry, struct slice *out_name, struc
 
 /* ── changing entries ────────────────────────────────────────────────────────────────────────── */
 
-static void put_number(struct buffer *out, uint64_t number)
-{
-    char *to = buffer_reserve(out, VARINT_BYTES_MAX);
-    out->size += (size_t)(varint_write(to, number) - to);
-}
-
-static void put(struct buffer *out, struct slice text)
-{
-    put_number(out, text.size);
-    buffer_append_slice(out, text);
-}
-
 static bool names_are(struct slice names, const struct slice *words, uint32_t fields)
 {
     bool are_same = take_count(&names) == fields;
@@ -295,9 +283,9 @@ static void names_put(struct items_large *stream, unsigned slot, uint64_t ms,
     char key = (char)slot;
     uint64_t until_ms = ms | (NAMES_LEASE_MS - 1);
     buffer_append(&value, &until_ms, sizeof(until_ms));
-    put_number(&value, fields);
+    buffer_append_varint(&value, fields);
     for (uint32_t i = 0; i < fields; i++) {
-        put(&value, words[2 * i]);
+        buffer_append_sized(&value, words[2 * i]);
     }
     struct tree_item row = {
         .order = stream_order(0, STREAM_NAMES),
@@ -360,13 +348,13 @@ void stream_append_behind(struct items_large *stream, struct stream_head head, s
     struct buffer value = { 0 };
     buffer_append_byte(&value, (char)slot);
     if (slot == 0) {
-        put_number(&value, fields);
+        buffer_append_varint(&value, fields);
     }
     for (uint32_t i = 0; i < fields; i++) {
         if (slot == 0) {
-            put(&value, words[2 * i]);
+            buffer_append_sized(&value, words[2 * i]);
         }
-        put(&value, words[2 * i + 1]);
+        buffer_append_sized(&value, words[2 * i + 1]);
     }
     char room[STREAM_NUMBER_BYTES_MAX];
     struct tree_item row = { .order = id.ms,
