@@ -12,6 +12,7 @@
 #include "io/io.h"
 #include "network/peer/peers.h"
 #include "partition/shard.h"
+#include "replication/consensus.h"
 
 enum {
     WINDOW_REPORTS = VITALS_POINT_MS / VITALS_REPORT_MS,
@@ -223,10 +224,11 @@ void vitals_step(struct cluster *cluster)
     bool are_many = members_are_many(&cluster->members);
     for (uint32_t i = 0;
          (!are_many || now_ms < vitals->wanted_until_ms) && i < cluster->members.count; i++) {
-        uint64_t link = peers_link(cluster->peers, cluster->members.items[i].number, PEER_RAFT);
-        if (are_many) {
+        uint64_t link =
+            consensus_link(cluster->consensus, cluster->members.items[i].number, PEER_RAFT);
+        if (link != 0 && are_many) {
             ask(cluster, link);
-        } else {
+        } else if (link != 0) {
             tell(cluster, link, report);
         }
     }
