@@ -61,7 +61,7 @@ TEST(many_names_make_way_for_each_other)
     for (int i = 0; i < 3 * IO_NAMES_MAX; i++) {
         char host[32];
         char expected[40];
-        (void)snprintf(host, sizeof(host), "127.1.0.%d", i);
+        (void)snprintf(host, sizeof(host), "127.1.%d.%d", i / 256, i % 256);
         (void)snprintf(expected, sizeof(expected), "%s:7", host);
         CHECK_EQ(find_patiently(names, host, &address), 0);
         check_printed(&address, expected);

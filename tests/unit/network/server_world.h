@@ -121,6 +121,19 @@ uint32_t io_socket_silent_ms(struct io *io, struct io_socket *socket)
     return 0;
 }
 
+bool io_socket_is_drained(struct io *io, struct io_socket *socket)
+{
+    (void)io, (void)socket;
+    return true;
+}
+
+bool io_poll(struct io *io, struct io_socket *socket, struct buffer *room,
+             struct io_event *out_event)
+{
+    (void)io, (void)socket, (void)room, (void)out_event;
+    return false;
+}
+
 uint64_t io_clock_ns(struct io *io)
 {
     (void)io;
