@@ -211,6 +211,13 @@ bool asker_is_next(const struct asker *asker)
     return whole.kind == ASKER_CLIENT && conn_is_next(whole.client.conn, whole.client.ticket);
 }
 
+bool asker_has_its_turn(const struct asker *asker)
+{
+    struct asker whole = asker_of_whole(asker);
+    whole = whole.kind == ASKER_SELECTING ? selecting_client(whole.selecting) : whole;
+    return whole.kind != ASKER_CLIENT || asker_is_next(&whole);
+}
+
 bool asker_has_left(const struct asker *asker, uint64_t waited_ms)
 {
     const struct conn *conn = asker_conn(asker);

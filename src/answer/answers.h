@@ -120,6 +120,8 @@ struct conn *asker_conn(const struct asker *asker);
 /* True when it is a client's, or a part of one, and all that its connection asked before has been
  * answered. */
 bool asker_is_next(const struct asker *asker);
+/* The same of any asker; one that is no client's has nothing before it. */
+bool asker_has_its_turn(const struct asker *asker);
 /* True when the client behind the request waits for no answer any more (conn_has_left).  Of another
  * node's requests that node knows. */
 bool asker_has_left(const struct asker *asker, uint64_t waited_ms);

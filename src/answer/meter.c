@@ -40,9 +40,10 @@ static bool count_one(struct meter *meter, const struct command *command, uint64
 }
 
 static void note_slow(struct meter *meter, struct slowlog_args *args, struct conn *conn,
-                      uint64_t now_ms, uint64_t took_ns)
+                      uint64_t now_ms, uint64_t took_ns, uint32_t groups)
 {
     struct slowlog_record record = {
+        .groups = groups,
         .args = args,
         .time_s = now_ms / 1000,
         .usec = took_ns / 1000,
@@ -60,7 +61,16 @@ void meter_one(struct meter *meter, const struct command *command, const struct 
                uint32_t argc, struct conn *conn, uint64_t now_ms, uint64_t took_ns)
 {
     if (count_one(meter, command, now_ms, took_ns)) {
-        note_slow(meter, slowlog_args_new(argv, argc), conn, now_ms, took_ns);
+        note_slow(meter, slowlog_args_new(argv, argc), conn, now_ms, took_ns, /* groups= */ 0);
+    }
+}
+
+void meter_spanning(struct meter *meter, const struct command *command, const struct slice *argv,
+                    uint32_t argc, struct conn *conn, uint64_t now_ms, uint64_t took_ns,
+                    uint32_t groups)
+{
+    if (count_one(meter, command, now_ms, took_ns)) {
+        note_slow(meter, slowlog_args_new(argv, argc), conn, now_ms, took_ns, groups);
     }
 }
 
@@ -76,7 +86,7 @@ void meter_typed(struct meter *meter, const struct command *command, struct slow
                  struct conn *conn, uint64_t now_ms, uint64_t took_ns)
 {
     if (count_one(meter, command, now_ms, took_ns) && typed != NULL) {
-        note_slow(meter, typed, conn, now_ms, took_ns);
+        note_slow(meter, typed, conn, now_ms, took_ns, /* groups= */ 0);
     } else {
         mem_free(typed);
     }

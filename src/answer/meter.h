@@ -40,6 +40,10 @@ static inline bool meter_times_alone(const struct meter *meter, const struct com
 /* One command that was measured by itself.  conn may be NULL. */
 void meter_one(struct meter *meter, const struct command *command, const struct slice *argv,
                uint32_t argc, struct conn *conn, uint64_t now_ms, uint64_t took_ns);
+/* A transaction across groups, with all that it has waited for. */
+void meter_spanning(struct meter *meter, const struct command *command, const struct slice *argv,
+                    uint32_t argc, struct conn *conn, uint64_t now_ms, uint64_t took_ns,
+                    uint32_t groups);
 /* What the client typed, when the slow log may want it later: the log holds a command in another
  * form.  NULL when it will not.  The caller's, until meter_typed. */
 struct slowlog_args *meter_type(const struct meter *meter, const struct command *command,

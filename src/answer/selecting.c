@@ -41,6 +41,11 @@ struct conn *selecting_conn(const struct selecting *selecting)
     return selecting->client.client.conn;
 }
 
+struct asker selecting_client(const struct selecting *selecting)
+{
+    return selecting->client;
+}
+
 void selecting_drop(struct selecting *selecting)
 {
     mem_free(selecting);

@@ -16,4 +16,5 @@ struct asker selecting_asker(struct conn *conn, uint64_t ticket, uint8_t before)
 void selecting_answered(struct answers *answers, struct selecting *selecting, struct slice resp,
                         uint64_t version, const struct command *command);
 struct conn *selecting_conn(const struct selecting *selecting);
+struct asker selecting_client(const struct selecting *selecting);
 void selecting_drop(struct selecting *selecting);

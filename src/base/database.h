@@ -24,6 +24,11 @@
  * (command/effect.h):
  *
  *   mark 0 {piece n    number n, four bytes; of a draft with the highest bit set
+ *
+ * and what is known of transactions across groups (command/prepared.h):
+ *
+ *   mark 0 {06S} 7     their records
+ *   mark 0 {chunk i n  chunk n, four bytes, of the one with the id i, sixteen
  */
 #pragma once
 
@@ -39,6 +44,7 @@ enum {
     CATALOG_KEYS = 8,
     CATALOG_KEY_BYTES = DATABASE_MARK_BYTES + 6,
     PIECE_KEY_BYTES = DATABASE_MARK_BYTES + 10,
+    CHUNK_KEY_BYTES = DATABASE_MARK_BYTES + 26,
 };
 
 /* Drawn by lot: no key that is older than the databases begins with it. */
@@ -123,4 +129,21 @@ static inline struct slice database_draft_key(char to[PIECE_KEY_BYTES], uint32_t
 static inline bool database_is_piece(struct slice key)
 {
     return key.size == PIECE_KEY_BYTES && database_is_catalog(key);
+}
+
+/* As a key of the catalog it outlives a flush. */
+static inline struct slice database_transactions_key(char to[CATALOG_KEY_BYTES])
+{
+    return database_catalog_key(to, CATALOG_KEYS - 1);
+}
+
+static inline struct slice database_chunk_key(char to[CHUNK_KEY_BYTES], uint64_t process,
+                                              uint64_t number, uint32_t chunk)
+{
+    const char name[] = { '{', 'c', 'h', 'u', 'n', 'k' };
+    char *at = (char *)memcpy(database_mark(to, 0), name, sizeof(name)) + sizeof(name);
+    store_u64(at, process);
+    store_u64(at + 8, number);
+    store_u32(at + 16, chunk);
+    return slice_make(to, CHUNK_KEY_BYTES);
 }

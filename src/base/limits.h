@@ -195,6 +195,11 @@ enum {
     HTTP_SEND_MS = 30000,          /* until the answer is taken */
     HTTP_END_MS = 1000,            /* for the other side to close first */
 
+    /* Transactions across groups. */
+    TXN_STEP_BYTES = 2 << 20,       /* of effects or values in one message, and in one entry */
+    TXN_ANSWER_BYTES_MAX = 5 << 20, /* that is kept for a client's number */
+    TXN_BATCH_REQUESTS_MAX = 128,   /* that share one */
+
     /* Requests whose leader is another node. */
     FORWARD_BYTES_MAX = 256 << 20, /* kept at the same time; then no client is read any more */
     FORWARD_ANSWERS_BYTES_MAX =

@@ -20,6 +20,7 @@
 #include "command/calls.h"
 #include "command/effect.h"
 #include "command/sizes.h"
+#include "command/overlay/remote.h"
 #include "command/watch.h"
 #include "network/server/transaction.h"
 
@@ -63,6 +64,9 @@ static bool is_condition(const struct call *call)
 
 static bool condition_holds(struct command_ctx *ctx, const struct call *call)
 {
+    if (UNLIKELY(remote_of(ctx) != NULL)) {
+        return !remote_of(ctx)->is_watch_broken;
+    }
     for (uint32_t i = 1; i < call->argc; i += 2) {
         uint64_t seen = 0;
         bool is_version = text_to_u64(call->argv[i + 1], &seen);
@@ -113,14 +117,14 @@ static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t 
     }
     struct command_ctx inner = call_ctx(ctx, call, number);
     if (LIKELY(reply_size(ctx->reply) <= REPLY_VALUES_BYTES_MAX)) {
-        call->command->run(&inner);
+        remote_or_here(&inner);
         return;
     }
     /* It must happen all the same: what was written does not depend on who listens. */
     struct reply sink;
     reply_begin_sink(&sink);
     inner.reply = &sink;
-    call->command->run(&inner);
+    remote_or_here(&inner);
     reply_end(&sink);
     reply_error(ctx->reply, "ERR values exceed maximum allowed size of a reply");
 }

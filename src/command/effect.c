@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/varint.h"
 #include "command/command.h"
+#include "command/prepared.h"
 #include "network/protocol/reply_check.h"
 #include "storage/collections/items_change.h"
 #include "storage/collections/items_large.h"
@@ -35,6 +36,7 @@ enum effect_kind {
     EFFECT_PLACE = 17,
     EFFECT_PIECES = 18,
     EFFECT_MESSAGES = 20,
+    EFFECT_TRANSACTION = 30,
     EFFECT_DRAFT_TEXT = 40,
     EFFECT_ADOPT = 41,
 };
@@ -131,6 +133,12 @@ void effect_append_messages(struct buffer *body, struct slice messages)
     append_head(body, EFFECT_MESSAGES, (struct slice){ NULL, 0 });
     buffer_append_varint(body, messages.size);
     buffer_append_slice(body, messages);
+}
+
+void effect_append_transaction(struct buffer *body, struct slice id, struct slice change)
+{
+    append_head(body, EFFECT_TRANSACTION, id);
+    wire_put_text(body, change);
 }
 
 void effect_append_expiry(struct buffer *body, struct slice key, uint64_t expire_ms)
@@ -342,6 +350,8 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
         return out->key.size == 0 ? at : NULL;
     case EFFECT_CLEAR_DATABASE:
         return read_part(at, end, out);
+    case EFFECT_TRANSACTION:
+        return read_slice(at, end, &out->value);
     case EFFECT_MESSAGES:
         return out->key.size == 0 ? read_slice(at, end, &out->value) : NULL;
     case EFFECT_ANSWER:
@@ -542,6 +552,7 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
     case EFFECT_ANSWER:
         break; /* the session's */
     case EFFECT_PIECES:
+    case EFFECT_TRANSACTION:
         UNREACHABLE();
     }
     return true;
@@ -597,6 +608,16 @@ static bool run_pieces(struct kv *kv, uint32_t count, uint64_t version)
     return is_good;
 }
 
+static bool run_transaction(struct kv *kv, const struct effect *effect, uint64_t version)
+{
+    struct buffer due = { 0 };
+    bool is_good =
+        prepared_apply(kv, effect->key, effect->value, version, &due) &&
+        (due.size == 0 || run_body(kv, buffer_slice(&due), version, /* is_of_pieces= */ true));
+    buffer_free(&due);
+    return is_good;
+}
+
 static bool run_body(struct kv *kv, struct slice body, uint64_t version, bool is_of_pieces)
 {
     const char *at = body.data;
@@ -612,6 +633,8 @@ static bool run_body(struct kv *kv, struct slice body, uint64_t version, bool is
             kv_clear_database(kv, 0, 0, 0);
         } else if (is_good && effect.kind == EFFECT_PIECES) {
             is_good = !is_of_pieces && run_pieces(kv, (uint32_t)effect.size, version);
+        } else if (is_good && effect.kind == EFFECT_TRANSACTION) {
+            is_good = !is_of_pieces && run_transaction(kv, &effect, version);
         } else if (is_good) {
             run_checked(kv, &effect, version, &taken);
         }

@@ -33,6 +33,9 @@
  * varint offset, varint size, bytes; offset 0 begins it anew).  A part of a draft that is gone does
  * nothing.  ADOPT (varint expiry, varint the draft's number) moves it to its key.
  *
+ * TRANSACTION (as key an id, varint size, bytes) keeps effects back until a transaction across
+ * groups is decided (prepared.h).
+ *
  * They are the difference between before and after.  While a command runs in effects mode nothing
  * is changed: what it does is kept here, over what is there, and the command reads it back.  When
  * it is done effects_finish says for each partition how it becomes what the command has seen.
@@ -47,12 +50,15 @@
 #include "storage/collections/items.h"
 #include "storage/kv/keyspace.h"
 
+struct remote;
+
 /* Begins with `keyspace` alone. */
 struct effects {
     const struct keyspace *keyspace; /* what was there; borrowed */
     struct {
         uint32_t first, count; /* 0: all */
     } range;                   /* the partitions that may be looked at or changed */
+    struct remote *remote;     /* borrowed: where the keys really are (overlay/remote.h); or NULL */
     bool is_outside;           /* another one was asked for: nothing of this may be logged */
     bool is_abandoned; /* set by the command: its reply counts, what it did is to be dropped */
     bool is_too_large; /* more than effects_bytes_max: further puts are left out */
@@ -160,6 +166,8 @@ MUST_USE bool effects_finish(struct effects *effects);
 /* One more effect at the end of a body. */
 void effect_append_put(struct buffer *body, struct slice key, struct slice value,
                        uint64_t expire_ms, bool raw);
+/* Those that put the entry as it is. */
+void effect_append_value(struct buffer *body, const struct kv_entry *entry);
 void effect_append_delete(struct buffer *body, struct slice key);
 void effect_append_evict(struct buffer *body, struct slice key, bool only_volatile,
                          uint8_t cluster_version);

@@ -28,3 +28,4 @@ char *effect_append_draft_text(struct buffer *body, struct effect_draft draft, s
 void effect_append_draft_items(struct buffer *body, struct effect_draft draft, enum kv_type type,
                                bool is_first, struct slice text);
 void effect_append_adopt(struct buffer *body, const struct kv_entry *entry, uint32_t number);
+void effect_append_transaction(struct buffer *body, struct slice id, struct slice change);

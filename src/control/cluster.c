@@ -45,6 +45,7 @@
 #include "request/pipeline.h"
 #include "request/push/relay.h"
 #include "request/read/quorum.h"
+#include "request/txn/txn.h"
 #include "request/wait_replicas.h"
 
 #include <errno.h>
@@ -284,6 +285,7 @@ static void lend_to_pipeline(const struct cluster *cluster)
 {
     cluster->pipeline->quorum = cluster->quorum;
     cluster->pipeline->forward = cluster->forward;
+    cluster->pipeline->txns = cluster->txns;
     cluster->pipeline->acks = cluster->acks;
     cluster->pipeline->asks = cluster->asks;
     cluster->pipeline->relay = cluster->relay;
@@ -335,6 +337,7 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
         forward_new(cluster->peers, consensus, &cluster->shard->answers, cluster->log, options.node,
                     options.boot, config->request_timeout);
     forward_set_pipeline(cluster->forward, cluster->pipeline);
+    cluster->txns = txns_new(cluster->pipeline, cluster->shard);
     cluster->asks = asks_new(cluster->peers, &cluster->shard->answers, cluster->log);
     forward_set_asks(cluster->forward, cluster->asks);
     cluster->relay = relay_new(cluster->shard, cluster->peers, &cluster->members, cluster->log);
@@ -555,6 +558,7 @@ void cluster_end(struct cluster *cluster)
     quorum_free(cluster->quorum);
     leader_hints_free(cluster->hints);
     forward_free(cluster->forward);
+    txns_free(cluster->txns);
     asks_free(cluster->asks);
     relay_free(cluster->relay);
     consensus_free(cluster->consensus);

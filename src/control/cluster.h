@@ -85,6 +85,7 @@ struct cluster {
     struct consensus *consensus; /* the shard's; likewise */
     /* Of a member; NULL on a lone node. */
     struct forward *forward;
+    struct txns *txns;
     struct asks *asks;
     struct relay *relay;
     struct snapshot_transfers *transfers;

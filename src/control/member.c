@@ -31,6 +31,7 @@
 #include "request/pipeline.h"
 #include "request/push/relay.h"
 #include "request/read/quorum.h"
+#include "request/txn/txn.h"
 
 enum { NS_PER_MS = 1000000 };
 
@@ -175,6 +176,7 @@ static void step(struct cluster *cluster)
     compare_doubted(cluster);
     consensus_flush(consensus);
     reports_take_list(cluster);
+    txns_follow_leaders(cluster->txns);
     shard_apply_committed(cluster->shard);
     (void)upgrade_follow(cluster);
     regrouping_follow(cluster);
@@ -211,6 +213,7 @@ static void flush(struct cluster *cluster)
 static void send_all(struct cluster *cluster)
 {
     peers_set_synced(cluster->peers, aof_synced(cluster->shard->aof));
+    txns_follow_leaders(cluster->txns);
     shard_apply_committed(cluster->shard);
     (void)upgrade_follow(cluster); /* before CLUSTER UPGRADE is answered */
     regrouping_follow(cluster);

@@ -22,6 +22,7 @@
 #include "request/forward/leader_hints.h"
 #include "request/pipeline.h"
 #include "request/read/quorum.h"
+#include "request/txn/txn.h"
 #include "request/wait_replicas.h"
 
 enum {
@@ -109,12 +110,16 @@ static void note_regrouped(const struct cluster *cluster, uint32_t before)
     if (cluster->members.layout.generation == LAYOUT_FOUNDED) {
         return;
     }
-    log_event(cluster->log, LOG_INFO, "groups_changed", LOG_U64("groups", groups),
-              LOG_U64("before", before),
-              before == 1
-                  ? LOG_STR("meaning", "transactions and scripts over keys of several groups "
-                                       "answer CROSSSLOT; CONFIG SET CLUSTER groups 1 undoes it")
-                  : LOG_SKIP);
+    log_event(
+        cluster->log, LOG_INFO, "groups_changed", LOG_U64("groups", groups),
+        LOG_U64("before", before),
+        before == 1
+            ? LOG_STR(
+                  "meaning",
+                  "commands, transactions and scripts over keys of several groups take longer now; "
+                  "keys with one {tag} stay in one, and CONFIG SET CLUSTER groups 1 undoes the "
+                  "split")
+            : LOG_SKIP);
 }
 
 static void take_layout(struct cluster *cluster)
@@ -122,6 +127,7 @@ static void take_layout(struct cluster *cluster)
     struct consensus *consensus = cluster->consensus;
     uint32_t before = consensus->count - 1;
     local_reads_leave_groups(cluster->pipeline);
+    txns_leave_groups(cluster->txns);
     pipeline_leave_groups(cluster->pipeline);
     quorum_leave_groups(cluster->quorum);
     verify_leave_groups(cluster->verify);

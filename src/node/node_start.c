@@ -345,6 +345,7 @@ void node_open_pipeline(struct node *node)
     host_users_follow(node);
     host_notify_follow(node);
     pipeline->forward = node->cluster.forward;
+    pipeline->txns = node->cluster.txns;
     pipeline->acks = node->cluster.acks;
     pipeline->asks = node->cluster.asks;
     pipeline->relay = node->cluster.relay;

@@ -18,7 +18,7 @@ enum {
     ANSWERS_BYTES_MAX = 1 << 20,   /* likewise */
 };
 
-static const char outside[] = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
+const char overlay_outside[] = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
 static const char damaged[] = "damage would go into the log";
 static const char not_alone[] = "pieces are for one request at a time";
 static const char too_large[] =
@@ -110,13 +110,18 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
     reply_end(&reply);
 
     /* An error changes nothing; but a script keeps what it wrote before it failed. */
+    if (UNLIKELY(reply.is_error) &&
+        slice_equal(buffer_slice(&request->answer), slice_from(overlay_outside))) {
+        request->answer.size -= 2; /* a script's own words: its node would run it again for these */
+        buffer_append_text(&request->answer, " \r\n");
+    }
     bool has_changed = effects->steps != steps;
     bool is_failure =
         reply.is_error && (!has_changed || (request->command->flags & COMMAND_SCRIPT) == 0);
     request->is_remembered = is_failure ? remembers_failure(request) : request->origin.node != 0;
     if ((is_failure && has_changed) || effects->is_abandoned || effects->is_outside ||
         seals_broken != broken) {
-        abandon(request, effects->is_outside ? outside : NULL);
+        abandon(request, effects->is_outside ? overlay_outside : NULL);
         request->is_remembered &= seals_broken == broken;
         effects->versions.size = 0;
     }

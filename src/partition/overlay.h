@@ -40,6 +40,9 @@ struct overlay_request {
     bool is_postponed;    /* nothing was done: it needs pieces itself, and is beside others */
 };
 
+/* The answer of one that has reached for a key of another group.  Nothing was done. */
+extern const char overlay_outside[];
+
 /* The partition that remembers a command over several: the first key's.  A watched one's only if
  * there is no other: a repetition may come without the WATCH of its connection. */
 uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,

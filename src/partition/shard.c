@@ -8,8 +8,10 @@
 #include "answer/trace.h"
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/varint.h"
 #include "io/io.h"
+#include "partition/locks.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
 #include "storage/snapshot/snapshot.h"
@@ -104,6 +106,7 @@ void shard_deinit(struct shard *shard)
     }
     mem_free(shard->sessions);
     mem_free(shard->groups);
+    mem_free(shard->locks);
     effects_deinit(&shard->effects);
     buffer_free(&shard->captured);
     answers_deinit(&shard->answers);
@@ -232,7 +235,7 @@ bool shard_may_remove(const struct shard *shard, uint32_t partition)
         return false;
     }
     const struct replica *replica = consensus_replica(shard->consensus, partition);
-    return replica_is_leader(replica) && !replica->has_transfer;
+    return replica_is_leader(replica) && !replica->has_transfer && locks_are_known(shard, replica);
 }
 
 bool shard_propose_expiry(struct shard *shard)
@@ -243,7 +246,13 @@ bool shard_propose_expiry(struct shard *shard)
         while (kv_expiry_next_ms(kv) <= shard->now_ms && shard_may_remove(shard, p)) {
             uint64_t hashes[EXPIRY_BATCH];
             uint32_t count = kv_expiry_collect(kv, shard->now_ms, hashes, EXPIRY_BATCH);
-            if (count > 0 && !propose_expire(shard, p, hashes, count)) {
+            uint32_t unlocked = 0; /* the others are handed out again */
+            for (uint32_t i = 0; i < count; i++) {
+                hashes[unlocked] = hashes[i];
+                unlocked += !locks_hold_key(shard, p, hashes[i], /* is_write= */ true) ||
+                            MUTANT(MUT_LOCKED_EXPIRES);
+            }
+            if (unlocked > 0 && !propose_expire(shard, p, hashes, unlocked)) {
                 break;
             }
             /* A look that found nothing and did not come to an end was as much work. */

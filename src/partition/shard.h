@@ -81,6 +81,9 @@ struct shard {
     uint32_t damaged_count;  /* groups with is_damaged */
     uint32_t disputed_count; /* groups with disputed keys */
 
+    struct list *locks; /* owned, by partition (locks.h); NULL until there is one */
+    uint32_t locks_count;
+
     struct effects effects; /* scratch of effects mode */
     struct buffer captured; /* scratch: a reply in RESP3 that is given later or elsewhere */
     struct key_parts parts; /* scratch of shard_split_keys; owned */
@@ -134,6 +137,12 @@ struct proposal {
     bool is_partial;                     /* a part of a split command, and not its last one */
     struct asker asker;
 };
+
+static inline bool origin_is_of_client(const struct request_origin *origin)
+{
+    return UNLIKELY(origin->node != 0) && origin->boot == SESSION_CLIENT_BOOT &&
+           origin->floor == origin->seq;
+}
 
 /* An origin that a client has numbered gets the digest of its request, as it was sent; of a part of
  * one, as the part's leader sees it. */

@@ -21,6 +21,7 @@
 #include "io/io.h"
 #include "io/log.h"
 #include "meta/user_list.h"
+#include "partition/locks.h"
 #include "partition/settled.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
@@ -258,6 +259,7 @@ static bool run_write(struct shard *shard, const struct shard_stage *stage, stru
     io_standby_lend(&shard->standby); /* a few bytes may stand for much */
     bool is_good = effects_apply(kv, stage->entry.body, stage->entry.index);
     io_standby_take_back(&shard->standby);
+    keyspace_note_prepared(&shard->keyspace, stage->entry.group);
     return is_good;
 }
 
@@ -390,9 +392,19 @@ static uint64_t time_of_read(const struct shard *shard, const struct replica *re
     return time_ms < shard->now_ms && !MUTANT(MUT_READ_GOES_BY_NOW) ? time_ms : shard->now_ms;
 }
 
+/* Locks were looked at when it came, in `term`: it runs before all that was logged since. */
 static void answer_read(struct shard *shard, const struct replica *replica,
-                        struct late_request *late)
+                        struct late_request *late, uint64_t term)
 {
+    uint32_t scope = late->is_part ? late->partition : replica->group;
+    if (UNLIKELY(term != replica->applied_term) &&
+        locks_hide(shard, scope, late->command, late->argc, late->argv)) {
+        answer_error(&shard->answers, &late->asker, late->command,
+                     "NOQUORUM the partition's leader changed while the read waited; it was not "
+                     "carried out");
+        late_request_free(late);
+        return;
+    }
     struct reply *reply = answer_begin(&shard->answers, &late->asker);
     uint64_t start_ns = io_clock_ns(shard->io);
     bool is_part = late->is_part;
@@ -414,7 +426,7 @@ static void answer_pending(struct shard *shard, const struct replica *replica,
                            const struct pending *pending)
 {
     if (pending->kind == PENDING_READ) {
-        answer_read(shard, replica, pending->read);
+        answer_read(shard, replica, pending->read, pending->term);
         return;
     }
     ASSERT(pending->kind != PENDING_WRITE);
@@ -439,7 +451,7 @@ static void settle(struct shard *shard, struct replica *replica, uint64_t index,
         }
         queue->head++;
         if (is_read) {
-            answer_read(shard, replica, pending.read);
+            answer_read(shard, replica, pending.read, pending.term);
         } else {
             pending_free(&pending);
             answer_error(&shard->answers, &pending.asker, pending.command, consensus_not_done);
@@ -452,10 +464,11 @@ static void settle(struct shard *shard, struct replica *replica, uint64_t index,
 static bool is_behind_its_writes(const struct shard *shard, const struct replica *replica,
                                  const struct pending *read)
 {
-    if (replica->applied_term > read->term || replica->applied >= read->logged) {
+    if (replica->applied_term > read->term || replica->applied >= read->logged ||
+        read->kind == PENDING_ANSWER) {
         return true;
     }
-    const struct late_request *late = read->read; /* a known answer came while all was applied */
+    const struct late_request *late = read->read;
     return replica->applied >= read->behind &&
            !(shard_meets_due(shard, late->command, late->argc, late->argv, (struct key_place){ 0 },
                              time_of_read(shard, replica, late)));

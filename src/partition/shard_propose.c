@@ -195,8 +195,7 @@ static ALWAYS_INLINE void append_await(const struct append *append, const struct
 void shard_seal_origin(struct request_origin *origin, const struct command *command, uint32_t argc,
                        const struct slice *argv)
 {
-    if (LIKELY(origin->node == 0) || origin->boot != SESSION_CLIENT_BOOT ||
-        origin->floor != origin->seq) {
+    if (!origin_is_of_client(origin)) {
         return;
     }
     uint64_t digest = hash_key(slice_from(command->name), /* seed= */ 0);

@@ -82,6 +82,9 @@ static void spoil_destinations(const struct command_ctx *ctx)
     }
 }
 
+const char spoiled_try_again[] = "TRYAGAIN a key is damaged in the memory of this node; other "
+                                 "replicas mend it, or a restart does. Nothing was done";
+
 void spoiled_command(const struct command_ctx *ctx)
 {
     if (MUTANT(MUT_DAMAGE_SERVED)) {
@@ -98,6 +101,5 @@ void spoiled_command(const struct command_ctx *ctx)
     if (!spoil(ctx, is_broken)) {
         (void)spoil(ctx, has_more_seals);
     }
-    reply_error(ctx->reply, "TRYAGAIN a key is damaged in the memory of this node; other replicas "
-                            "mend it, or a restart does. Nothing was done");
+    reply_error(ctx->reply, spoiled_try_again);
 }

@@ -12,6 +12,8 @@
 #include "command/command.h"
 #include "io/linux/io_standby.h"
 
+extern const char spoiled_try_again[];
+
 COLD void spoiled_command(const struct command_ctx *ctx);
 
 /* Runs a command on data; nothing that was made of damaged memory is answered.  While one runs

@@ -37,6 +37,7 @@ static struct replica *leader_new(const struct consensus *consensus, uint32_t gr
     struct replica *replica = replica_new(group, &options, &boot, /* now_ms= */ 0, NULL, 0);
     replica->slot = slot;
     replica->role = RAFT_LEADER;
+    replica->applied_term = replica->term;
     replica->leader = node;
     replica->is_lease_known = true;
     replica->lease_ms = UINT64_MAX;

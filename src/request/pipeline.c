@@ -13,16 +13,22 @@
 #include "config/config.h"
 #include "io/io.h"
 #include "meta/members.h"
+#include "partition/locks.h"
 #include "partition/memory/evict.h"
 #include "partition/settled.h"
 #include "request/block/block.h"
 #include "request/push/pipeline_push.h"
+#include "request/txn/txn.h"
 
 /* What an argument may take in the log beyond its bytes.  The records' own headers, at most one a
  * partition, are within what the log keeps in reserve. */
 enum { WRITE_ARG_BYTES = 32 };
 
 enum { LARGE_REQUEST_BYTES = 16 << 10 }; /* only few of them may be under way for a connection */
+
+const char pipeline_disk_full[] =
+    "MISCONF the disk is full: writes are refused until there is space again (nothing was written)";
+const char pipeline_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 
 static ALWAYS_INLINE void dispatch(struct pipeline *pipeline, struct staged *staged);
 static ALWAYS_INLINE bool must_hold(struct pipeline *pipeline, const struct staged *staged);
@@ -479,7 +485,8 @@ static bool may_read_at_once(const struct pipeline *pipeline, const struct stage
     const struct shard *shard = pipeline->shard;
     const struct consensus *consensus = shard->consensus;
     struct replica *replica = consensus_whole(consensus);
-    if (replica == NULL && has_one_key(staged->command)) {
+    if (replica == NULL && has_one_key(staged->command) &&
+        staged->command->id != COMMAND_ID_readout) {
         replica = consensus_replica(consensus, staged->place.partition);
     }
     if (replica == NULL || !replica_may_read(replica, consensus->now_ms) ||
@@ -487,6 +494,9 @@ static bool may_read_at_once(const struct pipeline *pipeline, const struct stage
         return false;
     }
     if (!replica_is_sole(replica) && !trusts_leader(pipeline, staged)) {
+        return false;
+    }
+    if (locks_hide(shard, replica->group, staged->command, staged->argc, staged->argv)) {
         return false;
     }
     return replica_is_drained(replica) || !pipeline_meets_due(pipeline, staged);
@@ -544,11 +554,10 @@ const char *pipeline_refusal(const struct pipeline *pipeline, const struct stage
 {
     if (UNLIKELY(log_room(pipeline, staged->command, 0, staged->argc, staged->argv) ==
                  AOF_ROOM_NONE)) {
-        return "MISCONF the disk is full: writes are refused until there is space again "
-               "(nothing was written)";
+        return pipeline_disk_full;
     }
     if (UNLIKELY(evict_is_full(pipeline->evict)) && pipeline_needs_memory(staged)) {
-        return "OOM command not allowed when used memory > 'maxmemory'.";
+        return pipeline_out_of_memory;
     }
     return NULL;
 }
@@ -839,6 +848,9 @@ void pipeline_resume(struct pipeline *pipeline)
     catalog_resume(pipeline);
     held_run(pipeline);
     flush_resume(pipeline);
+    if (pipeline->txns != NULL) {
+        txns_step(pipeline->txns);
+    }
     queues_resume(pipeline);
     sync_resume(pipeline);
 }
@@ -861,6 +873,8 @@ uint64_t pipeline_deadline_ms(const struct pipeline *pipeline)
     uint64_t block_ms = block_deadline_ms(pipeline->block);
     uint64_t queues_ms = queues_deadline_ms(pipeline);
     waiting_ms = queues_ms < waiting_ms ? queues_ms : waiting_ms;
+    uint64_t txns_ms = pipeline->txns != NULL ? txns_deadline_ms(pipeline->txns) : UINT64_MAX;
+    waiting_ms = txns_ms < waiting_ms ? txns_ms : waiting_ms;
     waiting_ms = sync_ms < waiting_ms ? sync_ms : waiting_ms;
     waiting_ms = block_ms < waiting_ms ? block_ms : waiting_ms;
     return pause_ms < waiting_ms ? pause_ms : waiting_ms;

@@ -34,6 +34,7 @@ struct scrub;
 struct quorum;
 struct remote_request;
 struct snapshots;
+struct txns;
 struct verify;
 
 /* Why requests are not being read.  A set. */
@@ -58,6 +59,7 @@ struct request_queues {
     uint32_t count;           /* of those */
     uint64_t ran_ns;          /* the turn in which one of them was last served, or began to wait */
     uint64_t patience_ns;     /* so long after that, keys may expire all the same */
+    bool has_moved;           /* one that kept transactions back (queue_stamp) */
 };
 
 /* A script runs long on another node (control/busy_script.h). */
@@ -84,6 +86,7 @@ struct pipeline {
     struct wait_replicas *acks;
     struct asks *asks;
     struct relay *relay; /* likewise */
+    struct txns *txns;   /* likewise */
     struct push *push;
     struct quorum *quorum;            /* likewise */
     const struct leader_hints *hints; /* likewise */

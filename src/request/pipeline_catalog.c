@@ -62,9 +62,25 @@ static bool call_next(const struct staged *staged, uint32_t *at, struct call *ou
     return is_first;
 }
 
+static bool changes_catalog(const struct staged *staged)
+{
+    struct call call;
+    for (uint32_t at = 0; call_next(staged, &at, &call);) {
+        uint32_t id = call.command != NULL ? command_container(call.command)->id : COMMAND_ID_exec;
+        if (id == COMMAND_ID_script || id == COMMAND_ID_function) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_far_away(const struct pipeline *pipeline, const struct staged *staged)
 {
     const struct shard *shard = pipeline->shard;
+    if (consensus_whole(shard->consensus) == NULL && span_is_on(pipeline) &&
+        !changes_catalog(staged)) {
+        return true; /* at a coordinator the catalog would be a key that all have to lock */
+    }
     const struct slice *key = consensus_whole(shard->consensus) != NULL
                                   ? NULL
                                   : command_first_key(staged->command, staged->argc, staged->argv);

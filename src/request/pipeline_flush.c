@@ -95,8 +95,9 @@ bool flush_takes(struct pipeline *pipeline, const struct routed *whole)
     uint64_t keys = keyspace_database(&shard->keyspace, database).keys;
     bool is_only = keys == keyspace_stats(&shard->keyspace).keys;
     const struct replica *group = consensus_whole(shard->consensus);
-    bool is_little = group != NULL ? !group->is_vacant && (is_only || keys <= AT_ONCE_KEYS)
-                                   : is_only && database == 0;
+    bool is_little = group != NULL          ? !group->is_vacant && (is_only || keys <= AT_ONCE_KEYS)
+                     : span_is_on(pipeline) ? is_only || keys <= AT_ONCE_KEYS
+                                            : is_only && database == 0;
     if (is_little) {
         return false;
     }

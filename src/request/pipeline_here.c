@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "meta/members.h"
+#include "partition/locks.h"
 #include "partition/memory/evict.h"
 #include "request/forward/leader_hints.h"
 
@@ -29,11 +30,9 @@ enum {
 
 /* ── what keeps a request from running ───────────────────────────────────────────────────────── */
 
-static void refuse_unfit(struct pipeline *pipeline, struct staged *staged, uint32_t partition)
+void here_reply_unfit(const struct shard *shard, uint32_t partition, struct reply *reply)
 {
-    pipeline_note_rejected(pipeline, staged);
-    struct reply *reply = pipeline_answer_begin(pipeline, staged);
-    if (pipeline->shard->groups[partition].is_damaged) {
+    if (shard->groups[partition].is_damaged) {
         reply_errorf(reply,
                      "CLUSTERDOWN partition %u is damaged on disk and not served; see the log and "
                      "minidb --check",
@@ -44,7 +43,6 @@ static void refuse_unfit(struct pipeline *pipeline, struct staged *staged, uint3
                      "reads at ANY are answered; see VERIFY %u and the log",
                      partition, partition);
     }
-    pipeline_answer_end(pipeline, staged, reply);
 }
 
 static ALWAYS_INLINE bool needs_overlay(const struct shard *shard, const struct routed *routed)
@@ -54,9 +52,14 @@ static ALWAYS_INLINE bool needs_overlay(const struct shard *shard, const struct 
         return true;
     }
     if (LIKELY(staged->command->spread == SPREAD_NONE && routed->scope < GROUP_WIDE &&
-               (staged->command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS)) == 0) ||
-        staged->command->spread == SPREAD_SPLIT) {
+               (staged->command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_OTHER_KEYS)) == 0)) {
         return false;
+    }
+    if (staged->command->spread == SPREAD_SPLIT) {
+        /* A client's number is remembered in one place, however the groups are when it comes
+         * again. */
+        return routed->scope >= GROUP_WIDE && origin_is_of_client(&routed->origin) &&
+               feature_is_on(shard->keyspace.cluster_version, FEATURE_TRANSACTIONS);
     }
     if (routed->is_write && routed->scope >= GROUP_WIDE) {
         return true;
@@ -89,28 +92,36 @@ bool here_serves(struct pipeline *pipeline, struct routed *routed)
                                       staged->argv, group_is_disputed);
     }
     if (UNLIKELY(unfit != UINT32_MAX)) {
-        refuse_unfit(pipeline, staged, unfit);
+        pipeline_note_rejected(pipeline, staged);
+        struct reply *reply = pipeline_answer_begin(pipeline, staged);
+        here_reply_unfit(shard, unfit, reply);
+        pipeline_answer_end(pipeline, staged, reply);
     }
     return unfit == UINT32_MAX;
+}
+
+uint64_t here_full_member(const struct pipeline *pipeline, const struct replica *replica)
+{
+    uint64_t at = 0;
+    uint64_t self = pipeline->shard->consensus->options.node;
+    if (UNLIKELY(evict_is_full(pipeline->evict))) { /* the hints hear of it with the next sample */
+        return self;
+    }
+    uint64_t full = leader_hints_full_member(pipeline->hints, raft_config(replica->raft, &at));
+    /* Enough may have been deleted since it said so. */
+    return LIKELY(full == 0) || full == self || budget_has_room(&pipeline->evict->budget, full)
+               ? 0
+               : full;
 }
 
 /* Answers and returns true when a replica of the partition has no room for what the write needs. */
 static bool refuse_over_memory(struct pipeline *pipeline, const struct replica *replica,
                                struct staged *staged)
 {
-    uint64_t at = 0;
-    uint64_t full = leader_hints_full_member(pipeline->hints, raft_config(replica->raft, &at));
-    if (UNLIKELY(evict_is_full(pipeline->evict))) { /* the hints hear of it with the next sample */
-        full = pipeline->shard->consensus->options.node;
-    }
+    uint64_t full = here_full_member(pipeline, replica);
     const struct member *member = full != 0 ? members_find(pipeline->members, full) : NULL;
     if (LIKELY(member == NULL) || !pipeline_needs_memory(staged)) {
         return false;
-    }
-    bool is_self = full == pipeline->shard->consensus->options.node;
-    if (is_self ? !evict_is_full(pipeline->evict)
-                : budget_has_room(&pipeline->evict->budget, full)) {
-        return false; /* enough was deleted since it said so */
     }
     pipeline->writes_refused++;
     pipeline_note_rejected(pipeline, staged);
@@ -145,6 +156,20 @@ static ALWAYS_INLINE bool admits(struct pipeline *pipeline, const struct replica
 bool here_admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed)
 {
     return admits(pipeline, replica, routed);
+}
+
+bool here_is_locked(const struct pipeline *pipeline, const struct replica *replica,
+                    const struct routed *routed)
+{
+    const struct shard *shard = pipeline->shard;
+    const struct staged *staged = &routed->staged;
+    if (LIKELY(!locks_may_be(shard)) || !locks_are_known(shard, replica)) {
+        return !locks_are_known(shard, replica);
+    }
+    /* What runs over an overlay may look at any key of the group. */
+    uint32_t scope = needs_overlay(shard, routed) ? replica->group : routed->scope;
+    return locks_hold(shard, &(struct access){ scope, staged->command, staged->argc, staged->argv,
+                                               routed->is_write });
 }
 
 /* Between two very large writes all others have the disks for themselves, if there are any: for as
@@ -278,6 +303,8 @@ void here_run(struct pipeline *pipeline, struct replica *replica, struct routed 
 {
     bool is_overlaid = needs_overlay(pipeline->shard, routed);
     if (UNLIKELY(is_overlaid) ||
+        (UNLIKELY(locks_may_be(pipeline->shard) || replica->applied_term != replica->term) &&
+         here_is_locked(pipeline, replica, routed)) ||
         (UNLIKELY(pipeline->queues.count > 0) && queue_holds(pipeline, replica) &&
          (routed->is_write || routed->follows_writes))) {
         queue_add(pipeline, replica, routed, is_overlaid);

@@ -11,6 +11,7 @@
  *   pipeline_catalog.c  scripts that need the catalog before they can run
  *   pipeline_sync.c    SYNC: all keys as one RDB file
  *   pipeline_route.c   which group a request is for, and who leads that: this node or another
+ *   pipeline_span.c    ... or it is for several: a transaction across groups
  *   pipeline_here.c    it runs on the group's leader
  *   pipeline_queue.c   ... once the group's log has drained
  *   pipeline_keyspace.c  KEYS, SCAN, DBSIZE, RANDOMKEY there: a part for each partition
@@ -22,6 +23,7 @@
 #include "answer/trace.h"
 #include "command/command_table.h"
 #include "command/sizes.h"
+#include "command/keys/readout.h"
 #include "replication/consensus.h"
 #include "request/forward/forward.h"
 #include "request/pipeline.h"
@@ -72,6 +74,7 @@ static inline bool staged_is_oversized(const struct shard *shard, const struct s
                               shard->keyspace.cluster_version);
 }
 
+extern const char pipeline_disk_full[], pipeline_out_of_memory[];
 /* Opens the answer to a request, wherever its place is. */
 struct reply *pipeline_answer_begin(struct pipeline *pipeline, const struct staged *staged);
 void pipeline_answer_end(struct pipeline *pipeline, const struct staged *staged,
@@ -209,6 +212,7 @@ void route_read(struct pipeline *pipeline, struct staged *staged);
 void route_write(struct pipeline *pipeline, struct staged *staged);
 /* What the leader of the cluster decides, and this node does not, or not yet. */
 void route_to_leader(struct pipeline *pipeline, struct staged *staged);
+static const uint32_t SCOPE_NONE = UINT32_MAX; /* it is for several groups */
 /* A request for one group, or a part of one. */
 struct routed {
     struct staged staged; /* with an asker */
@@ -250,6 +254,23 @@ enum consistency pipeline_level(const struct pipeline *pipeline, const struct st
 /* The number under which a client's requests are remembered: never that of a node. */
 uint64_t pipeline_session(struct slice client);
 
+/* ── pipeline_span.c ─────────────────────────────────────────────────────────────────────────── */
+
+static inline bool span_is_on(const struct pipeline *pipeline)
+{
+    return pipeline->txns != NULL &&
+           feature_is_on(pipeline->shard->keyspace.cluster_version, FEATURE_TRANSACTIONS);
+}
+/* The connection has requests with the coordinator. */
+static inline bool span_holds(struct conn *conn)
+{
+    return conn != NULL && UNLIKELY(conn_info(conn)->last_spanning != NULL);
+}
+/* Of the next request of such a connection: it is to be given back. */
+bool span_must_wait(const struct staged *staged);
+/* True: the coordinator has it.  Else it goes to its group, or in parts. */
+bool span_takes(struct pipeline *pipeline, const struct routed *routed);
+
 /* ── pipeline_here.c: `replica` leads ────────────────────────────────────────────────────────── */
 
 void here_run(struct pipeline *pipeline, struct replica *replica, struct routed *routed);
@@ -260,6 +281,14 @@ enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
 
 /* False, and it is answered: memory, the disk or a partition that it needs do not let it run. */
 bool here_admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed);
+
+/* A member that holds the group and has no memory left; 0: none. */
+uint64_t here_full_member(const struct pipeline *pipeline, const struct replica *replica);
+/* Why a damaged or disputed partition is not served. */
+void here_reply_unfit(const struct shard *shard, uint32_t partition, struct reply *reply);
+/* A transaction across groups holds one of its keys, or may do so. */
+bool here_is_locked(const struct pipeline *pipeline, const struct replica *replica,
+                    const struct routed *routed);
 
 /* The same for the partitions alone. */
 bool here_serves(struct pipeline *pipeline, struct routed *routed);
@@ -276,6 +305,12 @@ void queue_pass_on(struct pipeline *pipeline, const struct replica *replica);
 /* Keeps a copy. */
 void queue_add(struct pipeline *pipeline, const struct replica *replica,
                const struct routed *routed, bool needs_overlay);
+
+/* The age of the requests that wait in the group, to transactions across groups (txn/txn.h); 0:
+ * none do. */
+uint64_t queue_stamp(struct pipeline *pipeline, const struct replica *replica);
+/* Locks of the partition were released. */
+void queue_unblock(struct pipeline *pipeline, uint32_t partition);
 
 /* Gives back what waits for a term that is over, so that nothing overtakes it. */
 void queues_give_back(struct pipeline *pipeline);

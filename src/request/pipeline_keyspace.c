@@ -26,6 +26,7 @@
 #include "partition/snapshot/snapshots.h"
 #include "request/pipeline_internal.h"
 
+#include "partition/locks.h"
 enum { SCAN_PARTS_MAX = 256 }; /* partitions asked in one call, however few keys they hold */
 
 /* The partitions that are asked, in order. */
@@ -61,7 +62,8 @@ static void part_route(struct pipeline *pipeline, const struct routed *whole, ui
     part.scope = partition;
     const struct replica *replica = consensus_replica(pipeline->shard->consensus, partition);
     if ((whole->level == CONSISTENCY_ANY &&
-         route_may_read_replica(pipeline, replica, part.staged.conn)) ||
+         route_may_read_replica(pipeline, replica, part.staged.conn) &&
+         !locks_hold_any(pipeline->shard, partition, /* is_write= */ false)) ||
         MUTANT(MUT_READ_LOCAL)) {
         pipeline_read_now(pipeline, &part.staged);
     } else {

@@ -7,7 +7,7 @@
  * send that one command itself.
  *
  *   one group        any keys: one entry, or all effects in one append
- *   several groups   keys of one of them; else CROSSSLOT, and nothing was done
+ *   several groups   any keys too: those of several make it a transaction across groups
  *
  * What looks at the node or the connection (PING, INFO, CLIENT ID) runs here, when EXEC comes, and
  * its answer travels along to take its place among the others.
@@ -136,7 +136,6 @@ static void queue(struct pipeline *pipeline, struct staged *staged)
 /* What the calls do, all together. */
 struct exec {
     struct words words;
-    bool reads_keyspace, clears;
 };
 
 /* Runs what looks at this node, now. */
@@ -172,8 +171,6 @@ static bool add_call(struct pipeline *pipeline, const struct staged *staged,
         add_answer(pipeline, staged, call, &exec->words);
         return true;
     }
-    exec->clears |= (effect & COMMAND_KEYSPACE) != 0 && (effect & COMMAND_WRITE) != 0;
-    exec->reads_keyspace |= (effect & COMMAND_KEYSPACE) != 0 && (effect & COMMAND_WRITE) == 0;
     words_add_number(&exec->words, call->argc);
     for (uint32_t i = 0; i < call->argc; i++) {
         words_add(&exec->words, call->argv[i]);
@@ -182,17 +179,13 @@ static bool add_call(struct pipeline *pipeline, const struct staged *staged,
 }
 
 /* Why these calls cannot run as one, or NULL. */
-static const char *exec_trouble(const struct pipeline *pipeline, const struct exec *exec)
+static const char *exec_trouble(const struct exec *exec)
 {
     bool has_pieces =
         feature_is_on(pipeline->shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS);
     if (exec->words.bytes > (has_pieces ? REQUEST_BYTES_MAX : VALUE_BYTES_MAX) ||
         exec->words.argc >= REQUEST_ARGS_MAX) {
         return calls_too_large;
-    }
-    if (consensus_whole(pipeline->shard->consensus) == NULL &&
-        (exec->clears || exec->reads_keyspace)) {
-        return route_crossslot;
     }
     return NULL;
 }
@@ -216,7 +209,7 @@ static void exec_run(struct pipeline *pipeline, struct staged *staged, uint32_t 
 {
     struct conn_info *info = conn_info(staged->conn);
     uint8_t database = info->database;
-    struct exec exec = { .clears = false };
+    struct exec exec;
     words_begin(&exec.words, &pipeline->arena, staged->command->name);
     struct call call;
     /* Answers of this node may be large: enough is enough. */
@@ -230,7 +223,7 @@ static void exec_run(struct pipeline *pipeline, struct staged *staged, uint32_t 
             return;
         }
     }
-    const char *trouble = exec_trouble(pipeline, &exec);
+    const char *trouble = exec_trouble(&exec);
     struct staged whole = *staged;
     whole.argc = exec.words.argc;
     whole.argv = exec.words.argv;

@@ -17,6 +17,8 @@
  * A request whose effects go in pieces stays here until the last step.  It holds back the writes to
  * its keys, other large changes, and what follows any of those on a connection.  All others go on.
  *
+ * A request whose keys a transaction across groups has locked waits here too (partition/locks.h).
+ *
  * Order: life, order, running, the loop.
  */
 #include "request/pipeline_internal.h"
@@ -24,7 +26,9 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "partition/locks.h"
 #include "partition/overlay.h"
+#include "request/txn/txn.h"
 
 enum {
     OVERLAY_REQUESTS_MAX = 512,     /* over one overlay */
@@ -39,8 +43,9 @@ struct queued {
     struct late_request *copy; /* owned: of the arguments */
     uint64_t since_ms;
     bool needs_overlay;
-    bool has_run; /* over the overlay of which the queue has the rest */
-    bool is_held; /* until that has ended */
+    bool has_run;   /* over the overlay of which the queue has the rest */
+    bool is_held;   /* until that has ended */
+    bool is_locked; /* when it was last looked at */
     bool is_done;
     uint32_t voided; /* how often its pieces were */
 };
@@ -63,6 +68,8 @@ struct request_queue {
     uint32_t direct;             /* came from their clients, not by way of forward.c */
     uint64_t term;               /* in which this node led when they came */
     uint64_t retry_ms;
+    uint64_t stamp;  /* queue_stamp; 0: it was not asked since the first request was served */
+    bool has_locked; /* that is why it is tried again */
     struct overlay_rest *rest; /* owned; NULL: there is none */
     struct sources *held;      /* owned, with `rest` */
     uint64_t progress_ms;      /* its last step */
@@ -120,11 +127,32 @@ void queue_add(struct pipeline *pipeline, const struct replica *replica,
         queue->last->next = item;
     }
     queue->last = item;
+    queue->retry_ms = queue->has_locked ? 0 : queue->retry_ms;
     queue->unheld += 1;
     queue->overlaid += needs_overlay;
     queue->direct += is_direct(item);
     if (UNLIKELY(queue->rest != NULL)) {
         judge(queue, item);
+    }
+}
+
+uint64_t queue_stamp(struct pipeline *pipeline, const struct replica *replica)
+{
+    if (!queue_holds(pipeline, replica)) {
+        return 0;
+    }
+    struct request_queue *queue = &pipeline->queues.of[replica->slot];
+    queue->stamp = queue->stamp != 0 ? queue->stamp : txns_stamp(pipeline->txns);
+    return queue->stamp;
+}
+
+void queue_unblock(struct pipeline *pipeline, uint32_t partition)
+{
+    const struct replica *replica = pipeline->queues.count > 0
+                                        ? consensus_replica(pipeline->shard->consensus, partition)
+                                        : NULL;
+    if (replica != NULL && queue_holds(pipeline, replica)) {
+        pipeline->queues.of[replica->slot].retry_ms = 0;
     }
 }
 
@@ -155,6 +183,10 @@ static void queue_sweep(struct request_queues *queues, uint32_t place)
 {
     struct request_queue *queue = &queues->of[queues->busy[place]];
     queue->last = NULL;
+    if (UNLIKELY(queue->stamp != 0) && queue->first->is_done) {
+        queue->stamp = 0;
+        queues->has_moved = true;
+    }
     for (struct queued **at = &queue->first; *at != NULL;) {
         struct queued *item = *at;
         if (UNLIKELY(item->is_done && item->has_run)) { /* it was given up */
@@ -306,6 +338,26 @@ static bool takes_turn(struct sources *waiting, const struct queued *item, bool 
     return false;
 }
 
+/* Of one whose turn it is.  True: it goes on waiting, and so do those behind it. */
+static bool stays_locked(struct pipeline *pipeline, const struct replica *replica,
+                         struct sources *waiting, struct queued *item)
+{
+    const struct staged *staged = &item->routed.staged;
+    bool was_locked = item->is_locked;
+    item->is_locked = here_is_locked(pipeline, replica, &item->routed);
+    if (LIKELY(!item->is_locked)) {
+        return false;
+    }
+    if (!was_locked && locks_are_known(pipeline->shard, replica)) {
+        const struct slice *key = command_first_key(staged->command, staged->argc, staged->argv);
+        txns_note_wait(pipeline->txns, key != NULL ? *key : slice_from(""));
+    }
+    sources_add(waiting, item);
+    pipeline->queues.of[replica->slot].has_locked = true;
+    pipeline->queues.of[replica->slot].retry_ms = pipeline->shard->timer_ms + RETRY_MS;
+    return true;
+}
+
 /* While there is a rest, for each request in order. */
 static void judge(struct request_queue *queue, struct queued *item)
 {
@@ -398,7 +450,8 @@ static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
     uint32_t count = 0;
     waiting.count = waiting.has_unknown = 0;
     for (struct queued *item = queue->first; item != NULL && count < most; item = item->next) {
-        if (!takes_turn(&waiting, item, /* needs_overlay= */ true)) {
+        if (!takes_turn(&waiting, item, /* needs_overlay= */ true) ||
+            stays_locked(pipeline, replica, &waiting, item)) {
             continue;
         }
         if (may_be_repeated(requests, count, &item->routed.origin)) {
@@ -445,7 +498,8 @@ static void run_plain(struct pipeline *pipeline, struct replica *replica,
     struct sources waiting;
     waiting.count = waiting.has_unknown = 0;
     for (struct queued *item = queue->first; item != NULL; item = item->next) {
-        if (item->is_done || !takes_turn(&waiting, item, /* needs_overlay= */ false)) {
+        if (item->is_done || !takes_turn(&waiting, item, /* needs_overlay= */ false) ||
+            stays_locked(pipeline, replica, &waiting, item)) {
             continue;
         }
         item->is_done =
@@ -470,6 +524,7 @@ static bool rest_is_ready(const struct request_queue *queue, const struct replic
 static void run(struct pipeline *pipeline, struct replica *replica, struct request_queue *queue)
 {
     bool is_rest_first = UNLIKELY(rest_needs_drain(queue));
+    queue->has_locked = false;
     if (is_rest_first) {
         run_rest(pipeline, replica, queue);
     } else if (queue->overlaid > 0) {
@@ -496,10 +551,15 @@ static bool expire(struct pipeline *pipeline, struct request_queue *queue)
     for (struct queued *item = queue->first;
          item != NULL && expiry_ms(pipeline, queue, item) <= pipeline->shard->timer_ms;
          item = item->next) {
+        if (!item->is_done) {
+            pipeline_answer_error(pipeline, &item->routed.staged,
+                                  item->is_locked && locks_may_be(pipeline->shard)
+                                      ? "NOQUORUM a transaction across groups has kept one of its "
+                                        "keys locked; the request was not carried out"
+                                      : "NOQUORUM the writes before it were not acknowledged in "
+                                        "time; the request was not carried out");
+        }
         item->is_done = true;
-        pipeline_answer_error(pipeline, &item->routed.staged,
-                              "NOQUORUM the writes before it were not acknowledged in time; the "
-                              "request was not carried out");
     }
     return queue->first != NULL && queue->first->is_done;
 }
@@ -529,6 +589,9 @@ void queues_resume(struct pipeline *pipeline)
         struct request_queue *queue = &queues->of[slot];
         if (is_ready(pipeline, slot) && pipeline->shard->timer_ms >= queue->retry_ms) {
             run(pipeline, replica_in(pipeline, slot), queue);
+            if (UNLIKELY(queue->has_locked)) {
+                (void)expire(pipeline, queue);
+            }
             arena_reset(&pipeline->arena);
             queues->ran_ns = pipeline->shard->now_sampled_ns;
             queues->patience_ns = STARVED_NS;

@@ -3,9 +3,9 @@
  * otherwise.
  *
  *   one group         here_run, or forward_send
- *   several           a part for each partition (MGET, EXISTS, DEL, MSET ...), gathered again: each
- *                     part is atomic, the whole is not; commands that cannot be split get CROSSSLOT
- *   STRONG reads      this node's own replica, with a read index (local_reads.h)
+ *   several           a transaction across groups (pipeline_span.c).  Before cluster version 0.3,
+ *                     and for reads below STRONG, a part for each partition (MGET, DEL ...),
+ *                     gathered again; commands that cannot be split then get CROSSSLOT
  *   QUORUM, ALL       the partition's replicas (quorum.h)
  *   ANY reads         this node's own replicas, unless their connection has seen more; of a
  *                     partition that is not held here its leader (seen.h)
@@ -25,13 +25,14 @@
 #include "base/prefetch.h"
 #include "command/command_table.h"
 #include "config/config.h"
+#include "partition/locks.h"
 #include "partition/overlay.h"
 #include "request/read/quorum.h"
 #include "request/read/seen.h"
+#include "request/txn/txn.h"
 
 const char route_crossslot[] = "CROSSSLOT Keys in request don't hash to the same slot";
 
-static const uint32_t SCOPE_NONE = UINT32_MAX;
 static const uint64_t SESSION_BIT = 1ull << 63; /* a client's number is never 0 */
 
 uint64_t pipeline_session(struct slice client)
@@ -116,7 +117,8 @@ bool route_must_wait(const struct pipeline *pipeline, const struct staged *stage
     uint32_t shift = pipeline->shard->consensus->shift;
     bool is_of_one =
         command != NULL && command->first_key == 1 && command->last_key == 1 && staged->argc > 1;
-    if (LIKELY(!quorum_holds(staged->conn,
+    if (LIKELY(!(span_holds(staged->conn) && span_must_wait(staged)) &&
+               !quorum_holds(staged->conn,
                              is_of_one ? staged->place.partition >> shift << shift : UINT32_MAX,
                              (flags & (COMMAND_WRITE | COMMAND_TRANSACTION)) != 0))) {
         return false;
@@ -127,7 +129,7 @@ bool route_must_wait(const struct pipeline *pipeline, const struct staged *stage
 
 bool route_may_follow(const struct late_request *late)
 {
-    return !late->waits_turn &&
+    return !late->waits_turn && !span_holds(late->asker.client.conn) &&
            !quorum_holds(late->asker.client.conn, UINT32_MAX, /* is_write= */ true);
 }
 
@@ -141,7 +143,7 @@ static bool is_one_group(const struct shard *shard)
 /* It may look at keys of other groups: only an overlay can keep it from that. */
 static bool may_leave_group(const struct shard *shard, const struct staged *staged)
 {
-    return !is_one_group(shard) &&
+    return !is_one_group(shard) && (staged->command->flags & COMMAND_MOVABLE_KEYS) != 0 &&
            (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_OTHER_KEYS) != 0;
 }
 
@@ -206,7 +208,8 @@ route_among_nodes(struct pipeline *pipeline, struct replica *replica, struct rou
     }
     seen_ask(routed->staged.conn, replica->first);
     if (leads(pipeline, replica, routed->follows_writes) &&
-        !is_to_be_kept(pipeline, replica, routed)) {
+        !is_to_be_kept(pipeline, replica, routed) &&
+        !may_leave_group(pipeline->shard, &routed->staged)) {
         here_run(pipeline, replica, routed);
         return;
     }
@@ -320,14 +323,21 @@ static void route_keys(struct pipeline *pipeline, struct staged *staged, bool is
     const struct command *command = staged->command;
     uint32_t scope =
         LIKELY(has_one_key(command)) ? staged->place.partition : scope_of(pipeline->shard, staged);
-    if (UNLIKELY(scope == SCOPE_NONE) && command->spread != SPREAD_SPLIT) {
-        pipeline_note_rejected(pipeline, staged);
-        pipeline_answer_error(pipeline, staged, route_crossslot);
-        return;
-    }
     struct routed routed = routed_of(pipeline, staged, is_write);
     routed.scope = scope;
-    (LIKELY(scope != SCOPE_NONE) ? route_one : route_split)(pipeline, &routed);
+    bool is_plain = LIKELY(has_one_key(command) && command->id != COMMAND_ID_readout) &&
+                    !(routed.follows_writes && span_holds(staged->conn));
+    if (!is_plain && span_takes(pipeline, &routed)) {
+        return;
+    }
+    if (LIKELY(scope != SCOPE_NONE)) {
+        route_one(pipeline, &routed);
+    } else if (command->spread == SPREAD_SPLIT) {
+        route_split(pipeline, &routed);
+    } else {
+        pipeline_note_rejected(pipeline, &routed.staged);
+        pipeline_answer_error(pipeline, &routed.staged, route_crossslot);
+    }
 }
 
 /* ── reads ───────────────────────────────────────────────────────────────────────────────────── */
@@ -357,10 +367,16 @@ static bool are_any_here(const struct pipeline *pipeline, const struct staged *s
 {
     const struct shard *shard = pipeline->shard;
     struct replica *whole = consensus_whole(shard->consensus);
+    if (span_holds(staged->conn) || locks_hide(shard, group_number(0, shard->keyspace.count),
+                                               staged->command, staged->argc, staged->argv)) {
+        return false;
+    }
     if (whole != NULL) { /* a sole replica loses nothing by answering as the leader */
         return !replica_is_sole(whole) && route_may_read_replica(pipeline, whole, staged->conn);
     }
-    bool are_here = !may_leave_group(shard, staged);
+    bool are_here =
+        !may_leave_group(shard, staged) &&
+        (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_KEYSPACE) == 0;
     for (struct key_walk walk = { 0 };
          command_key_next(staged->command, staged->argc, staged->argv, &walk);) {
         uint32_t partition = keyspace_partition(&shard->keyspace, staged->argv[walk.at]);
@@ -410,7 +426,7 @@ static void route_each_partition(struct pipeline *pipeline, struct routed *whole
     }
 }
 
-/* FLUSHALL, FLUSHDB: one moment in one group, else every partition by itself. */
+/* FLUSHALL, FLUSHDB: one moment; before cluster version 0.3 only in each group. */
 static void route_everywhere(struct pipeline *pipeline, struct staged *staged)
 {
     struct command_ctx ctx;
@@ -423,10 +439,17 @@ static void route_everywhere(struct pipeline *pipeline, struct staged *staged)
         flush_takes(pipeline, &whole)) {
         return;
     }
-    (is_one_group(pipeline->shard) ? route_one : route_each_partition)(pipeline, &whole);
+    if (is_one_group(pipeline->shard)) {
+        route_one(pipeline, &whole);
+        return;
+    }
+    whole.scope = SCOPE_NONE;
+    if (!span_takes(pipeline, &whole)) {
+        route_each_partition(pipeline, &whole);
+    }
 }
 
-/* Groups have no moment in common at which all of them could change. */
+/* Groups have no moment in common before cluster version 0.3. */
 static void refuse_swapdb(struct pipeline *pipeline, struct staged *staged)
 {
     struct command_ctx ctx;
@@ -441,7 +464,7 @@ void route_write(struct pipeline *pipeline, struct staged *staged)
     if (staged->command->spread == SPREAD_EVERYWHERE) {
         route_everywhere(pipeline, staged);
     } else if (UNLIKELY(staged->command->id == COMMAND_ID_swapdb) &&
-               !is_one_group(pipeline->shard)) {
+               !is_one_group(pipeline->shard) && (!span_is_on(pipeline) || staged->by_slots)) {
         refuse_swapdb(pipeline, staged);
     } else {
         route_keys(pipeline, staged, /* is_write= */ true);
@@ -457,8 +480,9 @@ void route_to_leader(struct pipeline *pipeline, struct staged *staged)
 
 /* ── when the groups have changed ────────────────────────────────────────────────────────────── */
 
-static uint32_t scope_again(const struct shard *shard, const struct forward_request *request)
+static uint32_t scope_again(const struct pipeline *pipeline, const struct forward_request *request)
 {
+    const struct shard *shard = pipeline->shard;
     const struct command *command = request->command;
     struct staged staged = { .command = command,
                              .argc = request->argc,
@@ -467,7 +491,7 @@ static uint32_t scope_again(const struct shard *shard, const struct forward_requ
     bool is_keyspace = (command->flags & COMMAND_KEYSPACE) != 0;
     uint32_t scope = is_keyspace && request->group < GROUP_WIDE ? request->group /* a part */
                                                                 : scope_of(shard, &staged);
-    bool has_parts = (command->spread == SPREAD_SPLIT &&
+    bool has_parts = (command->spread == SPREAD_SPLIT && !pipeline_may_span(pipeline, request) &&
                       !(request->is_write && staged_is_oversized(shard, &staged))) ||
                      (is_keyspace && command->id != COMMAND_ID_swapdb);
     /* Who remembers it knows whether it was carried out before. */
@@ -476,14 +500,25 @@ static uint32_t scope_again(const struct shard *shard, const struct forward_requ
                : scope;
 }
 
+bool pipeline_may_stray(const struct pipeline *pipeline, const struct forward_request *request)
+{
+    struct staged staged = { .command = request->command,
+                             .argc = request->argc,
+                             .argv = request->argv };
+    return pipeline_may_span(pipeline, request) && !is_one_group(pipeline->shard) &&
+           (may_leave_group(pipeline->shard, &staged) ||
+            ((request->command->flags & COMMAND_KEYSPACE) != 0
+                 ? request->is_write && request->group >= GROUP_WIDE
+                 : scope_of(pipeline->shard, &staged) == SCOPE_NONE));
+}
+
 uint32_t pipeline_scope_again(const struct pipeline *pipeline,
                               const struct forward_request *request)
 {
     struct staged staged = { .command = request->command,
                              .argc = request->argc,
                              .argv = request->argv };
-    return catalog_is_missed(pipeline, &staged) ? SCOPE_NONE
-                                                : scope_again(pipeline->shard, request);
+    return catalog_is_missed(pipeline, &staged) ? SCOPE_NONE : scope_again(pipeline, request);
 }
 
 void pipeline_split_again(struct pipeline *pipeline, const struct forward_request *request,
@@ -504,12 +539,14 @@ void pipeline_split_again(struct pipeline *pipeline, const struct forward_reques
     };
     if (catalog_is_missed(pipeline, &whole.staged)) {
         catalog_attach_own(pipeline, &whole.staged);
-        whole.scope = scope_again(pipeline->shard, request);
+        whole.scope = scope_again(pipeline, request);
         route_one(pipeline, &whole);
     } else if (request->command->spread == SPREAD_SPLIT) {
         route_split(pipeline, &whole);
     } else if (!request->is_write) {
         route_keyspace(pipeline, &whole.staged, /* shown= */ NULL);
+    } else if (!may_be_done && pipeline_may_span(pipeline, request)) {
+        pipeline_span(pipeline, request);
     } else if (!may_be_done) {
         route_each_partition(pipeline, &whole);
     } else { /* only one partition would know */
@@ -567,6 +604,18 @@ static void refuse_strange_keys(struct pipeline *pipeline, const struct remote_r
     if (request->origin.node != 0 && request->group < GROUP_WIDE) {
         shard_seal_origin(&routed->origin, request->command, request->argc, request->argv);
         struct entry entry = shard_entry_of_origin(shard, request->group, &routed->origin);
+        struct slice answer;
+        bool is_of_parts = request->command->spread == SPREAD_SPLIT &&
+                           !origin_is_of_client(&routed->origin) &&
+                           sessions_look_entry(&shard->sessions[request->group], &entry, &answer) ==
+                               SESSION_DONE &&
+                           answer.data[0] == ':';
+        if (is_of_parts) { /* this partition knows only its own count */
+            pipeline_answer_error(pipeline, &routed->staged,
+                                  "UNKNOWN the write was carried out, but its answer was lost when "
+                                  "the group was split");
+            return;
+        }
         if (shard_answer_again(shard, &entry, &routed->staged.asker, request->command)) {
             return;
         }
@@ -602,6 +651,10 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
     if (replica == NULL || !leads(pipeline, replica, /* follows_others= */ false) ||
         replica->term != request->term) {
         forward_refuse(pipeline->forward, request->link, request->request);
+        return;
+    }
+    if (UNLIKELY(request->is_step)) {
+        txns_take_step(pipeline->txns, request);
         return;
     }
     struct routed routed = {

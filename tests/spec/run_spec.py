@@ -101,8 +101,6 @@ def run_scene(scene, target, protocol, tally, label):
                 connection.advance(row.advance_ms)
                 continue
             reply, ok = ask(connection, row, target, protocol)
-            if not ok and target.is_crossslot(row.argv, reply):
-                break
             tally.add(name_of(row), ok,
                       f"{name_of(row)}: {label} {protocol}: {row.text}\n    got {reply!r}"[:1000])
     except (wire.ProtocolError, OSError, ValueError) as error:
@@ -169,16 +167,6 @@ class ShardedNode(ClusterNode):
     """One node of a cluster with a group for each partition."""
 
     is_sharded = True
-
-    def is_crossslot(self, argv, reply):
-        """True when a node may refuse this request: its arguments lie in several partitions."""
-        if not isinstance(reply, wire.Error) or not reply.startswith("CROSSSLOT"):
-            return False
-        return len({self.partition_of(word) for word in argv[1:]}) > 1
-
-    def partition_of(self, key):
-        answer = self.node.json({"type": "CLUSTER", "args": ["ROUTE", wire.json_arg(key)]})
-        return answer["data"]["partition"]
 
 
 def run_cluster(paths, protocols, tally):

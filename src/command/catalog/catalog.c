@@ -9,7 +9,7 @@
 #include "command/args.h"
 #include "command/effect.h"
 
-_Static_assert((int)CATALOG_FUNCTIONS < (int)CATALOG_KEYS, "each table has a key");
+_Static_assert((int)CATALOG_FUNCTIONS < CATALOG_KEYS - 1, "each table has a key");
 
 /* ── tables ──────────────────────────────────────────────────────────────────────────────────── */
 
@@ -209,7 +209,7 @@ static void uncache(struct command_ctx *ctx, uint64_t rank)
 /* Only a write that runs for the log can change it, and only in the group of partition 0. */
 static bool may_change(const struct command_ctx *ctx)
 {
-    return ctx->effects != NULL && ctx->effects->range.first == 0 &&
+    return ctx->effects != NULL && ctx->effects->range.first == 0 && ctx->effects->remote == NULL &&
            (ctx->command->flags & COMMAND_WRITE) != 0;
 }
 

@@ -4,6 +4,7 @@
  *   READOUT key                   begins to read the partition in which the key would lie
  *   READOUT key ticket piece      goes on with piece 1, 2, 3 ...
  *   READOUT key GROUP             begins to read all partitions of that one's group
+ *   READOUT key ALL               begins to read all partitions, of whichever groups
  *
  * The answer is a map: `partition` and how many `partitions` there are, the `ticket`, 0 with the
  * last piece, how many `keys` begin in the piece, and the piece as `data`.  The pieces of a
@@ -12,7 +13,8 @@
  *
  * GROUP answers no piece, but the `first` partition, their `count`, and a `ticket` under which each
  * of them is read from piece 0 on.  Those that are damaged or disputed have no pieces.  It needs no
- * cluster version: only a lone node has a group of several partitions before 0.3.
+ * cluster version: only a lone node has a group of several partitions before 0.3.  ALL answers
+ * likewise; over several groups it is a transaction that locks all of them for a moment.
  *
  * It is answered like any read of the key: by the partition's leader, whichever node is asked, and
  * showing all that was acknowledged before.  A piece can be had once: when an answer was lost, or
@@ -20,6 +22,8 @@
  *
  * Read next: storage/snapshot/readouts.h, rdb_value.h, rdb_file.h.
  */
+#include "command/keys/readout.h"
+
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
@@ -32,12 +36,33 @@
 
 enum { ARGC_BEGIN = 2, ARGC_GROUP = 3, ARGC_GO_ON = 4 };
 
+const char readout_busy[] = "BUSY this partition is being read out, or too many are";
+
+bool readout_is_of_all(uint32_t argc, const struct slice *argv)
+{
+    return argc == ARGC_GROUP && slice_equal_nocase(argv[2], "ALL");
+}
+
+void readout_reply_begun(struct reply *reply, uint32_t first, uint32_t count, uint64_t ticket)
+{
+    reply_map(reply, 3);
+    reply_text(reply, "first");
+    reply_integer(reply, first);
+    reply_text(reply, "count");
+    reply_integer(reply, count);
+    reply_text(reply, "ticket");
+    reply_integer(reply, (int64_t)ticket);
+}
+
 int readout_prepare(struct command_ctx *ctx)
 {
     uint64_t number = 0;
     ctx->consistency = CONSISTENCY_STRONG; /* whatever the default is */
     if (ctx->argc == ARGC_GROUP && slice_equal_nocase(ctx->argv[2], "GROUP")) {
         return 0;
+    }
+    if (readout_is_of_all(ctx->argc, ctx->argv)) {
+        return command_lacks(ctx, FEATURE_TRANSACTIONS);
     }
     if (ctx->argc != ARGC_BEGIN && ctx->argc != ARGC_GO_ON) {
         return args_syntax_error(ctx);
@@ -159,7 +184,7 @@ static bool put_piece(struct readout_part *part, struct buffer *out, uint32_t *k
             *keys += 1;
         } else if (kv_entry_large(entry) != NULL) {
             kv_view_part_begin(part->view, entry);
-        } else if (!database_is_piece(kv_entry_key(entry))) {
+        } else if (kv_entry_type(entry) != KV_STRING) { /* pieces and transactions are */
             (void)catalog_put_records(entry, 0, SIZE_MAX, out);
         }
     }
@@ -172,7 +197,7 @@ static struct readout *begin(struct command_ctx *ctx, struct kv *const *kvs, uin
     struct readout *begun =
         readout_begin(&ctx->keyspace->readouts, kvs, first, count, ctx->seed >> 1, ctx->now_ms);
     if (begun == NULL) {
-        reply_error(ctx->reply, "BUSY this partition is being read out, or too many are");
+        reply_error(ctx->reply, readout_busy);
     }
     return begun;
 }
@@ -196,13 +221,7 @@ static void begin_group(struct command_ctx *ctx, uint32_t partition)
     if (fit == 0) {
         reply_error(ctx->reply, "CLUSTERDOWN no partition of this group is served");
     } else if (begun != NULL) {
-        reply_map(ctx->reply, 3);
-        reply_text(ctx->reply, "first");
-        reply_integer(ctx->reply, first);
-        reply_text(ctx->reply, "count");
-        reply_integer(ctx->reply, count);
-        reply_text(ctx->reply, "ticket");
-        reply_integer(ctx->reply, (int64_t)begun->ticket);
+        readout_reply_begun(ctx->reply, first, count, begun->ticket);
     }
 }
 

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "command/overlay/drafts.h"
+#include "command/overlay/remote.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
@@ -235,6 +236,7 @@ struct writing {
 static struct writing write_begin(struct effects *effects, struct effects_key key)
 {
     (void)effects_reach(effects, key.partition);
+    remote_need_key(effects, key);
     struct layer *layer = layer_use(effects, key.partition);
     if (UNLIKELY(layer->kv == NULL)) {
         layer->kv = kv_new_overlay(effects->overlay->trees);
@@ -284,6 +286,7 @@ const struct kv_entry *effects_find(struct effects *effects, struct effects_key 
     if (!effects_reach(effects, key.partition)) {
         return NULL;
     }
+    remote_need_key(effects, key);
     const struct layer *layer = layer_look(effects, key.partition);
     if (layer != NULL && note_find(effects->overlay, key.name, key.hash) != NULL) {
         return kv_find(layer->kv, key.name, key.hash, now_ms);

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "command/overlay/remote.h"
 #include "storage/kv/kv_random.h"
 #include "storage/kv/kv_seal.h"
 
@@ -32,7 +33,8 @@ uint64_t effects_count(struct effects *effects, uint32_t partition, uint32_t dat
     if (!reach_all_of(effects, partition)) {
         return 0;
     }
-    uint64_t stored = kv_database(effects->keyspace->partitions[partition], database).keys;
+    uint64_t stored = kv_database(effects->keyspace->partitions[partition], database).keys +
+                      remote_need_partition(effects, partition, database, /* needs_names= */ false);
     const struct layer *layer = layer_look(effects, partition);
     if (layer == NULL) {
         return stored;
@@ -58,6 +60,7 @@ uint32_t effects_scan(struct effects *effects, uint32_t partition, uint64_t *pos
         *position = 0;
         return 0;
     }
+    (void)remote_need_partition(effects, partition, /* database= */ 0, /* needs_names= */ true);
     const struct kv *kv = effects->keyspace->partitions[partition];
     const struct layer *layer = layer_look(effects, partition);
     if (layer == NULL) {
@@ -113,6 +116,7 @@ const struct kv_entry *effects_random(struct effects *effects, uint32_t partitio
                                       struct prng *prng, uint32_t database, uint64_t now_ms)
 {
     uint64_t count = effects_count(effects, partition, database);
+    (void)remote_need_partition(effects, partition, database, /* needs_names= */ count > 0);
     const struct kv *kv = effects->keyspace->partitions[partition];
     const struct layer *layer = layer_look(effects, partition);
     if (count == 0 || layer == NULL) {
@@ -140,6 +144,7 @@ static void clear(struct effects *effects, uint32_t partition, uint32_t database
     if (!reach_all_of(effects, partition)) {
         return;
     }
+    (void)remote_need_partition(effects, partition, /* database= */ 0, /* needs_names= */ false);
     struct layer *layer = layer_use(effects, partition);
     struct overlay *overlay = effects->overlay;
     layer->cleared |= databases;
@@ -181,6 +186,10 @@ static bool swap_take(void *context, const struct kv_entry *entry)
         swapping->capacity = swapping->capacity == 0 ? WALK_STEP : 2 * swapping->capacity;
         swapping->keys = mem_realloc(swapping->keys, swapping->capacity * sizeof(struct swapped));
     }
+    struct slice key = kv_entry_key(entry);
+    remote_need_key(swapping->effects,
+                    (struct effects_key){ key, keyspace_hash(swapping->effects->keyspace, key),
+                                          swapping->partition });
     if (kv_entry_check(entry)) {
         swapping->keys[swapping->count++] = (struct swapped){
             .entry = kv_entry_share(entry),

@@ -143,21 +143,46 @@ static bool log_ranges(struct logging *logging, const struct kv_entry *entry,
 static void log_text(struct logging *logging, const struct kv_entry *entry,
                      const struct kv_entry *origin)
 {
-    struct kv_scratch scratch;
     struct slice key = kv_entry_key(entry);
     if (origin != NULL && kv_entry_large(origin) == NULL && is_same_text(entry, origin)) {
         effect_append_expiry(logging->body, key, kv_entry_expiry(entry));
     } else if (kv_entry_type(entry) != KV_STRING) {
-        effect_append_items(logging->body, ITEMS_FIRST, entry, kv_entry_value(entry, &scratch));
+        effect_append_value(logging->body, entry);
     } else if ((is_mostly_new(entry, origin) && log_draft(logging, entry, /* items= */ 0)) ||
                log_ranges(logging, entry, origin)) {
         return;
     } else if (kv_entry_value_size(entry) > room_left(logging)) {
         logging->effects->is_too_large = true;
     } else {
-        effect_append_put(logging->body, key, kv_entry_value(entry, &scratch),
+        effect_append_value(logging->body, entry);
+    }
+}
+
+static void append_all_items(struct buffer *body, const struct kv_entry *entry, struct buffer *text)
+{
+    for (uint64_t rank = 0, count = 1; count > 0; rank += count) {
+        text->size = 0;
+        count = items_large_write(kv_entry_large(entry), rank, ITEMS_PIECE_BYTES, text);
+        if (count > 0) {
+            effect_append_items(body, rank == 0 ? ITEMS_FIRST : ITEMS_MORE, entry,
+                                buffer_slice(text));
+        }
+    }
+}
+
+void effect_append_value(struct buffer *body, const struct kv_entry *entry)
+{
+    struct kv_scratch scratch;
+    struct buffer text = { 0 };
+    if (kv_entry_large(entry) != NULL) {
+        append_all_items(body, entry, &text);
+    } else if (kv_entry_type(entry) != KV_STRING) {
+        effect_append_items(body, ITEMS_FIRST, entry, kv_entry_value(entry, &scratch));
+    } else {
+        effect_append_put(body, kv_entry_key(entry), kv_entry_value(entry, &scratch),
                           kv_entry_expiry(entry), kv_entry_encoding(entry) == KV_ENCODING_RAW);
     }
+    buffer_free(&text);
 }
 
 static void log_large(struct logging *logging, const struct kv_entry *entry,
@@ -180,16 +205,8 @@ static void log_large(struct logging *logging, const struct kv_entry *entry,
         return;
     }
     logging->effects->is_too_large |= bytes > room;
-    for (uint64_t rank = 0; !logging->effects->is_too_large;) {
-        text->size = 0;
-        uint32_t count = items_large_write(large, rank, ITEMS_PIECE_BYTES, text);
-        if (count == 0) {
-            return;
-        }
-        effect_append_items(logging->body, rank == 0 ? ITEMS_FIRST : ITEMS_MORE, entry,
-                            buffer_slice(text));
-        logging->effects->is_too_large |= logging->body->size > logging->room;
-        rank += count;
+    if (!logging->effects->is_too_large) {
+        append_all_items(logging->body, entry, text);
     }
 }
 
@@ -226,10 +243,18 @@ static void log_takes(struct logging *logging, const struct layer *layer)
 }
 
 /* Whether emptying removes anything. */
-static bool clears_keys(const struct layer *layer, const struct kv *kv)
+static bool clears_database(const struct effects *effects, const struct layer *layer,
+                            const struct kv *kv, uint32_t database)
+{
+    return layer_is_cleared(layer, database) &&
+           (effects->remote != NULL || kv_database(kv, database).keys > 0);
+}
+
+static bool clears_keys(const struct effects *effects, const struct layer *layer,
+                        const struct kv *kv)
 {
     for (uint32_t database = 0; layer->cleared >> database != 0; database++) {
-        if (layer_is_cleared(layer, database) && kv_database(kv, database).keys > 0) {
+        if (clears_database(effects, layer, kv, database)) {
             return true;
         }
     }
@@ -243,7 +268,7 @@ static void log_clears(struct logging *logging, const struct layer *layer, const
         return;
     }
     for (uint32_t database = 0; database < DATABASES; database++) {
-        if (layer_is_cleared(layer, database) && kv_database(kv, database).keys > 0) {
+        if (clears_database(logging->effects, layer, kv, database)) {
             effect_append_clear_database(logging->body, kv, database, /* part= */ 0, /* bits= */ 0);
         }
     }
@@ -273,7 +298,7 @@ static void log_partition(struct logging *logging, uint32_t partition)
     const struct overlay *overlay = effects->overlay;
     const struct layer *layer = &overlay->layers[partition];
     const struct kv *kv = effects->keyspace->partitions[partition];
-    bool clears = clears_keys(layer, kv);
+    bool clears = clears_keys(effects, layer, kv);
     if (!clears && layer->first == 0) {
         return;
     }

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "command/effect.h"
+#include "command/overlay/remote.h"
 #include "command/script/interpreter.h"
 
 static inline const char *api_name(lua_State *lua)
@@ -31,6 +32,9 @@ extern const char api_out_of_memory[];
 static inline bool api_is_full(const struct script_engine *engine)
 {
     const struct effects *effects = engine->run->ctx->effects;
+    if (effects != NULL && effects->remote != NULL) {
+        return effects->remote->is_full;
+    }
     return engine->node.is_full != NULL && effects != NULL &&
            engine->node.is_full(engine->node.node, effects->range.first);
 }

@@ -14,6 +14,7 @@
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
 #include "command/effect.h"
+#include "command/overlay/remote.h"
 #include "command/push/monitor.h"
 #include "command/script/convert.h"
 #include "command/sizes.h"
@@ -21,7 +22,10 @@
 #include <math.h>
 #include <stdio.h>
 
-enum { CALL_WORK = 16 << 10 }; /* of a command of the kind that is fast */
+enum {
+    CALL_WORK = 16 << 10, /* of a command of the kind that is fast */
+    GUESSES_MAX = 20000,  /* calls of a run that will be repeated (overlay/remote.h) */
+};
 
 const char api_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 
@@ -219,8 +223,8 @@ static void run_time(struct script_run *run, struct command_ctx *inner)
 {
     char digits[TEXT_I64_BYTES_MAX];
     if (run->time_us == 0) {
-        run->time_us =
-            inner->host != NULL ? inner->host->time_us(inner->host) : inner->now_ms * 1000;
+        bool runs_once = inner->host != NULL && remote_of(inner) == NULL;
+        run->time_us = runs_once ? inner->host->time_us(inner->host) : inner->now_ms * 1000;
     }
     reply_array(inner->reply, 2);
     reply_bulk(inner->reply, slice_make(digits, text_from_u64(run->time_us / 1000000, digits)));
@@ -270,7 +274,7 @@ static void run_data(lua_State *lua, struct script_engine *engine, struct comman
     if (inner->effects != NULL) {
         effects_reclaim(inner->effects);
     }
-    inner->command->run(inner);
+    remote_or_here(inner);
     if (UNLIKELY(seals_broken != broken)) {
         if (engine->node.spoil != NULL) {
             engine->node.spoil(inner);
@@ -300,9 +304,6 @@ static void run_call(lua_State *lua, const struct call *call, struct reply *repl
         .stats = ctx->stats,
         .arena = &engine->arena,
     };
-    if (UNLIKELY(monitor_is_on(ctx->keyspace))) {
-        monitor_show(ctx->keyspace, call, engine->run->database, "lua", ctx->now_ms * 1000);
-    }
     if (LIKELY(is_data(call->command))) {
         run_data(lua, engine, &inner);
     } else {
@@ -361,12 +362,22 @@ static bool call_command(lua_State *lua)
     struct reply reply;
     engine->scratch.size = 0;
     reply_begin(&reply, engine->run->protocol, &engine->scratch, (struct slice){ 0 });
+    const struct command_ctx *ctx = engine->run->ctx;
+    struct remote *remote = remote_of(ctx);
+    uint32_t database = engine->run->database;
     bool is_admitted = admit(lua, &call, argv, &reply);
     if (is_admitted) {
         run_call(lua, &call, &reply);
     }
     reply_end(&reply);
-    count_call(engine, call.command, is_admitted, &reply);
+    if (LIKELY(remote == NULL) || remote_call_is_news(remote)) {
+        count_call(engine, call.command, is_admitted, &reply);
+        if (is_admitted && UNLIKELY(monitor_is_on(ctx->keyspace))) {
+            monitor_show(ctx->keyspace, &call, database, "lua", ctx->now_ms * 1000);
+        }
+    } else if (remote->is_guessing && remote->calls > remote->calls_told + GUESSES_MAX) {
+        script_stop(lua, SCRIPT_OUT_OF_TIME);
+    }
     if ((call.command->flags & COMMAND_FAST) == 0) {
         script_poll(lua);
     }

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "command/overlay/remote.h"
 
 /* EVP takes longer to find SHA-1 than a short script takes to run. */
 #define OPENSSL_SUPPRESS_DEPRECATED
@@ -19,6 +20,7 @@ enum {
     HOOK_INSTRUCTIONS = 256,
     ALLOWANCE_BYTES = 1 << 20,
     COLLECT_SHARE = 4, /* of the limit of memory: so much garbage at most */
+    GUESS_MS = 20,     /* that a run may go on which will be repeated, beyond what it has taken */
     SERVE_EVERY_MS = 2,
     SERVE_SHARE = 10, /* other clients take at most one part in so many of the time */
     BUFFER_KEPT_BYTES = 256 << 10,
@@ -50,6 +52,14 @@ static void look_at_clock(struct script_engine *engine)
     if (run->limit_ms != 0 && passed_ms >= run->limit_ms) {
         halt(engine, SCRIPT_OUT_OF_TIME);
         return;
+    }
+    if (run->ctx != NULL && remote_of(run->ctx) != NULL && remote_of(run->ctx)->is_guessing) {
+        run->guessed_ns = run->guessed_ns != 0 ? run->guessed_ns : now_ns;
+        if (now_ns - run->guessed_ns >
+            run->guessed_ns - run->began_ns + GUESS_MS * (uint64_t)NS_PER_MS) {
+            halt(engine, SCRIPT_OUT_OF_TIME); /* on wrong data it may never end */
+            return;
+        }
     }
     bool is_busy = engine->limits.busy_ms != 0 && passed_ms >= engine->limits.busy_ms;
     if (UNLIKELY(is_busy) && run->ctx != NULL && engine->node.serve_busy != NULL &&

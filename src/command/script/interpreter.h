@@ -52,6 +52,7 @@ struct script_run {
     uint64_t random;  /* of math.random */
     uint64_t time_us; /* of TIME; 0: it was not asked for */
     uint64_t limit_ms, began_ns, serve_at_ns;
+    uint64_t guessed_ns; /* since when it lacks a key (overlay/remote.h); 0: it does not */
     enum script_stop stop;
     char
         error_code[ERROR_STATS_WORD_MAX]; /* of the last command that failed, until it is counted */

@@ -71,6 +71,7 @@ void slowlog_add(struct slowlog *log, const struct slowlog_record *record)
     struct slowlog_entry entry = {
         .time_s = record->time_s,
         .usec = record->usec,
+        .groups = record->groups,
         .parts_us[PART_RUN] = record->usec,
         .args = record->args,
     };

@@ -25,7 +25,8 @@ struct slowlog_args {
 
 struct slowlog_entry {
     uint64_t id, time_s, usec;
-    bool is_traced; /* usec is from request to reply, and has these parts; else it is the run */
+    uint32_t groups; /* that it has spanned; 0: it was no transaction across groups */
+    bool is_traced;  /* usec is from request to reply, and has these parts; else it is the run */
     uint64_t parts_us[REQUEST_PARTS];
     struct slowlog_args *args; /* owned */
     char address[64];
@@ -45,6 +46,7 @@ struct slowlog {
 struct slowlog_record {
     struct slowlog_args *args; /* taken over */
     uint64_t time_s, usec;
+    uint32_t groups;
     const char *address;
     struct slice client_name;
 };

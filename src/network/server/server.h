@@ -224,7 +224,8 @@ struct conn_info {
     bool has_rested;             /* conn_rest is over; whoever asked for it clears this */
     const struct acl_user *user; /* borrowed; NULL: default */
     bool no_evict, no_touch, read_only, is_blocked;
-    bool by_slots;      /* came by the slot port: wants to be told where a key's leader is */
+    bool by_slots; /* came by the slot port: wants to be told where a key's leader is */
+    enum { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS } parking; /* forward_regroup.c */
     bool wants_rdb;     /* REPLCONF rdb-only: SYNC is for a file, and no replica */
     uint8_t database;   /* SELECT */
     uint32_t selecting; /* EXECs with a SELECT that are not answered, and lookups of scripts */
@@ -235,6 +236,7 @@ struct conn_info {
     char address[64], local_address[64];
     struct buffer name, lib_name, lib_version; /* owned by the connection */
     struct transaction *transaction;           /* owned; NULL: nothing queued, nothing watched */
+    struct txn_request *last_spanning;         /* borrowed: request/txn/txn.h; NULL: none waits */
     struct conn_waiter *waiter;                /* borrowed; NULL: none */
     const char *last_command;                  /* static; NULL at first */
     uint32_t queued_input_bytes, queued_output_bytes, owed;

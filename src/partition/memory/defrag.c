@@ -5,6 +5,7 @@
 
 #include "io/io.h"
 #include "io/linux/io_usage.h"
+#include "partition/locks.h"
 #include "partition/memory/relief.h"
 #include "partition/shard.h"
 
@@ -100,7 +101,11 @@ void defrag_step(struct defrag *defrag)
     while (left > 0 && defrag->partition < shard->keyspace.count) {
         struct kv *kv = shard->keyspace.partitions[defrag->partition];
         uint64_t keys = kv_stats(kv)->keys;
-        defrag->moved += kv_defrag(kv, &defrag->position, left);
+        if (locks_hold_any(shard, defrag->partition, /* is_write= */ true)) {
+            defrag->position = 0; /* an overlay may point at its entries */
+        } else {
+            defrag->moved += kv_defrag(kv, &defrag->position, left);
+        }
         defrag->partition += defrag->position == 0;
         left -= keys < left && defrag->position == 0 ? (uint32_t)keys / 2 + 1 : left;
     }

@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "command/effect.h"
+#include "partition/locks.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 
@@ -79,13 +80,19 @@ static void let_go(struct evict *evict, uint32_t partition, const struct kv_entr
 {
     struct shard *shard = evict->budget.shard;
     struct buffer body = { 0 };
+    uint32_t unlocked = 0;
     for (uint32_t i = 0; i < count; i++) {
+        uint64_t hash = keyspace_hash(&shard->keyspace, kv_entry_key(entries[i]));
+        if (locks_hold_key(shard, partition, hash, /* is_write= */ true)) {
+            continue;
+        }
+        unlocked++;
         /* Only volatile: a write that is under way may take its expiry away. */
         effect_append_evict(&body, kv_entry_key(entries[i]), evict->how.only_volatile,
                             shard->keyspace.cluster_version);
     }
-    if (shard_propose_entry(shard, partition, ENTRY_EFFECT, buffer_slice(&body))) {
-        evict->evicted += count;
+    if (unlocked > 0 && shard_propose_entry(shard, partition, ENTRY_EFFECT, buffer_slice(&body))) {
+        evict->evicted += unlocked;
         evict->partitions[partition].last_index = last_index(shard, partition);
     }
     buffer_free(&body);

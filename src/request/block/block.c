@@ -263,12 +263,6 @@ static void waiter_begin(struct block *block, struct staged *staged,
     }
 }
 
-/* True when it runs with one key at a time. */
-static bool is_narrowed(const struct command *command, uint64_t origin_node)
-{
-    return blocking_chooses_key(command) && origin_node == 0;
-}
-
 static bool is_in_one_group(const struct shard *shard, const struct staged *staged)
 {
     const struct replica *first = NULL;
@@ -284,14 +278,19 @@ static bool is_in_one_group(const struct shard *shard, const struct staged *stag
     return true;
 }
 
+/* True when it runs with one key at a time.  The leaders of several groups do not say at the same
+ * moment which keys are ready, so there it runs whole. */
+static bool is_narrowed(const struct block *block, const struct staged *staged,
+                        uint64_t origin_node)
+{
+    return blocking_chooses_key(staged->command) && origin_node == 0 &&
+           is_in_one_group(block->shard, staged);
+}
+
 /* Why the request cannot wait, or NULL. */
 static const char *refusal(const struct block *block, const struct staged *staged,
                            const struct blocking *blocking)
 {
-    if (!is_narrowed(staged->command, staged->origin_node) &&
-        !is_in_one_group(block->shard, staged)) {
-        return route_crossslot;
-    }
     if (blocking->condition.group.size > KEY_BYTES_MAX ||
         blocking->condition.consumer.size > KEY_BYTES_MAX) {
         return "ERR with BLOCK the names of a group and a consumer may be as long as a key";
@@ -527,7 +526,7 @@ static bool attempt(struct waiter *waiter, uint32_t nth)
         .asker = { .kind = ASKER_TAKER, .taker = &waiter->taker },
     };
     waiter->tried = waiter->blocking.keys;
-    if (is_narrowed(request->command, request->origin_node)) {
+    if (is_narrowed(waiter->block, &staged, request->origin_node)) {
         waiter->tried = nth;
         staged.argc =
             blocking_narrow(&waiter->blocking, nth, request->argc, request->argv, narrowed);

@@ -19,7 +19,7 @@
  *   - A timeout is answered only when each key was seen empty, linearizably, during the wait.
  *   - The command does not run for a client that is known to be gone.  Once it runs, its answer is
  *     waited for, whatever the timeout or CLIENT UNBLOCK say.
- *   - A pop of several keys runs with the first key that is ready, so they may lie in any groups.
+ *   - A pop of several keys of one group runs with the first key that is ready.
  *   - A request that its client numbers runs whole and once, at the latest when its time is up,
  *     since its answer is kept under that number.
  *

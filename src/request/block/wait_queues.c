@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "io/io.h"
+#include "partition/locks.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 
@@ -370,6 +371,10 @@ static bool is_confirmed(const struct wait_queues *queues, struct wait_entry *en
     struct replica *replica = consensus_replica(consensus, entry->queue->partition);
     if (!replica_is_leader(replica)) {
         return false; /* its node is going to hear of that */
+    }
+    uint64_t hash = keyspace_hash(&queues->shard->keyspace, entry->queue->condition.key);
+    if (locks_hold_key(queues->shard, entry->queue->partition, hash, /* is_write= */ false)) {
+        return false;
     }
     if (replica_may_read(replica, consensus->now_ms)) {
         return true;

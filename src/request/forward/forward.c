@@ -23,7 +23,7 @@
  * Each sending has an id of its own; `doubts` counts those of a request that were not refused.  A
  * write with doubts may have been taken: when time is up its fate is unknown.
  *
- * Order of this file: life, keeping, routes, sending, answers, deadlines.
+ * Order of this file: life, keeping, routes, sending, answers, the loop.
  * Read next: forward_leader.c (the other end of the link), forward_wire.h.
  */
 #include "request/forward/forward_internal.h"
@@ -36,8 +36,6 @@
 #include "network/protocol/reply_check.h"
 #include "replication/consensus.h"
 #include "request/read/seen.h"
-
-#include <stdio.h>
 
 enum {
     RETRY_MS = 5,               /* after a refusal, while we know of no other leader */
@@ -52,10 +50,7 @@ static struct route *route_to(struct forward *forward, uint64_t number);
 static void group_route(struct forward *forward, struct kept_group *group);
 static void group_place(struct forward *forward, struct kept_group *group);
 static bool answers_take(struct forward *forward, struct slice body);
-static void kept_expire_due(struct forward *forward);
-static void kept_fail(struct forward *forward, struct kept *kept, const char *message);
 static void kept_refused(struct forward *forward, uint64_t id);
-static void kept_abandon(struct forward *forward, struct kept *kept);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -79,6 +74,8 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     list_init(&forward->refused);
     list_init(&forward->long_calls);
     forward->home_writes = mem_zalloc((consensus->partitions + 1) * sizeof(uint64_t));
+    list_init(&forward->parked.requests);
+    forward->parked.cursor = &forward->parked.requests;
     forward->groups_count = consensus->partitions + 1;
     forward->groups = mem_zalloc(forward->groups_count * sizeof(*forward->groups));
     for (uint32_t i = 0; i < forward->groups_count; i++) {
@@ -207,6 +204,16 @@ static struct kept *kept_new(struct forward *forward, const struct forward_reque
 
 void forward_keep(struct forward *forward, struct kept *kept)
 {
+    list_push(&forward->ages, &kept->in_age);
+    list_init(&kept->in_writes);
+    if (kept->is_numbered) {
+        list_push(&forward->writes, &kept->in_writes);
+    }
+    (forward->whole != NULL ? forward_enqueue_or_park : forward_enqueue)(forward, kept);
+}
+
+void forward_enqueue(struct forward *forward, struct kept *kept)
+{
     struct kept_group *group = forward_group(forward, kept->scope);
     ASSERT(group != NULL);
     kept->group = group;
@@ -215,11 +222,6 @@ void forward_keep(struct forward *forward, struct kept *kept)
     group->writes += kept->is_write;
     group->reads += !kept->is_write;
     list_push(&group->requests, &kept->in_group);
-    list_push(&forward->ages, &kept->in_age);
-    list_init(&kept->in_writes);
-    if (kept->is_numbered) {
-        list_push(&forward->writes, &kept->in_writes);
-    }
     if (group->cursor == &group->requests) {
         group->cursor = &kept->in_group;
     }
@@ -521,6 +523,7 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .is_write = kept->is_write,
         .follows_writes = kept->follows_writes,
         .source = kept->source,
+        .is_step = kept->is_step,
         .is_renewed = is_renewed,
         .origin = kept_origin(forward, kept),
     };
@@ -588,6 +591,7 @@ static void route_run(struct forward *forward, struct route *route)
             .spool = call.spool,
             .is_write = kept->is_write,
             .follows_writes = kept->follows_writes,
+            .is_step = kept->is_step,
             .origin = kept_origin(forward, kept),
         };
         forward->running_link = 0;
@@ -643,6 +647,7 @@ void forward_flush(struct forward *forward, uint64_t now_ms)
     forward->has_news = false;
     kept_expire_due(forward);
     refused_retry(forward);
+    forward_unpark(forward);
     route_run(forward, own_route(forward));
     own_answers_take(forward);
     for (uint32_t i = 1; i < forward->routes_count; i++) {
@@ -683,7 +688,7 @@ static void kept_refused(struct forward *forward, uint64_t id)
     kept->doubts--;
     forward->stats.refused++;
     struct kept_group *group = kept->group;
-    if (id == kept->id && forward_is_under_way(kept)) {
+    if (id == kept->id && forward_is_under_way(kept) && group != &forward->parked) {
         if (group->number == GROUP_META) {
             kept_requeue(forward, kept);
         } else {
@@ -717,6 +722,9 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
     if (reply_value_size_gaps(resp, &gaps) != resp.size || resp.size == 0 ||
         (gaps > 0 && kept->asker.kind != ASKER_CLIENT)) {
         return false;
+    }
+    if (UNLIKELY(resp.data[0] == '-') && forward_has_strayed(forward, kept, resp)) {
+        return true;
     }
     uint64_t version = answer->version;
     struct asker asker = kept->asker;
@@ -892,65 +900,11 @@ void forward_on_frame(struct forward *forward, struct pipeline *pipeline,
     }
 }
 
-/* ── deadlines ───────────────────────────────────────────────────────────────────────────────── */
-
-/* Gives up: the answer is this error. */
-static void kept_fail(struct forward *forward, struct kept *kept, const char *message)
-{
-    struct asker asker = kept->asker;
-    const struct command *command = kept->command;
-    forward_settle(forward, kept);
-    answer_error(forward->answers, &asker, command, message);
-}
-
-/* Its client waits no more; if it reads after all, this is what became of the request. */
-static void kept_abandon(struct forward *forward, struct kept *kept)
-{
-    bool is_doubtful = kept->is_write && kept->doubts > 0;
-    forward->stats.abandoned++;
-    kept_fail(forward, kept,
-              is_doubtful ? "UNKNOWN the client had gone before the write was acknowledged; it may "
-                            "or may not take effect"
-                          : "NOQUORUM the client had gone before the request could be carried out; "
-                            "it was not");
-}
-
-static void kept_expire(struct forward *forward, struct kept *kept)
-{
-    char where[40] = "the meta group";
-    if (kept->group->number != GROUP_META) {
-        (void)snprintf(where, sizeof(where), "partition %s", group_name(kept->scope).text);
-    }
-    char message[160];
-    if (kept->is_write && kept->doubts > 0 && !MUTANT(MUT_DOUBT_IS_DEFINITE)) {
-        (void)snprintf(message, sizeof(message),
-                       "UNKNOWN the leader of %s did not answer in time; the write may or may not "
-                       "take effect",
-                       where);
-    } else {
-        bool is_ours = kept->group->route == own_route(forward);
-        (void)snprintf(message, sizeof(message),
-                       is_ours ? "NOQUORUM %s took no more writes in time; the request was not "
-                                 "carried out"
-                               : "NOQUORUM no leader for %s could be reached in time; the request "
-                                 "was not carried out",
-                       where);
-    }
-    forward->stats.expired++;
-    kept_fail(forward, kept, message);
-}
-
-static void kept_expire_due(struct forward *forward)
-{
-    uint64_t later_ms = 0;
-    for (struct kept *due = NULL; (due = forward_first_due(forward, &later_ms)) != NULL;) {
-        kept_expire(forward, due);
-    }
-}
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
 uint64_t forward_deadline_ms(const struct forward *forward)
 {
-    if (forward->has_news || forward->answers->passed.size > 0 || forward_long_has_work(forward)) {
+    if (forward->has_news || forward->answers->passed.size > 0 || forward_long_has_work(forward) || forward_may_unpark(forward)) {
         return 0;
     }
     uint64_t deadline_ms = UINT64_MAX;

@@ -63,6 +63,7 @@ struct forward_request {
     bool follows_writes;          /* its connection has requests under way: a read must see their
                                      writes, a write must not be seen by their reads */
     uint16_t source;              /* tells most connections apart; 0: it may be any */
+    bool is_step;                 /* no command: argv[1] is a step (request/txn/step.h) */
     struct request_origin origin; /* node 0: forward numbers it (writes), or none is needed */
     struct asker asker;
 };
@@ -136,7 +137,7 @@ struct remote_request {
     const struct slice *argv; /* borrowed for the call */
     size_t bytes;             /* that they took */
     struct spool *spool;      /* where they lie; may be NULL */
-    bool is_write, follows_writes;
+    bool is_write, follows_writes, is_step;
     uint16_t source;
     struct request_origin origin;
 };
@@ -148,6 +149,12 @@ uint32_t pipeline_scope_again(const struct pipeline *pipeline,
                               const struct forward_request *request);
 void pipeline_split_again(struct pipeline *pipeline, const struct forward_request *request,
                           bool may_be_done);
+
+/* Whether the request can become a transaction across groups; whether its group's leader may have
+ * to turn it away for that (overlay_outside); and when it has. */
+bool pipeline_may_span(const struct pipeline *pipeline, const struct forward_request *request);
+bool pipeline_may_stray(const struct pipeline *pipeline, const struct forward_request *request);
+void pipeline_span(struct pipeline *pipeline, const struct forward_request *request);
 
 /* Before that: the keys of up to PIPELINE_BATCH reads, which wait for memory together. */
 struct remote_key {

@@ -27,7 +27,7 @@ struct kept {
     uint32_t slot;
     uint32_t scope;  /* forward_request.group */
     uint32_t doubts; /* sendings that were not refused */
-    bool is_write, follows_writes, is_numbered;
+    bool is_write, follows_writes, is_numbered, is_step;
     uint16_t source;
     struct request_origin origin;
     struct asker asker;
@@ -93,6 +93,7 @@ struct forward {
 
     struct kept_group *groups; /* owned: by the slot of the replica; the last: the meta group */
     uint32_t groups_count;
+    struct kept_group parked; /* forward_regroup.c: none of these is sent */
     struct list ages, writes; /* requests by arrival; our numbered writes by number */
     struct list refused;      /* groups, by retry_ms */
     uint64_t arrivals, sendings, seq;
@@ -127,6 +128,8 @@ struct kept_group *forward_group(const struct forward *forward, uint32_t number)
 
 /* For forward_regroup.c.  Puts it at the end of all lists; takes it out of all, and frees it. */
 void forward_keep(struct forward *forward, struct kept *kept);
+/* Only at the end of its group's. */
+void forward_enqueue(struct forward *forward, struct kept *kept);
 void forward_settle(struct forward *forward, struct kept *kept);
 
 /* True when it was sent in this term over this link. */
@@ -158,6 +161,26 @@ MUST_USE bool forward_long_on_frame(struct forward *forward, const struct peer_e
 bool forward_long_has_work(const struct forward *forward);
 void forward_long_step(struct forward *forward);
 void forward_long_deinit(struct forward *forward);
+
+/* ── forward_expiry.c ────────────────────────────────────────────────────────────────────────── */
+
+/* Gives up: the answer is this error. */
+void kept_fail(struct forward *forward, struct kept *kept, const char *message);
+/* Its client waits no more; if it reads after all, this is what became of the request. */
+void kept_abandon(struct forward *forward, struct kept *kept);
+void kept_expire_due(struct forward *forward);
+
+/* ── forward_regroup.c ───────────────────────────────────────────────────────────────────────── */
+
+/* As it was given; the arguments are valid until the next one is read. */
+struct forward_request forward_request_of(struct forward *forward, const struct kept *kept);
+/* True: its answer says that it needs other groups, and it is with the coordinator now. */
+bool forward_has_strayed(struct forward *forward, struct kept *kept, struct slice resp);
+/* While the groups change, in the place of forward_enqueue. */
+void forward_enqueue_or_park(struct forward *forward, struct kept *kept);
+/* Sends those on that are parked, if it is their turn. */
+void forward_unpark(struct forward *forward);
+bool forward_may_unpark(const struct forward *forward);
 
 /* ── forward_leader.c ────────────────────────────────────────────────────────────────────────── */
 

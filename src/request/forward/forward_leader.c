@@ -275,6 +275,9 @@ static const char *call_trouble(const struct forward_wire_request *request,
         return "-ERR the partition's leader does not know the command: it is of another "
                "version\r\n";
     }
+    if (request->is_step) {
+        return call->argc == 2 && request->group < GROUP_WIDE ? NULL : "-ERR malformed step\r\n";
+    }
     /* What the meta group is asked for stands in no log as it is. */
     bool is_for_cluster = request->group == GROUP_META;
     if (command_check(command, call->argc, call->argv) != COMMAND_FITS ||
@@ -311,6 +314,7 @@ void forward_request_run(struct forward *forward, uint64_t link,
         .is_write = request->is_write,
         .follows_writes = request->follows_writes,
         .source = request->source,
+        .is_step = request->is_step,
         .origin = request->origin,
     };
     forward->running_link = link;
@@ -331,7 +335,7 @@ static size_t requests_fetch(struct forward *forward, struct slice body)
          i < PIPELINE_BATCH && body.size > 0 && forward_wire_request_read(&body, &request) &&
          forward_wire_call_read(&body, &forward->args, &call);
          i++) {
-        if (!request.is_write && call.argc > 1 &&
+        if (!request.is_write && !request.is_step && call.argc > 1 &&
             group_exists(request.group, forward->consensus->partitions)) {
             keys[count++] = (struct remote_key){ request.group, call.argv[1] };
         }

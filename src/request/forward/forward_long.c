@@ -55,6 +55,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct forward_requ
         .scope = request->group,
         .is_write = request->is_write,
         .follows_writes = request->follows_writes,
+        .is_step = request->is_step,
         .source = request->source,
         .asker = request->asker,
         .command = request->command,

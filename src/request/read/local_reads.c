@@ -8,6 +8,7 @@
 #include "base/seal.h"
 #include "command/fetch.h"
 #include "io/io.h"
+#include "partition/locks.h"
 #include "partition/memory/evict.h"
 #include "partition/settled.h"
 #include "request/pipeline_internal.h"
@@ -202,6 +203,7 @@ static bool answer(struct pipeline *pipeline, struct local_read *read, bool is_t
     struct conn *conn = late->asker.client.conn;
     uint64_t now_ms = time_of(shard, read->replica);
     if ((conn_awaits(conn, read->seen->asked) && !MUTANT(MUT_LOCAL_READ_STAYS)) ||
+        locks_hide(shard, read->scope, late->command, late->argc, late->argv) ||
         (shard_meets_due(shard, late->command, late->argc, late->argv, read->place, now_ms) &&
          !MUTANT(MUT_LOCAL_READ_UNSETTLED))) {
         return false;

@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "base/mutant.h"
 #include "command/command_table.h"
+#include "partition/locks.h"
 #include "partition/settled.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
@@ -27,6 +28,9 @@ bool quorum_withholds(const struct quorum *quorum, uint32_t group, const struct 
             UINT32_MAX &&
         !MUTANT(MUT_DISPUTE_SERVED_BY_QUORUM)) {
         return true; /* a successor of the leader may be able to answer */
+    }
+    if (locks_hide(shard, group, command, call->argc, call->argv)) {
+        return true;
     }
     /* Only the leader knows whether it has logged a renewal in time. */
     return (replica->width > 1 || kv_has_expiries(shard->keyspace.partitions[group])) &&

@@ -50,8 +50,20 @@ uint64_t keyspace_applied(const struct keyspace *keyspace, uint32_t partition)
     return keyspace->applied.index(keyspace->applied.context, partition);
 }
 
+void keyspace_note_prepared(struct keyspace *keyspace, uint32_t partition)
+{
+    const struct kv *kv = keyspace->partitions[partition];
+    if (!keyspace->may_have_prepared && kv_database(kv, DATABASE_CATALOG).keys > 0) {
+        char room[CATALOG_KEY_BYTES];
+        struct slice key = database_transactions_key(room);
+        keyspace->may_have_prepared = kv_peek(kv, key, kv_hash(kv, key)) != NULL;
+    }
+}
+
 void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition)
 {
+    keyspace->replacements++;
+    keyspace_note_prepared(keyspace, partition);
     struct key_change change = {
         .kind = CHANGE_REPLACED,
         .partition = partition,

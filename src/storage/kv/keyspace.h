@@ -33,6 +33,8 @@ struct keyspace {
     uint32_t event_classes;     /* enum event_class: that are published; 0: none */
     struct keyspace_encodings encodings;
     struct readouts readouts;
+    bool may_have_prepared; /* false: no partition has a record of command/prepared.h */
+    uint64_t replacements;  /* keyspace_report_replaced */
     struct key_changes changes;
     struct removals *removals; /* owned; NULL until WATCH needs them (removals.h) */
     struct {                   /* whoever applies entries tells the index of a partition's latest */
@@ -95,6 +97,9 @@ static inline uint32_t keyspace_group_width(const struct keyspace *keyspace)
 
 /* The partition has got other contents than its log gave it: a snapshot, a repair, or none. */
 void keyspace_report_replaced(struct keyspace *keyspace, uint32_t partition);
+
+/* Sets may_have_prepared if the partition has such a record. */
+void keyspace_note_prepared(struct keyspace *keyspace, uint32_t partition);
 
 /* Sums of the partitions' statistics; `keys` without those of the catalog. */
 struct kv_stats keyspace_stats(const struct keyspace *keyspace);

@@ -107,6 +107,27 @@ struct readout *readout_begin(struct readouts *readouts, struct kv *const *kvs, 
     return place;
 }
 
+bool readout_join(struct readouts *readouts, struct kv *kv, uint32_t partition, uint32_t count,
+                  uint64_t ticket, uint64_t now_ms)
+{
+    struct readout *readout = readouts->all;
+    while (readout < readouts->all + READOUTS_MAX &&
+           (readout->ticket != ticket || readout->count != count)) {
+        readout++;
+    }
+    if (readout == readouts->all + READOUTS_MAX) {
+        struct kv **kvs = mem_zalloc(count * sizeof(struct kv *));
+        kvs[partition] = kv;
+        readout = readout_begin(readouts, kvs, 0, count, ticket, now_ms);
+        mem_free(kvs);
+    } else if (readout->parts[partition].view == NULL) {
+        readout->parts[partition].view = kv_view_begin(kv);
+        readout->data_bytes += kv_stats(kv)->data_bytes;
+        readout->open += 1;
+    }
+    return readout != NULL;
+}
+
 struct readout *readout_find(struct readouts *readouts, uint64_t ticket, uint32_t partition,
                              uint64_t piece)
 {

@@ -47,6 +47,10 @@ struct readouts {
  * NULL: too many others are being read. */
 struct readout *readout_begin(struct readouts *readouts, struct kv *const *kvs, uint32_t first,
                               uint32_t count, uint64_t ticket, uint64_t now_ms);
+/* One partition of `count` opens its view under a ticket that it shares with others.  False: too
+ * many others are being read. */
+bool readout_join(struct readouts *readouts, struct kv *kv, uint32_t partition, uint32_t count,
+                  uint64_t ticket, uint64_t now_ms);
 /* The one with this ticket in which this is the partition's next piece; NULL: none (any more). */
 struct readout *readout_find(struct readouts *readouts, uint64_t ticket, uint32_t partition,
                              uint64_t piece);

@@ -160,10 +160,6 @@ class Target:
         """How long a wrong reply may become right."""
         return 0
 
-    def is_crossslot(self, _argv, _reply):
-        """True when the target may refuse what one node would do."""
-        return False
-
 
 class Tcp(Target):
     """A server on a port.  kind: "minidb" or "redis"; versions: of the latter, as

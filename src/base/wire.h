@@ -1,0 +1,81 @@
+/*
+ * wire.h — numbers and byte strings, one behind the other: written to a buffer, and read back from
+ * untrusted bytes.
+ *
+ * A number is a varint, a string its size and its bytes.  A read that fails gives zero or nothing,
+ * and so do all behind it: whoever reads asks once, at the end.
+ */
+#pragma once
+
+#include "base/buffer.h"
+#include "base/varint.h"
+
+static inline void wire_put_number(struct buffer *to, uint64_t number)
+{
+    char *at = buffer_reserve(to, VARINT_BYTES_MAX);
+    to->size += (size_t)(varint_write(at, number) - at);
+}
+
+static inline void wire_put_text(struct buffer *to, struct slice text)
+{
+    wire_put_number(to, text.size);
+    buffer_append_slice(to, text);
+}
+
+struct wire {
+    struct slice left;
+    bool has_failed;
+};
+
+static inline struct wire wire_of(struct slice bytes)
+{
+    return (struct wire){ .left = bytes };
+}
+
+static inline void wire_fail(struct wire *wire)
+{
+    *wire = (struct wire){ .has_failed = true };
+}
+
+static inline struct slice wire_bytes(struct wire *wire, uint64_t size)
+{
+    if (size > wire->left.size) {
+        wire_fail(wire);
+    }
+    if (size == 0 || wire->has_failed) {
+        return slice_from("");
+    }
+    struct slice bytes = slice_make(wire->left.data, size);
+    wire->left = slice_make(bytes.data + size, wire->left.size - size);
+    return bytes;
+}
+
+static inline uint64_t wire_number(struct wire *wire)
+{
+    uint64_t number = 0;
+    const char *at = wire->left.size == 0
+                         ? NULL
+                         : varint_read(wire->left.data, wire->left.data + wire->left.size, &number);
+    if (at == NULL) {
+        wire_fail(wire);
+        return 0;
+    }
+    wire->left = slice_make(at, wire->left.size - (size_t)(at - wire->left.data));
+    return number;
+}
+
+/* One that has to be less than `end`. */
+static inline uint32_t wire_below(struct wire *wire, uint32_t end)
+{
+    uint64_t number = wire_number(wire);
+    if (number >= end) {
+        wire_fail(wire);
+        return 0;
+    }
+    return (uint32_t)number;
+}
+
+static inline struct slice wire_text(struct wire *wire)
+{
+    return wire_bytes(wire, wire_number(wire));
+}

@@ -1,0 +1,69 @@
+/*
+ * remote.h — an overlay whose keys lie on other nodes.
+ *
+ * The coordinator of a transaction across groups runs its commands over a keyspace of its own,
+ * which holds copies of the keys that it has fetched.  The overlay tells it of each key before that
+ * is looked at or changed.  When one is not there yet, the command goes on as if it were missing;
+ * that run is only a guess, which finds out what else to fetch, and is repeated.
+ *
+ * Read next: request/txn/txn.h.
+ */
+#pragma once
+
+#include "command/command.h"
+#include "command/effect.h"
+
+struct remote {
+    void (*need_key)(struct remote *remote, struct effects_key key);
+    /* The partition's keys as a whole: their number, or also their names.  Returns how many of the
+     * database there are beside those in the keyspace. */
+    uint64_t (*need_partition)(struct remote *remote, uint32_t partition, uint32_t database,
+                               bool needs_names);
+    /* In the place of ctx->command->run: the command may run where its key lies. */
+    void (*run)(struct remote *remote, struct command_ctx *ctx);
+
+    bool is_guessing;     /* something was not there */
+    bool is_halted;       /* not even a guess can go on: all further calls fail */
+    bool is_full;         /* a node that holds one of the keys has no memory left */
+    bool is_watch_broken; /* the conditions of EXEC were looked at where their keys lie */
+    uint64_t calls;       /* of this run, by scripts */
+    uint64_t calls_told;  /* of all runs: so many were counted, and shown to MONITOR */
+};
+
+static inline struct remote *remote_of(const struct command_ctx *ctx)
+{
+    return ctx->effects != NULL ? ctx->effects->remote : NULL;
+}
+
+static inline void remote_need_key(const struct effects *effects, struct effects_key key)
+{
+    if (UNLIKELY(effects->remote != NULL)) {
+        effects->remote->need_key(effects->remote, key);
+    }
+}
+
+static inline uint64_t remote_need_partition(const struct effects *effects, uint32_t partition,
+                                             uint32_t database, bool needs_names)
+{
+    struct remote *remote = effects->remote;
+    return remote != NULL ? remote->need_partition(remote, partition, database, needs_names) : 0;
+}
+
+/* Runs a prepared call of a transaction or a script. */
+static inline void remote_or_here(struct command_ctx *ctx)
+{
+    struct remote *remote = remote_of(ctx);
+    if (UNLIKELY(remote != NULL)) {
+        remote->run(remote, ctx);
+    } else {
+        ctx->command->run(ctx);
+    }
+}
+
+/* Behind a script's call: true once for each, in the first run in which it was no guess. */
+static inline bool remote_call_is_news(struct remote *remote)
+{
+    bool is_news = ++remote->calls > remote->calls_told && !remote->is_guessing;
+    remote->calls_told += is_news;
+    return is_news;
+}

@@ -1,0 +1,238 @@
+/*
+ * prepared.c — see prepared.h.  Order: reading, effects, applying them.
+ */
+#include "command/prepared.h"
+
+#include "base/endian.h"
+#include "command/effect_internal.h"
+#include "storage/kv/kv_seal.h"
+
+/* Stand in the log: never renumber. */
+enum change { PREPARE = 1, COMMIT, ABORT, DECIDE, FORGET };
+
+enum { ID_BYTES = 16, FLAGS_END = PREPARED_DECIDED << 1 };
+
+/* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
+
+static struct slice id_write(char to[ID_BYTES], struct txn_id id)
+{
+    store_u64(to, id.process);
+    store_u64(to + 8, id.number);
+    return slice_make(to, ID_BYTES);
+}
+
+static struct txn_id id_read(struct slice bytes)
+{
+    return bytes.size == ID_BYTES
+               ? (struct txn_id){ load_u64(bytes.data), load_u64(bytes.data + 8) }
+               : (struct txn_id){ 0 };
+}
+
+/* Values are put as raw text, so they need no scratch. */
+static struct wire value_of(const struct kv *kv, struct slice key)
+{
+    struct kv_scratch scratch;
+    uint64_t broken = seals_broken;
+    const struct kv_entry *entry = kv_find(kv, key, kv_hash(kv, key), /* now_ms= */ 0);
+    struct wire wire = { 0 };
+    if (entry != NULL && kv_entry_encoding(entry) == KV_ENCODING_RAW) {
+        wire.left = kv_entry_value(entry, &scratch);
+    }
+    if (UNLIKELY(seals_broken != broken)) {
+        wire_fail(&wire);
+    }
+    return wire;
+}
+
+struct wire prepared_all(const struct kv *kv)
+{
+    char room[CATALOG_KEY_BYTES];
+    return kv_database(kv, DATABASE_CATALOG).keys == 0
+               ? (struct wire){ 0 }
+               : value_of(kv, database_transactions_key(room));
+}
+
+bool prepared_next(struct wire *records, struct prepared *out)
+{
+    if (records->left.size == 0) {
+        return false;
+    }
+    out->id = id_read(wire_bytes(records, ID_BYTES));
+    out->flags = wire_below(records, FLAGS_END);
+    out->home = wire_below(records, PARTITIONS_MAX);
+    out->chunks = wire_below(records, UINT32_MAX);
+    out->list = wire_text(records);
+    return !records->has_failed;
+}
+
+static bool is_of(const struct prepared *record, struct txn_id id, bool is_decided)
+{
+    return txn_id_equal(record->id, id) && ((record->flags & PREPARED_DECIDED) != 0) == is_decided;
+}
+
+bool prepared_find(const struct kv *kv, struct txn_id id, bool is_decided, struct prepared *out)
+{
+    for (struct wire records = prepared_all(kv); prepared_next(&records, out);) {
+        if (is_of(out, id, is_decided)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ── effects ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Frees `value`. */
+static void append(struct buffer *body, struct txn_id id, struct buffer *value)
+{
+    char room[ID_BYTES];
+    effect_append_transaction(body, id_write(room, id), buffer_slice(value));
+    buffer_free(value);
+}
+
+void prepared_append(struct buffer *body, const struct prepared *record, struct slice chunk)
+{
+    struct buffer value = { 0 };
+    wire_put_number(&value, PREPARE);
+    wire_put_number(&value, record->flags);
+    wire_put_number(&value, record->home);
+    wire_put_text(&value, record->list);
+    wire_put_number(&value, record->chunks);
+    wire_put_text(&value, chunk);
+    append(body, record->id, &value);
+}
+
+static void append_word(struct buffer *body, struct txn_id id, enum change change)
+{
+    char room[ID_BYTES];
+    char word = (char)change;
+    effect_append_transaction(body, id_write(room, id), slice_make(&word, 1));
+}
+
+void prepared_append_finish(struct buffer *body, struct txn_id id, bool is_committed)
+{
+    append_word(body, id, is_committed ? COMMIT : ABORT);
+}
+
+void prepared_append_decide(struct buffer *body, struct txn_id id, struct slice partitions)
+{
+    struct buffer value = { 0 };
+    wire_put_number(&value, DECIDE);
+    wire_put_text(&value, partitions);
+    append(body, id, &value);
+}
+
+void prepared_append_forget(struct buffer *body, struct txn_id id)
+{
+    append_word(body, id, FORGET);
+}
+
+/* ── applying ────────────────────────────────────────────────────────────────────────────────── */
+
+static void record_write(struct buffer *to, const struct prepared *record)
+{
+    char room[ID_BYTES];
+    buffer_append_slice(to, id_write(room, record->id));
+    wire_put_number(to, record->flags);
+    wire_put_number(to, record->home);
+    wire_put_number(to, record->chunks);
+    wire_put_text(to, record->list);
+}
+
+/* Takes a record out, and puts `added` in unless that is NULL.  Returns the chunks that it had. */
+static uint32_t replace(struct kv *kv, struct txn_id id, bool is_decided,
+                        const struct prepared *added, uint64_t version)
+{
+    char room[CATALOG_KEY_BYTES];
+    struct slice key = database_transactions_key(room);
+    struct buffer after = { 0 };
+    struct prepared record;
+    struct wire records = prepared_all(kv);
+    uint32_t chunks = 0;
+    while (prepared_next(&records, &record)) {
+        if (is_of(&record, id, is_decided)) {
+            chunks = record.chunks;
+        } else {
+            record_write(&after, &record);
+        }
+    }
+    if (records.has_failed) { /* nothing tells which keys it stood for */
+        kv_beyond_mending("the list of prepared transactions");
+    }
+    if (added != NULL) {
+        record_write(&after, added);
+    }
+    if (after.size > 0) {
+        kv_put_raw(kv, key, kv_hash(kv, key), buffer_slice(&after), KV_NO_EXPIRY, version);
+    } else {
+        (void)kv_delete(kv, key, kv_hash(kv, key));
+    }
+    buffer_free(&after);
+    return chunks;
+}
+
+static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_t version)
+{
+    struct prepared record = { .id = id };
+    record.flags = wire_below(value, PREPARED_DECIDED);
+    record.home = wire_below(value, PARTITIONS_MAX);
+    record.list = wire_text(value);
+    record.chunks = wire_below(value, UINT16_MAX);
+    struct slice chunk = wire_text(value);
+    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0) {
+        return false;
+    }
+    if (chunk.size > 0) {
+        char room[CHUNK_KEY_BYTES];
+        struct slice key = database_chunk_key(room, id.process, id.number, record.chunks++);
+        kv_put_raw(kv, key, kv_hash(kv, key), chunk, KV_NO_EXPIRY, version);
+    }
+    (void)replace(kv, id, /* is_decided= */ false, &record, version);
+    return true;
+}
+
+/* due NULL: the chunks are dropped. */
+static void finish(struct kv *kv, struct txn_id id, uint64_t version, struct buffer *due)
+{
+    uint32_t chunks = replace(kv, id, /* is_decided= */ false, NULL, version);
+    for (uint32_t i = 0; i < chunks; i++) {
+        char room[CHUNK_KEY_BYTES];
+        struct slice key = database_chunk_key(room, id.process, id.number, i);
+        if (due != NULL) {
+            struct slice chunk = value_of(kv, key).left;
+            if (chunk.size == 0) {
+                kv_beyond_mending("the effects of a prepared transaction");
+            }
+            buffer_append_slice(due, chunk);
+        }
+        (void)kv_delete(kv, key, kv_hash(kv, key));
+    }
+}
+
+bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t version,
+                    struct buffer *due)
+{
+    struct wire wire = wire_of(value);
+    struct prepared record = { .id = id_read(id), .flags = PREPARED_DECIDED };
+    uint64_t change = wire_number(&wire);
+    if (id.size != ID_BYTES) {
+        return false;
+    }
+    switch (change) {
+    case PREPARE:
+        return prepare(kv, record.id, &wire, version);
+    case COMMIT:
+    case ABORT:
+        finish(kv, record.id, version, change == COMMIT ? due : NULL);
+        return true;
+    case DECIDE:
+        record.list = wire_text(&wire);
+        (void)replace(kv, record.id, /* is_decided= */ true, &record, version);
+        return !wire.has_failed;
+    case FORGET:
+        (void)replace(kv, record.id, /* is_decided= */ true, NULL, version);
+        return true;
+    default:
+        return false;
+    }
+}

@@ -1,0 +1,69 @@
+/*
+ * prepared.h — what a partition remembers of transactions across groups.
+ *
+ *   prepared   its keys are locked and its effects are kept, until its home has decided
+ *   decided    at its home: it is committed, and not all other partitions have said that they know
+ *
+ * Both are records under one hidden key, and the effects stand in chunks under others
+ * (base/database.h).  So they are in the log, in snapshots and in digests like any key, and go with
+ * the partition through changes of leader, moves, splits and merges.
+ *
+ *   record   16 bytes id, varint flags, varint home, varint chunks, varint size and a list: of a
+ *            prepared one the u64 hashes of its keys, ascending; of a decided one varint partitions
+ *
+ * They change by the effect TRANSACTION (effect.h), whose key is the id.  Its value is a varint
+ * and:
+ *
+ *   1 PREPARE   varint flags, varint home, the list, varint the chunk's number, the chunk
+ *   2 COMMIT    applies the chunks, and removes them and the record
+ *   3 ABORT     only removes them
+ *   4 DECIDE    the list
+ *   5 FORGET    removes a decided record
+ *
+ * Read next: request/txn/txn.h, partition/locks.h.
+ */
+#pragma once
+
+#include "base/database.h"
+#include "base/wire.h"
+#include "storage/kv/kv_store.h"
+
+struct txn_id {
+    uint64_t process, number; /* of its coordinator */
+};
+
+static inline bool txn_id_equal(struct txn_id one, struct txn_id other)
+{
+    return one.process == other.process && one.number == other.number;
+}
+
+enum prepared_flag {
+    PREPARED_WRITES = 1 << 0, /* else it has only read here, and others may read */
+    PREPARED_WHOLE = 1 << 1,  /* all keys of the partition are locked */
+    PREPARED_DECIDED = 1 << 2,
+};
+
+struct prepared {
+    struct txn_id id;
+    uint32_t flags; /* enum prepared_flag */
+    uint32_t home;
+    uint32_t chunks;
+    struct slice list;
+};
+
+/* The partition's records, for prepared_next; valid until its keys change.  If their memory is
+ * damaged, they have failed. */
+struct wire prepared_all(const struct kv *kv);
+bool prepared_next(struct wire *records, struct prepared *out);
+bool prepared_find(const struct kv *kv, struct txn_id id, bool is_decided, struct prepared *out);
+
+/* One more effect at the end of a body.  record->chunks: how many were logged before; an empty
+ * chunk does not count. */
+void prepared_append(struct buffer *body, const struct prepared *record, struct slice chunk);
+void prepared_append_finish(struct buffer *body, struct txn_id id, bool is_committed);
+void prepared_append_decide(struct buffer *body, struct txn_id id, struct slice partitions);
+void prepared_append_forget(struct buffer *body, struct txn_id id);
+
+/* For effect.c.  Effects that are to be applied now are appended to `due`.  False: malformed. */
+MUST_USE bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t version,
+                             struct buffer *due);

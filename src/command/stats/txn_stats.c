@@ -1,0 +1,32 @@
+/*
+ * txn_stats.c — see txn_stats.h.
+ */
+#include "command/stats/txn_stats.h"
+
+#include "base/database.h"
+
+/* Misra and Gries's count: a key that has more than a ninth of all waits is among the eight. */
+void txn_stats_note_wait(struct txn_stats *stats, struct slice key)
+{
+    struct slice name = database_bare(key);
+    struct contended_key *vacant = NULL;
+    name.size = name.size < CONTENDED_KEY_BYTES ? name.size : CONTENDED_KEY_BYTES;
+    stats->waits++;
+    for (struct contended_key *at = stats->contended; at < stats->contended + CONTENDED_KEYS;
+         at++) {
+        if (at->waits == 0) {
+            vacant = at;
+        } else if (slice_equal(slice_make(at->name, at->size), name)) {
+            at->waits++;
+            return;
+        }
+    }
+    if (vacant == NULL) {
+        for (uint32_t i = 0; i < CONTENDED_KEYS; i++) {
+            stats->contended[i].waits--;
+        }
+    } else if (name.size > 0) {
+        *vacant = (struct contended_key){ .waits = 1, .size = (uint32_t)name.size };
+        memcpy(vacant->name, name.data, name.size);
+    }
+}

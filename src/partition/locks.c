@@ -1,0 +1,202 @@
+/*
+ * locks.c — see locks.h.  Order: sets of keys, locks, who waits.
+ */
+#include "partition/locks.h"
+
+#include "base/endian.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "command/calls.h"
+#include "command/command_table.h"
+#include "command/prepared.h"
+#include "sharding/group_number.h"
+
+#include <stdlib.h>
+
+/* ── sets of keys ────────────────────────────────────────────────────────────────────────────── */
+
+static size_t count_of(const struct hash_set *set)
+{
+    return set->hashes.size / sizeof(uint64_t);
+}
+
+static uint64_t hash_at(const struct hash_set *set, size_t at)
+{
+    return load_u64(set->hashes.data + at * sizeof(uint64_t));
+}
+
+void hash_set_add(struct hash_set *set, uint64_t hash)
+{
+    store_u64(buffer_reserve(&set->hashes, sizeof(hash)), hash);
+    set->hashes.size += sizeof(hash);
+}
+
+static int hash_compare(const void *one, const void *other)
+{
+    return (load_u64(one) > load_u64(other)) - (load_u64(one) < load_u64(other));
+}
+
+void hash_set_sort(struct hash_set *set)
+{
+    if (count_of(set) > 1) {
+        qsort(set->hashes.data, count_of(set), sizeof(uint64_t), hash_compare);
+    }
+}
+
+bool hash_set_has(const struct hash_set *set, uint64_t hash)
+{
+    size_t low = 0;
+    for (size_t high = count_of(set); low < high;) {
+        size_t middle = low + (high - low) / 2;
+        if (hash_at(set, middle) < hash) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return set->is_whole || (low < count_of(set) && hash_at(set, low) == hash);
+}
+
+static bool is_empty(const struct hash_set *set)
+{
+    return !set->is_whole && count_of(set) == 0;
+}
+
+bool hash_sets_meet(const struct hash_set *one, const struct hash_set *other, uint64_t *out_hash)
+{
+    const struct hash_set *fewer = count_of(one) < count_of(other) ? one : other;
+    const struct hash_set *more = fewer == one ? other : one;
+    for (size_t i = 0; i < count_of(fewer); i++) {
+        *out_hash = hash_at(fewer, i);
+        if (hash_set_has(more, *out_hash)) {
+            return true;
+        }
+    }
+    *out_hash = count_of(more) > 0 ? hash_at(more, 0) : 0;
+    return (one->is_whole && !is_empty(other)) || (other->is_whole && !is_empty(one));
+}
+
+struct hash_set hash_set_of(const struct prepared *record)
+{
+    bool has_keys = (record->flags & PREPARED_DECIDED) == 0;
+    return (struct hash_set){
+        .hashes = { (char *)(uintptr_t)record->list.data, has_keys ? record->list.size : 0, 0 },
+        .is_whole = (record->flags & PREPARED_WHOLE) != 0,
+    };
+}
+
+/* ── locks ───────────────────────────────────────────────────────────────────────────────────── */
+
+struct list *locks_of(struct shard *shard, uint32_t partition)
+{
+    if (UNLIKELY(shard->locks == NULL)) {
+        shard->locks = mem_alloc(shard->keyspace.count * sizeof(*shard->locks));
+        for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+            list_init(&shard->locks[i]);
+        }
+    }
+    return &shard->locks[partition];
+}
+
+void locks_add(struct shard *shard, uint32_t partition, struct lock *lock)
+{
+    list_push(locks_of(shard, partition), &lock->in_partition);
+    shard->locks_count++;
+}
+
+void locks_remove(struct shard *shard, struct lock *lock)
+{
+    list_remove(&lock->in_partition);
+    shard->locks_count--;
+}
+
+/* ── who waits ───────────────────────────────────────────────────────────────────────────────── */
+
+/* hash NULL: any key. */
+static bool covers(const struct hash_set *set, const uint64_t *hash)
+{
+    return hash != NULL ? hash_set_has(set, *hash) : !is_empty(set);
+}
+
+static bool is_held(const struct shard *shard, uint32_t partition, const uint64_t *hash,
+                    bool is_write)
+{
+    if (!is_write && MUTANT(MUT_PREPARED_READ)) {
+        return false;
+    }
+    const struct list *locks = shard->locks_count > 0 ? &shard->locks[partition] : NULL;
+    for (struct list *at = locks != NULL ? locks->next : NULL; at != locks; at = at->next) {
+        const struct lock *lock = OWNER_OF(at, struct lock, in_partition);
+        if ((is_write || lock->hides) && covers(&lock->keys, hash)) {
+            return true;
+        }
+    }
+    struct prepared record;
+    struct wire records = prepared_all(shard->keyspace.partitions[partition]);
+    while (prepared_next(&records, &record)) {
+        struct hash_set keys = hash_set_of(&record);
+        if ((is_write || (record.flags & PREPARED_WRITES) != 0) && covers(&keys, hash)) {
+            return true;
+        }
+    }
+    return records.has_failed;
+}
+
+bool locks_hold_key(const struct shard *shard, uint32_t partition, uint64_t hash, bool is_write)
+{
+    return locks_may_be(shard) && is_held(shard, partition, &hash, is_write);
+}
+
+bool locks_hold_any(const struct shard *shard, uint32_t partition, bool is_write)
+{
+    return locks_may_be(shard) && is_held(shard, partition, NULL, is_write);
+}
+
+static bool changes_database(const struct command *command)
+{
+    return command != NULL && (command->id == COMMAND_ID_move || command->id == COMMAND_ID_copy);
+}
+
+/* It may touch other keys in the partitions of those that it names. */
+static bool has_unnamed_keys(const struct access *access)
+{
+    struct call call;
+    for (uint32_t at = 1; access->command->id == COMMAND_ID_exec &&
+                          calls_next(access->argc, access->argv, &at, &call);) {
+        if (changes_database(call.command)) {
+            return true;
+        }
+    }
+    return changes_database(access->command) ||
+           !command_names_its_keys(access->command, access->argc, access->argv);
+}
+
+bool locks_hold(const struct shard *shard, const struct access *access)
+{
+    const struct keyspace *keyspace = &shard->keyspace;
+    uint32_t effect = command_effect(access->command, access->argc, access->argv);
+    bool is_readout = access->command->id == COMMAND_ID_readout;
+    if (is_readout && access->argc > 3) {
+        return false; /* it goes on with what it has seen */
+    }
+    bool is_wide = is_readout || (effect & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) != 0;
+    for (uint32_t p = group_first(access->scope); is_wide && group_owns(access->scope, p); p++) {
+        if (is_held(shard, p, NULL, access->is_write)) {
+            return true;
+        }
+    }
+    bool is_unclear = has_unnamed_keys(access);
+    for (struct key_walk walk = { 0 };
+         command_key_next(access->command, access->argc, access->argv, &walk);) {
+        struct slice key = access->argv[walk.at];
+        uint32_t partition = keyspace_partition(keyspace, key);
+        uint64_t hash = keyspace_hash(keyspace, key);
+        bool minds_all = access->is_write ||
+                         (!MUTANT(MUT_LOCKED_RENEWAL_UNSEEN) &&
+                          kv_is_due(keyspace->partitions[partition], key, hash, shard->now_ms));
+        if (is_held(shard, partition, is_unclear ? NULL : &hash, minds_all)) {
+            return true;
+        }
+    }
+    return false;
+}

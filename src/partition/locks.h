@@ -1,0 +1,88 @@
+/*
+ * locks.h — the keys that transactions across groups hold, and who has to wait for them.
+ *
+ * A lock stands in the memory of the group's leader from when it is taken, and in the partition
+ * itself from when its transaction is prepared (command/prepared.h).  Both count here.
+ *
+ *   a write   waits for every lock on its keys; so does expiry, and eviction
+ *   a read    waits for a prepared write, which may have been committed elsewhere already.  One of
+ *             a key that is due waits for any lock: the holder may be about to renew it
+ *
+ * A new leader does not know what is prepared before it has applied the log of earlier terms.
+ * Until then everything counts as locked.
+ *
+ * Keys are told by their hashes.  While no such transaction is about, each question costs three
+ * comparisons.
+ *
+ * Read next: request/txn/txn.h.
+ */
+#pragma once
+
+#include "base/list.h"
+#include "base/mutant.h"
+#include "partition/shard.h"
+#include "replication/replica.h"
+
+struct prepared;
+
+/* Keys of one partition. */
+struct hash_set {
+    struct buffer hashes; /* owned: u64, ascending after hash_set_sort */
+    bool is_whole;        /* all of them */
+};
+
+void hash_set_add(struct hash_set *set, uint64_t hash);
+void hash_set_sort(struct hash_set *set);
+bool hash_set_has(const struct hash_set *set, uint64_t hash);
+/* Whether they have a key in common: then *out_hash is one, or 0 if neither names any. */
+bool hash_sets_meet(const struct hash_set *one, const struct hash_set *other, uint64_t *out_hash);
+/* Borrows from the record. */
+struct hash_set hash_set_of(const struct prepared *record);
+
+/* What one transaction holds in one partition. */
+struct lock {
+    struct list in_partition;
+    struct hash_set keys;
+    bool hides; /* its writes are prepared, or on their way there */
+};
+
+/* The partition's, as a list of in_partition. */
+struct list *locks_of(struct shard *shard, uint32_t partition);
+void locks_add(struct shard *shard, uint32_t partition, struct lock *lock);
+void locks_remove(struct shard *shard, struct lock *lock);
+
+static inline bool locks_may_be(const struct shard *shard)
+{
+    return UNLIKELY(shard->locks_count > 0 || shard->keyspace.may_have_prepared);
+}
+
+/* Of a leader. */
+static inline bool locks_are_known(const struct shard *shard, const struct replica *replica)
+{
+    return LIKELY(replica->applied_term == replica->term) || MUTANT(MUT_NEW_LEADER_UNAWARE) ||
+           !feature_is_on(shard->keyspace.cluster_version, FEATURE_TRANSACTIONS);
+}
+
+struct access {
+    uint32_t scope; /* the one partition that it is about, or its group */
+    const struct command *command;
+    uint32_t argc;
+    const struct slice *argv;
+    bool is_write;
+};
+
+/* Whether the request has to wait, as far as this replica knows.  A leader asks locks_are_known,
+ * too. */
+bool locks_hold(const struct shard *shard, const struct access *access);
+/* The same for any replica that is about to run a read. */
+static inline bool locks_hide(const struct shard *shard, uint32_t scope,
+                              const struct command *command, uint32_t argc,
+                              const struct slice *argv)
+{
+    return locks_may_be(shard) &&
+           locks_hold(shard, &(struct access){ scope, command, argc, argv, false });
+}
+
+bool locks_hold_key(const struct shard *shard, uint32_t partition, uint64_t hash, bool is_write);
+/* Any key of the partition. */
+bool locks_hold_any(const struct shard *shard, uint32_t partition, bool is_write);

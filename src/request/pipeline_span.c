@@ -1,0 +1,101 @@
+/*
+ * pipeline_span.c — which requests become transactions across groups (txn/txn.h), and how the
+ * others of their connection stay in order with them.
+ *
+ * Such a request begins when all before it on its connection are answered.  Until it is answered
+ * itself, what might be another one follows it to the coordinator, and all else is not read.
+ *
+ * A script whose declared keys lie in one group goes to that group's leader, who turns it away if
+ * it reaches for others.  Its connection's next requests wait for that only while the script is new
+ * to this node; one that has strayed goes to the coordinator from then on.
+ */
+#include "request/pipeline_internal.h"
+
+#include "base/mutant.h"
+#include "network/server/transaction.h"
+#include "request/txn/txn.h"
+
+bool span_must_wait(const struct staged *staged)
+{
+    const struct command *command = staged->command;
+    if (command == NULL || MUTANT(MUT_SPANNING_OVERTAKEN)) {
+        return false;
+    }
+    bool is_data =
+        (command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
+        (command->flags & (COMMAND_BLOCKING | COMMAND_PUBSUB | COMMAND_TRANSACTION)) == 0;
+    bool may_span = command->spread != SPREAD_NONE && command->spread != SPREAD_EVERYWHERE;
+    return !(is_data && may_span) && command->id != COMMAND_ID_multi &&
+           !transaction_is_open(conn_info(staged->conn));
+}
+
+/* At the other levels each group answers its part, also without a leader. */
+static bool goes_in_parts(const struct routed *routed)
+{
+    const struct command *command = routed->staged.command;
+    return command->id == COMMAND_ID_watch ||
+           (command->spread == SPREAD_SPLIT && !routed->is_write &&
+            routed->level != CONSISTENCY_STRONG);
+}
+
+/* Of a request whose declared keys lie in one group. */
+static bool strays(struct pipeline *pipeline, const struct staged *staged)
+{
+    const struct command *command = staged->command;
+    if (command->id == COMMAND_ID_readout) {
+        return readout_is_of_all(staged->argc, staged->argv);
+    }
+    if ((command_effect(command, staged->argc, staged->argv) & COMMAND_OTHER_KEYS) == 0) {
+        return false;
+    }
+    if ((command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) == 0) {
+        return true; /* SORT by patterns */
+    }
+    enum script_habit habit =
+        (command->flags & COMMAND_SCRIPT) != 0 ? txns_habit(pipeline->txns, staged->argv[1])
+        : command_names_its_keys(command, staged->argc, staged->argv) ? SCRIPT_STAYS
+                                                                      : SCRIPT_IS_NEW;
+    if (habit == SCRIPT_IS_NEW) {
+        conn_await_answers(staged->conn);
+    }
+    return habit == SCRIPT_STRAYS;
+}
+
+bool span_takes(struct pipeline *pipeline, const struct routed *routed)
+{
+    const struct staged *staged = &routed->staged;
+    bool is_behind = span_holds(staged->conn);
+    if (!span_is_on(pipeline) || staged->by_slots || (goes_in_parts(routed) && !is_behind)) {
+        return false;
+    }
+    bool spans = routed->scope == SCOPE_NONE ||
+                 (consensus_whole(pipeline->shard->consensus) == NULL && strays(pipeline, staged));
+    if (spans || is_behind) {
+        txns_add(pipeline->txns, routed, spans);
+    }
+    return spans || is_behind;
+}
+
+bool pipeline_may_span(const struct pipeline *pipeline, const struct forward_request *request)
+{
+    const struct conn *conn = asker_conn(&request->asker);
+    return span_is_on(pipeline) && request->asker.kind != ASKER_REMOTE &&
+           request->command->id != COMMAND_ID_watch && (conn == NULL || !conn_by_slots(conn));
+}
+
+void pipeline_span(struct pipeline *pipeline, const struct forward_request *request)
+{
+    struct routed routed = {
+        .staged = { .conn = asker_conn(&request->asker),
+                    .command = request->command,
+                    .argc = request->argc,
+                    .argv = request->argv,
+                    .spool = request->spool,
+                    .has_asker = true,
+                    .asker = request->asker },
+        .scope = SCOPE_NONE,
+        .is_write = request->is_write,
+        .origin = request->origin,
+    };
+    txns_add_strayed(pipeline->txns, &routed);
+}

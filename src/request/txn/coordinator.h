@@ -1,0 +1,208 @@
+/*
+ * coordinator.h — the client's node's side of transactions across groups.  Internal to request/txn.
+ *
+ * A *batch* is one transaction: requests that run one after the other and commit together.  Each of
+ * its attempts has an id of its own, and a *workspace* with what it knows of keys and partitions.
+ */
+#pragma once
+
+#include "command/overlay/remote.h"
+#include "request/txn/participant.h"
+
+struct batch;
+
+struct txn_request {
+    struct list in_list;                 /* of those that wait, or of its batch */
+    struct routed routed;                /* its arguments are those of `copy` */
+    struct late_request *copy;           /* owned */
+    struct txn_request *previous, *next; /* of its connection, while they are not answered */
+    struct batch *batch;
+    uint64_t since_ms, arrived_ns;
+    bool spans;
+    bool is_first;        /* of its batch: it has conditions, which know nothing of the others */
+    bool is_alone;        /* in its batch */
+    bool is_wide;         /* a script that has turned out to look at partitions as a whole */
+    bool awaits_answers;  /* of its connection */
+    bool is_stopped;      /* `answer` stands whatever the keys hold, and it does not run again */
+    struct buffer answer; /* RESP3 */
+    struct command_stats_delta delta;
+    uint64_t seed, calls_told;
+    uint32_t groups; /* that it has used */
+};
+
+/* A key of the workspace. */
+struct copy {
+    struct slice key; /* in the arena */
+    uint64_t hash;
+    struct part *part;
+    enum { COPY_WANTED, COPY_HERE, COPY_THERE } state;
+    bool was_there;     /* in its partition, when it was read */
+    bool is_asked_for;  /* whole, in this round */
+    uint32_t here_from; /* calls before this one went to where it lay */
+    uint64_t cost;      /* of fetching it whole */
+    uint64_t rent;      /* what the calls on it have cost so far */
+};
+
+/* A call that was sent to where its keys lie. */
+struct shipment {
+    struct slice call, reply, messages; /* in the arena; reply.size 0: it is under way */
+};
+
+/* A partition of the workspace. */
+struct part {
+    struct answer_taker taker;
+    struct list in_replied;
+    struct batch *batch;
+    uint32_t partition;
+    uint64_t grant, count; /* step.h */
+    uint64_t read_index;   /* at its first reply */
+    uint64_t applied;      /* at its last one */
+    enum step_kind step;   /* the last one that was sent */
+    bool is_asked;         /* anything at all */
+    bool is_wanted;        /* in the next round */
+    bool is_used, is_written;
+    bool wants_counts, has_counts, wants_names, has_names, has_readout;
+    const struct txn_request *user; /* the last one */
+    struct buffer operations;       /* of this round */
+    struct buffer shipped;          /* u32 numbers of the shipments among them */
+    struct buffer resp;             /* the reply as it came */
+    struct buffer results;          /* of one that comes in parts */
+    struct buffer effects;
+    size_t sent, sending; /* of those */
+    uint64_t *counts;     /* in the arena: keys by database */
+};
+
+struct workspace {
+    struct remote remote;
+    struct txns *txns;
+    struct batch *batch;
+    struct workspace *next_spare;
+    struct kv *kv;   /* owned: the copies of all partitions ... */
+    struct kv **kvs; /* ... or, owned, one for each: batch->is_wide */
+    uint32_t uses;   /* of `kv` */
+    struct arena arena;
+    struct part **parts; /* owned, and each of them: `parts_count` in use, then spare ones */
+    uint32_t parts_count, parts_made;
+    uint16_t *part_of;    /* owned: place in `parts` plus one, by partition */
+    struct copy **copies; /* owned: a hash table of what lies in the arena */
+    uint32_t copies_count, copies_capacity;
+    struct shipment *shipments; /* owned */
+    uint32_t shipments_count, shipments_capacity;
+    uint32_t first_shipment, next_shipment; /* of the request that runs; in this run */
+    struct buffer messages;
+    uint64_t now_ms, newest_ms; /* of the request that runs; that a leader has told */
+    uint64_t flushes;
+    uint32_t names_allowed, names_wanted; /* partitions, in this run */
+    bool is_incomplete;                   /* this run lacks the reply of a shipment */
+    bool has_shipped_write;               /* the request that runs */
+    bool needs_more;                      /* room on the disks: it does more than remove */
+    uint32_t depth;                       /* a command is running in parts */
+    uint64_t unanswered;                  /* shipments that a run has gone on without */
+    /* The attempt has to begin again: as it is, with batch->fetches_all, with batch->is_wide. */
+    bool must_repeat, must_fetch, must_widen;
+    const char *error; /* it cannot go on */
+};
+
+enum batch_mode {
+    MODE_NEAR,   /* no locks; this node's replicas are read, where it has them */
+    MODE_LEADER, /* no locks; the leaders are */
+    MODE_LOCKS,
+};
+
+struct batch {
+    struct list in_list;
+    struct txns *txns;
+    struct list requests;
+    struct txn_request *running; /* NULL: all have run */
+    uint32_t count;
+    size_t bytes;
+    uint64_t pass; /* in which it was formed (lanes.c) */
+    enum batch_mode mode, next_mode;
+    bool is_wide;     /* it looks at partitions as a whole */
+    bool fetches_all; /* no call is sent away */
+    uint64_t stamp;
+    uint32_t attempts;
+    uint32_t longest_run_ms;
+
+    struct txn_id id;
+    struct workspace *workspace;
+    enum { PHASE_RUN, PHASE_CHECK, PHASE_PREPARE, PHASE_DECIDE, PHASE_ABORT } phase;
+    uint32_t awaited; /* parts */
+    struct part *home;
+    uint64_t attempt_ms, round_ms, touch_ms;
+    struct buffer failure; /* RESP3: the answer of all; empty: PHASE_ABORT ends in a new attempt */
+};
+
+struct claim {
+    struct batch *batch;
+    uint64_t pass; /* in which a request has had to wait that wants it */
+};
+
+struct txns {
+    struct pipeline *pipeline;
+    struct shard *shard;
+    struct txn_stats stats;
+    struct participant participant;
+
+    struct list waiting; /* requests, in the order in which they came */
+    bool may_launch;
+    bool awaits_answers; /* one of them waits for those of its connection */
+    uint64_t passes;
+    struct claim *claims; /* owned: by hashes of keys; NULL until the first */
+    struct habit *habits; /* owned; likewise */
+    struct list batches;
+    struct list replied; /* parts */
+    uint64_t numbers;
+    uint64_t touch_ms;                 /* no batch's is earlier */
+    uint64_t writes_before, report_ms; /* when the cost was last looked at */
+
+    struct keyspace *keyspace; /* owned: what a run sees; NULL until the first */
+    struct effects effects;
+    struct arena arena;
+    struct buffer scratch;
+    struct workspace *spare; /* owned list */
+    uint32_t spare_count;
+};
+
+/* ── lanes.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool lanes_may_launch(const struct txns *txns);
+void lanes_launch(struct txns *txns);
+/* Its requests wait again, before all others.  Frees it. */
+void lanes_dissolve(struct batch *batch);
+/* Gives request->answer, and frees the request. */
+void request_end(struct txns *txns, struct txn_request *request, bool is_done);
+/* When it has no requests left. */
+void batch_free(struct batch *batch);
+void lanes_deinit(struct txns *txns);
+
+/* ── coordinator.c ───────────────────────────────────────────────────────────────────────────── */
+
+void batch_attempt(struct batch *batch);
+void part_take(struct answer_taker *taker, struct slice resp);
+
+/* ── workspace.c ─────────────────────────────────────────────────────────────────────────────── */
+
+/* It wants what its requests declare. */
+struct workspace *workspace_new(struct batch *batch);
+void workspace_free(struct workspace *workspace);
+void workspaces_deinit(struct txns *txns);
+struct part *workspace_part(struct workspace *workspace, uint32_t partition);
+/* False: there is no room for it in this round. */
+bool part_ask(struct part *part, const struct operation *operation);
+/* The key's copy, which is asked for if it is new; NULL: not in this round. */
+struct copy *workspace_need(struct workspace *workspace, struct slice key);
+static inline bool copy_is_there(const struct workspace *workspace, const struct copy *copy)
+{
+    return copy->state == COPY_THERE || workspace->next_shipment < copy->here_from;
+}
+void workspace_fetch_whole(struct workspace *workspace, struct copy *copy);
+/* Those of part->operations.  False: malformed. */
+MUST_USE bool workspace_take(struct workspace *workspace, struct part *part, struct slice results);
+/* True: the request has run, and its effects are with the parts.  Else some parts are wanted, or
+ * the workspace says what is to happen. */
+bool workspace_run(struct workspace *workspace, struct txn_request *request);
+
+/* ── shipping.c ──────────────────────────────────────────────────────────────────────────────── */
+
+void shipping_run(struct remote *remote, struct command_ctx *ctx);

@@ -1,0 +1,381 @@
+/*
+ * lanes.c — which requests run next, and together (coordinator.h).
+ *
+ * A request waits for the earlier ones of its connection, and for the batch of this node that has
+ * claimed one of the keys that it declares.  All that have waited for the same thing then form one
+ * batch.  So a pipeline, or a queue that many clients work on, pays for one commit and not for
+ * each.
+ *
+ * Claims only spare the leaders conflicts: it is their locks that keep transactions apart.
+ *
+ * Order: habits of scripts, requests, claims, forming batches.
+ */
+#include "request/txn/coordinator.h"
+
+#include "base/assert.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "command/calls.h"
+#include "io/io.h"
+
+enum {
+    CLAIMS = 1 << 14,
+    HABITS = 1 << 10,
+    HABIT_RUNS = 16, /* so often a script is taken for new */
+    BATCH_BYTES_MAX = 4 << 20,
+};
+
+struct habit {
+    uint64_t hash;
+    uint32_t runs;
+    bool strays;
+};
+
+/* ── habits of scripts ───────────────────────────────────────────────────────────────────────── */
+
+static struct habit *habit_of(struct txns *txns, struct slice script)
+{
+    uint64_t hash = hash_key(script, /* seed= */ 0);
+    if (txns->habits == NULL) {
+        txns->habits = mem_zalloc(HABITS * sizeof(*txns->habits));
+    }
+    struct habit *habit = &txns->habits[hash % HABITS];
+    if (habit->hash != hash) {
+        *habit = (struct habit){ .hash = hash };
+    }
+    return habit;
+}
+
+enum script_habit txns_habit(struct txns *txns, struct slice script)
+{
+    struct habit *habit = habit_of(txns, script);
+    bool is_new = habit->runs < HABIT_RUNS;
+    habit->runs += is_new;
+    return habit->strays ? SCRIPT_STRAYS : is_new ? SCRIPT_IS_NEW : SCRIPT_STAYS;
+}
+
+/* One that has stayed within a group after all is given another try there. */
+static void habit_note(struct txns *txns, const struct staged *staged, bool strays)
+{
+    if ((staged->command->flags & COMMAND_SCRIPT) != 0) {
+        struct habit *habit = habit_of(txns, staged->argv[1]);
+        habit->runs = habit->strays || strays ? 0 : habit->runs;
+        habit->strays = strays;
+    }
+}
+
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool has_conditions(const struct staged *staged)
+{
+    struct call call;
+    for (uint32_t at = 1; staged->command->id == COMMAND_ID_exec &&
+                          calls_next(staged->argc, staged->argv, &at, &call);) {
+        if (call.command != NULL && call.command->id == COMMAND_ID_watch) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_wide(const struct staged *staged)
+{
+    return staged->command->id == COMMAND_ID_readout ||
+           (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_KEYSPACE) != 0;
+}
+
+static struct txn_request *request_new(struct txns *txns, const struct routed *routed, bool spans)
+{
+    const struct staged *staged = &routed->staged;
+    struct txn_request *request = mem_alloc(sizeof(*request));
+    *request = (struct txn_request){
+        .routed = *routed,
+        .copy = late_request_share(&staged->asker, staged->command, staged->argc, staged->argv, staged->spool),
+        .since_ms = txns->shard->timer_ms,
+        .arrived_ns = txns->shard->now_sampled_ns,
+        .spans = spans,
+        .is_alone = routed->origin.node != 0 || is_wide(staged),
+        .is_first = has_conditions(staged),
+        .seed = prng_next(&txns->shard->prng),
+    };
+    request->routed.staged.argv = request->routed.staged.typed = request->copy->argv;
+    request->routed.staged.typed_argc = staged->argc;
+    request->routed.level = routed->is_write ? routed->level : CONSISTENCY_STRONG;
+    request->routed.follows_writes = true;
+    list_push(&txns->waiting, &request->in_list);
+    txns->may_launch = true;
+    txns->stats.running++;
+    return request;
+}
+
+void txns_add(struct txns *txns, const struct routed *routed, bool spans)
+{
+    struct txn_request *request = request_new(txns, routed, spans);
+    if (routed->staged.conn != NULL) {
+        struct conn_info *info = conn_info(routed->staged.conn);
+        request->previous = info->last_spanning;
+        info->last_spanning = request;
+    }
+    if (request->previous != NULL) {
+        request->previous->next = request;
+    }
+}
+
+/* Those of its connection that wait here are later ones, and wait for its answer. */
+void txns_add_strayed(struct txns *txns, const struct routed *routed)
+{
+    struct txn_request *request = request_new(txns, routed, /* spans= */ true);
+    habit_note(txns, &routed->staged, /* strays= */ true);
+    if (routed->staged.conn != NULL && conn_info(routed->staged.conn)->last_spanning == NULL) {
+        conn_info(routed->staged.conn)->last_spanning = request;
+    }
+}
+
+static void claims_set(struct txns *txns, const struct txn_request *request, struct batch *batch);
+
+/* Before its answer: the connection may go with that. */
+static void request_leave(struct txns *txns, struct txn_request *request)
+{
+    struct conn *conn = request->routed.staged.conn;
+    if (request->previous != NULL) {
+        request->previous->next = request->next;
+    }
+    if (request->next != NULL) {
+        request->next->previous = request->previous;
+    }
+    if (conn != NULL && conn_info(conn)->last_spanning == request) {
+        conn_info(conn)->last_spanning = request->previous;
+    }
+    if (request->batch != NULL) {
+        claims_set(txns, request, NULL);
+    }
+    list_remove(&request->in_list);
+    txns->may_launch = true;
+    txns->stats.running--;
+}
+
+static void request_free(struct txn_request *request)
+{
+    late_request_free(request->copy);
+    buffer_free(&request->answer);
+    mem_free(request);
+}
+
+static void count_done(struct txns *txns, const struct txn_request *request)
+{
+    struct shard *shard = txns->shard;
+    const struct staged *staged = &request->routed.staged;
+    uint64_t took_ns = shard->now_sampled_ns - request->arrived_ns;
+    uint32_t groups = shard->consensus->count - 1;
+    groups = request->groups < groups ? request->groups : groups;
+    *(request->routed.is_write ? &txns->stats.writes : &txns->stats.reads) += 1;
+    txns->stats.groups += groups;
+    txns->stats.time_us += took_ns / 1000;
+    shard->delta.hits += request->delta.hits;
+    shard->delta.misses += request->delta.misses;
+    meter_spanning(shard->meter, staged->command, staged->argv, staged->argc, staged->conn,
+                   shard->now_ms, took_ns, groups);
+    if (groups <= 1) {
+        habit_note(txns, staged, /* strays= */ false);
+    }
+}
+
+void request_end(struct txns *txns, struct txn_request *request, bool is_done)
+{
+    const struct staged *staged = &request->routed.staged;
+    if (is_done) {
+        count_done(txns, request);
+    }
+    if (is_done && request->next != NULL) { /* its lane moves */
+        request->next->since_ms = txns->shard->timer_ms;
+    }
+    txns->stats.failures += !is_done && request->answer.data[0] == '-';
+    request_leave(txns, request);
+    answer_replay(&txns->shard->answers, &staged->asker, staged->command,
+                  buffer_slice(&request->answer), 0);
+    request_free(request);
+}
+
+void batch_free(struct batch *batch)
+{
+    list_remove(&batch->in_list);
+    buffer_free(&batch->failure);
+    mem_free(batch);
+}
+
+static void requests_drop(struct list *requests)
+{
+    while (!list_is_empty(requests)) {
+        struct txn_request *request = OWNER_OF(requests->next, struct txn_request, in_list);
+        list_remove(&request->in_list);
+        answer_drop(&request->routed.staged.asker);
+        request_free(request);
+    }
+}
+
+void lanes_deinit(struct txns *txns)
+{
+    while (!list_is_empty(&txns->batches)) {
+        struct batch *batch = OWNER_OF(txns->batches.next, struct batch, in_list);
+        workspace_free(batch->workspace);
+        requests_drop(&batch->requests);
+        batch_free(batch);
+    }
+    requests_drop(&txns->waiting);
+    mem_free(txns->claims);
+    mem_free(txns->habits);
+}
+
+/* ── claims ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* That of the request's next key; NULL: it has no more.  What only reads has none. */
+static struct claim *claim_next(struct txns *txns, const struct txn_request *request,
+                                struct key_walk *walk)
+{
+    const struct staged *staged = &request->routed.staged;
+    if (!request->routed.is_write ||
+        !command_key_next(staged->command, staged->argc, staged->argv, walk)) {
+        return NULL;
+    }
+    if (txns->claims == NULL) {
+        txns->claims = mem_zalloc(CLAIMS * sizeof(*txns->claims));
+    }
+    return &txns->claims[keyspace_hash(&txns->shard->keyspace, staged->argv[walk->at]) % CLAIMS];
+}
+
+/* batch NULL: those of its batch are given up. */
+static void claims_set(struct txns *txns, const struct txn_request *request, struct batch *batch)
+{
+    struct claim *claim = NULL;
+    for (struct key_walk walk = { 0 }; (claim = claim_next(txns, request, &walk)) != NULL;) {
+        if (batch != NULL || claim->batch == request->batch) {
+            claim->batch = batch;
+        }
+    }
+}
+
+/* ── forming batches ─────────────────────────────────────────────────────────────────────────── */
+
+static bool may_join(const struct txns *txns, const struct batch *batch,
+                     const struct txn_request *request)
+{
+    return batch != NULL && batch->pass == txns->passes && !request->is_alone &&
+           !request->is_first &&
+           !OWNER_OF(batch->requests.next, struct txn_request, in_list)->is_alone &&
+           (batch->mode == MODE_LOCKS || !request->routed.is_write) &&
+           batch->count < TXN_BATCH_REQUESTS_MAX && batch->bytes < BATCH_BYTES_MAX;
+}
+
+/* False: it has to wait, and those behind it that want its keys do.  *batch: that it has to
+ * join. */
+static bool keys_are_free(struct txns *txns, const struct txn_request *request,
+                          struct batch **batch)
+{
+    struct claim *claim = NULL;
+    bool are_free = true;
+    for (struct key_walk walk = { 0 }; (claim = claim_next(txns, request, &walk)) != NULL;) {
+        *batch = *batch != NULL ? *batch : claim->batch;
+        are_free &= claim->pass != txns->passes && (claim->batch == NULL || claim->batch == *batch);
+    }
+    are_free &= *batch == NULL || may_join(txns, *batch, request);
+    for (struct key_walk walk = { 0 };
+         !are_free && (claim = claim_next(txns, request, &walk)) != NULL;) {
+        claim->pass = txns->passes;
+    }
+    return are_free;
+}
+
+static void join(struct txns *txns, struct batch *batch, struct txn_request *request,
+                 struct list *formed)
+{
+    const struct staged *staged = &request->routed.staged;
+    if (batch == NULL) {
+        batch = mem_zalloc(sizeof(*batch));
+        batch->txns = txns;
+        batch->pass = txns->passes;
+        batch->stamp = txns_stamp(txns);
+        batch->is_wide = batch->fetches_all = request->is_wide || is_wide(staged);
+        batch->next_mode = batch->mode =
+            request->routed.is_write || request->is_first || batch->is_wide ? MODE_LOCKS
+                                                                            : MODE_NEAR;
+        list_init(&batch->requests);
+        list_push(formed, &batch->in_list);
+    }
+    if (request->previous != NULL && request->previous->since_ms > request->since_ms) {
+        request->since_ms = request->previous->since_ms;
+    }
+    list_remove(&request->in_list);
+    list_push(&batch->requests, &request->in_list);
+    request->batch = batch;
+    batch->count++;
+    batch->bytes += command_encode_max(staged->argc, staged->argv);
+    claims_set(txns, request, batch);
+}
+
+void lanes_dissolve(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    while (!list_is_empty(&batch->requests)) {
+        struct txn_request *request =
+            OWNER_OF(batch->requests.previous, struct txn_request, in_list);
+        claims_set(txns, request, NULL);
+        request->batch = NULL;
+        request->since_ms = txns->shard->timer_ms;
+        list_remove(&request->in_list);
+        list_push(txns->waiting.next, &request->in_list);
+    }
+    txns->may_launch = true;
+    batch_free(batch);
+}
+
+static bool is_its_turn(const struct txn_request *request)
+{
+    return asker_has_its_turn(&request->routed.staged.asker) || MUTANT(MUT_SPANNING_OVERTAKES);
+}
+
+bool lanes_may_launch(const struct txns *txns)
+{
+    for (struct list *at = txns->waiting.next;
+         !txns->may_launch && txns->awaits_answers && at != &txns->waiting; at = at->next) {
+        const struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (request->awaits_answers && is_its_turn(request)) {
+            return true;
+        }
+    }
+    return txns->may_launch && !list_is_empty(&txns->waiting);
+}
+
+void lanes_launch(struct txns *txns)
+{
+    struct list formed;
+    list_init(&formed);
+    txns->passes++;
+    txns->awaits_answers = false;
+    for (struct list *at = txns->waiting.next, *next = NULL; at != &txns->waiting; at = next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        struct batch *batch = request->previous != NULL ? request->previous->batch : NULL;
+        next = at->next;
+        if (request->previous != NULL && !may_join(txns, batch, request)) {
+            continue;
+        }
+        if (request->previous == NULL && !request->spans) {
+            request_leave(txns, request);
+            route_one(txns->pipeline, &request->routed);
+            request_free(request);
+            continue;
+        }
+        request->awaits_answers = request->previous == NULL && !is_its_turn(request);
+        txns->awaits_answers |= request->awaits_answers;
+        if (!request->awaits_answers && keys_are_free(txns, request, &batch)) {
+            join(txns, batch, request, &formed);
+        }
+    }
+    txns->may_launch = false;
+    while (!list_is_empty(&formed)) {
+        struct batch *batch = OWNER_OF(formed.next, struct batch, in_list);
+        list_remove(&batch->in_list);
+        list_push(&txns->batches, &batch->in_list);
+        batch_attempt(batch);
+    }
+}
