@@ -19,7 +19,6 @@
 #pragma once
 
 #include "base/list.h"
-#include "base/mutant.h"
 #include "partition/shard.h"
 #include "replication/replica.h"
 
@@ -59,7 +58,7 @@ static inline bool locks_may_be(const struct shard *shard)
 /* Of a leader. */
 static inline bool locks_are_known(const struct shard *shard, const struct replica *replica)
 {
-    return LIKELY(replica->applied_term == replica->term) || MUTANT(MUT_NEW_LEADER_UNAWARE) ||
+    return LIKELY(replica->applied_term == replica->term) ||
            !feature_is_on(shard->keyspace.cluster_version, FEATURE_TRANSACTIONS);
 }
 

@@ -164,7 +164,7 @@ bool here_is_locked(const struct pipeline *pipeline, const struct replica *repli
     const struct shard *shard = pipeline->shard;
     const struct staged *staged = &routed->staged;
     if (LIKELY(!locks_may_be(shard)) || !locks_are_known(shard, replica)) {
-        return !locks_are_known(shard, replica);
+        return !locks_are_known(shard, replica) && !MUTANT(MUT_NEW_LEADER_UNAWARE);
     }
     /* What runs over an overlay may look at any key of the group. */
     uint32_t scope = needs_overlay(shard, routed) ? replica->group : routed->scope;

@@ -565,7 +565,9 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
 static void plan_point(struct sim_plan *plan, const struct sim_kill *kill)
 {
     sim_plan_for_points(plan);
-    if (sim_point_is_of_regrouping(kill->point) || (kill->point + kill->stage) % 2 == 0) {
+    if (sim_point_is_of_transaction(kill->point)) {
+        plan->has_bank = true;
+    } else if (sim_point_is_of_regrouping(kill->point) || (kill->point + kill->stage) % 2 == 0) {
         plan->groups = 0;
         plan->weights[FAULT_REGROUP] = sim_point_is_of_regrouping(kill->point) ? 12 : 2;
         plan->has_bank = true;

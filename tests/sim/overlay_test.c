@@ -5,20 +5,6 @@
 
 #include "replication/regroup.h"
 
-static void send_text(struct machine *machine, const char *text)
-{
-    machine->answer.size = 0;
-    CHECK_EQ(sim_client_send(machine->client, slice_from(text)), strlen(text));
-}
-
-/* All that has come within so long. */
-static const char *answers(struct machine *machine, uint64_t ms)
-{
-    pass(machine, ms * (SECOND / 1000), /* until_answer= */ false);
-    buffer_append_byte(&machine->answer, '\0');
-    return machine->answer.data;
-}
-
 static void hand_over(const struct several *nodes, struct machine *from, const struct machine *to)
 {
     CHECK_EQ(consensus_transfer(from->minidb->shard.consensus, replica_on(nodes, from),
@@ -95,7 +81,8 @@ TEST(a_transaction_of_watched_keys_alone_stays_in_their_group)
     several_free(&nodes);
 }
 
-/* With several groups a script that goes to a key of another one leaves nothing behind. */
+/* With several groups a script that goes to a key of another one leaves nothing behind, and
+ * runs again across groups. */
 TEST(what_is_abandoned_leaves_the_others_of_its_overlay_whole)
 {
     struct several nodes = several_with(4, 3, (const char *const[]){ "groups", "16", NULL });
@@ -104,7 +91,7 @@ TEST(what_is_abandoned_leaves_the_others_of_its_overlay_whole)
               "EVAL \"redis.call('INCR', KEYS[1]); redis.call('SET', 'a', 1)\" 1 k\r\n"
               "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k\r\n");
     const char *all = answers(nodes.leader, 1000);
-    CHECK(begins(all, ":1\r\n-CROSSSLOT") && strstr(all, "\r\n:2\r\n") != NULL);
+    CHECK(begins(all, ":1\r\n$-1\r\n:3\r\n"));
     several_free(&nodes);
 }
 

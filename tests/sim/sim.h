@@ -45,7 +45,7 @@ enum {
     SIM_PARTITIONS = 16,             /* as few as there may be */
     SIM_GROUPS = SIM_PARTITIONS + 1, /* here a partition stands for the group that owns it */
     SIM_GROUP_META = SIM_PARTITIONS, /* the last one */
-    SIM_POINTS_MAX = 64,
+    SIM_POINTS_MAX = 80,
 };
 
 static const uint64_t SIM_MS = 1000000;
@@ -405,6 +405,7 @@ struct sim_kill {
 uint32_t sim_points_count(void);
 const char *sim_point_name(uint32_t point);
 bool sim_point_is_of_delta(uint32_t point);
+bool sim_point_is_of_transaction(uint32_t point);
 bool sim_point_is_of_regrouping(uint32_t point);
 void sim_point_arm(struct sim *sim, const struct sim_kill *kill);
 /* Arms some point. */

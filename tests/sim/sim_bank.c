@@ -7,7 +7,8 @@
  * ledger; and the ledgers fit into one order, in which no transfer stands before one that was
  * answered before it began.
  *
- * Each teller has one request under way.  With several groups most answer CROSSSLOT.
+ * Each teller has one request under way, and may number it.  When tellers have gone, no key stays
+ * locked: the last look at all of them would not be answered.
  */
 #include "base/mem.h"
 #include "sim.h"
@@ -31,6 +32,11 @@ static const char script[] =
     "redis.call('DECRBY', KEYS[1], ARGV[1]); redis.call('RPUSH', KEYS[3], ARGV[2]); "
     "redis.call('INCRBY', KEYS[2], ARGV[1]); return redis.call('RPUSH', KEYS[4], ARGV[2])";
 
+/* It declares only the payer. */
+static const char straying[] =
+    "redis.call('DECRBY', KEYS[1], ARGV[1]); redis.call('RPUSH', ARGV[4], ARGV[2]); "
+    "redis.call('INCRBY', ARGV[3], ARGV[1]); return redis.call('RPUSH', ARGV[5], ARGV[2])";
+
 struct transfer {
     uint32_t payer, payee;
     int64_t amount;
@@ -44,6 +50,8 @@ struct teller {
     bool is_waiting;
     uint32_t asked; /* a transfer, or AUDIT */
     uint64_t since_ns;
+    struct buffer numbered; /* is to be sent once more */
+    bool is_repeated;
 };
 
 struct ledger {
@@ -83,13 +91,14 @@ static void hang_up(struct teller *teller)
     }
     buffer_free(&teller->connection.in);
     buffer_free(&teller->connection.out);
-    *teller = (struct teller){ 0 };
+    *teller = (struct teller){ .asked = teller->asked, .numbered = teller->numbered };
 }
 
 void sim_bank_close(struct sim_bank *bank)
 {
     for (uint32_t i = 0; i < TELLERS; i++) {
         hang_up(&bank->tellers[i]);
+        buffer_free(&bank->tellers[i].numbered);
     }
 }
 
@@ -139,7 +148,11 @@ static uint32_t ask_transfer(struct sim_bank *bank, struct buffer *out)
                                                  .fate = OP_UNKNOWN,
                                                  .invoked_ns = sim_now(bank->sim),
                                                  .returned_ns = UINT64_MAX };
-    if (bank->sim->plan.upgrade_ms == 0 && prng_chance(&bank->prng, 1, 3)) {
+    uint64_t way = prng_below(&bank->prng, bank->sim->plan.upgrade_ms == 0 ? 6 : 3);
+    if (way == 5) {
+        buffer_printf(out, "EVAL \"%s\" 1 {a%u}money %u %u {a%u}money {l%u}ledger {l%u}ledger\r\n",
+                      straying, payer, amount, number, payee, payer, payee);
+    } else if (way >= 3) {
         buffer_printf(out, "EVAL \"%s\" 4 {a%u}money {a%u}money {l%u}ledger {l%u}ledger %u %u\r\n",
                       script, payer, payee, payer, payee, amount, number);
     } else {
@@ -157,10 +170,19 @@ static void ask(struct sim_bank *bank, struct teller *teller)
     teller->is_waiting = true;
     teller->since_ns = sim_now(bank->sim);
     teller->connection.in.size = 0;
-    if (prng_chance(&bank->prng, 1, 4)) {
+    teller->is_repeated = teller->numbered.size > 0;
+    if (teller->is_repeated) { /* whatever became of it, and perhaps through another node */
+        buffer_append_slice(out, buffer_slice(&teller->numbered));
+        teller->numbered.size = 0;
+    } else if (prng_chance(&bank->prng, 1, 4)) {
         teller->asked = AUDIT;
-        buffer_printf(out, "EXEC %d MGET", 1 + ACCOUNTS);
+        bool is_plain = bank->sim->plan.upgrade_ms == 0 && prng_chance(&bank->prng, 1, 2);
+        buffer_printf(out, is_plain ? "MGET" : "EXEC %d MGET", 1 + ACCOUNTS);
         append_accounts(out);
+    } else if (prng_chance(&bank->prng, 1, 4)) {
+        buffer_printf(&teller->numbered, "ONCE transfer%u 1 ", bank->count);
+        teller->asked = ask_transfer(bank, &teller->numbered);
+        buffer_append_slice(out, buffer_slice(&teller->numbered));
     } else {
         teller->asked = ask_transfer(bank, out);
     }
@@ -210,12 +232,14 @@ static void take_answer(struct sim_bank *bank, struct teller *teller)
     }
     teller->is_waiting = false;
     bool is_error = head.kind == REPLY_ERROR;
-    bool is_apart = begins(head.text, "CROSSSLOT") && sim_plan_is_one_group(&bank->sim->plan);
+    bool is_apart = begins(head.text, "CROSSSLOT") && bank->sim->plan.upgrade_ms == 0;
     if (sum != 0 || head.kind == REPLY_BAD ||
         (is_error && (is_apart || begins(head.text, "ERR")))) {
         sim_fail(bank->sim, invariant, "the answer is '%.*s'", (int)in.size, in.data);
     }
-    if (teller->asked != AUDIT && !(is_error && begins(head.text, "UNKNOWN"))) {
+    bool may_be_twice = teller->is_repeated || teller->numbered.size > 0;
+    if (teller->asked != AUDIT && bank->transfers[teller->asked].fate != OP_ANSWERED &&
+        !(is_error && (may_be_twice || begins(head.text, "UNKNOWN")))) {
         bank->transfers[teller->asked].fate = is_error ? OP_REFUSED : OP_ANSWERED;
         bank->transfers[teller->asked].returned_ns = sim_now(bank->sim);
     }

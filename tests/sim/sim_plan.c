@@ -218,8 +218,8 @@ void sim_plan_groups(struct sim_plan *plan, uint64_t seed)
     plan->groups = groups[prng_below(&prng, sizeof(groups) / sizeof(groups[0]))];
     bool changes = plan->groups != 1 && prng_chance(&prng, 2, 3);
     plan->weights[FAULT_REGROUP] = changes ? between(&prng, 2, 12) : 0;
-    plan->has_spread_pairs = changes || plan->groups <= 1;
-    plan->has_bank = plan->has_spread_pairs && prng_chance(&prng, 2, 3);
+    plan->has_spread_pairs = true;
+    plan->has_bank = prng_chance(&prng, 2, 3);
 }
 
 bool sim_plan_is_one_group(const struct sim_plan *plan)

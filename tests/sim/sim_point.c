@@ -6,7 +6,7 @@
  * first node that gets there (or the one after a few that were let pass), right there or in the
  * middle of one of its next sends or file operations, with power loss or without.  Points on the
  * way of a migration: join, learner, snapshot, joint change, leadership, moves, vacating, drain,
- * removal, meta file, compaction; and of a split or merge.
+ * removal, meta file, compaction; of a split or merge; and of a transaction across groups.
  *
  * A new point is a row of `points`, and an event in the node where there is none yet.
  */
@@ -86,6 +86,15 @@ static const struct {
     { "group_ended", ANYBODY, STEP_ANY, "groups: one is ended" },
     { "groups_ready", ANYBODY, STEP_ANY, "groups: a node is ready" },
     { "groups_changed", ANYBODY, STEP_ANY, "groups: the new ones begin" },
+    { "txn_locked", ANYBODY, STEP_ANY, "transaction: keys are locked" },
+    { "txn_has_run", ANYBODY, STEP_ANY, "transaction: the coordinator has run it" },
+    { "txn_preparing", ANYBODY, STEP_ANY, "transaction: PREPARE is logged" },
+    { "txn_prepared", ANYBODY, STEP_ANY, "transaction: PREPARE is applied" },
+    { "txn_all_prepared", ANYBODY, STEP_ANY, "transaction: the coordinator has all votes" },
+    { "txn_deciding", ANYBODY, STEP_ANY, "transaction: the decision is logged" },
+    { "txn_decided", ANYBODY, STEP_ANY, "transaction: the decision is applied" },
+    { "txn_finishing", ANYBODY, STEP_ANY, "transaction: COMMIT or ABORT is logged" },
+    { "txn_told", ANYBODY, STEP_ANY, "transaction: all have been told" },
 };
 
 _Static_assert(ARRAY_COUNT(points) <= SIM_POINTS_MAX, "there is a place for each");
@@ -108,6 +117,11 @@ bool sim_point_is_of_delta(uint32_t point)
 bool sim_point_is_of_regrouping(uint32_t point)
 {
     return strncmp(points[point].name, "groups: ", 8) == 0;
+}
+
+bool sim_point_is_of_transaction(uint32_t point)
+{
+    return strncmp(points[point].event, "txn_", 4) == 0;
 }
 
 void sim_point_arm(struct sim *sim, const struct sim_kill *kill)

@@ -101,9 +101,9 @@ def compare_several(pair, calls, is_script):
         ours, theirs = pair.ask([b"EVAL", SCRIPT, b"0", *counted(calls)])
     else:
         pair.ask([b"MULTI"])
-        for argv in calls:
-            pair.ask(argv)
-        ours, theirs = pair.ask([b"EXEC"])
+        queued = [pair.ask(argv) for argv in calls]
+        is_whole = all(one == other for one, other in queued)  # an odd MSET is refused sooner
+        ours, theirs = pair.ask([b"EXEC" if is_whole else b"DISCARD"])
     if not isinstance(ours, list) or not isinstance(theirs, list):
         if ours != theirs:
             pair.fail([b"EXEC"], ours, theirs)

@@ -349,6 +349,7 @@ static void check_all(struct batch *batch)
 
 static void decide(struct batch *batch)
 {
+    TXN_NOTE(batch->txns->shard, "txn_all_prepared", batch->home->partition);
     batch->phase = PHASE_DECIDE;
     round_begin(batch);
     ask_to_log(batch->home);
@@ -400,6 +401,7 @@ static void commit(struct batch *batch)
         effect_append_messages(&home->effects, buffer_slice(&workspace->messages));
     }
     batch->home = home;
+    TXN_NOTE(batch->txns->shard, "txn_has_run", home->partition);
     batch->phase = PHASE_PREPARE;
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         if (workspace->parts[i]->is_used && workspace->parts[i] != home) {

@@ -240,6 +240,7 @@ void lock_end(struct participant *participant, struct job *job)
     }
     const char *error = operations_run(participant, job->partition, &job->step, holder);
     holder->count++;
+    TXN_NOTE(participant->shard, "txn_locked", job->partition);
     if (error != NULL) {
         holder_free(participant, holder);
         (void)job_fail(participant, job, error);

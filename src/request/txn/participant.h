@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include "io/log.h"
 #include "partition/locks.h"
 #include "request/pipeline_internal.h"
 #include "request/txn/step.h"
@@ -106,6 +107,10 @@ void step_send(struct participant *participant, uint32_t partition, const struct
 bool step_reply_of(struct slice resp, struct step_reply *out);
 /* How long a transaction may be silent, unless it asks for more. */
 uint32_t step_patience_ms(const struct shard *shard);
+
+/* A step of the protocol, for the log at level debug: the simulator crashes nodes there. */
+#define TXN_NOTE(shard, event, partition)                                                          \
+    log_event((shard)->consensus->log, LOG_DEBUG, event, LOG_U64("partition", partition))
 
 /* These return JOB_ANSWERED.  holder may be NULL. */
 enum job_outcome job_reply(struct participant *participant, const struct job *job,

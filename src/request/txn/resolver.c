@@ -84,6 +84,7 @@ static void errand_end(struct participant *participant, const struct errand *err
         follow_home(participant, holder, errand->status == STEP_DONE);
     } else if (holder->state == HOLDER_DECIDED && holder->errands == 0 &&
                (!holder->has_errand_failed || MUTANT(MUT_FORGETS_EARLY))) {
+        TXN_NOTE(participant->shard, "txn_told", holder->partition);
         holder->state = HOLDER_TOLD;
         holder->due_ms = now_ms + FORGET_MS;
     }

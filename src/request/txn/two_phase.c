@@ -136,6 +136,7 @@ static enum job_outcome log_chunk(struct participant *participant, struct job *j
     prepared_append(&body, &record, chunk);
     enum job_outcome outcome = log_job(participant, job, &body, NULL);
     if (outcome == JOB_BEGUN) {
+        TXN_NOTE(participant->shard, "txn_preparing", job->partition);
         holder->state = HOLDER_PREPARED;
         holder->lock.hides = holder->body.size > 0;
         holder->done += chunk.size;
@@ -170,6 +171,7 @@ void prepare_end(struct participant *participant, struct job *job)
         (void)job_say(participant, job, STEP_LOST);
         return;
     }
+    TXN_NOTE(participant->shard, "txn_prepared", job->partition);
     bool is_all = holder->done == holder->body.size && job->step.kind == STEP_PREPARE;
     (void)job_reply(participant, job, holder, is_all ? STEP_DONE : STEP_GO_ON, slice_from(""));
 }
@@ -235,6 +237,7 @@ static enum job_outcome log_decision(struct participant *participant, struct job
     }
     enum job_outcome outcome = log_job(participant, job, &body, &job->origin);
     if (outcome == JOB_BEGUN) {
+        TXN_NOTE(participant->shard, "txn_deciding", job->partition);
         holder->state = HOLDER_DECIDING;
     }
     return outcome;
@@ -291,6 +294,7 @@ void decide_end(struct participant *participant, struct job *job)
         }
         return;
     }
+    TXN_NOTE(participant->shard, "txn_decided", job->partition);
     (void)job_say(participant, job, STEP_DONE);
     holder_free(participant, holder);
     if (has_record) {
@@ -339,6 +343,7 @@ enum job_outcome finish_begin(struct participant *participant, struct job *job)
     job->step.flags |= STEP_ONLY_FREES;
     enum job_outcome outcome = log_job(participant, job, &body, NULL);
     if (outcome == JOB_BEGUN) {
+        TXN_NOTE(participant->shard, "txn_finishing", job->partition);
         holder->state = HOLDER_FINISHING;
     }
     return outcome;
