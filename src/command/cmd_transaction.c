@@ -19,8 +19,8 @@
 #include "command/admin/admin.h"
 #include "command/calls.h"
 #include "command/effect.h"
-#include "command/sizes.h"
 #include "command/overlay/remote.h"
+#include "command/sizes.h"
 #include "command/watch.h"
 #include "network/server/transaction.h"
 

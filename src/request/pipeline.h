@@ -107,7 +107,8 @@ struct pipeline {
     struct arena names;             /* scratch: keys with their database, of a batch */
     struct flushing *flushings;     /* owned list: FLUSHDBs under way */
     struct lookup *lookups;         /* owned: the catalog has answered them (pipeline_catalog.c) */
-    struct sync *syncs;             /* list: RDB files on their way to clients */
+    struct recent_script *recent_scripts; /* owned: likewise; NULL: none */
+    struct sync *syncs;                   /* list: RDB files on their way to clients */
     uint64_t commands_processed;
     uint64_t writes_refused;
     struct rates rates; /* owned */

@@ -10,10 +10,11 @@
  *   FCALL in another group                    FUNCTION SHOW: likewise its library
  *
  * Meanwhile the connection's later requests wait.  A script never changes, so one that this node's
- * own replica has needs no such step.
+ * own replica has needs no such step; nor, for a second, does one that the catalog has just shown.
  */
 #include "request/pipeline_internal.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
 #include "base/seal.h"
 #include "base/text.h"
@@ -29,10 +30,62 @@ struct lookup {
     struct pipeline *pipeline;
     struct conn *conn;
     struct late_request *late; /* owned */
-    bool by_slots;
+    bool by_slots, is_far;
     bool needs_code; /* else it runs whatever the answer is */
     struct buffer answer;
 };
+
+enum { RECENT_SCRIPTS = 64, RECENT_MS = 1000, RECENT_BYTES_MAX = 256 << 10 };
+
+struct recent_script {
+    char sha[CATALOG_SHA_DIGITS];
+    struct buffer body;
+    uint64_t until_ms;
+};
+
+/* ── scripts that were seen lately ───────────────────────────────────────────────────────────── */
+
+static struct recent_script *recent_place(struct pipeline *pipeline, const char *sha)
+{
+    if (pipeline->recent_scripts == NULL) {
+        pipeline->recent_scripts = mem_zalloc(RECENT_SCRIPTS * sizeof(struct recent_script));
+    }
+    return &pipeline->recent_scripts[hash_bytes(sha, CATALOG_SHA_DIGITS, 0) % RECENT_SCRIPTS];
+}
+
+static void recent_note(struct pipeline *pipeline, struct slice body)
+{
+    char sha[CATALOG_SHA_DIGITS];
+    if (body.size <= RECENT_BYTES_MAX) {
+        script_sha(body, sha);
+        struct recent_script *recent = recent_place(pipeline, sha);
+        memcpy(recent->sha, sha, sizeof(sha));
+        recent->body.size = 0;
+        buffer_append_slice(&recent->body, body);
+        recent->until_ms = pipeline->shard->timer_ms + RECENT_MS;
+    }
+}
+
+static bool recent_find(struct pipeline *pipeline, struct slice sha, struct slice *out_body)
+{
+    const struct recent_script *recent =
+        sha.size == CATALOG_SHA_DIGITS ? recent_place(pipeline, sha.data) : NULL;
+    if (recent == NULL || pipeline->shard->timer_ms >= recent->until_ms ||
+        memcmp(recent->sha, sha.data, sha.size) != 0) {
+        return false;
+    }
+    *out_body = buffer_slice(&recent->body);
+    return true;
+}
+
+static void recent_forget(struct pipeline *pipeline)
+{
+    for (uint32_t i = 0; pipeline->recent_scripts != NULL && i < RECENT_SCRIPTS; i++) {
+        buffer_free(&pipeline->recent_scripts[i].body);
+    }
+    mem_free(pipeline->recent_scripts);
+    pipeline->recent_scripts = NULL;
+}
 
 /* ── the calls of a request ──────────────────────────────────────────────────────────────────── */
 
@@ -139,6 +192,19 @@ static void attach_all(struct arena *arena, struct staged *staged, struct slice 
     staged->wire_bytes = command_encode_max(staged->argc, argv);
 }
 
+static void note_all(struct pipeline *pipeline, const struct staged *staged, bool is_far,
+                     struct slice values)
+{
+    struct call call;
+    for (uint32_t at = 0; call_next(staged, &at, &call);) {
+        enum need need = need_of(&call, is_far);
+        struct slice text;
+        if (need != NEED_NOTHING && text_take(&values, &text) && need != NEED_LIBRARY) {
+            recent_note(pipeline, need == NEED_CACHE ? call.argv[1] : text);
+        }
+    }
+}
+
 static void lookup_free(struct lookup *lookup)
 {
     late_request_free(lookup->late);
@@ -172,10 +238,13 @@ static void lookup_finish(struct pipeline *pipeline, struct lookup *lookup)
         pipeline_answer_end(pipeline, &staged, reply);
         return;
     }
+    const char *first = (const char *)memchr(answer.data, '\n', answer.size) + 1;
+    struct slice values = slice_make(first, answer.size - (size_t)(first - answer.data));
+    if (answer.data[0] == '*' && consensus_replica(pipeline->shard->consensus, 0)->is_vacant) {
+        note_all(pipeline, &staged, lookup->is_far, values);
+    }
     if (lookup->needs_code) {
-        const char *first = (const char *)memchr(answer.data, '\n', answer.size) + 1;
-        attach_all(&pipeline->arena, &staged,
-                   slice_make(first, answer.size - (size_t)(first - answer.data)));
+        attach_all(&pipeline->arena, &staged, values);
     }
     pipeline_run(pipeline, &staged);
     arena_reset(&pipeline->arena);
@@ -204,6 +273,7 @@ static void lookup_drop(struct lookup *lookup)
 
 void catalog_free(struct pipeline *pipeline)
 {
+    recent_forget(pipeline);
     while (pipeline->lookups != NULL) {
         struct lookup *lookup = pipeline->lookups;
         pipeline->lookups = lookup->next;
@@ -234,6 +304,7 @@ static void lookup_begin(struct pipeline *pipeline, struct staged *staged, bool 
         .conn = staged->conn,
         .late = pipeline_late(pipeline, staged),
         .by_slots = staged->by_slots,
+        .is_far = is_far,
     };
     lookup->late->consistency = (uint8_t)staged->consistency;
     lookup->late->origin_node = staged->origin_node;
@@ -269,7 +340,8 @@ static bool answer_here(struct pipeline *pipeline, const struct staged *staged, 
                         struct buffer *values)
 {
     struct shard *shard = pipeline->shard;
-    if (!route_may_read_replica(pipeline, consensus_replica(shard->consensus, 0), staged->conn)) {
+    struct replica *replica = consensus_replica(shard->consensus, 0);
+    if (!replica->is_vacant && !route_may_read_replica(pipeline, replica, staged->conn)) {
         return false;
     }
     struct command_ctx ctx = { .keyspace = &shard->keyspace };
@@ -288,8 +360,10 @@ static bool answer_here(struct pipeline *pipeline, const struct staged *staged, 
             script_sha(call.argv[1], digits);
             name = slice_make(digits, sizeof(digits));
         }
-        if (need == NEED_LIBRARY || !catalog_script(&ctx, name, sha, &body) ||
-            seals_broken != broken || values->size > VALUE_BYTES_MAX) {
+        bool is_found =
+            need != NEED_LIBRARY && (replica->is_vacant ? recent_find(pipeline, name, &body)
+                                                        : catalog_script(&ctx, name, sha, &body));
+        if (!is_found || seals_broken != broken || values->size > VALUE_BYTES_MAX) {
             return false;
         }
         struct reply reply;
@@ -348,6 +422,7 @@ bool catalog_takes_any(struct pipeline *pipeline, struct staged *staged)
             return true;
         }
         if (call.command != NULL && call.command->run == script_flush_command) {
+            recent_forget(pipeline);
             (void)pipeline_asker(staged);
             conn_await_answers(staged->conn); /* or they would find what it is to remove */
         }

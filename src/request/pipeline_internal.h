@@ -22,8 +22,8 @@
 
 #include "answer/trace.h"
 #include "command/command_table.h"
-#include "command/sizes.h"
 #include "command/keys/readout.h"
+#include "command/sizes.h"
 #include "replication/consensus.h"
 #include "request/forward/forward.h"
 #include "request/pipeline.h"

@@ -179,7 +179,7 @@ static bool add_call(struct pipeline *pipeline, const struct staged *staged,
 }
 
 /* Why these calls cannot run as one, or NULL. */
-static const char *exec_trouble(const struct exec *exec)
+static const char *exec_trouble(const struct pipeline *pipeline, const struct exec *exec)
 {
     bool has_pieces =
         feature_is_on(pipeline->shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS);
@@ -223,7 +223,7 @@ static void exec_run(struct pipeline *pipeline, struct staged *staged, uint32_t 
             return;
         }
     }
-    const char *trouble = exec_trouble(&exec);
+    const char *trouble = exec_trouble(pipeline, &exec);
     struct staged whole = *staged;
     whole.argc = exec.words.argc;
     whole.argv = exec.words.argv;

@@ -26,7 +26,7 @@ bool span_must_wait(const struct staged *staged)
         (command->flags & (COMMAND_BLOCKING | COMMAND_PUBSUB | COMMAND_TRANSACTION)) == 0;
     bool may_span = command->spread != SPREAD_NONE && command->spread != SPREAD_EVERYWHERE;
     return !(is_data && may_span) && command->id != COMMAND_ID_multi &&
-           !transaction_is_open(conn_info(staged->conn));
+           command->id != COMMAND_ID_exec && !transaction_is_open(conn_info(staged->conn));
 }
 
 /* At the other levels each group answers its part, also without a leader. */
@@ -49,7 +49,7 @@ static bool strays(struct pipeline *pipeline, const struct staged *staged)
         return false;
     }
     if ((command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) == 0) {
-        return true; /* SORT by patterns */
+        return (command->flags & COMMAND_OTHER_KEYS) == 0; /* SORT by patterns; not the catalog */
     }
     enum script_habit habit =
         (command->flags & COMMAND_SCRIPT) != 0 ? txns_habit(pipeline->txns, staged->argv[1])

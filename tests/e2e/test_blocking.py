@@ -322,7 +322,9 @@ class OnThreeNodes(Ours, harness.TestCase):
         self.regroup(4, one + 3)
         for key in keys[:3]:
             self.other.call("RPUSH", key, key)
-        self.assertRegex(self.other.call("BRPOPLPUSH", "a", "b", 0).args[0], "^-CROSSSLOT ")
+        across = self.waiter("BRPOPLPUSH", "b", "c", 0)
+        self.other.call("RPUSH", "b", "y")
+        self.assertEqual((across.reply(), self.other.call("LPOP", "c")), (b"y", b"y"))
         self.regroup("auto", one)
         self.nodes.wait_steady()
         for key in keys[3:6]:

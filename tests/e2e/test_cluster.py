@@ -199,28 +199,26 @@ class OneDatabase(harness.TestCase):
 class SeveralGroups(OneDatabase):
     is_sharded = True
 
-    def test_keys_of_one_tag_stay_together(self):
+    def test_keys_of_one_tag_and_of_two(self):
         node = self.cluster[1]
         self.assertEqual(node.command("MSETNX", "{t}a", "1", "{t}b", "2"), 1)
         self.assertEqual(node.command("RENAME", "{t}a", "{t}c"), "OK")
         self.assertEqual(self.cluster[2].command("MGET", "{t}a", "{t}b", "{t}c"), [None, "2", "1"])
-        answer = node.command("RENAME", "{t}c", "{u}c")
-        self.assertTrue(answer.startswith("CROSSSLOT"), answer)
+        self.assertEqual(node.command("RENAME", "{t}c", "{u}c"), "OK")
+        self.assertEqual(self.cluster[0].command("MGET", "{t}c", "{u}c"), [None, "1"])
 
-    def test_sort_looks_only_where_the_sorted_key_is(self):
+    def test_sort_looks_into_other_groups(self):
         self.cluster[1].command("ZADD", "{s}z", "1", "a", "2", "b")
         self.cluster[1].command("MSET", "{s}wa", "9", "{s}wb", "3", "wa", "1", "wb", "2")
         for node in self.cluster.nodes:
             with cluster.Connection(node) as connection:
                 for level in ("STRONG", "ANY"):
                     connection.command("CONSISTENCY", level)
-                    for words in (("BY", "w*"), ("BY", "nosort", "GET", "w*")):
-                        answer = connection.command("SORT", "{s}z", *words)
-                        self.assertTrue(answer.startswith("CROSSSLOT"), answer)
+                    self.assertEqual(connection.command("SORT", "{s}z", "BY", "w*", "DESC",
+                                                        "GET", "w*"), ["2", "1"])
                 connection.command("CONSISTENCY", "STRONG")
                 self.assertEqual(connection.command("SORT", "{s}z", "BY", "{s}w*"), ["b", "a"])
-                answer = connection.command("SORT", "{s}z", "BY", "w*", "STORE", "{s}d")
-                self.assertTrue(answer.startswith("CROSSSLOT"), answer)
+                self.assertEqual(connection.command("SORT", "{s}z", "BY", "w*", "STORE", "d"), 2)
                 answer = connection.command("SORT", "{s}z", "BY", "{s}w*", "STORE", "{s}d")
                 self.assertEqual(answer, 2)
 

@@ -68,7 +68,7 @@ class Bank:
             self.sums += isinstance(answer, list)
             if isinstance(answer, list) and sum(int(one or 0) for one in answer[0]) != 0:
                 self.wrong.append(answer)
-        if isinstance(answer, str) and not answer.startswith((*NOT_NOW, "CROSSSLOT", "EXECABORT")):
+        if isinstance(answer, str) and not answer.startswith((*NOT_NOW, "TRYAGAIN", "EXECABORT")):
             self.wrong.append(answer)
 
     def _client(self, number):

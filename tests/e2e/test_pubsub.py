@@ -439,8 +439,7 @@ class Failing(Case):
                 sent.append(b"%d" % len(sent))
                 self.assertEqual(client.call("EXEC", 2, "INCR", "k", 3, "PUBLISH", "c", sent[-1]),
                                  [len(sent), 3])
-                reply = client.call("RENAMENX", "{a}", "{b}")
-                return reply.args[0].startswith("-CROSSSLOT") == is_split
+                return (b"raft_groups:2\r" not in client.call("INFO", "raft")) == is_split
             for groups in ("4", "auto"):
                 self.assertEqual(client.call("CONFIG", "SET", "CLUSTER", "groups", groups), b"OK")
                 harness.await_true(f"groups {groups}", lambda: are_merged_or_split(groups == "4"))

@@ -427,24 +427,18 @@ class ThreeNodes(harness.TestCase):
         self.fail("each long script has caused an election")
 
     def test_several_groups(self):
-        """A script neither sees nor changes what another group owns."""
+        """Keys that a script does not declare may lie in any groups."""
         client = self.connect(self.follower())
         keys = [f"spread:{number}" for number in range(32)]
         each = "for _, key in ipairs(ARGV) do redis.call(%s) end return #ARGV"
         self.assertEqual(client.call("EVAL", each % "'SET', key, 1", 1, keys[0], *keys), 32)
 
-        def await_reading(wanted):
-            harness.await_true(wanted, lambda: wanted in str(
-                client.call("EVAL_RO", each % "'GET', key", 1, keys[0], *keys)))
-
-        self.assertEqual(client.call("CONFIG", "SET", "CLUSTER", "groups", 4), b"OK")
-        await_reading("CROSSSLOT")
-        self.assertIn("CROSSSLOT",
-                      says(client.call("EVAL", each % "'DEL', key", 1, keys[0], *keys)))
-        for key in keys:
-            self.assertEqual(client.call("EVAL", "return redis.call('INCR', KEYS[1])", 1, key), 2)
-        self.assertEqual(client.call("CONFIG", "SET", "CLUSTER", "groups", "auto"), b"OK")
-        await_reading("32")
+        for setting, count in ((4, 5), ("auto", 2)):
+            self.assertEqual(client.call("CONFIG", "SET", "CLUSTER", "groups", setting), b"OK")
+            harness.await_true(f"groups {setting}", lambda: f"raft_groups:{count}\r".encode()
+                               in client.call("INFO", "raft"))
+            self.assertEqual(client.call("EVAL", each % "'INCR', key", 1, keys[0], *keys), 32)
+        self.assertEqual(client.call("MGET", *keys), [b"3"] * 32)
 
 
 if __name__ == "__main__":

@@ -256,13 +256,13 @@ class Three(harness.TestCase, Clients):
                 both = ("EXEC", 3, "SETV", "a", 1, 3, "SETV", "b", 1)
                 self.assertEqual(len({versions[0] for versions in client.pipeline([both] * 9)}), 9)
 
-    def test_keys_of_several_groups_are_refused(self) -> None:
+    def test_keys_of_several_groups(self) -> None:
         with cluster.Cluster(3, "--partitions", "16", is_sharded=True) as nodes, \
                 cluster.Connection(nodes[0]) as client:
             for words in (("MULTI",), ("SET", "a", 1), ("SET", "b", 1)):
                 client.command(*words)
-            self.assertRegex(client.command("EXEC"), "^CROSSSLOT")
-            self.assertEqual(client.command("MGET", "a", "b"), [None, None])
+            self.assertEqual(client.command("EXEC"), ["OK", "OK"])
+            self.assertEqual(nodes[1].command("MGET", "a", "b"), ["1", "1"])
 
     def test_while_the_leader_dies(self) -> None:
         """Two keys of one partition grow together, through every node, while its leader is killed

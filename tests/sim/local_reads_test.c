@@ -14,11 +14,6 @@ static const struct local_reads *reads_on(const struct machine *machine)
     return &machine->minidb->pipeline.local_reads;
 }
 
-static void send_text(const struct machine *machine, const char *text)
-{
-    CHECK_EQ(sim_client_send(machine->client, slice_from(text)), strlen(text));
-}
-
 /* k is "old", and the first follower has answered that itself. */
 static struct several warmed(uint64_t seed, uint32_t count)
 {

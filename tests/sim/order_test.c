@@ -9,11 +9,6 @@
 
 enum { STEPS = 3000, LONG_KEY_BYTES = 40000 };
 
-static void send_text(const struct machine *machine, const char *text)
-{
-    CHECK_EQ(sim_client_send(machine->client, slice_from(text)), strlen(text));
-}
-
 /* Too long to be put to all replicas. */
 static void long_read_write(struct buffer *out)
 {

@@ -104,16 +104,17 @@ static inline void several_free(const struct several *nodes)
     sim_world_free(nodes->world);
 }
 
-static inline void send_text(struct machine *machine, const char *text)
+static inline void send_text(const struct machine *machine, const char *text)
 {
-    machine->answer.size = 0;
     CHECK_EQ(sim_client_send(machine->client, slice_from(text)), strlen(text));
 }
 
 /* All that has come within so long. */
 static inline const char *answers(struct machine *machine, uint64_t ms)
 {
+    machine->answer.size = 0;
     pass(machine, ms * (SECOND / 1000), /* until_answer= */ false);
+    (void)sim_client_recv(machine->client, &machine->answer);
     buffer_append_byte(&machine->answer, '\0');
     return machine->answer.data;
 }

@@ -209,7 +209,8 @@ static void uncache(struct command_ctx *ctx, uint64_t rank)
 /* Only a write that runs for the log can change it, and only in the group of partition 0. */
 static bool may_change(const struct command_ctx *ctx)
 {
-    return ctx->effects != NULL && ctx->effects->range.first == 0 && ctx->effects->remote == NULL &&
+    return ctx->effects != NULL && ctx->effects->range.first == 0 &&
+           (ctx->effects->remote == NULL || (ctx->command->flags & COMMAND_SCRIPT) == 0) &&
            (ctx->command->flags & COMMAND_WRITE) != 0;
 }
 

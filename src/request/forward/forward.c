@@ -904,7 +904,8 @@ void forward_on_frame(struct forward *forward, struct pipeline *pipeline,
 
 uint64_t forward_deadline_ms(const struct forward *forward)
 {
-    if (forward->has_news || forward->answers->passed.size > 0 || forward_long_has_work(forward) || forward_may_unpark(forward)) {
+    if (forward->has_news || forward->answers->passed.size > 0 || forward_long_has_work(forward) ||
+        forward_may_unpark(forward)) {
         return 0;
     }
     uint64_t deadline_ms = UINT64_MAX;

@@ -35,8 +35,8 @@ struct forward_wire_request {
     uint32_t group; /* any 32 bits: the reader's caller knows which there are */
     uint64_t term;
     bool is_write, follows_writes;
-    uint16_t source;              /* forward_request.source */
-    bool is_renewed;              /* the first of its group since one was refused or sent again */
+    uint16_t source; /* forward_request.source */
+    bool is_renewed; /* the first of its group since one was refused or sent again */
     bool is_step;    /* its call is EXEC with one argument, a step (request/txn/step.h) */
     struct request_origin origin; /* node 0: none; else floor <= seq */
 };

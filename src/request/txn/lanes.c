@@ -91,7 +91,8 @@ static struct txn_request *request_new(struct txns *txns, const struct routed *r
     struct txn_request *request = mem_alloc(sizeof(*request));
     *request = (struct txn_request){
         .routed = *routed,
-        .copy = late_request_share(&staged->asker, staged->command, staged->argc, staged->argv, staged->spool),
+        .copy = late_request_share(&staged->asker, staged->command, staged->argc, staged->argv,
+                                   staged->spool),
         .since_ms = txns->shard->timer_ms,
         .arrived_ns = txns->shard->now_sampled_ns,
         .spans = spans,

@@ -488,10 +488,7 @@ static struct keyspace *keyspace_of(const struct workspace *workspace)
         txns->keyspace = mem_zalloc(sizeof(*txns->keyspace));
     }
     struct keyspace *keyspace = txns->keyspace;
-    for (uint32_t p = 0; (workspace->kvs != NULL || keyspace->partitions[0] != workspace->kv ||
-                          keyspace->partitions[real->count - 1] != workspace->kv) &&
-                         p < real->count;
-         p++) {
+    for (uint32_t p = 0; p < real->count; p++) {
         keyspace->partitions[p] = kv_of(workspace, p);
     }
     keyspace->count = real->count;

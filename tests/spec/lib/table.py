@@ -318,7 +318,7 @@ def applies(row, target, protocol):
     for tag in row.tags:
         if tag in ("minidb", "redis") and tag != target.kind:
             return False
-        if tag == "lone" and target.is_member or tag == "one-group" and target.is_sharded:
+        if tag == "lone" and target.is_member:
             return False
     since = [tag for tag in row.tags if ">=" in tag]
     return not since or target.kind != "redis" or target.is_at_least(*since)
