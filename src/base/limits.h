@@ -251,6 +251,7 @@ enum {
     READOUTS_SHARING_MAX = 4,           /* of the same partition */
     READOUT_LEFT_MS = 1000,             /* then another may take the place: the client has gone */
     READOUT_IDLE_MS = 30000,            /* between two pieces */
+    READOUT_JOINED_IDLE_MS = 600000,    /* of one node's share of all groups */
     READOUT_KEPT_BYTES_MAX = 256 << 20, /* for each, of what has changed since it began */
     READOUT_KEPT_PART = 4,              /* beyond that all of them share this part of the data */
     READOUT_PIECE_BYTES = 256 << 10,    /* with READOUT_PIECE_KEYS less than a millisecond */

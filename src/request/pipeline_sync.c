@@ -5,9 +5,9 @@
  *
  * The answer is a gap (gap.h).  It is filled with one partition after the other, which this node
  * asks for as a backup would (READOUT), a piece at a time and only as quickly as the client reads.
- * The partitions of a group are of one moment.  They are held back until they are whole or large,
- * so that they can be begun anew when their leader changes.  Later than that nothing can be taken
- * back, and the connection is closed.
+ * All partitions are of one moment; before FEATURE_TRANSACTIONS, those of a group.  They are held
+ * back until they are whole or large, so that they can be begun anew when their leader changes.
+ * Later than that nothing can be taken back, and the connection is closed.
  *
  * Read next: command/keys/cmd_readout.c.
  */
@@ -188,9 +188,10 @@ static void piece_ask(struct pipeline *pipeline, struct sync *sync)
     } while (keyspace_partition(keyspace, argv[1]) != sync->partition);
     argv[2] = slice_make(texts[1], text_from_u64(sync->ticket, texts[1]));
     argv[3] = slice_make(texts[2], text_from_u64(sync->piece, texts[2]));
-    sync->asks_group = sync->ticket == 0 && keyspace_group_width(keyspace) > 1;
+    bool has_all = feature_is_on(keyspace->cluster_version, FEATURE_TRANSACTIONS);
+    sync->asks_group = sync->ticket == 0 && (has_all || keyspace_group_width(keyspace) > 1);
     if (sync->asks_group) {
-        argv[2] = slice_from("GROUP");
+        argv[2] = slice_from(has_all ? "ALL" : "GROUP");
     }
     struct staged staged = {
         .conn = sync->gap.conn,

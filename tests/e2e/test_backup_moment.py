@@ -12,7 +12,6 @@ import threading
 
 import cluster
 import harness
-import shares
 import wire
 from test_groups import ACCOUNTS, Bank
 from test_moving import run
@@ -117,23 +116,29 @@ class OneMoment(Case):
                 self.check(path, "import")
 
     def test_several_groups(self):
-        with cluster.Cluster(3, *SMALL, "--groups", "4", is_sharded=False) as nodes:
-            cluster.await_true("four groups", lambda: len(
-                {shard["group"] for shard in shares.asked(nodes[0], "SHARDS")}) == 4)
-            for number, account in enumerate(ACCOUNTS):
-                cluster.ask_until(nodes, "SET", account, 1 if number % 2 else -1)
-            self.assertEqual(run(nodes[0].port, "backup", self.backup)[0], 0)
+        with cluster.Cluster(5, *SMALL) as nodes, Bank(nodes) as bank:
+            bank.goes_on()
+            self.assertEqual(self.held_up(nodes[0].port, bank.goes_on)[0], 0)
             self.check(self.backup)
             with open(os.path.join(self.backup, "manifest"), "r+", encoding="ascii") as file:
-                file.truncate(len("".join(file.readlines()[:2 + 8])) + 5)   # a group, and a bit
-            self.assertIn("8 of 32 partitions are there",
-                          run(nodes[0].port, "backup", self.backup)[1])
+                file.truncate(len("".join(file.readlines()[:2 + 8])) + 5)
+            self.assertNotIn("partitions are there", run(nodes[0].port, "backup", self.backup)[1])
             self.check(self.backup)
             path = os.path.join(self.directory, "dump.rdb")
             subprocess.run(["redis-cli", "-p", str(nodes[1].port), "--rdb", path], check=True,
                            capture_output=True, timeout=harness.WAIT_S)
             self.check(path, "import")
-            self.assertEqual(self.target.command("DBSIZE"), len(ACCOUNTS))
+
+    def test_several_groups_of_which_a_leader_dies(self):
+        with cluster.Cluster(5, *SMALL) as nodes, Bank(nodes) as bank:
+            bank.goes_on()
+
+            def meanwhile():
+                nodes[1].kill()
+                bank.goes_on()
+            status, said = self.held_up(nodes[0].port, meanwhile)
+            self.assertEqual(status, 0, said)
+            self.check(self.backup)
 
 
 class NoMoment(Case):

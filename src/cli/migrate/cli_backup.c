@@ -6,10 +6,11 @@
  * when its partition is whole: the manifest says so only then.  Partitions that stay without a
  * majority, or damaged, are left out and named; the backup is not complete then.
  *
- * The partitions of a group are read under one ticket, which makes them one moment; such groups go
- * one after the other.  The manifest names their files together, and a piece that is lost makes the
- * whole group begin anew.  After GROUP_TRIES the rest is saved partition by partition: that is
- * better than no backup, but it is an error.
+ * All partitions are read under one ticket, which makes them one moment.  The manifest names their
+ * files together, and a piece that is lost makes all begin anew.  After GROUP_TRIES, or while a
+ * group has no majority, each group gets a ticket of its own, and after as many again each
+ * partition: that is better than no backup, but it is an error.  A cluster whose version has no
+ * transactions across groups is read by groups from the start.
  *
  * Read next: cli_backup_files.h, command/keys/cmd_readout.c.
  */
@@ -70,7 +71,10 @@ struct backup {
     struct cli_nodes nodes;
     struct lane lanes[LANES];
     uint32_t next, done; /* partitions */
-    uint32_t width;      /* of groups; 1: each partition is read by itself */
+    uint32_t width;      /* partitions under one ticket; 1: each is read by itself */
+    uint32_t group_width;
+    bool asks_all;
+    bool is_torn; /* it should have been one moment */
     struct group_readout group;
     uint32_t losses; /* of groups that had to begin anew */
     bool is_left_out[PARTITIONS_MAX];
@@ -176,7 +180,7 @@ static void keys_find(struct backup *backup)
     }
 }
 
-/* By the answer to SHARDS.  Older servers name no groups. */
+/* By the answer to SHARDS.  0: an older server, which names no groups. */
 static uint32_t width_of(const struct cli_reply *reply)
 {
     uint32_t width = 0;
@@ -184,7 +188,7 @@ static uint32_t width_of(const struct cli_reply *reply)
         uint32_t group = cli_map_find(reply, at, "group");
         width += group != 0 && reply->nodes[group].integer == 0;
     }
-    return width > 0 ? width : 1;
+    return width;
 }
 
 /* What is missing of a group cannot be read as of the moment of the rest. */
@@ -220,7 +224,10 @@ static bool partitions_learn(struct backup *backup)
     if (partitions == 0 || partitions > PARTITIONS_MAX || HASH_SLOTS % partitions != 0) {
         return cli_fail(&backup->error, "this server is no minidb that can be backed up");
     }
-    backup->width = width_of(reply);
+    uint32_t width = width_of(reply);
+    backup->asks_all = width > 0;
+    backup->group_width = width > 0 ? width : 1;
+    backup->width = width > 0 ? partitions : 1;
     if (backup->manifest.partitions == partitions && has_part_of_group(backup)) {
         backup_manifest_free(&backup->manifest);
         memset(&backup->manifest, 0, sizeof(backup->manifest));
@@ -312,7 +319,7 @@ static void piece_ask(const struct backup *backup, struct lane *lane)
     args[2] = slice_make(numbers[0], text_from_u64(lane->ticket, numbers[0]));
     args[3] = slice_make(numbers[1], text_from_u64(lane->piece, numbers[1]));
     if (lacks_ticket(backup)) {
-        args[2] = slice_from("GROUP");
+        args[2] = slice_from(backup->asks_all ? "ALL" : "GROUP");
     }
     cli_request(&lane->conn.output, args, lacks_ticket(backup) ? 3 : lane->ticket == 0 ? 2 : 4);
     lane->retry_ms = 0;
@@ -428,11 +435,28 @@ static bool lane_rewind(struct backup *backup, struct lane *lane)
     return partition_begin(backup, lane);
 }
 
+/* From all partitions to groups, or from those to single partitions. */
+static void narrow(struct backup *backup, bool tears)
+{
+    bool has_groups = backup->asks_all && backup->group_width < backup->manifest.partitions;
+    backup->width = has_groups || !tears ? backup->group_width : 1;
+    backup->asks_all = false;
+    backup->is_torn |= tears;
+    backup->losses = 0;
+}
+
 /* After an error, which may pass. */
 static bool partition_again(struct backup *backup, struct lane *lane, struct slice error)
 {
-    if (is_outage(error) &&
-        (backup->left_out > 0 || client_now_ms() - backup->moved_ms > OUTAGE_MS)) {
+    bool is_out = is_outage(error) &&
+                  (backup->left_out > 0 || client_now_ms() - backup->moved_ms > OUTAGE_MS);
+    if (backup->asks_all && lacks_ticket(backup) && (is_out || load_error_is(error, "ERR "))) {
+        bool tears = is_out && backup->group_width < backup->manifest.partitions;
+        narrow(backup, tears);
+        piece_ask(backup, lane);
+        return true;
+    }
+    if (is_out) {
         return partition_leave_out(backup, lane, error);
     }
     if (!cli_error_passes(error) || client_now_ms() - backup->moved_ms > CLI_PATIENCE_MS) {
@@ -440,8 +464,9 @@ static bool partition_again(struct backup *backup, struct lane *lane, struct sli
     }
     if (backup->group.ticket != 0 && load_error_is(error, "NOREADOUT ")) {
         group_abandon(backup);
-        backup->losses += 1;
-        backup->width = backup->losses < GROUP_TRIES ? backup->width : 1;
+        if (++backup->losses == GROUP_TRIES) {
+            narrow(backup, /* tears= */ true);
+        }
         return true;
     }
     lane->retry_ms = client_now_ms() + PAUSE_MS;
@@ -629,11 +654,12 @@ static bool partitions_read(struct backup *backup)
     }
     backup->manifest.is_complete = manifest_add(backup, "complete\n");
     return backup->manifest.is_complete &&
-           (backup->losses < GROUP_TRIES ||
-            cli_fail(&backup->error,
-                     "%s: all keys are saved, but not as of one moment: the group had to begin "
-                     "anew %d times, because its leader or too many of its keys changed",
-                     backup->dir, GROUP_TRIES));
+           (!backup->is_torn ||
+            cli_fail(
+                &backup->error,
+                "%s: all keys are saved, but not as of one moment: a group had no majority, or "
+                "leaders or too many keys changed during each of %d tries",
+                backup->dir, GROUP_TRIES));
 }
 
 static void backup_free(struct backup *backup)

@@ -120,6 +120,9 @@ bool readout_join(struct readouts *readouts, struct kv *kv, uint32_t partition, 
         kvs[partition] = kv;
         readout = readout_begin(readouts, kvs, 0, count, ticket, now_ms);
         mem_free(kvs);
+        if (readout != NULL) {
+            readout->is_joined = true;
+        }
     } else if (readout->parts[partition].view == NULL) {
         readout->parts[partition].view = kv_view_begin(kv);
         readout->data_bytes += kv_stats(kv)->data_bytes;
@@ -170,8 +173,9 @@ void readouts_expire(struct readouts *readouts, uint64_t now_ms)
     readouts->checked_ms = now_ms;
     for (uint32_t i = 0; i < READOUTS_MAX; i++) {
         struct readout *readout = &readouts->all[i];
+        uint64_t patience_ms = readout->is_joined ? READOUT_JOINED_IDLE_MS : READOUT_IDLE_MS;
         if (readout->parts != NULL &&
-            (idle_ms(readout, now_ms) > READOUT_IDLE_MS || keeps_too_much(readouts, readout))) {
+            (idle_ms(readout, now_ms) > patience_ms || keeps_too_much(readouts, readout))) {
             readout_end(readouts, readout);
         }
     }

@@ -35,6 +35,7 @@ struct readout {
     uint64_t ticket;            /* names it; never 0 */
     uint64_t used_ms;
     uint64_t data_bytes; /* of its partitions, when it began */
+    bool is_joined;      /* other nodes have the rest, and may be read for long meanwhile */
 };
 
 struct readouts {
