@@ -175,7 +175,8 @@ struct config {
     uint32_t slowlog_max_len;
     uint32_t latency_monitor_threshold; /* milliseconds; 0: off */
     uint32_t hz;
-    uint16_t metrics_port;        /* 0: none */
+    uint16_t metrics_port; /* 0: none */
+    bool metrics_name_keys;
     char *notify_keyspace_events; /* as event_classes_write has them */
     /* names of encodings */
     uint32_t hash_max_listpack_entries, hash_max_listpack_value;

@@ -21,6 +21,7 @@
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
 #include "request/forward/forward.h"
+#include "request/txn/txn.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -202,6 +203,9 @@ static void host_stats_reset(struct host *host)
     node->shard.delta = (struct command_stats_delta){ 0 };
     node->pipeline.commands_processed = 0;
     node->rates.commands = 0;
+    if (node->cluster.txns != NULL) {
+        txns_reset_stats(node->cluster.txns);
+    }
 }
 
 /* ── options ─────────────────────────────────────────────────────────────────────────────────── */

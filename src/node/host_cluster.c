@@ -21,6 +21,7 @@
 #include "request/forward/forward.h"
 #include "request/forward/leader_hints.h"
 #include "request/read/quorum.h"
+#include "request/txn/txn.h"
 
 #include <stdio.h>
 
@@ -327,6 +328,8 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
     }
     facts_of_groups(node, out);
     facts_of_gossip(node, out);
+    out->txn = *txns_stats(node->cluster.txns);
+    out->metrics_name_keys = node->config->metrics_name_keys;
     struct forward_stats forward = forward_stats(node->cluster.forward);
     out->forward_sent = forward.sent;
     out->forward_answered = forward.answered;

@@ -62,7 +62,10 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
         "slow": [{"command": name, "microseconds": took, "part": part, "time": now_ms // 1000 - ago}
                  for name, took, part, ago in (("keys", 184_000, "run", 40),
                                                ("mget", 31_000, "forward", 700))],
+        "contended": [{"key": "stock:4711", "waits": 5200}, {"key": "bull:mail:id", "waits": 90}],
         "figures": {
+            "txn_writes": calls // 40, "txn_reads": calls // 25, "txn_groups": calls // 5,
+            "txn_microseconds": calls * 110, "txn_repeats": 4 * asked, "txn_lock_waits": 70 * asked,
             "commands_processed": calls, "bytes_in": calls * 52, "bytes_out": calls * 130,
             "clients": 214, "errors": 3 * asked, "hits": calls * 9 // 10, "misses": calls // 10,
             "keys": 12_400_000, "dataset_bytes": 3 << 30, "memory_used": 37 << 27,

@@ -163,12 +163,6 @@ class ClusterNode(wire.Tcp):
         return 10 if is_local else 0
 
 
-class ShardedNode(ClusterNode):
-    """One node of a cluster with a group for each partition."""
-
-    is_sharded = True
-
-
 def run_cluster(paths, protocols, tally):
     """Each protocol over another node: every node takes every command."""
     with cluster.Calm(3) as three:
@@ -176,7 +170,7 @@ def run_cluster(paths, protocols, tally):
             node = three.nodes[PROTOCOLS.index(protocol)]
             run_tables([path], ClusterNode(node), [protocol], tally, f"n{node.number} of three")
     with cluster.Calm(3, "--partitions", "16", is_sharded=True) as three:
-        run_tables(paths, ShardedNode(three[0]), protocols[:1], tally, "several groups")
+        run_tables(paths, ClusterNode(three[0]), protocols[:1], tally, "several groups")
 
 
 def run_redis(paths, protocols, tally):

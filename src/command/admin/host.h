@@ -32,6 +32,7 @@
 #include "command/stats/latency.h"
 #include "command/stats/slowlog.h"
 #include "command/stats/stats.h"
+#include "command/stats/txn_stats.h"
 #include "network/protocol/protocol.h"
 #include "storage/kv/keyspace.h"
 
@@ -140,6 +141,8 @@ struct host_facts {
     uint64_t raft_apply_lag;    /* entries committed and not applied yet */
     uint64_t raft_commit_lag;   /* entries logged and not committed yet */
     uint64_t raft_follower_lag; /* groups led: entries that the slowest follower lacks, the most */
+    struct txn_stats txn;
+    bool metrics_name_keys;
     uint64_t forward_sent, forward_answered, forward_repeated, forward_expired, forward_waiting;
     /* Reads at QUORUM and ALL, by partition: asked, handed on to the leader, failed, and those for
      * which replicas contradicted each other. */

@@ -83,6 +83,7 @@ static void info_errorstats(struct info *info);
 static void info_latencystats(struct info *info);
 static void info_cluster(struct info *info);
 static void info_raft(struct info *info);
+static void info_transactions(struct info *info);
 static void info_tls(struct info *info);
 static void info_gossip(struct info *info);
 static void info_partitions(struct info *info);
@@ -106,6 +107,8 @@ static const struct {
     { "latencystats", "Latencystats", info_latencystats, INFO_ALL | INFO_EVERYTHING },
     { "cluster", "Cluster", info_cluster, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "raft", "Raft", info_raft, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
+    { "transactions", "Transactions", info_transactions,
+      INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "gossip", "Gossip", info_gossip, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING },
     { "partitions", "Partitions", info_partitions, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
@@ -679,6 +682,28 @@ static void info_gossip_packets(struct info *info)
     line_number(info, "gossip_packets_out", facts->gossip_packets_out);
     for (uint32_t i = 0; i < HOST_GOSSIP_DROPS; i++) {
         line_number(info, drops[i], facts->gossip_dropped[i]);
+    }
+}
+
+static void info_transactions(struct info *info)
+{
+    const struct txn_stats *txn = &info->facts.txn;
+    line_number(info, "txn_writes", txn->writes);
+    line_number(info, "txn_reads", txn->reads);
+    line_number(info, "txn_failed", txn->failures);
+    line_number(info, "txn_running", txn->running);
+    line_number(info, "txn_groups", txn->groups);
+    line_number(info, "txn_usec", txn->time_us);
+    line_number(info, "txn_rounds", txn->rounds);
+    line_number(info, "txn_repeats", txn->repeats);
+    line_number(info, "txn_lock_waits", txn->waits);
+    line_number(info, "txn_locks_taken_away", txn->wounds);
+    line_number(info, "txn_resolved", txn->resolved);
+    struct contended_shown keys[CONTENDED_KEYS];
+    uint32_t count = txn_stats_contended(txn, keys);
+    for (uint32_t i = 0; i < count; i++) {
+        buffer_printf(&info->text, "txn_contended%u:key=%s,waits=%" PRIu64 "\r\n", i, keys[i].name,
+                      keys[i].waits);
     }
 }
 

@@ -67,7 +67,7 @@ static void entry_reply(struct reply *reply, const struct slowlog_entry *entry)
 /* What was not measured is null. */
 static void parts_reply(struct reply *reply, const struct slowlog_entry *entry)
 {
-    reply_map(reply, 3 + REQUEST_PARTS);
+    reply_map(reply, 4 + REQUEST_PARTS);
     reply_field_integer(reply, "id", entry->id);
     reply_text(reply, "command");
     reply_bulk(reply, entry->args->argv[0]);
@@ -80,4 +80,5 @@ static void parts_reply(struct reply *reply, const struct slowlog_entry *entry)
             reply_null(reply);
         }
     }
+    reply_field_integer(reply, "groups", entry->groups > 0 ? entry->groups : 1);
 }

@@ -132,6 +132,21 @@ static const struct row rows[] = {
     FACT(forward_expired, "forward_timeouts_total", "counter", 1,
          "Of them given up for want of an answer."),
     FACT(forward_waiting, "forward_waiting", "gauge", 1, "Of them not answered yet."),
+    FACT(txn.writes, "txn_writes_total", "counter", 1,
+         "Writes of this node's clients that were transactions across groups."),
+    FACT(txn.reads, "txn_reads_total", "counter", 1, "Likewise reads."),
+    FACT(txn.failures, "txn_failed_total", "counter", 1, "Those that were given up."),
+    FACT(txn.running, "txn_running", "gauge", 1, "Those that are not answered yet."),
+    FACT(txn.groups, "txn_groups_total", "counter", 1, "Groups that they have spanned."),
+    FACT(txn.time_us, "txn_seconds_total", "counter", 1000000, "Time that they have taken."),
+    FACT(txn.rounds, "txn_rounds_total", "counter", 1, "Their rounds of messages."),
+    FACT(txn.repeats, "txn_repeats_total", "counter", 1, "Attempts that had to begin again."),
+    FACT(txn.waits, "txn_lock_waits_total", "counter", 1,
+         "Waits for a locked key in the groups that this node leads."),
+    FACT(txn.wounds, "txn_locks_taken_away_total", "counter", 1,
+         "Times that an older transaction took a younger one's locks."),
+    FACT(txn.resolved, "txn_resolved_total", "counter", 1,
+         "Transactions that were finished or undone without their coordinator."),
     FACT(local_reads, "read_index_reads_total", "counter", 1,
          "STRONG reads that this node's replica answered with a read index."),
     FACT(local_reads_to_leader, "read_index_reads_to_leader_total", "counter", 1,
@@ -349,6 +364,17 @@ static void moves(struct buffer *out, struct host *host)
     buffer_printf(out, "minidb_moves_left_bytes %" PRIu64 "\n", all.bytes_left);
 }
 
+static void contended(struct buffer *out, const struct host_facts *facts)
+{
+    struct contended_shown keys[CONTENDED_KEYS];
+    uint32_t count = facts->metrics_name_keys ? txn_stats_contended(&facts->txn, keys) : 0;
+    heading(out, "txn_contended_key_waits", "gauge",
+            "Waits for the keys that are locked most, with metrics-name-keys yes.");
+    for (uint32_t i = 0; i < count; i++) {
+        sample(out, "txn_contended_key_waits", "key", keys[i].name, keys[i].waits);
+    }
+}
+
 static void slow(struct buffer *out, const struct host *host)
 {
     heading(out, "slow_commands_total", "counter", "Commands that went into SLOWLOG.");
@@ -383,5 +409,6 @@ void metrics_write(struct host *host, struct buffer *out)
     requests(out, host->samples);
     members(out, host);
     moves(out, host);
+    contended(out, &facts);
     slow(out, host);
 }

@@ -9,7 +9,8 @@
  *   moves      [{partition or -1, name, from: [node], to: [node], phase, bytes, bytes_left}]; the
  *              first ones: moving_partitions says how many are on their way, waiting_partitions who
  *              waits
- *   slow       [{command, microseconds, part: its longest, time}], newest first
+ *   slow       [{command, microseconds, part: its longest, groups, time}], newest first
+ *   contended  [{key, waits}]; null without metrics-name-keys
  *   and figures of their own
  */
 #include "command/stats/status.h"
@@ -112,11 +113,29 @@ static void slow_write(struct reply *reply, const struct slowlog *log)
         for (enum request_part part = 0; part < REQUEST_PARTS; part++) {
             longest = entry->parts_us[part] > entry->parts_us[longest] ? part : longest;
         }
-        reply_map(reply, 4);
+        reply_map(reply, 5);
+        reply_field_integer(reply, "groups", entry->groups > 0 ? entry->groups : 1);
         reply_field_text(reply, "part", request_part_name(longest));
         reply_field_text(reply, "command", command != NULL ? command->full_name : "");
         reply_field_integer(reply, "microseconds", entry->usec);
         reply_field_integer(reply, "time", entry->time_s);
+    }
+}
+
+static void contended_write(struct reply *reply, const struct host_facts *facts)
+{
+    reply_text(reply, "contended");
+    if (!facts->metrics_name_keys) {
+        reply_null(reply);
+        return;
+    }
+    struct contended_shown keys[CONTENDED_KEYS];
+    uint32_t count = txn_stats_contended(&facts->txn, keys);
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        reply_map(reply, 2);
+        reply_field_text(reply, "key", keys[i].name);
+        reply_field_integer(reply, "waits", keys[i].waits);
     }
 }
 
@@ -155,6 +174,12 @@ static void figures_write(struct reply *reply, struct host *host, const struct h
         { "snapshot_ok", facts->snapshot_last_ok },
         { "snapshot_time", facts->snapshot_last_ms / 1000 },
         { "groups", facts->groups },
+        { "txn_writes", facts->txn.writes },
+        { "txn_reads", facts->txn.reads },
+        { "txn_groups", facts->txn.groups },
+        { "txn_microseconds", facts->txn.time_us },
+        { "txn_repeats", facts->txn.repeats },
+        { "txn_lock_waits", facts->txn.waits },
         { "moving_partitions", moves.running },
         { "waiting_partitions", moves.waiting },
         { "moving_bytes_left", moves.bytes_left },
@@ -173,7 +198,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     struct reply reply;
     host->facts(host, &facts);
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 12);
+    reply_map(&reply, 13);
     reply_field_text(&reply, "node", facts.node_id);
     reply_field_text(&reply, "version", facts.version);
     reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);
@@ -186,6 +211,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     partitions_write(&reply, host);
     moves_write(&reply, host);
     slow_write(&reply, host->slowlog);
+    contended_write(&reply, &facts);
     figures_write(&reply, host, &facts);
     reply_end(&reply);
 }

@@ -5,6 +5,8 @@
 
 #include "base/database.h"
 
+#include <stdio.h>
+
 /* Misra and Gries's count: a key that has more than a ninth of all waits is among the eight. */
 void txn_stats_note_wait(struct txn_stats *stats, struct slice key)
 {
@@ -29,4 +31,34 @@ void txn_stats_note_wait(struct txn_stats *stats, struct slice key)
         *vacant = (struct contended_key){ .waits = 1, .size = (uint32_t)name.size };
         memcpy(vacant->name, name.data, name.size);
     }
+}
+
+static void show(const struct contended_key *key, struct contended_shown *out)
+{
+    size_t size = 0;
+    for (uint32_t i = 0; i < key->size; i++) {
+        unsigned char byte = (unsigned char)key->name[i];
+        bool is_plain = byte > ' ' && byte < 0x7f && strchr("%,=\"\\", byte) == NULL;
+        size += (size_t)snprintf(out->name + size, sizeof(out->name) - size,
+                                 is_plain ? "%c" : "%%%02X", byte);
+    }
+    out->name[size] = '\0';
+    out->waits = key->waits;
+}
+
+uint32_t txn_stats_contended(const struct txn_stats *stats,
+                             struct contended_shown out[CONTENDED_KEYS])
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < CONTENDED_KEYS; i++) {
+        const struct contended_key *key = &stats->contended[i];
+        if (key->waits > 0) {
+            uint32_t at = count++;
+            for (; at > 0 && out[at - 1].waits < key->waits; at--) {
+                out[at] = out[at - 1];
+            }
+            show(key, &out[at]);
+        }
+    }
+    return count;
 }

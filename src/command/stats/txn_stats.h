@@ -32,3 +32,13 @@ struct txn_stats {
 };
 
 void txn_stats_note_wait(struct txn_stats *stats, struct slice key);
+
+/* Bytes that are not printable, or would end a field of INFO or a label, are written as %XX. */
+struct contended_shown {
+    uint64_t waits;
+    char name[3 * CONTENDED_KEY_BYTES + 1];
+};
+
+/* Most waits first.  Returns how many there are. */
+uint32_t txn_stats_contended(const struct txn_stats *stats,
+                             struct contended_shown out[CONTENDED_KEYS]);

@@ -154,7 +154,6 @@ class Target:
     kind = "minidb"
     has_virtual_time = False
     is_member = False      # of a cluster
-    is_sharded = False     # into several groups
 
     def patience_s(self, _argv):
         """How long a wrong reply may become right."""
