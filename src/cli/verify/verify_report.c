@@ -180,7 +180,7 @@ static void print_transactions(const struct verify *verify)
            "  reads that saw a part of one       %u\n"
            "  sets of keys without one order     %u\n",
            verdict->transactions,
-           verify->transactions.is_tagged ? " (with a {tag}: there are several groups)" : "",
+           verify->transactions.is_tagged ? " (with a {tag}: the server refuses others)" : "",
            verdict->torn, verdict->unordered);
 }
 
