@@ -69,8 +69,9 @@ struct check {
     bool is_damaged;
     bool has_failed;
 
-    struct check_group *groups; /* owned, GROUPS_MAX */
-    struct check_segment *log;  /* owned: the log's segments */
+    struct check_group *groups;      /* owned, GROUPS_MAX */
+    bool is_vacated[PARTITIONS_MAX]; /* and no entry of it has followed */
+    struct check_segment *log;       /* owned: the log's segments */
     uint32_t log_count;
     json_t *report;                         /* owned */
     json_t *snapshots, *segments, *damages; /* borrowed from report */
@@ -539,9 +540,28 @@ static void place_count(const struct check *check, struct check_group *group, ui
     }
 }
 
+static void vacated_set(struct check *check, uint32_t which, bool is_vacated)
+{
+    memset(&check->is_vacated[group_first(which)], is_vacated, group_width(which));
+}
+
+/* Nor is anything missed of a group before a split or merge, once all its partitions have gone. */
+static void vacated_count(struct check *check, uint32_t vacated)
+{
+    vacated_set(check, vacated, true);
+    for (uint32_t i = 0; i < GROUPS_MAX; i++) {
+        uint32_t which = group_of_row(i, PARTITIONS_MAX);
+        if (check->groups[i].missing > 0 && which != GROUP_META &&
+            memchr(&check->is_vacated[group_first(which)], false, group_width(which)) == NULL) {
+            check->groups[i].missing = 0;
+        }
+    }
+}
+
 static void entry_count(struct check *check, uint32_t which, const struct entry *entry)
 {
     struct check_group *group = group_of(check, which);
+    vacated_set(check, which, false);
     place_count(check, group, entry->index);
     if (group->entries == 0) {
         group->first_index = entry->index;
@@ -565,6 +585,7 @@ static bool reset_count(struct check *check, const struct aof_record *record)
         *group = is_later ? *group : (struct check_group){ 0 };
         group->missing = 0;
         group->last_index = 0;
+        vacated_count(check, record->group);
         return true;
     }
     place_count(check, group, reset.index + 1);
