@@ -11,8 +11,8 @@ usage: bench/large_bench.py [--elements N] PART ...
   changes   long strings are set, and large values renamed, on a lone node and through a follower
   hits      a Zipf load with about a tenth of the keys in memory, beside redis-server
 
-The pause is the longest that a client waits who sends PING to each node every millisecond; in
-`changes` it sends a SET.
+The pause is the longest that a client waits who sends PING to each node every millisecond.  `changes`
+also shows that of one who sends SET.
 """
 import argparse
 import contextlib
@@ -216,7 +216,8 @@ def hits(directory: str, count: int) -> None:
 def change(node: Server, nodes: Sequence[Server]) -> None:
     def timed(line: str, *more: bytes) -> None:
         request = encode([*line.split(), *more])
-        with node.connect() as link, paused(f"{len(nodes)}: {line}", *nodes, line=b"SET p 1\r\n"):
+        with (node.connect() as link, paused("   for a writer", *nodes, line=b"SET p 1\r\n"),
+              paused(f"{len(nodes)}: {line}", *nodes)):
             link.sendall(request)
             reply = link.recv(256)
             assert reply[:1] != b"-", reply
