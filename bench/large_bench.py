@@ -11,8 +11,8 @@ usage: bench/large_bench.py [--elements N] PART ...
   changes   long strings are set, and large values renamed, on a lone node and through a follower
   hits      a Zipf load with about a tenth of the keys in memory, beside redis-server
 
-The pause is the longest that a client waits who sends PING to each node every millisecond.  `changes`
-also shows that of one who sends SET.
+The pause is the longest that a client waits who sends PING to each node every millisecond.
+`changes` also shows that of one who sends SET.
 """
 import argparse
 import contextlib
