@@ -127,9 +127,10 @@ def median(pairs, at):
 
 # ── minidb ────────────────────────────────────────────────────────────────────────────────────────
 
-def minidb_cluster(directory, *extra, program=MINIDB, strong_reads="lease") -> list[Server]:
+def minidb_cluster(directory, *extra, program=MINIDB, strong_reads="lease",
+                   count=NODES) -> list[Server]:
     seed_port, nodes = free_port(), []
-    for number in range(1, NODES + 1):
+    for number in range(1, count + 1):
         port, slot_port = free_port(), free_port()
         cluster_port = seed_port if number == 1 else free_port()
         seed = [] if number == 1 else ["--seed", f"127.0.0.1:{seed_port}"]
@@ -139,7 +140,7 @@ def minidb_cluster(directory, *extra, program=MINIDB, strong_reads="lease") -> l
             "--data-dir", os.path.join(directory, f"n{number}"),
             "--log-level", "warn", "--strong-reads", strong_reads, *seed, *extra], port))
         nodes[-1].slot_port = slot_port
-    wait_still(nodes[0])
+    wait_still(nodes[0], count=count)
     return nodes
 
 
@@ -150,14 +151,14 @@ def ask(server, command):
         return json.loads(s.makefile("rb").readline())["data"]
 
 
-def wait_still(node, still_s=3.0, timeout_s=90):
+def wait_still(node, still_s=3.0, timeout_s=90, count=NODES):
     """Until every partition has a leader, leaders are spread, and all has been so a while."""
     before, since, end = None, time.monotonic(), time.monotonic() + timeout_s
     while time.monotonic() < end:
         shards = ask(node, "SHARDS")
         leaders = [shard["leader"] for shard in shards]
         groups = len({shard.get("group", shard["partition"]) for shard in shards})
-        if (leaders != before or None in leaders or len(set(leaders)) != min(groups, NODES)
+        if (leaders != before or None in leaders or len(set(leaders)) != min(groups, count)
                 or any(one["role"] == "learner" for one in shards[0]["replicas"])):
             before, since = leaders, time.monotonic()
         if time.monotonic() - since > still_s:

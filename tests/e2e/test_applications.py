@@ -9,6 +9,7 @@ All libraries of a class run at the same time on one cluster, and each has a tes
 """
 
 import collections
+import concurrent.futures
 import contextlib
 import importlib.util
 import os
@@ -20,6 +21,8 @@ import tempfile
 
 import cluster
 import harness
+import shares
+from test_groups import await_groups
 
 PROGRAMS = os.path.join(harness.ROOT, "tests", "e2e", "applications")
 NODE = os.path.join(harness.ROOT, "build", "node")
@@ -149,6 +152,48 @@ class OnOtherNodes(Applications, harness.TestCase):
 
     def test_sidekiq(self):
         self.judge("sidekiq")
+
+
+class OnFiveNodes(OnOtherNodes):
+    """No library gives its keys a tag.  A node dies that leads a fifth of them."""
+
+    @classmethod
+    def setUpClass(cls):
+        nodes = cls.enterClassContext(cluster.Cluster(5, "--partitions", "32", is_steady=True))
+        cls.start([nodes[0].port], [nodes[1].port])
+        cls.give(JOBS)
+        cls.await_done(JOBS // 6)
+        nodes[2].kill()
+        cls.give(JOBS // 6)
+        cls.await_done(cls.given)
+
+
+class WhileGrowingAndShrinking(OnOtherNodes):
+    """Jobs keep coming while three nodes become five, and three again."""
+
+    @classmethod
+    def setUpClass(cls):
+        nodes = cls.enterClassContext(cluster.Cluster(3, "--partitions", "32", spare=2))
+        cls.start([nodes[0].port], [nodes[1].port])
+        cls.give(1)
+        cls.await_done(1)
+        with concurrent.futures.ThreadPoolExecutor(1) as operator:
+            changes = operator.submit(cls.grow_and_shrink, nodes)
+            while not concurrent.futures.wait([changes], timeout=0.2).done:
+                cls.give(1)
+            changes.result()
+        cls.give(JOBS // 6)
+        cls.await_done(cls.given)
+
+    @staticmethod
+    def grow_and_shrink(nodes):
+        for node in nodes.nodes[3:]:
+            node.start()
+        await_groups(nodes, 32)
+        shares.await_shared(nodes)
+        for node in nodes.nodes[3:]:
+            shares.drain(nodes, node)
+        await_groups(nodes, 1)
 
 
 class BySentinel(Applications, harness.TestCase):

@@ -39,8 +39,7 @@ def transaction(connection, *commands):
 
 
 class Bank:
-    """With several groups transfers are refused, and sums are not one moment: they are judged only
-    inside a transaction."""
+    """Transfers between accounts in any groups, whose sum is always 0."""
 
     def __init__(self, nodes, clients=4):
         self.nodes, self.stopped = nodes, threading.Event()

@@ -82,8 +82,7 @@ def await_ledger(server, name):
 class Sound(harness.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.nodes = cluster.Cluster(3, "--partitions", "32", "--chaos", "yes",
-                                    is_sharded=True).__enter__()
+        cls.nodes = cluster.Cluster(5, "--partitions", "32", "--chaos", "yes").__enter__()
         cls.addClassCleanup(cls.nodes.__exit__)
 
     def test_nodes_that_are_killed(self):
@@ -100,7 +99,7 @@ class Sound(harness.TestCase):
         self.assertRegex(said, r"SOUND: every promise was kept \(seed \d+\)")
         self.assertRegex(said, r" [1-9]\d* answered")
         self.assertRegex(said, r"jobs that a queue handed out +[1-9]")
-        self.assertRegex(said, r"transactions over several keys +[1-9]\d* \(with a {tag}")
+        self.assertRegex(said, r"transactions over several keys +[1-9]\d*\n")
         xml.dom.minidom.parse(picture)
         self.assertEqual(cluster.ask_until(nodes, "DBSIZE"), 0, "its keys are deleted")
 
@@ -112,7 +111,7 @@ class Sound(harness.TestCase):
             node.command("FAULT", "LIST") for node in nodes.nodes[1:]))
         status, said = verify.interrupt()
         self.assertEqual(status, 0, said)
-        self.assertRegex(said, r"partition n[23]")
+        self.assertRegex(said, r"partition n[2-5]")
         for node in nodes.nodes:
             self.assertEqual(cluster.ask_until_node(node, "FAULT", "LIST"), [])
 
@@ -127,7 +126,8 @@ class Sound(harness.TestCase):
             await_load(other)
             await_ledger(other, "ledger-")
             cluster.ask_until(nodes, "CONFIG", "SET", "CLUSTER", "groups", 32)
-            await_ledger(other, "ledger{")
+            cluster.await_true("transactions span groups", lambda: any(
+                "txn_writes:0" not in node.command("INFO", "transactions") for node in nodes))
             status, said = verify.interrupt()
             self.assertEqual(status, 0, said)
             self.assertEqual(cluster.ask_until(nodes, "DBSIZE"), 0, "its keys are deleted")

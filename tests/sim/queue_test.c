@@ -2,7 +2,8 @@
  * queue_test.c — clients that wait for a list, while nodes are cut off, crash and stop leading.
  *
  * Four nodes, so that one holds no replica.  The judge: every acknowledged job is handed out, and
- * none twice.  The workers wait without a timeout, so a wake-up that is lost leaves a job behind.
+ * none twice.  Some workers move their jobs to a list in another group, which has to have just
+ * those.  The workers wait without a timeout, so a wake-up that is lost leaves a job behind.
  */
 #include "several.h"
 
@@ -24,6 +25,7 @@ struct queue {
     uint32_t pushed; /* all of them acknowledged: a push is repeated under its number */
     uint32_t unknown_pops;
     uint8_t handed_out[JOBS_MAX];
+    bool is_moved[JOBS_MAX];
 };
 
 static void client_send(struct queue *queue, struct client *client, uint32_t node, const char *line)
@@ -59,25 +61,30 @@ static const char *client_answer(struct client *client)
 
 static void worker_step(struct queue *queue, uint32_t nth)
 {
-    static const char popped[] = "*2\r\n$1\r\nk\r\n$4\r\n";
+    bool moves = nth % 3 == 1;
+    const char *popped = moves ? "$4\r\n" : "*2\r\n$1\r\nk\r\n$4\r\n";
     struct client *worker = &queue->workers[nth];
     bool is_numbered = nth < WORKERS / 2;
     const char *answer = client_answer(worker);
     if (answer != NULL && answer[0] == '-') {
-        queue->unknown_pops += !is_numbered && strncmp(answer, "-UNKNOWN", 8) == 0;
+        queue->unknown_pops += !is_numbered && !moves && strncmp(answer, "-UNKNOWN", 8) == 0;
     } else if (answer != NULL) {
         worker->seq++;
         if (strncmp(answer, popped, strlen(popped)) == 0) {
-            queue->handed_out[strtoul(answer + strlen(popped), NULL, 10) % JOBS_MAX]++;
+            size_t job = strtoul(answer + strlen(popped), NULL, 10) % JOBS_MAX;
+            queue->handed_out[job]++;
+            queue->is_moved[job] = moves;
             worker->jobs++;
         } else {
-            CHECK(is_numbered && strcmp(answer, "*-1\r\n") == 0); /* another one was quicker */
+            CHECK(is_numbered && strcmp(answer + 1, "-1\r\n") == 0); /* another one was quicker */
         }
     }
     if (!worker->is_waiting) {
         char line[64];
-        (void)snprintf(line, sizeof(line), "ONCE worker%u %u BLPOP k 0\r\n", nth, worker->seq + 1);
-        client_send(queue, worker, nth, is_numbered ? line : "BLPOP other k 0\r\n");
+        static const char move[] = "BLMOVE k done LEFT RIGHT 0\r\n";
+        (void)snprintf(line, sizeof(line), "ONCE worker%u %u %s", nth, worker->seq + 1,
+                       moves ? move : "BLPOP k 0\r\n");
+        client_send(queue, worker, nth, is_numbered ? line : moves ? move : "BLPOP other k 0\r\n");
     }
 }
 
@@ -159,6 +166,23 @@ static void check_turns(struct queue *queue)
     }
 }
 
+/* A move whose answer was lost is found here. */
+static void check_moved(struct queue *queue)
+{
+    const struct keyspace *keyspace = &queue->nodes.machines[0]->minidb->shard.keyspace;
+    CHECK(keyspace_partition(keyspace, slice_from("done")) != queue->nodes.partition);
+    const char *at = ASK(queue->nodes.machines[0], "LRANGE", "done", "0", "-1");
+    while ((at = strstr(at, "$4\r\n")) != NULL) {
+        at += 4;
+        size_t job = strtoul(at, NULL, 10) % JOBS_MAX;
+        if (!queue->is_moved[job]) {
+            queue->handed_out[job]++;
+        }
+        queue->is_moved[job] = false;
+    }
+    CHECK(memchr(queue->is_moved, true, JOBS_MAX) == NULL);
+}
+
 static void live(uint64_t seed)
 {
     struct queue *queue = mem_zalloc(sizeof(*queue));
@@ -169,6 +193,7 @@ static void live(uint64_t seed)
         suffer(queue);
     }
     run_ms(queue, 8000, /* has_more= */ false);
+    check_moved(queue);
     uint32_t missing = 0;
     for (uint32_t job = 0; job < JOBS_MAX; job++) {
         CHECK(queue->handed_out[job] <= (job < queue->pushed));

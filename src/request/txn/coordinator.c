@@ -27,6 +27,7 @@ enum {
     PATIENCE_DOUBLINGS = 3, /* when attempts fail, the nodes may only be slow */
     REPORT_MS = 60000,      /* see report_cost */
     REPORT_WRITES_LEAST = 1000,
+    REPORT_QUIET_MS = 3600000,
 };
 
 static const char locked[] = "TRYAGAIN its keys stayed locked by other transactions, or their "
@@ -656,17 +657,21 @@ static void touch_all(struct txns *txns)
 /* An operator who has added a node is to learn why the application has become slower. */
 static void report_cost(struct txns *txns)
 {
-    const struct txn_stats *stats = &txns->stats;
-    uint64_t writes = stats->writes - txns->writes_before;
-    if (txns->report_ms != 0 && stats->writes >= txns->writes_before &&
-        writes >= REPORT_WRITES_LEAST) {
-        log_event(txns->shard->consensus->log, LOG_WARN, "transactions_span_groups",
-                  LOG_U64("writes", writes),
-                  LOG_U64("seconds", (txns->shard->timer_ms - txns->report_ms) / 1000),
-                  LOG_U64("groups", txns->shard->consensus->count - 1));
+    uint64_t now_ms = txns->shard->timer_ms;
+    bool is_many = txns->stats.writes - txns->writes_before >= REPORT_WRITES_LEAST;
+    if (!is_many && now_ms - txns->report_ms < REPORT_MS) {
+        return;
     }
-    txns->writes_before = stats->writes;
-    txns->report_ms = txns->shard->timer_ms;
+    if (is_many && now_ms >= txns->quiet_until_ms) {
+        log_event(txns->shard->consensus->log, LOG_WARN, "transactions_span_groups",
+                  LOG_U64("writes", txns->stats.writes - txns->writes_before),
+                  LOG_U64("groups", txns->shard->consensus->count - 1),
+                  LOG_STR("advice", "give keys that are used together one {tag}, or CONFIG SET "
+                                    "CLUSTER groups 1"));
+        txns->quiet_until_ms = now_ms + REPORT_QUIET_MS;
+    }
+    txns->writes_before = txns->stats.writes;
+    txns->report_ms = now_ms;
 }
 
 void txns_step(struct txns *txns)
@@ -680,8 +685,7 @@ void txns_step(struct txns *txns)
     if (lanes_may_launch(txns)) {
         lanes_launch(txns);
     }
-    if (UNLIKELY(txns->stats.writes != txns->writes_before) &&
-        txns->shard->timer_ms - txns->report_ms >= REPORT_MS) {
+    if (UNLIKELY(txns->stats.writes != txns->writes_before)) {
         report_cost(txns);
     }
     if (UNLIKELY(txns->touch_ms <= txns->shard->timer_ms)) {
@@ -706,6 +710,7 @@ const struct txn_stats *txns_stats(const struct txns *txns)
 void txns_reset_stats(struct txns *txns)
 {
     txns->stats = (struct txn_stats){ .running = txns->stats.running };
+    txns->writes_before = 0;
 }
 
 void txns_take_step(struct txns *txns, const struct remote_request *request)

@@ -153,8 +153,8 @@ struct txns {
     struct list batches;
     struct list replied; /* parts */
     uint64_t numbers;
-    uint64_t touch_ms;                 /* no batch's is earlier */
-    uint64_t writes_before, report_ms; /* when the cost was last looked at */
+    uint64_t touch_ms;                                 /* no batch's is earlier */
+    uint64_t writes_before, report_ms, quiet_until_ms; /* when the cost was last looked at */
 
     struct keyspace *keyspace; /* owned: what a run sees; NULL until the first */
     struct effects effects;

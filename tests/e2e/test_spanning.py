@@ -1,0 +1,98 @@
+#!/usr/bin/python3
+"""Transactions across groups on five nodes: what an operator sees of them."""
+
+import json
+import re
+import threading
+
+import cluster
+import harness
+import test_metrics
+from test_groups import transaction
+
+HOT = "hot, or=not"
+SHOWN = "hot%2C%20or%3Dnot"
+
+
+def counted(node):
+    return dict(re.findall(r"(\w+):(\S+)", node.command("INFO", "transactions")))
+
+
+class WithMetrics(cluster.Cluster):
+    def make_node(self, number):
+        node = super().make_node(number)
+        node.metrics_port = harness.free_port()
+        node.options = ["--metrics-port", str(node.metrics_port)]
+        return node
+
+
+class Cost(harness.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.nodes = cls.enterClassContext(WithMetrics(5, "--partitions", "16", is_steady=True))
+
+    def setUp(self):
+        for node in self.nodes:
+            self.assertEqual(node.command("CONFIG", "RESETSTAT"), "OK")
+
+    def metrics(self, node):
+        return test_metrics.parse(test_metrics.get(node.metrics_port, "/metrics")[2])[0]
+
+    def status(self, node):
+        return json.loads(test_metrics.get(node.metrics_port, "/status.json")[2])["data"]
+
+    def test_only_what_spans_groups_is_counted(self):
+        node = self.nodes[0]
+        self.assertEqual(node.command("MSET", "{a}1", 1, "{a}2", 2), "OK")
+        self.assertEqual(set(counted(node).values()), {"0"})
+        self.assertEqual(node.command("MSET", "a", 1, "b", 2, "c", 3), "OK")
+        self.assertEqual(node.command("MGET", "a", "b"), ["1", "2"])
+        info = counted(node)
+        self.assertEqual([info[f"txn_{name}"] for name in ("writes", "reads", "groups", "running")],
+                         ["1", "1", "5", "0"])
+        self.assertEqual(self.metrics(node)["minidb_txn_groups_total"], 5)
+        self.assertEqual(self.status(node)["figures"]["txn_writes"], 1)
+
+    def test_the_slow_log_has_the_groups(self):
+        node = self.nodes[1]
+        node.command("CONFIG", "SET", "slowlog-log-slower-than", 0)
+        self.addCleanup(node.command, "CONFIG", "SET", "slowlog-log-slower-than", 10000)
+        node.command("MSET", "a", 1, "b", 2, "c", 3)
+        entries = node.json({"type": "CLIENT", "command": "SLOWLOG PARTS 5"})["data"]
+        self.assertIn(("MSET", 3), [(one["command"], one["groups"]) for one in entries])
+
+    def test_a_key_that_all_want_is_named_and_all_get_their_turn(self):
+        rounds, answers = 60, []
+
+        def work(node):
+            with cluster.Connection(node, 60) as connection:
+                answers.extend(transaction(connection, ("INCR", HOT), ("INCR", f"n{node.number}"))
+                               for _ in range(rounds))
+        threads = [threading.Thread(target=work, args=(node,)) for node in self.nodes]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        self.assertEqual(sorted(one[0] for one in answers), list(range(1, 5 * rounds + 1)))
+        [leader] = [node for node in self.nodes
+                    if counted(node).get("txn_contended0", "").startswith(f"key={SHOWN},waits=")]
+        series = f'minidb_txn_contended_key_waits{{key="{SHOWN}"}}'
+        self.assertGreater(self.metrics(leader)["minidb_txn_lock_waits_total"], 0)
+        self.assertNotIn(series, self.metrics(leader))
+        self.assertIsNone(self.status(leader)["contended"])
+        self.assertEqual(leader.command("CONFIG", "SET", "metrics-name-keys", "yes"), "OK")
+        self.assertIn(series, self.metrics(leader))
+        self.assertEqual(self.status(leader)["contended"][0]["key"], SHOWN)
+
+    def test_the_log_says_when_much_work_spans_groups(self):
+        node = self.nodes[2]
+        with cluster.Connection(node, 60) as connection:
+            for number in range(1100):
+                connection.send("MSET", "a", number, "b", number)
+            self.assertEqual({connection.reply() for _ in range(1100)}, {"OK"})
+        cluster.await_true("it is logged", lambda: "event=transactions_span_groups" in node.log())
+        self.assertRegex(node.log(), r"transactions_span_groups.*\{tag\}.*groups 1")
+
+
+if __name__ == "__main__":
+    harness.main()
