@@ -173,7 +173,7 @@ class WhileGrowingAndShrinking(OnOtherNodes):
 
     @classmethod
     def setUpClass(cls):
-        nodes = cls.enterClassContext(cluster.Cluster(3, "--partitions", "32", spare=2))
+        nodes = cls.enterClassContext(cluster.Cluster(3, spare=2))
         cls.start([nodes[0].port], [nodes[1].port])
         cls.give(1)
         cls.await_done(1)
@@ -189,7 +189,7 @@ class WhileGrowingAndShrinking(OnOtherNodes):
     def grow_and_shrink(nodes):
         for node in nodes.nodes[3:]:
             node.start()
-        await_groups(nodes, 32)
+        await_groups(nodes, shares.PARTITIONS)
         shares.await_shared(nodes)
         for node in nodes.nodes[3:]:
             shares.drain(nodes, node)

@@ -38,7 +38,7 @@
 
 enum { LANES = 4, PATH_BYTES = 4096, KEY_BYTES = 24, PAUSE_MS = 200, SYNC_MS = 2000 };
 enum { OUTAGE_MS = 15000 }; /* nothing was read for so long: it is no election */
-enum { GROUP_TRIES = 5 };
+enum { GROUP_TRIES = 5, SETTLE_MS = 1000 };
 
 /* The group that is being read. */
 struct group_readout {
@@ -464,6 +464,9 @@ static bool partition_again(struct backup *backup, struct lane *lane, struct sli
     }
     if (backup->group.ticket != 0 && load_error_is(error, "NOREADOUT ")) {
         group_abandon(backup);
+        if (backup->asks_all && backup->group_width < backup->manifest.partitions) {
+            (void)poll(NULL, 0, (int)(backup->losses * SETTLE_MS)); /* leaders move in waves */
+        }
         if (++backup->losses == GROUP_TRIES) {
             narrow(backup, /* tears= */ true);
         }
