@@ -115,6 +115,7 @@ static bool is_plain(const struct routed *routed)
                       COMMAND_MOVABLE_KEYS | COMMAND_WRITE;
     return (routed->level == CONSISTENCY_STRONG || routed->level == CONSISTENCY_ANY) &&
            staged->asker.kind == ASKER_CLIENT && (staged->command->flags & others) == 0 &&
+           staged->command->id != COMMAND_ID_readout && /* its views are the leader's */
            staged->wire_bytes <= LOCAL_READ_BYTES_MAX;
 }
 
