@@ -640,8 +640,7 @@ static ALWAYS_INLINE bool follows_own_writes(const struct pipeline *pipeline,
     if (conn_owed(staged->conn) == 0) {
         return false;
     }
-    if (multi_must_wait(staged) || conn_is_selecting(staged->conn) ||
-        flush_holds(pipeline, staged->conn)) {
+    if (multi_must_wait(staged) || flush_holds(pipeline, staged->conn)) {
         return true;
     }
     /* What is larger than a frame leaves the order of requests (forward_long.c). */
@@ -704,7 +703,8 @@ static bool held_waits_for_room(const struct pipeline *pipeline)
  * sent behind a request that waits already. */
 static ALWAYS_INLINE bool must_hold(struct pipeline *pipeline, const struct staged *staged)
 {
-    if (follows_own_writes(pipeline, staged)) {
+    if (follows_own_writes(pipeline, staged) ||
+        (conn_owed(staged->conn) > 0 && conn_is_selecting(staged->conn))) {
         return true;
     }
     if (UNLIKELY(

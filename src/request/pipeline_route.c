@@ -129,8 +129,11 @@ bool route_must_wait(const struct pipeline *pipeline, const struct staged *stage
 
 bool route_may_follow(const struct late_request *late)
 {
-    return !late->waits_turn && !span_holds(late->asker.client.conn) &&
-           !quorum_holds(late->asker.client.conn, UINT32_MAX, /* is_write= */ true);
+    struct conn *conn = late->asker.client.conn;
+    return !late->waits_turn &&
+           !(span_holds(conn) &&
+             span_must_wait(&(struct staged){ .conn = conn, .command = late->command })) &&
+           !quorum_holds(conn, UINT32_MAX, /* is_write= */ true);
 }
 
 /* ── here or there ───────────────────────────────────────────────────────────────────────────── */

@@ -84,6 +84,17 @@ class Cost(harness.TestCase):
         self.assertIn(series, self.metrics(leader))
         self.assertEqual(self.status(leader)["contended"][0]["key"], SHOWN)
 
+    def test_scripts_in_a_pipeline_share_their_rounds(self):
+        """The first one waits for the catalog, and the others with it."""
+        script = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
+        for node in self.nodes:
+            keys = (f"left{node.number}", f"right{node.number}")
+            with cluster.Connection(node, 60) as connection:
+                for _ in range(200):
+                    connection.send("EVAL", f"{script} -- {node.number}", 2, *keys)
+                self.assertEqual([connection.reply() for _ in range(200)], list(range(1, 201)))
+            self.assertLess(int(counted(node)["txn_rounds"]), 200)
+
     def test_the_log_says_when_much_work_spans_groups(self):
         node = self.nodes[2]
         with cluster.Connection(node, 60) as connection:
