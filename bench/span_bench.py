@@ -73,8 +73,8 @@ def bench_mget(five: list[servers.Server], old: str, slices: int) -> None:
 def bench_bullmq(five: list[servers.Server], slices: int) -> None:
     with cluster_of(3) as three:
         say("BullMQ on five nodes and on three",
-            [(queue_bench.jobs_a_second(five[i % 5], 1000),
-              queue_bench.jobs_a_second(three[i % 3], 1000)) for i in range(slices)],
+            [(queue_bench.jobs_a_second(five[i % 5]),
+              queue_bench.jobs_a_second(three[i % 3])) for i in range(slices)],
             "jobs a second")
 
 
