@@ -69,13 +69,12 @@ enum command_flag {
 /* What happens when the keys of a command lie in different partitions. */
 enum command_spread {
     SPREAD_NONE,    /* no keys, or one */
-    SPREAD_READ,    /* a read that must see all keys together (LCS): a member of a cluster answers
-                       CROSSSLOT */
+    SPREAD_READ,    /* a read that must see all keys together (LCS) */
     SPREAD_SPLIT,   /* a part for each partition: their answers are added up, or put into the order
                        of the keys (COMMAND_BY_KEY).  DEL, EXISTS, MGET; all keys from the first
                        argument on */
-    SPREAD_EFFECTS, /* a write that must see all keys together (RENAME, MSETNX): a lone node runs it
-                       in effects mode, a member answers CROSSSLOT */
+    SPREAD_EFFECTS, /* a write that must see all keys together (RENAME, MSETNX): it runs in
+                       effects mode */
     SPREAD_EVERYWHERE, /* a write without keys that empties every partition (FLUSHALL) */
 };
 

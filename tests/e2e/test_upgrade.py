@@ -174,7 +174,7 @@ class Members(harness.TestCase):
             await_version(nodes.nodes, "0.3")
             self.assertEqual(nodes[0].command("CONFIG", "GET", "CLUSTER", "groups")[1], "256")
             self.assertEqual((groups(), nodes[0].asked("MIGRATE STATUS")["waiting"]), ({256}, 0))
-            self.assertRegex(nodes[0].command("RENAME", "a", "b"), "^CROSSSLOT")
+            self.assertEqual(cluster.ask_until(nodes, "COPY", "a", "c"), 1)
             self.assertEqual(shares.at_any(nodes, *merge), "OK")
             cluster.await_true("one group is left", lambda: groups() == {1})
             self.assertEqual(cluster.ask_until(nodes, "RENAME", "a", "b"), "OK")
