@@ -316,14 +316,15 @@ void local_reads_flush(struct pipeline *pipeline)
     }
     struct local_read *batch[PIPELINE_BATCH];
     uint32_t count = 0;
-    const struct replica *fit = NULL; /* the last that was found to be */
+    uint32_t fit = UINT32_MAX; /* the slot of the last replica that was found to be */
     for (uint32_t i = 0; i < reads->count; i++) {
         struct local_read *read = &reads->items[i];
         if (read->late == NULL) {
             continue;
         }
-        fit = read->replica == fit || is_fit(pipeline, read->replica) ? read->replica : NULL;
-        enum fate fate = fit != NULL ? fate_of(pipeline, read) : FATE_LEAVES;
+        uint32_t slot = read->replica->slot;
+        fit = slot == fit || is_fit(pipeline, read->replica) ? slot : UINT32_MAX;
+        enum fate fate = fit == slot ? fate_of(pipeline, read) : FATE_LEAVES;
         if (fate == FATE_RUNS) {
             batch[count++] = read;
         }
@@ -333,7 +334,7 @@ void local_reads_flush(struct pipeline *pipeline)
         }
         if (fate == FATE_LEAVES) {
             pass_on(pipeline, read);
-            fit = NULL;
+            fit = UINT32_MAX;
         }
     }
     answer_batch(pipeline, batch, count);

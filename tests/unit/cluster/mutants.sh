@@ -18,8 +18,9 @@ cp -r tests/unit/test.h tests/unit/cluster "$out/unit/"
 
 flags=(-std=gnu17 -O1 -D_GNU_SOURCE -DMINIDB_LIBC_MALLOC -I"$out/src" -I"$out/unit")
 base=("$out"/src/base/{prng,assert,mem}.c)
+# One is too rare for random lives; tests/sim/mutants.sh finds it with raft_uphold_test.
 all=$(grep -oh 'MUTANT(MUT_[A-Z_]*)' "$out"/src/cluster/*/*.c |
-    sed 's/MUTANT(\(.*\))/\1/' | sort -u)
+    sed 's/MUTANT(\(.*\))/\1/' | sort -u | grep -vx MUT_READ_ASKER_SUFFICES)
 [ $# -gt 0 ] && all="$*"
 
 build() { # name, flags...
