@@ -102,7 +102,8 @@ SUITES = ["tests/e2e/test_*.py"]
 # With asan these take a minute each, for code that `sim asan` runs as well.
 SIMULATED = ("transfer_test", "consensus_test", "raft_random_test", "placement_test")
 # A lane that begins one of these last would leave the others idle meanwhile.
-LONGEST = ("cluster_sim", "transfer_test", "placement_test", "test_copies.py", "test_slot_port.py",
+LONGEST = ("cluster_sim", "zone_test",
+           "transfer_test", "placement_test", "test_copies.py", "test_slot_port.py",
            "test_cluster.py", "test_keyspace.py", "test_cache.py", "test_membership.py",
            "test_hosts.py", "test_elastic_clients.py", "test_flow.py", "run_spec.py",
            "raft_random_test")

@@ -193,7 +193,7 @@ static bool is_news(struct flood *flood, uint32_t place, uint64_t version)
 static void want_add(struct flood *flood, uint64_t origin, uint64_t version, uint64_t now_ms)
 {
     uint32_t place = place_of(flood, origin);
-    if (!is_news(flood, place, version)) {
+    if (!is_news(flood, place, version) || (place == FLOOD_LIST && flood->list.size > 0)) {
         return;
     }
     struct flood_item *item = &flood->items[place];

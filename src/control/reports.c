@@ -25,6 +25,7 @@
 enum {
     LOOK_MS = 250, /* at links, and at what has changed without a word */
     WRITE_MS = 50, /* between two reports of this node */
+    LIST_MS = 200, /* between two lists that it takes: each is written to the disk */
     TALLY_MS = 50,
     EPOCH_MS = 2000, /* an epoch that has lasted so long is reported: that takes a report of each */
     BOOT_SHIFT = 32, /* in a report's version */
@@ -102,9 +103,10 @@ const struct node_set *reports_neighbours(struct cluster *cluster)
 void reports_take_list(struct cluster *cluster)
 {
     struct buffer *bytes = &cluster->reports->flood.list;
-    if (LIKELY(bytes->size == 0)) {
+    if (LIKELY(bytes->size == 0) || cluster->consensus->now_ms < cluster->reports->list_ms) {
         return;
     }
+    cluster->reports->list_ms = cluster->consensus->now_ms + LIST_MS;
     struct consensus *consensus = cluster->consensus;
     struct members *later = mem_alloc(sizeof(*later));
     struct slice users;
@@ -344,5 +346,6 @@ uint64_t reports_deadline_ms(const struct cluster *cluster)
     uint64_t due_ms = flood_deadline_ms(&reports->flood);
     due_ms = reports->has_news && reports->write_ms < due_ms ? reports->write_ms : due_ms;
     due_ms = reports->is_tally_due && reports->tally_ms < due_ms ? reports->tally_ms : due_ms;
+    due_ms = reports->flood.list.size > 0 && reports->list_ms < due_ms ? reports->list_ms : due_ms;
     return reports->look_ms < due_ms ? reports->look_ms : due_ms;
 }

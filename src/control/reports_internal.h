@@ -22,7 +22,7 @@ struct reports {
     struct reported_member members[MEMBERS_MAX]; /* by place, as the flood's items */
     uint64_t epoch;                              /* of the list that those places are in */
     uint64_t started_ms;
-    uint64_t look_ms, write_ms, tally_ms; /* not before */
+    uint64_t look_ms, write_ms, tally_ms, list_ms; /* not before */
     bool has_news, is_tally_due;
     uint32_t rebalances;
     uint64_t told_epoch, seen_epoch, seen_ms; /* reports_epoch */

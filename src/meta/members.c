@@ -705,32 +705,39 @@ static uint32_t replicas_count_of(const struct placement *placement, uint32_t gr
     return group == GROUP_META ? placement->meta_count : placement->replicas_count;
 }
 
+/* The placement leaves out those that are not ACTIVE: in the list a node stands no earlier. */
+static void voters_add(const struct members *members, const struct placement *placement,
+                       uint32_t group, struct raft_config *config)
+{
+    const uint8_t *replicas = replicas_of(placement, group);
+    for (uint32_t r = 0; r < replicas_count_of(placement, group); r++) {
+        const struct member *member = &members->items[replicas[r]];
+        while (member->number != placement->nodes[replicas[r]]) {
+            member++;
+            ASSERT(member < members->items + members->count);
+        }
+        bool added = raft_config_add(config, member->number, member->incarnation, RAFT_VOTER);
+        ASSERT(added);
+    }
+}
+
 void members_target(const struct members *members, const struct placement *placement,
                     uint32_t group, const struct raft_config *current,
                     struct raft_config *out_target)
 {
-    uint64_t voters[RAFT_VOTERS_MAX];
-    uint32_t voters_count = 1;
-    voters[0] = lone_voter(members, current);
-    if (placement->members_count >= MEMBERS_SAFE) {
-        const uint8_t *replicas = replicas_of(placement, group);
-        voters_count = replicas_count_of(placement, group);
-        for (uint32_t r = 0; r < voters_count; r++) {
-            voters[r] = placement->nodes[replicas[r]];
-        }
-    }
     struct raft_config target = { .members_count = 0 };
     bool all_learn = placement->members_count < MEMBERS_SAFE;
     bool all_follow = group == GROUP_META && !members_are_many(members);
-    for (uint32_t i = 0; i < members->count; i++) {
+    uint64_t voter = all_learn ? lone_voter(members, current) : 0;
+    if (!all_learn) {
+        voters_add(members, placement, group, &target);
+    }
+    for (uint32_t i = 0; (all_learn || all_follow) && i < members->count; i++) {
         const struct member *member = &members->items[i];
-        bool votes = false;
-        for (uint32_t v = 0; v < voters_count; v++) {
-            votes = votes || voters[v] == member->number;
-        }
-        if (votes || all_follow || (all_learn && member->state == MEMBER_ACTIVE)) {
+        if ((all_follow || member->state == MEMBER_ACTIVE) &&
+            raft_config_find(&target, member->number) < 0) {
             bool added = raft_config_add(&target, member->number, member->incarnation,
-                                         votes ? RAFT_VOTER : RAFT_LEARNER);
+                                         member->number == voter ? RAFT_VOTER : RAFT_LEARNER);
             ASSERT(added);
         }
     }

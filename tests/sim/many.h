@@ -32,11 +32,6 @@ static inline uint64_t number_on(const struct machine *machine)
     return members_number(sim_node_name(machine->node));
 }
 
-static inline uint64_t many_now_ms(const struct many *many)
-{
-    return sim_world_now_ns(many->world) / MS;
-}
-
 /* Its client is another one. */
 static inline struct machine *connected(struct machine *machine)
 {

@@ -56,14 +56,18 @@ static void view_take(const struct command_ctx *ctx, struct view *view)
     struct host_partition first;
     host->partition(host, 0, &first);
     *view = (struct view){ .master = UINT32_MAX, .term = first.term };
-    for (uint32_t at = 0; at < host->member_count(host) && view->count < HOST_REPLICAS_MAX; at++) {
+    uint32_t count = host->member_count(host);
+    for (uint32_t at = 0; at < count && view->count < HOST_REPLICAS_MAX; at++) {
         struct host_member *member = &view->members[view->count];
         host->member(host, at, member);
         view->self = member->is_self ? view->count : view->self;
         if ((int32_t)at == first.leader && member->is_linked) {
             view->master = view->count;
         }
-        view->count += member->is_self || strcmp(member->state, "LEFT") != 0;
+        /* Of a large cluster some are named, and two places are kept: for self and the master. */
+        bool has_room = count <= HOST_REPLICAS_MAX || view->count + 2 < HOST_REPLICAS_MAX;
+        view->count += member->is_self || view->master == view->count ||
+                       (has_room && strcmp(member->state, "LEFT") != 0);
     }
     struct host_member *self = &view->members[view->self];
     view->is_down = view->master == UINT32_MAX && self->no_majority_since[0] != '\0';

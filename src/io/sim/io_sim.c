@@ -271,36 +271,49 @@ bool sim_world_step(struct sim_world *world, uint64_t until_ns, struct sim_turn 
 
 static struct sim_client *client_with_news(struct sim_world *world)
 {
-    for (struct sim_client *client = world->clients; client != NULL; client = client->next) {
+    for (struct sim_client *client = world->clients; client != NULL && world->has_client_news;
+         client = client->next) {
         if (client->has_news) {
             client->has_news = false;
             return client;
         }
     }
+    world->has_client_news = false;
     return NULL;
+}
+
+static uint64_t node_due_ns(const struct sim_node *node)
+{
+    const struct sim_io *io = node->io;
+    if (io == NULL) {
+        return UINT64_MAX;
+    }
+    bool has_work = io->ready_count > 0 || io->done_first != NULL || io->wake_requested;
+    uint64_t time_ns = has_work ? 0 : io->due_ns;
+    return time_ns < node->busy_until_ns ? node->busy_until_ns : time_ns;
 }
 
 /* The node that is to run next and when; NULL and UINT64_MAX when all sleep for good. */
 static struct sim_node *node_soonest(struct sim_world *world, uint64_t *out_time_ns)
 {
-    struct sim_node *soonest = NULL;
-    *out_time_ns = UINT64_MAX;
-    for (uint32_t i = 0; i < world->nodes_count; i++) {
-        struct sim_node *node = world->nodes[i];
-        const struct sim_io *io = node->io;
-        if (io == NULL) {
-            continue;
+    for (;;) {
+        uint32_t soonest = 0;
+        uint64_t time_ns = UINT64_MAX;
+        for (uint32_t i = 0; i < world->nodes_count && time_ns > world->now_ns; i++) {
+            if (world->not_before_ns[i] < time_ns) {
+                time_ns = world->not_before_ns[i];
+                soonest = i;
+            }
         }
-        bool has_work = io->ready_count > 0 || io->done_first != NULL || io->wake_requested;
-        uint64_t time_ns = has_work ? world->now_ns : io->due_ns;
-        time_ns = time_ns < node->busy_until_ns ? node->busy_until_ns : time_ns;
-        time_ns = time_ns < world->now_ns ? world->now_ns : time_ns;
-        if (time_ns < *out_time_ns) {
-            *out_time_ns = time_ns;
-            soonest = node;
+        *out_time_ns = time_ns < world->now_ns ? world->now_ns : time_ns;
+        if (time_ns == UINT64_MAX) {
+            return NULL;
+        }
+        world->not_before_ns[soonest] = node_due_ns(world->nodes[soonest]);
+        if (world->not_before_ns[soonest] <= *out_time_ns) {
+            return world->nodes[soonest];
         }
     }
-    return soonest;
 }
 
 static void world_handle(struct sim_world *world, const struct sim_event *event)
@@ -401,6 +414,7 @@ struct io *sim_node_boot(struct sim_node *node)
         node->clock_local_ns = NS_PER_S + prng_below(&node->random, 30 * NS_PER_S);
     }
     node->io = io;
+    sim_io_stir(io);
     node->busy_until_ns = node->world->now_ns;
     sim_trace(node->world, node, "boot", 0, 0);
     return &io->io;
@@ -524,6 +538,7 @@ static void deadline_set(struct sim_io *io, uint64_t deadline_ns)
 {
     io->deadline_ns = deadline_ns;
     io->due_ns = node_true_ns(io->node, deadline_ns);
+    sim_io_stir(io);
 }
 
 /* ── the backend ─────────────────────────────────────────────────────────────────────────────── */
@@ -617,6 +632,7 @@ static bool sim_next(struct io *base, struct io_event *out_event)
 static void sim_wake(struct io *io)
 {
     sim_io_from(io)->wake_requested = true;
+    sim_io_stir(sim_io_from(io));
 }
 
 static int sim_socket_descriptor(struct io *io, struct io_socket *socket)

@@ -87,6 +87,7 @@ int64_t sim_file_run(struct io *base, struct io_file_op *op)
 static void done_push(struct sim_io *io, struct io_file_op *op)
 {
     op->next = NULL;
+    sim_io_stir(io);
     if (io->done_first == NULL) {
         io->done_first = op;
     } else {

@@ -245,6 +245,8 @@ struct sim_world {
     size_t heap_count;
     size_t heap_capacity;
     struct sim_node *nodes[SIM_NODES_MAX];
+    uint64_t not_before_ns[SIM_NODES_MAX]; /* of each one's next turn; it may be later */
+    bool has_client_news;                  /* perhaps */
     uint32_t nodes_count;
     struct sim_conn *conns;
     struct sim_client *clients;
@@ -350,3 +352,9 @@ void sim_dir_sync(struct sim_disk *disk, const char *path, uint64_t sequence);
 /* Each pending change is kept or lost; then the cache's names are the platter's. */
 void sim_dir_power_loss(struct sim_disk *disk, uint32_t keep_ppm);
 int64_t sim_dir_list(const struct sim_names *names, const char *dir, bool deep, struct buffer *out);
+
+/* Its next turn may be sooner than it was. */
+static inline void sim_io_stir(const struct sim_io *io)
+{
+    io->world->not_before_ns[io->node->index] = 0;
+}

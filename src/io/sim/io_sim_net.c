@@ -430,12 +430,14 @@ void sim_socket_touch(struct io_socket *socket)
     struct sim_io *io = socket->io;
     if (socket->client != NULL) {
         socket->client->has_news = true;
+        socket->client->world->has_client_news = true;
     }
     if (io != NULL && !io->is_dead && !socket->is_ready && socket_has_event(socket)) {
         socket->is_ready = true;
         io->ready =
             sim_array_grow(io->ready, io->ready_count, &io->ready_capacity, sizeof(*io->ready));
         io->ready[io->ready_count++] = socket;
+        sim_io_stir(io);
     }
 }
 
