@@ -36,6 +36,12 @@ static inline void test_register(const char *name, void (*run)(void))
     test_cases[test_count++] = (struct test_case){ name, run };
 }
 
+/* How many of so many random rounds are run: a tenth under an emulator (make test-arm64). */
+static inline unsigned test_rounds(unsigned rounds)
+{
+    return getenv("TEST_EMULATED") != NULL ? (rounds + 9) / 10 : rounds;
+}
+
 static inline void test_fail(const char *file, int line, const char *text)
 {
     if (test_failures++ < 20) {

@@ -870,7 +870,7 @@ static uint64_t number_from(const char *name, uint64_t otherwise)
 
 TEST(random_lives)
 {
-    uint64_t seeds = number_from("RAFT_SEEDS", SEEDS_DEFAULT);
+    uint64_t seeds = number_from("RAFT_SEEDS", test_rounds(SEEDS_DEFAULT));
     struct totals totals = { 0 };
     first_seed = number_from("RAFT_SEED", 1);
     (void)signal(SIGABRT, on_abort);

@@ -152,7 +152,7 @@ TEST(damaged_state_is_refused_or_canonical)
     struct prng prng;
     prng_init(&prng, 2);
     unsigned accepted = 0;
-    for (unsigned round = 0; round < 20000; round++) {
+    for (unsigned round = 0; round < test_rounds(20000); round++) {
         struct members members = random_cluster(&prng, 1 + (uint32_t)prng_below(&prng, 5));
         struct buffer bytes = { 0 };
         struct buffer again = { 0 };
@@ -177,7 +177,7 @@ TEST(damaged_changes_never_crash)
     struct prng prng;
     prng_init(&prng, 3);
     struct members members = random_cluster(&prng, 3);
-    for (unsigned round = 0; round < 20000; round++) {
+    for (unsigned round = 0; round < test_rounds(20000); round++) {
         struct buffer body = { 0 };
         struct member member = random_member(&prng);
         members_change_encode(MEMBER_ADD, &member, &body);

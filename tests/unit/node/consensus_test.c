@@ -801,7 +801,7 @@ TEST(everything_at_random)
 {
     const char *given = getenv("CONSENSUS_SEED");
     uint64_t first = given != NULL ? strtoull(given, NULL, 10) : 1;
-    uint64_t count = given != NULL ? 1 : 30;
+    uint64_t count = given != NULL ? 1 : test_rounds(30);
     for (uint64_t seed = first; seed < first + count && test_failures == 0; seed++) {
         run_random(seed);
     }

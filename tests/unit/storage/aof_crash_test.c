@@ -299,7 +299,7 @@ TEST(crashes)
 {
     const char *first = getenv("SEED");
     uint64_t begin = first != NULL ? strtoull(first, NULL, 10) : 1;
-    for (uint64_t seed = begin; seed < begin + 200; seed++) {
+    for (uint64_t seed = begin; seed < begin + test_rounds(200); seed++) {
         run_seed(seed);
         if (test_failures > 0) {
             printf("repeat: SEED=%" PRIu64 "\n", seed);

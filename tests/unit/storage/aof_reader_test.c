@@ -661,7 +661,7 @@ TEST(unreadable_blocks)
 /* A tail is torn, a new process goes on, and so on; what was left behind never comes back. */
 TEST(left_behind_tails)
 {
-    for (uint64_t seed = 1; seed <= 40 && test_failures == 0; seed++) {
+    for (uint64_t seed = 1; seed <= test_rounds(40) && test_failures == 0; seed++) {
         struct prng prng;
         prng_init(&prng, seed);
         struct disk *disk = disk_new();
