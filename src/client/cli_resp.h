@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 enum {
-    CLI_DEPTH_MAX = 32,           /* nesting of a reply */
+    CLI_DEPTH_MAX = 128,          /* nesting of a reply */
     CLI_BULK_BYTES_MAX = 1 << 30, /* of one string */
     CLI_LINE_BYTES_MAX = 1 << 20, /* of a status, an error or a number */
 };

@@ -49,8 +49,10 @@ static void reserve(struct client_tree *tree, uint32_t count)
 const struct minidb_reply *client_tree_make(struct client_tree *tree, struct cli_reply *from)
 {
     reserve(tree, from->count);
-    uint32_t places[CLI_DEPTH_MAX + 1] = { 0 }; /* where the next child of each level goes */
-    uint32_t ends[CLI_DEPTH_MAX + 1] = { from->count };
+    uint32_t places[CLI_DEPTH_MAX + 1]; /* where the next child of each level goes */
+    uint32_t ends[CLI_DEPTH_MAX + 1];
+    places[0] = 0;
+    ends[0] = from->count;
     uint32_t depth = 0;
     uint32_t used = 1;
     tree->text.size = 0;

@@ -13,6 +13,7 @@ import cluster
 import harness
 import wire
 
+DEEP = "local t = 7 for _ = 1, 125 do t = {t} end return t"
 FOREVER = "redis.call('SET', 'half', 'done') while true do end"
 NOTHING = r"[Nn]othing was written\.?$"
 LIBRARY = """#!lua name=tests
@@ -315,6 +316,8 @@ def check_ways_in(test, port):
         for _ in range(2):
             test.assertIn("late", says(client.call(
                 "ONCE", "ada", 2, "EVAL", "redis.call('INCR', 'n') error('late')", 0)))
+        test.assertEqual(client.call("EXEC", 3, "EVAL", DEEP, 0),
+                         [json.loads("[" * 125 + "7" + "]" * 125)])
         test.assertEqual(client.call("EVAL_RO", "return {redis.call('GET', 'n'), "
                                      "redis.call('LRANGE', 'list!', 0, -1)}", 0),
                          [b"5", [b"n"] * 3])
@@ -324,6 +327,9 @@ def check_ways_in(test, port):
         connection.sendall(json.dumps(request).encode() + b"\n")
         with connection.makefile("rb") as file:
             test.assertEqual(json.loads(file.readline())["data"], ["1", {"1": 1.5}, {"null": 1}])
+            request = {"type": "CLIENT", "args": ["EXEC", "3", "EVAL", DEEP, "0"]}
+            connection.sendall(json.dumps(request).encode() + b"\n")
+            test.assertIn(b"[" * 126 + b"7" + b"]" * 126, file.readline())
 
 
 class Requests(Lone):

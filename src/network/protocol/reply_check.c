@@ -130,7 +130,10 @@ size_t reply_value_size(struct slice resp)
 
 size_t reply_value_size_gaps(struct slice resp, uint32_t *out_gaps)
 {
-    struct value_walk walk = { .at = resp.data, .end = resp.data + resp.size };
+    struct value_walk walk; /* its stack is not cleared: that would take longer than most walks */
+    walk.at = resp.data;
+    walk.end = resp.data + resp.size;
+    walk.depth = walk.gaps = 0;
     do {
         if (!value_take(&walk)) {
             return 0;

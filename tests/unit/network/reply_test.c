@@ -220,7 +220,7 @@ static void say_version(struct reply *r)
 }
 static void say_deep(struct reply *r)
 {
-    for (unsigned i = 0; i < REPLY_DEPTH_MAX; i++) {
+    for (unsigned i = 0; i < 16; i++) {
         reply_array(r, 1);
     }
     reply_null(r);
