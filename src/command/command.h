@@ -183,6 +183,8 @@ struct flush_part {
     uint32_t database, part, bits;
 };
 bool command_flush_part(uint32_t argc, const struct slice *argv, struct flush_part *out);
+/* Before the error that has kept a whole transaction from running. */
+#define EXEC_DISCARDED "EXECABORT Transaction discarded because of: "
 /* The first key; NULL when there is none. */
 static inline const struct slice *command_first_key(const struct command *command, uint32_t argc,
                                                     const struct slice *argv)

@@ -93,6 +93,7 @@ void pipeline_run(struct pipeline *pipeline, struct staged *staged);
 bool pipeline_may_begin(const struct pipeline *pipeline, const struct staged *staged);
 /* A write that is refused over maxmemory. */
 bool pipeline_needs_memory(const struct staged *staged);
+const char *pipeline_memory_error(const struct pipeline *pipeline, const struct staged *staged);
 /* Why writes are refused right now, or NULL. */
 const char *pipeline_refusal(const struct pipeline *pipeline, const struct staged *staged);
 /* Runs a read against what is applied here, and answers. */

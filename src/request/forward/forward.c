@@ -763,7 +763,7 @@ static bool is_turned_away(struct slice resp)
             return true;
         }
     }
-    return false;
+    return error_begins(resp, EXEC_DISCARDED "OOM");
 }
 
 /* Another leader's entry has taken the place of the write's. */
