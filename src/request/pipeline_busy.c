@@ -2,18 +2,22 @@
  * pipeline_busy.c — what other clients get while a script runs for longer than they should wait.
  *
  * On its own node this runs within the script, so nothing may touch data or the log.  Clients can
- * log in, and stop the script or the node.  MULTI is taken and WATCH waits, because a transaction
- * that lost either would run as something else.  All else is answered with BUSY, and a transaction
- * that it belongs to is discarded.
+ * log in, and stop the script or the node.  MULTI and WATCH are taken, because a transaction that
+ * lost either would run as something else; the keys count as changed.  All else is answered with
+ * BUSY, and a transaction that it belongs to is discarded.
  *
- * Other nodes answer BUSY to what they would have to pass on to that one.
+ * Other nodes answer BUSY to what would have to wait for that one.
  *
  * Read next: network/server/server_aside.c, control/busy_script.h.
  */
 #include "request/pipeline_internal.h"
 
+#include "base/mem.h"
+#include "base/text.h"
+#include "command/calls.h"
 #include "command/script/engine.h"
 #include "network/server/transaction.h"
+#include "storage/kv/kv_entry.h"
 
 static bool says_nosave(const struct staged *staged)
 {
@@ -28,14 +32,14 @@ static bool says_nosave(const struct staged *staged)
 static bool may_run(const struct staged *staged)
 {
     static const char *const names[] = {
-        "auth", "hello", "unwatch", "script|kill", "function|kill", "function|stats",
+        "auth", "hello", "watch", "unwatch", "script|kill", "function|kill", "function|stats",
     };
     const struct command *command = staged->command;
     if (command == NULL || !command_arity_ok(command, staged->argc)) {
         return false;
     }
     if (command->id == COMMAND_ID_multi || command->id == COMMAND_ID_discard ||
-        command->id == COMMAND_ID_quit) {
+        command->id == COMMAND_ID_quit || command->id == COMMAND_ID_reset) {
         return true;
     }
     if (transaction_is_open(conn_info(staged->conn))) {
@@ -55,9 +59,7 @@ static bool must_wait(struct pipeline *pipeline, const struct staged *staged)
     if (command == NULL) {
         return false;
     }
-    bool may_end = command->id == COMMAND_ID_once || command->id == COMMAND_ID_reset;
-    return command->id == COMMAND_ID_watch ||
-           (may_end && conn_info(staged->conn)->transaction != NULL) ||
+    return (command->id == COMMAND_ID_once && conn_info(staged->conn)->transaction != NULL) ||
            ((command->flags & COMMAND_NOAUTH) != 0 && acl_login_waits(pipeline, staged));
 }
 
@@ -72,8 +74,39 @@ static void refuse(struct pipeline *pipeline, struct staged *staged, const char 
     }
     pipeline_note_rejected(pipeline, staged);
     struct reply *reply = pipeline_answer_begin(pipeline, staged);
-    reply_errorf(reply, "%s%s", discards ? "EXECABORT Transaction discarded because of: " : "",
-                 error);
+    reply_errorf(reply, "%s%s", discards ? EXEC_DISCARDED : "", error);
+    pipeline_answer_end(pipeline, staged, reply);
+}
+
+/* The version of a key cannot be had, and the script may change it.  One key is enough. */
+static void watch_as_changed(struct pipeline *pipeline, struct staged *staged, struct slice key)
+{
+    char digits[TEXT_I64_BYTES_MAX];
+    struct slice words[] = { slice_from("3"), slice_from("watch"), key,
+                             slice_make(digits, text_from_u64(KV_U48_MAX, digits)) };
+    struct transaction *transaction = transaction_of(conn_info(staged->conn));
+    bool is_kept = transaction_add(transaction, &transaction->watches, ARRAY_COUNT(words), words);
+    transaction->keys += is_kept;
+    struct reply *reply = pipeline_answer_begin(pipeline, staged);
+    if (is_kept) {
+        reply_ok(reply);
+    } else {
+        reply_error(reply, "ERR the watched keys are too large together");
+    }
+    pipeline_answer_end(pipeline, staged, reply);
+}
+
+static void run_aside(struct pipeline *pipeline, struct staged *staged)
+{
+    if (staged->command->id == COMMAND_ID_watch) {
+        char *room = mem_alloc(DATABASE_MARK_BYTES + staged->argv[1].size);
+        watch_as_changed(pipeline, staged,
+                         database_key(room, conn_database(staged->conn), staged->argv[1]));
+        mem_free(room);
+        return;
+    }
+    struct reply *reply = pipeline_answer_begin(pipeline, staged);
+    pipeline_run_into(pipeline, staged, reply);
     pipeline_answer_end(pipeline, staged, reply);
 }
 
@@ -87,9 +120,7 @@ static void answer(struct pipeline *pipeline, struct staged *staged)
                    ? script_busy_error(script_is_function(pipeline->shard->keyspace.scripts))
                    : "NOAUTH Authentication required.");
     } else if (!conn_is_checked(staged->conn) || acl_admits(pipeline, staged)) {
-        struct reply *reply = pipeline_answer_begin(pipeline, staged);
-        pipeline_run_into(pipeline, staged, reply);
-        pipeline_answer_end(pipeline, staged, reply);
+        run_aside(pipeline, staged);
     }
 }
 
@@ -121,20 +152,35 @@ void pipeline_serve_busy(struct pipeline *pipeline)
 
 /* ── on other nodes ──────────────────────────────────────────────────────────────────────────── */
 
+static bool waits_for_all_nodes(const struct command *command)
+{
+    command_fn *run = command->run;
+    return run == publish_command || run == subscribe_command || run == unsubscribe_command ||
+           run == monitor_command || run == client_tracking_command || run == acl_setuser_command ||
+           run == acl_deluser_command || run == acl_load_command;
+}
+
+static bool is_led_by(const struct shard *shard, const struct slice *key, uint64_t node)
+{
+    uint32_t partition = key != NULL ? keyspace_partition(&shard->keyspace, *key) : 0;
+    const struct replica *replica = consensus_replica(shard->consensus, partition);
+    return replica != NULL && replica->leader == node;
+}
+
 static bool needs_node(const struct pipeline *pipeline, const struct staged *staged, uint64_t node)
 {
-    const struct shard *shard = pipeline->shard;
     uint32_t flags = staged->command->flags;
     bool may_leave = (flags & COMMAND_READ) != 0
                          ? pipeline_level(pipeline, staged) != CONSISTENCY_ANY
                          : (flags & COMMAND_WRITE) != 0;
-    if (!may_leave || (flags & COMMAND_PUBSUB) != 0) {
-        return false;
+    bool is_needed = waits_for_all_nodes(staged->command);
+    for (uint32_t i = 1; staged->command->id == COMMAND_ID_watch && i < staged->argc; i++) {
+        is_needed |= is_led_by(pipeline->shard, &staged->argv[i], node);
     }
-    const struct slice *key = command_first_key(staged->command, staged->argc, staged->argv);
-    uint32_t partition = key != NULL ? keyspace_partition(&shard->keyspace, *key) : 0;
-    const struct replica *replica = consensus_replica(shard->consensus, partition);
-    return replica != NULL && replica->leader == node;
+    return is_needed ||
+           (may_leave &&
+            is_led_by(pipeline->shard,
+                      command_first_key(staged->command, staged->argc, staged->argv), node));
 }
 
 bool busy_takes(struct pipeline *pipeline, struct staged *staged)
@@ -156,7 +202,14 @@ bool busy_takes(struct pipeline *pipeline, struct staged *staged)
         !needs_node(pipeline, staged, busy->node)) {
         return false;
     }
+    if (staged->command->id == COMMAND_ID_watch) {
+        watch_as_changed(pipeline, staged, staged->argv[1]);
+        return true;
+    }
     pipeline_note_rejected(pipeline, staged);
-    pipeline_answer_error(pipeline, staged, script_busy_error(busy->is_function));
+    struct reply *reply = pipeline_answer_begin(pipeline, staged);
+    reply_errorf(reply, "%s%s", staged->command->id == COMMAND_ID_exec ? EXEC_DISCARDED : "",
+                 script_busy_error(busy->is_function));
+    pipeline_answer_end(pipeline, staged, reply);
     return true;
 }

@@ -298,6 +298,9 @@ static void watch(struct pipeline *pipeline, struct staged *staged)
         refuse(pipeline, staged, "ERR WATCH inside MULTI is not allowed");
         return;
     }
+    if (UNLIKELY(pipeline->busy.number != 0) && busy_takes(pipeline, staged)) {
+        return;
+    }
     /* From now on no replica that may be behind answers this connection's reads. */
     (void)transaction_of(conn_info(staged->conn));
     if (staged->by_slots && !slots_admit(pipeline, staged)) {

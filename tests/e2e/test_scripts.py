@@ -232,14 +232,17 @@ class Busy(Lone):
             self.assertEqual(later.reply(), b"OK")
             self.assertRegex(says(later.reply()), "^BUSY ")
             self.assertRegex(says(later.reply()), "^EXECABORT .*BUSY ")
-            self.assertEqual(later.call("MULTI"), b"OK")
+            self.assertEqual(later.pipeline([["MULTI"], ["RESET"], ["MULTI"]]),
+                             [b"OK", b"RESET", b"OK"])
             self.assertRegex(says(later.call("INCR", name)), "^BUSY ")
+            self.assertEqual(self.call("WATCH", "half"), b"OK")
             self.assertRegex(says(self.connect().call("SET", "k", "v" * 9000)), "^BUSY .*SCRIPT")
             self.assertRegex(says(self.call("FUNCTION", "KILL")), "^BUSY ")
             self.assertEqual(self.call("SCRIPT", "KILL"), b"OK")
             self.assertRegex(says(runner.reply()), f"killed by user with SCRIPT KILL.*{NOTHING}")
             self.assertEqual(runner.reply(), b"e" * 5000)
             self.assertRegex(says(later.call("EXEC")), "^EXECABORT .*previous errors")
+            self.assertIsNone(self.client.pipeline([["MULTI"], ["SET", "k", 1], ["EXEC"]])[-1])
             self.assertEqual(self.call("EXISTS", "half", "k", name), 0)
         self.assertIn("script_busy", self.server.log())
 
@@ -425,10 +428,14 @@ class ThreeNodes(harness.TestCase):
             await_busy(leader)
             await_busy(other)
             refused = other.pipeline([["MULTI"], ["SET", "half", 1], ["EXEC"]])[-1]
-            self.assertRegex(says(refused), "BUSY ")
+            self.assertRegex(says(refused), "^EXECABORT .*BUSY ")
+            for words in ("SUBSCRIBE c", "PUBLISH c m", "MONITOR", "ACL SETUSER late"):
+                self.assertRegex(says(other.call(*words.split())), "^BUSY ")
+            self.assertEqual(other.call("WATCH", "half"), b"OK")
             self.assertEqual(other.call("SCRIPT", "KILL"), b"OK")
             self.assertRegex(says(runner.reply()), f"killed.*{NOTHING}")
             harness.await_true("it is over", lambda o=other: o.call("EXISTS", "half") == 0)
+            self.assertIsNone(other.pipeline([["MULTI"], ["SET", "half", 1], ["EXEC"]])[-1])
             if elections() == before:
                 return
         self.fail("each long script has caused an election")
