@@ -29,6 +29,10 @@
  *
  *   mark 0 {06S} 7     their records
  *   mark 0 {chunk i n  chunk n, four bytes, of the one with the id i, sixteen
+ *
+ * and the answers that its sessions have no room for (storage/sessions/spill.h):
+ *
+ *   mark 0 {a n        number n, eight bytes
  */
 #pragma once
 
@@ -125,7 +129,15 @@ static inline struct slice database_draft_key(char to[PIECE_KEY_BYTES], uint32_t
     return database_piece_key(to, UINT32_C(1) << 31 | number);
 }
 
-/* Or a draft. */
+static inline struct slice database_answer_key(char to[PIECE_KEY_BYTES], uint64_t number)
+{
+    const char name[] = { '{', 'a' };
+    memcpy(database_mark(to, 0), name, sizeof(name));
+    store_u64(to + PIECE_KEY_BYTES - sizeof(number), number);
+    return slice_make(to, PIECE_KEY_BYTES);
+}
+
+/* Or a draft, or an answer. */
 static inline bool database_is_piece(struct slice key)
 {
     return key.size == PIECE_KEY_BYTES && database_is_catalog(key);
@@ -146,4 +158,9 @@ static inline struct slice database_chunk_key(char to[CHUNK_KEY_BYTES], uint64_t
     store_u64(at + 8, number);
     store_u32(at + 16, chunk);
     return slice_make(to, CHUNK_KEY_BYTES);
+}
+
+static inline bool database_is_answer(struct slice key)
+{
+    return database_is_piece(key) && key.data[DATABASE_MARK_BYTES + 1] == 'a';
 }

@@ -118,6 +118,7 @@ enum {
     SESSIONS_SHARED_BYTES = 2 << 20,   /* ... and more of them while all sessions take less */
     SESSIONS_BYTES_MAX = 3 << 20,      /* all of a partition, encoded: they fit into a snapshot */
     SESSIONS_LONG_BYTES_MAX = 4 << 20, /* long answers beside that: the oldest make way */
+    SESSION_SPILLED_MS = 60000,        /* they are kept as keys then (storage/sessions/spill.h) */
     /* Clients that number their writes (storage/sessions/clients.h). */
     SESSION_KEPT_MS = 15 * 60000,             /* ten minutes are promised; leaders' clocks differ */
     SESSION_CLIENTS_KEPT = 1024,              /* remembered for ever */

@@ -337,7 +337,10 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
     case EFFECT_ADOPT:
         at = read_expiry(at, end, &out->expire_ms);
         at = at == NULL ? NULL : varint_read(at, end, &out->size);
-        return out->size <= INT32_MAX && !database_is_piece(out->key) ? at : NULL;
+        return out->size <= INT32_MAX &&
+                       (!database_is_piece(out->key) || database_is_answer(out->key))
+                   ? at
+                   : NULL;
     case EFFECT_PIECES:
         at = varint_read(at, end, &out->size);
         return out->key.size == 0 && out->size <= UINT32_MAX ? at : NULL;

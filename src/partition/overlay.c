@@ -12,6 +12,7 @@
 #include "io/io.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
+#include "storage/sessions/spill.h"
 
 enum {
     RUN_NS_MAX = 10 * 1000 * 1000, /* then those that have run go ahead of the others */
@@ -44,7 +45,9 @@ uint32_t overlay_home(const struct shard *shard, const struct command *command, 
 /* A node takes an error for the answer while a copy of the request may still be on its way. */
 static bool remembers_failure(const struct overlay_request *request)
 {
-    return request->origin.node != 0 && request->origin.boot != SESSION_CLIENT_BOOT;
+    const struct request_origin *origin = &request->origin; /* a node's first boot is 1, too */
+    return origin->node != 0 &&
+           (origin->boot != SESSION_CLIENT_BOOT || origin->floor != origin->seq);
 }
 
 static void abandon(struct overlay_request *request, const char *answer)
@@ -79,6 +82,20 @@ static bool was_done_before(struct shard *shard, struct overlay_request *request
     }
     struct entry entry = shard_entry_of_origin(shard, request->home, &request->origin);
     return shard_answer_again(shard, &entry, &request->asker, request->command);
+}
+
+/* An answer for a node that no record takes is one more effect. */
+static void spill_answer(struct shard *shard, const struct overlay_request *request)
+{
+    if (LIKELY(request->answer.size <= SESSIONS_LONG_BYTES_MAX) || !remembers_failure(request) ||
+        !feature_is_on(shard->keyspace.cluster_version, FEATURE_LONG_ANSWERS)) {
+        return;
+    }
+    char room[PIECE_KEY_BYTES];
+    struct slice name = spill_key(room, request->origin.node, request->origin.seq);
+    struct effects_key key = { name, keyspace_hash(&shard->keyspace, name), request->home };
+    effects_put(&shard->effects, key, buffer_slice(&request->answer),
+                shard->now_ms + SESSION_SPILLED_MS, /* raw= */ true);
 }
 
 /* False: it is abandoned, and has changed the overlay. */
@@ -126,6 +143,9 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
         effects->versions.size = 0;
     }
     effects->is_abandoned = effects->is_outside = false;
+    if (!request->is_abandoned) {
+        spill_answer(shard, request);
+    }
     return !request->is_abandoned || !has_changed || MUTANT(MUT_ABANDONED_STAYS);
 }
 

@@ -25,6 +25,7 @@
 #include "partition/settled.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
+#include "storage/sessions/spill.h"
 #include "storage/snapshot/snapshot.h"
 
 enum {
@@ -269,6 +270,10 @@ bool shard_answer_again(struct shard *shard, const struct entry *entry, const st
     struct slice answer = { 0 };
     switch (sessions_look_entry(&shard->sessions[entry->group], entry, &answer)) {
     case SESSION_DONE:
+        if (UNLIKELY(slice_equal(answer, slice_from(SESSION_REPLY_TOO_LARGE)))) {
+            (void)spill_find(shard->keyspace.partitions[entry->group], entry->origin_node,
+                             entry->origin_seq, &answer);
+        }
         answer_replay(&shard->answers, asker, command, answer, 0);
         return true;
     case SESSION_STALE:
@@ -307,7 +312,8 @@ static bool apply_once(struct shard *shard, const struct shard_stage *stage,
     bool is_good = run_write(shard, stage, &capture);
     reply_end(&capture);
     struct slice answer = buffer_slice(&shard->captured);
-    sessions_note_entry(&shard->sessions[entry->group], entry, answer);
+    sessions_note_entry(&shard->sessions[entry->group], shard->keyspace.partitions[entry->group],
+                        entry, answer);
     /* SET ... NX, EXEC behind WATCH: no new version. */
     bool is_refused =
         slice_equal(answer, slice_from("_\r\n")) || slice_equal(answer, slice_from("*-1\r\n"));

@@ -3,6 +3,7 @@
 
 import cluster
 import harness
+import wire
 
 JOB = "".join(f"{i:07} " for i in range(40000))
 
@@ -14,6 +15,35 @@ class Repetitions(harness.TestCase):
     def test_a_script_outlives_the_leader(self):
         body = "return redis.call('RPOPLPUSH', 'jobs', 'taken')"
         self.check_popping("EVAL", body, 0)
+
+    def test_answers_of_any_size_outlive_the_leader_and_go_when_they_have_arrived(self):
+        small = [bytes([number]) * (1 << 20) for number in range(6)]
+        large = [bytes([number]) * (5 << 20) for number in range(3)]
+        both = "return {redis.call('LPOP', 'jobs'), redis.call('LPOP', 'jobs')}"
+        with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes",
+                             "--request-timeout", "60000", is_steady=True) as nodes:
+            leader = nodes.leader_of("jobs")
+            asked, third = (node for node in nodes.nodes if node is not leader)
+
+            def held():
+                info = third.command("INFO", "memory")
+                return int(info.split("used_memory_dataset:")[1].split()[0])
+
+            with wire.Client(asked.port) as worker:
+                for job in small + large:
+                    worker.call("RPUSH", "jobs", job)
+                leader.command("FAULT", "PARTITION", f"n{asked.number}", "OUT")
+                worker.send(wire.encode("LPOP", "jobs") * 7 + wire.encode("EVAL", both, 1, "jobs"))
+                cluster.await_true("all are popped", lambda: third.command("EXISTS", "jobs") == 0)
+                self.assertEqual(third.command("DBSIZE"), 0)
+                leader.kill()
+                for job in [*small, large[0], large[1:]]:
+                    answer = worker.reply()
+                    self.assertTrue(answer == job, str(answer)[:100])
+                self.assertGreater(held(), 15 << 20)
+                worker.call("DEL", "jobs")
+                worker.call("DEL", "jobs")
+                cluster.await_true("they are gone", lambda: held() < 1 << 20, within_s=20)
 
     def check_popping(self, *request):
         with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes",

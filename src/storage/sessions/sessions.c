@@ -24,6 +24,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/varint.h"
+#include "storage/sessions/spill.h"
 #include "storage/wal/entry.h"
 
 enum {
@@ -66,7 +67,8 @@ _Static_assert(SESSION_COST + SESSION_RESULTS_MAX * RESULT_COST + SESSION_BYTES_
                    SESSIONS_BYTES_MAX / 2,
                "one session never fills everything");
 
-static void note(struct sessions *sessions, const struct entry *entry, struct slice reply);
+static void note(struct sessions *sessions, struct kv *kv, const struct entry *entry,
+                 struct slice reply);
 static uint32_t session_place(const struct sessions *sessions, uint64_t node);
 static struct session *session_open(struct sessions *sessions, uint64_t node, uint64_t boot);
 static struct session *session_insert(struct sessions *sessions, uint32_t at);
@@ -125,13 +127,15 @@ enum session_answer sessions_look_entry(const struct sessions *sessions, const s
     return as_node == SESSION_NEW ? as_client : as_node;
 }
 
-void sessions_note_entry(struct sessions *sessions, const struct entry *entry, struct slice reply)
+void sessions_note_entry(struct sessions *sessions, struct kv *kv, const struct entry *entry,
+                         struct slice reply)
 {
     struct client_write write;
     if (client_write_of(entry, &write)) {
         clients_note(&sessions->clients, &write, reply);
     } else {
-        note(sessions, entry, reply);
+        note(sessions, feature_is_on(entry->cluster_version, FEATURE_LONG_ANSWERS) ? kv : NULL,
+             entry, reply);
     }
 }
 
@@ -166,8 +170,9 @@ enum session_answer sessions_look(const struct sessions *sessions, uint64_t node
     return SESSION_DONE;
 }
 
-/* Forgets long answers until there is room for one of this size. */
-static void long_make_room(struct sessions *sessions, size_t size)
+/* Spills long answers until there is room for one of this size. */
+static void long_make_room(struct sessions *sessions, struct kv *kv, const struct entry *entry,
+                           size_t size)
 {
     while (sessions->long_bytes + size > SESSIONS_LONG_BYTES_MAX) {
         struct session *oldest = NULL;
@@ -181,18 +186,22 @@ static void long_make_room(struct sessions *sessions, size_t size)
         struct session_result *result = &oldest->results[oldest->first];
         for (; oldest->long_bytes > 0 && sessions->long_bytes + size > SESSIONS_LONG_BYTES_MAX;
              result++) {
-            if (result->size > SESSION_REPLY_BYTES_MAX) {
-                result_forget(sessions, oldest, result);
+            if (result->size <= SESSION_REPLY_BYTES_MAX || result->size == SIZE_TOO_LARGE) {
+                continue;
             }
+            if (kv != NULL) {
+                spill_put(kv, entry, oldest->node, result->seq, result_reply(result));
+            }
+            result_forget(sessions, oldest, result);
         }
     }
 }
 
 /* Whether an answer of this size is kept; then there is room for it. */
-static bool room_take(struct sessions *sessions, const struct session *session, size_t size,
-                      uint8_t cluster_version)
+static bool room_take(struct sessions *sessions, struct kv *kv, const struct session *session,
+                      const struct entry *entry, size_t size)
 {
-    bool is_whole = feature_is_on(cluster_version, FEATURE_LONG_ANSWERS);
+    bool is_whole = feature_is_on(entry->cluster_version, FEATURE_LONG_ANSWERS);
     if (LIKELY(size <= SESSION_REPLY_BYTES_MAX)) {
         return session->bytes + size <= SESSION_BYTES_MAX ||
                (is_whole && sessions->bytes + size <= SESSIONS_SHARED_BYTES);
@@ -200,8 +209,19 @@ static bool room_take(struct sessions *sessions, const struct session *session, 
     if (!is_whole || size > SESSIONS_LONG_BYTES_MAX) {
         return false;
     }
-    long_make_room(sessions, size);
+    long_make_room(sessions, kv, entry, size);
     return true;
+}
+
+/* An entry with effects brings such an answer as one of them, and says only that it is large. */
+static void spilled_settle(struct kv *kv, const struct session *session, uint64_t floor)
+{
+    for (uint32_t at = session->first;
+         at < session->first + session->count && session->results[at].seq < floor; at++) {
+        if (UNLIKELY(result_reply(&session->results[at]).size == strlen(SESSION_REPLY_TOO_LARGE))) {
+            spill_drop(kv, session->node, session->results[at].seq);
+        }
+    }
 }
 
 void sessions_note(struct sessions *sessions, uint64_t index, uint64_t node, uint64_t boot,
@@ -212,10 +232,11 @@ void sessions_note(struct sessions *sessions, uint64_t index, uint64_t node, uin
                            .origin_boot = boot,
                            .origin_seq = seq,
                            .origin_floor = floor };
-    note(sessions, &entry, reply);
+    note(sessions, NULL, &entry, reply);
 }
 
-static void note(struct sessions *sessions, const struct entry *entry, struct slice reply)
+static void note(struct sessions *sessions, struct kv *kv, const struct entry *entry,
+                 struct slice reply)
 {
     uint64_t seq = entry->origin_seq;
     struct slice known;
@@ -224,8 +245,14 @@ static void note(struct sessions *sessions, const struct entry *entry, struct sl
            SESSION_NEW);
     struct session *session = session_open(sessions, entry->origin_node, entry->origin_boot);
     session->index = entry->index;
+    if (kv != NULL) {
+        spilled_settle(kv, session, entry->origin_floor);
+    }
     session_settle(sessions, session, entry->origin_floor);
-    bool is_kept = room_take(sessions, session, reply.size, entry->cluster_version);
+    bool is_kept = room_take(sessions, kv, session, entry, reply.size);
+    if (UNLIKELY(!is_kept) && kv != NULL) {
+        spill_put(kv, entry, session->node, seq, reply);
+    }
     uint32_t size = is_kept ? (uint32_t)reply.size : SIZE_TOO_LARGE;
     result_insert(sessions, session, seq, size, reply.data);
     if (session->count > SESSION_RESULTS_MAX) {

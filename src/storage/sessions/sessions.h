@@ -24,6 +24,7 @@
  *   - Long answers (a job that was popped) have their own room, from FEATURE_LONG_ANSWERS on.
  *     When it is full, those make way that have most likely arrived: of the sender that has been
  *     silent longest, and with the lowest numbers.
+ *   - From that version on, what is too large or makes way is kept in the partition (spill.h).
  *   - When there are too many sessions, or they are too large together, the one goes whose last
  *     write is the most log entries ago.  Only then could a repetition run twice: a sender gives up
  *     repeating (seconds) long before SESSIONS_MAX others have written for the first time.
@@ -45,6 +46,8 @@
 
 #define SESSION_REPLY_TOO_LARGE                                                                    \
     "-UNKNOWN this write was carried out before, and its answer was too large to keep\r\n"
+
+struct kv;
 
 /* Of one partition.  Zeroed: empty, and takes no memory beyond this. */
 struct sessions {
@@ -68,8 +71,10 @@ size_t sessions_memory(const struct sessions *sessions);
 MUST_USE enum session_answer sessions_look_entry(const struct sessions *sessions,
                                                  const struct entry *entry,
                                                  struct slice *out_reply);
-/* It was run and answered `reply` (RESP3 bytes, copied).  Only after SESSION_NEW. */
-void sessions_note_entry(struct sessions *sessions, const struct entry *entry, struct slice reply);
+/* It was run and answered `reply` (RESP3 bytes, copied).  Only after SESSION_NEW.  `kv` is the
+ * partition's; with NULL answers that make way are lost. */
+void sessions_note_entry(struct sessions *sessions, struct kv *kv, const struct entry *entry,
+                         struct slice reply);
 
 /* The same two for a node's write, without FEATURE_LONG_ANSWERS. */
 MUST_USE enum session_answer sessions_look(const struct sessions *sessions, uint64_t node,

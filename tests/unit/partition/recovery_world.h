@@ -308,7 +308,7 @@ static inline void reference_apply(struct reference *reference, const struct ent
     } else if (entry->kind == ENTRY_EFFECT && is_new) {
         CHECK(effects_apply(reference->kv, entry->body, entry->index));
         if ((entry->flags & ENTRY_HAS_ORIGIN) != 0) {
-            sessions_note_entry(&reference->sessions, entry, slice_from("+OK\r\n"));
+            sessions_note_entry(&reference->sessions, NULL, entry, slice_from("+OK\r\n"));
         }
     }
     reference->members.index = entry->index;

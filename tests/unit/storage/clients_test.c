@@ -330,7 +330,7 @@ TEST(a_repetition_is_known_whoever_logged_the_first)
     struct slice answer = { 0 };
     struct entry entry = entry_make_before(5);
     CHECK_EQ(sessions_look_entry(&sessions, &entry, &answer), SESSION_NEW);
-    sessions_note_entry(&sessions, &entry, slice_from(":5\r\n"));
+    sessions_note_entry(&sessions, NULL, &entry, slice_from(":5\r\n"));
     struct buffer bytes = { 0 };
     sessions_encode(&sessions, &bytes);
     CHECK_EQ(bytes.data[0], 1); /* programs of before read that */
@@ -341,7 +341,7 @@ TEST(a_repetition_is_known_whoever_logged_the_first)
     CHECK_EQ(sessions_look_entry(&sessions, &entry, &answer), SESSION_STALE);
     entry = entry_make(6, "INCR k");
     CHECK_EQ(sessions_look_entry(&sessions, &entry, &answer), SESSION_NEW);
-    sessions_note_entry(&sessions, &entry, slice_from(":6\r\n"));
+    sessions_note_entry(&sessions, NULL, &entry, slice_from(":6\r\n"));
     again = entry_make_before(6);
     CHECK_EQ(sessions_look_entry(&sessions, &again, &answer), SESSION_DONE);
     again = entry_make(6, "DEL k");

@@ -525,8 +525,8 @@ static void long_note(struct long_world *world, uint64_t sender, uint64_t seq, s
     CHECK(sessions_decode(&loaded, buffer_slice(&bytes)));
     world->index++;
     struct entry entry = long_entry(world, sender, seq);
-    sessions_note_entry(&world->sessions, &entry, slice_make(world->bytes + seq % 64, size));
-    sessions_note_entry(&loaded, &entry, slice_make(world->bytes + seq % 64, size));
+    sessions_note_entry(&world->sessions, NULL, &entry, slice_make(world->bytes + seq % 64, size));
+    sessions_note_entry(&loaded, NULL, &entry, slice_make(world->bytes + seq % 64, size));
     CHECK_EQ(sessions_digest(&loaded), sessions_digest(&world->sessions));
     sessions_deinit(&loaded);
     buffer_free(&bytes);
