@@ -16,7 +16,8 @@
  * a key that has no expiry by then.  All others are applied unconditionally.
  * An ANSWER (no key, varint size, a reply in RESP3) stands first, in the one entry that names the
  * request's origin: what the partition's session is to remember.  MESSAGES (no key, varint size,
- * events as push/push.h has them) stands last in the last part, and changes nothing.
+ * events as push/push.h has them) stands last in the last part, and changes nothing.  Others,
+ * between the keys, name their writers.
  *
  * CLEAR empties the partition.  Right behind a DELETE of the mark of database 0, which is no key
  * (base/database.h), it spares the other databases; programs without databases take both words.
@@ -52,6 +53,23 @@
 
 struct remote;
 
+/* Some of the requests with these numbers, for NOLOOP (push/push.h); zeros: anybody. */
+struct writer {
+    uint64_t origin, first, last;
+};
+
+static inline bool writer_equal(struct writer one, struct writer other)
+{
+    return one.origin == other.origin && one.first == other.first && one.last == other.last;
+}
+
+static inline struct writer writer_join(struct writer one, struct writer other)
+{
+    one.first = other.first < one.first ? other.first : one.first;
+    one.last = other.last > one.last ? other.last : one.last;
+    return one.origin == other.origin ? one : (struct writer){ 0 };
+}
+
 /* Begins with `keyspace` alone. */
 struct effects {
     const struct keyspace *keyspace; /* what was there; borrowed */
@@ -60,9 +78,10 @@ struct effects {
     } range;                   /* the partitions that may be looked at or changed */
     struct remote *remote;     /* borrowed: where the keys really are (overlay/remote.h); or NULL */
     bool is_outside;           /* another one was asked for: nothing of this may be logged */
-    bool is_abandoned; /* set by the command: its reply counts, what it did is to be dropped */
-    bool is_too_large; /* more than effects_bytes_max: further puts are left out */
-    uint64_t steps;    /* numbers what was done */
+    bool is_abandoned;    /* set by the command: its reply counts, what it did is to be dropped */
+    bool is_too_large;    /* more than effects_bytes_max: further puts are left out */
+    uint64_t steps;       /* numbers what was done */
+    struct writer writer; /* of what is done now */
     struct overlay *overlay; /* owned; NULL until something is */
     struct buffer messages;  /* owned: what was published, in order (push/push.h) */
     struct spool *spool;     /* set by who runs a command: where its arguments lie; or NULL */

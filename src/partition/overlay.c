@@ -9,6 +9,7 @@
 #include "base/mutant.h"
 #include "command/calls.h"
 #include "command/command_table.h"
+#include "command/push/push.h"
 #include "io/io.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
@@ -120,6 +121,8 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
     };
     uint64_t start_ns = io_clock_ns(shard->io);
     effects->spool = request->spool;
+    effects->writer = push_writer(shard->keyspace.push, asker_conn(&request->asker),
+                                  request->origin.node, request->origin.seq);
     effects->fills_versions = true;
     run_sealed(&shard->standby, &ctx);
     meter_one(shard->meter, request->command, request->argv, request->argc,

@@ -295,7 +295,7 @@ static void answer_take(struct answer_taker *taker, struct slice resp)
     lookup->pipeline->lookups = lookup;
 }
 
-static void lookup_begin(struct pipeline *pipeline, struct staged *staged, bool is_far)
+static struct lookup *lookup_new(struct pipeline *pipeline, struct staged *staged)
 {
     struct lookup *lookup = mem_alloc(sizeof(*lookup));
     *lookup = (struct lookup){
@@ -304,12 +304,23 @@ static void lookup_begin(struct pipeline *pipeline, struct staged *staged, bool 
         .conn = staged->conn,
         .late = pipeline_late(pipeline, staged),
         .by_slots = staged->by_slots,
-        .is_far = is_far,
     };
     lookup->late->consistency = (uint8_t)staged->consistency;
     lookup->late->origin_node = staged->origin_node;
     lookup->late->origin_seq = staged->origin_seq;
     conn_info(staged->conn)->selecting++;
+    return lookup;
+}
+
+struct asker catalog_put_off(struct pipeline *pipeline, struct staged *staged)
+{
+    return (struct asker){ .kind = ASKER_TAKER, .taker = &lookup_new(pipeline, staged)->taker };
+}
+
+static void lookup_begin(struct pipeline *pipeline, struct staged *staged, bool is_far)
+{
+    struct lookup *lookup = lookup_new(pipeline, staged);
+    lookup->is_far = is_far;
     struct words words;
     struct call call;
     words_begin(&words, &pipeline->arena, "exec");

@@ -14,16 +14,32 @@
 #include "command/admin/host.h"
 #include "command/calls.h"
 #include "command/command_table.h"
+#include "command/push/tracking.h"
+#include "network/server/transaction.h"
 
 static bool looks_at_all(const struct command *command)
 {
     return (command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0;
 }
 
-/* Whose rules hold for what a script calls (command/script/caller.h); "": it may do everything. */
-static const char *user_name(const struct pipeline *pipeline, struct conn *conn)
+/* What a script needs to know of who sent it (command/script/caller.h); empty: nothing.  A user who
+ * may do everything may have lost that when its transaction runs. */
+static struct slice caller_of(struct pipeline *pipeline, const struct staged *staged)
 {
-    return conn_is_checked(conn) ? acl_user_of(pipeline->host->acl, conn_info(conn))->name : "";
+    struct conn_info *info = conn_info(staged->conn);
+    bool is_named = info->is_checked || transaction_is_open(info);
+    if ((!is_named && info->subscriber == NULL) ||
+        ((staged->command->flags & COMMAND_SCRIPT) == 0 &&
+         staged->command->id != COMMAND_ID_exec)) {
+        return slice_from("");
+    }
+    struct slice user = slice_from(is_named ? acl_user_of(pipeline->host->acl, info)->name : "");
+    char *bytes = arena_alloc(&pipeline->names, 1 + TRACKER_BYTES + user.size);
+    /* The repetition of a numbered request has to be the same request. */
+    size_t size = staged->origin_node == 0 ? tracking_name_tracker(info->subscriber, bytes + 1) : 0;
+    bytes[0] = (char)size;
+    memcpy(bytes + 1 + size, user.data, user.size);
+    return slice_make(bytes, size + user.size > 0 ? 1 + size + user.size : 0);
 }
 
 /* True when nothing has to change in database 0. */
@@ -33,7 +49,9 @@ __attribute__((noinline)) static bool stays(const struct staged *staged)
     if (command->id == COMMAND_ID_exec) {
         return staged->argc == 1;
     }
-    if ((command->flags & COMMAND_SCRIPT) != 0 && conn_is_checked(staged->conn)) {
+    const struct conn_info *info = conn_info(staged->conn);
+    if ((command->flags & COMMAND_SCRIPT) != 0 &&
+        (info->is_checked || info->subscriber != NULL || transaction_is_open(info))) {
         return false;
     }
     for (struct key_walk walk = { 0 };
@@ -52,16 +70,16 @@ static void mark_key(struct arena *arena, uint32_t database, struct slice *key)
 
 /* Adds what command_scope reads, if it has to be there. */
 static uint32_t add_scope(struct arena *arena, const struct command *command, uint32_t database,
-                          const char *user, uint32_t argc, struct slice *argv)
+                          struct slice caller, uint32_t argc, struct slice *argv)
 {
-    size_t name_size = (command->flags & COMMAND_SCRIPT) != 0 ? strlen(user) : 0;
+    size_t caller_size = (command->flags & COMMAND_SCRIPT) != 0 ? caller.size : 0;
     if (!looks_at_all(command) ||
-        (name_size == 0 && !database_must_mark(database, argv[argc - 1]))) {
+        (caller_size == 0 && !database_must_mark(database, argv[argc - 1]))) {
         return argc;
     }
-    char *mark = arena_alloc(arena, DATABASE_MARK_BYTES + name_size);
-    memcpy(database_mark(mark, database), user, name_size);
-    argv[argc] = slice_make(mark, DATABASE_MARK_BYTES + name_size);
+    char *mark = arena_alloc(arena, DATABASE_MARK_BYTES + caller_size);
+    memcpy(database_mark(mark, database), caller.data, caller_size);
+    argv[argc] = slice_make(mark, DATABASE_MARK_BYTES + caller_size);
     return argc + 1;
 }
 
@@ -79,7 +97,7 @@ bool database_selected(const struct command *command, uint32_t argc, const struc
 
 /* EXEC with its calls; what is malformed stays, and is refused later. */
 __attribute__((noinline)) static void enter_calls(struct arena *arena, struct staged *staged,
-                                                  uint32_t database, const char *user)
+                                                  uint32_t database, struct slice caller)
 {
     struct slice *argv = arena_alloc(arena, 2 * staged->argc * sizeof(*argv));
     uint32_t argc = 1;
@@ -96,7 +114,7 @@ __attribute__((noinline)) static void enter_calls(struct arena *arena, struct st
             mark_key(arena, database, &to[walk.at]);
         }
         if (call.command != NULL) {
-            size = add_scope(arena, call.command, database, user, size, to);
+            size = add_scope(arena, call.command, database, caller, size, to);
         }
         if (size > call.argc) {
             char *text = arena_alloc(arena, TEXT_I64_BYTES_MAX);
@@ -112,7 +130,7 @@ __attribute__((noinline)) static void enter_calls(struct arena *arena, struct st
 }
 
 __attribute__((noinline)) static void enter_one(struct arena *arena, struct staged *staged,
-                                                uint32_t database, const char *user)
+                                                uint32_t database, struct slice caller)
 {
     struct slice *argv = arena_alloc(arena, (staged->argc + 1) * sizeof(*argv));
     memcpy(argv, staged->argv, staged->argc * sizeof(*argv));
@@ -120,7 +138,7 @@ __attribute__((noinline)) static void enter_one(struct arena *arena, struct stag
          command_key_next(staged->command, staged->argc, staged->argv, &walk);) {
         mark_key(arena, database, &argv[walk.at]);
     }
-    staged->argc = add_scope(arena, staged->command, database, user, staged->argc, argv);
+    staged->argc = add_scope(arena, staged->command, database, caller, staged->argc, argv);
     staged->argv = argv;
 }
 
@@ -141,8 +159,8 @@ void database_enter(struct pipeline *pipeline, struct staged *staged)
         return;
     }
     if (staged->command->id == COMMAND_ID_exec) {
-        enter_calls(&pipeline->names, staged, database, user_name(pipeline, staged->conn));
+        enter_calls(&pipeline->names, staged, database, caller_of(pipeline, staged));
     } else {
-        enter_one(&pipeline->names, staged, database, user_name(pipeline, staged->conn));
+        enter_one(&pipeline->names, staged, database, caller_of(pipeline, staged));
     }
 }

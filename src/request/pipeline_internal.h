@@ -193,6 +193,8 @@ static inline bool catalog_takes(struct pipeline *pipeline, struct staged *stage
 bool catalog_is_missed(const struct pipeline *pipeline, const struct staged *staged);
 void catalog_attach_own(struct pipeline *pipeline, struct staged *staged);
 
+/* The request goes to pipeline_run again when this asker has been answered. */
+struct asker catalog_put_off(struct pipeline *pipeline, struct staged *staged);
 bool catalog_has_work(const struct pipeline *pipeline);
 void catalog_resume(struct pipeline *pipeline);
 void catalog_free(struct pipeline *pipeline);

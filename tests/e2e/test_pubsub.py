@@ -143,6 +143,13 @@ NOLOOP = """
     A MGET k1 k2
     A SET k1 1
     B SET k2 1
+    B RESET
+    A MGET k1 {k1}
+    A EVAL redis.call('SET','k1',2);redis.call('SET','{k1}',2) 1 k1
+    A MGET k1 {k1}
+    A RENAME k1 {k1}
+    A MGET k1 k2
+    A MSET k1 3 {k1} 3
 """
 
 
@@ -201,6 +208,33 @@ class Case(harness.TestCase):
     def assert_closed(self, client):
         self.assertEqual(client.rest(), b"")
 
+    def check_subscribing_in_a_transaction(self, nodes):
+        for number, node in enumerate(nodes):
+            client, name = self.connect(node), b"inside%d" % number
+            self.assertEqual(client.pipeline([("MULTI",), ("SUBSCRIBE", name, "b"), ("GET", name),
+                                              ("PUBLISH", name, "own"), ("EXEC",)])[-1],
+                             [[b"subscribe", name, 1], None, 1])
+            self.assertEqual(self.connect(nodes[number - 1]).call("PUBLISH", name, "next"), 1)
+            self.assertEqual(client.messages(3), [2, b"own", b"next"])
+            client = self.connect(node, resp=3)
+            client.call("SUBSCRIBE", "left")
+            self.assertEqual(client.pipeline([("MULTI",), ("UNSUBSCRIBE",), ("PUBLISH", "left", 1),
+                                              ("EXEC",)])[-1], [[b"unsubscribe", b"left", 0], 0])
+
+    def check_what_scripts_read(self, nodes):
+        """Redis 7.0 tracks the declared keys instead."""
+        for number, node in enumerate(nodes):
+            client, writer = self.connect(node, resp=3), self.connect(nodes[number - 1])
+            keys = [b"{s}%d%s" % (number, name) for name in (b"named", b"exempt", b"a", b"b")]
+            script = ("return redis.call('GET', ARGV[1])", 1, keys[0])
+            client.pipeline([("CLIENT", "TRACKING", "on", "OPTOUT"), ("EVAL", *script, keys[2]),
+                             ("CLIENT", "CACHING", "no"), ("EVAL", *script, keys[1]),
+                             ("MULTI",), ("EVAL_RO", *script, keys[3]), ("EXEC",)])
+            for key in keys:
+                writer.call("SET", key, 1)
+            self.assertEqual(client.messages(2), [[key] for key in keys[2:]])
+            client.call("RESET")
+
     def check_order(self, nodes):
         """Messages of transactions and plain ones, pipelined through each node."""
         subscribers = [self.subscriber(node, "order") for node in nodes]
@@ -230,6 +264,12 @@ class Alone(Case):
 
     def test_order(self):
         self.check_order([self.server])
+
+    def test_subscribing_in_a_transaction(self):
+        self.check_subscribing_in_a_transaction([self.server])
+
+    def test_what_scripts_read_is_tracked(self):
+        self.check_what_scripts_read([self.server])
 
     def test_json(self):
         with socket.create_connection(("127.0.0.1", self.server.port), harness.WAIT_S) as lines:
@@ -390,6 +430,47 @@ class Together(Case):
             self.assertEqual(node.command("ONCE", "me", 1, "PUBLISH", "once", "m"), 1)
         self.nodes[1].command("ONCE", "me", 2, "PUBLISH", "once", "end")
         self.assertEqual(subscriber.messages(2), [b"m", b"end"])
+
+    def test_subscribing_in_a_transaction(self):
+        self.check_subscribing_in_a_transaction(self.nodes)
+
+    def test_what_scripts_read_is_tracked(self):
+        self.check_what_scripts_read(self.nodes)
+
+    def test_invalidations_are_redirected_to_another_node(self):
+        target, client = self.connect(self.nodes[0]), self.connect(self.nodes[1], resp=3)
+        number = target.call("CLIENT", "ID")
+        target.call("SUBSCRIBE", "__redis__:invalidate")
+        self.assertRegex(client.call("CLIENT", "TRACKING", "on", "REDIRECT", 1 << 60).args[0],
+                         "does not exist")
+        self.assertEqual(client.call("CLIENT", "TRACKING", "on", "REDIRECT", number), b"OK")
+        client.call("MGET", "r1", "r2")
+        self.nodes[2].command("SET", "r1", 1)
+        self.assertEqual(target.reply(), [b"message", b"__redis__:invalidate", [b"r1"]])
+        self.assertEqual(self.nodes[0].command("CLIENT", "KILL", "ID", number), 1)
+        self.nodes[2].command("SET", "r2", 1)
+        self.assertEqual(client.reply(), (b"tracking-redir-broken", number))
+
+    def test_noloop_spares_the_own_writes_of_a_commit_and_no_others(self):
+        write = "redis.call('INCR', KEYS[1])"
+        for number, node in enumerate(self.nodes):
+            own, other = self.connect(node, resp=3), self.connect(self.nodes[number - 1])
+            prefix = "{loop}%d" % number
+            own.call("CLIENT", "TRACKING", "on", "BCAST", "PREFIX", prefix, "NOLOOP")
+            other.send(b"".join(wire.encode("EVAL", write, 1, f"{prefix}other{at}")
+                                for at in range(50)))
+            own.send(b"".join(wire.encode("EVAL", write, 1, f"{prefix}own") for _ in range(50))
+                     + wire.encode("ONCE", prefix, 1, "INCR", f"{prefix}own"))
+            told, value = set(), None
+            while value != 51:
+                value = own.reply()
+                told.update(value[1] if isinstance(value, tuple) else ())
+            for _ in range(50):
+                other.reply()
+            other.call("SET", f"{prefix}other50", 1)
+            while f"{prefix}other50".encode() not in told:
+                told.update(own.reply()[1])
+            self.assertEqual(told, {f"{prefix}other{at}".encode() for at in range(51)})
 
     def test_a_large_message(self):
         subscriber = self.subscriber(self.nodes[0], "large")

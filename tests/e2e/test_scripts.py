@@ -341,6 +341,16 @@ class Requests(Lone):
         check_users(self, self.client, self.connect())
         self.assertIn(b"lua", self.call("ACL", "LOG")[-1])
 
+    def test_a_script_has_the_rights_that_its_user_has_when_it_runs(self):
+        script = ("EVAL", "return redis.call('SET', 'guarded', 1)", 0)
+        with harness.Server() as server, wire.Client(server.port) as client:
+            client.pipeline([["MULTI"], script])
+            server.command("ACL", "SETUSER", "default", "resetkeys", "~open*")
+            self.assertIn("ACL failure", says(client.call("EXEC")[0]))
+            server.command("ACL", "SETUSER", "{odd}", "on", "nopass", "+@all", "~open*")
+            client.call("AUTH", "{odd}", "x")
+            self.assertIn("ACL failure", says(client.call(*script)))
+
     def test_ways_in(self):
         check_ways_in(self, self.server.port)
 

@@ -217,6 +217,7 @@ static struct note *note_new(struct effects *effects, struct layer *layer, struc
         .hash = key.hash,
         .stored = stored,
         .origin = is_origin ? stored : NULL,
+        .writer = effects->writer,
         .partition = key.partition,
     };
     *(layer->last == 0 ? &layer->first : &note_at(overlay, layer->last)->next) = overlay->count;
@@ -242,6 +243,9 @@ static struct writing write_begin(struct effects *effects, struct effects_key ke
         layer->kv = kv_new_overlay(effects->overlay->trees);
     }
     struct note *note = note_find(effects->overlay, key.name, key.hash);
+    if (note != NULL) {
+        note->writer = writer_join(note->writer, effects->writer);
+    }
     return (struct writing){
         .note = note != NULL ? note : note_new(effects, layer, key),
         .kv = layer->kv,

@@ -27,6 +27,7 @@ struct note {
     const struct kv_entry *stored; /* the keyspace's, whatever its expiry and seal; or NULL */
     const struct kv_entry *origin; /* the partition's entry that its value is most like; or NULL */
     uint64_t bytes;                /* that it takes and does not share, trees aside */
+    struct writer writer;          /* of all its changes */
     uint32_t partition;
     uint32_t next;   /* of the same partition: its place plus one; 0: none */
     bool is_touched; /* WATCH sees it: more than the groups of a stream has changed */

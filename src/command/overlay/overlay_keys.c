@@ -152,6 +152,7 @@ static void clear(struct effects *effects, uint32_t partition, uint32_t database
          note = note_at(overlay, note->next)) {
         if ((databases >> database_of(note->key) & 1) != 0) {
             note_delete(overlay, note);
+            note->writer = (struct writer){ 0 };
         }
     }
 }

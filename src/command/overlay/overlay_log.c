@@ -16,6 +16,7 @@
 #include "base/varint.h"
 #include "command/effect_internal.h"
 #include "command/overlay/drafts.h"
+#include "command/push/push.h"
 #include "storage/collections/items_change.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_block.h"
@@ -292,6 +293,14 @@ static void log_key(struct logging *logging, const struct layer *layer, const st
     }
 }
 
+static void log_writer(struct buffer *body, struct writer writer)
+{
+    struct buffer event = { 0 };
+    event_append_writer(&event, writer);
+    effect_append_messages(body, buffer_slice(&event));
+    buffer_free(&event);
+}
+
 static void log_partition(struct logging *logging, uint32_t partition)
 {
     struct effects *effects = logging->effects;
@@ -310,8 +319,13 @@ static void log_partition(struct logging *logging, uint32_t partition)
     if (clears) {
         log_clears(logging, layer, kv);
     }
+    struct writer writer = { 0 };
     for (const struct note *note = note_at(overlay, layer->first);
          note != NULL && !effects->is_too_large; note = note_at(overlay, note->next)) {
+        if (UNLIKELY(!writer_equal(note->writer, writer))) {
+            writer = note->writer;
+            log_writer(logging->body, writer);
+        }
         log_key(logging, layer, note);
     }
     effects->is_too_large |= logging->body->size > logging->room;

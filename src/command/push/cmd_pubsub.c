@@ -2,7 +2,8 @@
  * cmd_pubsub.c — SUBSCRIBE and its relatives, PUBLISH, PUBSUB.
  *
  * Those that subscribe confirm each channel with a push, and reply OK to the pipeline, which holds
- * the pushes back until all nodes know (request/push/pipeline_push.c).
+ * the pushes back until all nodes know (request/push/pipeline_push.c).  In a transaction the first
+ * confirmation is the reply, and the others follow that of EXEC.
  *
  * Read next: push.h.
  */
@@ -25,12 +26,13 @@ struct confirmation {
     const char *command;
     const struct slice *name; /* NULL: there was nothing to end */
     uint32_t count;
+    bool is_reply;
 };
 
 static void confirmation_write(struct reply *reply, const void *what)
 {
     const struct confirmation *confirmation = what;
-    reply_push(reply, 3);
+    (confirmation->is_reply ? reply_array : reply_push)(reply, 3);
     reply_text(reply, confirmation->command);
     if (confirmation->name != NULL) {
         reply_bulk(reply, *confirmation->name);
@@ -41,16 +43,25 @@ static void confirmation_write(struct reply *reply, const void *what)
 }
 
 /* `ending`: of its subscriptions, so many are about to end. */
-static void confirm(const struct command_ctx *ctx, const struct subscriber *subscriber,
+static void confirm(const struct command_ctx *ctx, struct subscriber *subscriber,
                     const struct slice *name, uint32_t ending)
 {
     const uint32_t *counts = subscriber->counts;
     uint32_t count = kind_of(ctx->command) == TOPIC_SHARD_CHANNEL
                          ? counts[TOPIC_SHARD_CHANNEL]
                          : counts[TOPIC_CHANNEL] + counts[TOPIC_PATTERN];
-    struct confirmation confirmation = { ctx->command->name, name, count - ending };
-    push_send(subscriber,
-              &(struct push_value){ .write = confirmation_write, .what = &confirmation });
+    bool is_alone = subscriber->push->is_subscribing;
+    struct confirmation confirmation = { ctx->command->name, name, count - ending,
+                                         .is_reply = !is_alone && ctx->reply->owed > 0 };
+    struct push_value value = { .write = confirmation_write, .what = &confirmation };
+    subscriber->is_unconfirmed |= !is_alone;
+    if (is_alone) {
+        push_send(subscriber, &value);
+    } else if (confirmation.is_reply) {
+        confirmation_write(ctx->reply, &confirmation);
+    } else {
+        buffer_append_slice(&subscriber->confirmations, push_encode(subscriber, &value));
+    }
 }
 
 /* False: the error has been written. */
@@ -85,7 +96,9 @@ void subscribe_command(struct command_ctx *ctx)
         confirm(ctx, subscriber, &ctx->argv[i], 0);
     }
     push_settle(subscriber);
-    reply_ok(ctx->reply);
+    if (push->is_subscribing) {
+        reply_ok(ctx->reply);
+    }
 }
 
 void unsubscribe_command(struct command_ctx *ctx)
@@ -111,7 +124,9 @@ void unsubscribe_command(struct command_ctx *ctx)
         topics_unsubscribe(&push->topics, first);
     }
     push_settle(subscriber);
-    reply_ok(ctx->reply);
+    if (push->is_subscribing) {
+        reply_ok(ctx->reply);
+    }
 }
 
 /* ── publishing ──────────────────────────────────────────────────────────────────────────────── */

@@ -8,7 +8,8 @@
 
 struct tracking_options {
     uint32_t flags;
-    struct conn *redirect;
+    struct conn *redirect;               /* on this node */
+    uint64_t redirect_id, redirect_node; /* or on another */
     uint32_t prefixes_count;
     struct slice prefixes[TRACKING_PREFIXES_MAX];
 };
@@ -34,14 +35,19 @@ static const char too_many_prefixes[] = "ERR too many prefixes, or one that is l
 static bool redirect_parse(struct command_ctx *ctx, uint32_t at, struct tracking_options *out)
 {
     int64_t id = 0;
-    if (out->redirect != NULL) {
+    if (out->redirect != NULL || out->redirect_node != 0) {
         return refuse(ctx, "ERR A client can only redirect to a single other client");
     }
     if (!admin_integer(ctx, at, &id)) {
         return false;
     }
     out->redirect = server_find_conn(ctx->host->server, (uint64_t)id);
-    return out->redirect != NULL ||
+    struct push_router *router = ctx->keyspace->push->router;
+    if (out->redirect == NULL && router != NULL) {
+        out->redirect_id = (uint64_t)id;
+        out->redirect_node = router->node_of_client(router, (uint64_t)id);
+    }
+    return out->redirect != NULL || out->redirect_node != 0 ||
            refuse(ctx, "ERR The client ID you want redirect to does not exist");
 }
 
@@ -147,6 +153,16 @@ static void tracking_begin(struct command_ctx *ctx, const struct tracking_option
     subscriber->tracking = options->flags;
     tracking_redirect(subscriber,
                       options->redirect != NULL ? push_subscriber(push, options->redirect) : NULL);
+    if (options->redirect_node != 0) {
+        subscriber->redirect_id = options->redirect_id;
+        subscriber->redirect_node = options->redirect_node;
+    }
+    tracking_list(subscriber);
+    topics_unsubscribe_all(&push->topics, subscriber, TOPIC_NOLOOP);
+    if ((options->flags & TRACKING_NOLOOP) != 0) {
+        topics_subscribe(&push->topics, subscriber, TOPIC_NOLOOP, slice_from(""));
+    }
+    subscriber->is_unconfirmed |= !push->is_subscribing;
     if ((options->flags & TRACKING_BCAST) != 0 && options->prefixes_count == 0) {
         topics_subscribe(&push->topics, subscriber, TOPIC_PREFIX, slice_from(""));
     }

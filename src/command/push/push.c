@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/varint.h"
-#include "command/effect.h"
 #include "command/push/monitor.h"
 #include "command/push/tracking.h"
 #include "network/server/server.h"
@@ -40,7 +39,8 @@ void push_settle(struct subscriber *subscriber)
     struct conn_info *info = subscriber->info;
     info->is_subscribed =
         subscriber_has_channels(subscriber) || subscriber->counts[TOPIC_MONITOR] > 0;
-    if (!info->is_subscribed && !tracking_is_on(subscriber) && subscriber->redirected == 0) {
+    if (!info->is_subscribed && !tracking_is_on(subscriber) && subscriber->redirected == 0 &&
+        subscriber->counts[TOPIC_CLIENT] == 0 && !subscriber->is_unconfirmed) {
         info->subscriber = NULL;
         list_remove(&subscriber->of_push);
         mem_free(subscriber);
@@ -54,6 +54,8 @@ void push_reset(struct subscriber *subscriber)
         return;
     }
     tracking_end(subscriber);
+    subscriber->is_unconfirmed = false;
+    buffer_free(&subscriber->confirmations);
     for (enum topic_kind kind = 0; kind < TOPIC_KINDS; kind++) {
         topics_unsubscribe_all(&subscriber->push->topics, subscriber, kind);
     }
@@ -80,12 +82,9 @@ bool push_restricts(const struct conn_info *info)
     return info->protocol == PROTOCOL_RESP2 && subscriber_has_channels(info->subscriber);
 }
 
-void push_send(const struct subscriber *to, struct push_value *value)
+struct slice push_encode(const struct subscriber *to, struct push_value *value)
 {
     enum protocol protocol = to->info->protocol;
-    if (protocol == PROTOCOL_UNKNOWN) {
-        return; /* one that others redirect to, and that has not said a word */
-    }
     struct buffer *encoded = &to->push->encoded[protocol];
     if ((value->encoded >> protocol & 1) == 0) {
         struct reply reply;
@@ -97,7 +96,15 @@ void push_send(const struct subscriber *to, struct push_value *value)
         buffer_append_text(encoded, protocol == PROTOCOL_JSON ? "}\n" : "");
         value->encoded |= 1U << protocol;
     }
-    conn_push(to->conn, buffer_slice(encoded));
+    return buffer_slice(encoded);
+}
+
+void push_send(const struct subscriber *to, struct push_value *value)
+{
+    /* One that others redirect to may not have said a word. */
+    if (to->info->protocol != PROTOCOL_UNKNOWN) {
+        conn_push(to->conn, push_encode(to, value));
+    }
 }
 
 /* ── events ──────────────────────────────────────────────────────────────────────────────────── */
@@ -124,7 +131,7 @@ void event_append(struct buffer *events, const struct event *event)
 
 bool event_next(struct slice *events, struct event *out)
 {
-    if (events->size == 0 || events->data[0] < EVENT_MESSAGE || events->data[0] > EVENT_MONITOR) {
+    if (events->size == 0 || events->data[0] < EVENT_MESSAGE || events->data[0] > EVENT_BROKEN) {
         return false;
     }
     struct slice rest = slice_make(events->data + 1, events->size - 1);
@@ -151,6 +158,11 @@ static const struct topic *topic_of(const struct push *push, const struct event 
         return topics_next(&push->topics, TOPIC_TRACKING, NULL);
     case EVENT_MONITOR:
         return topics_next(&push->topics, TOPIC_MONITOR, NULL);
+    case EVENT_WRITER:
+    case EVENT_READ:
+    case EVENT_INVALIDATION:
+    case EVENT_BROKEN:
+        return NULL;
     }
     UNREACHABLE();
 }
@@ -224,6 +236,36 @@ static void deliver_to(const struct topic *topic, const struct event *event)
     }
 }
 
+static size_t forwarded_place(uint64_t origin, uint64_t seq)
+{
+    return (origin + seq) % PUSH_FORWARDED_MAX;
+}
+
+/* A write without an origin is numbered by the id of its client. */
+static uint64_t client_of_write(const struct push *push, uint64_t origin, uint64_t seq)
+{
+    const struct push_forwarded *sent = &push->forwarded[forwarded_place(origin, seq)];
+    if (origin == ~push->id) {
+        return seq;
+    }
+    return sent->origin == origin && sent->seq == seq ? sent->client : 0;
+}
+
+/* The one that has sent all of them; else 0. */
+static uint64_t client_of_writer(const struct push *push, struct slice text)
+{
+    if (text.size != sizeof(struct writer)) {
+        return 0;
+    }
+    struct writer writer = { load_u64(text.data), load_u64(text.data + 8),
+                             load_u64(text.data + 16) };
+    uint64_t client = client_of_write(push, writer.origin, writer.last);
+    for (uint64_t seq = writer.first; client != 0 && seq < writer.last; seq++) {
+        client = client_of_write(push, writer.origin, seq) == client ? client : 0;
+    }
+    return client;
+}
+
 void push_deliver(struct push *push, const struct event *event)
 {
     const struct topic *topic = topic_of(push, event);
@@ -231,6 +273,10 @@ void push_deliver(struct push *push, const struct event *event)
         tracking_changed(push, event->name);
     } else if (event->kind == EVENT_FLUSH) {
         push->is_flushed = true;
+    } else if (event->kind == EVENT_WRITER) {
+        push->writer = client_of_writer(push, event->text);
+    } else if (event->kind >= EVENT_READ) {
+        tracking_receive(push, event);
     } else if (topic != NULL) {
         deliver_to(topic, event);
     }
@@ -244,6 +290,7 @@ void push_deliver_all(struct push *push, struct slice events)
     for (struct event event; event_next(&events, &event);) {
         push_deliver(push, &event);
     }
+    push->writer = 0;
 }
 
 bool push_has_subscribers(const struct push *push)
@@ -321,27 +368,48 @@ static void on_change(void *context, const struct key_change *change)
     }
 }
 
+static bool has_noloop(struct conn *conn)
+{
+    const struct subscriber *subscriber = conn != NULL ? conn_info(conn)->subscriber : NULL;
+    return subscriber != NULL && subscriber->counts[TOPIC_NOLOOP] > 0;
+}
+
 void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq)
 {
-    if (conn != NULL && tracking_is_on(conn_info(conn)->subscriber)) {
-        push->forwarded[seq % PUSH_FORWARDED_MAX] =
+    if (has_noloop(conn)) {
+        push->forwarded[forwarded_place(origin, seq)] =
             (struct push_forwarded){ origin, seq, conn_info(conn)->id };
     }
 }
 
-/* Effects may be those of several clients. */
+struct writer push_writer(const struct push *push, struct conn *conn, uint64_t origin, uint64_t seq)
+{
+    if (push == NULL || LIKELY(push->topics.counts[TOPIC_NOLOOP].topics == 0)) {
+        return (struct writer){ 0 };
+    }
+    if (has_noloop(conn)) {
+        return (struct writer){ ~push->id, conn_info(conn)->id, conn_info(conn)->id };
+    }
+    return conn == NULL && origin != 0 ? (struct writer){ origin, seq, seq } : (struct writer){ 0 };
+}
+
+void event_append_writer(struct buffer *events, struct writer writer)
+{
+    char text[sizeof(writer)];
+    store_u64(text, writer.origin);
+    store_u64(text + 8, writer.first);
+    store_u64(text + 16, writer.last);
+    event_append(events,
+                 &(struct event){ .kind = EVENT_WRITER, .text = slice_make(text, sizeof(text)) });
+}
+
+/* Effects may be those of several clients, and name them themselves. */
 void push_entry_by(struct push *push, const struct entry *entry, struct conn *conn)
 {
-    if (push == NULL || !push->is_listening || entry->kind != ENTRY_COMMAND) {
-        return;
-    }
-    if (conn != NULL) {
-        push->writer = conn_info(conn)->id;
-    } else if ((entry->flags & ENTRY_HAS_ORIGIN) != 0) {
-        const struct push_forwarded *sent =
-            &push->forwarded[entry->origin_seq % PUSH_FORWARDED_MAX];
-        bool is_it = sent->origin == entry->origin_node && sent->seq == entry->origin_seq;
-        push->writer = is_it ? sent->client : 0;
+    uint64_t origin = (entry->flags & ENTRY_HAS_ORIGIN) != 0 ? entry->origin_node : 0;
+    struct writer writer = push_writer(push, conn, origin, entry->origin_seq);
+    if (writer.origin != 0 && entry->kind == ENTRY_COMMAND) {
+        event_append_writer(&push->events, writer);
     }
 }
 
@@ -354,19 +422,18 @@ void push_entry_events(struct push *push, uint32_t partition, uint64_t index)
         push->router->on_applied(push->router, partition, index, events);
     }
     push->events.size = 0;
-    push->writer = 0;
 }
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
 struct push *push_new(struct keyspace *keyspace, struct server *server)
 {
-    struct push *push = mem_alloc(sizeof(*push));
-    *push = (struct push){
-        .keyspace = keyspace,
-        .server = server,
-        .listener = { .on_change = on_change, .on_messages = on_messages, .context = push },
-    };
+    struct push *push = mem_zalloc(sizeof(*push));
+    push->keyspace = keyspace;
+    push->server = server;
+    push->listener = (struct change_listener){ .on_change = on_change,
+                                               .on_messages = on_messages,
+                                               .context = push };
     topics_init(&push->topics, keyspace->hash_seed);
     list_init(&push->subscribers);
     server_options(server)->on_subscriber_gone = subscriber_gone;

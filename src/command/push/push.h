@@ -17,12 +17,13 @@
 
 #include "base/node_set.h"
 #include "command/command.h"
+#include "command/effect.h"
 #include "command/push/topics.h"
 
 struct entry;
 struct server;
 
-enum { PUSH_FORWARDED_MAX = 256 };
+enum { PUSH_FORWARDED_MAX = 4096, PUSH_CHANGED_MAX = 4096 };
 
 /* Stand in the log and in frames: never renumber. */
 enum event_kind {
@@ -31,6 +32,12 @@ enum event_kind {
     EVENT_CHANGE = 3,  /* a key, without its database, has changed */
     EVENT_FLUSH = 4,   /* any key may have */
     EVENT_MONITOR = 5, /* a line */
+    EVENT_WRITER = 6,  /* a struct writer: who has made the changes that follow */
+    /* For one node.  The text is a struct addressed. */
+    EVENT_READ = 7,         /* a script has read the key; the number is the tracker's moment */
+    EVENT_INVALIDATION = 8, /* the name has a CHANGE for each key, none for all; redirected by the
+                               client with that number */
+    EVENT_BROKEN = 9,       /* the client that it redirects to, with that number, is gone */
 };
 
 /* Encoded: u8 kind, then each of the two with a varint size. */
@@ -39,6 +46,13 @@ struct event {
     struct slice name; /* the channel, or the key */
     struct slice text;
 };
+
+/* Encoded: three u64. */
+struct addressed {
+    uint64_t client, number;
+    uint64_t node; /* push->id of that client's, or of the sender if it wants word back */
+};
+enum { ADDRESSED_BYTES = 24 };
 
 /* How a member of a cluster takes over what concerns other nodes.  Stands inside of its owner. */
 struct push_router {
@@ -49,12 +63,17 @@ struct push_router {
     void (*on_soon)(struct push_router *router, const struct event *event);
     /* Entries of the partition will never be applied here. */
     void (*on_skipped)(struct push_router *router, uint32_t partition);
+    /* Here nodes are meant by their push->id.  False: there is no link to it. */
+    bool (*send_to)(struct push_router *router, uint64_t node, const struct event *event);
+    /* The other node whose clients have such ids; 0: none. */
+    uint64_t (*node_of_client)(struct push_router *router, uint64_t client);
 };
 
 struct push {
     struct keyspace *keyspace; /* borrowed, as the next two */
     struct server *server;
     struct push_router *router; /* NULL: a lone node */
+    uint64_t id;                /* of this process among those of a cluster; else 0 */
     struct topics topics;
     struct list subscribers;
     uint32_t publishing;  /* PUBLISHes whose answers wait for other nodes */
@@ -64,13 +83,19 @@ struct push {
     struct change_listener listener;
     struct buffer events; /* of the entry that is being applied */
     struct buffer soon;   /* push_soon */
-    uint64_t writer;      /* the client of this node that sent that entry; 0: not known */
+    uint64_t writer;      /* the client of this node that made a change; 0: not known */
     struct push_forwarded {
         uint64_t origin, seq, client;
-    } forwarded[PUSH_FORWARDED_MAX]; /* the last writes of caching clients, by their number */
-    bool is_flushed;                 /* tracking clients have yet to be told */
-    uint64_t tracked_keys_max;       /* 0: no limit */
-    uint32_t tracked_lately;         /* keys, in this iteration */
+    } forwarded[PUSH_FORWARDED_MAX]; /* the last writes of clients with NOLOOP, by their number */
+    /* For word of what a script has read elsewhere, which may come behind a change. */
+    bool has_sent_scripts;
+    uint64_t moment;                       /* counts such scripts and changes */
+    uint64_t changed_at[PUSH_CHANGED_MAX]; /* by the hash of the key */
+    uint64_t flushed_at;
+    bool is_subscribing;       /* a command does so by itself, not in a transaction */
+    bool is_flushed;           /* tracking clients have yet to be told */
+    uint64_t tracked_keys_max; /* 0: no limit */
+    uint32_t tracked_lately;   /* keys, in this iteration */
     struct buffer encoded[PROTOCOL_JSON + 1]; /* scratch */
 };
 
@@ -114,6 +139,11 @@ MUST_USE bool event_next(struct slice *events, struct event *out);
 /* For NOLOOP: a write of this connection goes to the leader under this origin and number.  `conn`
  * may be NULL. */
 void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq);
+/* Who makes the changes of a request, if some client may want to know; else zeros.  `origin` is 0
+ * if it has none.  `conn` and `push` may be NULL. */
+struct writer push_writer(const struct push *push, struct conn *conn, uint64_t origin,
+                          uint64_t seq);
+void event_append_writer(struct buffer *events, struct writer writer);
 /* Before an entry is applied.  `conn` waits for it here; it and `push` may be NULL. */
 void push_entry_by(struct push *push, const struct entry *entry, struct conn *conn);
 void push_entry_events(struct push *push, uint32_t partition, uint64_t index);
@@ -153,3 +183,5 @@ struct push_value {
     uint32_t encoded; /* a bit for each protocol */
 };
 void push_send(const struct subscriber *to, struct push_value *value);
+/* Valid until the next value is encoded. */
+struct slice push_encode(const struct subscriber *to, struct push_value *value);

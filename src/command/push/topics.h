@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "base/buffer.h"
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/slice.h"
@@ -26,8 +27,10 @@ enum topic_kind {
     TOPIC_PATTERN,
     TOPIC_MONITOR,  /* has no name */
     TOPIC_TRACKING, /* likewise: all changes of keys */
+    TOPIC_NOLOOP,   /* likewise: who makes them */
     TOPIC_KEY,      /* from here on they are this node's alone */
     TOPIC_PREFIX,
+    TOPIC_CLIENT,      /* the u64 id of a connection that other nodes tell things */
     TOPIC_CHANGED_KEY, /* has no subscribers: it waits to be broadcast */
     TOPIC_KINDS,
     TOPIC_SHARED_KINDS = TOPIC_KEY,
@@ -78,6 +81,10 @@ struct subscriber {
     uint64_t redirect_id;        /* 0: it gets its invalidations itself */
     struct subscriber *redirect; /* borrowed */
     uint32_t redirected;         /* so many send theirs here */
+    uint64_t redirect_node;      /* push->id of the other node that has that connection; or 0 */
+    uint64_t exempt_script;      /* the moment of the last one that CLIENT CACHING NO was for */
+    bool is_unconfirmed;         /* its transaction has changed what it subscribes to */
+    struct buffer confirmations; /* that follow the answer to that transaction */
 };
 
 struct subscription {

@@ -1,12 +1,39 @@
 /*
- * tracking.c — see tracking.h.  Order: redirection, invalidations, keys, prefixes.
+ * tracking.c — see tracking.h.  Order: redirection, invalidations, keys, other nodes, prefixes.
  */
 #include "command/push/tracking.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
+#include "command/script/caller.h"
 #include "network/server/server.h"
 
 enum { EVICTIONS_PER_TURN = 4096 }; /* after tracking-table-max-keys was lowered */
+
+static struct slice addressed_write(char to[ADDRESSED_BYTES], struct addressed addressed)
+{
+    store_u64(to, addressed.client);
+    store_u64(to + 8, addressed.number);
+    store_u64(to + 16, addressed.node);
+    return slice_make(to, ADDRESSED_BYTES);
+}
+
+/* Zeros if it is none. */
+static struct addressed addressed_read(struct slice bytes)
+{
+    if (bytes.size != ADDRESSED_BYTES) {
+        return (struct addressed){ 0 };
+    }
+    return (struct addressed){ load_u64(bytes.data), load_u64(bytes.data + 8),
+                               load_u64(bytes.data + 16) };
+}
+
+static bool send_to(struct push *push, uint64_t node, struct event event, struct addressed to)
+{
+    char text[ADDRESSED_BYTES];
+    event.text = addressed_write(text, to);
+    return push->router != NULL && push->router->send_to(push->router, node, &event);
+}
 
 /* ── redirection ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -15,12 +42,28 @@ void tracking_redirect(struct subscriber *subscriber, struct subscriber *to)
     struct subscriber *before = subscriber->redirect;
     subscriber->redirect = to;
     subscriber->redirect_id = to == NULL ? 0 : to->info->id;
+    subscriber->redirect_node = 0;
     if (to != NULL) {
         to->redirected++;
     }
     if (before != NULL && --before->redirected == 0 && before != subscriber) {
         push_settle(before);
     }
+}
+
+void tracking_list(struct subscriber *subscriber)
+{
+    const uint64_t *id = &subscriber->info->id;
+    topics_subscribe(&subscriber->push->topics, subscriber, TOPIC_CLIENT,
+                     slice_make((const char *)id, sizeof(*id)));
+}
+
+/* NULL: it is not listed. */
+static struct subscriber *listed(const struct push *push, uint64_t id)
+{
+    const struct topic *topic =
+        topics_find(&push->topics, TOPIC_CLIENT, slice_make((const char *)&id, sizeof(id)));
+    return topic != NULL ? topic_next(topic, NULL)->subscriber : NULL;
 }
 
 void tracking_end(struct subscriber *subscriber)
@@ -31,6 +74,8 @@ void tracking_end(struct subscriber *subscriber)
     topics_unsubscribe_all(topics, subscriber, TOPIC_KEY);
     topics_unsubscribe_all(topics, subscriber, TOPIC_PREFIX);
     topics_unsubscribe_all(topics, subscriber, TOPIC_TRACKING);
+    topics_unsubscribe_all(topics, subscriber, TOPIC_NOLOOP);
+    topics_unsubscribe_all(topics, subscriber, TOPIC_CLIENT);
 }
 
 void tracking_break_redirects(struct subscriber *gone)
@@ -82,19 +127,46 @@ static void broken_write(struct reply *reply, const void *what)
 }
 
 /* In RESP2 only a connection that subscribes to something expects what it has not asked for. */
-static void invalidate(struct subscriber *subscriber, const struct slice *keys, uint32_t count)
+static void tell_target(const struct subscriber *to, const struct slice *keys, uint32_t count)
 {
     struct invalidation invalidation = { keys, count };
-    struct push_value value = { .write = invalidation_write, .what = &invalidation };
-    const struct subscriber *to = subscriber->redirect;
-    if (to == NULL && subscriber->redirect_id != 0) {
-        subscriber->tracking |= TRACKING_BROKEN;
-        value = (struct push_value){ .write = broken_write, .what = subscriber };
+    if (subscriber_has_channels(to) || to->info->protocol != PROTOCOL_RESP2) {
+        push_send(to, &(struct push_value){ .write = invalidation_write, .what = &invalidation });
     }
-    bool is_subscribed = subscriber_has_channels(to);
-    to = to != NULL ? to : subscriber;
-    if (is_subscribed || to->info->protocol != PROTOCOL_RESP2) {
-        push_send(to, &value);
+}
+
+static void tell_broken(struct subscriber *subscriber)
+{
+    subscriber->tracking |= TRACKING_BROKEN;
+    if (subscriber->info->protocol != PROTOCOL_RESP2) {
+        push_send(subscriber, &(struct push_value){ .write = broken_write, .what = subscriber });
+    }
+}
+
+static bool tell_elsewhere(const struct subscriber *from, const struct slice *keys, uint32_t count)
+{
+    struct buffer changes = { 0 };
+    for (uint32_t i = 0; i < count; i++) {
+        event_append(&changes, &(struct event){ .kind = EVENT_CHANGE, .name = keys[i] });
+    }
+    bool is_sent =
+        send_to(from->push, from->redirect_node,
+                (struct event){ .kind = EVENT_INVALIDATION, .name = buffer_slice(&changes) },
+                (struct addressed){ from->redirect_id, from->info->id, from->push->id });
+    buffer_free(&changes);
+    return is_sent;
+}
+
+static void invalidate(struct subscriber *subscriber, const struct slice *keys, uint32_t count)
+{
+    if (subscriber->redirect != NULL) {
+        tell_target(subscriber->redirect, keys, count);
+    } else if (subscriber->redirect_id == 0) {
+        if (subscriber->info->protocol != PROTOCOL_RESP2) {
+            tell_target(subscriber, keys, count);
+        }
+    } else if (subscriber->redirect_node == 0 || !tell_elsewhere(subscriber, keys, count)) {
+        tell_broken(subscriber);
     }
 }
 
@@ -132,12 +204,25 @@ static void keys_evict(struct push *push, uint32_t count_max)
     }
 }
 
+static bool may_track_reads(const struct subscriber *subscriber)
+{
+    uint32_t flags = subscriber->tracking;
+    return (flags & TRACKING_BCAST) == 0 &&
+           (flags & (TRACKING_OPTIN | TRACKING_CACHING)) != TRACKING_OPTIN;
+}
+
 void tracking_note_read(struct subscriber *subscriber, const struct call *call)
 {
     uint32_t flags = subscriber->tracking;
     bool is_exception = (flags & TRACKING_CACHING) != 0;
-    if ((flags & TRACKING_BCAST) != 0 || ((flags & TRACKING_OPTIN) != 0 && !is_exception) ||
-        ((flags & TRACKING_OPTOUT) != 0 && is_exception)) {
+    bool is_exempt = (flags & TRACKING_OPTOUT) != 0 && is_exception;
+    struct slice tracker = (call->command->flags & COMMAND_SCRIPT) != 0
+                               ? script_caller_of(call->argc, call->argv).tracker
+                               : slice_from("");
+    if (tracker.size > 0 && is_exempt) {
+        subscriber->exempt_script = addressed_read(tracker).number;
+    }
+    if (!may_track_reads(subscriber) || is_exempt || tracker.size > 0) {
         return;
     }
     for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
@@ -163,6 +248,94 @@ void tracking_note_write(struct subscriber *subscriber, const struct call *call)
     }
 }
 
+/* ── other nodes ─────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t *changed_at(struct push *push, struct slice key)
+{
+    return &push->changed_at[hash_key(key, push->topics.seed) % PUSH_CHANGED_MAX];
+}
+
+static bool has_changed_since(struct push *push, struct slice key, uint64_t moment)
+{
+    return *changed_at(push, key) > moment || push->flushed_at > moment;
+}
+
+size_t tracking_name_tracker(struct subscriber *subscriber, char to[TRACKER_BYTES])
+{
+    if (!tracking_is_on(subscriber) || !may_track_reads(subscriber)) {
+        return 0;
+    }
+    struct push *push = subscriber->push;
+    push->has_sent_scripts = true;
+    return addressed_write(to, (struct addressed){ subscriber->info->id, ++push->moment, push->id })
+        .size;
+}
+
+static void script_has_read(struct push *push, struct addressed tracker, struct slice key,
+                            bool has_changed)
+{
+    struct subscriber *subscriber = listed(push, tracker.client);
+    if (!tracking_is_on(subscriber) || subscriber->exempt_script == tracker.number) {
+        return;
+    }
+    if (has_changed) {
+        invalidate(subscriber, &key, 1);
+    } else {
+        topics_subscribe(&push->topics, subscriber, TOPIC_KEY, key);
+        push->tracked_lately++;
+    }
+}
+
+void tracking_script_reads(struct push *push, struct slice tracker, const struct call *call, bool is_fetched)
+{
+    struct addressed to = addressed_read(tracker);
+    for (struct key_walk walk = { 0 }; push != NULL && call_key_next(call, &walk);) {
+        struct slice key = database_bare(call->argv[walk.at]);
+        if (to.node == push->id) {
+            script_has_read(push, to, key, is_fetched && has_changed_since(push, key, to.number));
+        } else {
+            (void)send_to(push, to.node, (struct event){ .kind = EVENT_READ, .name = key }, to);
+        }
+    }
+}
+
+static void receive_invalidation(struct push *push, struct addressed to, struct slice changes)
+{
+    struct subscriber *target = listed(push, to.client);
+    struct conn *conn = target == NULL ? server_find_conn(push->server, to.client) : NULL;
+    if (conn != NULL) {
+        target = push_subscriber(push, conn);
+        tracking_list(target);
+    }
+    if (target == NULL) {
+        (void)send_to(push, to.node, (struct event){ .kind = EVENT_BROKEN },
+                      (struct addressed){ to.number, to.client, 0 });
+        return;
+    }
+    struct buffer keys = { 0 };
+    for (struct event change; event_next(&changes, &change);) {
+        buffer_append(&keys, &change.name, sizeof(change.name));
+    }
+    tell_target(target, (const struct slice *)(void *)keys.data,
+                (uint32_t)(keys.size / sizeof(struct slice)));
+    buffer_free(&keys);
+}
+
+void tracking_receive(struct push *push, const struct event *event)
+{
+    struct addressed to = addressed_read(event->text);
+    struct subscriber *subscriber = listed(push, to.client);
+    if (event->kind == EVENT_READ) {
+        script_has_read(push, to, event->name,
+                        has_changed_since(push, event->name, to.number));
+    } else if (event->kind == EVENT_INVALIDATION) {
+        receive_invalidation(push, to, event->name);
+    } else if (subscriber != NULL && subscriber->redirect_id == to.number) {
+        subscriber->redirect_node = 0;
+        tell_broken(subscriber);
+    }
+}
+
 /* ── prefixes ────────────────────────────────────────────────────────────────────────────────── */
 
 static bool has_prefix(struct slice key, const struct topic *prefix)
@@ -175,6 +348,9 @@ void tracking_changed(struct push *push, struct slice key)
 {
     struct topics *topics = &push->topics;
     struct topic *read = topics_find(topics, TOPIC_KEY, key);
+    if (push->has_sent_scripts) {
+        *changed_at(push, key) = ++push->moment;
+    }
     if (read != NULL) {
         key_invalidate(push, read, push->writer);
     }
@@ -230,7 +406,9 @@ void tracking_flush(struct push *push)
         topics_unsubscribe_all(topics, at->subscriber, TOPIC_KEY);
         invalidate(at->subscriber, NULL, 0);
     }
+    push->flushed_at = push->is_flushed ? ++push->moment : push->flushed_at;
     push->is_flushed = false;
+    push->has_sent_scripts &= topics->counts[TOPIC_TRACKING].subscriptions > 0;
     keys_evict(push, push->tracked_lately + EVICTIONS_PER_TURN);
     push->tracked_lately = 0;
 }

@@ -16,6 +16,7 @@
 #include "command/effect.h"
 #include "command/overlay/remote.h"
 #include "command/push/monitor.h"
+#include "command/push/tracking.h"
 #include "command/script/convert.h"
 #include "command/sizes.h"
 
@@ -304,6 +305,10 @@ static void run_call(lua_State *lua, const struct call *call, struct reply *repl
         .stats = ctx->stats,
         .arena = &engine->arena,
     };
+    if (UNLIKELY(engine->run->tracker.size > 0) && (call->command->flags & COMMAND_READ) != 0) {
+        tracking_script_reads(ctx->keyspace->push, engine->run->tracker, call,
+/* is_fetched= */ ctx->effects != NULL && ctx->effects->remote != NULL);
+    }
     if (LIKELY(is_data(call->command))) {
         run_data(lua, engine, &inner);
     } else {

@@ -231,6 +231,7 @@ static bool begin(struct command_ctx *ctx, struct evaluation *evaluation, bool i
         .name = slice_make(evaluation->sha, SCRIPT_SHA_DIGITS),
         .flags = may_write ? 0 : SCRIPT_NO_WRITES,
         .database = caller.database,
+        .tracker = caller.tracker,
         .protocol = PROTOCOL_RESP2,
         .is_function = is_function,
         .random = ctx->seed,

@@ -42,6 +42,7 @@ struct script_run {
     uint32_t argc;               /* that the client gave */
     struct slice name;           /* for errors: the SHA-1, or the function's */
     const struct acl_user *user; /* NULL: may do everything */
+    struct slice tracker;        /* who is to learn what it reads (push/tracking.h); or empty */
     uint32_t flags;              /* enum script_flag */
     uint32_t database;
     enum protocol protocol; /* in which commands answer the script */

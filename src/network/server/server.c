@@ -325,6 +325,11 @@ struct conn *server_next_conn(struct server *server, struct conn *after)
     return after == NULL ? server->open.first : life_next(after);
 }
 
+void server_number_from(struct server *server, uint64_t id)
+{
+    server->next_id = id > server->next_id ? id : server->next_id;
+}
+
 struct conn *server_find_conn(struct server *server, uint64_t id)
 {
     struct conn *conn = server->open.first;

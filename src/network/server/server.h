@@ -272,6 +272,8 @@ struct server *conn_server(struct conn *conn);
 /* Iterates over live connections in order of id: NULL to begin. */
 struct conn *server_next_conn(struct server *server, struct conn *after);
 struct conn *server_find_conn(struct server *server, uint64_t id);
+/* New connections get ids above this. */
+void server_number_from(struct server *server, uint64_t id);
 /* Closes after the output written so far has been sent (QUIT, errors). */
 void conn_close_after_reply(struct conn *conn);
 /* Closes at once (CLIENT KILL); safe also for the connection being parsed. */

@@ -113,7 +113,9 @@ static void subscribe(struct pipeline *pipeline, struct staged *staged)
     struct reply said;
     pipeline->captured.size = 0;
     reply_begin_kept(&said, &pipeline->captured);
+    pipeline->push->is_subscribing = true;
     pipeline_run_into(pipeline, staged, &said);
+    pipeline->push->is_subscribing = false;
     relay_answer_fn *answer = (command->flags & COMMAND_PUBSUB) != 0 ? reply_by_pushes : reply_ok;
     if (!said.is_error && pipeline->relay != NULL) {
         relay_confirm(pipeline->relay, asker, answer);
@@ -128,6 +130,28 @@ static void subscribe(struct pipeline *pipeline, struct staged *staged)
     pipeline_answer_end(pipeline, staged, reply);
 }
 
+/* A transaction has changed subscriptions as it came, and runs when all nodes know.  True: that is
+ * later. */
+static bool confirm_first(struct pipeline *pipeline, struct staged *staged,
+                          struct subscriber *subscriber)
+{
+    (void)answer_first(staged);
+    struct buffer confirmations = subscriber->confirmations;
+    subscriber->confirmations = (struct buffer){ 0 };
+    subscriber->is_unconfirmed = false;
+    push_settle(subscriber);
+    if (confirmations.size > 0) {
+        conn_push(staged->conn, buffer_slice(&confirmations));
+    }
+    buffer_free(&confirmations);
+    if (pipeline->relay == NULL) {
+        return false;
+    }
+    struct asker later = catalog_put_off(pipeline, staged);
+    relay_confirm(pipeline->relay, &later, reply_ok);
+    return true;
+}
+
 /* ── all others ──────────────────────────────────────────────────────────────────────────────── */
 
 /* Answers and returns true when a subscriber may not send this. */
@@ -136,7 +160,7 @@ static bool refuse_restricted(struct pipeline *pipeline, struct staged *staged)
     const struct command *command = staged->command;
     if (command->run == subscribe_command || command->run == unsubscribe_command ||
         command->id == COMMAND_ID_ping || command->id == COMMAND_ID_quit ||
-        command->id == COMMAND_ID_reset) {
+        command->id == COMMAND_ID_reset || command->id == COMMAND_ID_exec) {
         return false;
     }
     pipeline_note_rejected(pipeline, staged);
@@ -165,7 +189,9 @@ static void track(const struct pipeline *pipeline, struct staged *staged, const 
         (void)answer_first(staged);
         tracking_note_write(subscriber, call);
     }
-    /* What a script reads is known only where it runs. */
+    if (staged->origin_node != 0) {
+        push_note_forwarded(pipeline->push, staged->conn, staged->origin_node, staged->origin_seq);
+    }
     if ((flags & (COMMAND_READ | COMMAND_SCRIPT)) != 0 && call->command->id != COMMAND_ID_watch) {
         tracking_note_read(subscriber, call);
     }
@@ -225,6 +251,10 @@ bool push_sees(struct pipeline *pipeline, struct staged *staged)
         return false; /* it was seen when its client sent it */
     }
     struct conn_info *info = conn_info(staged->conn);
+    if (info->subscriber != NULL && UNLIKELY(info->subscriber->is_unconfirmed) &&
+        command->id == COMMAND_ID_exec && confirm_first(pipeline, staged, info->subscriber)) {
+        return true;
+    }
     if (push_restricts(info) && refuse_restricted(pipeline, staged)) {
         return true;
     }

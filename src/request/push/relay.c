@@ -8,6 +8,7 @@
 #include "io/log.h"
 #include "meta/members.h"
 #include "network/peer/peers.h"
+#include "network/server/server.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 
@@ -15,15 +16,36 @@ enum {
     FRAME_BYTES = 256 << 10,
     QUEUED_BYTES_MAX = 1 << 20, /* of a link, which forwarded requests need as well */
     KEPT_BYTES_MAX = 64 << 10,  /* a larger buffer is freed when it is empty */
+    CLIENT_RANGE_BITS = 30,
+    CLIENT_RANGES = (1 << (53 - CLIENT_RANGE_BITS)) - 1,
 };
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* So ids differ between nodes, and stay exact as doubles. */
+static uint64_t first_client_id(uint64_t id)
+{
+    return (id % CLIENT_RANGES + 1) << CLIENT_RANGE_BITS;
+}
+
+static uint64_t node_of_client(struct push_router *router, uint64_t client)
+{
+    const struct relay *relay = OWNER_OF(router, struct relay, router);
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        const struct relay_node *node = &relay->nodes[i];
+        if (node->to.is_open && (client ^ first_client_id(node->id)) >> CLIENT_RANGE_BITS == 0) {
+            return node->id;
+        }
+    }
+    return 0;
+}
 
 struct relay *relay_new(struct shard *shard, struct peers *peers, const struct members *members,
                         struct log *log)
 {
     struct relay *relay = mem_zalloc(sizeof(*relay));
-    relay->router = (struct push_router){ relay_on_applied, relay_on_soon, relay_on_skipped };
+    relay->router = (struct push_router){ relay_on_applied, relay_on_soon, relay_on_skipped,
+                                          relay_send_to, node_of_client };
     relay->shard = shard;
     relay->peers = peers;
     relay->members = members;
@@ -46,6 +68,8 @@ static bool relay_begin(struct relay *relay)
     relay->push = keyspace->push;
     relay->push->router = &relay->router;
     relay->push->topics.is_shared = true;
+    relay->push->id = relay->shard->consensus->options.start;
+    server_number_from(relay->push->server, first_client_id(relay->push->id));
     relay->nodes[RELAY_SELF].number = relay->shard->consensus->options.node;
     relay->nodes[RELAY_SELF].to.is_open = true;
     relay->is_starting = true;
@@ -64,6 +88,12 @@ static void stream_reset(struct relay_stream *stream)
     *stream = (struct relay_stream){ .link = 0 };
 }
 
+static struct relay_waiter *waiters_of(const struct relay *relay, size_t *out_count)
+{
+    *out_count = relay->waiters.size / sizeof(struct relay_waiter);
+    return (struct relay_waiter *)(void *)relay->waiters.data;
+}
+
 void relay_free(struct relay *relay)
 {
     if (relay == NULL) {
@@ -76,6 +106,11 @@ void relay_free(struct relay *relay)
         stream_reset(&relay->nodes[i].to);
         stream_reset(&relay->nodes[i].from);
         buffer_free(&relay->nodes[i].held);
+    }
+    size_t count = 0;
+    const struct relay_waiter *waiters = waiters_of(relay, &count);
+    for (size_t i = 0; i < count; i++) {
+        answer_drop(&waiters[i].asker);
     }
     buffer_free(&relay->waiters);
     buffer_free(&relay->scratch);
@@ -123,12 +158,6 @@ static struct relay_stream *stream_awaited(struct relay *relay, const struct rel
                                            uint32_t node)
 {
     return waiter->answer == NULL ? &relay->nodes[node].to : &relay->nodes[node].from;
-}
-
-static struct relay_waiter *waiters_of(const struct relay *relay, size_t *out_count)
-{
-    *out_count = relay->waiters.size / sizeof(struct relay_waiter);
-    return (struct relay_waiter *)(void *)relay->waiters.data;
 }
 
 void relay_add_listeners(const struct relay *relay, struct node_set *nodes)
@@ -294,6 +323,9 @@ static void stream_end(struct relay *relay, struct relay_node *node, struct rela
     bool is_missed = false;
     if (stream == &node->from) {
         buffer_free(&node->held); /* it was not answered: if its sender lives, it tells */
+        if (relay->push != NULL && stream->is_open) { /* word of what they have read is lost */
+            relay->push->is_flushed |= relay->push->has_sent_scripts;
+        }
     } else if (relay->push != NULL) {
         topics_forget_node(&relay->push->topics, position);
         push_keep_listening(relay->push, true);
@@ -326,7 +358,9 @@ static bool stream_may_send(const struct relay *relay, const struct relay_stream
 static void stream_ask(struct relay *relay, struct relay_stream *stream)
 {
     if (stream->wants_sync) {
-        relay_send(relay, stream, &(struct relay_item){ RELAY_SYNC, .numbers = { relay->round } });
+        relay_send(
+            relay, stream,
+            &(struct relay_item){ RELAY_SYNC, .numbers = { relay->round, relay->push->id } });
         stream->asked = relay->round;
         stream->wants_sync = false;
     }
@@ -403,6 +437,7 @@ static bool listener_item(struct relay *relay, struct relay_node *node,
     if (!node->to.is_open) {
         node->to.is_open = true;
         node->to.opened = relay->round;
+        node->id = numbers[1];
         if (node->missed.teller != 0) {
             send_missed(relay, node, node, node->missed.teller, node->missed.round);
             node->missed.teller = 0;

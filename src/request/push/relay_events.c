@@ -79,6 +79,28 @@ void relay_on_soon(struct push_router *router, const struct event *event)
     (void)send_event(OWNER_OF(router, struct relay, router), event);
 }
 
+bool relay_send_to(struct push_router *router, uint64_t id, const struct event *event)
+{
+    struct relay *relay = OWNER_OF(router, struct relay, router);
+    struct relay_node *node = &relay->nodes[RELAY_SELF + 1];
+    while (node < relay->nodes + relay->nodes_count && (node->id != id || id == 0)) {
+        node++;
+    }
+    if (node == relay->nodes + relay->nodes_count) {
+        return false;
+    }
+    bool must_arrive = event->kind == EVENT_INVALIDATION;
+    if (node->to.is_open) {
+        event_append(relay_scratch(&relay->scratch), event);
+        relay_send(relay, &node->to,
+                   &(struct relay_item){ RELAY_EVENTS, .bytes = buffer_slice(&relay->scratch) });
+        node->to.wants_sync |= must_arrive;
+    } else if (must_arrive) {
+        relay_note_missed(relay, node);
+    }
+    return node->to.is_open;
+}
+
 /* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
 
 void relay_on_numbered(struct relay *relay, const struct asker *asker,

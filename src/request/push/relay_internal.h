@@ -27,6 +27,7 @@ struct relay_stream {
 
 struct relay_node {
     uint64_t number;           /* 0: the place is free */
+    uint64_t id;               /* its push->id; 0: not known */
     struct relay_stream to;    /* it listens to us */
     struct relay_stream from;  /* we listen to it */
     struct buffer held;        /* items of `from` that wait behind an AFTER or SYNC, with it */
@@ -136,6 +137,7 @@ void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t i
                       struct slice events);
 void relay_on_soon(struct push_router *router, const struct event *event);
 void relay_on_skipped(struct push_router *router, uint32_t partition);
+bool relay_send_to(struct push_router *router, uint64_t id, const struct event *event);
 /* Whether the node is to be sent what this one applies of the group.  The leader answers for all
  * holders: whom it does not reach has missed something. */
 bool relay_feeds(struct relay *relay, const struct replica *replica, struct relay_node *node);

@@ -21,7 +21,8 @@ enum { RELAY_RECORD_BITS = 20 };
 /* Never renumber. */
 enum relay_type {
     /* In both directions. */
-    RELAY_SYNC = 1,   /* round: is answered when all before it has been dealt with */
+    RELAY_SYNC =
+        1, /* round, the id of the process: is answered when all before it has been dealt with */
     RELAY_SYNCED = 2, /* round; to the node that dialed also the sender's own round */
     /* From the node that dialed, which listens. */
     RELAY_COUNT = 3, /* topic_kind, subscribers; the name */
