@@ -19,7 +19,8 @@ test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellc
                libclang-rt-dev libasan8 libubsan1 libtsan2
                man-db $deb_packages
                git openssl strace redis-server redis-tools python3 python3-redis libhiredis-dev
-               python3-django-redis
+               python3-django-redis python3-channels-redis python3-limits
+               php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events
                python3-celery python3-rq ruby-sidekiq
                $sandbox_packages"
 container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"

@@ -27,13 +27,16 @@ from test_groups import await_groups
 PROGRAMS = os.path.join(harness.ROOT, "tests", "e2e", "applications")
 NODE = os.path.join(harness.ROOT, "build", "node")
 JOBS = 60
+MODULES = {"celery": "celery", "rq": "rq", "channels": "channels_redis", "redis-py": "redis"}
 
 
 def command_line(library, role):
     if library == "sidekiq":
         script = os.path.join(PROGRAMS, "queues.rb")
         return ["sidekiq", "-r", script] if role == "worker" else ["ruby", script]
-    if library in ("celery", "rq", "redis-py"):
+    if library == "laravel":
+        return ["php", "queues.php", role]
+    if library in MODULES:
         return [sys.executable, "-B", "-m", "queues", library, role]
     return ["node", "queues.mjs", NODE, library, role]
 
@@ -41,8 +44,10 @@ def command_line(library, role):
 def is_installed(library):
     if library == "sidekiq":
         return shutil.which("sidekiq") is not None
-    if library in ("celery", "rq", "redis-py"):
-        return importlib.util.find_spec(library.removesuffix("-py")) is not None
+    if library == "laravel":
+        return os.path.isdir("/usr/share/php/Illuminate/Redis")
+    if library in MODULES:
+        return importlib.util.find_spec(MODULES[library]) is not None
     return os.path.isdir(os.path.join(NODE, "node_modules", library.removeprefix("node-")))
 
 
@@ -122,7 +127,7 @@ class Applications:
 
 class OnOtherNodes(Applications, harness.TestCase):
     """Producer and worker know one node each.  The third one leads, and is killed meanwhile."""
-    libraries = ("bullmq", "bee-queue", "celery", "rq", "sidekiq")
+    libraries = ("bullmq", "bull", "bee-queue", "celery", "rq", "sidekiq", "laravel", "channels")
 
     @classmethod
     def setUpClass(cls):
@@ -140,6 +145,15 @@ class OnOtherNodes(Applications, harness.TestCase):
 
     def test_bullmq(self):
         self.judge("bullmq")
+
+    def test_bull(self):
+        self.judge("bull")
+
+    def test_laravel(self):
+        self.judge("laravel")
+
+    def test_channels(self):
+        self.judge("channels")
 
     def test_bee_queue(self):
         self.judge("bee-queue")

@@ -5,6 +5,8 @@
 and on three nodes, where each new client takes the next node.
 """
 
+import concurrent.futures
+import contextlib
 import json
 import signal
 import threading
@@ -364,6 +366,29 @@ class Failures(Clients, harness.TestCase):
         self.turn = 0
         self.nodes = self.enterContext(
             cluster.Cluster(4, "--partitions", "16", is_steady=True, is_sharded=True))
+
+    def test_a_leader_that_is_stopped_hands_out_what_it_has_popped(self):
+        def work(port):
+            jobs = []
+            with wire.Client(port) as worker, contextlib.suppress(OSError, EOFError):
+                while True:
+                    answer = worker.call("BRPOP", "jobs", 0)
+                    jobs += answer[1:] if isinstance(answer, list) else []
+            return jobs
+
+        with cluster.Cluster(3, "--chaos", "yes", is_steady=True) as nodes:
+            leader = nodes.leader_of("jobs")
+            other = next(node for node in nodes.nodes if node is not leader)
+            other.command("RPUSH", "jobs", *range(20000))
+            for node in nodes.nodes:
+                node.command("FAULT", "DISK", "DELAY", 20)
+            with concurrent.futures.ThreadPoolExecutor(8) as pool:
+                workers = [pool.submit(work, leader.port) for _ in range(8)]
+                cluster.await_true("they work", lambda: other.command("LLEN", "jobs") < 19950)
+                self.assertEqual(leader.stop(), 0)
+            done = [int(job) for worker in workers for job in worker.result()]
+            left = cluster.ask_until_node(other, "LRANGE", "jobs", 0, -1)
+            self.assertEqual(sorted(done + [int(job) for job in left]), list(range(20000)))
 
     def test_waits_go_on_when_the_leader_dies_and_end_without_a_majority(self):
         leader = self.nodes.leader_of("q")

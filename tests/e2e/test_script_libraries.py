@@ -1,11 +1,12 @@
 #!/usr/bin/python3
 """Libraries that live on scripts do their job on three nodes while the leader is killed: redlock
-and rate-limiter-flexible (clients/node_scripts.mjs), redis-py's Lock, and Django's cache.  They
-know one address, that of a node that stays, and must see no error."""
+and rate-limiter-flexible (clients/node_scripts.mjs), redis-py's Lock, Django's cache, limits, and
+PHP's sessions.  They know one address, that of a node that stays, and must see no error."""
 
 import concurrent.futures
 import importlib.util
 import os
+import re
 import subprocess
 import threading
 
@@ -17,6 +18,7 @@ import harness
 WORKERS = 3
 ROUNDS = 20     # of each library, before the kill and after it
 SESSION = os.path.join(harness.ROOT, "tests", "e2e", "clients", "node_scripts.mjs")
+PHP = os.path.join(harness.ROOT, "tests", "e2e", "clients", "sessions.php")
 NODE = os.path.join(harness.ROOT, "build", "node")
 
 
@@ -54,8 +56,20 @@ def count_visits(cache, stopped):
     return seen
 
 
+def hit_limit(port, stopped):
+    """Returns its hits."""
+    from limits import RateLimitItemPerDay, storage, strategies
+    counters = storage.RedisStorage(f"redis://127.0.0.1:{port}")     # the limiter holds it weakly
+    limiter = strategies.FixedWindowRateLimiter(counters)
+    hits = 0
+    while not stopped.wait(0.002):
+        hits += limiter.hit(RateLimitItemPerDay(10 ** 9), "ada")
+    return hits
+
+
 class Libraries(harness.TestCase):
     @harness.needs("node")
+    @harness.needs("php")
     def test_the_leader_is_killed_meanwhile(self):
         stopped = threading.Event()
         nodes = self.enterContext(cluster.Cluster(3, "--request-timeout", "30000", is_steady=True,
@@ -67,19 +81,28 @@ class Libraries(harness.TestCase):
             ["node", SESSION, NODE, str(stays.port)], stdin=subprocess.PIPE, stderr=subprocess.PIPE,
             text=True))
         self.addCleanup(session.kill)
-        pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(2 * WORKERS))
+        pages = [self.enterContext(subprocess.Popen(
+            ["php", PHP, str(stays.port)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT, text=True)) for _ in range(WORKERS)]
+        for page in pages:
+            self.addCleanup(page.kill)
+        pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(3 * WORKERS))
         self.addCleanup(stopped.set)
         locks = [pool.submit(hold_lock, stays.port, stopped) for _ in range(WORKERS)]
         visits = [pool.submit(count_visits, cache, stopped) for _ in range(WORKERS)]
+        hits = [pool.submit(hit_limit, stays.port, stopped) for _ in range(WORKERS)]
 
         def rounds():
-            keys = ("redlock", "rate-limiter-flexible", "redis-py", cache.make_key("visits"))
-            return [int(count or 0) for count in stays.command("MGET", *keys, timeout_s=60)]
+            keys = ("redlock", "rate-limiter-flexible", "redis-py", cache.make_key("visits"),
+                    "LIMITER/ada/1000000000/1/day", "PHPREDIS_SESSION:visitor")
+            return [int(re.sub(r"\D", "", count or "0"))
+                    for count in stays.command("MGET", *keys, timeout_s=60)]
 
         def all_go_on():
             before = rounds()
             harness.await_true("all libraries work", lambda: (
-                session.poll() is not None or any(one.done() for one in locks + visits) or
+                session.poll() is not None or any(one.done() for one in locks + visits + hits)
+                or any(page.poll() is not None for page in pages) or
                 all(now >= then + ROUNDS for now, then in zip(rounds(), before))))
 
         all_go_on()
@@ -91,8 +114,11 @@ class Libraries(harness.TestCase):
         self.assertEqual(sum(one.result() for one in locks), rounds()[2])
         self.assertEqual(sorted(number for one in visits for number in one.result()),
                          list(range(1, rounds()[3] + 1)))
+        self.assertEqual(sum(one.result() for one in hits), rounds()[4])
+        self.assertEqual(sum(int(page.communicate(timeout=harness.WAIT_S)[0]) for page in pages),
+                         rounds()[5])
 
 
 if __name__ == "__main__":
-    harness.main(skip=None if importlib.util.find_spec("django_redis") else
-                 "not installed: python3-django-redis")
+    harness.main(skip=None if all(map(importlib.util.find_spec, ("django_redis", "limits"))) else
+                 "not installed: python3-limits, python3-django-redis")

@@ -1,6 +1,6 @@
 // queues.mjs - a producer or a worker of a Node.js library; test_applications.py has the rules.
 //
-//     node queues.mjs NODE_MODULES_PARENT bullmq|bee-queue|ioredis|node-redis producer|worker
+//     node queues.mjs NODE_MODULES_PARENT bullmq|bull|bee-queue|ioredis|node-redis producer|worker
 import { appendFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
@@ -38,6 +38,13 @@ const libraries = {
         }
         const queue = new Queue("numbers", options).on("error", complain);
         return (number) => queue.add("note", { number, padding: "x".repeat(2000) });
+    },
+    async bull() {
+        const queue = new (require("bull"))("older", { redis: nodes[0] }).on("error", complain);
+        if (role === "worker") {
+            return queue.process(async (job) => note(job.data.number));
+        }
+        return (number) => queue.add({ number });
     },
     async "bee-queue"() {
         const queue = new (require("bee-queue"))("numbers", { redis: nodes[0] });

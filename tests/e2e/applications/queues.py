@@ -1,8 +1,9 @@
 """queues.py - a producer or a worker of a Python library; test_applications.py has the rules.
 
-    python3 -m queues celery|rq|redis-py producer|worker
+    python3 -m queues celery|rq|channels|redis-py producer|worker
 """
 
+import asyncio
 import os
 import sys
 import time
@@ -62,6 +63,17 @@ def rq(is_worker):
     return lambda number: queue.enqueue("queues.note", number)
 
 
+def channels(is_worker):
+    from channels_redis.core import RedisChannelLayer
+    layer = RedisChannelLayer(hosts=[f"redis://127.0.0.1:{PORTS[0]}"])
+    run = asyncio.new_event_loop().run_until_complete
+    if is_worker:
+        while True:
+            note(run(layer.receive("channels"))["number"])
+    run(layer.group_add("workers", "channels"))
+    return lambda number: run(layer.group_send("workers", {"type": "note", "number": number}))
+
+
 def redis_py(is_worker):
     client = Sentinel([("127.0.0.1", port) for port in PORTS]).master_for("mymaster")
     while is_worker:
@@ -70,7 +82,8 @@ def redis_py(is_worker):
 
 
 def main(library, role):
-    add = {"celery": celery, "rq": rq, "redis-py": redis_py}[library](role == "worker")
+    libraries = {"celery": celery, "rq": rq, "channels": channels, "redis-py": redis_py}
+    add = libraries[library](role == "worker")
     for line in sys.stdin:
         retried(lambda: add(line.strip()))
         note(line.strip())
