@@ -46,9 +46,7 @@ uint32_t overlay_home(const struct shard *shard, const struct command *command, 
 /* A node takes an error for the answer while a copy of the request may still be on its way. */
 static bool remembers_failure(const struct overlay_request *request)
 {
-    const struct request_origin *origin = &request->origin; /* a node's first boot is 1, too */
-    return origin->node != 0 &&
-           (origin->boot != SESSION_CLIENT_BOOT || origin->floor != origin->seq);
+    return request->origin.node != 0 && !origin_is_of_client(&request->origin);
 }
 
 static void abandon(struct overlay_request *request, const char *answer)

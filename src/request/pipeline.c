@@ -28,7 +28,6 @@ enum { LARGE_REQUEST_BYTES = 16 << 10 }; /* only few of them may be under way fo
 
 const char pipeline_disk_full[] =
     "MISCONF the disk is full: writes are refused until there is space again (nothing was written)";
-const char pipeline_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 
 static ALWAYS_INLINE void dispatch(struct pipeline *pipeline, struct staged *staged);
 static ALWAYS_INLINE bool must_hold(struct pipeline *pipeline, const struct staged *staged);

@@ -74,7 +74,7 @@ static inline bool staged_is_oversized(const struct shard *shard, const struct s
                               shard->keyspace.cluster_version);
 }
 
-extern const char pipeline_disk_full[], pipeline_out_of_memory[];
+extern const char pipeline_disk_full[];
 /* Opens the answer to a request, wherever its place is. */
 struct reply *pipeline_answer_begin(struct pipeline *pipeline, const struct staged *staged);
 void pipeline_answer_end(struct pipeline *pipeline, const struct staged *staged,

@@ -286,7 +286,8 @@ static void script_has_read(struct push *push, struct addressed tracker, struct 
     }
 }
 
-void tracking_script_reads(struct push *push, struct slice tracker, const struct call *call, bool is_fetched)
+void tracking_script_reads(struct push *push, struct slice tracker, const struct call *call,
+                           bool is_fetched)
 {
     struct addressed to = addressed_read(tracker);
     for (struct key_walk walk = { 0 }; push != NULL && call_key_next(call, &walk);) {
@@ -326,8 +327,7 @@ void tracking_receive(struct push *push, const struct event *event)
     struct addressed to = addressed_read(event->text);
     struct subscriber *subscriber = listed(push, to.client);
     if (event->kind == EVENT_READ) {
-        script_has_read(push, to, event->name,
-                        has_changed_since(push, event->name, to.number));
+        script_has_read(push, to, event->name, has_changed_since(push, event->name, to.number));
     } else if (event->kind == EVENT_INVALIDATION) {
         receive_invalidation(push, to, event->name);
     } else if (subscriber != NULL && subscriber->redirect_id == to.number) {

@@ -47,7 +47,8 @@ void tracking_note_write(struct subscriber *subscriber, const struct call *call)
 size_t tracking_name_tracker(struct subscriber *subscriber, char to[TRACKER_BYTES]);
 /* The script is about to run a call that reads.  `push` may be NULL.  is_fetched: copies of keys,
  * which may have changed since. */
-void tracking_script_reads(struct push *push, struct slice tracker, const struct call *call, bool is_fetched);
+void tracking_script_reads(struct push *push, struct slice tracker, const struct call *call,
+                           bool is_fetched);
 /* An event that another node has sent to this one. */
 void tracking_receive(struct push *push, const struct event *event);
 

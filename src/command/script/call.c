@@ -307,7 +307,8 @@ static void run_call(lua_State *lua, const struct call *call, struct reply *repl
     };
     if (UNLIKELY(engine->run->tracker.size > 0) && (call->command->flags & COMMAND_READ) != 0) {
         tracking_script_reads(ctx->keyspace->push, engine->run->tracker, call,
-/* is_fetched= */ ctx->effects != NULL && ctx->effects->remote != NULL);
+                              /* is_fetched= */ ctx->effects != NULL &&
+                                  ctx->effects->remote != NULL);
     }
     if (LIKELY(is_data(call->command))) {
         run_data(lua, engine, &inner);
