@@ -39,6 +39,11 @@ def is_too_new(reply):
     return isinstance(reply, wire.Error) and "needs cluster version" in reply
 
 
+def spans_groups(reply):
+    """Before the upgrade that is refused, where the lone witness does it."""
+    return isinstance(reply, wire.Error) and re.match("CROSSSLOT|ERR SWAPDB ", reply)
+
+
 class Upgrade(harness.TestCase):
     def setUp(self):
         self.old = builds.server()
@@ -94,7 +99,7 @@ class Upgrade(harness.TestCase):
 
     def run_scene(self, scene, asked, is_data):
         """What an admin command answers is each node's own business; it must do no harm."""
-        target = run_spec.ShardedNode(asked)
+        target = run_spec.ClusterNode(asked)
         ours = target.connect("resp3")
         theirs = wire.TcpConnection(self.witness.port, "resp3")
         try:
@@ -106,7 +111,7 @@ class Upgrade(harness.TestCase):
                 if not table.applies(row, target, "resp3"):
                     continue
                 reply = ours.call(row.argv)
-                if target.is_crossslot(row.argv, reply):
+                if spans_groups(reply):
                     break
                 if is_data:
                     before = theirs.call(row.argv)
