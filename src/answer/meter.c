@@ -69,8 +69,10 @@ void meter_spanning(struct meter *meter, const struct command *command, const st
                     uint32_t argc, struct conn *conn, uint64_t now_ms, uint64_t took_ns,
                     uint32_t groups)
 {
-    if (count_one(meter, command, now_ms, took_ns)) {
-        note_slow(meter, slowlog_args_new(argv, argc), conn, now_ms, took_ns, groups);
+    bool is_exec = (command->flags & COMMAND_TRANSACTION) != 0; /* its calls are not timed */
+    if (count_one(meter, command, now_ms, took_ns) ||
+        (is_exec && slowlog_wants(&meter->slowlog, took_ns / 1000))) {
+        note_slow(meter, slowlog_args_new(argv, is_exec ? 1 : argc), conn, now_ms, took_ns, groups);
     }
 }
 

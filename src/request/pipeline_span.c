@@ -71,6 +71,7 @@ bool span_takes(struct pipeline *pipeline, const struct routed *routed)
     bool spans = routed->scope == SCOPE_NONE ||
                  (consensus_whole(pipeline->shard->consensus) == NULL && strays(pipeline, staged));
     if (spans || is_behind) {
+        trace_enter(pipeline->shard->answers.tracer, &staged->asker, PART_FORWARD);
         txns_add(pipeline->txns, routed, spans);
     }
     return spans || is_behind;

@@ -58,8 +58,35 @@ class Cost(harness.TestCase):
         node.command("CONFIG", "SET", "slowlog-log-slower-than", 0)
         self.addCleanup(node.command, "CONFIG", "SET", "slowlog-log-slower-than", 10000)
         node.command("MSET", "a", 1, "b", 2, "c", 3)
-        entries = node.json({"type": "CLIENT", "command": "SLOWLOG PARTS 5"})["data"]
-        self.assertIn(("MSET", 3), [(one["command"], one["groups"]) for one in entries])
+        with cluster.Connection(node) as connection:
+            transaction(connection, ("INCR", "a"), ("INCR", "b"))
+        entries = node.json({"type": "CLIENT", "command": "SLOWLOG PARTS 20"})["data"]
+        self.assertLessEqual({("MSET", 3), ("EXEC", 2)},
+                             {(one["command"].upper(), one["groups"]) for one in entries})
+        for one in entries:
+            self.assertTrue(one["groups"] == 1 or one["forward"] > 0, one)
+
+    def test_a_function_that_names_new_keys_in_each_run_is_refused(self):
+        node = self.nodes[3]
+        node.command("FUNCTION", "LOAD", """#!lua name=counting
+            local n = 0
+            redis.register_function('count', function()
+                n = n + 1; redis.call('SET', 'id:' .. n, 1); return redis.call('INCR', 'ids')
+            end)""")
+        self.assertRegex(node.command("FCALL", "count", 0), "^ERR the script names other keys")
+        self.assertIsNone(node.command("GET", "ids"))
+
+    def test_a_script_across_groups_is_killed_once(self):
+        for node in self.nodes:
+            node.command("CONFIG", "SET", "busy-reply-threshold", 100)
+            self.addCleanup(node.command, "CONFIG", "SET", "busy-reply-threshold", 5000)
+        with cluster.Connection(self.nodes[0]) as connection:
+            connection.send("EVAL", "redis.pcall('INCR', 'x') redis.pcall('INCR', 'y') "
+                            "while true do end", 0)
+            cluster.await_true("it is killed",
+                               lambda: self.nodes[1].command("SCRIPT", "KILL") == "OK")
+            self.assertIn("killed", connection.reply())
+        self.assertEqual(self.nodes[0].command("MGET", "x", "y"), [None, None])
 
     def test_a_key_that_all_want_is_named_and_all_get_their_turn(self):
         rounds, answers = 60, []

@@ -27,6 +27,7 @@ struct remote {
     bool is_full;         /* a node that holds one of the keys has no memory left */
     bool is_watch_broken; /* the conditions of EXEC were looked at where their keys lie */
     uint64_t calls;       /* of this run, by scripts */
+    uint64_t calls_sure;  /* of those, before it began to guess */
     uint64_t calls_told;  /* of all runs: so many were counted, and shown to MONITOR */
 };
 
@@ -65,5 +66,6 @@ static inline bool remote_call_is_news(struct remote *remote)
 {
     bool is_news = ++remote->calls > remote->calls_told && !remote->is_guessing;
     remote->calls_told += is_news;
+    remote->calls_sure += !remote->is_guessing;
     return is_news;
 }

@@ -74,7 +74,7 @@ static void parts_reply(struct reply *reply, const struct slowlog_entry *entry)
     reply_field_integer(reply, "usec", entry->usec);
     for (enum request_part part = 0; part < REQUEST_PARTS; part++) {
         reply_text(reply, request_part_name(part));
-        if (entry->is_traced || part == PART_RUN) {
+        if (entry->is_traced || entry->groups > 0 || part == PART_RUN) {
             reply_integer(reply, (int64_t)entry->parts_us[part]);
         } else {
             reply_null(reply);

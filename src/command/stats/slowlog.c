@@ -72,7 +72,8 @@ void slowlog_add(struct slowlog *log, const struct slowlog_record *record)
         .time_s = record->time_s,
         .usec = record->usec,
         .groups = record->groups,
-        .parts_us[PART_RUN] = record->usec,
+        .parts_us[PART_RUN] = record->groups > 0 ? 0 : record->usec,
+        .parts_us[PART_FORWARD] = record->groups > 0 ? record->usec : 0,
         .args = record->args,
     };
     slowlog_entry_name(&entry, record->address, record->client_name);

@@ -10,7 +10,7 @@
 /* Misra and Gries's count: a key that has more than a ninth of all waits is among the eight. */
 void txn_stats_note_wait(struct txn_stats *stats, struct slice key)
 {
-    struct slice name = database_bare(key);
+    struct slice name = database_is_catalog(key) ? slice_from("") : database_bare(key);
     struct contended_key *vacant = NULL;
     name.size = name.size < CONTENDED_KEY_BYTES ? name.size : CONTENDED_KEY_BYTES;
     stats->waits++;

@@ -100,7 +100,8 @@ struct workspace {
     uint64_t unanswered;                  /* shipments that a run has gone on without */
     /* The attempt has to begin again: as it is, with batch->fetches_all, with batch->is_wide. */
     bool must_repeat, must_fetch, must_widen;
-    const char *error; /* it cannot go on */
+    uint64_t furthest, stalls; /* calls that a run was sure of; runs since that got no further */
+    const char *error;         /* it cannot go on */
 };
 
 enum batch_mode {

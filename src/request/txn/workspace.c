@@ -603,6 +603,22 @@ static bool judge(struct workspace *workspace, struct txn_request *request, bool
     return abandon(workspace, request, /* is_stopped= */ true);
 }
 
+/* Each run gets further than the last, unless a function keeps something from one to the next. */
+static void note_progress(struct workspace *workspace, const struct txn_request *request,
+                          bool has_run)
+{
+    enum { STALLS_OF_SCRIPT = 64, STALLS_OF_TRANSACTION = 4096 }; /* whose other calls add theirs */
+    const struct remote *remote = &workspace->remote;
+    bool is_script = (request->routed.staged.command->flags & COMMAND_SCRIPT) != 0;
+    if (has_run || remote->calls == 0 || remote->calls_sure > workspace->furthest) {
+        workspace->furthest = has_run ? 0 : remote->calls_sure;
+        workspace->stalls = 0;
+    } else if (++workspace->stalls > (is_script ? STALLS_OF_SCRIPT : STALLS_OF_TRANSACTION)) {
+        workspace->error = "ERR the script names other keys each time it runs, and across groups "
+                           "it has to run more than once; nothing was written";
+    }
+}
+
 bool workspace_run(struct workspace *workspace, struct txn_request *request)
 {
     struct remote *remote = &workspace->remote;
@@ -615,10 +631,11 @@ bool workspace_run(struct workspace *workspace, struct txn_request *request)
     workspace->names_allowed += workspace->names_wanted;
     workspace->names_wanted = 0;
     remote->is_guessing = remote->is_halted = workspace->is_incomplete = false;
-    remote->calls = 0;
+    remote->calls = remote->calls_sure = 0;
     remote->calls_told = request->calls_told;
     bool has_run = judge(workspace, request, run(workspace, request));
     request->calls_told = remote->calls_told;
+    note_progress(workspace, request, has_run);
     effects_reset(&workspace->txns->effects, workspace->txns->keyspace);
     if (has_run) {
         workspace->first_shipment = workspace->next_shipment = workspace->shipments_count;
