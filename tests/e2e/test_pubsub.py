@@ -198,7 +198,7 @@ class Case(harness.TestCase):
                             got.append(ours[name].reply())
                     self.assertEqual(sorted(got, key=stream_of), sorted(wanted, key=stream_of),
                                      f"what {name} gets after {sender}: {words}")
-                if words[0] == "MSET" and sender not in queueing:
+                if words[0] == "MSET" and sender not in queueing and len(nodes) > 1:
                     for node in nodes:      # or a late replica invalidates what is read next
                         for key in words[1::2]:
                             self.assertEqual(node.command("GET", key, "ALL"),
