@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Replicas whose memory goes bad: found, mended, and never read above ANY."""
 import re
+import threading
 import unittest
 
 import cluster
@@ -216,6 +217,31 @@ class LoneNode(unittest.TestCase):
             node.stop()
             node.start()
             self.assertEqual(node.command("GET", "k"), "value")
+
+    def test_writes_during_a_comparison_are_no_damage(self):
+        """The partition is so large that a step of the comparison would end within a leaf."""
+        batches, done = 100, threading.Event()
+
+        def write(connection, turn):
+            keys = (f"{{one}}{turn % batches}.{i}" for i in range(1000))
+            return connection.command("MSET", *(word for key in keys for word in (key, turn)))
+
+        def go_on(connection):
+            for turn in range(batches, 1000 * batches):
+                if done.is_set() or write(connection, turn) != "OK":
+                    return
+        with cluster.Cluster(1) as nodes, cluster.Connection(nodes[0], 60) as writer, \
+                cluster.Connection(nodes[0], 60) as asker:
+            self.assertEqual({write(writer, turn) for turn in range(batches)}, {"OK"})
+            thread = threading.Thread(target=go_on, args=(writer,))
+            thread.start()
+            try:
+                reports = [fields(asker.command("VERIFY")) for _ in range(20)]
+            finally:
+                done.set()
+                thread.join()
+            self.assertEqual({report["disputed"] for report in reports}, {0})
+            self.assertNotIn("replicas_disputed", nodes[0].log())
 
 
 if __name__ == "__main__":

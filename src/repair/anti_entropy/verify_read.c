@@ -160,15 +160,15 @@ static void add_entry(void *context, uint64_t hash, const struct kv_entry *entry
     }
 }
 
-/* Reads more of one node; true when there is more of it.  A lone node's partition does not halt: a
- * node of the tree is read in one go. */
+/* Reads more of one node; true when there is more of it.  A replica without others does not halt:
+ * a node of the tree is read in one go. */
 static bool read_node(struct reader *reader, struct reading *reading, struct repair_node node)
 {
     const struct kv *kv = reader->shard->keyspace.partitions[reading->look.group];
     if (reader->left == 0) {
         return true;
     }
-    uint32_t budget = replica_of(reader, reading->look.group) != NULL ? reader->left : UINT32_MAX;
+    uint32_t budget = reading->look.is_unpinned ? UINT32_MAX : reader->left;
     reading->cost = 0;
     bool has_more = (reading->look.mode == VERIFY_KEYS ? kv_range : kv_range_unordered)(
         kv, &reading->from, repair_node_last(node), budget, add_entry, reading);
@@ -262,7 +262,7 @@ static void answer_good(struct reader *reader, const struct reading *reading)
     };
     reader->entries_read += reading->entries;
     bool is_first = look->mode == VERIFY_SUMS && look->node.bits == 0 && (look->mask & 1) != 0;
-    if (is_first && replica_of(reader, look->group) != NULL) {
+    if (is_first && !look->is_unpinned) {
         seen.answers = (uint32_t)sessions_digest(&reader->shard->sessions[look->group]);
     }
     if (look->mode == VERIFY_KEPT || look->mode == VERIFY_SUMS) {
