@@ -38,6 +38,20 @@ static bool goes_in_parts(const struct routed *routed)
             routed->level != CONSISTENCY_STRONG);
 }
 
+/* What follows on the connection waits for this request, also if it has been read and is held:
+ * this one may have waited for the catalog. */
+static void await_answer(const struct pipeline *pipeline, struct conn *conn)
+{
+    struct late_request *next = pipeline->held_first;
+    while (next != NULL && next->asker.client.conn != conn) {
+        next = next->next;
+    }
+    if (next != NULL) {
+        next->waits_turn = true;
+    }
+    conn_await_answers(conn);
+}
+
 /* Of a request whose declared keys lie in one group. */
 static bool strays(struct pipeline *pipeline, const struct staged *staged)
 {
@@ -56,7 +70,7 @@ static bool strays(struct pipeline *pipeline, const struct staged *staged)
         : command_names_its_keys(command, staged->argc, staged->argv) ? SCRIPT_STAYS
                                                                       : SCRIPT_IS_NEW;
     if (habit == SCRIPT_IS_NEW) {
-        conn_await_answers(staged->conn);
+        await_answer(pipeline, staged->conn);
     }
     return habit == SCRIPT_STRAYS;
 }

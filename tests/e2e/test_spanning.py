@@ -8,6 +8,7 @@ import threading
 import cluster
 import harness
 import test_metrics
+import wire
 from test_groups import transaction
 
 HOT = "hot, or=not"
@@ -121,6 +122,16 @@ class Cost(harness.TestCase):
                     connection.send("EVAL", f"{script} -- {node.number}", 2, *keys)
                 self.assertEqual([connection.reply() for _ in range(200)], list(range(1, 201)))
             self.assertLess(int(counted(node)["txn_rounds"]), 200)
+
+    def test_nothing_overtakes_a_script_that_waits_for_the_catalog(self):
+        for node in self.nodes:
+            keys = [f"undeclared{node.number}.{i}" for i in range(8)]
+            script = f"for _, key in ipairs(ARGV) do redis.call('SET', key, {node.number}) end"
+            requests = [("EVAL", script, 1, "declared", *keys)] + [("GET", key) for key in keys]
+            with cluster.Connection(node, 60) as connection:
+                connection.socket.sendall(b"".join(wire.encode(*words) for words in requests))
+                self.assertEqual([connection.reply() for _ in requests],
+                                 [None] + [str(node.number)] * len(keys))
 
     def test_the_log_says_when_much_work_spans_groups(self):
         node = self.nodes[2]
