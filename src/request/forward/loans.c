@@ -290,6 +290,15 @@ static bool slice_take(struct loans *loans, uint64_t link, struct slice body)
     return true;
 }
 
+/* In a large cluster a link that nobody asks for ends, and the reply with it. */
+static void link_keep(const struct loan *loan)
+{
+    const struct peer_hello *lender = peers_hello(loan->loans->peers, loan->link);
+    if (lender != NULL) {
+        (void)peers_link(loan->loans->peers, lender->number, PEER_CLIENT);
+    }
+}
+
 static void borrowed_step(struct loans *loans, struct loan *loan)
 {
     if (loan->is_released) {
@@ -307,6 +316,7 @@ static void borrowed_step(struct loans *loans, struct loan *loan)
     if (loan->end == SLICE_MORE && is_due && ask_send(loan, slices)) {
         loan->asked += slices;
         loan->asked_ms = loans->now_ms;
+        link_keep(loan);
     }
 }
 

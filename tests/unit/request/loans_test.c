@@ -20,6 +20,7 @@ struct peers {
     struct frame_head head;
     struct peer_hello hello;
     bool is_down;
+    unsigned needs; /* how often the link was asked for */
 };
 
 char *peers_frame_begin(struct peers *peers, uint64_t link, uint8_t kind, size_t body_max)
@@ -48,6 +49,13 @@ const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link)
 {
     (void)link;
     return peers->is_down ? NULL : &peers->hello;
+}
+
+uint64_t peers_link(struct peers *peers, uint64_t number, enum peer_channel channel)
+{
+    CHECK(number == peers->hello.number && channel == PEER_CLIENT);
+    peers->needs += 1;
+    return LINK;
 }
 
 struct world {
@@ -147,6 +155,19 @@ TEST(a_client_that_does_not_read_keeps_the_loan_and_little_else)
     }
     CHECK_EQ(gap->fill(gap, &world.got), GAP_WAITS);
     CHECK_EQ(world.alive, 1);
+    end(&world, gap);
+}
+
+TEST(the_borrower_keeps_the_link_from_ending_as_idle)
+{
+    struct world world;
+    struct gap *gap = begin(&world, 1000, 10);
+    world.ends[BORROWER].hello.number = 9;
+    for (unsigned i = 0; i < 3; i++) {
+        world.ends[BORROWER].needs = 0;
+        pass(&world, PEER_IDLE_MS / 1000 / 2);
+        CHECK(world.ends[BORROWER].needs > 0);
+    }
     end(&world, gap);
 }
 
