@@ -103,7 +103,10 @@ COMMITS = """
     p PUBLISH news last
 """
 TRACKING = """
-    p MSET a 1 b 1 c 1 d 1
+    p SET a 1
+    p SET b 1
+    p SET c 1
+    p SET d 1
     A CLIENT TRACKING on
     A MGET a b
     p SET a 2
@@ -131,6 +134,7 @@ TRACKING = """
     C GET b
     C GET c
     p MSET a 5 b 5 c 5
+    p MGET a b c
     D CLIENT TRACKING on OPTOUT
     D CLIENT CACHING no
     D GET a
