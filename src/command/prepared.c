@@ -179,7 +179,10 @@ static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_
     record.list = wire_text(value);
     record.chunks = wire_below(value, UINT16_MAX);
     struct slice chunk = wire_text(value);
-    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0) {
+    struct prepared before;
+    uint32_t chunks = prepared_find(kv, id, /* is_decided= */ false, &before) ? before.chunks : 0;
+    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 ||
+        (record.chunks != chunks && !prepared_all(kv).has_failed)) {
         return false;
     }
     if (chunk.size > 0) {
