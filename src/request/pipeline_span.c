@@ -77,7 +77,11 @@ static bool strays(struct pipeline *pipeline, const struct staged *staged)
 
 bool span_takes(struct pipeline *pipeline, const struct routed *routed)
 {
-    const struct staged *staged = &routed->staged;
+    struct routed kept = *routed;
+    const struct staged *staged = &kept.staged;
+    if (staged->command->id == COMMAND_ID_readout && staged->asker.kind == ASKER_TAKER) {
+        kept.staged.conn = NULL; /* SYNC's is owed no answer, so it may be freed meanwhile */
+    }
     bool is_behind = span_holds(staged->conn);
     if (!span_is_on(pipeline) || staged->by_slots || (goes_in_parts(routed) && !is_behind)) {
         return false;
@@ -86,7 +90,7 @@ bool span_takes(struct pipeline *pipeline, const struct routed *routed)
                  (consensus_whole(pipeline->shard->consensus) == NULL && strays(pipeline, staged));
     if (spans || is_behind) {
         trace_enter(pipeline->shard->answers.tracer, &staged->asker, PART_FORWARD);
-        txns_add(pipeline->txns, routed, spans);
+        txns_add(pipeline->txns, &kept, spans);
     }
     return spans || is_behind;
 }

@@ -256,6 +256,46 @@ TEST(a_number_is_used_once_through_whichever_node)
     several_free(&scene.nodes);
 }
 
+TEST(a_repetition_gets_the_first_answer_though_it_would_fail_now)
+{
+    struct scene scene = scene_new(28);
+    CHECK(begins(request(&scene, scene.coordinator, "ONCE me 1 RENAME %h %p", 1000), "+OK"));
+    CHECK(begins(request(&scene, scene.witness, "ONCE me 1 RENAME %h %p", 1000), "+OK"));
+    CHECK(begins(request(&scene, scene.witness, "ONCE me 2 RENAME %h %p", 1000), "-ERR no such"));
+    CHECK(begins(request(&scene, scene.witness, "MSET %h 1 %p 1", 50), "+OK"));
+    several_free(&scene.nodes);
+}
+
+/* A definite error would make the coordinator undo the others. */
+TEST(a_damaged_home_does_not_know_what_it_has_decided)
+{
+    struct scene scene = scene_new(29);
+    struct shard *shard = &scene.home->minidb->shard;
+    (void)request(&scene, scene.coordinator, transfer, 0);
+    await_holder(&scene, scene.part, HOLDER_PREPARED);
+    shard->groups[keyspace_partition(&shard->keyspace, slice_from(scene.h))].is_damaged = true;
+    shard->damaged_count++;
+    CHECK(begins(heard(scene.coordinator, 20), "-UNKNOWN"));
+    several_free(&scene.nodes);
+}
+
+TEST(the_client_of_a_sync_may_leave_while_all_groups_are_being_locked)
+{
+    struct scene scene = scene_new(35);
+    const struct list *batches = &scene.coordinator->minidb->cluster.txns->batches;
+    CHECK(begins(request(&scene, scene.coordinator, "REPLCONF rdb-only 1", 100), "+OK"));
+    sim_net_clog(scene.nodes.world, scene.coordinator->node, scene.part->node, 100 * (uint64_t)MS);
+    (void)request(&scene, scene.coordinator, "SYNC", 20);
+    sim_client_close(scene.coordinator->client);
+    scene.coordinator->client =
+        sim_client_connect(scene.nodes.world, scene.coordinator->node, PORT, NULL);
+    wait_ms(&scene.nodes, 20);
+    CHECK(!list_is_empty(batches));
+    CHECK(OWNER_OF(batches->next, struct batch, in_list)->running->routed.staged.conn == NULL);
+    check_both(&scene, 0);
+    several_free(&scene.nodes);
+}
+
 /* ── isolation ───────────────────────────────────────────────────────────────────────────────── */
 
 TEST(what_is_only_read_or_watched_stays_until_the_decision)
@@ -304,6 +344,31 @@ TEST(a_locked_key_does_not_expire_under_its_renewal)
     wait_ms(&scene.nodes, 90);
     CHECK(begins(request(&scene, scene.witness, "STRLEN %p", 1000), ":100"));
     CHECK(begins(heard(scene.coordinator, 100), "*2\r\n:1\r\n:1\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(nothing_is_left_of_a_key_that_expires_under_its_lock)
+{
+    struct scene scene = scene_new(36);
+    struct replica *replica = replica_of(scene.part, scene.p);
+    CHECK(begins(request(&scene, scene.witness, "SET %p secret PX 60", 50), "+OK"));
+    replica->halt_index = replica->applied; /* the lock is taken now, and the key read later */
+    (void)request(&scene, scene.home, "DEL {%p}x", 5);
+    (void)request(&scene, scene.coordinator, "EXEC 2 INCR %h 4 SETRANGE %p 100000 x", 100);
+    halt_followers(&scene.nodes, false);
+    CHECK(begins(heard(scene.coordinator, 100), "*2\r\n:1\r\n:100001\r\n"));
+    CHECK(begins(request(&scene, scene.witness, "BITCOUNT %p", 100), ":4\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_version_that_is_read_behind_a_write_is_that_of_the_log)
+{
+    struct scene scene = scene_new(38);
+    char alone[64];
+    (void)request(&scene, scene.coordinator, "MSET %h 1 %p 1\r\nEXEC 2 GETV %h 2 GET %p", 0);
+    CHECK(begins(heard(scene.coordinator, 100), "+OK\r\n*2\r\n"));
+    (void)snprintf(alone, sizeof(alone), "%s", request(&scene, scene.witness, "GETV %h", 100));
+    CHECK(begins(scene.coordinator->answer.data + strlen("+OK\r\n*2\r\n"), alone));
     several_free(&scene.nodes);
 }
 
@@ -397,6 +462,30 @@ TEST(a_pipeline_keeps_its_order_while_its_group_is_split)
     }
     send_text(nodes.leader, "MSET a 1 b 1\r\nAPPEND b 2\r\nRENAME b c\r\nGET c\r\n");
     CHECK(begins(answers(nodes.leader, 3000), "+OK\r\n:2\r\n+OK\r\n$2\r\n12\r\n"));
+    several_free(&nodes);
+}
+
+TEST(a_request_for_one_group_may_lose_it_while_it_waits_behind_a_transaction)
+{
+    struct several nodes = several_new(53, 3);
+    const struct keyspace *keyspace = &nodes.leader->minidb->shard.keyspace;
+    char keys[16][16], line[128];
+    for (uint32_t i = 0; i < 1000; i++) {
+        (void)snprintf(line, sizeof(keys[0]), "k%u", i);
+        memcpy(keys[keyspace_partition(keyspace, slice_from(line))], line, sizeof(keys[0]));
+    }
+    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "2"), "+OK"));
+    wait_ms(&nodes, 20000);
+    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
+    for (uint32_t i = 0; i < 100000 && !replica_on(&nodes, nodes.leader)->is_frozen; i++) {
+        pass(nodes.leader, MS / 20, /* until_answer= */ false);
+    }
+    CHECK_EQ(nodes.leader->minidb->shard.consensus->count - 1, 2);
+    /* With a number it is a batch by itself. */
+    (void)snprintf(line, sizeof(line), "ONCE me 1 MSET %s 1 %s 1\r\nMGET %s %s\r\n", keys[0],
+                   keys[15], keys[0], keys[1]);
+    send_text(nodes.leader, line);
+    CHECK(begins(answers(nodes.leader, 3000), "+OK\r\n*2\r\n$1\r\n1\r\n$-1\r\n"));
     several_free(&nodes);
 }
 

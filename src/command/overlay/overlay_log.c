@@ -123,7 +123,9 @@ static bool log_ranges(struct logging *logging, const struct kv_entry *entry,
 {
     size_t size = kv_entry_value_size(entry);
     const struct kv_block *block = kv_entry_block(entry);
-    origin = origin != NULL && kv_entry_value_size(origin) <= size ? origin : NULL;
+    size_t before = origin != NULL ? kv_entry_value_size(origin) : 0;
+    /* At a coordinator an empty one may stand for any value that has expired (remote.h). */
+    origin = before > 0 && before <= size ? origin : NULL;
     if (!logging->has_parts || (kv_entry_flags(entry) & KV_ENTRY_RAW) == 0 || size <= SHORT_BYTES ||
         (origin == NULL && (block == NULL || block->lazy == NULL))) {
         return false;

@@ -49,6 +49,7 @@ static uint32_t patience_ms(const struct batch *batch)
 static struct step step_of(const struct part *part, enum step_kind kind, struct slice body)
 {
     const struct batch *batch = part->batch;
+    bool has_number = kind == STEP_CHECK && part == batch->home;
     return (struct step){
         .kind = kind,
         .id = batch->id,
@@ -57,7 +58,8 @@ static struct step step_of(const struct part *part, enum step_kind kind, struct 
         .count = part->count,
         .patience_ms = patience_ms(batch),
         .now_ms = batch->workspace->now_ms,
-        .flags = batch->workspace->needs_more ? 0 : STEP_ONLY_FREES,
+        .flags = (batch->workspace->needs_more ? 0 : STEP_ONLY_FREES) |
+                 (has_number ? STEP_HAS_NUMBER : 0),
         .body = body,
     };
 }
@@ -85,12 +87,19 @@ static struct txn_request *first_of(const struct batch *batch)
     return OWNER_OF(batch->requests.next, struct txn_request, in_list);
 }
 
+static struct request_origin origin_of(const struct batch *batch)
+{
+    const struct routed *routed = &first_of(batch)->routed;
+    struct request_origin origin = routed->origin;
+    shard_seal_origin(&origin, routed->staged.command, routed->staged.argc, routed->staged.argv);
+    return origin;
+}
+
 /* What a DECIDE has before the effects; returns the origin that it goes under. */
 static struct request_origin put_decision(const struct batch *batch, struct buffer *body)
 {
     const struct txn_request *request = first_of(batch);
-    const struct staged *staged = &request->routed.staged;
-    struct request_origin origin = request->routed.origin;
+    struct request_origin origin = origin_of(batch);
     struct buffer partitions = { 0 };
     for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
         const struct part *part = batch->workspace->parts[i];
@@ -98,7 +107,6 @@ static struct request_origin put_decision(const struct batch *batch, struct buff
             wire_put_number(&partitions, part->partition);
         }
     }
-    shard_seal_origin(&origin, staged->command, staged->argc, staged->argv);
     struct slice answer = request->answer.size <= TXN_ANSWER_BYTES_MAX
                               ? buffer_slice(&request->answer)
                               : slice_from(SESSION_REPLY_TOO_LARGE);
@@ -269,7 +277,8 @@ static void take_reply(struct part *part, const struct step_reply *reply)
     participant->clock = reply->stamp > participant->clock ? reply->stamp : participant->clock;
     part->applied = reply->applied > part->applied ? reply->applied : part->applied;
     if (reply->status == STEP_DONE || reply->status == STEP_GO_ON) {
-        part->read_index = part->count++ == 0 ? reply->applied : part->read_index;
+        bool is_oldest = part->count++ == 0 || reply->applied < part->read_index;
+        part->read_index = is_oldest ? reply->applied : part->read_index;
         part->grant = reply->grant != 0 ? reply->grant : part->grant;
         workspace->remote.is_full |= (reply->flags & STEP_IS_FULL) != 0;
         workspace->newest_ms =
@@ -319,6 +328,14 @@ static void check_all(struct batch *batch)
 {
     struct workspace *workspace = batch->workspace;
     batch->phase = PHASE_CHECK;
+    if (batch->home != NULL) { /* it may have failed only because it was carried out before */
+        struct request_origin origin = origin_of(batch);
+        const uint64_t numbers[] = { origin.node, origin.boot, origin.seq, origin.floor,
+                                     origin.digest };
+        for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
+            wire_put_number(&batch->home->operations, numbers[i]);
+        }
+    }
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         wire_put_number(&workspace->parts[i]->operations, workspace->parts[i]->read_index);
     }
@@ -544,7 +561,7 @@ static void on_repeated(struct part *part, const struct step_reply *reply)
         return;
     }
     buffer_append_slice(&batch->failure, reply->body);
-    if (reply->status == STEP_REPEATED) {
+    if (reply->status == STEP_REPEATED || part->step == STEP_CHECK) {
         abort_attempt(batch, NULL);
     } else {
         note_seen(batch, first_of(batch));
@@ -593,7 +610,8 @@ static void on_reply(struct part *part)
         return;
     }
     take_reply(part, &reply);
-    if (part->step == STEP_DECIDE && (reply.status == STEP_REPEATED || reply.body.size > 0)) {
+    if ((part->step == STEP_DECIDE || part->step == STEP_CHECK) &&
+        (reply.status == STEP_REPEATED || reply.body.size > 0)) {
         on_repeated(part, &reply);
     } else if (reply.status == STEP_DONE || reply.status == STEP_GO_ON) {
         on_done(part, &reply);

@@ -19,7 +19,7 @@ struct txn_request {
     struct batch *batch;
     uint64_t since_ms, arrived_ns;
     bool spans;
-    bool is_first;        /* of its batch: it has conditions, which know nothing of the others */
+    bool is_first;        /* of its batch: it needs the versions that keys have in the log */
     bool is_alone;        /* in its batch */
     bool is_wide;         /* a script that has turned out to look at partitions as a whole */
     bool awaits_answers;  /* of its connection */
@@ -55,7 +55,7 @@ struct part {
     struct batch *batch;
     uint32_t partition;
     uint64_t grant, count; /* step.h */
-    uint64_t read_index;   /* at its first reply */
+    uint64_t read_index;   /* the lowest of its replies, which may come from several replicas */
     uint64_t applied;      /* at its last one */
     enum step_kind step;   /* the last one that was sent */
     bool is_asked;         /* anything at all */

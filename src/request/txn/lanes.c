@@ -67,12 +67,14 @@ static void habit_note(struct txns *txns, const struct staged *staged, bool stra
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
 
-static bool has_conditions(const struct staged *staged)
+/* Versions of keys are the log's: what others of its batch have written would have none yet. */
+static bool needs_versions(const struct staged *staged)
 {
     struct call call;
     for (uint32_t at = 1; staged->command->id == COMMAND_ID_exec &&
                           calls_next(staged->argc, staged->argv, &at, &call);) {
-        if (call.command != NULL && call.command->id == COMMAND_ID_watch) {
+        if (call.command != NULL &&
+            (call.command->id == COMMAND_ID_watch || call.command->id == COMMAND_ID_getv)) {
             return true;
         }
     }
@@ -97,7 +99,7 @@ static struct txn_request *request_new(struct txns *txns, const struct routed *r
         .arrived_ns = txns->shard->now_sampled_ns,
         .spans = spans,
         .is_alone = routed->origin.node != 0 || is_wide(staged),
-        .is_first = has_conditions(staged),
+        .is_first = needs_versions(staged),
         .seed = prng_next(&txns->shard->prng),
     };
     request->routed.staged.argv = request->routed.staged.typed = request->copy->argv;
@@ -335,6 +337,13 @@ static bool is_its_turn(const struct txn_request *request)
     return asker_has_its_turn(&request->routed.staged.asker) || MUTANT(MUT_SPANNING_OVERTAKES);
 }
 
+/* The groups were split or merged while it waited. */
+static bool has_lost_its_group(const struct txns *txns, const struct txn_request *request)
+{
+    return !request->spans && request->routed.scope >= GROUP_WIDE &&
+           consensus_group(txns->shard->consensus, request->routed.scope) == NULL;
+}
+
 bool lanes_may_launch(const struct txns *txns)
 {
     for (struct list *at = txns->waiting.next;
@@ -360,6 +369,7 @@ void lanes_launch(struct txns *txns)
         if (request->previous != NULL && !may_join(txns, batch, request)) {
             continue;
         }
+        request->spans |= has_lost_its_group(txns, request);
         if (request->previous == NULL && !request->spans) {
             request_leave(txns, request);
             route_one(txns->pipeline, &request->routed);

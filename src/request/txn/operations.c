@@ -299,6 +299,16 @@ void check_end(struct participant *participant, struct job *job)
 {
     struct holder *holder = holder_of(participant, job);
     struct wire wire = wire_of(job->step.body);
+    if ((job->step.flags & STEP_HAS_NUMBER) != 0) {
+        uint64_t *numbers[] = { &job->origin.node, &job->origin.boot, &job->origin.seq,
+                                &job->origin.floor, &job->origin.digest };
+        for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
+            *numbers[i] = wire_number(&wire);
+        }
+        if (origin_is_of_client(&job->origin) && job_answer_again(participant, job, holder)) {
+            return;
+        }
+    }
     uint64_t index = wire_number(&wire);
     bool holds = job->step.grant == 0 || (holder != NULL && holder->state == HOLDER_ACTIVE);
     if (holder != NULL && holds) {

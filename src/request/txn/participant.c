@@ -201,6 +201,11 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
         return job_say(participant, job, STEP_LOST);
     }
     if (UNLIKELY(is_unfit(shard, job->partition, job->step.kind))) {
+        if (job->step.kind == STEP_DECIDE) { /* an earlier sending of it may be in the log */
+            return job_fail(participant, job,
+                            "UNKNOWN the partition that decides the transaction is damaged; the "
+                            "write may or may not take effect");
+        }
         here_reply_unfit(shard, job->partition, answer_begin(&shard->answers, &job->asker));
         answer_end(&shard->answers, &job->asker, NULL);
         return JOB_ANSWERED;

@@ -163,6 +163,8 @@ void check_end(struct participant *participant, struct job *job);
 enum job_outcome write_begin(struct participant *participant, struct job *job);
 enum job_outcome prepare_begin(struct participant *participant, struct job *job);
 void prepare_end(struct participant *participant, struct job *job);
+/* False: the job's origin is new.  holder may be NULL, and may be freed. */
+bool job_answer_again(struct participant *participant, struct job *job, struct holder *holder);
 enum job_outcome decide_begin(struct participant *participant, struct job *job);
 void decide_end(struct participant *participant, struct job *job);
 enum job_outcome finish_begin(struct participant *participant, struct job *job);

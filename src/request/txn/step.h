@@ -14,6 +14,8 @@
  *   MORE      -                                 the next part of a long reply
  *   CHECK     index, and pairs: key, was there  -    what READ has seen still holds; or, with a
  *                                                    grant, the locks do, and are released
+ *             with STEP_HAS_NUMBER first the    the answer, if the number was used before
+ *             five numbers of an origin
  *   WRITE     effects, of which more follow     -
  *   PREPARE   home, effects                     -
  *   DECIDE    digest, partitions, answer,       the answer, if the number was used before
@@ -53,7 +55,8 @@ enum step_kind {
 
 enum step_flag {
     STEP_ONLY_FREES = 1 << 0, /* a full disk takes it */
-    STEP_FLAGS_END = 1 << 1,
+    STEP_HAS_NUMBER = 1 << 1, /* its client has numbered it */
+    STEP_FLAGS_END = 1 << 2,
 };
 
 struct step {

@@ -197,8 +197,8 @@ static bool is_numbered_by_client(const struct job *job)
     return job->origin.digest != 0;
 }
 
-/* False: its origin is new.  A holder that is still there was not what used it. */
-static bool answer_again(struct participant *participant, struct job *job, struct holder *holder)
+/* A holder that is still there was not what used the origin. */
+bool job_answer_again(struct participant *participant, struct job *job, struct holder *holder)
 {
     struct shard *shard = participant->shard;
     struct entry entry = shard_entry_of_origin(shard, job->partition, &job->origin);
@@ -257,7 +257,7 @@ enum job_outcome decide_begin(struct participant *participant, struct job *job)
     if (holder != NULL && holder->state == HOLDER_DECIDING) {
         return JOB_WAITS; /* for an earlier sending of itself */
     }
-    if (answer_again(participant, job, holder)) {
+    if (job_answer_again(participant, job, holder)) {
         return JOB_ANSWERED;
     }
     if (holder == NULL || holder != holder_of(participant, job) ||
@@ -288,7 +288,7 @@ void decide_end(struct participant *participant, struct job *job)
     bool has_record = prepared_find(kv, holder->id, /* is_decided= */ true, &record);
     if (!has_record && is_numbered_by_client(job)) { /* apply has found its number used */
         holder->state = holder->chunks > 0 ? HOLDER_PREPARED : HOLDER_ACTIVE;
-        if (!answer_again(participant, job, holder)) {
+        if (!job_answer_again(participant, job, holder)) {
             fence(participant, holder);
             (void)job_say(participant, job, STEP_LOST);
         }
