@@ -15,7 +15,7 @@ enum { LOOK_MS = 10, WRITE_MS_MAX = 1000, KNOWN_MS_MAX = 5000, IDLE_MS = 1000 };
 #endif
 
 /* A client that writes one key, through a node that does not hold it if there is one. */
-struct writer {
+struct prober {
     struct sim_client *client;
     struct buffer answer;
     char key[16];
@@ -35,7 +35,7 @@ static uint32_t zone_of(const struct many *many, uint64_t number)
     return at % ZONES;
 }
 
-static void writers_send(struct writer *writers, uint32_t count, const char *command)
+static void writers_send(struct prober *writers, uint32_t count, const char *command)
 {
     for (uint32_t i = 0; i < count; i++) {
         char line[64];
@@ -45,7 +45,7 @@ static void writers_send(struct writer *writers, uint32_t count, const char *com
     }
 }
 
-static bool writers_are_told(struct writer *writers, uint32_t count, const char *wanted)
+static bool writers_are_told(struct prober *writers, uint32_t count, const char *wanted)
 {
     bool all = true;
     for (uint32_t i = 0; i < count; i++) {
@@ -56,9 +56,9 @@ static bool writers_are_told(struct writer *writers, uint32_t count, const char 
 }
 
 /* One for each partition, spread over the nodes of the other zones. */
-static struct writer *writers_new(struct many *many, uint32_t partitions, uint32_t zone)
+static struct prober *writers_new(struct many *many, uint32_t partitions, uint32_t zone)
 {
-    struct writer *writers = mem_zalloc(partitions * sizeof(*writers));
+    struct prober *writers = mem_zalloc(partitions * sizeof(*writers));
     for (uint32_t p = 0, at = 0; p < partitions; p++, at++) {
         while (at % many->count % ZONES == zone) {
             at++;
@@ -111,7 +111,7 @@ TEST(a_zone_fails)
     const struct consensus *consensus = cluster_on(many->machines[0])->consensus;
     uint32_t partitions = consensus->partitions;
     uint32_t zone = zone_of(many, consensus_replica(consensus, GROUP_META)->leader);
-    struct writer *writers = writers_new(many, partitions, zone);
+    struct prober *writers = writers_new(many, partitions, zone);
     writers_send(writers, partitions, "INCR");
     many_wait(many, 200);
     CHECK(writers_are_told(writers, partitions, ":1\r\n"));

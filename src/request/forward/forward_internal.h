@@ -94,6 +94,7 @@ struct forward {
     struct kept_group *groups; /* owned: by the slot of the replica; the last: the meta group */
     uint32_t groups_count;
     struct kept_group parked; /* forward_regroup.c: none of these is sent */
+    bool has_parked;          /* ever: else no connection has to be looked at */
     struct list ages, writes; /* requests by arrival; our numbered writes by number */
     struct list refused;      /* groups, by retry_ms */
     uint64_t arrivals, sendings, seq;

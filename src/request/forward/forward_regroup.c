@@ -77,9 +77,10 @@ static bool may_stray(struct forward *forward, const struct kept *kept, struct c
     return may;
 }
 
-static void park_behind(struct conn *conn)
+static void park_behind(struct forward *forward, struct conn *conn)
 {
     if (conn != NULL && !MUTANT(MUT_STRAY_OVERTAKEN)) {
+        forward->has_parked = true;
         conn_info(conn)->parking = CONN_PARKS;
         conn_await_answers(conn);
     }
@@ -88,14 +89,14 @@ static void park_behind(struct conn *conn)
 void forward_enqueue_or_park(struct forward *forward, struct kept *kept)
 {
     struct conn *conn = asker_conn(&kept->asker);
-    if (conn != NULL && conn_info(conn)->parking == CONN_PARKS) {
+    if (forward->has_parked && conn != NULL && conn_info(conn)->parking == CONN_PARKS) {
         kept->group = &forward->parked;
         list_push(&forward->parked.requests, &kept->in_group);
         return;
     }
     forward_enqueue(forward, kept);
     if (may_stray(forward, kept, conn)) {
-        park_behind(conn);
+        park_behind(forward, conn);
     }
 }
 
@@ -122,7 +123,7 @@ static void sort_anew(struct forward *forward, struct kept *kept)
     forward->whole = kept;
     pipeline_split_again(forward->pipeline, &request, kept->doubts > 0);
     forward->whole = NULL;
-    park_behind(spans ? asker_conn(&kept->asker) : NULL);
+    park_behind(forward, spans ? asker_conn(&kept->asker) : NULL);
     drop(forward, kept);
 }
 

@@ -239,6 +239,8 @@ static enum job_outcome log_decision(struct participant *participant, struct job
     if (outcome == JOB_BEGUN) {
         TXN_NOTE(participant->shard, "txn_deciding", job->partition);
         holder->state = HOLDER_DECIDING;
+    } else if (outcome == JOB_ANSWERED) { /* refused: another sending must not be taken later */
+        fence(participant, holder);
     }
     return outcome;
 }

@@ -19,6 +19,7 @@
 #include "base/prng.h"
 #include "meta/members.h"
 #include "network/protocol/reply_check.h"
+#include "partition/overlay.h"
 #include "replication/consensus.h"
 #include "request/forward/ask.h"
 #include "request/forward/forward.h"
@@ -573,6 +574,46 @@ bool asker_has_left(const struct asker *asker, uint64_t waited_ms)
 void answer_drop(const struct asker *asker)
 {
     (void)asker;
+}
+
+bool asker_has_its_turn(const struct asker *asker)
+{
+    (void)asker;
+    return true;
+}
+
+/* Groups stay as they are here, and no request leaves its own (tests/sim/txn_test.c has that). */
+const char overlay_outside[] = "-outside\r\n";
+
+bool pipeline_may_span(const struct pipeline *pipeline, const struct forward_request *request)
+{
+    (void)pipeline, (void)request;
+    return false;
+}
+
+bool pipeline_may_stray(const struct pipeline *pipeline, const struct forward_request *request)
+{
+    return pipeline_may_span(pipeline, request);
+}
+
+void pipeline_span(struct pipeline *pipeline, const struct forward_request *request)
+{
+    (void)pipeline, (void)request;
+    UNREACHABLE();
+}
+
+uint32_t pipeline_scope_again(const struct pipeline *pipeline,
+                              const struct forward_request *request)
+{
+    (void)pipeline, (void)request;
+    UNREACHABLE();
+}
+
+void pipeline_split_again(struct pipeline *pipeline, const struct forward_request *request,
+                          bool may_be_done)
+{
+    (void)pipeline, (void)request, (void)may_be_done;
+    UNREACHABLE();
 }
 
 /* ── the world ───────────────────────────────────────────────────────────────────────────────── */
