@@ -234,8 +234,8 @@ void cluster_hear_verdict(struct cluster *cluster)
         cluster_leave_check(cluster);
         break;
     case PEER_VERDICT_TWIN:
-        if (!cluster_has_asked_around(
-                cluster)) { /* else the other one came later, and is told so */
+        /* Otherwise the other one came later, and is told so. */
+        if (cluster->meta.is_outside || !cluster_has_asked_around(cluster)) {
             cluster_give_way(cluster, text);
         }
         break;
