@@ -134,7 +134,7 @@ class LargeRequests:
             self.assertEqual(client.call("CONFIG", "SET", "proto-max-bulk-len", "1gb"), b"OK")
 
     def test_what_stays_whole(self):
-        """An element, an entry of a stream and a message take 8 MiB, and so does a part of MSET."""
+        """An element, an entry of a stream and a message take 8 MiB, but not an MSET."""
         words = [word for i in range(12) for word in (f"{{tag}}{i}", b"v" * self.MIB)]
         long = b"v" * (8 * self.MIB + 1)
         with wire.Client(self.port) as client:
@@ -144,15 +144,12 @@ class LargeRequests:
                             ("EVAL", "return redis.call('SADD', 'k', ARGV[1])", 0, long)):
                 self.assertRegex(str(client.call(*refused)), "^-ERR .*8 MiB")
             self.assertEqual(client.call("EXISTS", "k"), 0)
-            self.assertEqual(client.call("MSET", *words), self.one_partition)
-            self.assertEqual(client.call("EXISTS", *words[::2]),
-                             12 if self.one_partition == b"OK" else 0)
+            self.assertEqual(client.call("MSET", *words), b"OK")
+            self.assertEqual(client.call("EXISTS", *words[::2]), 12)
             client.call("DEL", *words[::2])
 
 
 class LargeRequestsAlone(LargeRequests, FlowCase):
-    one_partition = b"OK"       # several entries of its log, all or nothing
-
     def setUp(self):
         super().setUp()
         self.port = self.server.port
@@ -183,9 +180,6 @@ class ClusterCase(harness.TestCase):
 
 
 class LargeRequestsInCluster(LargeRequests, ClusterCase):
-    one_partition = wire.Error("-ERR what this command needs in one place is more than 8 MiB: send "
-                               "it in smaller pieces (nothing was written)")
-
     @unittest.skipIf("asan" in harness.MINIDB, "too slow")
     def test_a_million_keys(self):
         super().test_a_million_keys()

@@ -559,13 +559,14 @@ TEST(values_are_measured)
         CHECK_EQ(reply_value_size(slice_from(values_bad[i])), 0);
     }
     CHECK_EQ(reply_value_size(slice_make("+a\0b\r\n", 6)), 0);
-    char deep[16 * 4 + 5];
-    for (unsigned i = 0; i < 16; i++) {
+    enum { LEVELS_BYTES = REPLY_DEPTH_MAX * 4 };
+    char deep[LEVELS_BYTES + 5];
+    for (unsigned i = 0; i < REPLY_DEPTH_MAX; i++) {
         memcpy(deep + i * 4, "*1\r\n", 4);
     }
-    memcpy(deep + 64, ":1\r\n", 5);
+    memcpy(deep + LEVELS_BYTES, ":1\r\n", 5);
     CHECK_EQ(reply_value_size(slice_from(deep)), 0); /* no level is left for an array around it */
-    CHECK_EQ(reply_value_size(slice_from(deep + 4)), 64);
+    CHECK_EQ(reply_value_size(slice_from(deep + 4)), LEVELS_BYTES);
     buffer_free(&out);
 }
 
