@@ -42,7 +42,8 @@ static void begin(const struct several *nodes, struct machine *asked)
 
 static void check_answer(struct machine *asked, const char *wanted)
 {
-    pass(asked, 20 * SECOND, /* until_answer= */ true);
+    (void)sim_client_recv(asked->client, &asked->answer); /* it may have come meanwhile */
+    pass(asked, is_whole(&asked->answer) ? 0 : 20 * SECOND, /* until_answer= */ true);
     CHECK(is_whole(&asked->answer) && begins(asked->answer.data, wanted));
 }
 

@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "checks.h"
+#include "command/prepared.h"
 #include "storage/wal/entry.h"
 
 #include <inttypes.h>
@@ -42,6 +43,12 @@ struct created {
 struct effect_place {
     uint64_t index;
     uint32_t group, count;
+    bool is_done; /* else it was only prepared, by a transaction across groups */
+};
+
+struct prepared_value {
+    char id[sizeof(struct txn_id)];
+    uint32_t number;
 };
 
 struct check_chain {
@@ -53,6 +60,7 @@ struct check_chain {
     uint64_t registry_count, registry_capacity;
     struct effect_place *places; /* by operation */
     uint64_t places_capacity;
+    struct buffer prepared; /* of struct prepared_value, until their transaction ends */
     uint64_t entries;
 };
 
@@ -80,6 +88,7 @@ void check_chain_free(struct check_chain *check)
     }
     mem_free(check->registry);
     mem_free(check->places);
+    buffer_free(&check->prepared);
     mem_free(check);
 }
 
@@ -129,6 +138,11 @@ uint64_t check_chain_find(const struct check_chain *check, uint32_t number, uint
     *out_group = check->places[number].group;
     *out_count = check->places[number].count;
     return check->places[number].index;
+}
+
+bool check_chain_has_done(const struct check_chain *check, uint32_t number)
+{
+    return number < check->places_capacity && check->places[number].is_done;
 }
 
 /* ── the registry ────────────────────────────────────────────────────────────────────────────── */
@@ -246,7 +260,8 @@ static void look_at_log(struct check_chain *check, const struct sim_machine *mac
 
 /* ── the chain ───────────────────────────────────────────────────────────────────────────────── */
 
-static void note_effect(struct check_chain *check, uint32_t group, uint64_t index, uint32_t number)
+static void note_effect(struct check_chain *check, uint32_t group, uint64_t index, uint32_t number,
+                        const char *id)
 {
     if (number >= check->sim->history.count) {
         return;
@@ -263,11 +278,31 @@ static void note_effect(struct check_chain *check, uint32_t group, uint64_t inde
         place->group = group;
         place->index = index;
     }
+    place->is_done |= id == NULL;
+    if (id != NULL) {
+        struct prepared_value value = { .number = number };
+        memcpy(value.id, id, sizeof(value.id));
+        buffer_append(&check->prepared, &value, sizeof(value));
+    }
 }
 
-/* Every "#00000012" in the entry. */
-static void note_effects(struct check_chain *check, struct slice bytes, uint32_t group,
-                         uint64_t index)
+static void note_finish(struct check_chain *check, const char *id, bool is_committed)
+{
+    struct prepared_value *values = (struct prepared_value *)(void *)check->prepared.data;
+    size_t kept = 0;
+    for (size_t i = 0; i < check->prepared.size / sizeof(*values); i++) {
+        if (memcmp(values[i].id, id, sizeof(values[i].id)) == 0) {
+            check->places[values[i].number].is_done |= is_committed;
+        } else {
+            values[kept++] = values[i];
+        }
+    }
+    check->prepared.size = kept * sizeof(*values);
+}
+
+/* Every "#00000012".  id: of the transaction that prepares these bytes, or NULL. */
+static void note_values(struct check_chain *check, struct slice bytes, uint32_t group,
+                        uint64_t index, const char *id)
 {
     for (size_t at = 0; at + 9 <= bytes.size; at++) {
         const char *mark = memchr(bytes.data + at, '#', bytes.size - at - 8);
@@ -280,10 +315,38 @@ static void note_effects(struct check_chain *check, struct slice bytes, uint32_t
             number = number * 10 + (uint32_t)(mark[++digits] - '0');
         }
         if (digits == 8) {
-            note_effect(check, group, index, number);
+            note_effect(check, group, index, number, id);
         }
         at = (size_t)(mark - bytes.data);
     }
+}
+
+/* The effects of transactions (command/prepared.h) are found by their head. */
+static void note_effects(struct check_chain *check, struct slice bytes, uint32_t group,
+                         uint64_t index)
+{
+    enum { PREPARE = 1, COMMIT, ABORT };
+    static const char head[] = { 30, sizeof(struct txn_id) };
+    const char *plain = bytes.data;
+    const char *end = bytes.data + bytes.size;
+    const char *at = plain;
+    while (at != end && (at = memmem(at, (size_t)(end - at), head, sizeof(head))) != NULL &&
+           (size_t)(end - at) > sizeof(head) + sizeof(struct txn_id)) {
+        const char *id = at + sizeof(head);
+        const char *rest = id + sizeof(struct txn_id);
+        struct wire wire = wire_of(slice_make(rest, (size_t)(end - rest)));
+        struct slice change = wire_text(&wire);
+        int kind = !wire.has_failed && change.size > 0 ? change.data[0] : 0;
+        if (kind == PREPARE) {
+            note_values(check, slice_make(plain, (size_t)(at - plain)), group, index, NULL);
+            note_values(check, change, group, index, id);
+            plain = change.data + change.size;
+        } else if (kind == COMMIT || kind == ABORT) {
+            note_finish(check, id, kind == COMMIT);
+        }
+        at = kind == PREPARE ? plain : at + 1;
+    }
+    note_values(check, slice_make(plain, (size_t)(end - plain)), group, index, NULL);
 }
 
 /* With links that are not known. */

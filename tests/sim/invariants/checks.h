@@ -68,6 +68,8 @@ uint64_t check_chain_entries(const struct check_chain *check);
 /* Where the chain holds what operation `number` wrote; 0: nowhere.  `out_count`: how often. */
 uint64_t check_chain_find(const struct check_chain *check, uint32_t number, uint32_t *out_group,
                           uint32_t *out_count);
+/* Not if it was only prepared. */
+bool check_chain_has_done(const struct check_chain *check, uint32_t number);
 
 /* configs.c */
 struct check_configs;

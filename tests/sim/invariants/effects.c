@@ -123,9 +123,7 @@ void check_effects_end(struct sim *sim, const struct check_chain *chain)
 {
     for (uint32_t i = 0; i < sim->history.count && is_replicated(sim); i++) {
         const struct sim_op *op = &sim->history.ops[i];
-        uint32_t group = 0;
-        uint32_t count = 0;
-        if (op->fate == OP_REFUSED && check_chain_find(chain, i, &group, &count) != 0) {
+        if (op->fate == OP_REFUSED && check_chain_has_done(chain, i)) {
             sim_fail(sim, "I11 refused is never done", "#%08u was refused, and is committed", i);
         }
     }
