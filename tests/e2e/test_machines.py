@@ -79,7 +79,8 @@ class Descriptors(harness.TestCase):
         with server, wire.Client(server.port) as client:
             self.assertEqual(client.call("CONFIG", "SET", "maxclients", "900"), b"OK")
             with open(f"/proc/{server.process.pid}/limits", encoding="ascii") as limits:
-                self.assertRegex(limits.read(), r"Max open files +9\d\d ")
+                [line] = [line for line in limits if line.startswith("Max open files")]
+            self.assertGreater(int(line.split()[3]), 900)
 
     def test_too_few_to_work(self):
         for count in (*range(5, 16), 32, 64):

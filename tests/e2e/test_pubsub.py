@@ -223,8 +223,9 @@ class Case(harness.TestCase):
             self.assertEqual(client.pipeline([("MULTI",), ("SUBSCRIBE", name, "b"), ("GET", name),
                                               ("PUBLISH", name, "own"), ("EXEC",)])[-1],
                              [[b"subscribe", name, 1], None, 1])
+            self.assertEqual(client.messages(2), [2, b"own"])
             self.assertEqual(self.connect(nodes[number - 1]).call("PUBLISH", name, "next"), 1)
-            self.assertEqual(client.messages(3), [2, b"own", b"next"])
+            self.assertEqual(client.messages(1), [b"next"])
             client = self.connect(node, resp=3)
             client.call("SUBSCRIBE", "left")
             self.assertEqual(client.pipeline([("MULTI",), ("UNSUBSCRIBE",), ("PUBLISH", "left", 1),

@@ -216,6 +216,8 @@ struct conn_waiter {
 
 enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN_REPLY_SKIP };
 
+enum conn_parking { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS }; /* forward_regroup.c */
+
 struct conn_info {
     uint64_t id;
     enum protocol protocol; /* HELLO changes it: takes effect with the reply to HELLO itself */
@@ -224,8 +226,8 @@ struct conn_info {
     bool has_rested;             /* conn_rest is over; whoever asked for it clears this */
     const struct acl_user *user; /* borrowed; NULL: default */
     bool no_evict, no_touch, read_only, is_blocked;
-    bool by_slots; /* came by the slot port: wants to be told where a key's leader is */
-    enum { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS } parking; /* forward_regroup.c */
+    bool by_slots;      /* came by the slot port: wants to be told where a key's leader is */
+    uint8_t parking;    /* enum conn_parking */
     bool wants_rdb;     /* REPLCONF rdb-only: SYNC is for a file, and no replica */
     uint8_t database;   /* SELECT */
     uint32_t selecting; /* EXECs with a SELECT that are not answered, and lookups of scripts */

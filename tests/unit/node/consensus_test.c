@@ -267,6 +267,14 @@ static void append_from_host_1(struct machine *host, const uint64_t *terms, uint
     consensus_on_down(host->node.cluster.consensus, 12345);
 }
 
+/* From cluster version 0.3 on a leader logs no write before its no-op is applied. */
+static void let_new_leaders_write_at_once(struct world *world)
+{
+    for (uint32_t i = 0; i < 3; i++) {
+        world->hosts[i].node.shard.keyspace.cluster_version = VERSION_0_2;
+    }
+}
+
 /* Raft's figure 8: at the place of a write that waits stands in the end an entry of a lower term.
  */
 TEST(a_write_replaced_by_an_older_entry)
@@ -275,6 +283,7 @@ TEST(a_write_replaced_by_an_older_entry)
     uint32_t write = UINT32_MAX;
     world->request_timeout_ms = 60000;
     world_start(world);
+    let_new_leaders_write_at_once(world);
     world_run(world, 2000);
     make_leader(world, 0, 1);
     world->context = &write;
@@ -314,6 +323,7 @@ TEST(a_leader_again_with_old_writes_waiting)
     uint32_t fresh = UINT32_MAX;
     world->request_timeout_ms = 60000;
     world_start(world);
+    let_new_leaders_write_at_once(world);
     world_run(world, 2000);
     make_leader(world, 0, 0);
     world_isolate(world, 0, true);

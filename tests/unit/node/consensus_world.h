@@ -27,6 +27,7 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
 #include "request/forward/forward_internal.h"
+#include "request/pipeline_internal.h"
 #include "storage/wal/aof_reader.h"
 #include "storage/wal/hard_state.h"
 #include "test.h"
@@ -381,6 +382,7 @@ static void host_turn(struct machine *host)
     consensus_tick(node->cluster.consensus);
     consensus_flush(node->cluster.consensus);
     shard_apply_committed(shard);
+    queues_resume(&node->pipeline);
     snapshot_transfers_step(node->cluster.transfers);
     shard_reclaim(shard);
     if (host->world->on_turn != NULL) {
