@@ -44,7 +44,6 @@ static const struct {
     { "BUSY ", MEANS_LATER },
     { "RATELIMIT ", MEANS_LATER },
     { "OOM ", MEANS_REFUSED },
-    { "EXECABORT Transaction discarded because of: OOM ", MEANS_REFUSED },
     { "MISCONF ", MEANS_REFUSED },
 };
 

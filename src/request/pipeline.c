@@ -28,6 +28,7 @@ enum { LARGE_REQUEST_BYTES = 16 << 10 }; /* only few of them may be under way fo
 
 const char pipeline_disk_full[] =
     "MISCONF the disk is full: writes are refused until there is space again (nothing was written)";
+const char pipeline_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 
 static ALWAYS_INLINE void dispatch(struct pipeline *pipeline, struct staged *staged);
 static ALWAYS_INLINE bool must_hold(struct pipeline *pipeline, const struct staged *staged);
@@ -548,15 +549,6 @@ bool pipeline_needs_memory(const struct staged *staged)
     return (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_DENYOOM) != 0;
 }
 
-const char *pipeline_memory_error(const struct pipeline *pipeline, const struct staged *staged)
-{
-    static const char error[] =
-        EXEC_DISCARDED "OOM command not allowed when used memory > 'maxmemory'.";
-    bool discards = staged->command->id == COMMAND_ID_exec &&
-                    feature_is_on(pipeline->shard->keyspace.cluster_version, FEATURE_NEWER_ERRORS);
-    return discards ? error : error + strlen(EXEC_DISCARDED);
-}
-
 /* Why this write is refused right now, or NULL. */
 const char *pipeline_refusal(const struct pipeline *pipeline, const struct staged *staged)
 {
@@ -565,7 +557,7 @@ const char *pipeline_refusal(const struct pipeline *pipeline, const struct stage
         return pipeline_disk_full;
     }
     if (UNLIKELY(evict_is_full(pipeline->evict)) && pipeline_needs_memory(staged)) {
-        return pipeline_memory_error(pipeline, staged);
+        return pipeline_out_of_memory;
     }
     return NULL;
 }

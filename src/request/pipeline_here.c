@@ -126,8 +126,10 @@ static bool refuse_over_memory(struct pipeline *pipeline, const struct replica *
     pipeline->writes_refused++;
     pipeline_note_rejected(pipeline, staged);
     struct reply *reply = pipeline_answer_begin(pipeline, staged);
-    reply_errorf(reply, "%s Node %s is full, which holds this partition",
-                 pipeline_memory_error(pipeline, staged), member->id);
+    reply_errorf(reply,
+                 "OOM command not allowed when used memory > 'maxmemory'. Node %s is full, which "
+                 "holds this partition",
+                 member->id);
     pipeline_answer_end(pipeline, staged, reply);
     return true;
 }

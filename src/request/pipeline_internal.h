@@ -74,7 +74,7 @@ static inline bool staged_is_oversized(const struct shard *shard, const struct s
                               shard->keyspace.cluster_version);
 }
 
-extern const char pipeline_disk_full[];
+extern const char pipeline_disk_full[], pipeline_out_of_memory[];
 /* Opens the answer to a request, wherever its place is. */
 struct reply *pipeline_answer_begin(struct pipeline *pipeline, const struct staged *staged);
 void pipeline_answer_end(struct pipeline *pipeline, const struct staged *staged,
@@ -93,7 +93,6 @@ void pipeline_run(struct pipeline *pipeline, struct staged *staged);
 bool pipeline_may_begin(const struct pipeline *pipeline, const struct staged *staged);
 /* A write that is refused over maxmemory. */
 bool pipeline_needs_memory(const struct staged *staged);
-const char *pipeline_memory_error(const struct pipeline *pipeline, const struct staged *staged);
 /* Why writes are refused right now, or NULL. */
 const char *pipeline_refusal(const struct pipeline *pipeline, const struct staged *staged);
 /* Runs a read against what is applied here, and answers. */

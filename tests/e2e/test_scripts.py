@@ -213,7 +213,6 @@ class Limits(Lone):
         harness.await_true("full", lambda: says(self.call("SET", "n", 0)).startswith("OOM"))
         self.assertRegex(says(self.run_script(write)), "^OOM .* script: ")
         self.assertRegex(says(self.run_script("#!lua\nreturn 1")), "^OOM ")
-        self.assertRegex(says(self.call("EXEC", 3, "SET", "n", 1)), "^EXECABORT .* of: OOM ")
         self.assertEqual(self.run_script("return redis.call('GET', 'k')"), b"v")
         self.assertEqual(self.run_script("#!lua flags=allow-oom\n" + write), b"OK")
         self.assertEqual(self.run_script("redis.call('DEL', 'k') " + write), b"OK")

@@ -763,7 +763,7 @@ static bool is_turned_away(struct slice resp)
             return true;
         }
     }
-    return error_begins(resp, EXEC_DISCARDED "OOM");
+    return false;
 }
 
 /* Another leader's entry has taken the place of the write's. */

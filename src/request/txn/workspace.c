@@ -527,7 +527,7 @@ static bool run(struct workspace *workspace, struct txn_request *request)
     txns->effects.remote = &workspace->remote;
     io_standby_lend(&txns->shard->standby);
     if (workspace->remote.is_full && pipeline_needs_memory(staged)) {
-        reply_error(&reply, pipeline_memory_error(txns->pipeline, staged));
+        reply_error(&reply, pipeline_out_of_memory);
     } else if (!request->routed.is_write || !command_needs_prepare(ctx.command, ctx.argc) ||
                command_prepare(&ctx) == 0) {
         ctx.effects = &txns->effects;
