@@ -441,6 +441,8 @@ TEST(a_pipeline_keeps_its_order_and_shares_commits)
     CHECK(begins(heard(scene.coordinator, 1000), "*1\r\n:1\r\n*2\r\n:1\r\n:2\r\n*2\r\n:2\r\n:3\r\n"
                                                  "*2\r\n$1\r\n2\r\n$1\r\n3\r\n:3\r\n"));
     CHECK_EQ(stats->rounds - rounds, 3);
+    (void)request(&scene, scene.coordinator, "MSET {%h}new 1 {%p}new 1\r\nDBSIZE", 0);
+    CHECK(begins(heard(scene.coordinator, 1000), "+OK\r\n:4\r\n"));
     several_free(&scene.nodes);
 }
 

@@ -147,14 +147,14 @@ static void log_text(struct logging *logging, const struct kv_entry *entry,
                      const struct kv_entry *origin)
 {
     struct slice key = kv_entry_key(entry);
+    bool is_string = kv_entry_type(entry) == KV_STRING;
     if (origin != NULL && kv_entry_large(origin) == NULL && is_same_text(entry, origin)) {
         effect_append_expiry(logging->body, key, kv_entry_expiry(entry));
-    } else if (kv_entry_type(entry) != KV_STRING) {
-        effect_append_value(logging->body, entry);
-    } else if ((is_mostly_new(entry, origin) && log_draft(logging, entry, /* items= */ 0)) ||
-               log_ranges(logging, entry, origin)) {
+    } else if (is_string &&
+               ((is_mostly_new(entry, origin) && log_draft(logging, entry, /* items= */ 0)) ||
+                log_ranges(logging, entry, origin))) {
         return;
-    } else if (kv_entry_value_size(entry) > room_left(logging)) {
+    } else if (is_string && kv_entry_value_size(entry) > room_left(logging)) {
         logging->effects->is_too_large = true;
     } else {
         effect_append_value(logging->body, entry);
