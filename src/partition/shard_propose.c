@@ -31,8 +31,9 @@ struct append {
 
 static inline struct append append_to(struct shard *shard, uint32_t number)
 {
-    return (struct append){ .shard = shard,
-                            .replica = consensus_replica(shard->consensus, number) };
+    struct replica *replica = consensus_replica(shard->consensus, number);
+    ASSERT(replica != NULL);
+    return (struct append){ .shard = shard, .replica = replica };
 }
 
 static inline struct entry entry_new(struct shard *shard, enum entry_kind kind, uint32_t group)

@@ -916,8 +916,9 @@ bool consensus_snapshot_done(struct consensus *consensus, struct replica *replic
 bool consensus_meta_learn(struct consensus *consensus, const struct raft_snapshot *snapshot)
 {
     struct replica *meta = consensus_replica(consensus, GROUP_META);
-    consensus_step(consensus, meta,
-                   (struct raft_input){ .kind = RAFT_INPUT_LEARN, .snapshot_done = { snapshot } });
+    consensus_step(
+        consensus, meta,
+        (struct raft_input){ .kind = RAFT_INPUT_LEARN, .snapshot_done.snapshot = snapshot });
     if (consensus->output->snapshot_adopted) {
         meta->applied = snapshot->index;
         meta->applied_term = snapshot->term;

@@ -378,7 +378,8 @@ static bool call_command(lua_State *lua)
     reply_end(&reply);
     if (UNLIKELY(ctx->effects != NULL && ctx->effects->is_outside)) {
         script_stop(lua, SCRIPT_OUT_OF_TIME); /* it runs again, across groups */
-    } else if (LIKELY(remote == NULL) || remote_call_is_news(remote)) {
+    }
+    if (LIKELY(remote == NULL) || remote_call_is_news(remote)) {
         count_call(engine, call.command, is_admitted, &reply);
         if (is_admitted && UNLIKELY(monitor_is_on(ctx->keyspace))) {
             monitor_show(ctx->keyspace, &call, database, "lua", ctx->now_ms * 1000);

@@ -261,6 +261,7 @@ void participant_take(struct participant *participant, uint32_t partition, struc
         .partition = partition,
         .since_ms = shard->timer_ms,
     };
+    ASSERT(job->replica != NULL);
     job->term = job->replica->term;
     list_init(&job->in_jobs);
     memcpy(job->bytes, step.data, step.size);
