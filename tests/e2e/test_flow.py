@@ -130,6 +130,10 @@ class LargeRequests:
                                  "has at most 8388608 bytes, a request 1073741824$")
                 self.assertEqual(client.reply(), b"1")
             self.assertEqual(client.call("STRLEN", "large"), limit)
+            replies = client.pipeline([("MULTI",), ("SET", "large", largest + b"x"),
+                                       ("SET", "small", "2"), ("EXEC",), ("GET", "small")])
+            self.assertRegex(str(replies[3]), "^-EXECABORT ")
+            self.assertEqual(replies[4], b"1")
             self.assertEqual(client.call("DEL", "large"), 1)
             self.assertEqual(client.call("CONFIG", "SET", "proto-max-bulk-len", "1gb"), b"OK")
 

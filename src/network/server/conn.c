@@ -624,6 +624,9 @@ static void answer_malformed(struct conn *conn)
     bool is_fatal = conn->malformed == MALFORMED_STREAM;
     conn->malformed = MALFORMED_NOT;
     conn->server->stats.protocol_errors += 1;
+    if (transaction_is_open(&conn->info)) {
+        conn->info.transaction->is_broken = true; /* or the rest would run without it */
+    }
     conn->in_hand += 1;
     struct reply *reply = conn_reply_begin(conn, conn->malformed_id);
     reply_errorf(reply, "ERR %s", conn->is_json ? conn->json.error : conn->resp.error);
