@@ -67,6 +67,7 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
             "txn_writes": calls // 40, "txn_reads": calls // 25, "txn_groups": calls // 5,
             "txn_microseconds": calls * 110, "txn_repeats": 4 * asked, "txn_lock_waits": 70 * asked,
             "commands_processed": calls, "bytes_in": calls * 52, "bytes_out": calls * 130,
+            "groups": len(placed) if count > 3 else 1,
             "clients": 214, "errors": 3 * asked, "hits": calls * 9 // 10, "misses": calls // 10,
             "keys": 12_400_000, "dataset_bytes": 3 << 30, "memory_used": 37 << 27,
             "memory_resident": 5 << 30, "memory_limit": 8 << 30, "memory_of_machine": 16 << 30,
