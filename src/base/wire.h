@@ -1,5 +1,5 @@
 /*
- * wire.h — numbers and byte strings, one behind the other: written to a buffer, and read back from
+ * wire.h — reads what buffer_append_varint and buffer_append_sized have written, from
  * untrusted bytes.
  *
  * A number is a varint, a string its size and its bytes.  A read that fails gives zero or nothing,
@@ -9,18 +9,6 @@
 
 #include "base/buffer.h"
 #include "base/varint.h"
-
-static inline void wire_put_number(struct buffer *to, uint64_t number)
-{
-    char *at = buffer_reserve(to, VARINT_BYTES_MAX);
-    to->size += (size_t)(varint_write(at, number) - at);
-}
-
-static inline void wire_put_text(struct buffer *to, struct slice text)
-{
-    wire_put_number(to, text.size);
-    buffer_append_slice(to, text);
-}
 
 struct wire {
     struct slice left;

@@ -138,7 +138,7 @@ void effect_append_messages(struct buffer *body, struct slice messages)
 void effect_append_transaction(struct buffer *body, struct slice id, struct slice change)
 {
     append_head(body, EFFECT_TRANSACTION, id);
-    wire_put_text(body, change);
+    buffer_append_sized(body, change);
 }
 
 void effect_append_expiry(struct buffer *body, struct slice key, uint64_t expire_ms)

@@ -93,12 +93,12 @@ static void append(struct buffer *body, struct txn_id id, struct buffer *value)
 void prepared_append(struct buffer *body, const struct prepared *record, struct slice chunk)
 {
     struct buffer value = { 0 };
-    wire_put_number(&value, PREPARE);
-    wire_put_number(&value, record->flags);
-    wire_put_number(&value, record->home);
-    wire_put_text(&value, record->list);
-    wire_put_number(&value, record->chunks);
-    wire_put_text(&value, chunk);
+    buffer_append_varint(&value, PREPARE);
+    buffer_append_varint(&value, record->flags);
+    buffer_append_varint(&value, record->home);
+    buffer_append_sized(&value, record->list);
+    buffer_append_varint(&value, record->chunks);
+    buffer_append_sized(&value, chunk);
     append(body, record->id, &value);
 }
 
@@ -117,8 +117,8 @@ void prepared_append_finish(struct buffer *body, struct txn_id id, bool is_commi
 void prepared_append_decide(struct buffer *body, struct txn_id id, struct slice partitions)
 {
     struct buffer value = { 0 };
-    wire_put_number(&value, DECIDE);
-    wire_put_text(&value, partitions);
+    buffer_append_varint(&value, DECIDE);
+    buffer_append_sized(&value, partitions);
     append(body, id, &value);
 }
 
@@ -133,10 +133,10 @@ static void record_write(struct buffer *to, const struct prepared *record)
 {
     char room[ID_BYTES];
     buffer_append_slice(to, id_write(room, record->id));
-    wire_put_number(to, record->flags);
-    wire_put_number(to, record->home);
-    wire_put_number(to, record->chunks);
-    wire_put_text(to, record->list);
+    buffer_append_varint(to, record->flags);
+    buffer_append_varint(to, record->home);
+    buffer_append_varint(to, record->chunks);
+    buffer_append_sized(to, record->list);
 }
 
 /* Takes a record out, and puts `added` in unless that is NULL.  Returns the chunks that it had. */

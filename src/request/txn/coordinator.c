@@ -104,17 +104,18 @@ static struct request_origin put_decision(const struct batch *batch, struct buff
     for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
         const struct part *part = batch->workspace->parts[i];
         if (part->is_used && part != batch->home) {
-            wire_put_number(&partitions, part->partition);
+            buffer_append_varint(&partitions, part->partition);
         }
     }
     struct slice answer = request->answer.size <= TXN_ANSWER_BYTES_MAX
                               ? buffer_slice(&request->answer)
                               : slice_from(SESSION_REPLY_TOO_LARGE);
-    wire_put_number(body, origin.digest);
-    wire_put_text(body, buffer_slice(&partitions));
-    wire_put_text(body, origin.node != 0 ? sessions_answer_to_log(
-                                               answer, batch->txns->shard->keyspace.cluster_version)
-                                         : slice_from(""));
+    buffer_append_varint(body, origin.digest);
+    buffer_append_sized(body, buffer_slice(&partitions));
+    buffer_append_sized(
+        body, origin.node != 0
+                  ? sessions_answer_to_log(answer, batch->txns->shard->keyspace.cluster_version)
+                  : slice_from(""));
     buffer_free(&partitions);
     return origin;
 }
@@ -132,7 +133,7 @@ static void ask_to_log(struct part *part)
     if (kind == STEP_DECIDE) {
         origin = put_decision(batch, &body);
     } else if (kind == STEP_PREPARE) {
-        wire_put_number(&body, batch->home->partition);
+        buffer_append_varint(&body, batch->home->partition);
     }
     part->sending = kind == STEP_WRITE ? TXN_STEP_BYTES : left;
     if (part->sending > 0) {
@@ -333,17 +334,17 @@ static void check_all(struct batch *batch)
         const uint64_t numbers[] = { origin.node, origin.boot, origin.seq, origin.floor,
                                      origin.digest };
         for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
-            wire_put_number(&batch->home->operations, numbers[i]);
+            buffer_append_varint(&batch->home->operations, numbers[i]);
         }
     }
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
-        wire_put_number(&workspace->parts[i]->operations, workspace->parts[i]->read_index);
+        buffer_append_varint(&workspace->parts[i]->operations, workspace->parts[i]->read_index);
     }
     for (uint32_t i = 0; batch->mode != MODE_LOCKS && i < workspace->copies_capacity; i++) {
         const struct copy *copy = workspace->copies[i];
         if (copy != NULL) {
-            wire_put_text(&copy->part->operations, copy->key);
-            wire_put_number(&copy->part->operations, copy->was_there);
+            buffer_append_sized(&copy->part->operations, copy->key);
+            buffer_append_varint(&copy->part->operations, copy->was_there);
         }
     }
     for (uint32_t i = 0; i < workspace->parts_count; i++) {

@@ -78,10 +78,10 @@ static void run_key(struct running *running, const struct operation *operation)
     } else if (entry == NULL && running->holder == NULL) {
         removals_begin(ctx.keyspace); /* for CHECK */
     }
-    wire_put_number(running->results, entry != NULL || is_dead);
-    wire_put_number(running->results, entry != NULL ? kv_entry_version(entry) : 0);
-    wire_put_number(running->results, cost);
-    wire_put_text(running->results, buffer_slice(value));
+    buffer_append_varint(running->results, entry != NULL || is_dead);
+    buffer_append_varint(running->results, entry != NULL ? kv_entry_version(entry) : 0);
+    buffer_append_varint(running->results, cost);
+    buffer_append_sized(running->results, buffer_slice(value));
     if (UNLIKELY(seals_broken != broken)) {
         kv_spoil(running->kv, hash);
     }
@@ -134,10 +134,10 @@ static bool run_call(struct running *running, const struct operation *operation)
     ctx.stats = &participant->shard->delta;
     run_sealed(&participant->shard->standby, &ctx);
     reply_end(&reply);
-    wire_put_number(running->results, ctx.effects != NULL && ctx.effects->steps != steps);
-    wire_put_text(running->results, buffer_slice(&participant->scratch));
-    wire_put_text(running->results,
-                  ctx.effects != NULL ? buffer_slice(&ctx.effects->messages) : slice_from(""));
+    buffer_append_varint(running->results, ctx.effects != NULL && ctx.effects->steps != steps);
+    buffer_append_sized(running->results, buffer_slice(&participant->scratch));
+    buffer_append_sized(running->results, ctx.effects != NULL ? buffer_slice(&ctx.effects->messages)
+                                                              : slice_from(""));
     if (ctx.effects != NULL) {
         ctx.effects->messages.size = 0;
     }
@@ -155,13 +155,13 @@ static void run_names(struct running *running)
         for (uint32_t i = 0; i < count; i++) {
             if (!database_is_catalog(kv_entry_key(entries[i])) && kv_entry_check(entries[i]) &&
                 !kv_entry_is_gone(entries[i], running->participant->shard->now_ms)) {
-                wire_put_text(names, kv_entry_key(entries[i]));
-                wire_put_number(names, kv_entry_type(entries[i]));
-                wire_put_number(names, kv_entry_expire_ms(entries[i]));
+                buffer_append_sized(names, kv_entry_key(entries[i]));
+                buffer_append_varint(names, kv_entry_type(entries[i]));
+                buffer_append_varint(names, kv_entry_expire_ms(entries[i]));
             }
         }
     } while (position != 0);
-    wire_put_text(running->results, buffer_slice(names));
+    buffer_append_sized(running->results, buffer_slice(names));
 }
 
 /* False: malformed. */
@@ -178,18 +178,19 @@ static bool run_one(struct running *running, const struct operation *operation)
     } else if (operation->kind == OPERATION_WATCH && has_key) {
         struct command_ctx ctx = running->ctx;
         ctx.now_ms = running->participant->shard->now_ms;
-        wire_put_number(running->results, watch_holds(&ctx, operation->text, operation->number));
+        buffer_append_varint(running->results,
+                             watch_holds(&ctx, operation->text, operation->number));
     } else if (operation->kind == OPERATION_PARTITION && has_all) {
         for (uint32_t database = 0; database < DATABASES; database++) {
-            wire_put_number(running->results, kv_database(running->kv, database).keys);
+            buffer_append_varint(running->results, kv_database(running->kv, database).keys);
         }
     } else if (operation->kind == OPERATION_NAMES && has_all) {
         run_names(running);
     } else if (operation->kind == OPERATION_READOUT && has_all) {
-        wire_put_number(running->results,
-                        readout_join(&keyspace->readouts, running->kv, running->ctx.partition,
-                                     keyspace->count, operation->number,
-                                     running->participant->shard->now_ms));
+        buffer_append_varint(running->results,
+                             readout_join(&keyspace->readouts, running->kv, running->ctx.partition,
+                                          keyspace->count, operation->number,
+                                          running->participant->shard->now_ms));
     } else {
         return false;
     }

@@ -7,13 +7,13 @@
 
 void step_write(struct buffer *to, const struct step *step)
 {
-    wire_put_number(to, step->kind);
+    buffer_append_varint(to, step->kind);
     store_u64(buffer_reserve(to, sizeof(uint64_t)), step->id.process);
     to->size += sizeof(uint64_t);
     const uint64_t numbers[] = { step->id.number,   step->stamp,  step->grant, step->count,
                                  step->patience_ms, step->now_ms, step->flags };
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
-        wire_put_number(to, numbers[i]);
+        buffer_append_varint(to, numbers[i]);
     }
     buffer_append_slice(to, step->body);
 }
@@ -40,7 +40,7 @@ void step_reply_write(struct buffer *to, const struct step_reply *reply)
     const uint64_t numbers[] = { reply->status, reply->stamp,   reply->grant,
                                  reply->now_ms, reply->applied, reply->flags };
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
-        wire_put_number(to, numbers[i]);
+        buffer_append_varint(to, numbers[i]);
     }
     buffer_append_slice(to, reply->body);
 }
@@ -60,9 +60,9 @@ bool step_reply_read(struct slice bytes, struct step_reply *out)
 
 void operation_write(struct buffer *to, const struct operation *operation)
 {
-    wire_put_number(to, (uint64_t)operation->kind << 1 | operation->flag);
-    wire_put_text(to, operation->text);
-    wire_put_number(to, operation->number);
+    buffer_append_varint(to, (uint64_t)operation->kind << 1 | operation->flag);
+    buffer_append_sized(to, operation->text);
+    buffer_append_varint(to, operation->number);
 }
 
 bool operation_next(struct wire *wire, struct operation *out)
