@@ -733,7 +733,7 @@ void consensus_hint_applied(struct consensus *consensus, struct replica *replica
 
 void consensus_send(struct consensus *consensus)
 {
-    outboxes_send(&consensus->outboxes);
+    outboxes_send(&consensus->outboxes, consensus_whole(consensus), consensus->now_ms);
     uphold_send(consensus);
 }
 
@@ -772,7 +772,9 @@ uint64_t consensus_deadline_ns(const struct consensus *consensus)
                                ? consensus->deadline_ms
                                : consensus->next_sweep_ms;
     uint64_t uphold_ms = uphold_deadline_ms(consensus);
+    uint64_t held_ms = outboxes_deadline_ms(&consensus->outboxes);
     deadline_ms = uphold_ms < deadline_ms ? uphold_ms : deadline_ms;
+    deadline_ms = held_ms < deadline_ms ? held_ms : deadline_ms;
     uint64_t deadline_ns =
         deadline_ms > UINT64_MAX / NS_PER_MS ? UINT64_MAX : deadline_ms * NS_PER_MS;
     return consensus_has_work(consensus) ? 0 : deadline_ns;

@@ -182,6 +182,11 @@ MUST_USE bool consensus_on_frame(struct consensus *consensus, uint64_t link, str
 void consensus_flush(struct consensus *consensus);
 /* Puts the collected messages into frames (peers_flush sends them). */
 void consensus_send(struct consensus *consensus);
+/* Somebody waits for what followers hold or apply (outbox.h). */
+static inline void consensus_hurry(struct consensus *consensus)
+{
+    outboxes_hurry(&consensus->outboxes, consensus->now_ms);
+}
 /* Writes a commit hint for every group, before a clean stop. */
 void consensus_hint_all(struct consensus *consensus);
 /* Everything in the AOF up to `sequence` is durable. */

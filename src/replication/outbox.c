@@ -3,11 +3,15 @@
  */
 #include "replication/outbox.h"
 
+#include "base/mutant.h"
 #include "network/peer/peers.h"
 #include "replication/raft_wire.h"
 #include "replication/replica.h"
 
-enum { FRAME_BYTES = 1 << 20 }; /* larger outboxes leave at once */
+enum {
+    FRAME_BYTES = 1 << 20,  /* larger outboxes leave at once */
+    HELD_BYTES = 256 << 10, /* so much is worth a sync */
+};
 
 /* NULL: more members than there can be, all with messages. */
 static struct outbox *outbox_of(struct outboxes *outboxes, uint64_t node)
@@ -43,9 +47,21 @@ static void outbox_send(struct outboxes *outboxes, struct outbox *outbox)
         peers_frame_end(peers, link, outbox->bytes.size);
     }
     outbox->bytes.size = 0;
+    outbox->urgency = OUTBOX_COMMITS;
+    outbox->due_ms = 0;
     if (outbox->bytes.capacity > FRAME_BYTES) {
         buffer_free(&outbox->bytes);
     }
+}
+
+static enum outbox_urgency urgency_of(const struct raft_message *message)
+{
+    if (message->group == GROUP_META) {
+        return OUTBOX_AWAITED;
+    }
+    return message->kind == RAFT_MESSAGE_COMMIT   ? OUTBOX_COMMITS
+           : message->kind == RAFT_MESSAGE_APPEND ? OUTBOX_ENTRIES
+                                                  : OUTBOX_AWAITED;
 }
 
 void outboxes_post(struct outboxes *outboxes, const struct replica *replica,
@@ -69,13 +85,81 @@ void outboxes_post(struct outboxes *outboxes, const struct replica *replica,
         end += raft_wire_entry_write(replica_bytes(replica, message->index + 1 + i), end);
     }
     outbox->bytes.size += (size_t)(end - to);
+    enum outbox_urgency urgency = urgency_of(message);
+    outbox->urgency = urgency > outbox->urgency ? urgency : outbox->urgency;
 }
 
-void outboxes_send(struct outboxes *outboxes)
+/* Whether the leader's log has grown in turn after turn, lately. */
+static bool is_streaming(struct outboxes *outboxes, const struct replica *replica, uint64_t now_ms)
 {
+    if (now_ms > outboxes->last_ms + OUTBOX_HOLD_MS) {
+        outboxes->streak = 0;
+    }
+    if (replica->window_last != outboxes->last_index) {
+        outboxes->last_index = replica->window_last;
+        outboxes->last_ms = now_ms;
+        outboxes->streak += outboxes->streak <= OUTBOX_STREAK;
+    }
+    return outboxes->streak > OUTBOX_STREAK;
+}
+
+/* The one follower with which this leader commits; 0: it needs both, or the group is not three
+ * voters in good order. */
+static uint64_t needed_follower(struct outboxes *outboxes, const struct replica *replica)
+{
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    bool is_overtaken = raft_durable_index(replica->raft) < replica->commit_index;
+    if (config->members_count != 3 || replica->has_transfer || raft_config_is_joint(config) ||
+        (is_overtaken && !MUTANT(MUT_THRIFT_BESIDE_SLOW_DISK))) {
+        return 0;
+    }
+    uint64_t best = 0;
+    uint64_t best_match = 0;
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        uint64_t node = config->members[i].node;
+        struct raft_peer_view view;
+        if (!raft_member_votes(&config->members[i]) || !raft_peer(replica->raft, node, &view) ||
+            view.is_suspect) {
+            return 0;
+        }
+        bool is_kept = node == outboxes->needed;
+        uint64_t match = is_kept && MUTANT(MUT_THRIFT_KEEPS_FOLLOWER) ? UINT64_MAX : view.match;
+        if (node != replica->leader && (match > best_match || (match == best_match && is_kept))) {
+            best = node;
+            best_match = match;
+        }
+    }
+    outboxes->needed = best;
+    return best;
+}
+
+static bool may_hold(const struct outbox *outbox, uint64_t needed, uint64_t now_ms)
+{
+    enum outbox_urgency most = outbox->node == needed ? OUTBOX_COMMITS : OUTBOX_ENTRIES;
+    return needed != 0 && (outbox->urgency <= most || MUTANT(MUT_THRIFT_HOLDS_ALL)) &&
+           outbox->bytes.size < HELD_BYTES && (outbox->due_ms == 0 || now_ms < outbox->due_ms);
+}
+
+void outboxes_send(struct outboxes *outboxes, const struct replica *whole, uint64_t now_ms)
+{
+    bool is_thrifty = whole != NULL && replica_is_leader(whole) &&
+                      is_streaming(outboxes, whole, now_ms) &&
+                      (now_ms >= outboxes->hurried_until_ms || MUTANT(MUT_THRIFT_UNHURRIED));
+    uint64_t needed = is_thrifty ? needed_follower(outboxes, whole) : 0;
+    outboxes->due_ms = 0;
     for (uint32_t i = 0; i < outboxes->count; i++) {
-        if (outboxes->items[i].bytes.size > 0) {
-            outbox_send(outboxes, &outboxes->items[i]);
+        struct outbox *outbox = &outboxes->items[i];
+        if (outbox->bytes.size == 0) {
+            continue;
+        }
+        if (!may_hold(outbox, needed, now_ms)) {
+            outbox_send(outboxes, outbox);
+            continue;
+        }
+        outbox->due_ms = outbox->due_ms != 0 ? outbox->due_ms : now_ms + OUTBOX_HOLD_MS;
+        if (outbox->due_ms < outboxes_deadline_ms(outboxes) && !MUTANT(MUT_THRIFT_UNTIMED)) {
+            outboxes->due_ms = outbox->due_ms;
         }
     }
 }

@@ -279,6 +279,7 @@ static void watch_begin(struct wait_replicas *acks, uint64_t asker, uint64_t id,
         .targets = mem_zalloc(consensus->count * sizeof(uint64_t)),
     };
     acks->watches_count++;
+    consensus_hurry(consensus);
     watch_note(consensus, free_watch);
     watch_step(acks, free_watch);
 }

@@ -125,6 +125,12 @@ declare -A unit=(
     [MUT_LOCAL_READ_OVERTAKEN]=../sim/local_reads_test
     [MUT_LOCAL_READ_STAYS]=../sim/local_reads_test
     [MUT_LOCAL_READ_UNSEEN]=../sim/local_reads_test
+    # They cost time and nothing else.
+    [MUT_THRIFT_HOLDS_ALL]=../sim/thrift_test
+    [MUT_THRIFT_UNHURRIED]=../sim/thrift_test
+    [MUT_THRIFT_UNTIMED]=../sim/thrift_test
+    [MUT_THRIFT_KEEPS_FOLLOWER]=../sim/thrift_test
+    [MUT_THRIFT_BESIDE_SLOW_DISK]=../sim/thrift_test
     [MUT_LOCAL_READ_UNSETTLED]=../sim/expiry_test
     [MUT_READ_ASKER_SUFFICES]=cluster/raft_uphold_test
     [MUT_READ_ASKED_BEFORE_NOOP]=cluster/raft_uphold_test

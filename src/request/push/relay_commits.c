@@ -252,6 +252,7 @@ static void chain_add(struct relay *relay, const struct replica *replica,
             struct relay_item word = { RELAY_COMMITTED,
                                        .numbers = { item->numbers[0], item->numbers[1] } };
             relay_send(relay, &node->to, &word);
+            consensus_hurry(relay->shard->consensus);
         }
     }
 }

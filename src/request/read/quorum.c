@@ -613,6 +613,7 @@ bool quorum_on_frame(struct quorum *quorum, const struct peer_event *event, bool
         return false;
     }
     quorum->may_count = may_count;
+    consensus_hurry(quorum->ground.consensus); /* the reader waits until replicas have applied */
     bool is_good = is_question
                        ? quorum_answer(quorum, event->link, event->body)
                        : words_take(quorum, quorum_peer(quorum, event->number), event->body);

@@ -1,0 +1,136 @@
+/*
+ * thrift_test.c — what a leader keeps back from its followers (replication/outbox.h), and who must
+ * not notice.
+ *
+ * The judge is the simulated clock: a write takes less than a millisecond, and one that waits for
+ * what was kept back takes at least three.
+ */
+#include "several.h"
+
+#include "storage/wal/aof.h"
+
+enum { WRITES = 100, QUICK_MS = 2 };
+
+static const uint64_t MS = SECOND / 1000;
+
+static struct several three(uint64_t seed)
+{
+    const char *const options[] = { "chaos", "yes", "heartbeat-ms", "400", "election-timeout-ms",
+                                    "2000",  NULL };
+    return several_with(seed, 3, options);
+}
+
+/* One after the other; the last sets k to "last".  Returns how long they took. */
+static uint64_t stream(const struct several *nodes)
+{
+    uint64_t began_ns = sim_world_now_ns(nodes->world);
+    for (uint32_t i = 1; i <= WRITES; i++) {
+        CHECK(begins(ASK(nodes->leader, "SET", "k", i < WRITES ? "before" : "last"), "+OK"));
+    }
+    return sim_world_now_ns(nodes->world) - began_ns;
+}
+
+static uint64_t syncs_of(const struct machine *machine)
+{
+    return aof_stats(machine->minidb->shard.aof).syncs;
+}
+
+static bool have_all_applied(const struct several *nodes)
+{
+    uint64_t applied = replica_on(nodes, nodes->leader)->applied;
+    return replica_on(nodes, nodes->first)->applied == applied &&
+           replica_on(nodes, nodes->second)->applied == applied;
+}
+
+TEST(followers_sync_less_and_soon_have_all)
+{
+    struct several nodes = three(1);
+    for (uint32_t round = 0; round < 5; round++) {
+        uint64_t before = syncs_of(nodes.first) + syncs_of(nodes.second);
+        CHECK(stream(&nodes) < WRITES * QUICK_MS * MS);
+        CHECK(syncs_of(nodes.first) + syncs_of(nodes.second) - before < WRITES * 3 / 2);
+        wait_ms(&nodes, 2 * OUTBOX_HOLD_MS + QUICK_MS);
+        CHECK(have_all_applied(&nodes));
+    }
+    several_free(&nodes);
+}
+
+TEST(writes_with_pauses_are_not_kept_back)
+{
+    struct several nodes = three(2);
+    for (uint32_t i = 0; i < 20; i++) {
+        CHECK(begins(ASK(nodes.leader, "SET", "k", "v"), "+OK"));
+        wait_ms(&nodes, QUICK_MS);
+        CHECK(have_all_applied(&nodes));
+        wait_ms(&nodes, OUTBOX_HOLD_MS);
+    }
+    several_free(&nodes);
+}
+
+/* Right behind a stream, through each node, again and again.  Returns the mean time. */
+static uint64_t time_behind(const struct several *nodes, const char *request, const char *answer)
+{
+    enum { ROUNDS = 12 };
+    uint64_t sum_ns = 0;
+    for (uint32_t round = 0; round < ROUNDS; round++) {
+        struct machine *machine = nodes->machines[round % 3];
+        wait_ms(nodes, OUTBOX_HURRY_MS + round);
+        (void)stream(nodes);
+        uint64_t began_ns = sim_world_now_ns(nodes->world);
+        machine->answer.size = 0;
+        send_text(machine, request);
+        pass(machine, SECOND, /* until_answer= */ true);
+        sum_ns += sim_world_now_ns(nodes->world) - began_ns;
+        buffer_append_byte(&machine->answer, '\0');
+        CHECK(begins(machine->answer.data, answer));
+    }
+    return sum_ns / ROUNDS;
+}
+
+TEST(who_reads_does_not_wait)
+{
+    struct several nodes = three(3);
+    CHECK(time_behind(&nodes, "GET k\r\n", "$4\r\nlast") < MS);
+    for (uint32_t i = 0; i < 3; i++) {
+        CHECK(begins(ASK(nodes.machines[i], "CONSISTENCY", "ALL"), "+OK"));
+    }
+    CHECK(time_behind(&nodes, "GET k\r\n", "$4\r\nlast") < 3 * MS);
+    several_free(&nodes);
+}
+
+TEST(who_waits_for_both_followers_ends_it)
+{
+    struct several nodes = three(4);
+    (void)stream(&nodes);
+    CHECK(begins(ASK(nodes.leader, "WAIT", "2", "0"), ":2"));
+    for (uint32_t i = 0; i < 20; i++) {
+        CHECK(begins(ASK(nodes.leader, "SET", "k", "v"), "+OK"));
+    }
+    wait_ms(&nodes, 1);
+    CHECK(have_all_applied(&nodes));
+    several_free(&nodes);
+}
+
+TEST(either_follower_may_fall_silent)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct several nodes = three(5);
+        (void)stream(&nodes);
+        cut_off(&nodes, i == 0 ? nodes.first : nodes.second);
+        uint64_t took_ns = stream(&nodes);
+        CHECK(took_ns < WRITES * MS);
+        several_free(&nodes);
+    }
+}
+
+TEST(the_leaders_disk_may_be_slow)
+{
+    struct several nodes = three(6);
+    (void)stream(&nodes);
+    CHECK(begins(ASK(nodes.leader, "FAULT", "DISK", "DELAY", "50"), "+OK"));
+    uint64_t took_ns = stream(&nodes);
+    CHECK(took_ns < WRITES * MS);
+    several_free(&nodes);
+}
+
+TEST_MAIN
