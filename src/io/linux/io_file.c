@@ -26,7 +26,8 @@
 
 enum {
     ZERO_CHUNK_BYTES = 256 << 10,
-    FILE_MODE = 0600, /* users' data: the owner's alone */
+    FORGET_BYTES = 1 << 20, /* leave the kernel's cache at a time */
+    FILE_MODE = 0600,       /* users' data: the owner's alone */
     DIR_MODE = 0700,
 };
 
@@ -169,6 +170,20 @@ static int64_t write_all(int file, const char *data, uint64_t size, uint64_t off
     return 0;
 }
 
+/* Pages that are given back serve the next writes; fresh ones are dear, above all in a virtual
+ * machine.  The file's first piece stays, where headers are, and so does the one before the write:
+ * to change a part of a block that is not cached, the kernel reads it first. */
+static void forget_behind(const struct io_file_op *op)
+{
+    uint64_t first = op->offset / FORGET_BYTES;
+    uint64_t end = (op->offset + op->size) / FORGET_BYTES;
+    first = first < 2 ? 2 : first;
+    if (first < end) {
+        (void)posix_fadvise(op->file, (off_t)((first - 1) * FORGET_BYTES),
+                            (off_t)((end - first) * FORGET_BYTES), POSIX_FADV_DONTNEED);
+    }
+}
+
 static int64_t file_write(const struct io_file_op *op)
 {
     int64_t result = write_all(op->file, op->data, op->size, op->offset);
@@ -176,7 +191,11 @@ static int64_t file_write(const struct io_file_op *op)
         return result;
     }
     if ((op->flags & IO_FILE_THEN_SYNC) != 0) {
-        return file_sync(op->file);
+        result = file_sync(op->file);
+        if (result == 0 && (op->flags & IO_FILE_UNREAD) != 0) {
+            forget_behind(op);
+        }
+        return result;
     }
     if ((op->flags & IO_FILE_BULK) != 0) {
         /* Begin the write-back now: the sync at the end would otherwise push out everything at
@@ -203,9 +222,9 @@ static int64_t file_birth(int file)
     return is_known ? status.stx_btime.tv_sec * NS_PER_S + status.stx_btime.tv_nsec : 0;
 }
 
-static int64_t file_zero(const struct io_file_op *op)
+static int64_t zeros_write(const struct io_file_op *op)
 {
-    char *zeros = mem_zalloc(ZERO_CHUNK_BYTES);
+    char *zeros = mem_zalloc_aligned(IO_UNCACHED_ALIGN_BYTES, ZERO_CHUNK_BYTES);
     int64_t result = 0;
     for (uint64_t done = 0; done < op->size && result == 0;) {
         uint64_t left = op->size - done;
@@ -214,6 +233,20 @@ static int64_t file_zero(const struct io_file_op *op)
         done += size;
     }
     mem_free(zeros);
+    return result;
+}
+
+/* EINVAL: the file system, or this offset or size, needs the cache. */
+static int64_t file_zero(const struct io_file_op *op)
+{
+    int64_t result = -EINVAL;
+    if ((op->flags & IO_FILE_UNREAD) != 0 && fcntl(op->file, F_SETFL, O_DIRECT) == 0) {
+        result = zeros_write(op);
+        if (fcntl(op->file, F_SETFL, 0) != 0) {
+            return -errno;
+        }
+    }
+    result = result == -EINVAL ? zeros_write(op) : result;
     return result == 0 ? file_sync(op->file) : result;
 }
 

@@ -164,6 +164,7 @@ int aof_open(struct io *io, const struct aof_options *options, struct aof **out_
     }
     int result = aof_segments_init(&aof->segments, io, aof, options->dir, options->identity,
                                    options->segment_bytes);
+    aof_set_sync(aof, options->sync);
     aof->segments.wanted = room_wanted(aof, 0);
     aof->segments.reserve_bytes = options->reserve_bytes;
     if (result == 0) {
@@ -435,7 +436,8 @@ static void flight_start(struct aof *aof, uint64_t now_ns)
     batch->sync = aof->sync == AOF_SYNC_ALWAYS;
     aof->write_op = (struct io_file_op){
         .kind = IO_FILE_WRITE,
-        .flags = batch->sync && !MUTANT(MUT_ACK_BEFORE_FSYNC) ? IO_FILE_THEN_SYNC : 0,
+        .flags =
+            batch->sync && !MUTANT(MUT_ACK_BEFORE_FSYNC) ? IO_FILE_THEN_SYNC | IO_FILE_UNREAD : 0,
         .file = current->file,
         .data = batch->bytes.data,
         .size = size + zeros,
@@ -859,6 +861,7 @@ uint64_t aof_synced(const struct aof *aof)
 void aof_set_sync(struct aof *aof, enum aof_sync sync)
 {
     aof->sync = sync;
+    aof->segments.is_unread = sync == AOF_SYNC_ALWAYS;
 }
 
 void aof_set_reserve(struct aof *aof, uint64_t bytes)

@@ -555,6 +555,7 @@ static void start(struct aof_segments *segments, enum aof_step step)
         uint64_t left = goal - next->prepared;
         op_zero(op, next->file, next->prepared,
                 left < chunk_max(segments) ? left : chunk_max(segments));
+        op->flags = segments->is_unread ? IO_FILE_UNREAD : 0;
         break;
     }
     case AOF_STEP_WRITE_HEADER:

@@ -102,6 +102,7 @@ struct aof_segments {
     enum aof_step step; /* under way; NONE: idle */
     struct io_file_op op;
     bool is_synchronous; /* run operations at once: at open and close */
+    bool is_unread;      /* each write is synced, and so the log need not stay in the cache */
     bool no_space;
     uint64_t reserve_bytes; /* 0: do not look */
     bool is_low;            /* as of the last look the reserve is all that is free */

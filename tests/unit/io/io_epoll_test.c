@@ -13,9 +13,12 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <linux/magic.h>
 #include <pthread.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 static const uint64_t NS_PER_S = 1000000000;
@@ -582,6 +585,57 @@ TEST(files_synchronously)
     CHECK_EQ(run(io, (struct io_file_op){ .kind = IO_FILE_SYNC_DIR, .path = scratch.dir }), 0);
     CHECK_EQ(run(io, (struct io_file_op){ .kind = IO_FILE_UNLINK, .path = scratch.path }), -ENOENT);
     CHECK(run(io, (struct io_file_op){ .kind = IO_FILE_FREE_SPACE, .path = scratch.dir }) > 0);
+    scratch_close(&scratch);
+}
+
+/* Bytes of the file's beginning that the kernel has in its cache. */
+static uint64_t cached_bytes(int file, size_t size)
+{
+    size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    unsigned char *pages = mem_zalloc(size / page);
+    void *mapped = mmap(NULL, size, PROT_READ, MAP_SHARED, file, 0);
+    CHECK(mapped != MAP_FAILED && mincore(mapped, size, pages) == 0);
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < size / page; i++) {
+        bytes += (pages[i] & 1u) * page;
+    }
+    CHECK_EQ(munmap(mapped, size), 0);
+    mem_free(pages);
+    return bytes;
+}
+
+TEST(what_nobody_reads_leaves_the_cache_and_is_in_the_file)
+{
+    enum { SIZE = 12 << 20, PIECE = 300001, PIECES = SIZE / PIECE };
+    static char piece[PIECE], back[PIECE];
+    struct scratch scratch;
+    scratch_open(&scratch);
+    struct io_file_op op = {
+        .kind = IO_FILE_ZERO, .flags = IO_FILE_UNREAD, .file = file_create(&scratch), .size = SIZE
+    };
+    struct statfs system;
+    CHECK_EQ(fstatfs(op.file, &system), 0);
+    bool is_on_disk = system.f_type == EXT4_SUPER_MAGIC || system.f_type == XFS_SUPER_MAGIC;
+    CHECK_EQ(run(scratch.io, op), 0);
+    CHECK(!is_on_disk || cached_bytes(op.file, SIZE) == 0);
+    op.offset = SIZE + 1; /* such zeros need the cache */
+    op.size = 1000;
+    CHECK_EQ(run(scratch.io, op), 0);
+    CHECK_EQ(lseek(op.file, 0, SEEK_END), SIZE + 1001);
+    op = (struct io_file_op){ IO_FILE_WRITE, IO_FILE_THEN_SYNC | IO_FILE_UNREAD, op.file,
+                              .data = piece, .size = PIECE };
+    for (uint64_t i = 0; i < PIECES; i++) {
+        memset(piece, (int)i + 1, PIECE);
+        op.offset = i * PIECE;
+        CHECK_EQ(run(scratch.io, op), 0);
+    }
+    CHECK(!is_on_disk || cached_bytes(op.file, SIZE) < SIZE / 2);
+    for (uint64_t i = 0; i < PIECES; i++) {
+        memset(piece, (int)i + 1, PIECE);
+        CHECK_EQ(pread(op.file, back, PIECE, (off_t)(i * PIECE)), PIECE);
+        CHECK(memcmp(back, piece, PIECE) == 0);
+    }
+    CHECK_EQ(close(op.file), 0);
     scratch_close(&scratch);
 }
 
