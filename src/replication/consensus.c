@@ -511,7 +511,11 @@ static void replica_tick(struct consensus *consensus, struct replica *replica)
 
 void consensus_tick(struct consensus *consensus)
 {
-    look_at_clock(consensus);
+    uint64_t now_ns = io_clock_ns(consensus->io);
+    const struct replica *whole = consensus_whole(consensus);
+    consensus_set_clock(consensus, now_ns);
+    gathering_turn(&consensus->gathering, whole != NULL ? whole->sent_read_id : 0,
+                   whole != NULL ? whole->next_read_id : 0, now_ns);
     if (consensus->now_ms >= consensus->next_sweep_ms) {
         refuse_late(consensus);
     }
@@ -700,7 +704,8 @@ void consensus_flush(struct consensus *consensus)
             proposed += (uint32_t)(replica->window_last + 1 - replica->queued_first);
             flush_queued(consensus, replica);
         }
-        if (replica->next_read_id > replica->sent_read_id) {
+        if (replica->next_read_id > replica->sent_read_id &&
+            (!consensus->gathering.is_on || replica->group == GROUP_META)) {
             replica->sent_read_id = replica->next_read_id;
             consensus_step(
                 consensus, replica,

@@ -21,6 +21,7 @@
 #pragma once
 
 #include "network/peer/peers.h"
+#include "replication/gathering.h"
 #include "replication/outbox.h"
 #include "replication/raft_wire.h"
 #include "replication/replica.h"
@@ -113,6 +114,7 @@ struct consensus {
 
     uint64_t busy_ms; /* when much was proposed at once */
     struct uphold uphold;
+    struct gathering gathering;
 
     uint32_t *dirty; /* owned: slots of replicas with is_dirty */
     uint32_t *taken; /* owned: the list that is being worked off */
