@@ -8,7 +8,11 @@
 #include "base/assert.h"
 #include "base/mem.h"
 
-enum { PENDING_FIRST = 16 }; /* slots of a ring at first: there is one for every group */
+enum {
+    PENDING_FIRST = 16, /* slots of a ring at first: there is one for every group */
+    SPARE_BYTES = 256,
+    SPARES_MAX = 1024,
+};
 
 /* ── late requests ───────────────────────────────────────────────────────────────────────────── */
 
@@ -18,15 +22,19 @@ struct late_request *late_request_new(const struct asker *asker, const struct co
     return late_request_share(asker, command, argc, argv, /* spool= */ NULL);
 }
 
-struct late_request *late_request_share(const struct asker *asker, const struct command *command,
-                                        uint32_t argc, const struct slice *argv,
-                                        struct spool *spool)
+static size_t late_bytes(uint32_t argc, const struct slice *argv, const struct spool *spool)
 {
-    size_t bytes = 0;
+    size_t bytes = sizeof(struct late_request) + argc * sizeof(struct slice);
     for (uint32_t i = 0; i < argc; i++) {
         bytes += spool_holds(spool, argv[i]) ? 0 : argv[i].size;
     }
-    struct late_request *late = mem_alloc(sizeof(*late) + argc * sizeof(struct slice) + bytes);
+    return bytes;
+}
+
+static struct late_request *late_fill(struct late_request *late, const struct asker *asker,
+                                      const struct command *command, uint32_t argc,
+                                      const struct slice *argv, struct spool *spool)
+{
     *late = (struct late_request){ .asker = *asker, .command = command, .argc = argc };
     late->argv = (struct slice *)(void *)(late + 1);
     late->spool = spool_share(spool);
@@ -45,10 +53,55 @@ struct late_request *late_request_share(const struct asker *asker, const struct 
     return late;
 }
 
+struct late_request *late_request_share(const struct asker *asker, const struct command *command,
+                                        uint32_t argc, const struct slice *argv,
+                                        struct spool *spool)
+{
+    return late_fill(mem_alloc(late_bytes(argc, argv, spool)), asker, command, argc, argv, spool);
+}
+
 void late_request_free(struct late_request *late)
 {
     spool_drop(late != NULL ? late->spool : NULL);
     mem_free(late);
+}
+
+struct late_request *late_spares_take(struct late_spares *spares, const struct asker *asker,
+                                      const struct command *command, uint32_t argc,
+                                      const struct slice *argv)
+{
+    if (late_bytes(argc, argv, /* spool= */ NULL) > SPARE_BYTES) {
+        return late_request_new(asker, command, argc, argv);
+    }
+    struct late_request *late = spares->first;
+    if (late != NULL) {
+        spares->first = late->next;
+        spares->count--;
+    } else {
+        late = mem_alloc(SPARE_BYTES);
+    }
+    late_fill(late, asker, command, argc, argv, /* spool= */ NULL)->is_spare = true;
+    return late;
+}
+
+void late_spares_give(struct late_spares *spares, struct late_request *late)
+{
+    if (!late->is_spare || spares->count == SPARES_MAX) {
+        late_request_free(late);
+        return;
+    }
+    late->next = spares->first;
+    spares->first = late;
+    spares->count++;
+}
+
+void late_spares_free(struct late_spares *spares)
+{
+    for (; spares->count > 0; spares->count--) {
+        struct late_request *late = spares->first;
+        spares->first = late->next;
+        late_request_free(late);
+    }
 }
 
 /* ── the queue ───────────────────────────────────────────────────────────────────────────────── */

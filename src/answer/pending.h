@@ -24,6 +24,7 @@ struct late_request {
     struct slice *argv;  /* lies behind the struct, in the same allocation */
     struct spool *spool; /* a share: arguments that lie in it were not copied; may be NULL */
     bool is_part;        /* of KEYS, SCAN ...: about this partition alone */
+    bool is_spare;       /* of the size that struct late_spares keeps */
     uint32_t partition;
     uint64_t since_ms; /* shard time at which it came */
     /* Of requests that the pipeline keeps: */
@@ -41,6 +42,19 @@ struct late_request *late_request_share(const struct asker *asker, const struct 
                                         uint32_t argc, const struct slice *argv,
                                         struct spool *spool);
 void late_request_free(struct late_request *late);
+
+/* The memory of short requests that come and go by the hundred, which is more than the allocator
+ * has at hand.  Zeroed: empty. */
+struct late_spares {
+    struct late_request *first; /* owned, by `next` */
+    uint32_t count;
+};
+/* As late_request_new and late_request_free; what was taken may also be freed. */
+struct late_request *late_spares_take(struct late_spares *spares, const struct asker *asker,
+                                      const struct command *command, uint32_t argc,
+                                      const struct slice *argv);
+void late_spares_give(struct late_spares *spares, struct late_request *late);
+void late_spares_free(struct late_spares *spares);
 
 enum pending_kind {
     PENDING_WRITE,   /* the entry's own asker: answered by apply */

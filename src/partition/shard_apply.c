@@ -31,6 +31,7 @@
 enum {
     APPLY_ROUND_MAX = 4096,  /* entries of one group applied in one iteration */
     USUAL_ENTRY_BYTES = 128, /* so much of an entry is fetched ahead */
+    ENTRIES_AHEAD = 8,
 };
 
 /* One committed entry on its way through the stages of apply. */
@@ -144,6 +145,9 @@ static uint32_t stage_replica(struct shard *shard, struct replica *replica, uint
         struct slice bytes = replica_bytes(replica, index);
         struct slice left = { 0 };
         struct slice part;
+        if (index + ENTRIES_AHEAD <= end) {
+            prefetch(replica_window_slot(replica, index + ENTRIES_AHEAD)->bytes, USUAL_ENTRY_BYTES);
+        }
         if (bytes.data[ENTRY_KIND_AT] == ENTRY_BATCH) {
             left = slice_make(bytes.data + ENTRY_HEADER_BYTES, bytes.size - ENTRY_HEADER_BYTES);
         }
@@ -314,6 +318,9 @@ static bool apply_once(struct shard *shard, const struct shard_stage *stage,
     struct slice answer = buffer_slice(&shard->captured);
     sessions_note_entry(&shard->sessions[entry->group], shard->keyspace.partitions[entry->group],
                         entry, answer);
+    if (asker->kind == ASKER_NOBODY) {
+        return is_good;
+    }
     /* SET ... NX, EXEC behind WATCH: no new version. */
     bool is_refused =
         slice_equal(answer, slice_from("_\r\n")) || slice_equal(answer, slice_from("*-1\r\n"));
@@ -707,6 +714,7 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
         struct shard_stage *stage = &shard->stage[i];
         stage_decode(shard, stage);
         if (stage->has_key) {
+            prefetch(&shard->groups[stage->entry.group], sizeof(struct group));
             fetch_add(&fetch, shard->keyspace.partitions[stage->entry.group], stage->hash,
                       stage->decoded.command, stage->decoded.argc, stage->decoded.argv);
         }
@@ -729,8 +737,26 @@ static void apply_records(struct shard *shard, uint32_t count)
     apply_staged(shard, count, apply_record);
 }
 
+/* Writes that another node has passed on are looked up and noted in their partitions' sessions. */
+static void fetch_sessions(const struct shard *shard, uint32_t count)
+{
+    struct sessions_wanted wanted[PIPELINE_BATCH];
+    uint32_t wanted_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct entry *entry = &shard->stage[i].entry;
+        if ((entry->flags & ENTRY_HAS_ORIGIN) != 0 && entry->group < shard->keyspace.count) {
+            wanted[wanted_count++] =
+                (struct sessions_wanted){ &shard->sessions[entry->group], entry->origin_node };
+        }
+    }
+    if (wanted_count > 0) {
+        sessions_prefetch(wanted, wanted_count);
+    }
+}
+
 static void apply_entries(struct shard *shard, uint32_t count)
 {
+    fetch_sessions(shard, count);
     apply_staged(shard, count, apply_entry);
     for (uint32_t i = 0; i < count; i++) {
         struct replica *replica = shard->stage[i].replica;

@@ -194,6 +194,10 @@ void reply_replay_named(struct reply *reply, struct slice resp, uint32_t count)
 
 void reply_replay(struct reply *reply, struct slice resp)
 {
+    if (slice_equal(resp, slice_from("+OK\r\n"))) { /* as most writes answer */
+        reply_ok(reply);
+        return;
+    }
     while (resp.size > 0) {
         struct encoded value = encoded_read(resp);
         replay_one(reply, &value);

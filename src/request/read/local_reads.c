@@ -36,6 +36,7 @@ void local_reads_free(struct local_reads *reads)
     for (uint32_t i = 0; i < reads->count; i++) {
         late_request_free(reads->items[i].late);
     }
+    late_spares_free(&reads->spares);
     mem_free(reads->items);
     *reads = (struct local_reads){ 0 };
 }
@@ -150,7 +151,8 @@ static void keep(struct pipeline *pipeline, struct replica *replica, const struc
     replica->next_read_id += !joins;
     consensus_touch(consensus, replica);
     reads->items[reads->count++] = (struct local_read){
-        .late = late_request_new(&staged->asker, staged->command, staged->argc, staged->argv),
+        .late = late_spares_take(&reads->spares, &staged->asker, staged->command, staged->argc,
+                                 staged->argv),
         .replica = replica,
         .seen = seen,
         .place = staged->place,
@@ -226,7 +228,7 @@ static bool answer(struct pipeline *pipeline, struct local_read *read, bool is_t
     read->late = NULL;
     pipeline->local_reads.answered++;
     answer_end(&shard->answers, &late->asker, late->command);
-    late_request_free(late);
+    late_spares_give(&pipeline->local_reads.spares, late);
     return true;
 }
 
@@ -245,6 +247,7 @@ static void answer_batch(struct pipeline *pipeline, struct local_read **batch, u
         if (read->place.is_known) {
             fetch_add(&fetch, shard->keyspace.partitions[read->place.partition], read->place.hash,
                       read->late->command, read->late->argc, read->late->argv);
+            kv_prefetch_due(shard->keyspace.partitions[read->place.partition]);
         }
     }
     fetch_run(&fetch);

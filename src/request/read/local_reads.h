@@ -19,6 +19,8 @@
  */
 #pragma once
 
+#include "answer/pending.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -31,6 +33,7 @@ struct routed;
 struct local_reads {
     struct local_read *items; /* owned, in the order in which they came */
     uint32_t count, capacity;
+    struct late_spares spares;
     uint64_t answered, to_leader; /* statistics */
 };
 

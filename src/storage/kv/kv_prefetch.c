@@ -92,3 +92,8 @@ void kv_prefetch(const struct kv_wanted *keys, uint32_t count)
         fetch_displaced_entry(segments[i], keys[i].hash, kv_head_meta(homes[i]->head));
     }
 }
+
+void kv_prefetch_due(const struct kv *kv)
+{
+    prefetch_line(&kv->stats.volatile_keys);
+}

@@ -287,6 +287,7 @@ void kv_expiry_turn_back(struct kv *kv, uint64_t now_ms);
 bool kv_has_expiries(const struct kv *kv); /* of keys or of fields */
 /* The key is there though its time, or that of one of its fields, has come. */
 bool kv_is_due(const struct kv *kv, struct slice key, uint64_t hash, uint64_t now_ms);
+void kv_prefetch_due(const struct kv *kv); /* what that looks at first */
 /* A lower bound for the next time kv_expiry_collect may return something; UINT64_MAX: never. */
 uint64_t kv_expiry_next_ms(const struct kv *kv);
 /* Drops the entries with this hash whose expiry is <= time_ms; returns how many. */

@@ -23,6 +23,7 @@
 #include "base/features.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/prefetch.h"
 #include "base/varint.h"
 #include "storage/sessions/spill.h"
 #include "storage/wal/entry.h"
@@ -136,6 +137,29 @@ void sessions_note_entry(struct sessions *sessions, struct kv *kv, const struct 
     } else {
         note(sessions, feature_is_on(entry->cluster_version, FEATURE_LONG_ANSWERS) ? kv : NULL,
              entry, reply);
+    }
+}
+
+void sessions_prefetch(const struct sessions_wanted *wanted, uint32_t count)
+{
+    enum { USUAL_SESSIONS = 3 };
+    for (uint32_t i = 0; i < count; i++) {
+        prefetch(wanted[i].sessions, sizeof(struct sessions));
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (wanted[i].sessions->count > 0) {
+            prefetch(wanted[i].sessions->list, USUAL_SESSIONS * sizeof(struct session));
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const struct sessions *sessions = wanted[i].sessions;
+        uint32_t at = session_place(sessions, wanted[i].node);
+        if (at < sessions->count && sessions->list[at].count > 0) {
+            const struct session *session = &sessions->list[at];
+            prefetch_line(&session->results[session->first]);
+            prefetch(&session->results[session->first + session->count - 1],
+                     2 * sizeof(struct session_result));
+        }
     }
 }
 

@@ -76,6 +76,13 @@ MUST_USE enum session_answer sessions_look_entry(const struct sessions *sessions
 void sessions_note_entry(struct sessions *sessions, struct kv *kv, const struct entry *entry,
                          struct slice reply);
 
+/* Fetches the memory that those two are going to need, for several entries together. */
+struct sessions_wanted {
+    const struct sessions *sessions;
+    uint64_t node;
+};
+void sessions_prefetch(const struct sessions_wanted *wanted, uint32_t count);
+
 /* The same two for a node's write, without FEATURE_LONG_ANSWERS. */
 MUST_USE enum session_answer sessions_look(const struct sessions *sessions, uint64_t node,
                                            uint64_t boot, uint64_t seq, struct slice *out_reply);
