@@ -330,6 +330,9 @@ static void log_partition(struct logging *logging, uint32_t partition)
         }
         log_key(logging, layer, note);
     }
+    if (UNLIKELY(writer.origin != 0)) { /* another body may follow in the same entry */
+        log_writer(logging->body, (struct writer){ 0 });
+    }
     effects->is_too_large |= logging->body->size > logging->room;
     logging->room = room_left(logging);
 }

@@ -251,14 +251,23 @@ static uint64_t client_of_write(const struct push *push, uint64_t origin, uint64
     return sent->origin == origin && sent->seq == seq ? sent->client : 0;
 }
 
-/* The one that has sent all of them; else 0. */
-static uint64_t client_of_writer(const struct push *push, struct slice text)
+static struct writer writer_of(const struct event *event)
 {
-    if (text.size != sizeof(struct writer)) {
-        return 0;
-    }
-    struct writer writer = { load_u64(text.data), load_u64(text.data + 8),
-                             load_u64(text.data + 16) };
+    const char *text = event->text.data;
+    return event->kind == EVENT_WRITER && event->text.size == sizeof(struct writer)
+               ? (struct writer){ load_u64(text), load_u64(text + 8), load_u64(text + 16) }
+               : (struct writer){ 0 };
+}
+
+struct writer events_writer(struct slice events)
+{
+    struct event first;
+    return event_next(&events, &first) ? writer_of(&first) : (struct writer){ 0 };
+}
+
+/* The one that has sent all of them; else 0. */
+static uint64_t client_of_writer(const struct push *push, struct writer writer)
+{
     uint64_t client = client_of_write(push, writer.origin, writer.last);
     for (uint64_t seq = writer.first; client != 0 && seq < writer.last; seq++) {
         client = client_of_write(push, writer.origin, seq) == client ? client : 0;
@@ -274,7 +283,7 @@ void push_deliver(struct push *push, const struct event *event)
     } else if (event->kind == EVENT_FLUSH) {
         push->is_flushed = true;
     } else if (event->kind == EVENT_WRITER) {
-        push->writer = client_of_writer(push, event->text);
+        push->writer = client_of_writer(push, writer_of(event));
     } else if (event->kind >= EVENT_READ) {
         tracking_receive(push, event);
     } else if (topic != NULL) {
@@ -319,6 +328,7 @@ static void soon_flush(struct push *push)
             push_deliver(push, &event);
         }
     }
+    push->soon_sent += push->soon.size;
     push->soon.size = 0;
 }
 

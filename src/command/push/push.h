@@ -83,14 +83,18 @@ struct push {
     struct change_listener listener;
     struct buffer events; /* of the entry that is being applied */
     struct buffer soon;   /* push_soon */
+    uint64_t soon_sent;   /* bytes, before those */
     uint64_t writer;      /* the client of this node that made a change; 0: not known */
     struct push_forwarded {
         uint64_t origin, seq, client;
     } forwarded[PUSH_FORWARDED_MAX]; /* the last writes of clients with NOLOOP, by their number */
     /* For word of what a script has read elsewhere, which may come behind a change. */
     bool has_sent_scripts;
-    uint64_t moment;                       /* counts such scripts and changes */
-    uint64_t changed_at[PUSH_CHANGED_MAX]; /* by the hash of the key */
+    uint64_t moment; /* counts such scripts and changes */
+    struct push_changed {
+        uint64_t moment, writer;  /* of the last change */
+        uint64_t moment_of_other; /* of the last by another writer */
+    } changed[PUSH_CHANGED_MAX];  /* by the hash of the key */
     uint64_t flushed_at;
     bool is_subscribing;       /* a command does so by itself, not in a transaction */
     bool is_flushed;           /* tracking clients have yet to be told */
@@ -113,6 +117,18 @@ void push_with_entry(const struct keyspace *keyspace, const struct event *event)
 /* From anywhere: it goes to all nodes at the end of this iteration.  Nobody waits for it, and a
  * broken link may lose it. */
 void push_soon(const struct keyspace *keyspace, const struct event *event);
+/* For a run that does not count: what push_soon has got since the mark is taken back, unless some
+ * of it has gone out.  `push` may be NULL. */
+static inline uint64_t push_soon_mark(const struct push *push)
+{
+    return push != NULL ? push->soon_sent + push->soon.size : 0;
+}
+static inline void push_soon_take_back(struct push *push, uint64_t mark)
+{
+    if (push != NULL && mark >= push->soon_sent) {
+        push->soon.size = mark - push->soon_sent;
+    }
+}
 /* To this node's subscribers, now.  Not while a reply to one of them is being written. */
 void push_deliver(struct push *push, const struct event *event);
 /* The same with encoded ones. */
@@ -144,6 +160,8 @@ void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, 
 struct writer push_writer(const struct push *push, struct conn *conn, uint64_t origin,
                           uint64_t seq);
 void event_append_writer(struct buffer *events, struct writer writer);
+/* That which untrusted events begin with; else zeros. */
+struct writer events_writer(struct slice events);
 /* Before an entry is applied.  `conn` waits for it here; it and `push` may be NULL. */
 void push_entry_by(struct push *push, const struct entry *entry, struct conn *conn);
 void push_entry_events(struct push *push, uint32_t partition, uint64_t index);

@@ -250,14 +250,26 @@ void tracking_note_write(struct subscriber *subscriber, const struct call *call)
 
 /* ── other nodes ─────────────────────────────────────────────────────────────────────────────── */
 
-static uint64_t *changed_at(struct push *push, struct slice key)
+static struct push_changed *changed_of(struct push *push, struct slice key)
 {
-    return &push->changed_at[hash_key(key, push->topics.seed) % PUSH_CHANGED_MAX];
+    return &push->changed[hash_key(key, push->topics.seed) % PUSH_CHANGED_MAX];
 }
 
-static bool has_changed_since(struct push *push, struct slice key, uint64_t moment)
+static void note_changed(struct push *push, struct slice key)
 {
-    return *changed_at(push, key) > moment || push->flushed_at > moment;
+    struct push_changed *changed = changed_of(push, key);
+    if (changed->writer != push->writer) {
+        changed->moment_of_other = changed->moment;
+    }
+    changed->writer = push->writer;
+    changed->moment = ++push->moment;
+}
+
+static bool has_changed_since(const struct subscriber *reader, struct slice key, uint64_t moment)
+{
+    const struct push_changed *changed = changed_of(reader->push, key);
+    uint64_t last = is_spared(reader, changed->writer) ? changed->moment_of_other : changed->moment;
+    return last > moment || reader->push->flushed_at > moment;
 }
 
 size_t tracking_name_tracker(struct subscriber *subscriber, char to[TRACKER_BYTES])
@@ -271,14 +283,15 @@ size_t tracking_name_tracker(struct subscriber *subscriber, char to[TRACKER_BYTE
         .size;
 }
 
+/* is_past: the key may have changed between the read and now. */
 static void script_has_read(struct push *push, struct addressed tracker, struct slice key,
-                            bool has_changed)
+                            bool is_past)
 {
     struct subscriber *subscriber = listed(push, tracker.client);
     if (!tracking_is_on(subscriber) || subscriber->exempt_script == tracker.number) {
         return;
     }
-    if (has_changed) {
+    if (is_past && has_changed_since(subscriber, key, tracker.number)) {
         invalidate(subscriber, &key, 1);
     } else {
         topics_subscribe(&push->topics, subscriber, TOPIC_KEY, key);
@@ -293,7 +306,7 @@ void tracking_script_reads(struct push *push, struct slice tracker, const struct
     for (struct key_walk walk = { 0 }; push != NULL && call_key_next(call, &walk);) {
         struct slice key = database_bare(call->argv[walk.at]);
         if (to.node == push->id) {
-            script_has_read(push, to, key, is_fetched && has_changed_since(push, key, to.number));
+            script_has_read(push, to, key, is_fetched);
         } else {
             (void)send_to(push, to.node, (struct event){ .kind = EVENT_READ, .name = key }, to);
         }
@@ -327,7 +340,7 @@ void tracking_receive(struct push *push, const struct event *event)
     struct addressed to = addressed_read(event->text);
     struct subscriber *subscriber = listed(push, to.client);
     if (event->kind == EVENT_READ) {
-        script_has_read(push, to, event->name, has_changed_since(push, event->name, to.number));
+        script_has_read(push, to, event->name, /* is_past= */ true);
     } else if (event->kind == EVENT_INVALIDATION) {
         receive_invalidation(push, to, event->name);
     } else if (subscriber != NULL && subscriber->redirect_id == to.number) {
@@ -349,7 +362,7 @@ void tracking_changed(struct push *push, struct slice key)
     struct topics *topics = &push->topics;
     struct topic *read = topics_find(topics, TOPIC_KEY, key);
     if (push->has_sent_scripts) {
-        *changed_at(push, key) = ++push->moment;
+        note_changed(push, key);
     }
     if (read != NULL) {
         key_invalidate(push, read, push->writer);
