@@ -5,6 +5,7 @@
 #include "request/txn/participant.h"
 
 #include "base/mutant.h"
+#include "command/push/push.h"
 #include "command/watch.h"
 #include "partition/spoiled.h"
 #include "request/forward/forward_wire.h"
@@ -87,11 +88,11 @@ static void run_key(struct running *running, const struct operation *operation)
     }
 }
 
-/* Into ctx.  False: it is not a call that may run here. */
-static bool call_read(struct running *running, struct slice bytes, struct command_ctx *ctx)
+/* Takes it into ctx.  False: it is not a call that may run here. */
+static bool call_read(struct running *running, struct slice *bytes, struct command_ctx *ctx)
 {
     struct forward_wire_call call;
-    if (!forward_wire_call_read(&bytes, &running->participant->args, &call)) {
+    if (!forward_wire_call_read(bytes, &running->participant->args, &call)) {
         return false;
     }
     ctx->command = command_resolve(call.argc, call.argv);
@@ -118,12 +119,14 @@ static bool run_call(struct running *running, const struct operation *operation)
     struct participant *participant = running->participant;
     struct command_ctx ctx = running->ctx;
     struct reply reply;
-    if (!call_read(running, operation->text, &ctx)) {
+    struct slice rest = operation->text;
+    if (!call_read(running, &rest, &ctx)) {
         return false;
     }
     if (running->holder != NULL) { /* also for a read, whose messages wait for the commit */
         ctx.effects = running->ctx.effects = holder_effects(participant, running->holder);
         effects_reclaim(ctx.effects);
+        ctx.effects->writer = events_writer(rest);
     }
     uint64_t steps = ctx.effects != NULL ? ctx.effects->steps : 0;
     participant->scratch.size = 0;

@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "command/push/push.h"
 #include "command/types/stream_keys.h"
 #include "request/forward/forward_wire.h"
 
@@ -62,6 +63,10 @@ static void ship(struct workspace *workspace, struct command_ctx *ctx, struct co
     call->size = 0;
     forward_wire_call_write(ctx->command, ctx->argc, ctx->argv, buffer_reserve(call, size));
     call->size = size;
+    if (UNLIKELY(ctx->effects->writer.origin != 0)) {
+        event_append_writer(call, ctx->effects->writer);
+        size = call->size;
+    }
     if (workspace->next_shipment < workspace->shipments_count) {
         replay(workspace, ctx, buffer_slice(call));
         return;
@@ -132,6 +137,15 @@ static struct slice run_named(struct parts *parts, uint32_t id, struct slice key
 {
     struct slice argv[] = { slice_from(command_at(id)->name), key, word != NULL ? *word : key };
     return run_part(parts, command_at(id), word != NULL ? 3 : 2, argv);
+}
+
+/* For a look that its client has not asked for: it is no keymiss. */
+static struct slice run_probe(struct parts *parts, uint32_t id, struct slice key)
+{
+    size_t messages = parts->ctx->effects->messages.size;
+    struct slice said = run_named(parts, id, key, NULL);
+    parts->ctx->effects->messages.size = messages;
+    return said;
 }
 
 static bool are_answered(const struct parts *parts)
@@ -247,12 +261,13 @@ static bool run_move(struct parts *parts)
     bool has_ends = ctx->argc >= 5;
     bool pops_left = has_ends && slice_equal_nocase(ctx->argv[3], "left");
     bool pushes_left = !has_ends || slice_equal_nocase(ctx->argv[4], "left");
-    bool is_list = !is_error(run_named(parts, COMMAND_ID_llen, ctx->argv[2], NULL));
+    bool is_list = !is_error(run_probe(parts, COMMAND_ID_llen, ctx->argv[2]));
     size_t messages = ctx->effects->messages.size;
-    uint32_t pop = !is_list ? COMMAND_ID_llen : pops_left ? COMMAND_ID_lpop : COMMAND_ID_rpop;
+    uint32_t pop = pops_left ? COMMAND_ID_lpop : COMMAND_ID_rpop;
     size_t target_size = parts->said.size;
-    struct slice said =
-        are_answered(parts) ? run_named(parts, pop, ctx->argv[1], NULL) : ctx->argv[0];
+    struct slice said = !are_answered(parts) ? ctx->argv[0]
+                        : is_list            ? run_named(parts, pop, ctx->argv[1], NULL)
+                                             : run_probe(parts, COMMAND_ID_llen, ctx->argv[1]);
     if (!are_answered(parts)) {
         return false;
     }
@@ -278,9 +293,9 @@ static bool run_move(struct parts *parts)
 static bool run_smove(struct parts *parts)
 {
     const struct command_ctx *ctx = parts->ctx;
-    struct slice said = run_named(parts, COMMAND_ID_scard, ctx->argv[1], NULL);
+    struct slice said = run_probe(parts, COMMAND_ID_scard, ctx->argv[1]);
     bool is_empty = integer_of(said) == 0;
-    said = is_empty ? said : run_named(parts, COMMAND_ID_scard, ctx->argv[2], NULL);
+    said = is_empty ? said : run_probe(parts, COMMAND_ID_scard, ctx->argv[2]);
     if (are_answered(parts) && !is_empty && !is_error(said)) {
         said = run_named(parts, COMMAND_ID_srem, ctx->argv[1], &ctx->argv[3]);
         is_empty = integer_of(said) == 0;

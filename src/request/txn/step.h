@@ -27,7 +27,8 @@
  *   KEY        key, what it may cost    1 if it is there, version, cost, effects that put it
  *   WATCH      key, token               1 if it has not changed
  *   CALL       call (forward_wire.h),   1 if it has written, reply in RESP3, messages
- *              seed
+ *              its WRITER event if it
+ *              has one (push.h), seed
  *   PARTITION  -                        the number of keys of each database
  *   NAMES      -                        a text of triples: key, type, expiry
  *   READOUT    ticket                   1 if the partition's view was opened

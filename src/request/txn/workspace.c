@@ -10,6 +10,7 @@
 #include "base/mutant.h"
 #include "base/text.h"
 #include "command/calls.h"
+#include "command/push/push.h"
 #include "network/protocol/reply_check.h"
 #include "partition/overlay.h"
 #include "storage/collections/items_large.h"
@@ -525,6 +526,7 @@ static bool run(struct workspace *workspace, struct txn_request *request)
     };
     effects_reset(&txns->effects, ctx.keyspace);
     txns->effects.remote = &workspace->remote;
+    txns->effects.writer = push_writer(ctx.keyspace->push, staged->conn, /* origin= */ 0, 0);
     io_standby_lend(&txns->shard->standby);
     if (workspace->remote.is_full && pipeline_needs_memory(staged)) {
         reply_error(&reply, pipeline_out_of_memory);
