@@ -102,6 +102,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
 {
     struct effects *effects = &shard->effects;
     uint64_t steps = effects->steps;
+    uint64_t shown = push_soon_mark(shard->keyspace.push);
     uint64_t broken = seals_broken;
     struct reply reply;
     request->answer.size = 0;
@@ -142,6 +143,9 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
         abandon(request, effects->is_outside ? overlay_outside : NULL);
         request->is_remembered &= seals_broken == broken;
         effects->versions.size = 0;
+    }
+    if (UNLIKELY(effects->is_outside)) { /* MONITOR gets its calls from its next run */
+        push_soon_take_back(shard->keyspace.push, shown);
     }
     effects->is_abandoned = effects->is_outside = false;
     if (!request->is_abandoned) {
@@ -386,8 +390,10 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
 {
     ASSERT(count > 0 && (replica_is_drained(replica) || MUTANT(MUT_OVERLAY_UNDRAINED)));
     struct logged logged = { 0 };
+    uint64_t shown = push_soon_mark(shard->keyspace.push);
     while (!run_all(shard, replica, requests, &count) ||
            !commit(shard, replica, requests, &count, &logged)) {
+        push_soon_take_back(shard->keyspace.push, shown);
     }
     *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests) : NULL;
     effects_reset(&shard->effects, &shard->keyspace);

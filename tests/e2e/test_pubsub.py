@@ -154,6 +154,24 @@ NOLOOP = """
     A RENAME k1 {k1}
     A MGET k1 k2
     A MSET k1 3 {k1} 3
+    A MGET k1 k2 k3 k4
+    A MSET k1 4 k2 4 k3 4 k4 4
+    A MGET k1 k2 k3 k4
+    A MULTI
+    A INCR k1
+    A INCR k2
+    A DEL k3
+    A EXEC
+    A MGET k1 k2 k3
+    A EVAL redis.call('INCR',KEYS[1]);redis.call('INCR','k2');redis.call('INCR','k3') 1 k1
+    A SETRANGE k1 30000 large
+    A MULTI
+    A STRLEN k1
+    A STRLEN k2
+    A EXEC
+    A EVAL redis.call('APPEND',KEYS[1],1);redis.call('APPEND',KEYS[2],1) 2 k1 k2
+    A STRLEN k1
+    p MSET k1 5 k5 5
 """
 
 
@@ -269,8 +287,9 @@ class Alone(Case):
 
     @harness.needs("redis-server")
     def test_as_redis(self):
-        for script in (MESSAGES, COMMITS, TRACKING, NOLOOP):
-            self.compare(script, [self.server])
+        with harness.Server() as server:
+            for script in (MESSAGES, COMMITS, TRACKING, NOLOOP):
+                self.compare(script, [server])
 
     def test_order(self):
         self.check_order([self.server])
@@ -481,6 +500,55 @@ class Together(Case):
             while f"{prefix}other50".encode() not in told:
                 told.update(own.reply()[1])
             self.assertEqual(told, {f"{prefix}other{at}".encode() for at in range(51)})
+
+    def test_noloop_tells_of_others_who_share_a_transaction(self):
+        """Requests of one node that want the same key commit together."""
+        own, other = self.connect(self.nodes[0], resp=3), self.connect(self.nodes[0])
+        own.call("CLIENT", "TRACKING", "on", "BCAST", "PREFIX", "{shared}", "NOLOOP")
+        wanted = {b"{shared}other%d" % at for at in range(40)}
+        for key in wanted:
+            own.send(wire.encode("MSET", "{shared}own", 1, "k1", 1, "k2", 1))
+            other.send(wire.encode("MSET", key, 1, "k1", 2, "k2", 2))
+        self.assertEqual([other.reply() for _ in wanted], [b"OK"] * len(wanted))
+        told, answers = set(), 0
+        while answers < len(wanted) or not wanted <= told:
+            value = own.reply()
+            answers += value == b"OK"
+            told.update(value[1] if isinstance(value, tuple) else ())
+        self.assertEqual(told, wanted)
+
+    def test_noloop_spares_a_script_that_reads_what_its_client_has_just_written(self):
+        client, keys = self.connect(self.nodes[0], resp=3), [f"just{at}" for at in range(6)]
+        client.call("CLIENT", "TRACKING", "on", "NOLOOP")
+        script = ("EVAL", "for _, k in ipairs(KEYS) do redis.call('GET', k) end", len(keys), *keys)
+        write = ("MSET", *(word for key in keys for word in (key, 1)))
+        for _ in range(20):
+            self.assertEqual([client.call(*write), client.call(*script)], [b"OK", None])
+        self.nodes[1].command("SET", keys[3], 2)
+        self.assertEqual(client.reply(), (b"invalidate", [b"just3"]))
+
+    def test_monitor_shows_each_call_of_a_script_once(self):
+        monitor, client = self.connect(self.nodes[0]), self.connect(self.nodes[1])
+        keys = [b"shown%d" % at for at in range(6)]
+        monitor.call("MONITOR")
+        for name, call in (("EVAL", "INCR"), ("EVAL_RO", "GET")):
+            client.call(name, f"for _, k in ipairs(ARGV) do redis.call('{call}', k) end",
+                        1, keys[0], *keys)
+            lines = [monitor.reply() for _ in range(1 + len(keys))]
+            self.assertEqual(re.findall(rb'lua\] "\w+" "(\w+)"', b"".join(lines)), keys)
+
+    def test_a_move_out_of_a_large_collection_is_no_keymiss(self):
+        client, listener = self.connect(self.nodes[0]), self.subscriber(
+            self.nodes[1], "__keyevent@0__:keymiss", "__keyevent@0__:set")
+        client.call("RPUSH", "long", *range(2000))
+        client.call("SADD", "many", *range(2000))
+        client.call("CONFIG", "SET", "notify-keyspace-events", "Em$")
+        self.addCleanup(client.call, "CONFIG", "SET", "notify-keyspace-events", "")
+        for at in range(4):
+            client.pipeline([("LMOVE", "long", f"list{at}", "LEFT", "LEFT"),
+                             ("SMOVE", "many", f"set{at}", at)])
+        client.call("SET", "end", 1)
+        self.assertEqual(listener.messages(1), [b"end"])
 
     def test_a_large_message(self):
         subscriber = self.subscriber(self.nodes[0], "large")
