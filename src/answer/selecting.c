@@ -5,35 +5,101 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "command/push/tentative.h"
 
 struct selecting {
     struct asker client;
-    uint8_t before;
+    /* As they were. */
+    uint8_t database;
+    enum consistency consistency;
+    bool no_evict, no_touch, read_only;
+    struct buffer name, lib_name, lib_version;
 };
 
-struct asker selecting_asker(struct conn *conn, uint64_t ticket, uint8_t before)
+struct selecting *selecting_new(struct conn *conn)
 {
+    const struct conn_info *info = conn_info(conn);
     struct selecting *selecting = mem_alloc(sizeof(*selecting));
-    *selecting = (struct selecting){ asker_client(conn, ticket), before };
-    conn_info(conn)->selecting++;
+    *selecting = (struct selecting){
+        .client = asker_client(conn, 0),
+        .database = info->database,
+        .consistency = info->consistency,
+        .no_evict = info->no_evict,
+        .no_touch = info->no_touch,
+        .read_only = info->read_only,
+    };
+    buffer_append_slice(&selecting->name, buffer_slice(&info->name));
+    buffer_append_slice(&selecting->lib_name, buffer_slice(&info->lib_name));
+    buffer_append_slice(&selecting->lib_version, buffer_slice(&info->lib_version));
+    return selecting;
+}
+
+static bool differ(const struct buffer *one, const struct buffer *other)
+{
+    return !slice_equal(buffer_slice(one), buffer_slice(other));
+}
+
+bool selecting_has_changed(const struct selecting *selecting)
+{
+    const struct conn_info *info = conn_info(selecting_conn(selecting));
+    return info->database != selecting->database || info->consistency != selecting->consistency ||
+           info->no_evict != selecting->no_evict || info->no_touch != selecting->no_touch ||
+           info->read_only != selecting->read_only || differ(&info->name, &selecting->name) ||
+           differ(&info->lib_name, &selecting->lib_name) ||
+           differ(&info->lib_version, &selecting->lib_version) ||
+           (info->subscriber != NULL && info->subscriber->tentative != NULL);
+}
+
+static void put_back(struct buffer *to, const struct buffer *before)
+{
+    to->size = 0;
+    buffer_append_slice(to, buffer_slice(before));
+}
+
+void selecting_undo(struct selecting *selecting)
+{
+    if (selecting == NULL) {
+        return;
+    }
+    struct conn_info *info = conn_info(selecting_conn(selecting));
+    info->database = selecting->database;
+    info->consistency = selecting->consistency;
+    info->no_evict = selecting->no_evict;
+    info->no_touch = selecting->no_touch;
+    info->read_only = selecting->read_only;
+    put_back(&info->name, &selecting->name);
+    put_back(&info->lib_name, &selecting->lib_name);
+    put_back(&info->lib_version, &selecting->lib_version);
+    tentative_end(info->subscriber, /* has_run= */ false);
+    selecting_drop(selecting);
+}
+
+struct asker selecting_asker(struct selecting *selecting, uint64_t ticket)
+{
+    selecting->client.client.ticket = ticket;
+    conn_info(selecting_conn(selecting))->selecting++;
     return (struct asker){ .kind = ASKER_SELECTING, .selecting = selecting };
 }
 
 void selecting_answered(struct answers *answers, struct selecting *selecting, struct slice resp,
                         uint64_t version, const struct command *command)
 {
-    struct conn_info *info = conn_info(selecting->client.client.conn);
-    bool has_run = resp.size > 1 && resp.data[0] == '*' && resp.data[1] != '-';
+    struct asker client = selecting->client;
+    struct conn_info *info = conn_info(client.client.conn);
     ASSERT(info->selecting > 0);
     info->selecting--;
-    info->database = has_run ? info->database : selecting->before;
-    struct reply *reply = answer_begin(answers, &selecting->client);
+    if (resp.size > 1 && resp.data[0] == '*' && resp.data[1] != '-') {
+        tentative_end(info->subscriber, /* has_run= */ true);
+        selecting_drop(selecting);
+    } else {
+        selecting_undo(selecting);
+    }
+    struct reply *reply = answer_begin(answers, &client);
     if (version > 0) {
         reply_version(reply, version);
     }
     reply_replay(reply, resp);
-    answer_end(answers, &selecting->client, command);
-    mem_free(selecting);
+    answer_end(answers, &client, command);
 }
 
 struct conn *selecting_conn(const struct selecting *selecting)
@@ -48,5 +114,8 @@ struct asker selecting_client(const struct selecting *selecting)
 
 void selecting_drop(struct selecting *selecting)
 {
+    buffer_free(&selecting->name);
+    buffer_free(&selecting->lib_name);
+    buffer_free(&selecting->lib_version);
     mem_free(selecting);
 }

@@ -1,17 +1,24 @@
 /*
- * selecting.h — an EXEC with a SELECT on its way.
+ * selecting.h — an EXEC on its way that changes its connection: the database, the name, what it
+ * subscribes to.
  *
- * Only its answer says whether the connection has another database now: an EXEC that was refused,
- * or that WATCH stopped, leaves the one before.  What the connection sends next waits for that.
+ * Such calls run when EXEC arrives.  Only its answer says whether they count: one that was refused,
+ * or that WATCH stopped, leaves the connection as it was.  What the connection sends next waits for
+ * that.
  *
- * Read next: request/pipeline_multi.c.
+ * Read next: request/pipeline_multi.c, command/push/tentative.h.
  */
 #pragma once
 
 #include "answer/answers.h"
 
-/* Who wants the answer; the client has its place already.  `before`: the database to go back to. */
-struct asker selecting_asker(struct conn *conn, uint64_t ticket, uint8_t before);
+/* Before the first such call: notes how the connection is. */
+struct selecting *selecting_new(struct conn *conn);
+bool selecting_has_changed(const struct selecting *selecting);
+/* The EXEC is not sent.  Frees it; NULL is allowed. */
+void selecting_undo(struct selecting *selecting);
+/* Who wants the answer; the client has its place already. */
+struct asker selecting_asker(struct selecting *selecting, uint64_t ticket);
 /* For answers.c.  Frees it. */
 void selecting_answered(struct answers *answers, struct selecting *selecting, struct slice resp,
                         uint64_t version, const struct command *command);

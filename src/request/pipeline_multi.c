@@ -136,6 +136,7 @@ static void queue(struct pipeline *pipeline, struct staged *staged)
 /* What the calls do, all together. */
 struct exec {
     struct words words;
+    struct selecting *selecting; /* owned; NULL: none has run on this node */
 };
 
 /* Runs what looks at this node, now. */
@@ -168,6 +169,7 @@ static bool add_call(struct pipeline *pipeline, const struct staged *staged,
             acl_login_wait_ms(pipeline, staged->conn, call) > 0) { /* it cannot wait in here */
             return false;
         }
+        exec->selecting = exec->selecting != NULL ? exec->selecting : selecting_new(staged->conn);
         add_answer(pipeline, staged, call, &exec->words);
         return true;
     }
@@ -190,12 +192,13 @@ static const char *exec_trouble(const struct pipeline *pipeline, const struct ex
     return NULL;
 }
 
-/* Runs what was put together.  A SELECT among the calls has had its effect on the connection. */
-static void exec_send(struct pipeline *pipeline, struct staged *whole, uint8_t database_before)
+/* Runs what was put together, and takes `selecting`. */
+static void exec_send(struct pipeline *pipeline, struct staged *whole, struct selecting *selecting)
 {
-    if (conn_info(whole->conn)->database != database_before) {
-        const struct asker *client = pipeline_asker(whole);
-        whole->asker = selecting_asker(whole->conn, client->client.ticket, database_before);
+    if (selecting != NULL && selecting_has_changed(selecting)) {
+        whole->asker = selecting_asker(selecting, pipeline_asker(whole)->client.ticket);
+    } else if (selecting != NULL) {
+        selecting_drop(selecting);
     }
     bool is_busy = UNLIKELY(pipeline->busy.number != 0) && busy_takes(pipeline, whole);
     if (!is_busy && !catalog_takes_any(pipeline, whole)) {
@@ -207,15 +210,13 @@ static void exec_send(struct pipeline *pipeline, struct staged *whole, uint8_t d
 static void exec_run(struct pipeline *pipeline, struct staged *staged, uint32_t argc,
                      const struct slice *argv)
 {
-    struct conn_info *info = conn_info(staged->conn);
-    uint8_t database = info->database;
-    struct exec exec;
+    struct exec exec = { .selecting = NULL };
     words_begin(&exec.words, &pipeline->arena, staged->command->name);
     struct call call;
     /* Answers of this node may be large: enough is enough. */
     for (uint32_t at = 1; at < argc && exec.words.bytes <= REQUEST_BYTES_MAX;) {
         if (!calls_next(argc, argv, &at, &call) || !add_call(pipeline, staged, &call, &exec)) {
-            info->database = database;
+            selecting_undo(exec.selecting);
             pipeline_note_rejected(pipeline, staged);
             struct reply *reply = pipeline_answer_begin(pipeline, staged);
             command_reply_fault(reply, staged->command, COMMAND_MALFORMED);
@@ -235,10 +236,10 @@ static void exec_run(struct pipeline *pipeline, struct staged *staged, uint32_t 
         trouble = "EXECABORT Transaction discarded because of wrong arguments.";
     }
     if (trouble != NULL) {
-        info->database = database;
+        selecting_undo(exec.selecting);
         refuse(pipeline, staged, trouble);
     } else {
-        exec_send(pipeline, &whole, database);
+        exec_send(pipeline, &whole, exec.selecting);
     }
 }
 

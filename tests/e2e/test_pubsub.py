@@ -173,6 +173,37 @@ NOLOOP = """
     A STRLEN k1
     p MSET k1 5 k5 5
 """
+STOPPED = """
+    B SUBSCRIBE news old
+    a CLIENT SETNAME before
+    a WATCH k j
+    B WATCH k j
+    C WATCH k
+    p SET k 1
+    a MULTI
+    a CLIENT SETNAME after
+    a SUBSCRIBE news more
+    a PSUBSCRIBE n*
+    a SSUBSCRIBE news
+    a SET j 1
+    a EXEC
+    a CLIENT GETNAME
+    B MULTI
+    B UNSUBSCRIBE
+    B SUBSCRIBE more old
+    B EXEC
+    C MULTI
+    C CLIENT TRACKING on BCAST
+    C EXEC
+    C CLIENT GETREDIR
+    p SET k 2
+    p PUBLISH news one
+    p PUBLISH more two
+    p PUBLISH old three
+    p SPUBLISH news four
+    p PUBSUB NUMPAT
+    B UNSUBSCRIBE old
+"""
 
 
 def stream_of(value):
@@ -249,6 +280,38 @@ class Case(harness.TestCase):
             self.assertEqual(client.pipeline([("MULTI",), ("UNSUBSCRIBE",), ("PUBLISH", "left", 1),
                                               ("EXEC",)])[-1], [[b"unsubscribe", b"left", 0], 0])
 
+    def check_messages_while_a_transaction_is_under_way(self, nodes):
+        """Those of the channel that it leaves end with it, and the others begin, if it runs."""
+        publisher, stopped = self.connect(nodes[-1]), threading.Event()
+
+        def publish():
+            for number in itertools.count():
+                publisher.pipeline([("PUBLISH", name, number) for name in ("from", "to", "both")])
+                if stopped.is_set():
+                    return
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            publishing = pool.submit(publish)
+            try:
+                for is_stopped in (True, False) * 5:
+                    with Client(nodes[0].port, 3) as client:
+                        self.check_change_of_channels(client, nodes[-1], is_stopped)
+            finally:
+                stopped.set()
+            publishing.result()
+
+    def check_change_of_channels(self, client, writer, is_stopped):
+        client.call("WATCH", "w1")
+        writer.command("SET", "w1" if is_stopped else "w2", 1)
+        client.send(b"SUBSCRIBE from both\r\nMULTI\r\nUNSUBSCRIBE from\r\nSUBSCRIBE to\r\n"
+                    b"MSET w3 1 w4 1\r\nEXEC\r\n")
+        before = list(iter(client.reply, None if is_stopped else
+                           [[b"unsubscribe", b"from", 1], [b"subscribe", b"to", 2], b"OK"]))
+        after = [client.reply() for _ in range(40)]
+        self.assertEqual({one[1] for one in after}, {b"both", b"from" if is_stopped else b"to"})
+        for name in (b"from", b"to", b"both"):
+            numbers = [int(one[2]) for one in before + after if one[:2] == (b"message", name)]
+            self.assertEqual([b - a for a, b in itertools.pairwise(numbers) if b - a != 1], [])
+
     def check_what_scripts_read(self, nodes):
         """Redis 7.0 tracks the declared keys instead."""
         for number, node in enumerate(nodes):
@@ -288,7 +351,7 @@ class Alone(Case):
     @harness.needs("redis-server")
     def test_as_redis(self):
         with harness.Server() as server:
-            for script in (MESSAGES, COMMITS, TRACKING, NOLOOP):
+            for script in (MESSAGES, COMMITS, TRACKING, NOLOOP, STOPPED):
                 self.compare(script, [server])
 
     def test_order(self):
@@ -296,6 +359,16 @@ class Alone(Case):
 
     def test_subscribing_in_a_transaction(self):
         self.check_subscribing_in_a_transaction([self.server])
+        self.check_messages_while_a_transaction_is_under_way([self.server])
+
+    def test_a_refused_transaction_subscribes_to_nothing_and_leaves_no_gap(self):
+        with harness.Server("--maxmemory", "1") as server:
+            client, write = self.connect(server, resp=3), (3, "SET", "k", 1)
+            client.call("SUBSCRIBE", "old")
+            self.assertRegex(str(client.call("EXEC", 2, "SUBSCRIBE", "new", *write)), "^-OOM")
+            self.assertEqual(client.call("PUBSUB", "CHANNELS"), [b"old"])
+            self.assertRegex(str(client.call("EXEC", 1, "UNSUBSCRIBE", *write)), "^-OOM")
+            self.assert_closed(client)
 
     def test_what_scripts_read_is_tracked(self):
         self.check_what_scripts_read([self.server])
@@ -431,7 +504,7 @@ class Together(Case):
 
     @harness.needs("redis-server")
     def test_as_redis(self):
-        for script in (MESSAGES, TRACKING, NOLOOP):
+        for script in (MESSAGES, TRACKING, NOLOOP, STOPPED):
             self.compare(script, self.nodes)
 
     @harness.needs("redis-server")
@@ -462,6 +535,7 @@ class Together(Case):
 
     def test_subscribing_in_a_transaction(self):
         self.check_subscribing_in_a_transaction(self.nodes)
+        self.check_messages_while_a_transaction_is_under_way(self.nodes)
 
     def test_what_scripts_read_is_tracked(self):
         self.check_what_scripts_read(self.nodes)

@@ -3,13 +3,14 @@
  *
  * Those that subscribe confirm each channel with a push, and reply OK to the pipeline, which holds
  * the pushes back until all nodes know (request/push/pipeline_push.c).  In a transaction the first
- * confirmation is the reply, and the others follow that of EXEC.
+ * confirmation is the reply, and the others follow that of EXEC (tentative.h).
  *
  * Read next: push.h.
  */
 #include "base/text.h"
 #include "command/admin/admin.h"
 #include "command/push/push.h"
+#include "command/push/tentative.h"
 
 /* ── subscribing ─────────────────────────────────────────────────────────────────────────────── */
 
@@ -46,21 +47,20 @@ static void confirmation_write(struct reply *reply, const void *what)
 static void confirm(const struct command_ctx *ctx, struct subscriber *subscriber,
                     const struct slice *name, uint32_t ending)
 {
-    const uint32_t *counts = subscriber->counts;
     uint32_t count = kind_of(ctx->command) == TOPIC_SHARD_CHANNEL
-                         ? counts[TOPIC_SHARD_CHANNEL]
-                         : counts[TOPIC_CHANNEL] + counts[TOPIC_PATTERN];
+                         ? tentative_count(subscriber, TOPIC_SHARD_CHANNEL)
+                         : tentative_count(subscriber, TOPIC_CHANNEL) +
+                               tentative_count(subscriber, TOPIC_PATTERN);
     bool is_alone = subscriber->push->is_subscribing;
     struct confirmation confirmation = { ctx->command->name, name, count - ending,
                                          .is_reply = !is_alone && ctx->reply->owed > 0 };
     struct push_value value = { .write = confirmation_write, .what = &confirmation };
-    subscriber->is_unconfirmed |= !is_alone;
     if (is_alone) {
         push_send(subscriber, &value);
     } else if (confirmation.is_reply) {
         confirmation_write(ctx->reply, &confirmation);
     } else {
-        buffer_append_slice(&subscriber->confirmations, push_encode(subscriber, &value));
+        buffer_append_slice(&tentative_of(subscriber)->if_run, push_encode(subscriber, &value));
     }
 }
 
@@ -92,12 +92,25 @@ void subscribe_command(struct command_ctx *ctx)
     struct push *push = ctx->keyspace->push;
     struct subscriber *subscriber = push_subscriber(push, ctx->conn);
     for (uint32_t i = 1; i < ctx->argc; i++) {
-        topics_subscribe(&push->topics, subscriber, kind, ctx->argv[i]);
+        if (push->is_subscribing) {
+            topics_subscribe(&push->topics, subscriber, kind, ctx->argv[i]);
+        } else {
+            tentative_subscribe(subscriber, kind, ctx->argv[i]);
+        }
         confirm(ctx, subscriber, &ctx->argv[i], 0);
     }
     push_settle(subscriber);
     if (push->is_subscribing) {
         reply_ok(ctx->reply);
+    }
+}
+
+static void leave(struct push *push, struct subscription *subscription)
+{
+    if (push->is_subscribing) {
+        topics_unsubscribe(&push->topics, subscription);
+    } else {
+        tentative_unsubscribe(subscription);
     }
 }
 
@@ -110,18 +123,21 @@ void unsubscribe_command(struct command_ctx *ctx)
         struct subscription *found =
             topics_subscription(&push->topics, subscriber, kind, ctx->argv[i]);
         if (found != NULL) {
-            topics_unsubscribe(&push->topics, found);
+            leave(push, found);
         }
         confirm(ctx, subscriber, &ctx->argv[i], 0);
     }
-    if (ctx->argc == 1 && subscriber->counts[kind] == 0) {
+    if (ctx->argc == 1 && tentative_count(subscriber, kind) == 0) {
         confirm(ctx, subscriber, NULL, 0);
     }
-    while (ctx->argc == 1 && subscriber->counts[kind] > 0) {
-        struct subscription *first = subscriber_next(subscriber, kind, NULL);
-        struct slice name = topic_name(first->topic);
-        confirm(ctx, subscriber, &name, 1);
-        topics_unsubscribe(&push->topics, first);
+    for (struct subscription *at = subscriber_next(subscriber, kind, NULL), *next = NULL;
+         ctx->argc == 1 && at != NULL; at = next) {
+        struct slice name = topic_name(at->topic);
+        next = subscriber_next(subscriber, kind, at);
+        if (at->fate != FATE_ENDS) {
+            confirm(ctx, subscriber, &name, 1);
+            leave(push, at);
+        }
     }
     push_settle(subscriber);
     if (push->is_subscribing) {

@@ -4,6 +4,7 @@
  * Read next: tracking.h.
  */
 #include "command/admin/admin.h"
+#include "command/push/tentative.h"
 #include "command/push/tracking.h"
 
 struct tracking_options {
@@ -145,10 +146,19 @@ static bool prefixes_fit(struct command_ctx *ctx, const struct tracking_options 
     return true;
 }
 
+/* Before it is made. */
+static void note_change(struct subscriber *subscriber)
+{
+    if (!subscriber->push->is_subscribing) {
+        tentative_of(subscriber)->sets_tracking = true;
+    }
+}
+
 static void tracking_begin(struct command_ctx *ctx, const struct tracking_options *options)
 {
     struct push *push = ctx->keyspace->push;
     struct subscriber *subscriber = push_subscriber(push, ctx->conn);
+    note_change(subscriber);
     topics_subscribe(&push->topics, subscriber, TOPIC_TRACKING, slice_from(""));
     subscriber->tracking = options->flags;
     tracking_redirect(subscriber,
@@ -162,7 +172,6 @@ static void tracking_begin(struct command_ctx *ctx, const struct tracking_option
     if ((options->flags & TRACKING_NOLOOP) != 0) {
         topics_subscribe(&push->topics, subscriber, TOPIC_NOLOOP, slice_from(""));
     }
-    subscriber->is_unconfirmed |= !push->is_subscribing;
     if ((options->flags & TRACKING_BCAST) != 0 && options->prefixes_count == 0) {
         topics_subscribe(&push->topics, subscriber, TOPIC_PREFIX, slice_from(""));
     }
@@ -181,6 +190,7 @@ void client_tracking_command(struct command_ctx *ctx)
     if (admin_word(ctx, 2, "off")) {
         struct subscriber *tracker = tracker_of(ctx);
         if (tracker != NULL) {
+            note_change(tracker);
             tracking_end(tracker);
             push_settle(tracker);
         }

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "base/varint.h"
 #include "command/push/monitor.h"
+#include "command/push/tentative.h"
 #include "command/push/tracking.h"
 #include "network/server/server.h"
 #include "storage/wal/entry.h"
@@ -40,7 +41,7 @@ void push_settle(struct subscriber *subscriber)
     info->is_subscribed =
         subscriber_has_channels(subscriber) || subscriber->counts[TOPIC_MONITOR] > 0;
     if (!info->is_subscribed && !tracking_is_on(subscriber) && subscriber->redirected == 0 &&
-        subscriber->counts[TOPIC_CLIENT] == 0 && !subscriber->is_unconfirmed) {
+        subscriber->counts[TOPIC_CLIENT] == 0 && subscriber->tentative == NULL) {
         info->subscriber = NULL;
         list_remove(&subscriber->of_push);
         mem_free(subscriber);
@@ -54,8 +55,7 @@ void push_reset(struct subscriber *subscriber)
         return;
     }
     tracking_end(subscriber);
-    subscriber->is_unconfirmed = false;
-    buffer_free(&subscriber->confirmations);
+    tentative_free(subscriber);
     for (enum topic_kind kind = 0; kind < TOPIC_KINDS; kind++) {
         topics_unsubscribe_all(&subscriber->push->topics, subscriber, kind);
     }
@@ -99,11 +99,22 @@ struct slice push_encode(const struct subscriber *to, struct push_value *value)
     return buffer_slice(encoded);
 }
 
+static void send_by(const struct subscriber *to, enum fate fate, struct push_value *value)
+{
+    if (UNLIKELY(to->tentative != NULL)) {
+        tentative_keep(to, fate, push_encode(to, value));
+    } else {
+        conn_push(to->conn, push_encode(to, value));
+    }
+}
+
 void push_send(const struct subscriber *to, struct push_value *value)
 {
-    /* One that others redirect to may not have said a word. */
-    if (to->info->protocol != PROTOCOL_UNKNOWN) {
-        conn_push(to->conn, push_encode(to, value));
+    /* One that others redirect to may not have said a word.  In RESP2 a transaction begins without
+     * subscriptions, so it expects no push unless that runs. */
+    enum protocol protocol = to->info->protocol;
+    if (protocol != PROTOCOL_UNKNOWN) {
+        send_by(to, protocol == PROTOCOL_RESP2 ? FATE_BEGINS : FATE_STAYS, value);
     }
 }
 
@@ -232,7 +243,7 @@ static void deliver_to(const struct topic *topic, const struct event *event)
     struct message message = { event, topic };
     struct push_value value = { .write = message_write, .what = &message };
     for (const struct subscription *at = NULL; (at = topic_next(topic, at)) != NULL;) {
-        push_send(at->subscriber, &value);
+        send_by(at->subscriber, at->fate, &value);
     }
 }
 

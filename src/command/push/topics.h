@@ -83,15 +83,18 @@ struct subscriber {
     uint32_t redirected;         /* so many send theirs here */
     uint64_t redirect_node;      /* push->id of the other node that has that connection; or 0 */
     uint64_t exempt_script;      /* the moment of the last one that CLIENT CACHING NO was for */
-    bool is_unconfirmed;         /* its transaction has changed what it subscribes to */
-    struct buffer confirmations; /* that follow the answer to that transaction */
+    struct tentative *tentative; /* owned: tentative.h; NULL: no transaction is changing it */
 };
+
+/* Of a subscription, if its client's transaction runs (tentative.h). */
+enum fate { FATE_STAYS, FATE_BEGINS, FATE_ENDS };
 
 struct subscription {
     struct hash_node node;
     struct list of_topic, of_subscriber;
     struct topic *topic;
     struct subscriber *subscriber;
+    enum fate fate;
 };
 
 struct topics {

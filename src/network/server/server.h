@@ -230,7 +230,7 @@ struct conn_info {
     uint8_t parking;    /* enum conn_parking */
     bool wants_rdb;     /* REPLCONF rdb-only: SYNC is for a file, and no replica */
     uint8_t database;   /* SELECT */
-    uint32_t selecting; /* EXECs with a SELECT that are not answered, and lookups of scripts */
+    uint32_t selecting; /* open EXECs that change the connection, and lookups of scripts */
     enum conn_reply_mode reply_mode; /* CLIENT REPLY; SKIP_NEXT becomes SKIP at the next request */
     enum consistency consistency;    /* CONSISTENCY command; DEFAULT: the node's */
     uint64_t created_ms, active_ms;

@@ -5,6 +5,7 @@
 
 #include "command/admin/host.h"
 #include "command/push/monitor.h"
+#include "command/push/tentative.h"
 #include "command/push/tracking.h"
 #include "io/io.h"
 #include "network/server/transaction.h"
@@ -130,20 +131,28 @@ static void subscribe(struct pipeline *pipeline, struct staged *staged)
     pipeline_answer_end(pipeline, staged, reply);
 }
 
+static bool has_conditions(const struct staged *exec)
+{
+    struct call call;
+    for (uint32_t at = 1; calls_next(exec->argc, exec->argv, &at, &call);) {
+        if (call.command != NULL && call.command->id == COMMAND_ID_watch) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A transaction has changed subscriptions as it came, and runs when all nodes know.  True: that is
  * later. */
 static bool confirm_first(struct pipeline *pipeline, struct staged *staged,
                           struct subscriber *subscriber)
 {
     (void)answer_first(staged);
-    struct buffer confirmations = subscriber->confirmations;
-    subscriber->confirmations = (struct buffer){ 0 };
-    subscriber->is_unconfirmed = false;
-    push_settle(subscriber);
-    if (confirmations.size > 0) {
-        conn_push(staged->conn, buffer_slice(&confirmations));
+    conn_await_answers(staged->conn); /* further confirmations stand right behind its answer */
+    subscriber->tentative->is_announced = true;
+    if (!has_conditions(staged)) {
+        tentative_hasten(subscriber);
     }
-    buffer_free(&confirmations);
     if (pipeline->relay == NULL) {
         return false;
     }
@@ -251,8 +260,10 @@ bool push_sees(struct pipeline *pipeline, struct staged *staged)
         return false; /* it was seen when its client sent it */
     }
     struct conn_info *info = conn_info(staged->conn);
-    if (info->subscriber != NULL && UNLIKELY(info->subscriber->is_unconfirmed) &&
-        command->id == COMMAND_ID_exec && confirm_first(pipeline, staged, info->subscriber)) {
+    const struct tentative *tentative =
+        info->subscriber != NULL ? info->subscriber->tentative : NULL;
+    if (UNLIKELY(tentative != NULL) && !tentative->is_announced && command->id == COMMAND_ID_exec &&
+        confirm_first(pipeline, staged, info->subscriber)) {
         return true;
     }
     if (push_restricts(info) && refuse_restricted(pipeline, staged)) {
