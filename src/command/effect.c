@@ -561,6 +561,23 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
     return true;
 }
 
+enum effect_reach effects_take_first(struct slice *body, struct slice *out_key)
+{
+    struct effect effect;
+    const char *end = body->data + body->size;
+    const char *at = effect_read(body->data, end, &effect);
+    *body = at != NULL ? slice_make(at, (size_t)(end - at)) : slice_from("");
+    *out_key = effect.key;
+    if (at == NULL || effect.kind == EFFECT_ANSWER || effect.kind == EFFECT_PIECES ||
+        effect.kind == EFFECT_TRANSACTION || effect.kind == EFFECT_ADOPT ||
+        effect.kind == EFFECT_DRAFT_TEXT) {
+        return REACH_TOO_FAR;
+    }
+    bool is_of_all = effect.kind == EFFECT_CLEAR || effect.kind == EFFECT_CLEAR_DATABASE ||
+                     is_mark_of_0(&effect);
+    return effect.kind == EFFECT_MESSAGES ? REACH_NOTHING : is_of_all ? REACH_PARTITION : REACH_KEY;
+}
+
 struct slice effects_read_answer(struct slice body)
 {
     struct effect first = { .kind = EFFECT_CLEAR };
@@ -655,4 +672,26 @@ static bool run_body(struct kv *kv, struct slice body, uint64_t version, bool is
 bool effects_apply(struct kv *kv, struct slice body, uint64_t version)
 {
     return run_body(kv, body, version, /* is_of_pieces= */ false);
+}
+
+/* ── versions in answers ─────────────────────────────────────────────────────────────────────── */
+
+void effects_fill_versions(struct buffer *answer, struct slice versions,
+                           uint64_t (*version_of)(const void *context, uint32_t partition),
+                           const void *context)
+{
+    struct buffer filled = { 0 };
+    size_t from = 0;
+    for (size_t at = 0; at < versions.size; at += sizeof(struct effects_version)) {
+        struct effects_version version;
+        memcpy(&version, versions.data + at, sizeof(version));
+        buffer_append(&filled, answer->data + from, version.at - from);
+        buffer_printf(&filled, "%llu", (unsigned long long)version_of(context, version.partition));
+        from = version.at + 1;
+    }
+    if (from > 0) {
+        buffer_append(&filled, answer->data + from, answer->size - from);
+        buffer_free(answer);
+        *answer = filled;
+    }
 }

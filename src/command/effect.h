@@ -114,6 +114,11 @@ struct effects_version {
     uint32_t partition;
 };
 
+/* `answer` with each of `versions` as the function says it. */
+void effects_fill_versions(struct buffer *answer, struct slice versions,
+                           uint64_t (*version_of)(const void *context, uint32_t partition),
+                           const void *context);
+
 void effects_deinit(struct effects *effects);
 /* Forgets all, also the range, for the next use; `effects` may be all zeros. */
 void effects_reset(struct effects *effects, const struct keyspace *keyspace);
@@ -199,6 +204,15 @@ void effect_append_clear(struct buffer *body);
  * programs without databases understand. */
 void effect_append_clear_database(struct buffer *body, const struct kv *kv, uint32_t database,
                                   uint32_t part, uint32_t bits);
+/* What an effect that another node has made is about. */
+enum effect_reach {
+    REACH_NOTHING,
+    REACH_KEY,
+    REACH_PARTITION,
+    REACH_TOO_FAR, /* it is malformed, or only a leader writes such a one */
+};
+/* Takes the first effect off `body`, which is not empty. */
+enum effect_reach effects_take_first(struct slice *body, struct slice *out_key);
 /* The answer in an ENTRY_EFFECT body; size 0: there is none. */
 struct slice effects_read_answer(struct slice body);
 /* Applies an ENTRY_EFFECT body to its partition; false when malformed (nothing more is applied

@@ -98,6 +98,7 @@ struct config {
     uint16_t port;
     uint32_t partitions;
     enum consistency consistency;
+    bool ordered_pipelines;
     /* cluster */
     char *seed;
     uint16_t cluster_port; /* as given; see config_cluster_port */

@@ -156,30 +156,29 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
 
 /* ── logging ─────────────────────────────────────────────────────────────────────────────────── */
 
+struct appending {
+    const struct shard *shard;
+    const struct replica *replica;
+    const struct overlay_request *requests;
+    uint32_t count;
+};
+
+static uint64_t next_version(const void *context, uint32_t partition)
+{
+    const struct appending *appending = context;
+    uint32_t before = 0;
+    for (uint32_t i = 0; i < appending->count; i++) {
+        before += appending->requests[i].is_remembered && appending->requests[i].home == partition;
+    }
+    return shard_next_index(appending->shard, appending->replica, partition, before);
+}
+
 /* Just before the append: the last of the requests gets the versions that it has left open. */
 static void versions_fill(const struct shard *shard, const struct replica *replica,
                           struct overlay_request *requests, uint32_t count, struct slice versions)
 {
-    struct buffer *answer = &requests[count - 1].answer;
-    struct buffer filled = { 0 };
-    size_t from = 0;
-    for (size_t at = 0; at < versions.size; at += sizeof(struct effects_version)) {
-        struct effects_version version;
-        memcpy(&version, versions.data + at, sizeof(version));
-        uint32_t before = 0;
-        for (uint32_t i = 0; i < count; i++) {
-            before += requests[i].is_remembered && requests[i].home == version.partition;
-        }
-        uint64_t index = shard_next_index(shard, replica, version.partition, before);
-        buffer_append(&filled, answer->data + from, version.at - from);
-        buffer_printf(&filled, "%llu", (unsigned long long)index);
-        from = version.at + 1;
-    }
-    if (from > 0) {
-        buffer_append(&filled, answer->data + from, answer->size - from);
-        buffer_free(answer);
-        *answer = filled;
-    }
+    effects_fill_versions(&requests[count - 1].answer, versions, next_version,
+                          &(struct appending){ shard, replica, requests, count });
 }
 
 /* A repetition gets the same answer, unless that is too large to be kept. */

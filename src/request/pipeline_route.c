@@ -329,7 +329,8 @@ static void route_keys(struct pipeline *pipeline, struct staged *staged, bool is
     struct routed routed = routed_of(pipeline, staged, is_write);
     routed.scope = scope;
     bool is_plain = LIKELY(has_one_key(command) && command->id != COMMAND_ID_readout) &&
-                    !(routed.follows_writes && span_holds(staged->conn));
+                    !(routed.follows_writes &&
+                      (span_holds(staged->conn) || pipeline->config->ordered_pipelines));
     if (!is_plain && span_takes(pipeline, &routed)) {
         return;
     }

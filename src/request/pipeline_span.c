@@ -8,12 +8,24 @@
  * A script whose declared keys lie in one group goes to that group's leader, who turns it away if
  * it reaches for others.  Its connection's next requests wait for that only while the script is new
  * to this node; one that has strayed goes to the coordinator from then on.
+ *
+ * With ordered-pipelines every request goes to the coordinator that finds others of its connection
+ * under way.  It waits there for their answers, and shares a transaction with those behind it.
  */
 #include "request/pipeline_internal.h"
 
 #include "base/mutant.h"
+#include "config/config.h"
 #include "network/server/transaction.h"
 #include "request/txn/txn.h"
+
+/* A transaction would not say what it says of versions. */
+static bool may_share(const struct staged *staged)
+{
+    return conn_info(staged->conn)->protocol != PROTOCOL_JSON &&
+           staged->command->id != COMMAND_ID_setv && staged->command->id != COMMAND_ID_getv &&
+           staged->command->id != COMMAND_ID_watch && staged->command->id != COMMAND_ID_readout;
+}
 
 bool span_must_wait(const struct staged *staged)
 {
@@ -24,7 +36,10 @@ bool span_must_wait(const struct staged *staged)
     bool is_data =
         (command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
         (command->flags & (COMMAND_BLOCKING | COMMAND_PUBSUB | COMMAND_TRANSACTION)) == 0;
-    bool may_span = command->spread != SPREAD_NONE && command->spread != SPREAD_EVERYWHERE;
+    bool may_span = command->spread == SPREAD_NONE
+                        ? txns_keep_order(staged->conn) && may_share(staged) &&
+                              (command->flags & COMMAND_KEYSPACE) == 0
+                        : command->spread != SPREAD_EVERYWHERE;
     return !(is_data && may_span) && command->id != COMMAND_ID_multi &&
            command->id != COMMAND_ID_exec && !transaction_is_open(conn_info(staged->conn));
 }
@@ -88,11 +103,17 @@ bool span_takes(struct pipeline *pipeline, const struct routed *routed)
     }
     bool spans = routed->scope == SCOPE_NONE ||
                  (consensus_whole(pipeline->shard->consensus) == NULL && strays(pipeline, staged));
-    if (spans || is_behind) {
-        trace_enter(pipeline->shard->answers.tracer, &staged->asker, PART_FORWARD);
-        txns_add(pipeline->txns, &kept, spans);
+    bool is_ordered = pipeline->config->ordered_pipelines && staged->conn != NULL &&
+                      consensus_whole(pipeline->shard->consensus) == NULL &&
+                      (routed->is_write || routed->level == CONSISTENCY_STRONG || is_behind);
+    if (!spans && !is_behind && !(is_ordered && routed->follows_writes)) {
+        return false;
     }
-    return spans || is_behind;
+    trace_enter(pipeline->shard->answers.tracer, &staged->asker, PART_FORWARD);
+    txns_add(pipeline->txns, &kept,
+             (spans ? TXN_SPANS : 0) | (is_ordered ? TXN_KEEPS_ORDER : 0) |
+                 (is_ordered && !spans && !may_share(staged) ? TXN_IS_ALONE : 0));
+    return true;
 }
 
 bool pipeline_may_span(const struct pipeline *pipeline, const struct forward_request *request)

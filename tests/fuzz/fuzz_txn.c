@@ -41,9 +41,9 @@ static void try_step(struct slice bytes)
     bool is_read = step_read(buffer_slice(&again), &other);
     ASSERT(is_read && one.kind < STEP_KINDS && one.kind == other.kind);
     ASSERT(txn_id_equal(one.id, other.id) && one.stamp == other.stamp && one.grant == other.grant &&
-           one.count == other.count && one.patience_ms == other.patience_ms &&
-           one.now_ms == other.now_ms && one.flags == other.flags &&
-           slice_equal(one.body, other.body));
+           one.count == other.count && one.index == other.index &&
+           one.patience_ms == other.patience_ms && one.now_ms == other.now_ms &&
+           one.flags == other.flags && slice_equal(one.body, other.body));
     buffer_free(&again);
     try_operations(one.body);
 }
@@ -59,7 +59,7 @@ static void try_reply(struct slice bytes)
     bool is_read = step_reply_read(buffer_slice(&again), &other);
     ASSERT(is_read && one.status < STEP_STATUSES && one.status == other.status);
     ASSERT(one.stamp == other.stamp && one.grant == other.grant && one.now_ms == other.now_ms &&
-           one.applied == other.applied && one.flags == other.flags &&
+           one.applied == other.applied && one.logged == other.logged && one.flags == other.flags &&
            slice_equal(one.body, other.body));
     buffer_free(&again);
 }

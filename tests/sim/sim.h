@@ -91,7 +91,7 @@ struct sim_plan {
     uint32_t bad_disk;       /* number of the machine whose disk is not sound; UINT32_MAX: none */
     uint32_t clients, json_clients;
     enum aof_sync sync;
-    bool lease_reads;
+    bool lease_reads, orders_pipelines;
     uint32_t keys;           /* of each class, at a time */
     uint32_t key_operations; /* then another key takes its place */
     uint32_t depth;

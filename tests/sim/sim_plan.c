@@ -220,6 +220,7 @@ void sim_plan_groups(struct sim_plan *plan, uint64_t seed)
     plan->weights[FAULT_REGROUP] = changes ? between(&prng, 2, 12) : 0;
     plan->has_spread_pairs = true;
     plan->has_bank = prng_chance(&prng, 2, 3);
+    plan->orders_pipelines = prng_chance(&prng, 1, 4);
 }
 
 bool sim_plan_is_one_group(const struct sim_plan *plan)
@@ -259,7 +260,7 @@ void sim_plan_print(const struct sim_plan *plan, struct buffer *out)
     static const char *const syncs[] = { "always", "everysec", "no" };
     buffer_printf(out, "nodes %u copies %u members %u replace %u s bad disk %d ", plan->nodes,
                   plan->replication, plan->members_max, plan->down_replace_s, (int)plan->bad_disk);
-    buffer_printf(out, "groups %u ", plan->groups);
+    buffer_printf(out, "groups %u ordered %d ", plan->groups, plan->orders_pipelines);
     buffer_printf(out, "sync %s lease %d clients %u json %u keys %u depth %u think %u us ",
                   syncs[plan->sync], plan->lease_reads, plan->clients, plan->json_clients,
                   plan->keys, plan->depth, plan->think_mean_us);

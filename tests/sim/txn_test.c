@@ -64,12 +64,12 @@ static const char *request(const struct scene *scene, struct machine *machine, c
     return heard(machine, 0);
 }
 
-static struct scene scene_new(uint64_t seed)
+static struct scene scene_with(uint64_t seed, const char *strong_reads)
 {
     struct scene scene = {
         .nodes = several_with(
             seed, 4,
-            (const char *const[]){ "partitions", "64", "strong-reads", "readindex", NULL }),
+            (const char *const[]){ "partitions", "64", "strong-reads", strong_reads, NULL }),
     };
     scene.coordinator = scene.nodes.machines[0];
     scene.home = scene.nodes.machines[1];
@@ -82,6 +82,22 @@ static struct scene scene_new(uint64_t seed)
     }
     wait_ms(&scene.nodes, 1000);
     return scene;
+}
+
+static struct scene scene_new(uint64_t seed)
+{
+    return scene_with(seed, "readindex");
+}
+
+static const struct txn_stats *stats_of(const struct scene *scene)
+{
+    return txns_stats(scene->coordinator->minidb->cluster.txns);
+}
+
+/* What the one sends to the other takes 100 ms. */
+static void delay(const struct scene *scene, const struct machine *from, const struct machine *to)
+{
+    sim_net_clog(scene->nodes.world, from->node, to->node, 100 * (uint64_t)MS);
 }
 
 static void await_holder(const struct scene *scene, const struct machine *machine,
@@ -149,7 +165,8 @@ TEST(whoever_dies_at_whichever_step_the_keys_are_soon_free_and_alike)
 
 TEST(a_key_is_not_read_between_the_decision_and_its_commit)
 {
-    static const char *const reads[] = { "GET %p", "GET %p QUORUM", "MGET %p {%p}x", "KEYS *" };
+    static const char *const reads[] = { "GET %p", "GET %p QUORUM", "MGET %p {%p}x", "MGET %h %p",
+                                         "KEYS *" };
     for (uint32_t i = 0; i < ARRAY_COUNT(reads); i++) {
         struct scene scene = scene_new(20);
         (void)request(&scene, scene.coordinator, transfer, 0);
@@ -158,7 +175,7 @@ TEST(a_key_is_not_read_between_the_decision_and_its_commit)
         CHECK(begins(heard(scene.coordinator, 20), "*2\r\n:1\r\n:1\r\n"));
         CHECK_EQ(request(&scene, scene.witness, reads[i], 100)[0], '\0');
         sim_net_heal(scene.nodes.world);
-        CHECK(strstr(heard(scene.witness, 2000), i < 3 ? "$1\r\n1\r\n" : scene.p) != NULL);
+        CHECK(strstr(heard(scene.witness, 2000), i < 4 ? "$1\r\n1\r\n" : scene.p) != NULL);
         several_free(&scene.nodes);
     }
 }
@@ -372,13 +389,122 @@ TEST(a_version_that_is_read_behind_a_write_is_that_of_the_log)
     several_free(&scene.nodes);
 }
 
+TEST(versions_in_the_answer_are_those_of_the_log)
+{
+    static const char both[] = "ONCE me 1 EXEC 3 SETV %h 1 3 SETV %p 1 2 GETV %p";
+    struct scene scene = scene_new(39);
+    long long before = 0, said[3], again[3], logged[2];
+    CHECK(begins(request(&scene, scene.witness, "SETRANGE %p 100000 x", 100), ":"));
+    before = number_of(request(&scene, scene.witness, "SETV {%p}x 1", 100));
+    for (uint32_t i = 0; i < 2; i++) {
+        long long *to = i == 0 ? said : again;
+        const char *at = request(&scene, scene.coordinator, both, 100);
+        for (uint32_t k = 0; k < 3; k++) {
+            at = strchr(at + 1, ':');
+            CHECK(at != NULL);
+            to[k] = number_of(at);
+        }
+        logged[i] = number_of(
+            strchr(request(&scene, scene.witness, i == 0 ? "GETV %h" : "GETV %p", 100), ':'));
+    }
+    CHECK(said[0] == logged[0] && said[1] == logged[1] && said[2] == logged[1]);
+    CHECK(before < again[1] && again[1] <= logged[1] && again[0] <= logged[0]);
+    several_free(&scene.nodes);
+}
+
+/* ── reads without locks ─────────────────────────────────────────────────────────────────────── */
+
+static const char *const both_reads[] = { "MGET %h %p", "EXEC 2 GET %h 2 GET %p" };
+static const char undeclared_read[] =
+    "EVAL_RO \"return {redis.call('get', KEYS[1]), redis.call('get', ARGV[1])}\" 2 ";
+
+TEST(what_has_not_just_changed_is_read_in_one_round)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct scene scene = scene_with(60, i == 0 ? "readindex" : "lease");
+        CHECK(begins(request(&scene, scene.coordinator, "EXISTS %h %p {%p}x %p", 100), ":3\r\n"));
+        uint64_t rounds = stats_of(&scene)->rounds;
+        CHECK(begins(request(&scene, scene.witness, "SET {%p}other 1", 100), "+OK"));
+        CHECK(begins(request(&scene, scene.coordinator, "MGET %h {%p}x %p", 100),
+                     "*3\r\n$1\r\n0\r\n$-1\r\n$1\r\n0\r\n"));
+        CHECK(begins(request(&scene, scene.coordinator, both_reads[1], 100), "*2\r\n$1\r\n0"));
+        CHECK_EQ(stats_of(&scene)->rounds - rounds, 2);
+        several_free(&scene.nodes);
+    }
+}
+
 TEST(a_read_sees_all_of_a_write_or_nothing)
 {
-    struct scene scene = scene_new(33);
-    sim_net_clog(scene.nodes.world, scene.coordinator->node, scene.part->node, 100 * (uint64_t)MS);
-    (void)request(&scene, scene.coordinator, "MGET %h %p", 20);
-    CHECK(begins(request(&scene, scene.witness, transfer, 50), "*2"));
-    CHECK(begins(heard(scene.coordinator, 500), "*2\r\n$1\r\n1\r\n$1\r\n1\r\n"));
+    static const char *const writes[] = { transfer, "DEL %h %p", "FLUSHALL" };
+    for (uint32_t i = 0; i < 2 * ARRAY_COUNT(writes); i++) {
+        struct scene scene = scene_new(33);
+        (void)request(&scene, scene.coordinator, "MGET %h %p {%p}x", 100);
+        delay(&scene, scene.coordinator, scene.part);
+        (void)request(&scene, scene.coordinator, both_reads[i % 2], 20);
+        CHECK(request(&scene, scene.witness, writes[i / 2], 500)[0] != '-');
+        CHECK(begins(heard(scene.coordinator, 500),
+                     i < 2 ? "*2\r\n$1\r\n1\r\n$1\r\n1\r\n" : "*2\r\n$-1\r\n$-1\r\n"));
+        several_free(&scene.nodes);
+    }
+}
+
+/* h is read before a transfer and p behind it, in a second round; or p before, and then h. */
+TEST(a_read_in_two_rounds_is_one_moment_too)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        struct scene scene = scene_new(61);
+        char line[200];
+        (void)snprintf(line, sizeof(line), "%s%s", undeclared_read,
+                       i == 0 ? "%h {%p}x %p" : "%p %h {%p}x");
+        (void)request(&scene, scene.coordinator, "MGET %h %p {%p}x", 100);
+        delay(&scene, scene.coordinator, i == 0 ? scene.part : scene.home);
+        (void)request(&scene, scene.coordinator, line, 20);
+        CHECK(begins(request(&scene, scene.witness, transfer, 50), "*2"));
+        CHECK(begins(heard(scene.coordinator, 500), "*2\r\n$1\r\n1\r\n"));
+        several_free(&scene.nodes);
+    }
+}
+
+TEST(a_key_that_is_renewed_while_others_are_read_has_not_expired)
+{
+    struct scene scene = scene_new(62);
+    CHECK(begins(request(&scene, scene.witness, "PEXPIRE %p 70", 10), ":1"));
+    (void)request(&scene, scene.coordinator, "MGET %h %p", 10);
+    delay(&scene, scene.coordinator, scene.home);
+    (void)request(&scene, scene.coordinator, both_reads[1], 10);
+    CHECK(begins(request(&scene, scene.witness, "PERSIST %p", 20), ":1"));
+    CHECK(begins(heard(scene.coordinator, 500), "*2\r\n$1\r\n0\r\n$1\r\n0\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(nor_has_one_whose_renewal_is_not_committed_yet)
+{
+    struct scene scene = scene_with(63, "lease");
+    CHECK(begins(request(&scene, scene.witness, "PEXPIRE %p 40", 10), ":1"));
+    (void)request(&scene, scene.coordinator, "MGET %h %p", 10);
+    delay(&scene, scene.part, scene.home);
+    delay(&scene, scene.part, scene.witness);
+    CHECK_EQ(request(&scene, scene.part, "PERSIST %p", 50)[0], '\0');
+    CHECK(begins(request(&scene, scene.coordinator, "MGET %h %p", 1000),
+                 "*2\r\n$1\r\n0\r\n$1\r\n0\r\n"));
+    several_free(&scene.nodes);
+}
+
+/* The coordinator expects leases, and asks for both keys in one step. */
+TEST(each_group_of_a_step_needs_its_majority)
+{
+    struct scene scene = scene_new(64);
+    for (uint32_t i = 0; !replica_is_leader(replica_of(scene.part, scene.h)) ||
+                         replica_of(scene.coordinator, scene.h)->is_vacant;
+         i++) {
+        (void)snprintf(scene.h, sizeof(scene.h), "other%u", i);
+    }
+    (void)request(&scene, scene.coordinator, "MGET %h %p", 100);
+    scene.coordinator->minidb->shard.consensus->options.lease_reads = true;
+    delay(&scene, scene.part, scene.home);
+    delay(&scene, scene.part, scene.witness);
+    CHECK_EQ(request(&scene, scene.coordinator, "MGET %h %p", 50)[0], '\0');
+    CHECK(begins(heard(scene.coordinator, 500), "*2\r\n$-1\r\n$1\r\n0\r\n"));
     several_free(&scene.nodes);
 }
 
@@ -396,6 +522,111 @@ TEST(a_deposed_leader_confirms_no_read)
     CHECK(begins(request(&scene, scene.witness, transfer, 1000), "*2"));
     CHECK(replica_is_leader(replica_of(scene.part, scene.p)));
     CHECK(request(&scene, scene.part, "MGET %h %p", 1000)[0] != '*');
+    several_free(&scene.nodes);
+}
+
+/* ── steps that no coordinator of this build sends ───────────────────────────────────────────── */
+
+struct forged {
+    struct answer_taker taker;
+    struct step step;
+    struct buffer resp;
+};
+
+static void forged_take(struct answer_taker *taker, struct slice resp)
+{
+    buffer_append_slice(&((struct forged *)taker)->resp, resp);
+}
+
+/* To p's partition.  STEP_STATUSES: an error. */
+static enum step_status forge(const struct scene *scene, struct forged *forged, enum step_kind kind,
+                              struct slice body)
+{
+    const struct request_origin origin = { .node = 7, .boot = 1, .seq = 1 };
+    struct step_reply reply = { .status = STEP_STATUSES };
+    forged->taker.take = forged_take;
+    forged->step.id = (struct txn_id){ 7, 1 };
+    forged->step.patience_ms = 60000;
+    forged->step.kind = kind;
+    forged->step.body = body;
+    step_send(&scene->coordinator->minidb->cluster.txns->participant,
+              replica_of(scene->coordinator, scene->p)->first, &forged->step,
+              &(struct asker){ .kind = ASKER_TAKER, .taker = &forged->taker },
+              kind == STEP_DECIDE ? &origin : NULL);
+    wait_ms(&scene->nodes, 500);
+    CHECK(forged->resp.size > 0);
+    if (step_reply_of(buffer_slice(&forged->resp), &reply) && kind == STEP_LOCK) {
+        forged->step.grant = reply.grant;
+        forged->step.count++;
+    }
+    buffer_free(&forged->resp);
+    return reply.status;
+}
+
+/* Returns the beginning of a DECIDE's body. */
+static struct buffer forge_lock(const struct scene *scene, struct forged *forged)
+{
+    struct buffer body = { 0 };
+    operation_write(&body,
+                    &(struct operation){ .kind = OPERATION_KEY, .text = slice_from(scene->p) });
+    CHECK_EQ(forge(scene, forged, STEP_LOCK, buffer_slice(&body)), STEP_DONE);
+    body.size = 0;
+    buffer_append(&body, (const char[3]){ 0 }, 3);
+    return body;
+}
+
+TEST(effects_are_logged_only_if_they_are_whole_and_of_locked_keys)
+{
+    struct scene scene = scene_new(70);
+    char neighbour[32];
+    (void)snprintf(neighbour, sizeof(neighbour), "{%s}x", scene.p);
+    for (uint32_t i = 0; i < 5; i++) {
+        struct forged forged = { 0 };
+        struct buffer body = forge_lock(&scene, &forged);
+        effect_append_put(&body, slice_from(i == 0 ? neighbour : scene.p), slice_from("1"),
+                          KV_NO_EXPIRY, /* raw= */ false);
+        body.size -= i == 1;
+        if (i == 2) {
+            effect_append_clear(&body);
+        } else if (i == 3) {
+            effect_append_pieces(&body, 1);
+        }
+        CHECK_EQ(forge(&scene, &forged, STEP_DECIDE, buffer_slice(&body)),
+                 i < 4 ? STEP_STATUSES : STEP_DONE);
+        CHECK(begins(request(&scene, scene.witness, "GET %p", 100), i < 4 ? "$1\r\n0" : "$1\r\n1"));
+        buffer_free(&body);
+    }
+    several_free(&scene.nodes);
+}
+
+/* The coordinator has undone the others by then. */
+TEST(a_decision_that_a_full_disk_has_refused_is_not_taken_when_it_comes_again)
+{
+    static const char value[1 << 20];
+    struct scene scene = scene_new(71);
+    struct forged forged = { 0 };
+    struct buffer body = forge_lock(&scene, &forged);
+    effect_append_put(&body, slice_from(scene.p), slice_make(value, sizeof(value)), KV_NO_EXPIRY,
+                      /* raw= */ false);
+    replica_of(scene.part, scene.p)->transfer_until_ms = UINT64_MAX;
+    aof_set_reserve(scene.part->minidb->shard.aof, UINT64_MAX / 2);
+    CHECK_EQ(forge(&scene, &forged, STEP_DECIDE, buffer_slice(&body)), STEP_STATUSES);
+    aof_set_reserve(scene.part->minidb->shard.aof, 0);
+    wait_ms(&scene.nodes, 3000);
+    CHECK_EQ(forge(&scene, &forged, STEP_DECIDE, buffer_slice(&body)), STEP_LOST);
+    buffer_free(&body);
+    several_free(&scene.nodes);
+}
+
+/* The home of a numbered transaction may have none of its keys, and yet keep a record of it. */
+TEST(a_flush_waits_for_a_transaction_that_holds_no_key)
+{
+    struct scene scene = scene_new(72);
+    struct forged forged = { 0 };
+    CHECK_EQ(forge(&scene, &forged, STEP_LOCK, slice_from("")), STEP_DONE);
+    CHECK_EQ(request(&scene, scene.witness, "FLUSHALL", 200)[0], '\0');
+    CHECK_EQ(forge(&scene, &forged, STEP_ABORT, slice_from("")), STEP_DONE);
+    CHECK(begins(heard(scene.witness, 1000), "+OK"));
     several_free(&scene.nodes);
 }
 
@@ -443,6 +674,66 @@ TEST(a_pipeline_keeps_its_order_and_shares_commits)
     CHECK_EQ(stats->rounds - rounds, 3);
     (void)request(&scene, scene.coordinator, "MSET {%h}new 1 {%p}new 1\r\nDBSIZE", 0);
     CHECK(begins(heard(scene.coordinator, 1000), "+OK\r\n:4\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_request_that_fails_does_not_take_the_others_of_its_batch_along)
+{
+    struct scene scene = scene_new(54);
+    struct shard *shard = &scene.part->minidb->shard;
+    shard->groups[keyspace_partition(&shard->keyspace, slice_from(scene.p))].is_damaged = true;
+    shard->damaged_count++;
+    (void)request(
+        &scene, scene.coordinator,
+        "EXEC 2 INCR %h 2 INCR {a}\r\nEXEC 2 INCR %h 2 INCR %p\r\nEXEC 2 INCR %h 2 INCR {a}", 0);
+    const char *answer = heard(scene.coordinator, 20);
+    CHECK(begins(answer, "*2\r\n:1\r\n:1\r\n-CLUSTERDOWN"));
+    CHECK(strstr(answer, "\r\n*2\r\n:2\r\n:2\r\n") != NULL);
+    CHECK_EQ(stats_of(&scene)->failures, 1);
+    several_free(&scene.nodes);
+}
+
+TEST(with_ordered_pipelines_nobody_sees_a_later_write_first)
+{
+    static const char *const laters[] = { "SET %p 1",
+                                          "SETV %p 1\r\nSET %p 1",
+                                          "MSET %p 1 {%p}x 1",
+                                          "GET %h\r\nINCR %p\r\nGET %p",
+                                          "BLPOP {%p}x 0.001\r\nINCR %p",
+                                          "EVAL \"return redis.call('incr', KEYS[1])\" 1 %p" };
+    struct scene scene = scene_new(55);
+    for (uint32_t i = 0; i <= ARRAY_COUNT(laters); i++) {
+        bool is_ordered = i < ARRAY_COUNT(laters);
+        char line[200];
+        (void)request(&scene, scene.coordinator,
+                      is_ordered ? "CONFIG SET ordered-pipelines yes"
+                                 : "CONFIG SET ordered-pipelines no",
+                      100);
+        CHECK(
+            begins(request(&scene, scene.witness, "EXEC 2 DEL {%p}x 5 MSET %h 0 %p 0", 100), "*2"));
+        delay(&scene, scene.coordinator, scene.home);
+        (void)snprintf(line, sizeof(line), "SET %%h 1\r\n%s", laters[is_ordered ? i : 0]);
+        (void)request(&scene, scene.coordinator, line, 40);
+        CHECK(begins(request(&scene, scene.witness, "GET %p", 30),
+                     is_ordered ? "$1\r\n0" : "$1\r\n1"));
+        CHECK(strstr(heard(scene.coordinator, 500), "-ERR") == NULL);
+        check_both(&scene, 1);
+    }
+    several_free(&scene.nodes);
+}
+
+TEST(an_ordered_pipeline_shares_commits)
+{
+    struct scene scene = scene_new(56);
+    CHECK(
+        begins(request(&scene, scene.coordinator, "CONFIG SET ordered-pipelines yes", 100), "+OK"));
+    uint64_t rounds = stats_of(&scene)->rounds;
+    (void)request(&scene, scene.coordinator,
+                  "INCR %h\r\nGET %h\r\nINCR %p\r\nGET %p\r\nINCR %h\r\nLPUSH %p x\r\nINCR %p", 0);
+    const char *answer = heard(scene.coordinator, 100);
+    CHECK(begins(answer, ":1\r\n$1\r\n1\r\n:1\r\n$1\r\n1\r\n:2\r\n-WRONGTYPE"));
+    CHECK_EQ(stats_of(&scene)->rounds - rounds, 3);
+    check_both(&scene, 2);
     several_free(&scene.nodes);
 }
 

@@ -1,13 +1,15 @@
 /*
  * coordinator.c — the phases of a batch (coordinator.h).
  *
+ *   BY_KEY    instead of all others, for MGET and its like (by_key.c)
  *   RUN       rounds of LOCK or READ, with runs between them, until all requests have run
- *   CHECK     nothing is to be logged: the leaders confirm what was read
+ *   CHECK     nothing is to be logged: the leaders confirm what was read, unless they have
  *   PREPARE   all partitions but the home
  *   DECIDE    the home
+ *   COMMIT    only when the answer names versions: the others say which their keys have got
  *   ABORT     the replies that are still due come in; then the next attempt, or the error
  *
- * Order: sending, ends, phases, replies, the loop.
+ * Order: sending, ends, phases, replies.
  */
 #include "request/txn/coordinator.h"
 
@@ -16,18 +18,15 @@
 #include "base/mutant.h"
 #include "command/effect_internal.h"
 #include "io/io.h"
-#include "io/log.h"
 #include "network/protocol/reply_check.h"
 #include "request/read/seen.h"
 
 enum {
     TOUCHES_IN_PATIENCE = 3,
     ATTEMPTS_LEAST = 3,     /* however long they take */
+    ATTEMPTS_BY_KEY = 2,    /* the first may only have lacked the newest indexes */
     ATTEMPT_MS_MAX = 60000, /* of fetching and running */
     PATIENCE_DOUBLINGS = 3, /* when attempts fail, the nodes may only be slow */
-    REPORT_MS = 60000,      /* see report_cost */
-    REPORT_WRITES_LEAST = 1000,
-    REPORT_QUIET_MS = 3600000,
 };
 
 static const char locked[] = "TRYAGAIN its keys stayed locked by other transactions, or their "
@@ -56,10 +55,14 @@ static struct step step_of(const struct part *part, enum step_kind kind, struct 
         .stamp = batch->stamp,
         .grant = part->grant,
         .count = part->count,
+        .index = part->read_index,
         .patience_ms = patience_ms(batch),
         .now_ms = batch->workspace->now_ms,
-        .flags = (batch->workspace->needs_more ? 0 : STEP_ONLY_FREES) |
-                 (has_number ? STEP_HAS_NUMBER : 0),
+        .flags =
+            (batch->workspace->needs_more ? 0 : STEP_ONLY_FREES) |
+            (has_number ? STEP_HAS_NUMBER : 0) |
+            (kind == STEP_READ && batch->is_confirmed ? STEP_CONFIRMS : 0) |
+            (kind == STEP_DECIDE && batch->workspace->versions.size > 0 ? STEP_TELLS_OTHERS : 0),
         .body = body,
     };
 }
@@ -69,6 +72,18 @@ static void tell(const struct part *part, enum step_kind kind)
 {
     struct step step = step_of(part, kind, slice_from(""));
     step_send(&part->batch->txns->participant, part->partition, &step, NULL, NULL);
+}
+
+void batch_touch(struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    for (uint32_t i = 0; batch->phase != PHASE_ABORT && i < batch->workspace->parts_count; i++) {
+        const struct part *part = batch->workspace->parts[i];
+        if (part->is_asked && part->grant != 0) {
+            tell(part, STEP_TOUCH);
+        }
+    }
+    batch->touch_ms = shard->timer_ms + step_patience_ms(shard) / TOUCHES_IN_PATIENCE;
 }
 
 static void ask(struct part *part, enum step_kind kind, struct slice body,
@@ -95,6 +110,17 @@ static struct request_origin origin_of(const struct batch *batch)
     return origin;
 }
 
+static uint64_t version_of(const void *context, uint32_t partition)
+{
+    const struct workspace *workspace = context;
+    return workspace->parts[workspace->part_of[partition] - 1]->version;
+}
+
+static void fill_versions(const struct workspace *workspace, struct buffer *answer)
+{
+    effects_fill_versions(answer, buffer_slice(&workspace->versions), version_of, workspace);
+}
+
 /* What a DECIDE has before the effects; returns the origin that it goes under. */
 static struct request_origin put_decision(const struct batch *batch, struct buffer *body)
 {
@@ -107,15 +133,20 @@ static struct request_origin put_decision(const struct batch *batch, struct buff
             buffer_append_varint(&partitions, part->partition);
         }
     }
-    struct slice answer = request->answer.size <= TXN_ANSWER_BYTES_MAX
-                              ? buffer_slice(&request->answer)
-                              : slice_from(SESSION_REPLY_TOO_LARGE);
+    struct buffer filled = { 0 };
+    if (origin.node != 0) {
+        buffer_append_slice(&filled, buffer_slice(&request->answer));
+        fill_versions(batch->workspace, &filled);
+    }
+    struct slice answer = filled.size <= TXN_ANSWER_BYTES_MAX ? buffer_slice(&filled)
+                                                              : slice_from(SESSION_REPLY_TOO_LARGE);
     buffer_append_varint(body, origin.digest);
     buffer_append_sized(body, buffer_slice(&partitions));
     buffer_append_sized(
         body, origin.node != 0
                   ? sessions_answer_to_log(answer, batch->txns->shard->keyspace.cluster_version)
                   : slice_from(""));
+    buffer_free(&filled);
     buffer_free(&partitions);
     return origin;
 }
@@ -171,12 +202,13 @@ static void note_seen(const struct batch *batch, const struct txn_request *reque
 
 static void succeed(struct batch *batch)
 {
+    fill_versions(batch->workspace, &first_of(batch)->answer);
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = first_of(batch);
         if (request->next == NULL || request->next->batch != batch) {
             note_seen(batch, request);
         }
-        request_end(batch->txns, request, /* is_done= */ true);
+        request_end(batch->txns, request, /* is_done= */ !request->has_failed);
     }
     attempt_end(batch);
     batch_free(batch);
@@ -206,14 +238,11 @@ static void abort_end(struct batch *batch)
     batch_free(batch);
 }
 
-/* Nothing was decided, and nothing will be.  error NULL: there is a next attempt, unless
- * batch->failure says otherwise. */
-static void abort_attempt(struct batch *batch, const char *error)
+/* Nothing was decided, and nothing will be.  There is a next attempt, unless batch->failure says
+ * otherwise. */
+static void abort_attempt(struct batch *batch)
 {
-    if (error != NULL) {
-        buffer_printf(&batch->failure, "-%s\r\n", error);
-    }
-    for (uint32_t i = 0; batch->mode == MODE_LOCKS && i < batch->workspace->parts_count; i++) {
+    for (uint32_t i = 0; batch->has_locks && i < batch->workspace->parts_count; i++) {
         if (batch->workspace->parts[i]->is_asked) {
             tell(batch->workspace->parts[i], STEP_ABORT);
         }
@@ -222,6 +251,58 @@ static void abort_attempt(struct batch *batch, const char *error)
     if (batch->awaited == 0) {
         abort_end(batch);
     }
+}
+
+static bool declares_key_in(const struct txn_request *request, const struct part *part)
+{
+    const struct staged *staged = &request->routed.staged;
+    for (struct key_walk walk = { 0 };
+         part != NULL && command_key_next(staged->command, staged->argc, staged->argv, &walk);) {
+        if (keyspace_partition(&part->batch->txns->shard->keyspace, staged->argv[walk.at]) ==
+            part->partition) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void stop_with(struct txn_request *request, struct slice resp)
+{
+    request->is_stopped = request->has_failed = true;
+    request->answer.size = 0;
+    buffer_append_slice(&request->answer, resp);
+}
+
+/* batch->failure goes to the requests that it is about, and the others get another attempt.  part
+ * NULL: it is about the one that runs. */
+static void abort_some(struct batch *batch, const struct part *part)
+{
+    struct txn_request *guessed =
+        batch->running != NULL || part == NULL ? batch->running : part->user;
+    uint32_t stopped = 0, left = 0;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (!request->is_stopped && declares_key_in(request, part)) {
+            stop_with(request, buffer_slice(&batch->failure));
+            stopped++;
+        }
+        left += !request->is_stopped;
+    }
+    if (stopped == 0 && guessed != NULL && !guessed->is_stopped) {
+        stop_with(guessed, buffer_slice(&batch->failure));
+        stopped++;
+        left--;
+    }
+    if (stopped > 0 && left > 0 && !MUTANT(MUT_ONE_FAILS_ALL)) {
+        batch->failure.size = 0;
+    }
+    abort_attempt(batch);
+}
+
+static void abort_with(struct batch *batch, const struct part *part, const char *error)
+{
+    buffer_printf(&batch->failure, "-%s\r\n", error);
+    abort_some(batch, part);
 }
 
 /* ── phases ──────────────────────────────────────────────────────────────────────────────────── */
@@ -248,6 +329,16 @@ static void drop_late_requests(struct batch *batch)
     }
 }
 
+static void ask_by_key(struct batch *batch)
+{
+    by_key_plan(batch->workspace);
+    round_begin(batch);
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        struct part *part = batch->workspace->parts[i];
+        ask(part, STEP_BY_KEY, buffer_slice(&part->operations), NULL);
+    }
+}
+
 void batch_attempt(struct batch *batch)
 {
     struct txns *txns = batch->txns;
@@ -257,28 +348,60 @@ void batch_attempt(struct batch *batch)
         return;
     }
     batch->attempts++;
-    batch->mode = batch->next_mode;
+    batch->has_locks = batch->needs_locks;
+    batch->is_confirmed = !batch->has_locks;
+    batch->fetches = 0;
     batch->id = (struct txn_id){ txns->shard->consensus->options.start, ++txns->numbers };
-    batch->phase = PHASE_RUN;
+    batch->phase = !batch->has_locks && batch->attempts <= ATTEMPTS_BY_KEY && by_key_fits(batch)
+                       ? PHASE_BY_KEY
+                       : PHASE_RUN;
     batch->running = first_of(batch);
     batch->attempt_ms = txns->shard->timer_ms;
     batch->touch_ms = batch->attempt_ms + step_patience_ms(txns->shard) / TOUCHES_IN_PATIENCE;
     txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
-    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        OWNER_OF(at, struct txn_request, in_list)->groups = 0;
-    }
     batch->workspace = workspace_new(batch);
-    run_on(batch);
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        request->groups = 0;
+        if (batch->phase == PHASE_RUN) {
+            workspace_want_declared(batch->workspace, request);
+        }
+    }
+    (batch->phase == PHASE_RUN ? run_on : ask_by_key)(batch);
+}
+
+/* Only RECOVER takes back what was committed, and that begins a term. */
+uint64_t known_index(const struct txns *txns, uint32_t partition)
+{
+    const struct replica *replica = consensus_replica(txns->shard->consensus, partition);
+    const struct known *known = &txns->known[partition];
+    uint64_t told = known->term == replica->term ? known->index : 0;
+    return !replica->is_vacant && replica->applied > told ? replica->applied : told;
+}
+
+void known_note(struct txns *txns, uint32_t partition, uint64_t applied)
+{
+    txns->known[partition].term = consensus_replica(txns->shard->consensus, partition)->term;
+    txns->known[partition].index = applied;
 }
 
 static void take_reply(struct part *part, const struct step_reply *reply)
 {
-    struct workspace *workspace = part->batch->workspace;
-    struct participant *participant = &workspace->txns->participant;
+    struct batch *batch = part->batch;
+    struct workspace *workspace = batch->workspace;
+    struct txns *txns = batch->txns;
+    struct participant *participant = &txns->participant;
     participant->clock = reply->stamp > participant->clock ? reply->stamp : participant->clock;
     part->applied = reply->applied > part->applied ? reply->applied : part->applied;
+    batch->is_confirmed &= (reply->flags & STEP_IS_CONFIRMED) != 0;
+    known_note(txns, part->partition, reply->applied);
+    if (reply->status == STEP_DONE && reply->logged != 0 &&
+        (part->step == STEP_DECIDE || part->step == STEP_COMMIT)) {
+        part->version = reply->logged;
+    }
     if (reply->status == STEP_DONE || reply->status == STEP_GO_ON) {
-        bool is_oldest = part->count++ == 0 || reply->applied < part->read_index;
+        bool is_oldest = part->count++ == 0 || reply->applied < part->read_index ||
+                         MUTANT(MUT_CHECKED_FROM_LAST);
         part->read_index = is_oldest ? reply->applied : part->read_index;
         part->grant = reply->grant != 0 ? reply->grant : part->grant;
         workspace->remote.is_full |= (reply->flags & STEP_IS_FULL) != 0;
@@ -290,16 +413,9 @@ static void take_reply(struct part *part, const struct step_reply *reply)
 static bool read_here(struct part *part)
 {
     struct batch *batch = part->batch;
-    struct txns *txns = batch->txns;
-    const struct replica *replica = consensus_replica(txns->shard->consensus, part->partition);
-    const struct conn *conn = first_of(batch)->routed.staged.conn;
     struct step step = step_of(part, STEP_READ, buffer_slice(&part->operations));
     struct step_reply reply;
-    bool is_fresh =
-        replica_is_leader(replica) ||
-        (batch->mode == MODE_NEAR && replica->applied == raft_last_index(replica->raft));
-    if (!is_fresh || conn == NULL || !route_may_read_replica(txns->pipeline, replica, conn) ||
-        !participant_read(&txns->participant, part->partition, &step, &reply)) {
+    if (!participant_read(&batch->txns->participant, part->partition, &step, &reply)) {
         return false;
     }
     take_reply(part, &reply);
@@ -308,16 +424,28 @@ static bool read_here(struct part *part)
     return true;
 }
 
-/* Asks the parts that are wanted.  False: none has to be waited for. */
+/* Asks the parts that are wanted.  False: none has to be waited for.
+ *
+ * The first round without locks names, for each partition, an index that was committed when the
+ * round began.  If each leader confirms that its keys have not changed since that index, all had
+ * these values at that moment. */
 static bool fetch(struct batch *batch)
 {
+    bool is_first = batch->fetches++ == 0;
     for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
         struct part *part = batch->workspace->parts[i];
-        if (part->is_wanted && (batch->mode == MODE_LOCKS || !read_here(part))) {
-            ask(part, batch->mode == MODE_LOCKS ? STEP_LOCK : STEP_READ,
-                buffer_slice(&part->operations), NULL);
+        if (!part->is_wanted) {
+            continue;
         }
         part->is_wanted = false;
+        batch->is_confirmed &= is_first || MUTANT(MUT_LATER_CONFIRMED);
+        if (batch->is_confirmed) {
+            part->read_index = known_index(batch->txns, part->partition);
+        }
+        if (batch->has_locks || !read_here(part)) {
+            ask(part, batch->has_locks ? STEP_LOCK : STEP_READ, buffer_slice(&part->operations),
+                NULL);
+        }
     }
     if (batch->awaited > 0) {
         round_begin(batch);
@@ -328,6 +456,11 @@ static bool fetch(struct batch *batch)
 static void check_all(struct batch *batch)
 {
     struct workspace *workspace = batch->workspace;
+    if (batch->is_confirmed &&
+        (!workspace_has_expired(workspace) || MUTANT(MUT_EXPIRED_CONFIRMED))) {
+        succeed(batch);
+        return;
+    }
     batch->phase = PHASE_CHECK;
     if (batch->home != NULL) { /* it may have failed only because it was carried out before */
         struct request_origin origin = origin_of(batch);
@@ -337,10 +470,7 @@ static void check_all(struct batch *batch)
             buffer_append_varint(&batch->home->operations, numbers[i]);
         }
     }
-    for (uint32_t i = 0; i < workspace->parts_count; i++) {
-        buffer_append_varint(&workspace->parts[i]->operations, workspace->parts[i]->read_index);
-    }
-    for (uint32_t i = 0; batch->mode != MODE_LOCKS && i < workspace->copies_capacity; i++) {
+    for (uint32_t i = 0; !batch->has_locks && i < workspace->copies_capacity; i++) {
         const struct copy *copy = workspace->copies[i];
         if (copy != NULL) {
             buffer_append_sized(&copy->part->operations, copy->key);
@@ -349,8 +479,8 @@ static void check_all(struct batch *batch)
     }
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         if (workspace->parts[i]->operations.size > 2 * (size_t)TXN_STEP_BYTES) {
-            batch->next_mode = MODE_LOCKS;
-            abort_attempt(batch, NULL);
+            batch->needs_locks = true;
+            abort_attempt(batch);
             return;
         }
     }
@@ -372,6 +502,21 @@ static void decide(struct batch *batch)
     batch->phase = PHASE_DECIDE;
     round_begin(batch);
     ask_to_log(batch->home);
+}
+
+static void commit_others(struct batch *batch)
+{
+    const struct workspace *workspace = batch->workspace;
+    batch->phase = PHASE_COMMIT;
+    round_begin(batch);
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (workspace->parts[i]->is_used && workspace->parts[i] != batch->home) {
+            ask(workspace->parts[i], STEP_COMMIT, slice_from(""), NULL);
+        }
+    }
+    if (batch->awaited == 0) {
+        succeed(batch);
+    }
 }
 
 /* NULL: nothing is to be logged. */
@@ -406,7 +551,7 @@ static void commit(struct batch *batch)
         (void)fetch(batch);
         return;
     }
-    for (uint32_t i = 0; batch->mode == MODE_LOCKS && i < workspace->parts_count; i++) {
+    for (uint32_t i = 0; batch->has_locks && i < workspace->parts_count; i++) {
         if (!workspace->parts[i]->is_used && workspace->parts[i]->is_asked) {
             workspace->parts[i]->is_asked = false;
             tell(workspace->parts[i], STEP_ABORT);
@@ -423,6 +568,7 @@ static void commit(struct batch *batch)
     TXN_NOTE(batch->txns->shard, "txn_has_run", home->partition);
     batch->phase = PHASE_PREPARE;
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        workspace->parts[i]->version = workspace->parts[i]->applied + 1;
         if (workspace->parts[i]->is_used && workspace->parts[i] != home) {
             ask_to_log(workspace->parts[i]);
         }
@@ -439,7 +585,7 @@ static bool gives_up(struct batch *batch)
 {
     const struct workspace *workspace = batch->workspace;
     bool is_slow = batch->txns->shard->timer_ms - batch->attempt_ms > ATTEMPT_MS_MAX;
-    bool needs_locks = batch->mode != MODE_LOCKS && workspace->messages.size > 0;
+    bool needs_locks = !batch->has_locks && workspace->messages.size > 0;
     if (workspace->error == NULL && !is_slow && !needs_locks && !workspace->must_widen &&
         !workspace->must_fetch && !workspace->must_repeat) {
         return false;
@@ -448,8 +594,12 @@ static bool gives_up(struct batch *batch)
         batch->running->is_wide = batch->running->is_alone = true;
     }
     batch->fetches_all |= workspace->must_fetch;
-    batch->next_mode = needs_locks ? MODE_LOCKS : batch->mode;
-    abort_attempt(batch, workspace->error != NULL ? workspace->error : is_slow ? too_slow : NULL);
+    batch->needs_locks |= needs_locks;
+    if (workspace->error != NULL || is_slow) {
+        abort_with(batch, NULL, workspace->error != NULL ? workspace->error : too_slow);
+    } else {
+        abort_attempt(batch);
+    }
     return true;
 }
 
@@ -491,8 +641,8 @@ void part_take(struct answer_taker *taker, struct slice resp)
 /* Its locks are gone, or what it has read has changed. */
 static void lose(struct batch *batch)
 {
-    batch->next_mode = batch->mode == MODE_NEAR ? MODE_LEADER : MODE_LOCKS;
-    abort_attempt(batch, NULL);
+    batch->needs_locks = true;
+    abort_attempt(batch);
 }
 
 static void on_error(struct part *part)
@@ -513,8 +663,10 @@ static void on_error(struct part *part)
         buffer_append_text(&batch->failure,
                            is_error ? "" : "-UNKNOWN the decision was not understood\r\n");
         abort_end(batch); /* the others ask the home */
+    } else if (is_error) {
+        abort_some(batch, part);
     } else {
-        abort_attempt(batch, is_error ? NULL : step_malformed);
+        abort_with(batch, part, step_malformed);
     }
 }
 
@@ -533,7 +685,7 @@ static bool on_results(struct part *part, const struct step_reply *reply)
                        part->results.size > 0 ? buffer_slice(&part->results) : reply->body);
     buffer_free(&part->results);
     if (!is_good) {
-        abort_attempt(part->batch, step_malformed);
+        abort_with(part->batch, part, step_malformed);
     }
     return is_good;
 }
@@ -543,7 +695,7 @@ static void on_again(struct part *part)
     struct batch *batch = part->batch;
     const struct shard *shard = batch->txns->shard;
     if (shard->timer_ms - batch->round_ms >= shard->consensus->options.request_timeout_ms) {
-        abort_attempt(batch, locked);
+        abort_with(batch, part, locked);
     } else if (part->step == STEP_LOCK) {
         ask(part, STEP_LOCK, buffer_slice(&part->operations), NULL);
     } else if (part->step == STEP_PREPARE || part->step == STEP_WRITE) {
@@ -563,7 +715,7 @@ static void on_repeated(struct part *part, const struct step_reply *reply)
     }
     buffer_append_slice(&batch->failure, reply->body);
     if (reply->status == STEP_REPEATED || part->step == STEP_CHECK) {
-        abort_attempt(batch, NULL);
+        abort_attempt(batch);
     } else {
         note_seen(batch, first_of(batch));
         abort_end(batch);
@@ -583,19 +735,36 @@ static void on_done(struct part *part, const struct step_reply *reply)
             ask_to_log(part);
         }
     }
+    part->said = wire_of(reply->body);
     if (batch->awaited > 0) {
         return;
     }
-    if (batch->phase == PHASE_RUN) {
+    if (batch->phase == PHASE_BY_KEY && !by_key_answer(batch)) {
+        abort_attempt(batch);
+    } else if (batch->phase == PHASE_RUN) {
         run_on(batch);
     } else if (batch->phase == PHASE_PREPARE) {
         decide(batch);
+    } else if (batch->phase == PHASE_DECIDE && batch->workspace->versions.size > 0) {
+        commit_others(batch);
     } else {
         succeed(batch);
     }
 }
 
-static void on_reply(struct part *part)
+/* Whatever it says, the transaction is decided; the home sees to one that has not heard. */
+static void on_committed(struct part *part)
+{
+    struct step_reply reply;
+    if (step_reply_of(buffer_slice(&part->resp), &reply) && reply.status == STEP_DONE) {
+        take_reply(part, &reply);
+    }
+    if (part->batch->awaited == 0) {
+        succeed(part->batch);
+    }
+}
+
+void part_on_reply(struct part *part)
 {
     struct batch *batch = part->batch;
     struct step_reply reply;
@@ -604,6 +773,10 @@ static void on_reply(struct part *part)
         if (batch->awaited == 0) {
             abort_end(batch);
         }
+        return;
+    }
+    if (batch->phase == PHASE_COMMIT) {
+        on_committed(part);
         return;
     }
     if (!step_reply_of(buffer_slice(&part->resp), &reply)) {
@@ -621,142 +794,4 @@ static void on_reply(struct part *part)
     } else {
         lose(batch);
     }
-}
-
-/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
-
-struct txns *txns_new(struct pipeline *pipeline, struct shard *shard)
-{
-    struct txns *txns = mem_zalloc(sizeof(*txns));
-    txns->pipeline = pipeline;
-    txns->shard = shard;
-    txns->touch_ms = UINT64_MAX;
-    list_init(&txns->waiting);
-    list_init(&txns->batches);
-    list_init(&txns->replied);
-    participant_init(&txns->participant, pipeline, shard, &txns->stats);
-    return txns;
-}
-
-void txns_free(struct txns *txns)
-{
-    if (txns == NULL) {
-        return;
-    }
-    lanes_deinit(txns);
-    workspaces_deinit(txns);
-    participant_deinit(&txns->participant);
-    arena_free(&txns->arena);
-    buffer_free(&txns->scratch);
-    mem_free(txns);
-}
-
-/* The leaders keep the locks of a coordinator that they hear. */
-static void touch_all(struct txns *txns)
-{
-    uint64_t now_ms = txns->shard->timer_ms;
-    txns->touch_ms = UINT64_MAX;
-    for (struct list *at = txns->batches.next; at != &txns->batches; at = at->next) {
-        struct batch *batch = OWNER_OF(at, struct batch, in_list);
-        bool is_due = batch->touch_ms <= now_ms;
-        for (uint32_t i = 0;
-             is_due && batch->phase != PHASE_ABORT && i < batch->workspace->parts_count; i++) {
-            const struct part *part = batch->workspace->parts[i];
-            if (part->is_asked && part->grant != 0) {
-                tell(part, STEP_TOUCH);
-            }
-        }
-        if (is_due) {
-            batch->touch_ms = now_ms + step_patience_ms(txns->shard) / TOUCHES_IN_PATIENCE;
-        }
-        txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
-    }
-}
-
-/* An operator who has added a node is to learn why the application has become slower. */
-static void report_cost(struct txns *txns)
-{
-    uint64_t now_ms = txns->shard->timer_ms;
-    bool is_many = txns->stats.writes - txns->writes_before >= REPORT_WRITES_LEAST;
-    if (!is_many && now_ms - txns->report_ms < REPORT_MS) {
-        return;
-    }
-    if (is_many && now_ms >= txns->quiet_until_ms) {
-        log_event(txns->shard->consensus->log, LOG_WARN, "transactions_span_groups",
-                  LOG_U64("writes", txns->stats.writes - txns->writes_before),
-                  LOG_U64("groups", txns->shard->consensus->count - 1),
-                  LOG_STR("advice", "give keys that are used together one {tag}, or CONFIG SET "
-                                    "CLUSTER groups 1"));
-        txns->quiet_until_ms = now_ms + REPORT_QUIET_MS;
-    }
-    txns->writes_before = txns->stats.writes;
-    txns->report_ms = now_ms;
-}
-
-void txns_step(struct txns *txns)
-{
-    participant_step(&txns->participant);
-    while (!list_is_empty(&txns->replied)) {
-        struct part *part = OWNER_OF(txns->replied.next, struct part, in_replied);
-        list_remove(&part->in_replied);
-        on_reply(part);
-    }
-    if (lanes_may_launch(txns)) {
-        lanes_launch(txns);
-    }
-    if (UNLIKELY(txns->stats.writes != txns->writes_before)) {
-        report_cost(txns);
-    }
-    if (UNLIKELY(txns->touch_ms <= txns->shard->timer_ms)) {
-        touch_all(txns);
-    }
-}
-
-uint64_t txns_deadline_ms(const struct txns *txns)
-{
-    if (!list_is_empty(&txns->replied) || lanes_may_launch(txns)) {
-        return 0;
-    }
-    uint64_t participant_ms = participant_deadline_ms(&txns->participant);
-    return participant_ms < txns->touch_ms ? participant_ms : txns->touch_ms;
-}
-
-const struct txn_stats *txns_stats(const struct txns *txns)
-{
-    return &txns->stats;
-}
-
-void txns_reset_stats(struct txns *txns)
-{
-    txns->stats = (struct txn_stats){ .running = txns->stats.running };
-    txns->writes_before = 0;
-}
-
-void txns_take_step(struct txns *txns, const struct remote_request *request)
-{
-    struct asker asker = { .kind = ASKER_REMOTE,
-                           .part = request->group,
-                           .remote = { request->link, request->request } };
-    participant_take(&txns->participant, request->group, request->argv[1], &asker,
-                     &request->origin);
-}
-
-void txns_follow_leaders(struct txns *txns)
-{
-    participant_follow(&txns->participant, /* is_leaving= */ false);
-}
-
-void txns_leave_groups(struct txns *txns)
-{
-    participant_follow(&txns->participant, /* is_leaving= */ true);
-}
-
-uint64_t txns_stamp(struct txns *txns)
-{
-    return ++txns->participant.clock;
-}
-
-void txns_note_wait(struct txns *txns, struct slice key)
-{
-    txn_stats_note_wait(&txns->stats, key);
 }

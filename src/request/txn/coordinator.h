@@ -11,6 +11,12 @@
 
 struct batch;
 
+/* Where a key of a request was asked for (by_key.c). */
+struct key_asked {
+    struct part *part;
+    uint32_t partition;
+};
+
 struct txn_request {
     struct list in_list;                 /* of those that wait, or of its batch */
     struct routed routed;                /* its arguments are those of `copy` */
@@ -18,16 +24,19 @@ struct txn_request {
     struct txn_request *previous, *next; /* of its connection, while they are not answered */
     struct batch *batch;
     uint64_t since_ms, arrived_ns;
-    bool spans;
-    bool is_first;        /* of its batch: it needs the versions that keys have in the log */
-    bool is_alone;        /* in its batch */
-    bool is_wide;         /* a script that has turned out to look at partitions as a whole */
-    bool awaits_answers;  /* of its connection */
-    bool is_stopped;      /* `answer` stands whatever the keys hold, and it does not run again */
-    struct buffer answer; /* RESP3 */
+    bool spans, keeps_order; /* enum txn_flag */
+    bool is_first;           /* of its batch: it needs the versions that keys have in the log */
+    bool answers_versions;   /* perhaps, of keys that it writes: it is alone */
+    bool is_alone;           /* in its batch */
+    bool is_wide;            /* a script that has turned out to look at partitions as a whole */
+    bool awaits_answers;     /* of its connection */
+    bool has_failed;         /* it is stopped, and `answer` is an error of the transaction */
+    bool is_stopped;         /* `answer` stands whatever the keys hold, and it does not run again */
+    struct buffer answer;    /* RESP3 */
     struct command_stats_delta delta;
     uint64_t seed, calls_told;
-    uint32_t groups; /* that it has used */
+    struct key_asked *places; /* in the workspace's arena: by argument */
+    uint32_t groups;          /* that it has used */
 };
 
 /* A key of the workspace. */
@@ -55,20 +64,25 @@ struct part {
     struct batch *batch;
     uint32_t partition;
     uint64_t grant, count; /* step.h */
-    uint64_t read_index;   /* the lowest of its replies, which may come from several replicas */
+    uint64_t read_index;   /* the lowest of its replies; before them, one known as committed */
     uint64_t applied;      /* at its last one */
-    enum step_kind step;   /* the last one that was sent */
-    bool is_asked;         /* anything at all */
-    bool is_wanted;        /* in the next round */
+    /* That its keys have got.  Until that is known the lowest that it can be, which lies between
+     * their earlier and their later ones all the same. */
+    uint64_t version;
+    enum step_kind step; /* the last one that was sent */
+    bool is_asked;       /* anything at all */
+    bool is_wanted;      /* in the next round */
     bool is_used, is_written;
     bool wants_counts, has_counts, wants_names, has_names, has_readout;
-    const struct txn_request *user; /* the last one */
-    struct buffer operations;       /* of this round */
-    struct buffer shipped;          /* u32 numbers of the shipments among them */
-    struct buffer resp;             /* the reply as it came */
-    struct buffer results;          /* of one that comes in parts */
+    struct txn_request *user; /* the last one */
+    struct buffer operations; /* of this round */
+    struct buffer shipped;    /* u32 numbers of the shipments among them */
+    struct buffer resp;       /* the reply as it came */
+    struct buffer results;    /* of one that comes in parts */
     struct buffer effects;
     size_t sent, sending; /* of those */
+    uint64_t leader;      /* by_key.c: it stands for all partitions of this node; or 0 */
+    struct wire said;     /* by_key.c: in `resp` */
     uint64_t *counts;     /* in the arena: keys by database */
 };
 
@@ -90,6 +104,7 @@ struct workspace {
     uint32_t shipments_count, shipments_capacity;
     uint32_t first_shipment, next_shipment; /* of the request that runs; in this run */
     struct buffer messages;
+    struct buffer versions;     /* that the answer has left open: struct effects_version */
     uint64_t now_ms, newest_ms; /* of the request that runs; that a leader has told */
     uint64_t flushes;
     uint32_t names_allowed, names_wanted; /* partitions, in this run */
@@ -104,12 +119,6 @@ struct workspace {
     const char *error;         /* it cannot go on */
 };
 
-enum batch_mode {
-    MODE_NEAR,   /* no locks; this node's replicas are read, where it has them */
-    MODE_LEADER, /* no locks; the leaders are */
-    MODE_LOCKS,
-};
-
 struct batch {
     struct list in_list;
     struct txns *txns;
@@ -117,18 +126,28 @@ struct batch {
     struct txn_request *running; /* NULL: all have run */
     uint32_t count;
     size_t bytes;
-    uint64_t pass; /* in which it was formed (lanes.c) */
-    enum batch_mode mode, next_mode;
-    bool is_wide;     /* it looks at partitions as a whole */
-    bool fetches_all; /* no call is sent away */
+    uint64_t pass;               /* in which it was formed (lanes.c) */
+    bool has_locks, needs_locks; /* this attempt; the next */
+    bool is_wide;                /* it looks at partitions as a whole */
+    bool fetches_all;            /* no call is sent away */
     uint64_t stamp;
     uint32_t attempts;
     uint32_t longest_run_ms;
 
     struct txn_id id;
     struct workspace *workspace;
-    enum { PHASE_RUN, PHASE_CHECK, PHASE_PREPARE, PHASE_DECIDE, PHASE_ABORT } phase;
+    enum {
+        PHASE_BY_KEY,
+        PHASE_RUN,
+        PHASE_CHECK,
+        PHASE_PREPARE,
+        PHASE_DECIDE,
+        PHASE_COMMIT,
+        PHASE_ABORT
+    } phase;
     uint32_t awaited; /* parts */
+    uint32_t fetches;
+    bool is_confirmed; /* all that was read was so when the attempt began */
     struct part *home;
     uint64_t attempt_ms, round_ms, touch_ms;
     struct buffer failure; /* RESP3: the answer of all; empty: PHASE_ABORT ends in a new attempt */
@@ -137,6 +156,11 @@ struct batch {
 struct claim {
     struct batch *batch;
     uint64_t pass; /* in which a request has had to wait that wants it */
+};
+
+/* What a partition's leader has said that it has applied. */
+struct known {
+    uint64_t term, index;
 };
 
 struct txns {
@@ -151,6 +175,7 @@ struct txns {
     uint64_t passes;
     struct claim *claims; /* owned: by hashes of keys; NULL until the first */
     struct habit *habits; /* owned; likewise */
+    struct known *known;  /* owned: by partition */
     struct list batches;
     struct list replied; /* parts */
     uint64_t numbers;
@@ -180,12 +205,27 @@ void lanes_deinit(struct txns *txns);
 /* ── coordinator.c ───────────────────────────────────────────────────────────────────────────── */
 
 void batch_attempt(struct batch *batch);
+/* The leaders keep the locks of a coordinator that they hear. */
+void batch_touch(struct batch *batch);
+/* Keeps a reply, and puts the part among txns->replied; the second acts on it. */
 void part_take(struct answer_taker *taker, struct slice resp);
+void part_on_reply(struct part *part);
+/* An index of the partition's log that was committed before now. */
+uint64_t known_index(const struct txns *txns, uint32_t partition);
+void known_note(struct txns *txns, uint32_t partition, uint64_t applied);
+
+/* ── by_key.c ────────────────────────────────────────────────────────────────────────────────── */
+
+bool by_key_fits(const struct batch *batch);
+/* Makes the parts, whose operations are the bodies of their steps. */
+void by_key_plan(struct workspace *workspace);
+/* When all have said theirs.  False: some key has changed, or has to be fetched. */
+bool by_key_answer(struct batch *batch);
 
 /* ── workspace.c ─────────────────────────────────────────────────────────────────────────────── */
 
-/* It wants what its requests declare. */
 struct workspace *workspace_new(struct batch *batch);
+void workspace_want_declared(struct workspace *workspace, const struct txn_request *request);
 void workspace_free(struct workspace *workspace);
 void workspaces_deinit(struct txns *txns);
 struct part *workspace_part(struct workspace *workspace, uint32_t partition);
@@ -200,6 +240,8 @@ static inline bool copy_is_there(const struct workspace *workspace, const struct
 void workspace_fetch_whole(struct workspace *workspace, struct copy *copy);
 /* Those of part->operations.  False: malformed. */
 MUST_USE bool workspace_take(struct workspace *workspace, struct part *part, struct slice results);
+/* Of its copies, or their fields, by the time of its runs. */
+bool workspace_has_expired(const struct workspace *workspace);
 /* True: the request has run, and its effects are with the parts.  Else some parts are wanted, or
  * the workspace says what is to happen. */
 bool workspace_run(struct workspace *workspace, struct txn_request *request);

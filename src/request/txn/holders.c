@@ -191,7 +191,8 @@ enum job_outcome lock_begin(struct participant *participant, struct job *job)
     if (job->wanted.hashes.size == 0 && (holder == NULL || !holder->lock.keys.is_whole)) {
         operations_keys(&shard->keyspace, step->body, &job->wanted);
     }
-    if (holder == NULL && job->wanted.hashes.size == 0 && !job->wanted.is_whole) {
+    if (holder == NULL && job->wanted.hashes.size == 0 && !job->wanted.is_whole &&
+        !MUTANT(MUT_KEYLESS_UNLOCKED)) {
         /* A key that is nobody's: a flush has to wait for what this one may prepare. */
         hash_set_add(&job->wanted, step->id.process ^ step->id.number);
     }

@@ -67,14 +67,12 @@ static void habit_note(struct txns *txns, const struct staged *staged, bool stra
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
 
-/* Versions of keys are the log's: what others of its batch have written would have none yet. */
-static bool needs_versions(const struct staged *staged)
+static bool has_call(const struct staged *staged, uint32_t id)
 {
     struct call call;
     for (uint32_t at = 1; staged->command->id == COMMAND_ID_exec &&
                           calls_next(staged->argc, staged->argv, &at, &call);) {
-        if (call.command != NULL &&
-            (call.command->id == COMMAND_ID_watch || call.command->id == COMMAND_ID_getv)) {
+        if (call.command != NULL && call.command->id == id) {
             return true;
         }
     }
@@ -91,6 +89,9 @@ static struct txn_request *request_new(struct txns *txns, const struct routed *r
 {
     const struct staged *staged = &routed->staged;
     struct txn_request *request = mem_alloc(sizeof(*request));
+    bool reads_versions = has_call(staged, COMMAND_ID_getv);
+    bool answers_versions =
+        routed->is_write && (reads_versions || has_call(staged, COMMAND_ID_setv));
     *request = (struct txn_request){
         .routed = *routed,
         .copy = late_request_share(&staged->asker, staged->command, staged->argc, staged->argv,
@@ -98,8 +99,9 @@ static struct txn_request *request_new(struct txns *txns, const struct routed *r
         .since_ms = txns->shard->timer_ms,
         .arrived_ns = txns->shard->now_sampled_ns,
         .spans = spans,
-        .is_alone = routed->origin.node != 0 || is_wide(staged),
-        .is_first = needs_versions(staged),
+        .is_alone = routed->origin.node != 0 || answers_versions || is_wide(staged),
+        .answers_versions = answers_versions,
+        .is_first = reads_versions || has_call(staged, COMMAND_ID_watch),
         .seed = prng_next(&txns->shard->prng),
     };
     request->routed.staged.argv = request->routed.staged.typed = request->copy->argv;
@@ -112,9 +114,11 @@ static struct txn_request *request_new(struct txns *txns, const struct routed *r
     return request;
 }
 
-void txns_add(struct txns *txns, const struct routed *routed, bool spans)
+void txns_add(struct txns *txns, const struct routed *routed, uint32_t flags)
 {
-    struct txn_request *request = request_new(txns, routed, spans);
+    struct txn_request *request = request_new(txns, routed, (flags & TXN_SPANS) != 0);
+    request->keeps_order = (flags & TXN_KEEPS_ORDER) != 0 && !MUTANT(MUT_PIPELINE_UNORDERED);
+    request->is_alone |= (flags & TXN_IS_ALONE) != 0;
     if (routed->staged.conn != NULL) {
         struct conn_info *info = conn_info(routed->staged.conn);
         request->previous = info->last_spanning;
@@ -123,6 +127,12 @@ void txns_add(struct txns *txns, const struct routed *routed, bool spans)
     if (request->previous != NULL) {
         request->previous->next = request;
     }
+}
+
+bool txns_keep_order(struct conn *conn)
+{
+    const struct txn_request *last = conn_info(conn)->last_spanning;
+    return last != NULL && last->keeps_order;
 }
 
 /* Those of its connection that wait here are later ones, and wait for its answer. */
@@ -266,7 +276,7 @@ static bool may_join(const struct txns *txns, const struct batch *batch,
     return batch != NULL && batch->pass == txns->passes && !request->is_alone &&
            !request->is_first &&
            !OWNER_OF(batch->requests.next, struct txn_request, in_list)->is_alone &&
-           (batch->mode == MODE_LOCKS || !request->routed.is_write) &&
+           (batch->needs_locks || !request->routed.is_write) &&
            batch->count < TXN_BATCH_REQUESTS_MAX && batch->bytes < BATCH_BYTES_MAX;
 }
 
@@ -289,6 +299,13 @@ static bool keys_are_free(struct txns *txns, const struct txn_request *request,
     return are_free;
 }
 
+/* Reads and writes that take turns in an ordered pipeline would get a batch each. */
+static bool is_near_write(const struct txn_request *request)
+{
+    return request->routed.is_write ||
+           (request->keeps_order && request->next != NULL && request->next->routed.is_write);
+}
+
 static void join(struct txns *txns, struct batch *batch, struct txn_request *request,
                  struct list *formed)
 {
@@ -299,9 +316,7 @@ static void join(struct txns *txns, struct batch *batch, struct txn_request *req
         batch->pass = txns->passes;
         batch->stamp = txns_stamp(txns);
         batch->is_wide = batch->fetches_all = request->is_wide || is_wide(staged);
-        batch->next_mode = batch->mode =
-            request->routed.is_write || request->is_first || batch->is_wide ? MODE_LOCKS
-                                                                            : MODE_NEAR;
+        batch->needs_locks = is_near_write(request) || request->is_first || batch->is_wide;
         list_init(&batch->requests);
         list_push(formed, &batch->in_list);
     }
@@ -344,6 +359,15 @@ static bool has_lost_its_group(const struct txns *txns, const struct txn_request
            consensus_group(txns->shard->consensus, request->routed.scope) == NULL;
 }
 
+/* In an ordered pipeline the next one would have to wait for its commit. */
+static bool goes_to_its_group(const struct txn_request *request)
+{
+    const struct txn_request *next = request->next;
+    bool is_shared = request->keeps_order && !request->is_alone && next != NULL &&
+                     !next->is_alone && !next->is_first;
+    return request->previous == NULL && !request->spans && !is_shared;
+}
+
 bool lanes_may_launch(const struct txns *txns)
 {
     for (struct list *at = txns->waiting.next;
@@ -370,14 +394,15 @@ void lanes_launch(struct txns *txns)
             continue;
         }
         request->spans |= has_lost_its_group(txns, request);
-        if (request->previous == NULL && !request->spans) {
+        request->awaits_answers = request->previous == NULL &&
+                                  (request->spans || request->keeps_order) && !is_its_turn(request);
+        txns->awaits_answers |= request->awaits_answers;
+        if (!request->awaits_answers && goes_to_its_group(request)) {
             request_leave(txns, request);
             route_one(txns->pipeline, &request->routed);
             request_free(request);
             continue;
         }
-        request->awaits_answers = request->previous == NULL && !is_its_turn(request);
-        txns->awaits_answers |= request->awaits_answers;
         if (!request->awaits_answers && keys_are_free(txns, request, &batch)) {
             join(txns, batch, request, &formed);
         }

@@ -24,6 +24,7 @@ struct running {
     struct holder *holder; /* NULL: nothing is locked */
     struct buffer *results;
     struct kv *kv;
+    uint64_t index; /* of the step */
     struct command_ctx ctx;
 };
 
@@ -57,6 +58,15 @@ static uint64_t cost_of(const struct kv_entry *entry)
                          : kv_entry_value_size(entry);
 }
 
+/* From now on removals are noted, which a CHECK needs as well. */
+bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry *entry,
+                  uint64_t index)
+{
+    return entry != NULL ? kv_entry_version(entry) > index && !MUTANT(MUT_NEWER_CONFIRMED)
+                         : removals_after(&shard->keyspace, partition, index) &&
+                               !MUTANT(MUT_REMOVED_CONFIRMED);
+}
+
 /* A key that has expired here is dead for the transaction, whatever its coordinator's clock
  * says. */
 static void run_key(struct running *running, const struct operation *operation)
@@ -76,8 +86,10 @@ static void run_key(struct running *running, const struct operation *operation)
         effect_append_put(value, operation->text, slice_from(""), LONG_AGO_MS, /* raw= */ false);
     } else if (entry != NULL && cost <= operation->number) {
         effect_append_value(value, entry);
-    } else if (entry == NULL && running->holder == NULL) {
-        removals_begin(ctx.keyspace); /* for CHECK */
+    }
+    if (running->holder == NULL) {
+        running->participant->are_results_newer |=
+            key_is_newer(running->participant->shard, ctx.partition, entry, running->index);
     }
     buffer_append_varint(running->results, entry != NULL || is_dead);
     buffer_append_varint(running->results, entry != NULL ? kv_entry_version(entry) : 0);
@@ -209,6 +221,7 @@ const char *operations_run(struct participant *participant, uint32_t partition,
         .holder = holder,
         .results = &participant->results,
         .kv = shard->keyspace.partitions[partition],
+        .index = step->index,
         .ctx = { .command = command_at(COMMAND_ID_get),
                  .keyspace = &shard->keyspace,
                  .partition = partition,
@@ -219,6 +232,7 @@ const char *operations_run(struct participant *participant, uint32_t partition,
     struct wire wire = wire_of(step->body);
     uint64_t broken = seals_broken;
     participant->results.size = 0;
+    participant->are_results_newer = false;
     while (operation_next(&wire, &operation) && seals_broken == broken) {
         bool is_long = operation.kind == OPERATION_NAMES ||
                        (operation.kind == OPERATION_KEY && operation.number > TXN_STEP_BYTES);
@@ -258,16 +272,25 @@ bool operations_are_hidden(const struct shard *shard, uint32_t partition, struct
 
 enum job_outcome read_begin(struct participant *participant, struct job *job)
 {
-    if (operations_are_hidden(participant->shard, job->partition, job->step.body)) {
-        return JOB_WAITS;
-    }
+    return operations_are_hidden(participant->shard, job->partition, job->step.body)
+               ? JOB_WAITS
+               : check_begin(participant, job);
+}
+
+/* A write that is prepared only now was not decided when the step came. */
+void read_end(struct participant *participant, struct job *job)
+{
     const char *error = operations_run(participant, job->partition, &job->step, NULL);
+    struct slice results = buffer_slice(&participant->results);
     if (error != NULL) {
-        return job_fail(participant, job, error);
+        (void)job_fail(participant, job, error);
+    } else if (results.size > TXN_STEP_BYTES) {
+        (void)job_say(participant, job, STEP_LOST); /* only a holder keeps the rest */
+    } else if ((job->step.flags & STEP_CONFIRMS) != 0 && !participant->are_results_newer) {
+        (void)job_confirm(participant, job, STEP_DONE, results);
+    } else {
+        (void)job_reply(participant, job, NULL, STEP_DONE, results);
     }
-    return participant->results.size > TXN_STEP_BYTES
-               ? job_say(participant, job, STEP_LOST) /* only a holder keeps the rest */
-               : job_reply(participant, job, NULL, STEP_DONE, buffer_slice(&participant->results));
 }
 
 enum job_outcome check_begin(struct participant *participant, struct job *job)
@@ -313,17 +336,16 @@ void check_end(struct participant *participant, struct job *job)
             return;
         }
     }
-    uint64_t index = wire_number(&wire);
     bool holds = job->step.grant == 0 || (holder != NULL && holder->state == HOLDER_ACTIVE);
     if (holder != NULL && holds) {
         holder_free(participant, holder);
     }
     while (holds && wire.left.size > 0) {
         struct slice key = wire_text(&wire);
-        holds = key_holds(participant, job, key, wire_number(&wire) != 0, index);
+        holds = key_holds(participant, job, key, wire_number(&wire) != 0, job->step.index);
     }
     if ((holds && !wire.has_failed) || MUTANT(MUT_READ_UNCHECKED)) {
-        (void)job_confirm(participant, job, STEP_DONE);
+        (void)job_confirm(participant, job, STEP_DONE, slice_from(""));
     } else {
         (void)job_say(participant, job, STEP_LOST);
     }

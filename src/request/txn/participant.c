@@ -17,7 +17,7 @@ static const struct {
     enum job_outcome (*begin)(struct participant *participant, struct job *job);
     void (*end)(struct participant *participant, struct job *job);
 } halves[STEP_KINDS] = {
-    [STEP_READ] = { read_begin, NULL },
+    [STEP_READ] = { read_begin, read_end },
     [STEP_LOCK] = { lock_begin, lock_end },
     [STEP_MORE] = { more_begin, NULL },
     [STEP_CHECK] = { check_begin, check_end },
@@ -28,6 +28,7 @@ static const struct {
     [STEP_ABORT] = { finish_begin, finish_end },
     [STEP_TOUCH] = { touch_begin, NULL },
     [STEP_ASK] = { ask_begin, NULL },
+    [STEP_BY_KEY] = { check_begin, by_key_end },
 };
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
@@ -136,17 +137,12 @@ static struct step_reply reply_of(const struct participant *participant, uint32_
     };
 }
 
-enum job_outcome job_reply(struct participant *participant, const struct job *job,
-                           const struct holder *holder, enum step_status status, struct slice body)
+static enum job_outcome reply_now(struct participant *participant, const struct job *job,
+                                  const struct step_reply *reply)
 {
     struct answers *answers = &participant->shard->answers;
-    struct step_reply reply = reply_of(participant, job->partition, status, body);
-    bool is_full =
-        job->step.kind == STEP_LOCK && here_full_member(participant->pipeline, job->replica) != 0;
-    reply.grant = holder != NULL ? holder->grant : 0;
-    reply.flags = is_full ? STEP_IS_FULL : 0;
     participant->scratch.size = 0;
-    step_reply_write(&participant->scratch, &reply);
+    step_reply_write(&participant->scratch, reply);
     reply_bulk(answer_begin(answers, &job->asker), buffer_slice(&participant->scratch));
     answer_end(answers, &job->asker, NULL);
     scratch_trim(&participant->scratch);
@@ -154,15 +150,33 @@ enum job_outcome job_reply(struct participant *participant, const struct job *jo
     return JOB_ANSWERED;
 }
 
-enum job_outcome job_confirm(struct participant *participant, const struct job *job,
-                             enum step_status status)
+enum job_outcome job_reply(struct participant *participant, const struct job *job,
+                           const struct holder *holder, enum step_status status, struct slice body)
+{
+    struct step_reply reply = reply_of(participant, job->partition, status, body);
+    bool is_full =
+        job->step.kind == STEP_LOCK && here_full_member(participant->pipeline, job->replica) != 0;
+    reply.grant = holder != NULL ? holder->grant : 0;
+    reply.logged = job->is_begun ? job->index : 0;
+    reply.flags = is_full ? STEP_IS_FULL : 0;
+    return reply_now(participant, job, &reply);
+}
+
+static bool has_lease(const struct participant *participant, struct replica *replica)
 {
     struct consensus *consensus = participant->shard->consensus;
     consensus_set_clock(consensus, io_clock_ns(participant->shard->io));
-    if (replica_may_read(job->replica, consensus->now_ms) || MUTANT(MUT_STEP_UNCONFIRMED)) {
-        return job_say(participant, job, status);
+    return replica_may_read(replica, consensus->now_ms) || MUTANT(MUT_STEP_UNCONFIRMED);
+}
+
+enum job_outcome job_confirm(struct participant *participant, const struct job *job,
+                             enum step_status status, struct slice body)
+{
+    struct step_reply said = reply_of(participant, job->partition, status, body);
+    said.flags = STEP_IS_CONFIRMED;
+    if (has_lease(participant, job->replica)) {
+        return reply_now(participant, job, &said);
     }
-    struct step_reply said = reply_of(participant, job->partition, status, slice_from(""));
     struct pending pending = {
         .kind = PENDING_ANSWER,
         .asker = job->asker,
@@ -175,7 +189,9 @@ enum job_outcome job_confirm(struct participant *participant, const struct job *
     reply_begin_kept(&reply, pending.answer);
     reply_bulk(&reply, buffer_slice(&participant->scratch));
     reply_end(&reply);
-    consensus_confirm(consensus, job->replica, pending);
+    consensus_confirm(participant->shard->consensus, job->replica, pending);
+    scratch_trim(&participant->scratch);
+    scratch_trim(&participant->results);
     return JOB_ANSWERED;
 }
 
@@ -190,8 +206,20 @@ enum job_outcome job_fail(struct participant *participant, const struct job *job
 static bool is_unfit(const struct shard *shard, uint32_t partition, enum step_kind kind)
 {
     const struct group *group = &shard->groups[partition];
-    bool reads = kind == STEP_READ || kind == STEP_LOCK || kind == STEP_CHECK;
+    bool reads =
+        kind == STEP_READ || kind == STEP_LOCK || kind == STEP_CHECK || kind == STEP_BY_KEY;
     return group_is_damaged(group) || (reads && group_is_disputed(group));
+}
+
+static bool takes_steps(const struct shard *shard, const struct replica *replica)
+{
+    return locks_are_known(shard, replica) && replica_is_whole(replica) && !replica->has_transfer;
+}
+
+bool partition_is_readable(const struct shard *shard, uint32_t partition)
+{
+    return takes_steps(shard, consensus_replica(shard->consensus, partition)) &&
+           !is_unfit(shard, partition, STEP_READ);
 }
 
 static enum job_outcome job_begin(struct participant *participant, struct job *job)
@@ -210,10 +238,9 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
         answer_end(&shard->answers, &job->asker, NULL);
         return JOB_ANSWERED;
     }
-    bool may_begin = locks_are_known(shard, job->replica) && replica_is_whole(job->replica) &&
-                     !job->replica->has_transfer;
-    enum job_outcome outcome =
-        may_begin ? halves[job->step.kind].begin(participant, job) : JOB_WAITS;
+    enum job_outcome outcome = takes_steps(shard, job->replica)
+                                   ? halves[job->step.kind].begin(participant, job)
+                                   : JOB_WAITS;
     /* Not of a DECIDE: an earlier sending of it may be in the log. */
     if (outcome == JOB_WAITS && job->step.kind != STEP_DECIDE &&
         shard->timer_ms - job->since_ms >= step_patience_ms(shard)) {
@@ -284,12 +311,16 @@ bool participant_read(struct participant *participant, uint32_t partition, const
                       struct step_reply *out)
 {
     const struct shard *shard = participant->shard;
-    if (is_unfit(shard, partition, STEP_READ) ||
+    struct replica *replica = consensus_replica(shard->consensus, partition);
+    bool confirms = (step->flags & STEP_CONFIRMS) != 0;
+    if (!replica_is_leader(replica) || !partition_is_readable(shard, partition) ||
+        (confirms && !has_lease(participant, replica)) ||
         operations_are_hidden(shard, partition, step->body) ||
         operations_run(participant, partition, step, NULL) != NULL) {
         return false;
     }
     *out = reply_of(participant, partition, STEP_DONE, buffer_slice(&participant->results));
+    out->flags = confirms && !participant->are_results_newer ? STEP_IS_CONFIRMED : 0;
     return true;
 }
 

@@ -80,6 +80,7 @@ struct participant {
     struct effects *spare[EFFECTS_SPARE];                       /* owned */
     uint32_t spare_count;
     struct buffer results, scratch;
+    bool are_results_newer; /* than the index of their step, or may be */
     struct command_args args;
 };
 
@@ -96,9 +97,12 @@ void participant_take(struct participant *participant, uint32_t partition, struc
 void participant_follow(struct participant *participant, bool is_leaving);
 void participant_step(struct participant *participant);
 uint64_t participant_deadline_ms(const struct participant *participant);
-/* A READ of this node's replica, which need not lead.  False: the leader has to be asked. */
+/* A READ that need not wait, of a partition that this node leads.  False: it has to be sent. */
 bool participant_read(struct participant *participant, uint32_t partition, const struct step *step,
                       struct step_reply *out);
+
+/* Of one that this node leads: nothing about it as a whole keeps a step from reading. */
+bool partition_is_readable(const struct shard *shard, uint32_t partition);
 
 /* Any step that this node sends; a DECIDE may have an origin. */
 void step_send(struct participant *participant, uint32_t partition, const struct step *step,
@@ -117,7 +121,7 @@ enum job_outcome job_reply(struct participant *participant, const struct job *jo
                            const struct holder *holder, enum step_status status, struct slice body);
 /* The reply waits until it is sure that this node still leads. */
 enum job_outcome job_confirm(struct participant *participant, const struct job *job,
-                             enum step_status status);
+                             enum step_status status, struct slice body);
 enum job_outcome job_fail(struct participant *participant, const struct job *job,
                           const char *error);
 
@@ -154,9 +158,18 @@ const char *operations_run(struct participant *participant, uint32_t partition,
 /* A prepared write stands in the way of reading them. */
 bool operations_are_hidden(const struct shard *shard, uint32_t partition, struct slice operations);
 
+/* It may have been written or removed behind the index.  entry NULL: it is not there. */
+bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry *entry,
+                  uint64_t index);
+
 enum job_outcome read_begin(struct participant *participant, struct job *job);
+void read_end(struct participant *participant, struct job *job);
 enum job_outcome check_begin(struct participant *participant, struct job *job);
 void check_end(struct participant *participant, struct job *job);
+
+/* ── by_key.c ────────────────────────────────────────────────────────────────────────────────── */
+
+void by_key_end(struct participant *participant, struct job *job);
 
 /* ── two_phase.c ─────────────────────────────────────────────────────────────────────────────── */
 

@@ -407,7 +407,10 @@ static void run_readout(struct workspace *workspace, struct command_ctx *ctx)
 
 static bool may_go_whole(const struct command_ctx *ctx)
 {
-    return ctx->command->id != COMMAND_ID_move && ctx->command->id != COMMAND_ID_copy &&
+    bool answers_version = db_knows_new_version(ctx) && (ctx->command->id == COMMAND_ID_setv ||
+                                                         ctx->command->id == COMMAND_ID_getv);
+    return !answers_version && ctx->command->id != COMMAND_ID_move &&
+           ctx->command->id != COMMAND_ID_copy &&
            command_names_its_keys(ctx->command, ctx->argc, ctx->argv) &&
            command_encode_max(ctx->argc, ctx->argv) <= CALL_BYTES_MAX;
 }

@@ -10,8 +10,8 @@ void step_write(struct buffer *to, const struct step *step)
     buffer_append_varint(to, step->kind);
     store_u64(buffer_reserve(to, sizeof(uint64_t)), step->id.process);
     to->size += sizeof(uint64_t);
-    const uint64_t numbers[] = { step->id.number,   step->stamp,  step->grant, step->count,
-                                 step->patience_ms, step->now_ms, step->flags };
+    const uint64_t numbers[] = { step->id.number, step->stamp,       step->grant,  step->count,
+                                 step->index,     step->patience_ms, step->now_ms, step->flags };
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
         buffer_append_varint(to, numbers[i]);
     }
@@ -28,6 +28,7 @@ bool step_read(struct slice bytes, struct step *out)
     out->stamp = wire_number(&wire);
     out->grant = wire_number(&wire);
     out->count = wire_number(&wire);
+    out->index = wire_number(&wire);
     out->patience_ms = wire_below(&wire, UINT32_MAX);
     out->now_ms = wire_number(&wire);
     out->flags = wire_below(&wire, STEP_FLAGS_END);
@@ -37,8 +38,8 @@ bool step_read(struct slice bytes, struct step *out)
 
 void step_reply_write(struct buffer *to, const struct step_reply *reply)
 {
-    const uint64_t numbers[] = { reply->status, reply->stamp,   reply->grant,
-                                 reply->now_ms, reply->applied, reply->flags };
+    const uint64_t numbers[] = { reply->status,  reply->stamp,  reply->grant, reply->now_ms,
+                                 reply->applied, reply->logged, reply->flags };
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
         buffer_append_varint(to, numbers[i]);
     }
@@ -53,6 +54,7 @@ bool step_reply_read(struct slice bytes, struct step_reply *out)
     out->grant = wire_number(&wire);
     out->now_ms = wire_number(&wire);
     out->applied = wire_number(&wire);
+    out->logged = wire_number(&wire);
     out->flags = wire_below(&wire, STEP_REPLY_FLAGS_END);
     out->body = wire.left;
     return !wire.has_failed && out->now_ms <= EXPIRE_MS_MAX;

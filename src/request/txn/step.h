@@ -5,15 +5,17 @@
  * in its place ends the transaction, and is its answer.  Numbers and texts are those of
  * base/wire.h.
  *
- *   step    kind, u64 process, number (the id), stamp, grant, count, patience, time, flags, body
- *   reply   status, stamp, grant, time, applied index, flags, body
+ *   step    kind, u64 process, number (the id), stamp, grant, count, index, patience, time, flags,
+ *           body
+ *   reply   status, stamp, grant, time, applied index, logged index, flags, body
  *
  *   step      its body                          the reply's
- *   READ      operations, which lock nothing    a result for each
+ *   READ      operations, which lock nothing    a result for each; with STEP_CONFIRMS it says
+ *                                               whether all was so since `index`
  *   LOCK      operations                        likewise
  *   MORE      -                                 the next part of a long reply
- *   CHECK     index, and pairs: key, was there  -    what READ has seen still holds; or, with a
- *                                                    grant, the locks do, and are released
+ *   CHECK     pairs: key, was there             -    what READ has seen at `index` still holds; or,
+ *                                                    with a grant, the locks do, and are released
  *             with STEP_HAS_NUMBER first the    the answer, if the number was used before
  *             five numbers of an origin
  *   WRITE     effects, of which more follow     -
@@ -21,6 +23,9 @@
  *   DECIDE    digest, partitions, answer,       the answer, if the number was used before
  *             effects
  *   COMMIT, ABORT, TOUCH                        -
+ *   BY_KEY    opcode, and pairs: key, index     pairs: applied index, or 0 if that is no higher;
+ *             the
+ *                                               command's reply, or nothing if the key is newer
  *   ASK       -                                 -    the status is the decision
  *
  *   operation                           its result
@@ -51,13 +56,16 @@ enum step_kind {
     STEP_ABORT,
     STEP_TOUCH,
     STEP_ASK,
+    STEP_BY_KEY,
     STEP_KINDS,
 };
 
 enum step_flag {
-    STEP_ONLY_FREES = 1 << 0, /* a full disk takes it */
-    STEP_HAS_NUMBER = 1 << 1, /* its client has numbered it */
-    STEP_FLAGS_END = 1 << 2,
+    STEP_ONLY_FREES = 1 << 0,   /* a full disk takes it */
+    STEP_HAS_NUMBER = 1 << 1,   /* its client has numbered it */
+    STEP_CONFIRMS = 1 << 2,     /* a READ that may need no CHECK */
+    STEP_TELLS_OTHERS = 1 << 3, /* a DECIDE whose coordinator sends the COMMITs */
+    STEP_FLAGS_END = 1 << 4,
 };
 
 struct step {
@@ -66,6 +74,7 @@ struct step {
     uint64_t stamp;       /* its age: the lower one goes first */
     uint64_t grant;       /* names the locks that it holds here; 0: none so far */
     uint64_t count;       /* of its steps here that were done */
+    uint64_t index;       /* of READ and CHECK */
     uint32_t patience_ms; /* so long its coordinator may be silent */
     uint64_t now_ms;      /* the time by which calls go */
     uint32_t flags;       /* enum step_flag */
@@ -83,7 +92,8 @@ enum step_status {
 
 enum step_reply_flag {
     STEP_IS_FULL = 1 << 0, /* a replica has no memory left */
-    STEP_REPLY_FLAGS_END = 1 << 1,
+    STEP_IS_CONFIRMED = 1 << 1,
+    STEP_REPLY_FLAGS_END = 1 << 2,
 };
 
 struct step_reply {
@@ -92,6 +102,8 @@ struct step_reply {
     uint64_t grant;
     uint64_t now_ms;
     uint64_t applied;
+    uint64_t
+        logged; /* of DECIDE and COMMIT: the index of their entry; 0: another step has logged it */
     uint32_t flags; /* enum step_reply_flag */
     struct slice body;
 };

@@ -77,6 +77,46 @@ static enum job_outcome log_job(struct participant *participant, struct job *job
 
 /* ── preparing ───────────────────────────────────────────────────────────────────────────────── */
 
+/* Every replica would stop at a malformed one. */
+static bool stay_within_locks(struct participant *participant, const struct holder *holder)
+{
+    const struct keyspace *keyspace = &participant->shard->keyspace;
+    bool is_good = true;
+    io_standby_lend(&participant->shard->standby);
+    for (struct slice left = buffer_slice(&holder->body); is_good && left.size > 0;) {
+        struct slice key;
+        enum effect_reach reach = effects_take_first(&left, &key);
+        is_good = reach == REACH_NOTHING ||
+                  (reach == REACH_PARTITION && holder->lock.keys.is_whole) ||
+                  (reach == REACH_KEY && keyspace_partition(keyspace, key) == holder->partition &&
+                   hash_set_has(&holder->lock.keys, keyspace_hash(keyspace, key)));
+    }
+    io_standby_take_back(&participant->shard->standby);
+    return is_good || MUTANT(MUT_EFFECTS_TRUSTED);
+}
+
+/* From now on it cannot be decided.  What it has prepared here is undone like anywhere else. */
+static void fence(struct participant *participant, struct holder *holder)
+{
+    if (holder == NULL || MUTANT(MUT_LATE_DECISION)) {
+        return;
+    }
+    if (holder->state == HOLDER_ACTIVE) {
+        holder_free(participant, holder);
+    } else if (holder->state == HOLDER_PREPARED) {
+        holder->grant = 0;
+        holder->due_ms = 0;
+    }
+}
+
+/* Another sending of the step must not be taken later. */
+static enum job_outcome refuse(struct participant *participant, struct job *job,
+                               struct holder *holder, const char *error)
+{
+    fence(participant, holder);
+    return job_fail(participant, job, error);
+}
+
 /* What its calls have done here comes before the coordinator's effects.  Returns the error, or
  * NULL. */
 static const char *take_effects(struct participant *participant, struct job *job,
@@ -87,6 +127,9 @@ static const char *take_effects(struct participant *participant, struct job *job
     }
     holder->taken = job->step.count + 1;
     holder_hear(participant, holder, &job->step);
+    if (holder->state != HOLDER_ACTIVE) { /* its next chunk is due */
+        return effects.size == 0 ? NULL : step_malformed;
+    }
     if (holder->effects != NULL) {
         uint64_t broken = seals_broken;
         io_standby_lend(&participant->shard->standby);
@@ -103,7 +146,10 @@ static const char *take_effects(struct participant *participant, struct job *job
     buffer_append_slice(&holder->body, effects);
     bool fits =
         holder->body.size <= EFFECTS_BYTES_MAX && holder->lock.keys.hashes.size <= TXN_STEP_BYTES;
-    return fits ? NULL : txn_too_large;
+    return !fits ? txn_too_large
+           : job->step.kind == STEP_WRITE || stay_within_locks(participant, holder)
+               ? NULL
+               : step_malformed;
 }
 
 enum job_outcome write_begin(struct participant *participant, struct job *job)
@@ -114,7 +160,7 @@ enum job_outcome write_begin(struct participant *participant, struct job *job)
     }
     const char *error = take_effects(participant, job, holder, job->step.body);
     holder->count++;
-    return error != NULL ? job_fail(participant, job, error)
+    return error != NULL ? refuse(participant, job, holder, error)
                          : job_reply(participant, job, holder, STEP_DONE, slice_from(""));
 }
 
@@ -161,7 +207,8 @@ enum job_outcome prepare_begin(struct participant *participant, struct job *job)
         holder_free(participant, holder);
         return job_say(participant, job, STEP_DONE);
     }
-    return error != NULL ? job_fail(participant, job, error) : log_chunk(participant, job, holder);
+    return error != NULL ? refuse(participant, job, holder, error)
+                         : log_chunk(participant, job, holder);
 }
 
 void prepare_end(struct participant *participant, struct job *job)
@@ -177,20 +224,6 @@ void prepare_end(struct participant *participant, struct job *job)
 }
 
 /* ── deciding ────────────────────────────────────────────────────────────────────────────────── */
-
-/* From now on it cannot be decided.  What it has prepared here is undone like anywhere else. */
-static void fence(struct participant *participant, struct holder *holder)
-{
-    if (holder == NULL || MUTANT(MUT_LATE_DECISION)) {
-        return;
-    }
-    if (holder->state == HOLDER_ACTIVE) {
-        holder_free(participant, holder);
-    } else if (holder->state == HOLDER_PREPARED) {
-        holder->grant = 0;
-        holder->due_ms = 0;
-    }
-}
 
 static bool is_numbered_by_client(const struct job *job)
 {
@@ -239,7 +272,7 @@ static enum job_outcome log_decision(struct participant *participant, struct job
     if (outcome == JOB_BEGUN) {
         TXN_NOTE(participant->shard, "txn_deciding", job->partition);
         holder->state = HOLDER_DECIDING;
-    } else if (outcome == JOB_ANSWERED) { /* refused: another sending must not be taken later */
+    } else if (outcome == JOB_ANSWERED && !MUTANT(MUT_REFUSED_DECIDES)) { /* as in refuse() */
         fence(participant, holder);
     }
     return outcome;
@@ -265,13 +298,12 @@ enum job_outcome decide_begin(struct participant *participant, struct job *job)
     if (holder == NULL || holder != holder_of(participant, job) ||
         holder->state > HOLDER_PREPARED) {
         fence(participant, holder);
-        return job_confirm(participant, job, STEP_LOST);
+        return job_confirm(participant, job, STEP_LOST, slice_from(""));
     }
     const char *error = take_effects(participant, job, holder, wire.left);
     holder->home = job->partition;
     if (error != NULL) {
-        fence(participant, holder);
-        return job_fail(participant, job, error);
+        return refuse(participant, job, holder, error);
     }
     return holder->body.size > TXN_STEP_BYTES && holder->done < holder->body.size
                ? log_chunk(participant, job, holder)
@@ -299,8 +331,11 @@ void decide_end(struct participant *participant, struct job *job)
     TXN_NOTE(participant->shard, "txn_decided", job->partition);
     (void)job_say(participant, job, STEP_DONE);
     holder_free(participant, holder);
-    if (has_record) {
-        resolver_tell(participant, resolver_adopt(participant, job->partition, &record));
+    holder = has_record ? resolver_adopt(participant, job->partition, &record) : NULL;
+    if (holder != NULL && (job->step.flags & STEP_TELLS_OTHERS) != 0) {
+        holder_hear(participant, holder, &job->step); /* in case it does not */
+    } else if (holder != NULL) {
+        resolver_tell(participant, holder);
     }
 }
 
@@ -338,7 +373,8 @@ enum job_outcome finish_begin(struct participant *participant, struct job *job)
             return job_fail(participant, job, spoiled_try_again);
         }
         /* A leader of an earlier term would not know of its PREPARE. */
-        return (is_committed ? job_confirm : job_say)(participant, job, STEP_DONE);
+        return is_committed ? job_confirm(participant, job, STEP_DONE, slice_from(""))
+                            : job_say(participant, job, STEP_DONE);
     }
     struct buffer body = { 0 };
     prepared_append_finish(&body, holder->id, is_committed);
@@ -378,5 +414,5 @@ enum job_outcome ask_begin(struct participant *participant, struct job *job)
         return job_say(participant, job, STEP_AGAIN);
     }
     fence(participant, holder);
-    return job_confirm(participant, job, STEP_LOST);
+    return job_confirm(participant, job, STEP_LOST, slice_from(""));
 }

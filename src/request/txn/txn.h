@@ -20,8 +20,8 @@
  *     prepared are dropped then, and with their leader's term.
  *   - Deadlocks are prevented by age (wound-wait): an older transaction takes the locks of a
  *     younger one that is not prepared, which begins again and keeps its age.
- *   - What only reads takes no locks at first.  It reads, then has the leaders confirm that nothing
- *     has changed.
+ *   - What only reads takes no locks at first.  One round is enough if none of its keys was written
+ *     just now; else the leaders confirm in a second that nothing has changed.
  *   - Requests of one node that want the same keys, or follow each other on a connection, run as
  *     one transaction and share its commits.
  *
@@ -30,7 +30,7 @@
  *   coordinator.c  the phases                      holders.c       locks: waiting and wounding
  *   workspace.c    copies of keys, and a run       operations.c    reading, and calls
  *   shipping.c     calls on keys that stay         two_phase.c     prepare, decide, finish
- *                                                  resolver.c      what the coordinator has left
+ *   by_key.c       MGET and its like, both sides   resolver.c      what the coordinator has left
  *
  * Read next: step.h (the messages), partition/locks.h, command/prepared.h.
  */
@@ -39,6 +39,7 @@
 #include "command/stats/txn_stats.h"
 #include "request/forward/forward.h"
 
+struct conn;
 struct routed;
 struct shard;
 struct txns;
@@ -55,9 +56,17 @@ void txns_reset_stats(struct txns *txns);
 
 /* ── requests of this node's clients ─────────────────────────────────────────────────────────── */
 
-/* Keeps a copy.  !spans: it is for one group, and only has to stay behind its connection's earlier
- * requests. */
-void txns_add(struct txns *txns, const struct routed *routed, bool spans);
+enum txn_flag {
+    TXN_SPANS =
+        1 << 0, /* else it is for one group, and stays behind its connection's others here */
+    TXN_KEEPS_ORDER = 1 << 1, /* and behind those that are anywhere else */
+    TXN_IS_ALONE = 1 << 2,    /* it shares no transaction */
+};
+
+/* Keeps a copy.  flags: enum txn_flag. */
+void txns_add(struct txns *txns, const struct routed *routed, uint32_t flags);
+/* Of the connection's last request that is here. */
+bool txns_keep_order(struct conn *conn);
 /* It went to one group, whose leader has found that it needs others as well. */
 void txns_add_strayed(struct txns *txns, const struct routed *routed);
 

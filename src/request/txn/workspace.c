@@ -28,7 +28,6 @@ enum {
 static void need_key(struct remote *remote, struct effects_key key);
 static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32_t database,
                                bool needs_names);
-static void want_declared(struct workspace *workspace, const struct txn_request *request);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -56,9 +55,6 @@ struct workspace *workspace_new(struct batch *batch)
     workspace->kvs = batch->is_wide ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
     for (uint32_t p = 0; batch->is_wide && p < keyspace->count; p++) {
         workspace->kvs[p] = kv_new(keyspace->hash_seed);
-    }
-    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        want_declared(workspace, OWNER_OF(at, struct txn_request, in_list));
     }
     return workspace;
 }
@@ -98,8 +94,23 @@ static void workspace_destroy(struct workspace *workspace)
     mem_free(workspace->copies);
     mem_free(workspace->shipments);
     buffer_free(&workspace->messages);
+    buffer_free(&workspace->versions);
     arena_free(&workspace->arena);
     mem_free(workspace);
+}
+
+static void copies_delete(struct workspace *workspace)
+{
+    for (uint32_t i = 0; i < workspace->copies_capacity; i++) {
+        if (workspace->copies[i] != NULL) {
+            (void)kv_delete(workspace->kv, workspace->copies[i]->key, workspace->copies[i]->hash);
+            workspace->copies[i] = NULL;
+        }
+    }
+    while (kv_reclaim(workspace->kv, UINT32_MAX)) {
+    }
+    ASSERT(kv_stats(workspace->kv)->keys == 0);
+    workspace->uses++;
 }
 
 void workspace_free(struct workspace *workspace)
@@ -111,26 +122,21 @@ void workspace_free(struct workspace *workspace)
         workspace_destroy(workspace);
         return;
     }
-    for (uint32_t i = 0; i < workspace->copies_capacity; i++) {
-        if (workspace->copies[i] != NULL) {
-            (void)kv_delete(workspace->kv, workspace->copies[i]->key, workspace->copies[i]->hash);
-            workspace->copies[i] = NULL;
-        }
+    if (workspace->copies_count > 0) {
+        copies_delete(workspace);
     }
-    while (kv_reclaim(workspace->kv, UINT32_MAX)) {
-    }
-    ASSERT(kv_stats(workspace->kv)->keys == 0);
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         part_empty(workspace->parts[i], /* is_kept= */ true);
         workspace->part_of[workspace->parts[i]->partition] = 0;
     }
     buffer_free(&workspace->messages);
+    buffer_free(&workspace->versions);
     arena_reset(&workspace->arena);
     *workspace = (struct workspace){
         .txns = txns,
         .next_spare = txns->spare,
         .kv = workspace->kv,
-        .uses = workspace->uses + 1,
+        .uses = workspace->uses,
         .arena = workspace->arena,
         .parts = workspace->parts,
         .parts_made = workspace->parts_made,
@@ -289,6 +295,17 @@ void workspace_fetch_whole(struct workspace *workspace, struct copy *copy)
     }
 }
 
+bool workspace_has_expired(const struct workspace *workspace)
+{
+    for (uint32_t i = 0; kv_has_expiries(workspace->kv) && i < workspace->copies_capacity; i++) {
+        const struct copy *copy = workspace->copies[i];
+        if (copy != NULL && kv_is_due(workspace->kv, copy->key, copy->hash, workspace->now_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void need_key(struct remote *remote, struct effects_key key)
 {
     struct workspace *workspace = (struct workspace *)remote;
@@ -320,7 +337,7 @@ static void want_conditions(struct workspace *workspace, const struct staged *st
     }
 }
 
-static void want_declared(struct workspace *workspace, const struct txn_request *request)
+void workspace_want_declared(struct workspace *workspace, const struct txn_request *request)
 {
     const struct shard *shard = workspace->txns->shard;
     const struct staged *staged = &request->routed.staged;
@@ -372,6 +389,17 @@ static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32
 
 /* ── results ─────────────────────────────────────────────────────────────────────────────────── */
 
+static bool are_of_key(struct slice effects, struct slice key)
+{
+    struct slice named;
+    while (effects.size > 0) {
+        if (effects_take_first(&effects, &named) != REACH_KEY || !slice_equal(named, key)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void take_key(struct workspace *workspace, const struct operation *operation,
                      struct wire *results)
 {
@@ -386,12 +414,9 @@ static void take_key(struct workspace *workspace, const struct operation *operat
     copy->here_from = operation->flag ? workspace->shipments_count : 0;
     copy->state = is_there && effects.size == 0 ? COPY_THERE : COPY_HERE;
     (void)kv_delete(kv, copy->key, hash); /* its name alone */
-    uint64_t before = kv_stats(kv)->keys;
     if (effects.size > 0 &&
-        (!effects_apply(kv, effects, version) || kv_stats(kv)->keys != before + 1 ||
-         kv_peek(kv, copy->key, hash) == NULL)) {
+        (!are_of_key(effects, copy->key) || !effects_apply(kv, effects, version))) {
         wire_fail(results);
-        kv_clear(kv);
     }
 }
 
@@ -525,6 +550,7 @@ static bool run(struct workspace *workspace, struct txn_request *request)
         .arena = &txns->arena,
     };
     effects_reset(&txns->effects, ctx.keyspace);
+    txns->effects.fills_versions = request->answers_versions;
     txns->effects.remote = &workspace->remote;
     txns->effects.writer = push_writer(ctx.keyspace->push, staged->conn, /* origin= */ 0, 0);
     io_standby_lend(&txns->shard->standby);
@@ -565,6 +591,7 @@ static bool keep_effects(struct workspace *workspace, const struct txn_request *
     io_standby_take_back(&workspace->txns->shard->standby);
     if (fits) {
         buffer_append_slice(&workspace->messages, buffer_slice(&messages));
+        buffer_append_slice(&workspace->versions, buffer_slice(&effects->versions));
     }
     buffer_free(&messages);
     return fits;

@@ -24,6 +24,7 @@ struct removals {
     uint64_t count;                     /* so far; number n stands at n % REMOVALS_MAX, from 1 on */
     uint64_t forgotten[PARTITIONS_MAX]; /* keys written up to this entry may be gone unnoted */
     uint64_t written[PARTITIONS_MAX];   /* the last entry that has written any key */
+    uint64_t removed[PARTITIONS_MAX];   /* likewise, that may have removed one */
     uint64_t newest[BUCKETS];           /* its number; 0: none */
     struct removal ring[REMOVALS_MAX];
 };
@@ -60,6 +61,10 @@ static void on_change(void *context, const struct key_change *change)
     if (UNLIKELY(*forgotten == UNKNOWN) && change->kind != CHANGE_REPLACED) {
         *forgotten = change->version - 1;
     }
+    uint64_t *removed = &removals->removed[change->partition];
+    if (change->kind != CHANGE_WRITTEN || UNLIKELY(*removed == UNKNOWN)) {
+        *removed = change->kind == CHANGE_REPLACED ? UNKNOWN : change->version;
+    }
     switch (change->kind) {
     case CHANGE_WRITTEN:
         removals->written[change->partition] = change->version;
@@ -87,7 +92,7 @@ void removals_begin(struct keyspace *keyspace)
     }
     struct removals *removals = mem_zalloc(sizeof(*removals));
     for (uint32_t i = 0; i < keyspace->count; i++) {
-        removals->forgotten[i] = keyspace_applied(keyspace, i);
+        removals->forgotten[i] = removals->removed[i] = keyspace_applied(keyspace, i);
     }
     removals->listener = (struct change_listener){ .on_change = on_change, .context = removals };
     changes_listen(&keyspace->changes, &removals->listener);
@@ -113,6 +118,13 @@ bool removals_since(struct keyspace *keyspace, uint32_t partition, uint64_t hash
         number = removal->older == 0 ? 0 : number - removal->older;
     }
     return false;
+}
+
+bool removals_after(struct keyspace *keyspace, uint32_t partition, uint64_t index)
+{
+    removals_begin(keyspace);
+    uint64_t removed = keyspace->removals->removed[partition];
+    return (removed == UNKNOWN ? keyspace_applied(keyspace, partition) : removed) > index;
 }
 
 void removals_free(struct keyspace *keyspace)

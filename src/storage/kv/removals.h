@@ -15,4 +15,6 @@
 void removals_begin(struct keyspace *keyspace);
 /* False: no key with this hash that was written behind `index` has left the partition. */
 bool removals_since(struct keyspace *keyspace, uint32_t partition, uint64_t hash, uint64_t index);
+/* False: no entry behind `index` has removed any key of the partition. */
+bool removals_after(struct keyspace *keyspace, uint32_t partition, uint64_t index);
 void removals_free(struct keyspace *keyspace);
