@@ -1,10 +1,11 @@
 #!/usr/bin/python3
 """What requests cost whose keys lie in several groups, on five nodes.
 
-usage: bench/span_bench.py [--slices N] [--old PROGRAM] [transfer] [mget] [bullmq]
+usage: bench/span_bench.py [--slices N] [--old PROGRAM] [transfer] [mget] [ordered] [bullmq]
 
 transfer  the latency of a transaction over two groups, beside a SET
 mget      processor time of an MGET of ten keys, beside five nodes of the program --old
+ordered   processor time of GET and SET at pipeline 16 with ordered-pipelines, beside without
 bullmq    jobs a second with default settings, beside three nodes; it needs `tools/deps.sh test`
 
 Servers share core 0, the load has core 1; slices alternate, and go to each node in turn.
@@ -25,7 +26,8 @@ from group_bench import say
 
 ROUNDS = 200
 KEYS = 20_000
-MGETS = 6000
+MGETS = 12_000
+PIPELINED = 16_000
 
 
 @contextlib.contextmanager
@@ -70,6 +72,16 @@ def bench_mget(five: list[servers.Server], old: str, slices: int) -> None:
             "us of processor time")
 
 
+def bench_ordered(five: list[servers.Server], slices: int) -> None:
+    def cpu_us(test: str, at: int, is_ordered: bool) -> float:
+        five[at % 5].command("CONFIG", "SET", "ordered-pipelines", "yes" if is_ordered else "no")
+        return servers.load(five[at % 5], test, PIPELINED, 16, servers.KEYS, measured=five)[1]
+    for test in ("set", "get"):
+        say(f"{test.upper()} at pipeline 16, ordered and not",
+            [(cpu_us(test, i, True), cpu_us(test, i, False)) for i in range(slices)],
+            "us of processor time")
+
+
 def bench_bullmq(five: list[servers.Server], slices: int) -> None:
     with cluster_of(3) as three:
         say("BullMQ on five nodes and on three",
@@ -82,7 +94,7 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--slices", type=int, default=5)
     parser.add_argument("--old")
-    parser.add_argument("wanted", nargs="*", default=["transfer", "mget", "bullmq"])
+    parser.add_argument("wanted", nargs="*", default=["transfer", "mget", "ordered", "bullmq"])
     options = parser.parse_args()
     os.sched_setaffinity(0, {int(servers.LOAD_CORE)})
     with cluster_of(5) as five:
@@ -93,6 +105,8 @@ def main() -> None:
             print("MGET of ten keys: skipped without --old")
         elif "mget" in options.wanted:
             bench_mget(five, options.old, options.slices)
+        if "ordered" in options.wanted:
+            bench_ordered(five, options.slices)
         if "bullmq" in options.wanted:
             bench_bullmq(five, options.slices)
 
