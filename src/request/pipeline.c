@@ -178,6 +178,16 @@ COLD static bool refuse_hasty(struct pipeline *pipeline, struct staged *staged, 
     return true;
 }
 
+/* Whether a request that is refused stands in a transaction depends on those that are held. */
+COLD static bool awaits_held(const struct pipeline *pipeline, struct conn *conn)
+{
+    bool may_be_held = pipeline->held_first != NULL && conn_owed(conn) > 0;
+    if (may_be_held) {
+        conn_await_answers(conn);
+    }
+    return may_be_held;
+}
+
 void pipeline_read(struct pipeline *pipeline, struct conn *conn)
 {
     struct staged batch[PIPELINE_BATCH];
@@ -195,7 +205,8 @@ void pipeline_read(struct pipeline *pipeline, struct conn *conn)
                 block_is_for(batch[i].command) && block_may_wait(pipeline->block, &batch[i]);
             if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]) ||
                          push_must_wait(pipeline, &batch[i]) ||
-                         (is_alone && block_must_follow(conn)))) {
+                         (is_alone && block_must_follow(conn)) ||
+                         (pipeline->rates.is_on && awaits_held(pipeline, conn)))) {
                 conn_untake(conn, count - i);
                 count = i;
                 break;
@@ -807,6 +818,7 @@ static void held_run(struct pipeline *pipeline)
         stage(pipeline, &staged);
         bool is_write = late->command != NULL && (late->command->flags & COMMAND_WRITE) != 0;
         if (is_write && conn_has_left(staged.conn, pipeline->shard->now_ms - late->since_ms)) {
+            multi_note_refused(&staged);
             pipeline_note_rejected(pipeline, &staged);
             pipeline_answer_error(pipeline, &staged,
                                   "ERR the client had gone before the write could be carried out");

@@ -39,10 +39,7 @@ static void refuse(struct pipeline *pipeline, struct staged *staged, const char 
 
 void multi_note_refused(const struct staged *staged)
 {
-    struct conn_info *info = conn_info(staged->conn);
-    if (transaction_is_open(info)) {
-        info->transaction->is_broken = true;
-    }
+    transaction_break(conn_info(staged->conn));
 }
 
 /* ── queueing ────────────────────────────────────────────────────────────────────────────────── */

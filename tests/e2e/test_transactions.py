@@ -144,6 +144,29 @@ class Lone(harness.TestCase, Clients):
                         b"MULTI\r\nINCR k\r\nEXEC\r\n")
             self.assertEqual([client.reply() for _ in range(6)], [b"OK"] * 4 + [b"QUEUED", [2]])
 
+    def test_a_skipped_request_aborts_the_transaction_that_it_stands_in_if_that_is_held(
+            self) -> None:
+        def lines(*commands: str) -> bytes:
+            return b"".join(b"{]\n" if command == "bad" else b'{"command":"%s"}\n'
+                            % command.encode() for command in commands)
+        with harness.Server() as server, wire.Client(server.port) as client:
+            for commands, wanted in ((("MULTI", "bad", "INCR a", "EXEC"), b"EXECABORT"),
+                                     (("MULTI", "INCR b", "EXEC", "bad", "MULTI", "INCR b", "EXEC"),
+                                      b'"data":[2]')):
+                client.send(lines("CLIENT PAUSE 50 WRITE", "SET k 1", *commands))
+                answers = [client.file.readline() for _ in range(2 + len(commands))]
+                self.assertIn(wanted, answers[-1])
+            self.assertEqual(server.command("EXISTS", "a"), 0)
+
+    def test_a_rate_limit_cuts_none_in_half_that_is_held(self) -> None:
+        words = [("CLIENT", "PAUSE", 1, "WRITE"), ("SET", "before", 1), ("MULTI",),
+                 *[("INCR", "a")] * 300, ("EXEC",), ("DISCARD",)]
+        with harness.Server("--rate-limit-node", "100") as server, \
+                wire.Client(server.port) as client:
+            *_, executed, discarded = client.pipeline(words)
+            self.assertRegex(str(executed), "^-EXECABORT")
+            self.assertRegex(str(discarded), "without MULTI")
+
     def test_a_repetition_may_come_without_its_watch(self) -> None:
         with harness.Server() as server, wire.Client(server.port) as client:
             self.assertEqual(client.call("WATCH", "w"), b"OK")

@@ -294,6 +294,10 @@ void conn_resume(struct conn *conn)
     conn->is_resumable = false;
     conn->is_blocked = false;
     server->stats.paused -= 1;
+    if (UNLIKELY(conn->has_skipped) && conn->owed == 0) {
+        conn->has_skipped = false;
+        transaction_break(&conn->info);
+    }
     conn_steer(conn);
     conn->fresh = (struct slice){ 0 };
     conn->fresh_uncopied = NULL;
@@ -436,7 +440,7 @@ static bool may_parse(struct conn *conn)
         return false; /* their answers come first */
     }
     answer_malformed(conn);
-    return !conn->is_closing;
+    return !conn->is_closing && !conn->has_skipped;
 }
 
 static struct slice unparsed(const struct conn *conn)
@@ -619,13 +623,26 @@ void conn_untake(struct conn *conn, uint32_t count)
 
 /* ── the end of a pass ───────────────────────────────────────────────────────────────────────── */
 
+/* The rest of a transaction must not run without it.  Whether it stands in one is known when the
+ * requests before it have run, which may be held. */
+static void note_skipped(struct conn *conn)
+{
+    if (conn->owed == 0) {
+        transaction_break(&conn->info);
+        return;
+    }
+    conn->has_skipped = true;
+    conn_await_answers(conn);
+    conn_block(conn);
+}
+
 static void answer_malformed(struct conn *conn)
 {
     bool is_fatal = conn->malformed == MALFORMED_STREAM;
     conn->malformed = MALFORMED_NOT;
     conn->server->stats.protocol_errors += 1;
-    if (transaction_is_open(&conn->info)) {
-        conn->info.transaction->is_broken = true; /* or the rest would run without it */
+    if (!is_fatal) {
+        note_skipped(conn);
     }
     conn->in_hand += 1;
     struct reply *reply = conn_reply_begin(conn, conn->malformed_id);

@@ -22,6 +22,13 @@ bool transaction_is_open(const struct conn_info *info)
     return info->transaction != NULL && info->transaction->is_open;
 }
 
+void transaction_break(struct conn_info *info)
+{
+    if (transaction_is_open(info)) {
+        info->transaction->is_broken = true;
+    }
+}
+
 bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_t count,
                      const struct slice *words)
 {

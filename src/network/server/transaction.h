@@ -33,6 +33,8 @@ struct transaction {
 struct transaction *transaction_of(struct conn_info *info);
 /* True between MULTI and EXEC or DISCARD. */
 bool transaction_is_open(const struct conn_info *info);
+/* If one is open: a request of it does not run, so none will. */
+void transaction_break(struct conn_info *info);
 /* Adds words to one of the two buffers; false, and nothing is added, when they are too many. */
 MUST_USE bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_t count,
                               const struct slice *words);
