@@ -42,6 +42,10 @@ static const char *call_trouble(const struct command *command, uint32_t argc,
     if (!is_oversized(command, argc, argv)) {
         return NULL;
     }
+    if (command->id == COMMAND_ID_publish || command->id == COMMAND_ID_spublish) {
+        return "ERR a message exceeds maximum allowed size (8 MiB): store it under a key, and "
+               "publish the key's name (nothing was published)";
+    }
     bool is_script = (command->flags & COMMAND_SCRIPT) != 0;
     /* An entry of a stream is one element.  Others tell their arguments to other nodes. */
     bool may_be = (command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&

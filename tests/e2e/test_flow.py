@@ -127,7 +127,8 @@ class LargeRequests:
                 client.send(wire.encode("SET", "large", b"y" * size) + wire.encode("GET", "small"))
                 self.assertEqual(client.reply(), b"OK")
                 self.assertRegex(str(client.reply()), "^-ERR the request was skipped: an argument "
-                                 "has at most 8388608 bytes, a request 1073741824$")
+                                 r"has at most 8388608 bytes \(proto-max-bulk-len\), "
+                                 "a request 1073741824$")
                 self.assertEqual(client.reply(), b"1")
             self.assertEqual(client.call("STRLEN", "large"), limit)
             replies = client.pipeline([("MULTI",), ("SET", "large", largest + b"x"),
@@ -147,6 +148,7 @@ class LargeRequests:
                             ("EXEC", 3, "SET", "k", "v", 3, "RPUSH", "k", long),
                             ("EVAL", "return redis.call('SADD', 'k', ARGV[1])", 0, long)):
                 self.assertRegex(str(client.call(*refused)), "^-ERR .*8 MiB")
+            self.assertRegex(str(client.call("PUBLISH", "c", long)), "publish the key's name")
             self.assertEqual(client.call("EXISTS", "k"), 0)
             self.assertEqual(client.call("MSET", *words), b"OK")
             self.assertEqual(client.call("EXISTS", *words[::2]), 12)

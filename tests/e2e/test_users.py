@@ -146,6 +146,7 @@ class WaysIn(harness.TestCase):
         self.check_denied({**self.single_ways("inside"), **self.transaction_ways("inside")}, [
             (name, "in:{l}", word, "{l}*") for name in ("SORT", "SORT_RO") for word in ("BY", "GET")
         ] + [("SORT", "in:{l}", "STORE", "{l}out")])
+        self.assertRegex(inside.command("SORT", "in:{l}", "BY", "{l}*"), "^NOPERM .* this 'sort' ")
         readout = next(line for line in self.lines if line[0].upper() == "READOUT")
         self.assertRegex(inside.command(*readout), "^NOPERM")
         self.assertRegex(inside.command("SYNC"), "^NOPERM .* all keys")

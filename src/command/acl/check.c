@@ -156,7 +156,7 @@ static uint32_t selector_check(const struct acl_table *table, const struct acl_s
     }
     if (UNLIKELY(reads_other_keys(call)) && !may_read_all(selector)) {
         *out = (struct acl_denial){ .reason = ACL_DENIED_OTHER_KEYS,
-                                    .object = slice_from(command->full_name) };
+                                    .object = slice_from(named->full_name) };
         return count;
     }
     return UINT32_MAX;

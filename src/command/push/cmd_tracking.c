@@ -31,7 +31,14 @@ static bool refuse(struct command_ctx *ctx, const char *message)
 
 /* ── CLIENT TRACKING ─────────────────────────────────────────────────────────────────────────── */
 
-static const char too_many_prefixes[] = "ERR too many prefixes, or one that is longer than a key";
+static bool refuse_prefixes(struct command_ctx *ctx)
+{
+    reply_errorf(ctx->reply,
+                 "ERR too many prefixes (a client has at most %d), or one that is longer than a "
+                 "key: use fewer and shorter ones",
+                 TRACKING_PREFIXES_MAX);
+    return false;
+}
 
 static bool redirect_parse(struct command_ctx *ctx, uint32_t at, struct tracking_options *out)
 {
@@ -63,7 +70,7 @@ static bool options_parse(struct command_ctx *ctx, struct tracking_options *out)
         } else if (has_value && admin_word(ctx, i, "prefix")) {
             if (out->prefixes_count == TRACKING_PREFIXES_MAX ||
                 ctx->argv[++i].size > KEY_BYTES_MAX) {
-                return refuse(ctx, too_many_prefixes);
+                return refuse_prefixes(ctx);
             }
             out->prefixes[out->prefixes_count++] = ctx->argv[i];
         } else if (admin_word(ctx, i, "bcast")) {
@@ -128,7 +135,7 @@ static bool prefixes_fit(struct command_ctx *ctx, const struct tracking_options 
     uint32_t before = tracker != NULL ? tracker->counts[TOPIC_PREFIX] : 0;
     if (before + options->prefixes_count > TRACKING_PREFIXES_MAX ||
         ctx->keyspace->push->topics.counts[TOPIC_PREFIX].bytes > SUBSCRIPTIONS_BYTES_MAX) {
-        return options->prefixes_count == 0 || refuse(ctx, too_many_prefixes);
+        return options->prefixes_count == 0 || refuse_prefixes(ctx);
     }
     for (uint32_t i = 0; i < options->prefixes_count; i++) {
         const struct subscription *at = NULL;
