@@ -5,8 +5,9 @@
  * its arguments follow in frames of their own, between other requests.  The leader runs it when it
  * has them all.  Its connection has nothing else under way, so it overtakes nothing that matters.
  *
- * A request does not time out while its group gets on with something large: while such bytes leave,
- * or the leader says that it logs pieces (partition/pieces.h).
+ * A request does not time out while its group gets on with something large: while the leader says
+ * that it takes such bytes, or logs pieces (partition/pieces.h).  Bytes that only leave do not
+ * count: a call that is refused each time would be sent for ever.
  *
  * Order of this file: asking, waiting, being asked.  Read next: forward_wire.h.
  */
@@ -148,7 +149,6 @@ static void part_send(struct forward *forward, struct long_call *call, uint64_t 
         call->offset = 0;
     }
     peers_frame_end(forward->peers, link, size);
-    call->kept->group->progress_ms = forward->now_ms;
     forward_leader_changed(forward, call->kept->group->number); /* its window may open */
 }
 
@@ -228,6 +228,15 @@ bool forward_may_overtake(const struct forward *forward, const struct kept_group
     return false;
 }
 
+static void progress_send(struct forward *forward, uint64_t link, uint32_t number)
+{
+    char *body = peers_frame_begin(forward->peers, link, PEER_FRAME_PROGRESS, sizeof(number));
+    if (body != NULL) {
+        store_u32(body, number);
+        peers_frame_end(forward->peers, link, sizeof(number));
+    }
+}
+
 void forward_progress(struct forward *forward, uint32_t number, uint64_t now_ms)
 {
     struct kept_group *group = forward_group(forward, number);
@@ -238,12 +247,7 @@ void forward_progress(struct forward *forward, uint32_t number, uint64_t now_ms)
     group->next_notice_ms = now_ms + forward->timeout_ms / NOTICES_PER_TIMEOUT;
     forward_leader_changed(forward, number);
     for (uint32_t i = 1; i < forward->links_count; i++) {
-        uint64_t link = forward->links[i]->link;
-        char *body = peers_frame_begin(forward->peers, link, PEER_FRAME_PROGRESS, sizeof(number));
-        if (body != NULL) {
-            store_u32(body, number);
-            peers_frame_end(forward->peers, link, sizeof(number));
-        }
+        progress_send(forward, forward->links[i]->link, number);
     }
 }
 
@@ -270,7 +274,7 @@ struct arrival {
     struct forward_wire_request request;
     struct buffer outline; /* owned; empty once it has run */
     struct spool *spool;   /* a share; its capacity is what will come */
-    uint64_t heard_ms;
+    uint64_t heard_ms, next_notice_ms;
 };
 
 static void arrival_remove(struct forward *forward, struct arrival **at)
@@ -356,6 +360,10 @@ static bool part_take(struct forward *forward, const struct peer_event *event)
     memcpy(bytes->data + bytes->size, event->body.data + PART_HEAD_BYTES, size);
     bytes->size += size;
     arrival->heard_ms = forward->now_ms;
+    if (forward->now_ms >= arrival->next_notice_ms) {
+        arrival->next_notice_ms = forward->now_ms + forward->timeout_ms / NOTICES_PER_TIMEOUT;
+        progress_send(forward, arrival->link, arrival->request.group);
+    }
     if (bytes->size == bytes->capacity) {
         struct forward_wire_call call = forward_wire_outline_fill(buffer_slice(&arrival->outline),
                                                                   arrival->spool, &forward->args);
