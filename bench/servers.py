@@ -28,9 +28,10 @@ GIVEN = set()       # ports
 
 
 def free_port():
-    """Below those that outgoing connections get, which could take it before its server starts."""
+    """Below those that outgoing connections get, which could take it before its server starts.
+    The thousand above it is left to the default cluster ports."""
     while True:
-        port = random.randrange(6000, 12000)
+        port = random.choice((6000, 8000, 10000)) + random.randrange(1000)
         with socket.socket() as s:
             try:
                 s.bind(("127.0.0.1", port))

@@ -39,23 +39,32 @@ LANE_PORTS = 5000
 FIRST_PORT = 12000 + LANE_PORTS * int(os.environ.get("TEST_LANE", "0"))
 
 
-GIVEN = set()
+# A node that is given no cluster port takes its port plus this, also a lone one.  So only the first
+# and third thousand of a lane are given away.
+CLUSTER_PORT_OFFSET = 1000
+PORTS = [FIRST_PORT + block * CLUSTER_PORT_OFFSET + at
+         for block in (0, 2) for at in range(CLUSTER_PORT_OFFSET)]
+GIVEN = []
+
+
+def is_free(port):
+    with socket.socket() as probe:
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+    return True
 
 
 def free_port():
-    """Each only once: nobody listens on it before its node starts, nor while that is down."""
-    if len(GIVEN) > LANE_PORTS // 2:
-        GIVEN.clear()
-    while True:
-        port = random.randrange(FIRST_PORT, FIRST_PORT + LANE_PORTS)
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        if port not in GIVEN:
-            GIVEN.add(port)
+    """Not one that was given lately: nobody listens on it before its node starts, nor while that is
+    down."""
+    for port in random.sample(PORTS, len(PORTS)):
+        if (port not in GIVEN[-len(PORTS) * 3 // 4:] and is_free(port)
+                and is_free(port + CLUSTER_PORT_OFFSET)):
+            GIVEN.append(port)
             return port
+    raise RuntimeError(f"no port is free from {FIRST_PORT} on")
 
 
 def await_true(what, condition, within_s=WAIT_S, despite=(), pause_s=0.01):
