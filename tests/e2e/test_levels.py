@@ -1,7 +1,13 @@
 #!/usr/bin/python3
 """Reads at QUORUM and ALL: the same answers as at STRONG from any node and for any type, in the
 order of a pipeline, without a leader, and an error that names who is missing."""
+import contextlib
 import functools
+import glob
+import os
+import pathlib
+import re
+import signal
 import unittest
 
 import cluster
@@ -163,9 +169,24 @@ def is_all(node, key, value):
     return node.command("GET", key, "ALL") == value
 
 
+@contextlib.contextmanager
+def stopped(node):
+    def has_stopped():
+        states = [pathlib.Path(thread).read_bytes().rpartition(b") ")[2][:1]
+                  for thread in glob.glob(f"/proc/{node.process.pid}/task/*/stat")]
+        return set(states) == {b"T"} or states
+    node.signal(signal.SIGSTOP)
+    try:
+        harness.await_true("all threads have stopped", has_stopped, despite=(OSError,))
+        yield
+    finally:
+        node.signal(signal.SIGCONT)
+
+
 def damage(node, old, new):
-    """Changes bytes in the memory of a process that this test has started, wherever they stand."""
-    found = 0
+    """Changes bytes in the memory of a process that this test has started, wherever they stand.
+    Some of those places are buffers that it uses again, so it stands still while they change."""
+    places = []
     with open(f"/proc/{node.process.pid}/maps", encoding="ascii") as maps, \
             open(f"/proc/{node.process.pid}/mem", "r+b", buffering=0) as memory:
         for line in maps:
@@ -176,17 +197,17 @@ def damage(node, old, new):
             if end - begin > 1 << 30:       # a sanitizer's map of the memory
                 continue
             try:
-                memory.seek(begin)
-                content = memory.read(end - begin)
+                content = os.pread(memory.fileno(), end - begin, begin)
             except OSError:     # the kernel's own
                 continue
-            at = content.find(old)
-            while at >= 0:
-                memory.seek(begin + at)
-                memory.write(new)
-                found += 1
-                at = content.find(old, at + 1)
-    return found
+            places += [begin + found.start() for found in re.finditer(re.escape(old), content)]
+        changed = 0
+        with stopped(node):
+            for place in places:
+                with contextlib.suppress(OSError):      # it has been given back
+                    if os.pread(memory.fileno(), len(old), place) == old:
+                        changed += os.pwrite(memory.fileno(), new, place) > 0
+    return changed
 
 
 def key_to_damage(asked, victim):
