@@ -7,6 +7,7 @@ import itertools
 import json
 import os
 import re
+import signal
 import socket
 import subprocess
 import threading
@@ -714,6 +715,26 @@ class Failing(Case):
             for words in (("PUBLISH", "c", "x"), ("SUBSCRIBE", "c")):
                 self.assertRegex(client.call(*words).args[0], "^-NOQUORUM")
 
+    def test_subscribers_stay_when_the_leader_of_some_groups_dies(self):
+        with cluster.Cluster(5, "--partitions", "16", is_steady=True) as nodes:
+            subscribers = [self.subscriber(node, "c") for node in nodes.nodes[:4]]
+            client = self.connect(nodes[0])
+            for batch in range(3):
+                numbers = range(200 * batch, 200 * batch + 200)
+                client.send(b"".join(wire.encode("EXEC", 3, "RPUSH", number % 20, number,
+                                                 3, "PUBLISH", "c", number) for number in numbers))
+                for number in numbers:
+                    client.reply()
+                    if number == 200:
+                        nodes[4].kill()
+            lists = [client.call("LRANGE", key, 0, -1) for key in range(20)]
+            self.assertGreaterEqual(sum(map(len, lists)), 400)
+            self.assertEqual(client.call("PUBLISH", "c", "end"), 4)
+            for subscriber in subscribers:
+                got = list(iter(lambda one=subscriber: one.messages(1)[0], b"end"))
+                self.assertEqual([[one for one in got if int(one) % 20 == key]
+                                  for key in range(20)], lists)
+
     def test_a_late_node_keeps_the_order_and_one_that_has_missed_a_message_disconnects(self):
         with cluster.Cluster(3, "--chaos", "yes", is_steady=True, is_sharded=False) as nodes:
             leader = nodes.leader_of("k")
@@ -738,6 +759,24 @@ class Failing(Case):
                 publisher.call("PUBLISH", "c", 5)
                 third.call(*later)
                 self.assert_closed(missing)
+
+    def test_a_late_node_keeps_the_order_between_groups(self):
+        """It finds the messages of each leader on a link of their own."""
+        with cluster.Calm(5, "--partitions", "16", "--notify-keyspace-events", "E$g") as nodes:
+            late = nodes[4]
+            keys = [b"k%d" % at for at in range(24) if nodes.leader_of(f"k{at}") is not late]
+            subscribers = [self.subscriber(node, "c", "__keyevent@0__:set", "__keyevent@0__:del")
+                           for node in nodes.nodes]
+            self.connect(late, resp=3).call("CLIENT", "TRACKING", "on")
+            client, wanted = self.connect(nodes[0]), []
+            late.signal(signal.SIGSTOP)
+            for one, other in itertools.pairwise(keys):
+                client.call("MSET", one, 1, other, 1)
+                client.call("EXEC", 2, "DEL", other, 3, "PUBLISH", "c", b"gone")
+                wanted += [one, other, other, b"gone"]
+            late.signal(signal.SIGCONT)
+            for subscriber in subscribers:
+                self.assertEqual(subscriber.messages(len(wanted)), wanted)
 
     def test_a_node_that_takes_a_snapshot_is_told_what_it_has_skipped(self):
         with cluster.Cluster(3, "--chaos", "yes", "--partitions", "16", is_steady=True) as nodes:

@@ -438,6 +438,7 @@ static bool listener_item(struct relay *relay, struct relay_node *node,
         node->to.is_open = true;
         node->to.opened = relay->round;
         node->id = numbers[1];
+        node->told_heard = relay->commits.heard_count;
         if (node->missed.teller != 0) {
             send_missed(relay, node, node, node->missed.teller, node->missed.round);
             node->missed.teller = 0;
@@ -656,10 +657,9 @@ void relay_flush(struct relay *relay)
     follow_links(relay);
     send_counts(relay);
     loop_back(relay);
+    relay_release(relay); /* first: what is only held is not missing */
     bool is_behind = commits_step(relay);
-    for (struct relay_node *node = relay->nodes; node < relay->nodes + relay->nodes_count; node++) {
-        relay_release(relay, node);
-    }
+    relay_release(relay);
     relay->is_waiting = is_behind || relay->waking_until_ms != 0 || relay->commits.is_behind ||
                         relay->state != RELAY_READY || relay->nodes[RELAY_SELF].held.size > 0;
     for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {

@@ -9,7 +9,8 @@
  *               it.  It stays behind the messages of the commits that its node has heard of
  *   a commit    is delivered by each node that holds the partition, at apply.  Each holder also
  *               sends it to the other nodes, which deliver the first copy.  Who misses one, as when
- *               groups move, asks for it (relay_commits.c)
+ *               groups move, asks for it.  Of several groups each one's leader sends it to all,
+ *               behind the commits that it has heard of (relay_commits.c)
  *
  * A broken link alone disconnects nobody, since its other end may be dead.  A node that lives and
  * publishes meanwhile says so: by way of the others, before the PUBLISH is answered, and before all

@@ -12,6 +12,11 @@
  * They answer from the backlog of what they have applied.  Only if none can are its subscribers
  * disconnected.
  *
+ * Chains of several groups have no order by themselves.  So there a node takes a link from the
+ * leader, who first names the commits that it has heard of (AFTER).  Every leader hears of a commit
+ * when its writer does: a whole commit before it applies a write that follows.  The other holders
+ * step in only when the leader's link does not come.
+ *
  * Order: taking, saying, the backlog, what is applied here, what is missing.
  */
 #include "request/push/relay_internal.h"
@@ -36,7 +41,7 @@ void commits_init(struct relay_commits *commits, uint32_t partitions)
     positions_init(&commits->wanted, partitions);
     positions_init(&commits->last, partitions);
     commits->groups = mem_zalloc(2 * (size_t)partitions * sizeof(commits->groups[0]));
-    commits->recent = mem_alloc(2 * (size_t)partitions * sizeof(commits->recent[0]));
+    list_init(&commits->heard);
 }
 
 void commits_deinit(struct relay_commits *commits)
@@ -46,7 +51,6 @@ void commits_deinit(struct relay_commits *commits)
     positions_deinit(&commits->last);
     buffer_free(&commits->backlog);
     mem_free(commits->groups);
-    mem_free(commits->recent);
 }
 
 struct relay_group *commits_group(const struct relay *relay, uint32_t group)
@@ -73,11 +77,16 @@ bool commits_have_come(struct relay *relay, uint32_t group, uint64_t position)
 static void note_committed(struct relay *relay, uint32_t group, uint64_t position)
 {
     struct relay_group *of = commits_group(relay, group);
-    if (position > of->committed && !of->is_recent) {
-        of->is_recent = true;
-        relay->commits.recent[relay->commits.recent_count++] = group;
+    if (position <= of->committed) {
+        return;
     }
-    of->committed = position > of->committed ? position : of->committed;
+    if (of->heard != 0) {
+        list_remove(&of->in_heard);
+    }
+    list_push(&relay->commits.heard, &of->in_heard);
+    of->heard = ++relay->commits.heard_count;
+    of->number = group;
+    of->committed = position;
 }
 
 void commits_take(struct relay *relay, const struct relay_item *item)
@@ -97,25 +106,75 @@ void commits_take(struct relay *relay, const struct relay_item *item)
     }
 }
 
+/* As with one group, caching clients know of a change before its messages come. */
+bool commits_take_led(struct relay *relay, const struct relay_item *item)
+{
+    uint32_t group = (uint32_t)item->numbers[0];
+    struct relay_group *of = commits_group(relay, group);
+    uint64_t lowest = positions_lowest(&relay->commits.delivered, group);
+    bool is_early = item->bytes.size > 0 && of->applied < item->numbers[1] &&
+                    relay->push->topics.counts[TOPIC_TRACKING].subscriptions > 0 &&
+                    relay_will_apply(relay, group);
+    if (is_early && !of->is_unled && lowest < item->numbers[1]) {
+        return false;
+    }
+    of->is_unled = item->numbers[2] > lowest || (is_early && of->is_unled);
+    commits_take(relay, item);
+    return true;
+}
+
 /* ── saying ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* Another node gets only the messages that it has subscribers for. */
-static void say(struct relay *relay, struct relay_node *node, struct relay_item item)
+void commits_send_afters(struct relay *relay, struct relay_node *node, uint32_t except)
+{
+    struct list *head = &relay->commits.heard;
+    for (struct list *at = head->previous; at != head; at = at->previous) {
+        const struct relay_group *of = OWNER_OF(at, struct relay_group, in_heard);
+        if (of->heard <= node->told_heard) {
+            break;
+        }
+        if (of->number != except) {
+            relay_send(
+                relay, &node->to,
+                &(struct relay_item){ RELAY_AFTER, .numbers = { of->number, of->committed } });
+        }
+    }
+    node->told_heard = relay->commits.heard_count;
+}
+
+/* Those that the node has subscribers for. */
+static struct slice messages_for(struct relay *relay, const struct relay_node *node,
+                                 struct slice messages)
 {
     uint32_t place = (uint32_t)(node - relay->nodes);
-    if (place == RELAY_SELF) {
-        commits_take(relay, &item);
-        return;
-    }
     struct buffer *wanted = relay_scratch(&relay->scratch);
-    for (struct event event; event_next(&item.bytes, &event);) {
+    for (struct event event; event_next(&messages, &event);) {
         struct audience audience = push_audience(relay->push, &event);
-        if (node_set_has(&audience.nodes, place)) {
+        if (place == RELAY_SELF ? audience.is_here : node_set_has(&audience.nodes, place)) {
             event_append(wanted, &event);
         }
     }
-    item.bytes = buffer_slice(wanted);
-    relay_send(relay, &node->to, &item);
+    return buffer_slice(wanted);
+}
+
+static void say(struct relay *relay, struct relay_node *node, struct relay_item item)
+{
+    if (node == &relay->nodes[RELAY_SELF]) {
+        commits_take(relay, &item);
+    } else {
+        item.bytes = messages_for(relay, node, item.bytes);
+        relay_send(relay, &node->to, &item);
+    }
+}
+
+static void say_as_leader(struct relay *relay, struct relay_node *node, struct relay_item entry)
+{
+    entry.type = RELAY_LED;
+    entry.bytes = messages_for(relay, node, entry.bytes);
+    if (entry.bytes.size > 0) {
+        commits_send_afters(relay, node, /* except= */ (uint32_t)entry.numbers[0]);
+    }
+    relay_send(relay, &node->to, &entry);
 }
 
 static uint64_t end_of(uint64_t index)
@@ -237,24 +296,34 @@ void commits_answer(struct relay *relay, struct relay_node *node, uint32_t group
 
 /* ── what is applied here ────────────────────────────────────────────────────────────────────── */
 
-/* Voters apply it themselves, and need only word of it, before the writer is answered. */
+static bool has_several_groups(const struct relay *relay)
+{
+    return consensus_whole(relay->shard->consensus) == NULL;
+}
+
+/* Every node gets the link or word of it, before the writer is answered. */
 static void chain_add(struct relay *relay, const struct replica *replica,
                       const struct relay_item *item)
 {
-    positions_raise(&relay->commits.last, (uint32_t)item->numbers[0], item->numbers[1]);
+    uint32_t group = (uint32_t)item->numbers[0];
+    struct relay_item word = { RELAY_COMMITTED, .numbers = { group, item->numbers[1] } };
+    bool is_led = item->type == RELAY_ENTRY && has_several_groups(relay);
+    bool leads = item->type == RELAY_ENTRY && replica_is_leader(replica);
+    positions_raise(&relay->commits.last, group, item->numbers[1]);
     backlog_add(&relay->commits.backlog, item);
-    commits_take(relay, item);
-    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+    for (uint32_t i = 0; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
-        if (relay_feeds(relay, replica, node)) {
+        bool is_fed = i != RELAY_SELF && relay_feeds(relay, replica, node);
+        if (is_led && leads && node->to.is_open) {
+            say_as_leader(relay, node, *item);
+        } else if (is_fed && !is_led) {
             say(relay, node, *item);
-        } else if (node->to.is_open && replica_is_leader(replica) && item->type == RELAY_ENTRY) {
-            struct relay_item word = { RELAY_COMMITTED,
-                                       .numbers = { item->numbers[0], item->numbers[1] } };
+        } else if (is_fed || (leads && i != RELAY_SELF && node->to.is_open)) {
             relay_send(relay, &node->to, &word);
-            consensus_hurry(relay->shard->consensus);
         }
     }
+    commits_take(relay, is_led && (leads || !commits_group(relay, group)->is_unled) ? &word : item);
+    relay->is_due |= is_led;
 }
 
 void commits_applied(struct relay *relay, const struct replica *replica, uint64_t position,
@@ -322,6 +391,12 @@ static bool catch_up(struct relay *relay, const struct replica *replica, uint64_
 {
     struct relay_group *of = commits_group(relay, replica->group);
     uint64_t from = missing_from(&relay->commits, replica);
+    if (has_several_groups(relay) && !of->is_unled && from != UINT64_MAX) {
+        of->stuck_ms = from + 1 == of->stuck_before ? of->stuck_ms + passed_ms : 0;
+        of->stuck_before = from + 1;
+        of->is_unled = of->stuck_ms >= RELAY_LEADER_MS;
+        return true;
+    }
     if (from != UINT64_MAX) {
         commits_answer(relay, &relay->nodes[RELAY_SELF], replica->group, from);
         from = missing_from(&relay->commits, replica);

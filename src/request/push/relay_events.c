@@ -13,24 +13,9 @@ static bool is_message(const struct event *event)
 
 /* ── PUBLISH ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Whatever is published from now on follows the commits that this node has heard of. */
-static void send_afters(struct relay *relay)
-{
-    for (; relay->commits.recent_count > 0; relay->commits.recent_count--) {
-        uint32_t group = relay->commits.recent[relay->commits.recent_count - 1];
-        struct relay_group *of = commits_group(relay, group);
-        struct relay_item item = { RELAY_AFTER, .numbers = { group, of->committed } };
-        of->is_recent = false;
-        for (uint32_t i = 0; i < relay->nodes_count; i++) {
-            if (relay->nodes[i].to.is_open) {
-                relay_send(relay, &relay->nodes[i].to, &item);
-            }
-        }
-    }
-}
-
 /* Returns the audience, whose `nodes` are those that it was sent to. */
-static struct audience send_event(struct relay *relay, const struct event *event)
+static struct audience send_event(struct relay *relay, const struct event *event,
+                                  bool follows_commits)
 {
     struct audience audience = push_audience(relay->push, event);
     if (audience.is_here) {
@@ -42,18 +27,20 @@ static struct audience send_event(struct relay *relay, const struct event *event
     event_append(relay_scratch(&relay->scratch), event);
     struct relay_item item = { RELAY_EVENTS, .bytes = buffer_slice(&relay->scratch) };
     NODE_SET_EACH (i, &audience.nodes) {
-        if (relay->nodes[i].to.is_open) {
-            relay_send(relay, &relay->nodes[i].to, &item);
-        } else {
+        if (!relay->nodes[i].to.is_open) {
             node_set_remove(&audience.nodes, i);
+            continue;
         }
+        if (follows_commits) {
+            commits_send_afters(relay, &relay->nodes[i], /* except= */ UINT32_MAX);
+        }
+        relay_send(relay, &relay->nodes[i].to, &item);
     }
     return audience;
 }
 
 void relay_publish(struct relay *relay, const struct event *event, const struct asker *asker)
 {
-    send_afters(relay);
     bool is_missed = false;
     for (uint32_t i = 0; i < relay->nodes_count; i++) {
         if (relay_lacks_listener(&relay->nodes[i])) {
@@ -61,7 +48,7 @@ void relay_publish(struct relay *relay, const struct event *event, const struct 
             is_missed = true;
         }
     }
-    struct audience audience = send_event(relay, event);
+    struct audience audience = send_event(relay, event, /* follows_commits= */ true);
     struct relay_waiter waiter = {
         .asker = *asker, .round = relay->round, .nodes = audience.nodes, .count = audience.count
     };
@@ -76,7 +63,7 @@ void relay_publish(struct relay *relay, const struct event *event, const struct 
 
 void relay_on_soon(struct push_router *router, const struct event *event)
 {
-    (void)send_event(OWNER_OF(router, struct relay, router), event);
+    (void)send_event(OWNER_OF(router, struct relay, router), event, /* follows_commits= */ false);
 }
 
 bool relay_send_to(struct push_router *router, uint64_t id, const struct event *event)
@@ -195,15 +182,20 @@ void relay_on_skipped(struct push_router *router, uint32_t partition)
 
 /* ── what comes in ───────────────────────────────────────────────────────────────────────────── */
 
+bool relay_will_apply(const struct relay *relay, uint32_t group)
+{
+    const struct replica *replica = consensus_group(relay->shard->consensus, group);
+    return replica != NULL && !replica->is_fetching && replica_is_whole(replica) &&
+           (roles_of(replica, &relay->nodes[RELAY_SELF]) & (RAFT_VOTER | RAFT_LEARNER)) != 0;
+}
+
 /* The first copy counts, unless this node is going to apply the entry. */
 static void receive_changes(struct relay *relay, const struct relay_item *item)
 {
     uint32_t group = (uint32_t)item->numbers[0];
     uint64_t position = item->numbers[1];
-    const struct replica *replica = consensus_group(relay->shard->consensus, group);
     struct relay_group *of = commits_group(relay, group);
-    if (replica != NULL && !replica->is_fetching && replica_is_whole(replica) &&
-        (roles_of(replica, &relay->nodes[RELAY_SELF]) & (RAFT_VOTER | RAFT_LEARNER)) != 0) {
+    if (relay_will_apply(relay, group)) {
         return;
     }
     if (item->numbers[2] > of->changed) {
@@ -240,13 +232,16 @@ static bool missed_has_arrived(const struct relay *relay, const struct relay_nod
     return true;
 }
 
-/* An EVENTS, AFTER, MISSED or SYNC whose turn has come; false: it has to wait. */
+/* An EVENTS, LED, AFTER, MISSED or SYNC whose turn has come; false: it has to wait. */
 static bool take_in_order(struct relay *relay, struct relay_node *node,
                           const struct relay_item *item)
 {
     const uint64_t *numbers = item->numbers;
     if (item->type == RELAY_AFTER) {
         return commits_have_come(relay, (uint32_t)numbers[0], numbers[1]);
+    }
+    if (item->type == RELAY_LED) {
+        return commits_take_led(relay, item);
     }
     if (item->type == RELAY_EVENTS) {
         push_deliver_all(relay->push, item->bytes);
@@ -286,17 +281,20 @@ bool relay_receive(struct relay *relay, struct relay_node *node, const struct re
     } else if (node->held.size > 0 || !take_in_order(relay, node, item)) {
         node->held_ms = node->held.size > 0 ? node->held_ms : relay_now_ms(relay);
         relay_item_append(&node->held, item);
+        if (type == RELAY_LED) { /* word of it counts at once */
+            commits_take(relay,
+                         &(struct relay_item){ RELAY_COMMITTED,
+                                               .numbers = { item->numbers[0], item->numbers[1] } });
+        }
     }
     return true;
 }
 
 /* ── what is held ────────────────────────────────────────────────────────────────────────────── */
 
-void relay_release(struct relay *relay, struct relay_node *node)
+/* True: it has got on. */
+static bool release_node(struct relay *relay, struct relay_node *node)
 {
-    if (LIKELY(node->held.size == 0)) {
-        return;
-    }
     bool is_over =
         node->held.size > RELAY_BYTES_MAX || relay_now_ms(relay) >= node->held_ms + RELAY_BEHIND_MS;
     struct slice left = buffer_slice(&node->held);
@@ -311,15 +309,30 @@ void relay_release(struct relay *relay, struct relay_node *node)
         }
         if (item.type == RELAY_AFTER) {
             relay_disconnect(relay, "this node has fallen behind");
+        } else if (item.type == RELAY_LED) {
+            commits_take(relay, &item);
         } else {
             node->passed_to = (struct node_set){ 0 };
             (void)take_in_order(relay, node, &item);
         }
     }
+    bool has_got_on = left.size < node->held.size;
     if (left.size == 0) {
         buffer_free(&node->held);
-    } else if (left.size < node->held.size) {
+    } else if (has_got_on) {
         buffer_consume(&node->held, node->held.size - left.size);
         node->held_ms = relay_now_ms(relay);
+    }
+    return has_got_on;
+}
+
+/* One node's messages may be what another's wait for. */
+void relay_release(struct relay *relay)
+{
+    for (bool has_got_on = true; has_got_on;) {
+        has_got_on = false;
+        for (uint32_t i = 0; i < relay->nodes_count; i++) {
+            has_got_on |= relay->nodes[i].held.size > 0 && release_node(relay, &relay->nodes[i]);
+        }
     }
 }

@@ -38,6 +38,7 @@ struct relay_node {
         uint64_t teller, round; /* teller 0: there is none */
     } missed;                   /* the MISSED that its next link begins with */
     bool is_quiet;              /* in a large cluster: it reports that it has no subscribers */
+    uint64_t told_heard;        /* commits.heard_count, as of the last AFTERs that it got */
     uint64_t told_round;        /* in which the others were last told that it misses something */
 };
 
@@ -49,7 +50,10 @@ struct relay_group {
     uint64_t changed;   /* the last whose CHANGES have come */
     uint64_t doubtful;  /* up to here CHANGES may have been left out by who sent the next */
     uint64_t stuck_before, stuck_ms; /* the position that is waited for, and how long */
-    bool is_recent;                  /* in commits.recent */
+    struct list in_heard;
+    uint64_t heard;  /* commits.heard_count when `committed` last rose; 0: never */
+    uint32_t number; /* set then */
+    bool is_unled;   /* its leader's messages do not all come: any holder's will do */
 };
 
 struct relay_commits {
@@ -58,8 +62,8 @@ struct relay_commits {
     struct positions last;      /* link of the chain that this node makes by applying */
     struct buffer backlog;      /* of that chain: ENTRYs and QUIETs, each followed by u32 size */
     struct relay_group *groups; /* owned, by group_row */
-    uint32_t *recent;           /* owned: the groups whose `committed` no AFTER has named yet */
-    uint32_t recent_count;
+    struct list heard;          /* groups, by their `heard` */
+    uint64_t heard_count;
     uint64_t looked_ms;
     bool is_behind, has_skipped;
 };
@@ -145,7 +149,9 @@ bool relay_feeds(struct relay *relay, const struct replica *replica, struct rela
 MUST_USE bool relay_receive(struct relay *relay, struct relay_node *node,
                             const struct relay_item *item);
 /* Goes on with what is held, as far as entries have been delivered. */
-void relay_release(struct relay *relay, struct relay_node *node);
+void relay_release(struct relay *relay);
+/* Whether this node gets the group's entries by its log. */
+bool relay_will_apply(const struct relay *relay, uint32_t group);
 
 /* ── relay_commits.c ─────────────────────────────────────────────────────────────────────────── */
 
@@ -158,6 +164,11 @@ void commits_applied(struct relay *relay, const struct replica *replica, uint64_
 void commits_skipped(struct relay *relay, const struct replica *replica, uint64_t index);
 /* An ENTRY, QUIET or COMMITTED. */
 void commits_take(struct relay *relay, const struct relay_item *item);
+/* A LED whose turn has come; false: it has to wait. */
+bool commits_take_led(struct relay *relay, const struct relay_item *item);
+/* What the node is sent from now on follows the commits that this one has heard of.  `except`: a
+ * group that is left out, or UINT32_MAX. */
+void commits_send_afters(struct relay *relay, struct relay_node *node, uint32_t except);
 /* Whether all up to the position have been delivered.  If not, they are seen to. */
 bool commits_have_come(struct relay *relay, uint32_t group, uint64_t position);
 /* The first items for a node that begins to listen; those for one that asks. */

@@ -36,6 +36,7 @@ enum relay_type {
     RELAY_MISSED = 9,    /* node, teller, its round: the one has missed a message of the other */
     RELAY_CHANGES = 11,  /* group, position, since: the keys that an entry has changed.  The sender
                             has left out no entry behind `since` */
+    RELAY_LED = 12, /* an ENTRY from the leader of one of several groups: it waits behind AFTERs */
 };
 
 struct relay_item {
