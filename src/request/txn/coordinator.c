@@ -205,7 +205,7 @@ static void succeed(struct batch *batch)
     fill_versions(batch->workspace, &first_of(batch)->answer);
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = first_of(batch);
-        if (request->next == NULL || request->next->batch != batch) {
+        if (batch->phase != PHASE_BY_KEY && (request->next == NULL || request->next->batch != batch)) {
             note_seen(batch, request);
         }
         request_end(batch->txns, request, /* is_done= */ !request->has_failed);
