@@ -19,12 +19,14 @@
 #include "network/server/transaction.h"
 #include "request/txn/txn.h"
 
-/* A transaction would not say what it says of versions. */
+/* Over copies it would not say what it says of versions, or of how a key is stored and used. */
 static bool may_share(const struct staged *staged)
 {
-    return conn_info(staged->conn)->protocol != PROTOCOL_JSON &&
-           staged->command->id != COMMAND_ID_setv && staged->command->id != COMMAND_ID_getv &&
-           staged->command->id != COMMAND_ID_watch && staged->command->id != COMMAND_ID_readout;
+    const struct command *command = staged->command;
+    return conn_info(staged->conn)->protocol != PROTOCOL_JSON && command->parent == NULL &&
+           command->id != COMMAND_ID_object && command->id != COMMAND_ID_memory &&
+           command->id != COMMAND_ID_setv && command->id != COMMAND_ID_getv &&
+           command->id != COMMAND_ID_watch && command->id != COMMAND_ID_readout;
 }
 
 bool span_must_wait(const struct staged *staged)

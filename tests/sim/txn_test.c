@@ -100,6 +100,13 @@ static void delay(const struct scene *scene, const struct machine *from, const s
     sim_net_clog(scene->nodes.world, from->node, to->node, 100 * (uint64_t)MS);
 }
 
+static void damage(const struct machine *machine, const char *key)
+{
+    struct shard *shard = &machine->minidb->shard;
+    shard->groups[keyspace_partition(&shard->keyspace, slice_from(key))].is_damaged = true;
+    shard->damaged_count++;
+}
+
 static void await_holder(const struct scene *scene, const struct machine *machine,
                          enum holder_state state)
 {
@@ -287,11 +294,9 @@ TEST(a_repetition_gets_the_first_answer_though_it_would_fail_now)
 TEST(a_damaged_home_does_not_know_what_it_has_decided)
 {
     struct scene scene = scene_new(29);
-    struct shard *shard = &scene.home->minidb->shard;
     (void)request(&scene, scene.coordinator, transfer, 0);
     await_holder(&scene, scene.part, HOLDER_PREPARED);
-    shard->groups[keyspace_partition(&shard->keyspace, slice_from(scene.h))].is_damaged = true;
-    shard->damaged_count++;
+    damage(scene.home, scene.h);
     CHECK(begins(heard(scene.coordinator, 20), "-UNKNOWN"));
     several_free(&scene.nodes);
 }
@@ -429,6 +434,9 @@ TEST(what_has_not_just_changed_is_read_in_one_round)
                      "*3\r\n$1\r\n0\r\n$-1\r\n$1\r\n0\r\n"));
         CHECK(begins(request(&scene, scene.coordinator, both_reads[1], 100), "*2\r\n$1\r\n0"));
         CHECK_EQ(stats_of(&scene)->rounds - rounds, 2);
+        const char *info = request(&scene, scene.coordinator, "INFO stats", 100);
+        CHECK(strstr(info, "keyspace_hits:7\r") != NULL &&
+              strstr(info, "keyspace_misses:2\r") != NULL);
         several_free(&scene.nodes);
     }
 }
@@ -677,19 +685,59 @@ TEST(a_pipeline_keeps_its_order_and_shares_commits)
     several_free(&scene.nodes);
 }
 
-TEST(a_request_that_fails_does_not_take_the_others_of_its_batch_along)
+TEST(requests_that_fail_do_not_take_the_others_of_their_batch_along)
 {
     struct scene scene = scene_new(54);
-    struct shard *shard = &scene.part->minidb->shard;
-    shard->groups[keyspace_partition(&shard->keyspace, slice_from(scene.p))].is_damaged = true;
-    shard->damaged_count++;
-    (void)request(
-        &scene, scene.coordinator,
-        "EXEC 2 INCR %h 2 INCR {a}\r\nEXEC 2 INCR %h 2 INCR %p\r\nEXEC 2 INCR %h 2 INCR {a}", 0);
+    char other[16], line[200];
+    key_find(scene.witness, scene.coordinator, other);
+    damage(scene.part, scene.p);
+    damage(scene.witness, other);
+    (void)snprintf(line, sizeof(line),
+                   "EXEC 2 INCR %%h 2 INCR {a}\r\nEXEC 2 INCR %%h 2 INCR %%p\r\n"
+                   "EXEC 2 INCR %%h 2 INCR %s\r\nEXEC 2 INCR %%h 2 INCR {a}",
+                   other);
+    uint64_t repeats = stats_of(&scene)->repeats;
+    (void)request(&scene, scene.coordinator, line, 0);
     const char *answer = heard(scene.coordinator, 20);
     CHECK(begins(answer, "*2\r\n:1\r\n:1\r\n-CLUSTERDOWN"));
     CHECK(strstr(answer, "\r\n*2\r\n:2\r\n:2\r\n") != NULL);
-    CHECK_EQ(stats_of(&scene)->failures, 1);
+    CHECK_EQ(stats_of(&scene)->failures, 2);
+    CHECK_EQ(stats_of(&scene)->repeats - repeats, 1);
+    several_free(&scene.nodes);
+}
+
+static struct scene scene_ordered(uint64_t seed)
+{
+    struct scene scene = scene_new(seed);
+    CHECK(
+        begins(request(&scene, scene.coordinator, "CONFIG SET ordered-pipelines yes", 100), "+OK"));
+    return scene;
+}
+
+TEST(a_node_without_memory_refuses_only_writes_of_its_own_keys)
+{
+    struct scene scene = scene_ordered(57);
+    for (uint32_t i = 0; !replica_of(scene.part, scene.h)->is_vacant; i++) {
+        (void)snprintf(scene.h, sizeof(scene.h), "other%u", i);
+    }
+    CHECK(begins(request(&scene, scene.part, "CONFIG SET maxmemory 1", 100), "+OK"));
+    wait_ms(&scene.nodes, 1000);
+    (void)request(&scene, scene.coordinator, "GET %p\r\nINCR %h\r\nGET %p\r\nINCR %h\r\nINCR %p",
+                  0);
+    CHECK(begins(heard(scene.coordinator, 200), "$1\r\n0\r\n:1\r\n$1\r\n0\r\n:2\r\n-OOM"));
+    several_free(&scene.nodes);
+}
+
+TEST(an_ordered_pipeline_waits_for_its_turn_however_long_that_takes)
+{
+    struct scene scene = scene_ordered(58);
+    (void)request(&scene, scene.coordinator,
+                  "WAIT 9 6000\r\nOBJECT IDLETIME %h\r\nOBJECT IDLETIME %p\r\nINCR %h\r\nINCR %p",
+                  0);
+    const char *answer = heard(scene.coordinator, 7000);
+    CHECK(strstr(answer, ":0\r\n") == NULL && strstr(answer, "\r\n:1\r\n:1\r\n") != NULL);
+    (void)request(&scene, scene.coordinator, "WAIT 9 6000\r\nINCR %h\r\nINCR %p", 0);
+    CHECK(strstr(heard(scene.coordinator, 7000), "\r\n:2\r\n:2\r\n") != NULL);
     several_free(&scene.nodes);
 }
 
@@ -724,9 +772,7 @@ TEST(with_ordered_pipelines_nobody_sees_a_later_write_first)
 
 TEST(an_ordered_pipeline_shares_commits)
 {
-    struct scene scene = scene_new(56);
-    CHECK(
-        begins(request(&scene, scene.coordinator, "CONFIG SET ordered-pipelines yes", 100), "+OK"));
+    struct scene scene = scene_ordered(56);
     uint64_t rounds = stats_of(&scene)->rounds;
     (void)request(&scene, scene.coordinator,
                   "INCR %h\r\nGET %h\r\nINCR %p\r\nGET %p\r\nINCR %h\r\nLPUSH %p x\r\nINCR %p", 0);

@@ -9,6 +9,7 @@
  */
 #include "request/txn/coordinator.h"
 
+#include "base/event_classes.h"
 #include "base/mutant.h"
 #include "base/text.h"
 #include "io/io.h"
@@ -40,7 +41,8 @@ bool by_key_fits(const struct batch *batch)
             return false;
         }
     }
-    return goes_by_key(command) && batch->bytes <= TXN_STEP_BYTES / 2;
+    bool tells_misses = (batch->txns->shard->keyspace.event_classes & CLASS_MISS) != 0;
+    return goes_by_key(command) && !tells_misses && batch->bytes <= TXN_STEP_BYTES / 2;
 }
 
 static struct part *part_for(struct workspace *workspace, uint32_t partition,
@@ -96,13 +98,15 @@ void by_key_plan(struct workspace *workspace)
     }
 }
 
-/* Into the answer, or the sum.  False: it is no such reply. */
-static bool take_reply(struct txn_request *request, struct slice resp, int64_t *sum)
+/* Counts it, and adds an element to the answer.  False: it is no such reply. */
+static bool take_reply(struct txn_request *request, struct slice resp)
 {
     size_t head = strlen(one_element);
+    bool is_miss =
+        slice_equal(resp, slice_from(":0\r\n")) || slice_equal(resp, slice_from("*1\r\n_\r\n"));
+    *(is_miss ? &request->delta.misses : &request->delta.hits) += 1;
     if ((request->routed.staged.command->flags & COMMAND_BY_KEY) == 0) {
-        *sum += slice_equal(resp, slice_from(":1\r\n"));
-        return resp.size == strlen(":1\r\n") && resp.data[0] == ':';
+        return is_miss || slice_equal(resp, slice_from(":1\r\n"));
     }
     if (resp.size <= head || memcmp(resp.data, one_element, head) != 0 ||
         reply_value_size(resp) != resp.size) {
@@ -126,7 +130,7 @@ static bool answer(struct txns *txns, struct txn_request *request)
     const struct staged *staged = &request->routed.staged;
     bool is_array = (staged->command->flags & COMMAND_BY_KEY) != 0;
     bool is_whole = true;
-    int64_t sum = 0;
+    request->delta = (struct command_stats_delta){ 0 };
     request->answer.size = 0;
     if (is_array) {
         put_head(&request->answer, '*', staged->argc - 1);
@@ -134,13 +138,13 @@ static bool answer(struct txns *txns, struct txn_request *request)
     for (uint32_t i = 1; i < staged->argc; i++) {
         struct key_asked place = request->places[i];
         uint64_t applied = wire_number(&place.part->said);
-        is_whole &= take_reply(request, wire_text(&place.part->said), &sum);
+        is_whole &= take_reply(request, wire_text(&place.part->said));
         if (applied > 0) {
             known_note(txns, place.partition, applied);
         }
     }
     if (!is_array) {
-        put_head(&request->answer, ':', (uint64_t)sum);
+        put_head(&request->answer, ':', request->delta.hits);
     }
     return is_whole;
 }
@@ -192,13 +196,15 @@ static bool may_read(const struct shard *shard, const struct job *job, uint32_t 
             MUTANT(MUT_OTHERS_UNCONFIRMED));
 }
 
-static bool is_unchanged(struct participant *participant, const struct asked *asked)
+static bool is_unchanged(struct participant *participant, const struct command *command,
+                         const struct asked *asked)
 {
     struct shard *shard = participant->shard;
     struct key_place place = asked->place;
     const struct kv *kv = shard->keyspace.partitions[place.partition];
     const struct kv_entry *entry = kv_peek(kv, asked->key, place.hash);
-    bool is_long = entry != NULL && kv_entry_type(entry) == KV_STRING &&
+    bool is_long = (command->flags & COMMAND_BY_KEY) != 0 && entry != NULL &&
+                   kv_entry_type(entry) == KV_STRING &&
                    participant->results.size + kv_entry_value_size(entry) > TXN_STEP_BYTES;
     return !is_long && !key_is_newer(shard, place.partition, entry, asked->index) &&
            (!kv_is_due(kv, asked->key, place.hash, shard->now_ms) || MUTANT(MUT_DUE_CONFIRMED)) &&
@@ -212,11 +218,14 @@ static void run_key(struct participant *participant, const struct job *job,
     struct shard *shard = participant->shard;
     bool is_ours = may_read(shard, job, asked->place.partition);
     participant->scratch.size = 0;
-    if (is_ours && asked->key.size <= KEY_FORM_BYTES_MAX && is_unchanged(participant, asked)) {
+    if (is_ours && asked->key.size <= KEY_FORM_BYTES_MAX &&
+        is_unchanged(participant, command, asked)) {
         struct slice argv[] = { slice_from(command->name), asked->key };
         struct reply reply;
         reply_begin_kept(&reply, &participant->scratch);
-        shard_run_read(shard, command, ARRAY_COUNT(argv), argv, asked->place, &reply);
+        shard_run_read_as_of(shard, command, ARRAY_COUNT(argv), argv, asked->place,
+                             (struct read_moment){ .now_ms = shard->now_ms }, /* stats= */ NULL,
+                             &reply);
         reply_end(&reply);
     }
     uint64_t applied = is_ours ? shard_applied(shard, asked->place.partition) : 0;

@@ -205,7 +205,8 @@ static void succeed(struct batch *batch)
     fill_versions(batch->workspace, &first_of(batch)->answer);
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = first_of(batch);
-        if (batch->phase != PHASE_BY_KEY && (request->next == NULL || request->next->batch != batch)) {
+        if (batch->phase != PHASE_BY_KEY &&
+            (request->next == NULL || request->next->batch != batch)) {
             note_seen(batch, request);
         }
         request_end(batch->txns, request, /* is_done= */ !request->has_failed);
@@ -225,11 +226,11 @@ static void fail_with(struct txns *txns, struct txn_request *request, struct sli
 
 static void abort_end(struct batch *batch)
 {
-    bool must_widen = batch->workspace->must_widen;
+    bool must_dissolve = batch->workspace->must_widen || batch->must_part;
     attempt_end(batch);
     if (batch->failure.size == 0) {
         batch->txns->stats.repeats++;
-        (must_widen ? lanes_dissolve : batch_attempt)(batch);
+        (must_dissolve ? lanes_dissolve : batch_attempt)(batch);
         return;
     }
     while (!list_is_empty(&batch->requests)) {
@@ -273,27 +274,32 @@ static void stop_with(struct txn_request *request, struct slice resp)
     buffer_append_slice(&request->answer, resp);
 }
 
+/* Returns how many requests it has stopped. */
+static uint32_t stop_those_of(struct batch *batch, const struct part *part, struct slice resp)
+{
+    uint32_t stopped = 0;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (!request->is_stopped && declares_key_in(request, part)) {
+            stop_with(request, resp);
+            stopped++;
+        }
+    }
+    return stopped;
+}
+
 /* batch->failure goes to the requests that it is about, and the others get another attempt.  part
  * NULL: it is about the one that runs. */
 static void abort_some(struct batch *batch, const struct part *part)
 {
     struct txn_request *guessed =
         batch->running != NULL || part == NULL ? batch->running : part->user;
-    uint32_t stopped = 0, left = 0;
-    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
-        if (!request->is_stopped && declares_key_in(request, part)) {
-            stop_with(request, buffer_slice(&batch->failure));
-            stopped++;
-        }
-        left += !request->is_stopped;
-    }
+    uint32_t stopped = stop_those_of(batch, part, buffer_slice(&batch->failure));
     if (stopped == 0 && guessed != NULL && !guessed->is_stopped) {
         stop_with(guessed, buffer_slice(&batch->failure));
         stopped++;
-        left--;
     }
-    if (stopped > 0 && left > 0 && !MUTANT(MUT_ONE_FAILS_ALL)) {
+    if (stopped > 0 && stopped < batch->count && !MUTANT(MUT_ONE_FAILS_ALL)) {
         batch->failure.size = 0;
     }
     abort_attempt(batch);
@@ -586,8 +592,9 @@ static bool gives_up(struct batch *batch)
     const struct workspace *workspace = batch->workspace;
     bool is_slow = batch->txns->shard->timer_ms - batch->attempt_ms > ATTEMPT_MS_MAX;
     bool needs_locks = !batch->has_locks && workspace->messages.size > 0;
-    if (workspace->error == NULL && !is_slow && !needs_locks && !workspace->must_widen &&
-        !workspace->must_fetch && !workspace->must_repeat) {
+    batch->must_part = workspace->remote.is_full && batch->count > 1;
+    if (workspace->error == NULL && !is_slow && !needs_locks && !batch->must_part &&
+        !workspace->must_widen && !workspace->must_fetch && !workspace->must_repeat) {
         return false;
     }
     if (workspace->must_widen) {
@@ -645,14 +652,34 @@ static void lose(struct batch *batch)
     abort_attempt(batch);
 }
 
+static bool says(struct slice resp, const char *error)
+{
+    return resp.size == strlen(error) + 3 && resp.data[0] == '-' &&
+           memcmp(resp.data + 1, error, resp.size - 3) == 0;
+}
+
+/* When several partitions have no majority, they all say so at about the same time. */
+static void on_late_reply(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct slice resp = buffer_slice(&part->resp);
+    if (resp.size > 0 && resp.data[0] == '-' && !says(resp, consensus_not_done) &&
+        !says(resp, pipeline_disk_full) && batch->failure.size == 0) {
+        (void)stop_those_of(batch, part, resp);
+    }
+    if (batch->awaited == 0) {
+        abort_end(batch);
+    }
+}
+
 static void on_error(struct part *part)
 {
     struct batch *batch = part->batch;
     struct slice resp = buffer_slice(&part->resp);
     bool is_error = resp.size > 0 && resp.data[0] == '-';
     bool is_doubt = is_error && resp.size > 8 && memcmp(resp.data, "-UNKNOWN", 8) == 0;
-    if (is_error && resp.size == strlen(consensus_not_done) + 3 &&
-        memcmp(resp.data + 1, consensus_not_done, resp.size - 3) == 0) {
+    batch->must_part = says(resp, pipeline_disk_full) && batch->count > 1;
+    if (says(resp, consensus_not_done) || batch->must_part) {
         lose(batch);
         return;
     }
@@ -770,9 +797,7 @@ void part_on_reply(struct part *part)
     struct step_reply reply;
     batch->awaited--;
     if (batch->phase == PHASE_ABORT) {
-        if (batch->awaited == 0) {
-            abort_end(batch);
-        }
+        on_late_reply(part);
         return;
     }
     if (batch->phase == PHASE_COMMIT) {

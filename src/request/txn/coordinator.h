@@ -129,6 +129,7 @@ struct batch {
     uint64_t pass;               /* in which it was formed (lanes.c) */
     bool has_locks, needs_locks; /* this attempt; the next */
     bool is_wide;                /* it looks at partitions as a whole */
+    bool must_part;              /* there is no room for what some of its requests write */
     bool fetches_all;            /* no call is sent away */
     uint64_t stamp;
     uint32_t attempts;

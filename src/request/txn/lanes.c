@@ -182,9 +182,11 @@ static void count_done(struct txns *txns, const struct txn_request *request)
     uint64_t took_ns = shard->now_sampled_ns - request->arrived_ns;
     uint32_t groups = shard->consensus->count - 1;
     groups = request->groups < groups ? request->groups : groups;
-    *(request->routed.is_write ? &txns->stats.writes : &txns->stats.reads) += 1;
-    txns->stats.groups += groups;
-    txns->stats.time_us += took_ns / 1000;
+    if (request->spans || !request->keeps_order) {
+        *(request->routed.is_write ? &txns->stats.writes : &txns->stats.reads) += 1;
+        txns->stats.groups += groups;
+        txns->stats.time_us += took_ns / 1000;
+    }
     shard->delta.hits += request->delta.hits;
     shard->delta.misses += request->delta.misses;
     meter_spanning(shard->meter, staged->command, staged->argv, staged->argc, staged->conn,
@@ -194,14 +196,19 @@ static void count_done(struct txns *txns, const struct txn_request *request)
     }
 }
 
+static void lane_moves(const struct txns *txns, const struct txn_request *request)
+{
+    if (request->next != NULL) {
+        request->next->since_ms = txns->shard->timer_ms;
+    }
+}
+
 void request_end(struct txns *txns, struct txn_request *request, bool is_done)
 {
     const struct staged *staged = &request->routed.staged;
     if (is_done) {
         count_done(txns, request);
-    }
-    if (is_done && request->next != NULL) { /* its lane moves */
-        request->next->since_ms = txns->shard->timer_ms;
+        lane_moves(txns, request);
     }
     txns->stats.failures += !is_done && request->answer.data[0] == '-';
     request_leave(txns, request);
@@ -339,6 +346,7 @@ void lanes_dissolve(struct batch *batch)
             OWNER_OF(batch->requests.previous, struct txn_request, in_list);
         claims_set(txns, request, NULL);
         request->batch = NULL;
+        request->is_alone |= batch->must_part;
         request->since_ms = txns->shard->timer_ms;
         list_remove(&request->in_list);
         list_push(txns->waiting.next, &request->in_list);
@@ -394,10 +402,14 @@ void lanes_launch(struct txns *txns)
             continue;
         }
         request->spans |= has_lost_its_group(txns, request);
+        if (request->awaits_answers) { /* that is no time which it has waited for keys */
+            request->since_ms = txns->shard->timer_ms;
+        }
         request->awaits_answers = request->previous == NULL &&
                                   (request->spans || request->keeps_order) && !is_its_turn(request);
         txns->awaits_answers |= request->awaits_answers;
         if (!request->awaits_answers && goes_to_its_group(request)) {
+            lane_moves(txns, request);
             request_leave(txns, request);
             route_one(txns->pipeline, &request->routed);
             request_free(request);

@@ -62,6 +62,9 @@ static uint64_t cost_of(const struct kv_entry *entry)
 bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry *entry,
                   uint64_t index)
 {
+    if (UNLIKELY(index > shard_applied(shard, partition))) { /* RECOVER has taken it back */
+        return true;
+    }
     return entry != NULL ? kv_entry_version(entry) > index && !MUTANT(MUT_NEWER_CONFIRMED)
                          : removals_after(&shard->keyspace, partition, index) &&
                                !MUTANT(MUT_REMOVED_CONFIRMED);
