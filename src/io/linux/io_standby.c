@@ -25,11 +25,11 @@ struct io_standby_thread {
     struct io_thread *thread;
 };
 
-static void sleep_a_period(struct io_standby_thread *thread)
+static void sleep_periods(struct io_standby_thread *thread, uint32_t periods)
 {
     struct timespec until = { 0 };
     (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    int64_t ns = until.tv_nsec + (int64_t)thread->period_ms * NS_PER_MS;
+    int64_t ns = until.tv_nsec + (int64_t)periods * thread->period_ms * NS_PER_MS;
     until.tv_sec += ns / NS_PER_S;
     until.tv_nsec = ns % NS_PER_S;
     (void)pthread_cond_timedwait(&thread->ends, &thread->mutex, &until);
@@ -40,11 +40,13 @@ static void watch(void *argument)
     struct io_standby_thread *thread = argument;
     struct io_standby *standby = thread->standby;
     (void)pthread_mutex_lock(&thread->mutex);
+    bool has_moved = true;
     while (!thread->is_ending) {
         unsigned before = atomic_load(&standby->iterations);
         unsigned expected = IO_STANDBY_NOBODY;
-        sleep_a_period(thread);
-        if (atomic_load(&standby->iterations) == before &&
+        sleep_periods(thread, has_moved ? 2 : 1);
+        has_moved = atomic_load(&standby->iterations) != before;
+        if (!has_moved &&
             atomic_compare_exchange_strong(&standby->holder, &expected, IO_STANDBY_THREAD)) {
             thread->run(thread->context);
             atomic_store(&standby->holder, IO_STANDBY_NOBODY);

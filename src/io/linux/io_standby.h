@@ -2,8 +2,8 @@
  * io_standby.h — a thread that stands in for the loop while a command keeps it away.
  *
  * Everything belongs to the loop's thread.  But a command touches only data and its reply, so while
- * one runs the loop lends out the rest: sockets, links, the io.  When an iteration has lasted for a
- * whole period, the standby calls its function once a period, and the loop cannot come back
+ * one runs the loop lends out the rest: sockets, links, the io.  When an iteration has lasted for
+ * two to four periods, the standby calls its function once a period, and the loop cannot come back
  * meanwhile.  A process that is stopped, or hangs anywhere else, calls nothing.
  *
  * Read next: replication/timing.h.
