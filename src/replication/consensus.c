@@ -311,11 +311,8 @@ static void window_take(struct consensus *consensus, struct replica *replica,
         bytes = encode_own(consensus, replica, entry, &size);
     } else {
         const struct slice *sent = entry->bytes;
-        struct entry decoded;
-        bool is_entry = entry_decode(*sent, &decoded);
-        ASSERT(is_entry);
-        size = (uint32_t)sent->size;
-        bytes = mem_alloc(size);
+        size = (uint32_t)sent->size; /* raft_wire_read has decoded it */
+        bytes = replica_window_reserve(replica, size);
         memcpy(bytes, sent->data, size);
     }
     replica_window_append(replica, bytes, size, /* queued= */ false);
@@ -840,7 +837,7 @@ char *consensus_propose_begin(struct consensus *consensus, struct replica *repli
     entry->term = replica->term;
     entry->time_ms = consensus->wall_ms;
     *out_result = RAFT_OK;
-    char *bytes = mem_alloc(header + body_max);
+    char *bytes = replica_window_reserve(replica, header + body_max);
     entry_header_write(entry, bytes);
     return bytes + header;
 }

@@ -9,6 +9,15 @@
 #include "replication/raft_wire.h"
 #include "storage/wal/entry.h"
 
+/* Short entries of a wide group lie one behind the other: hundreds come and go at a time, and are
+ * read in their order.  A chunk goes with the last of them. */
+enum { CHUNK_BYTES = 14 << 10, CHUNKED_BYTES_MAX = 1 << 10 };
+
+struct window_chunk {
+    uint32_t shares;
+    uint32_t used; /* from its beginning */
+};
+
 enum {
     LOG_CAPACITY_FIRST = 64, /* slots of 16 bytes; doubled when entries come faster than they go */
     WINDOW_FIRST = 32,
@@ -101,12 +110,20 @@ static bool boot_entries(struct replica *replica, const struct slice *entries, u
     return outcome == RAFT_BOOT_OK || outcome == RAFT_BOOT_COVERED || outcome == RAFT_BOOT_CONFLICT;
 }
 
+static void chunk_drop(struct window_chunk *chunk)
+{
+    if (chunk != NULL && --chunk->shares == 0) {
+        mem_free(chunk);
+    }
+}
+
 void replica_free(struct replica *replica)
 {
     if (replica == NULL) {
         return;
     }
     replica_window_reset(replica, replica->window_last + 1);
+    chunk_drop(replica->chunk);
     pending_queue_deinit(&replica->pending);
     pending_queue_deinit(&replica->reads);
     mem_free(replica->window);
@@ -152,6 +169,31 @@ static void end_note(struct replica *replica, struct slice bytes)
     }
 }
 
+char *replica_window_reserve(struct replica *replica, size_t size_max)
+{
+    if (replica->width <= 1 || size_max > CHUNKED_BYTES_MAX) {
+        return mem_alloc(size_max);
+    }
+    if (replica->chunk == NULL || replica->chunk->used + size_max >= CHUNK_BYTES) {
+        chunk_drop(replica->chunk);
+        replica->chunk = mem_alloc(CHUNK_BYTES);
+        *replica->chunk = (struct window_chunk){ 1, sizeof(struct window_chunk) };
+    }
+    return (char *)replica->chunk + replica->chunk->used;
+}
+
+/* Returns window_entry.chunk_at.  A chunk is never full, so nothing else begins at `used`. */
+static uint32_t chunk_take(struct window_chunk *chunk, const char *bytes, uint32_t size)
+{
+    if (chunk == NULL || bytes != (char *)chunk + chunk->used) {
+        return 0;
+    }
+    chunk->shares++;
+    chunk->used += size;
+    ASSERT(chunk->used < CHUNK_BYTES);
+    return chunk->used - size;
+}
+
 void replica_window_append(struct replica *replica, char *bytes, uint32_t size, bool queued)
 {
     if (replica->window_last + 1 - replica->window_first == replica->window_capacity) {
@@ -159,7 +201,8 @@ void replica_window_append(struct replica *replica, char *bytes, uint32_t size, 
     }
     ASSERT(queued || !replica_has_queued(replica));
     replica->window_last += 1;
-    *replica_window_slot(replica, replica->window_last) = (struct window_entry){ bytes, size, 0 };
+    *replica_window_slot(replica, replica->window_last) =
+        (struct window_entry){ bytes, size, chunk_take(replica->chunk, bytes, size), 0 };
     replica->window_bytes += size;
     if (size > ENTRY_KIND_AT && UNLIKELY(bytes[ENTRY_KIND_AT] == ENTRY_END)) {
         end_note(replica, slice_make(bytes, size));
@@ -173,7 +216,11 @@ static void window_drop(struct replica *replica, uint64_t index)
 {
     struct window_entry *slot = replica_window_slot(replica, index);
     replica->window_bytes -= slot->size;
-    mem_free(slot->bytes);
+    if (slot->chunk_at != 0) {
+        chunk_drop((struct window_chunk *)(void *)(slot->bytes - slot->chunk_at));
+    } else {
+        mem_free(slot->bytes);
+    }
     *slot = (struct window_entry){ 0 };
 }
 

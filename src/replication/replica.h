@@ -21,8 +21,9 @@
 
 /* An entry's encoded bytes. */
 struct window_entry {
-    char *bytes; /* owned */
+    char *bytes; /* owned, or a part of a chunk */
     uint32_t size;
+    uint32_t chunk_at; /* so far behind the beginning of its chunk; 0: it lies in none */
     uint64_t sequence; /* of its record in the AOF; 0: not appended yet */
 };
 
@@ -50,7 +51,8 @@ struct replica {
     uint32_t window_capacity;
     uint64_t window_first, window_last; /* empty: window_last == window_first - 1 */
     uint64_t window_bytes;
-    uint64_t queued_first; /* first index not yet given to raft; window_last + 1: none */
+    struct window_chunk *chunk; /* a share of the one that is being filled; may be NULL */
+    uint64_t queued_first;      /* first index not yet given to raft; window_last + 1: none */
 
     uint64_t applied, applied_term;
     uint64_t applied_ms;    /* the time of that entry */
@@ -123,8 +125,10 @@ static inline void replica_prefetch(const struct replica *replica)
 
 /* The encoded bytes of an entry in the window. */
 struct slice replica_bytes(const struct replica *replica, uint64_t index);
-/* Appends at window_last + 1 and takes ownership of the bytes (mem_alloc'd).  The entry is queued
- * when `queued`: raft does not have it yet. */
+/* Memory for the entry that is appended next, of at most this size. */
+char *replica_window_reserve(struct replica *replica, size_t size_max);
+/* Appends at window_last + 1 and takes ownership of the bytes (reserved, or mem_alloc'd).  The
+ * entry is queued when `queued`: raft does not have it yet. */
 void replica_window_append(struct replica *replica, char *bytes, uint32_t size, bool queued);
 /* Where an index has its place, whether or not it is in the window. */
 static inline struct window_entry *replica_window_slot(const struct replica *replica,

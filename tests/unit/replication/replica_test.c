@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "cluster/raft/confchange.h"
+#include "sharding/group_number.h"
 #include "storage/wal/entry.h"
 #include "test.h"
 
@@ -87,7 +88,9 @@ static void model_append(struct replica *replica, struct model *model, struct pr
     uint32_t size = 1 + (uint32_t)prng_below(prng, 200);
     uint8_t fill = (uint8_t)prng_next(prng);
     bool queued = model->queued_first <= model->last || prng_chance(prng, 1, 2);
-    char *bytes = mem_alloc(size);
+    uint32_t room = size + (uint32_t)prng_below(prng, 1200);
+    char *bytes = prng_chance(prng, 1, 8) ? mem_alloc(room) : replica_window_reserve(replica, room);
+    memset(bytes, ~fill, room);
     memset(bytes, fill, size);
     replica_window_append(replica, bytes, size, queued);
     model->last++;
@@ -139,7 +142,8 @@ TEST(window_is_an_array)
         struct raft_options options = options_make();
         struct replica_boot boot = { .base = { .config = config_make() } };
         boot.base.index = boot.base.term = prng_below(&prng, 2) * 9;
-        struct replica *replica = replica_new(3, &options, &boot, 1000, NULL, 0);
+        options.group = seed % 2 == 0 ? 3 : group_number(0, 16); /* a wide one has chunks */
+        struct replica *replica = replica_new(options.group, &options, &boot, 1000, NULL, 0);
         *model = (struct model){ .first = boot.base.index + 1,
                                  .last = boot.base.index,
                                  .queued_first = boot.base.index + 1 };
