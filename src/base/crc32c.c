@@ -3,12 +3,15 @@
  *
  * On x86 the features were read at program start, so choosing costs one load and one predicted
  * branch.  On arm64 the build chooses: ARMv8.1 demands the instructions, and ARMv8.0 seldom lacks
- * them.
+ * them.  What is long is folded first (crc_fold.h).
  */
 #include "base/crc32c.h"
 
 #include "base/compiler.h"
+#include "base/crc_fold.h"
 #include "base/endian.h"
+
+enum { LONG_BYTES = 1024 }; /* from here on folding is quicker than the instruction alone */
 
 uint32_t crc32c_portable(uint32_t crc, const void *data, size_t size)
 {
@@ -49,7 +52,7 @@ __attribute__((target("sse4.2"))) static uint32_t crc_hardware(uint32_t crc, con
     return ~narrow;
 }
 
-uint32_t crc32c(uint32_t crc, const void *data, size_t size)
+static inline uint32_t crc_unfolded(uint32_t crc, const void *data, size_t size)
 {
     if (LIKELY(__builtin_cpu_supports("sse4.2"))) {
         return crc_hardware(crc, data, size);
@@ -61,7 +64,7 @@ uint32_t crc32c(uint32_t crc, const void *data, size_t size)
 
 #include <arm_acle.h>
 
-uint32_t crc32c(uint32_t crc, const void *data, size_t size)
+static inline uint32_t crc_unfolded(uint32_t crc, const void *data, size_t size)
 {
     const uint8_t *at = data;
     crc = ~crc;
@@ -76,9 +79,28 @@ uint32_t crc32c(uint32_t crc, const void *data, size_t size)
 
 #else
 
-uint32_t crc32c(uint32_t crc, const void *data, size_t size)
+static inline uint32_t crc_unfolded(uint32_t crc, const void *data, size_t size)
 {
     return crc32c_portable(crc, data, size);
 }
 
 #endif
+
+__attribute__((noinline)) static uint32_t crc_long(uint32_t crc, const char *data, size_t size)
+{
+    static const struct crc_powers powers = {
+        .far = { 0x1c19243b00000000, 0x75bba45b00000000 },
+        .near = { 0x3743f7bd00000000, 0x3171d43000000000 },
+    };
+    char folded[CRC_FOLDED_BYTES];
+    size_t done = crc_fold(&powers, ~crc, data, size, folded);
+    if (done > 0) {
+        crc = crc_unfolded(UINT32_MAX, folded, sizeof(folded));
+    }
+    return crc_unfolded(crc, data + done, size - done);
+}
+
+uint32_t crc32c(uint32_t crc, const void *data, size_t size)
+{
+    return LIKELY(size < LONG_BYTES) ? crc_unfolded(crc, data, size) : crc_long(crc, data, size);
+}

@@ -1,5 +1,5 @@
 /*
- * crc32c.h — CRC-32C (Castagnoli), by the SSE4.2 instruction where there is one.
+ * crc32c.h — CRC-32C (Castagnoli), by the processor's instructions where it has them.
  */
 #pragma once
 

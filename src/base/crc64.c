@@ -1,9 +1,10 @@
 /*
- * crc64.c — four bits at a time for payloads; for what is large eight bytes at a time, with tables
- * that are worth making then.
+ * crc64.c — folded by the processor where it can (crc_fold.h).  Else four bits at a time for
+ * payloads; for what is large eight bytes at a time, with tables that are worth making then.
  */
 #include "base/crc64.h"
 
+#include "base/crc_fold.h"
 #include "base/endian.h"
 
 enum { LARGE_BYTES = 64 << 10 };
@@ -48,10 +49,24 @@ static uint64_t add_words(uint64_t crc, const char *at, size_t words)
     return crc;
 }
 
-uint64_t crc64(uint64_t crc, const void *data, size_t size)
+uint64_t crc64_portable(uint64_t crc, const void *data, size_t size)
 {
     const char *at = data;
     size_t words = size < LARGE_BYTES ? 0 : size / 8;
     crc = words > 0 ? add_words(crc, at, words) : crc;
     return add_bytes(crc, at + 8 * words, size - 8 * words);
+}
+
+uint64_t crc64(uint64_t crc, const void *data, size_t size)
+{
+    static const struct crc_powers powers = {
+        .far = { 0xaf86efb16d9ab4fb, 0xf49784a634f014e4 },
+        .near = { 0xd9d7be7d505da32c, 0x381d0015c96f4444 },
+    };
+    char folded[CRC_FOLDED_BYTES];
+    size_t done = crc_fold(&powers, crc, data, size, folded);
+    if (done == 0) {
+        return crc64_portable(crc, data, size);
+    }
+    return add_bytes(add_bytes(0, folded, sizeof(folded)), (const char *)data + done, size - done);
 }
