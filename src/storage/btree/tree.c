@@ -135,7 +135,8 @@ static bool way_to_key(struct tree_walk *way, const struct tree *tree, uint64_t 
         uint32_t at = tree_inner_find(inner, order, key, &end_order);
         way_add(way, node, at);
         if (node->level == 1) {
-            guess = tree_branch_fetch(&inner->branches[at], /* level= */ 0, order, end_order);
+            guess = tree_branch_guess(&inner->branches[at], /* level= */ 0, order, end_order);
+            tree_node_fetch(inner->branches[at].node, /* level= */ 0, guess);
         }
         node = inner->branches[at].node;
     }
@@ -474,9 +475,7 @@ static bool replace_in_place(const struct tree_walk *way, const struct tree_item
 {
     uint32_t last = way->depth - 1;
     struct tree_leaf *leaf = (struct tree_leaf *)(uintptr_t)way->nodes[last];
-    return tree_leaf_item_size(leaf, way->at[last]) ==
-               item->key.size + item->value.size + TREE_SEAL_BYTES &&
-           way_is_own(way) && tree_leaf_change(leaf, way->at[last], 1, item);
+    return way_is_own(way) && tree_leaf_replace(leaf, way->at[last], way->offset, item);
 }
 
 bool tree_put(struct tree_heap *heap, struct tree *tree, const struct tree_item *item)

@@ -7,7 +7,6 @@
 #include "storage/btree/tree_inner.h"
 
 #include "base/assert.h"
-#include "base/prefetch.h"
 #include "base/seal.h"
 #include "storage/btree/tree_leaf.h"
 #include "storage/kv/kv_entry.h"
@@ -83,24 +82,6 @@ bool tree_branch_restore_order(const struct tree_branch *branch)
     ((struct tree_branch *)(uintptr_t)branch)->order = order;
     seals_restored += 1;
     return true;
-}
-
-uint32_t tree_branch_fetch(const struct tree_branch *branch, unsigned level, uint64_t order,
-                           uint64_t end_order)
-{
-    uint32_t guess = 0;
-    if (level == 0) {
-        const struct tree_leaf *leaf = tree_leaf_of(branch->node);
-        guess = tree_order_guess(branch->order, end_order, order, tree_branch_items(branch));
-        prefetch(leaf, sizeof(*leaf));
-        prefetch(leaf->columns + (size_t)guess * sizeof(uint64_t), CACHE_LINE_BYTES);
-    } else {
-        const struct tree_inner *inner = tree_inner_of(branch->node);
-        guess = tree_order_guess(branch->order, end_order, order, TREE_BRANCHES * 3 / 4);
-        prefetch(inner, sizeof(*inner));
-        prefetch(&inner->branches[guess], CACHE_LINE_BYTES);
-    }
-    return guess;
 }
 
 /* Looks farther and farther from where the order would stand if all were spread evenly. */

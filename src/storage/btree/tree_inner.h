@@ -13,7 +13,8 @@
 #pragma once
 
 #include "base/compiler.h"
-#include "storage/btree/tree_node.h"
+#include "base/prefetch.h"
+#include "storage/btree/tree_leaf.h"
 
 struct tree_branch {
     struct tree_node *node;
@@ -64,12 +65,31 @@ static inline uint32_t tree_order_guess(uint64_t first, uint64_t end, uint64_t o
     if (order <= first || order >= end) {
         return 0;
     }
-    return (uint32_t)((double)(order - first) / (double)(end - first) * (double)count);
+    /* Halved, because a number with a sign is converted without a branch. */
+    double share = (double)(int64_t)((order - first) / 2) / (double)(int64_t)((end - first) / 2);
+    return (uint32_t)(share * (double)(int64_t)count);
 }
-/* Fetches at once what it takes to look for an order in a branch whose node is of this level, and
- * whose items do not exceed end_order; returns a guess where it stands there. */
-uint32_t tree_branch_fetch(const struct tree_branch *branch, unsigned level, uint64_t order,
-                           uint64_t end_order);
+
+/* The same in a branch whose node is of this level, and whose items do not exceed end_order.  The
+ * node is not looked at. */
+static inline uint32_t tree_branch_guess(const struct tree_branch *branch, unsigned level,
+                                         uint64_t order, uint64_t end_order)
+{
+    uint64_t count = level == 0 ? tree_branch_items(branch) : TREE_BRANCHES * 3 / 4;
+    return tree_order_guess(branch->order, end_order, order, count);
+}
+
+/* Fetches at once what it takes to look for an order around that place. */
+static inline void tree_node_fetch(const struct tree_node *node, unsigned level, uint32_t guess)
+{
+    uintptr_t at = (uintptr_t)node +
+                   (level == 0 ? sizeof(struct tree_leaf) + guess * sizeof(uint64_t)
+                               : sizeof(struct tree_inner) + guess * sizeof(struct tree_branch));
+    prefetch_line(node);
+    prefetch_line((const void *)(at - CACHE_LINE_BYTES));
+    prefetch_line((const void *)at);
+    prefetch_line((const void *)(at + CACHE_LINE_BYTES));
+}
 
 /* A node above those of the row, which it takes over. */
 struct tree_node *tree_inner_new(struct tree_heap *heap, const struct tree_row *row);

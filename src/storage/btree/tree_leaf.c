@@ -36,17 +36,24 @@ static uint32_t column_sum(const char *sizes, uint32_t count, size_t width)
     return (uint32_t)(sums * UINT64_C(0x0001000100010001) >> 48) + rest;
 }
 
-/* Bytes of the items [begin, end). */
-static uint32_t leaf_span(const struct tree_leaf *leaf, uint32_t begin, uint32_t end)
+static inline uint32_t column_span(const struct tree_leaf *leaf, unsigned column, uint32_t begin,
+                                   uint32_t count)
 {
-    uint32_t span = (end - begin) * TREE_SEAL_BYTES;
-    for (unsigned column = LEAF_VALUE_SIZES; column < LEAF_COLUMNS; column++) {
-        size_t width = leaf->node.widths[column];
-        const char *sizes = leaf->columns + leaf_column(leaf, column) + begin * width;
-        span += width == 0 ? leaf_common_size(leaf, column) * (end - begin)
-                           : column_sum(sizes, end - begin, width);
+    size_t width = leaf->node.widths[column];
+    if (width == 0) {
+        return leaf_common_size(leaf, column) * count;
     }
-    return span;
+    return column_sum(leaf->columns + leaf_column(leaf, column) + begin * width, count, width);
+}
+
+/* Bytes of the items [begin, end). */
+static inline uint32_t leaf_span(const struct tree_leaf *leaf, uint32_t begin, uint32_t end)
+{
+    uint32_t count = end - begin;
+    return count == 0
+               ? 0
+               : column_span(leaf, LEAF_VALUE_SIZES, begin, count) +
+                     column_span(leaf, LEAF_KEY_SIZES, begin, count) + count * TREE_SEAL_BYTES;
 }
 
 uint32_t tree_leaf_offset(const struct tree_leaf *leaf, uint32_t at)
@@ -185,7 +192,9 @@ static void columns_open(struct tree_leaf *leaf, uint32_t at)
             from -= count * width;
             to -= (count + 1) * width;
             memmove(to + (at + 1) * width, from + at * width, (count - at) * width);
-            memmove(to, from, at * width);
+            if (to != from) {
+                memmove(to, from, at * width);
+            }
         }
     }
     leaf->node.count += 1;
@@ -209,33 +218,22 @@ static void columns_close(struct tree_leaf *leaf, uint32_t at, uint32_t removed)
     leaf->node.count -= removed;
 }
 
-/* Sees to it that so many bytes are free on each side of the data.  What is left is shared out
- * evenly, so that items can be added at either end for a while. */
-static void leaf_make_room(struct tree_leaf *leaf, uint32_t below, uint32_t above)
-{
-    uint32_t vacant = leaf->node.size - (uint32_t)leaf_used(leaf);
-    ASSERT(vacant >= below + above);
-    if (vacant - leaf->slack >= below && leaf->slack >= above) {
-        return;
-    }
-    char *from = (char *)leaf + leaf_data(leaf, leaf->bytes);
-    leaf->slack = above + (vacant - below - above) / 2;
-    memmove((char *)leaf + leaf_data(leaf, leaf->bytes), from, leaf->bytes);
-}
-
-/* The side with fewer bytes gives way. */
 static void leaf_insert(struct tree_leaf *leaf, uint32_t at, const struct tree_item *item)
 {
     uint32_t offset = tree_leaf_offset(leaf, at);
     uint32_t size = leaf_item_bytes(item);
-    uint32_t widths = leaf_widths(leaf->node.widths);
-    if (offset < leaf->bytes - offset) {
-        leaf_make_room(leaf, widths, size);
+    bool is_front = leaf_front_gives_way(leaf, offset, size);
+    if (!leaf_side_has_room(leaf, is_front, size)) {
+        char *from = (char *)leaf + leaf_data(leaf, leaf->bytes);
+        leaf->slack = leaf_good_slack(leaf, offset, leaf->bytes, size);
+        ASSERT(leaf_side_has_room(leaf, is_front, size));
+        memmove((char *)leaf + leaf_data(leaf, leaf->bytes), from, leaf->bytes);
+    }
+    if (is_front) {
         char *from = (char *)leaf + leaf_data(leaf, offset);
         memmove(from + size, from, offset);
         leaf->slack -= size;
     } else {
-        leaf_make_room(leaf, widths + size, 0);
         char *from = (char *)leaf + leaf_data(leaf, leaf->bytes);
         memmove(from - size, from, leaf->bytes - offset);
     }
@@ -267,6 +265,17 @@ static bool column_takes(const struct tree_leaf *leaf, unsigned column, size_t s
     return width == 0 ? size == leaf_common_size(leaf, column) : size >> (width * 8) == 0;
 }
 
+bool tree_leaf_replace(struct tree_leaf *leaf, uint32_t at, uint32_t offset,
+                       const struct tree_item *item)
+{
+    bool fits = leaf_size(leaf, LEAF_KEY_SIZES, at) == item->key.size &&
+                leaf_size(leaf, LEAF_VALUE_SIZES, at) == item->value.size;
+    if (fits) {
+        leaf_write(leaf, at, offset, item);
+    }
+    return fits;
+}
+
 bool tree_leaf_change(struct tree_leaf *leaf, uint32_t at, uint32_t removed,
                       const struct tree_item *item)
 {
@@ -279,8 +288,7 @@ bool tree_leaf_change(struct tree_leaf *leaf, uint32_t at, uint32_t removed,
             !column_takes(leaf, LEAF_VALUE_SIZES, item->value.size)) {
             return false;
         }
-        if (removed == 1 && gone == leaf_item_bytes(item)) {
-            leaf_write(leaf, at, tree_leaf_offset(leaf, at), item);
+        if (removed == 1 && tree_leaf_replace(leaf, at, tree_leaf_offset(leaf, at), item)) {
             return true;
         }
         used += widths + leaf_item_bytes(item);

@@ -56,6 +56,10 @@ MUST_USE bool tree_leaf_find(const struct tree_leaf *leaf, uint64_t order, struc
 /* How much of a node the leaf fills, whatever the width of its columns. */
 uint32_t tree_leaf_weight(const struct tree_leaf *leaf);
 
+/* Writes over the item at this offset, in a leaf that nobody else points to; false: key or value
+ * have another size, and nothing was done. */
+MUST_USE bool tree_leaf_replace(struct tree_leaf *leaf, uint32_t at, uint32_t offset,
+                                const struct tree_item *item);
 /* As tree_leaf_splice, in a leaf that nobody else points to; false: it needs other leaves. */
 MUST_USE bool tree_leaf_change(struct tree_leaf *leaf, uint32_t at, uint32_t removed,
                                const struct tree_item *item);

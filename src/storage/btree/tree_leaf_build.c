@@ -171,6 +171,20 @@ static struct tree_node *shape_build(struct tree_heap *heap, const struct shape 
     return node;
 }
 
+/* More items are expected where the new one goes. */
+static uint32_t part_slack(const struct part *part, const struct tree_leaf *leaf)
+{
+    uint32_t offset = 0;
+    for (uint32_t i = 0; i < part->count; i++) {
+        uint32_t size = run_bytes(&part->runs[i]);
+        if (part->runs[i].leaf == NULL) {
+            return leaf_good_slack(leaf, offset, leaf->bytes - size, size);
+        }
+        offset += size;
+    }
+    return (leaf_below(leaf) + leaf->slack) / 2;
+}
+
 /* `room`: bytes to leave free, if the leaf may be so large. */
 static struct tree_node *part_build(struct tree_heap *heap, const struct part *part, size_t room)
 {
@@ -179,6 +193,7 @@ static struct tree_node *part_build(struct tree_heap *heap, const struct part *p
     size_t size = used + room <= TREE_LEAF_BYTES ? used + room : used;
     struct tree_node *node = shape_build(heap, &shape, size);
     struct tree_leaf *leaf = as_leaf(node);
+    leaf->slack = part_slack(part, leaf);
     uint32_t at = 0;
     uint32_t offset = 0;
     for (uint32_t i = 0; i < part->count; i++) {

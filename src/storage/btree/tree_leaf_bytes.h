@@ -76,6 +76,41 @@ static inline uint32_t leaf_item_bytes(const struct tree_item *item)
     return (uint32_t)(item->key.size + item->value.size + TREE_SEAL_BYTES);
 }
 
+/* Free bytes between the columns and the items. */
+static inline uint32_t leaf_below(const struct tree_leaf *leaf)
+{
+    return leaf->node.size - (uint32_t)leaf_used(leaf) - leaf->slack;
+}
+
+/* Whether the items before an offset can give way to another of this size, or those behind it. */
+static inline bool leaf_side_has_room(const struct tree_leaf *leaf, bool is_front, uint32_t size)
+{
+    uint32_t widths = leaf_widths(leaf->node.widths);
+    return is_front ? leaf->slack >= size && leaf_below(leaf) >= widths
+                    : leaf_below(leaf) >= widths + size;
+}
+
+/* Which of them do: the fewer bytes, unless only the others have room.  At an end more items are
+ * going to follow, so there it is worth making room. */
+static inline bool leaf_front_gives_way(const struct tree_leaf *leaf, uint32_t offset,
+                                        uint32_t size)
+{
+    bool is_front = offset < leaf->bytes - offset;
+    bool stays = offset == 0 || offset == leaf->bytes || leaf_side_has_room(leaf, is_front, size) ||
+                 !leaf_side_has_room(leaf, !is_front, size);
+    return stays ? is_front : !is_front;
+}
+
+/* The slack that suits more items like the one of this size at this offset, of `bytes` without it:
+ * all of the room at an end, else half. */
+static inline uint32_t leaf_good_slack(const struct tree_leaf *leaf, uint32_t offset,
+                                       uint32_t bytes, uint32_t size)
+{
+    uint32_t items = (leaf_below(leaf) + leaf->slack) / (size + leaf_widths(leaf->node.widths));
+    bool is_front = offset < bytes - offset;
+    return size * (offset == bytes ? 0 : offset == 0 ? items : (items + is_front) / 2);
+}
+
 /* Of an item whose key and value stand in a leaf, and are so long together. */
 static inline char leaf_seal(uint64_t order, const char *key, size_t size)
 {
