@@ -86,7 +86,7 @@ bool db_items_edit(struct command_ctx *ctx, struct slice key, enum kv_type type,
     } else if (ctx->effects != NULL) {
         effects_edit_begin(ctx->effects, db_key(key, place), entry, out_items);
     } else {
-        out_items->large = kv_edit_begin(place.kv, key, place.hash);
+        out_items->large = kv_edit_found(place.kv, key, place.hash, entry);
     }
     if (type == KV_STREAM) {
         out_items->was_there = true;

@@ -31,9 +31,11 @@ void fetch_add_more(struct fetch *fetch, const struct kv *kv, uint64_t hash,
 static inline void fetch_add(struct fetch *fetch, const struct kv *kv, uint64_t hash,
                              const struct command *command, uint32_t argc, const struct slice *argv)
 {
-    ASSERT(fetch->keys_count < KV_PREFETCH_MAX);
-    fetch->keys[fetch->keys_count++] = (struct kv_wanted){ kv, hash };
-    prefetch_line(kv);
+    ASSERT(fetch->keys_count < KV_PREFETCH_MAX && fetch->members_count < KV_PREFETCH_MAX);
+    if (fetch->keys_count == 0 || fetch->keys[fetch->keys_count - 1].hash != hash) {
+        fetch->keys[fetch->keys_count++] = (struct kv_wanted){ kv, hash };
+        prefetch_line(kv);
+    }
     if (argc > 2 || (command->flags & COMMAND_WRITE) != 0) {
         fetch_add_more(fetch, kv, hash, command, argc, argv);
     }

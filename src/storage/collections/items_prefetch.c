@@ -11,9 +11,12 @@ void items_prefetch(const struct items_wanted *wanted, uint32_t count)
     struct tree_wanted trees[KV_PREFETCH_MAX];
     uint32_t trees_count = 0;
     ASSERT(count <= KV_PREFETCH_MAX);
+    const struct items_large *large = NULL;
     for (uint32_t i = 0; i < count; i++) {
-        const struct kv_entry *entry = kv_peek(wanted[i].kv, wanted[i].key, wanted[i].hash);
-        const struct items_large *large = entry == NULL ? NULL : kv_entry_large(entry);
+        if (i == 0 || wanted[i].hash != wanted[i - 1].hash) {
+            const struct kv_entry *entry = kv_peek(wanted[i].kv, wanted[i].key, wanted[i].hash);
+            large = entry == NULL ? NULL : kv_entry_large(entry);
+        }
         if (large != NULL && large->type != KV_LIST && large->type != KV_STREAM) {
             struct slice member = large->type == KV_ZSET ? wanted[i].last : wanted[i].first;
             trees[trees_count] = items_large_wanted(large, member);

@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "base/endian.h"
+#include "base/mem.h"
 #include "base/varint.h"
 #include "storage/collections/stream_rows.h"
 
@@ -345,7 +346,11 @@ void stream_append_behind(struct items_large *stream, struct stream_head head, s
 {
     ASSERT(stream->shared.refs == 1 && stream_id_compare(id, head.last) > 0 && fields > 0);
     unsigned slot = slot_for(stream, id, words, fields);
-    struct buffer value = { 0 };
+    size_t most = 1 + VARINT_BYTES_MAX;
+    for (uint32_t i = 0; i < 2 * fields; i++) {
+        most += VARINT_BYTES_MAX + words[i].size;
+    }
+    struct buffer value = { .data = mem_alloc(most), .capacity = most };
     buffer_append_byte(&value, (char)slot);
     if (slot == 0) {
         buffer_append_varint(&value, fields);

@@ -46,7 +46,8 @@ static uint64_t shared_digest(const struct kv_entry *entry)
 {
     const struct items_large *large = kv_entry_large(entry);
     uint64_t count = large != NULL ? items_large_count(large) : 0;
-    return fold(kv_entry_value_size(entry) + 1, count ^ UINT64_C(0xa0761d6478bd642f));
+    uint64_t size = large != NULL ? items_large_bytes(large) : kv_entry_value_size(entry);
+    return fold(size + 1, count ^ UINT64_C(0xa0761d6478bd642f));
 }
 
 uint64_t(kv_entry_digest)(const struct kv_entry *entry, uint64_t hash)

@@ -370,7 +370,11 @@ static const char *entry_value_at(const struct kv_entry *entry)
 static struct kv_shared *entry_shared(const struct kv_entry *entry)
 {
     ASSERT((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0);
-    return (struct kv_shared *)(uintptr_t)load_u64(entry_value_at(entry));
+    /* A word has no size of its own before the key. */
+    const char *sizes = kv_entry_sizes(entry);
+    unsigned width = kv_entry_flags(entry) & KV_ENTRY_KEY_WIDTH;
+    const char *word = sizes + ((size_t)1 << width) + kv_size_load(sizes, width);
+    return (struct kv_shared *)(uintptr_t)load_u64(word);
 }
 
 static struct kv_block *entry_block(const struct kv_entry *entry)

@@ -57,8 +57,16 @@ struct kv_entry *kv_entry_to_change(struct kv *kv, struct slice key, uint64_t ha
 
 struct items_large *kv_edit_begin(struct kv *kv, struct slice key, uint64_t hash)
 {
+    return kv_edit_found(kv, key, hash, kv_peek(kv, key, hash));
+}
+
+struct items_large *kv_edit_found(struct kv *kv, struct slice key, uint64_t hash,
+                                  const struct kv_entry *found)
+{
+    ASSERT(found != NULL);
     kv->changes += 1;
-    struct kv_entry *entry = kv_entry_to_change(kv, key, hash);
+    struct kv_entry *entry = LIKELY(kv->views_count == 0) ? (struct kv_entry *)(uintptr_t)found
+                                                          : kv_entry_to_change(kv, key, hash);
     kv_digest_add(kv, hash, -kv_entry_digest(entry, hash));
     struct items_large *large = kv_entry_large(entry);
     ASSERT(large != NULL);
@@ -82,13 +90,13 @@ void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t versio
     struct kv_entry *entry = kv->edited;
     ASSERT(entry != NULL && kv_entry_has_key(entry, key));
     kv->edited = NULL;
+    struct items_large *large = kv_entry_large(entry);
     if (version != 0) {
         kv_report(kv, CHANGE_WRITTEN, key, hash);
         kv_entry_set_version(entry, version);
-        kv_entry_large(entry)->touched = 0;
+        large->touched = 0;
     }
     kv_entry_stamp(entry, kv->now_s);
-    struct items_large *large = kv_entry_large(entry);
     items_large_measure(large);
     kv->stats.data_bytes += large->trees_bytes;
     kv->stats.value_bytes += items_large_bytes(large);

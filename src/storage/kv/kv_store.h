@@ -133,6 +133,9 @@ void kv_put_large(struct kv *kv, struct slice key, uint64_t hash, struct items_l
 /* Opens the large collection of an existing entry for changes in place: nobody else sees them.
  * kv_edit_end must follow, before anything else happens to the kv. */
 struct items_large *kv_edit_begin(struct kv *kv, struct slice key, uint64_t hash);
+/* The same for one who has just found the key's entry. */
+struct items_large *kv_edit_found(struct kv *kv, struct slice key, uint64_t hash,
+                                  const struct kv_entry *found);
 /* version 0: it stays what it was. */
 void kv_edit_end(struct kv *kv, struct slice key, uint64_t hash, uint64_t version);
 /* The same when only the groups of a stream have changed: kv_entry_touched stays. */
