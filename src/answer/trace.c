@@ -10,7 +10,8 @@
 
 enum {
     STRIDE_MAX = 1 << 16,
-    BURST_SAMPLES = 256, /* between two ticks: then the stride doubles at once */
+    BURST_SAMPLES = 256, /* between two ticks: then the stride grows at once, */
+    BURST_FACTOR = 8,    /* so many times */
     KEYS_HALF_LIFE_S = 30,
     SLOWLOG_SEARCHED = 64,
     ABANDON_MS = 60000,
@@ -82,7 +83,7 @@ static uint32_t sampler_take(struct tracer *tracer, struct sampler *sampler, uin
     uint64_t end = sampler->requests + batch;
     uint64_t weight = end > sampler->sampled ? end - sampler->sampled : 1;
     if (++sampler->recent == BURST_SAMPLES && sampler->stride < STRIDE_MAX) {
-        sampler->stride *= 2;
+        sampler->stride *= BURST_FACTOR;
         sampler->recent = 0;
     }
     sampler->sampled = end;
