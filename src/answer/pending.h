@@ -10,6 +10,7 @@
 
 #include "answer/answers.h"
 #include "base/assert.h"
+#include "base/prefetch.h"
 #include "base/slice.h"
 #include "base/spool.h"
 
@@ -107,6 +108,14 @@ static inline struct pending *pending_at(const struct pending_queue *queue, uint
 {
     return &queue->items[at & (queue->capacity - 1)];
 }
+/* The ring of a busy node is larger than the nearest cache: who passes here asks for what follows.
+ */
+static inline void pending_fetch(const struct pending_queue *queue, uint64_t at)
+{
+    const char *ahead = (const char *)pending_at(queue, at + 2);
+    prefetch_line(ahead);
+    prefetch_line(ahead + CACHE_LINE_BYTES);
+}
 COLD void pending_grow(struct pending_queue *queue);
 /* `pending` is none of the queue's own. */
 static inline void pending_push(struct pending_queue *queue, const struct pending *pending)
@@ -122,6 +131,7 @@ static inline void pending_push(struct pending_queue *queue, const struct pendin
         ASSERT(last->position <= pending->position || last->term < pending->term);
     }
     *pending_at(queue, queue->tail++) = *pending;
+    pending_fetch(queue, queue->tail);
 }
 /* Frees the queue and what its items own; the askers get no answer. */
 void pending_queue_deinit(struct pending_queue *queue);

@@ -539,7 +539,7 @@ static ALWAYS_INLINE bool take_owner(const struct shard_stage *stage, struct pen
     }
     ASSERT(front->position == stage->position);
     *out_owner = *front;
-    queue->head++;
+    pending_fetch(queue, ++queue->head);
     return true;
 }
 

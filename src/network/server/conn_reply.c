@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/prefetch.h"
 
 enum {
     DROP_BYTES = 64 << 10, /* sent bytes at the front of a buffer are worth dropping */
@@ -76,6 +77,14 @@ static void buffer_drop(struct server *server, struct buffer *buffer, size_t *us
 static struct slot *slot_at(const struct conn *conn, uint64_t ticket)
 {
     return &conn->slots[ticket & (conn->slots_capacity - 1)];
+}
+
+/* The slots that a pipeline needs next: other connections have had the cache meanwhile. */
+static void slots_fetch(const struct conn *conn, uint64_t ticket)
+{
+    const struct slot *ahead = slot_at(conn, ticket + 2);
+    prefetch_line(ahead);
+    prefetch_line(&ahead->is_answered);
 }
 
 static struct reply *answer_begin(struct conn *conn, struct buffer *out, enum protocol protocol,
@@ -206,6 +215,7 @@ uint64_t conn_defer(struct conn *conn, struct slice id)
     uint64_t ticket = conn->slots_tail++;
     struct slot *slot = slot_at(conn, ticket);
     *slot = (struct slot){ .protocol = conn_protocol(conn) };
+    slots_fetch(conn, ticket);
     if (UNLIKELY(id.size > 0)) {
         slot->id = mem_alloc(id.size);
         slot->id_size = id.size;
@@ -232,6 +242,7 @@ struct reply *conn_deferred_begin(struct conn *conn, uint64_t ticket)
     ASSERT(ticket - conn->slots_head < conn->slots_tail - conn->slots_head);
     struct slot *slot = slot_at(conn, ticket);
     ASSERT(!slot->is_answered);
+    slots_fetch(conn, ticket);
     struct buffer *out = &conn->output;
     if (UNLIKELY(slot->is_silent || conn->socket == NULL)) {
         out = &conn->server->scratch;

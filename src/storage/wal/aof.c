@@ -22,6 +22,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/prefetch.h"
 #include "io/io.h"
 #include "storage/wal/aof_segments.h"
 #include "storage/wal/aof_settle.h"
@@ -256,12 +257,21 @@ int aof_close(struct aof *aof)
 
 /* ── appending ───────────────────────────────────────────────────────────────────────────────── */
 
+/* Where the records after the next are going to stand, if they are of a usual size. */
+static void fetch_ahead(const char *record)
+{
+    for (uintptr_t line = 6; line < 9; line++) {
+        prefetch_line((const void *)((uintptr_t)record + line * CACHE_LINE_BYTES));
+    }
+}
+
 char *aof_record_begin(struct aof *aof, size_t body_max)
 {
     ASSERT(body_max < AOF_SEGMENT_BYTES_MAX);
     aof->body_max = body_max;
     char *at = buffer_reserve(&batch_filling(aof)->bytes,
                               AOF_RECORD_HEADER_BYTES + body_max + AOF_ALIGN_BYTES);
+    fetch_ahead(at);
     return at + AOF_RECORD_HEADER_BYTES;
 }
 
@@ -672,6 +682,7 @@ static bool record_take(struct slice *left, struct aof_record *out_record)
     if (!marks_skip(left)) {
         return false;
     }
+    fetch_ahead(left->data);
     struct aof_frame frame = aof_frame_load(left->data);
     size_t size = aof_frame_size(frame.body_size);
     ASSERT(size <= left->size);
