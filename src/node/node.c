@@ -204,14 +204,12 @@ static uint32_t handle_events(struct node *node)
         } else if (removal_owns(node->cluster.removal, &event)) {
             removal_on_event(&node->cluster, &event);
         } else if (event.kind != IO_EVENT_WAKE && server_owns(node->server, &event)) {
-            struct conn *conn = server_on_event(node->server, &event);
-            if (conn != NULL) {
-                pipeline_read(&node->pipeline, conn);
-            }
+            pipeline_on_event(&node->pipeline, &event);
         } else if (event.kind != IO_EVENT_WAKE && monitor_owns(node, &event)) {
             monitor_on_event(node, &event);
         }
     }
+    pipeline_run_singles(&node->pipeline);
     return count;
 }
 

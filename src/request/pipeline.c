@@ -42,6 +42,7 @@ void pipeline_deinit(struct pipeline *pipeline)
     buffer_free(&pipeline->captured);
     arena_free(&pipeline->arena);
     arena_free(&pipeline->names);
+    mem_free(pipeline->singles);
     flush_free(pipeline);
     sync_free(pipeline);
     catalog_free(pipeline);
@@ -77,13 +78,14 @@ static ALWAYS_INLINE void stage(struct pipeline *pipeline, struct staged *staged
 
 /* Takes up to a batch of requests.  Stops behind one after which the rest may have to wait, or be
  * read under another protocol. */
-static uint32_t take_batch(struct pipeline *pipeline, struct conn *conn, struct staged *batch)
+uint32_t batch_take(struct pipeline *pipeline, struct conn *conn, struct staged *batch)
 {
+    uint32_t most = PIPELINE_BATCH - pipeline->singles_count; /* all may have to be given back */
     uint32_t count = 0;
     bool by_slots = conn_by_slots(conn);
     struct request request;
     arena_reset(&pipeline->names);
-    while (count < PIPELINE_BATCH && conn_next_request(conn, &request)) {
+    while (count < most && conn_next_request(conn, &request)) {
         struct staged *staged = &batch[count++];
         staged->conn = conn;
         staged->argv = request.argv;
@@ -188,58 +190,81 @@ COLD static bool awaits_held(const struct pipeline *pipeline, struct conn *conn)
     return may_be_held;
 }
 
+uint64_t batch_begin(struct pipeline *pipeline, const struct staged *batch, uint32_t count)
+{
+    uint64_t start_ns = io_clock_ns(pipeline->io);
+    /* A lease is looked up at a time after the request arrived. */
+    consensus_set_clock(pipeline->shard->consensus, start_ns);
+    fetch_keys(pipeline, batch, count);
+    return start_ns;
+}
+
+uint32_t batch_run(struct pipeline *pipeline, struct staged *batch, uint32_t count,
+                   uint64_t start_ns)
+{
+    struct conn *conn = batch[0].conn;
+    struct tracer *tracer = pipeline->shard->answers.tracer;
+    uint32_t traced = trace_pick(tracer, &tracer->clients, count);
+    for (uint32_t i = 0; i < count; i++) {
+        /* Large answers, or reads that must not find it: the rest when they are through. */
+        bool is_alone =
+            block_is_for(batch[i].command) && block_may_wait(pipeline->block, &batch[i]);
+        if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]) ||
+                     push_must_wait(pipeline, &batch[i]) || (is_alone && block_must_follow(conn)) ||
+                     (pipeline->rates.is_on && awaits_held(pipeline, conn)))) {
+            conn_untake(conn, count - i);
+            count = i;
+            break;
+        }
+        if (UNLIKELY(pipeline->rates.is_on) && refuse_hasty(pipeline, &batch[i], start_ns)) {
+            continue;
+        }
+        struct trace *trace =
+            UNLIKELY(i == traced && !is_alone) ? pipeline_trace(pipeline, &batch[i], count) : NULL;
+        if (UNLIKELY(must_hold(pipeline, &batch[i]))) {
+            hold(pipeline, &batch[i]);
+        } else {
+            dispatch(pipeline, &batch[i]);
+        }
+        if (UNLIKELY(trace != NULL)) {
+            trace_dispatched(tracer, trace);
+        }
+        if (is_alone) {
+            conn_await_answers(conn);
+        }
+    }
+    tracer->clients.requests += count;
+    return count;
+}
+
+void batch_end(struct pipeline *pipeline, const struct staged *batch, uint32_t count,
+               uint64_t start_ns)
+{
+    meter_batch(pipeline, batch, count, start_ns);
+    arena_reset(&pipeline->arena); /* what was prepared is in the log, or copied */
+    if (aof_stats(pipeline->shard->aof).pending_bytes > AOF_PENDING_BYTES_MAX) {
+        set_hold(pipeline, HOLD_LOG, true);
+    }
+    if (pipeline->forward != NULL && forward_is_full(pipeline->forward)) {
+        set_hold(pipeline, HOLD_FORWARD, true);
+    }
+}
+
+void batch_read_on(struct pipeline *pipeline, struct conn *conn, struct staged *batch,
+                   uint32_t count)
+{
+    for (; count > 0; count = batch_take(pipeline, conn, batch)) {
+        uint64_t start_ns = batch_begin(pipeline, batch, count);
+        batch_end(pipeline, batch, batch_run(pipeline, batch, count, start_ns), start_ns);
+    }
+    conn_input_end(conn);
+}
+
 void pipeline_read(struct pipeline *pipeline, struct conn *conn)
 {
     struct staged batch[PIPELINE_BATCH];
-    struct tracer *tracer = pipeline->shard->answers.tracer;
-    uint32_t count = 0;
-    while ((count = take_batch(pipeline, conn, batch)) > 0) {
-        uint64_t start_ns = io_clock_ns(pipeline->io);
-        /* A lease is looked up at a time after the request arrived. */
-        consensus_set_clock(pipeline->shard->consensus, start_ns);
-        fetch_keys(pipeline, batch, count);
-        uint32_t traced = trace_pick(tracer, &tracer->clients, count);
-        for (uint32_t i = 0; i < count; i++) {
-            /* Large answers, or reads that must not find it: the rest when they are through. */
-            bool is_alone =
-                block_is_for(batch[i].command) && block_may_wait(pipeline->block, &batch[i]);
-            if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]) ||
-                         push_must_wait(pipeline, &batch[i]) ||
-                         (is_alone && block_must_follow(conn)) ||
-                         (pipeline->rates.is_on && awaits_held(pipeline, conn)))) {
-                conn_untake(conn, count - i);
-                count = i;
-                break;
-            }
-            if (UNLIKELY(pipeline->rates.is_on) && refuse_hasty(pipeline, &batch[i], start_ns)) {
-                continue;
-            }
-            struct trace *trace = UNLIKELY(i == traced && !is_alone)
-                                      ? pipeline_trace(pipeline, &batch[i], count)
-                                      : NULL;
-            if (UNLIKELY(must_hold(pipeline, &batch[i]))) {
-                hold(pipeline, &batch[i]);
-            } else {
-                dispatch(pipeline, &batch[i]);
-            }
-            if (UNLIKELY(trace != NULL)) {
-                trace_dispatched(tracer, trace);
-            }
-            if (is_alone) {
-                conn_await_answers(conn);
-            }
-        }
-        tracer->clients.requests += count;
-        meter_batch(pipeline, batch, count, start_ns);
-        arena_reset(&pipeline->arena); /* what was prepared is in the log, or copied */
-        if (aof_stats(pipeline->shard->aof).pending_bytes > AOF_PENDING_BYTES_MAX) {
-            set_hold(pipeline, HOLD_LOG, true);
-        }
-        if (pipeline->forward != NULL && forward_is_full(pipeline->forward)) {
-            set_hold(pipeline, HOLD_FORWARD, true);
-        }
-    }
-    conn_input_end(conn);
+    ASSERT(pipeline->singles_count == 0);
+    batch_read_on(pipeline, conn, batch, batch_take(pipeline, conn, batch));
 }
 
 /* ── dispatch ────────────────────────────────────────────────────────────────────────────────── */

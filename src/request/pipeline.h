@@ -105,8 +105,10 @@ struct pipeline {
     struct buffer captured;         /* scratch: a reply in RESP3 that may not be the answer */
     struct arena arena;             /* scratch: the arguments of an EXEC */
     struct arena names;             /* scratch: keys with their database, of a batch */
-    struct flushing *flushings;     /* owned list: FLUSHDBs under way */
-    struct lookup *lookups;         /* owned: the catalog has answered them (pipeline_catalog.c) */
+    struct staged *singles;         /* owned: pipeline_singles.c */
+    uint32_t singles_count;
+    struct flushing *flushings; /* owned list: FLUSHDBs under way */
+    struct lookup *lookups;     /* owned: the catalog has answered them (pipeline_catalog.c) */
     struct recent_script *recent_scripts; /* owned: likewise; NULL: none */
     struct sync *syncs;                   /* list: RDB files on their way to clients */
     uint64_t commands_processed;
@@ -117,6 +119,10 @@ struct pipeline {
 void pipeline_deinit(struct pipeline *pipeline);
 /* Takes and runs the complete requests a connection has. */
 void pipeline_read(struct pipeline *pipeline, struct conn *conn);
+/* An event that the server owns; requests that it brings are run.  Some reads wait for company
+ * (pipeline_singles.c): pipeline_run_singles has to follow the last event of an iteration. */
+void pipeline_on_event(struct pipeline *pipeline, const struct io_event *event);
+void pipeline_run_singles(struct pipeline *pipeline);
 /* While a script runs: answers other clients with BUSY, and runs SCRIPT KILL and the like. */
 void pipeline_serve_busy(struct pipeline *pipeline);
 /* Once per iteration, after apply: lifts holds that are over and runs what was kept. */

@@ -74,6 +74,19 @@ static inline bool staged_is_oversized(const struct shard *shard, const struct s
                               shard->keyspace.cluster_version);
 }
 
+/* Stages the next requests of a connection, at most PIPELINE_BATCH; returns how many. */
+uint32_t batch_take(struct pipeline *pipeline, struct conn *conn, struct staged *batch);
+/* Fetches their keys; returns the time, for the next two. */
+uint64_t batch_begin(struct pipeline *pipeline, const struct staged *batch, uint32_t count);
+/* Requests of one connection; returns how many it has not given back. */
+uint32_t batch_run(struct pipeline *pipeline, struct staged *batch, uint32_t count,
+                   uint64_t start_ns);
+void batch_end(struct pipeline *pipeline, const struct staged *batch, uint32_t count,
+               uint64_t start_ns);
+/* Runs what was taken and all else that the connection has, and ends its pass. */
+void batch_read_on(struct pipeline *pipeline, struct conn *conn, struct staged *batch,
+                   uint32_t count);
+
 extern const char pipeline_disk_full[], pipeline_out_of_memory[];
 /* Opens the answer to a request, wherever its place is. */
 struct reply *pipeline_answer_begin(struct pipeline *pipeline, const struct staged *staged);

@@ -28,6 +28,33 @@ class FlowCase(harness.TestCase):
         self.server.start()
 
 
+class ManyClientsAtOnce(FlowCase):
+    """The node is stopped while they send, so that it finds all of them in one turn."""
+
+    def clients(self, count):
+        clients = [self.enterContext(wire.Client(self.server.port)) for _ in range(count)]
+        for i, client in enumerate(clients):
+            self.assertEqual(client.call("SELECT", i % 7 if i % 5 > 2 else 0), b"OK")
+            self.assertEqual(client.call("SET", f"k{i}", i), b"OK")
+        return clients
+
+    def send_together(self, sends):
+        self.server.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.server.process.pid, os.WUNTRACED)
+        for client, data in sends:
+            client.send(data)
+        self.server.process.send_signal(signal.SIGCONT)
+
+    def test_each_gets_its_own_answers(self):
+        """Single reads, some in other databases, between pipelines."""
+        clients = self.clients(100)
+        counts = [40 if i % 23 == 22 else 1 for i in range(100)]
+        self.send_together((client, b"GET k%d\r\n" % i * counts[i])
+                           for i, client in enumerate(clients))
+        for i, client in enumerate(clients):
+            self.assertEqual([client.reply() for _ in range(counts[i])], [b"%d" % i] * counts[i])
+
+
 class EverythingBeforeReading(FlowCase):
     """Clients that send a whole pipeline before they read its first reply."""
 

@@ -161,6 +161,11 @@ bool server_owns(const struct server *server, const struct io_event *event)
     return is_listener(server, event->owner) || conn_table_has(server, event->owner);
 }
 
+bool server_is_reading(const struct server *server, const struct io_event *event)
+{
+    return !is_listener(server, event->owner) && ((const struct conn *)event->owner)->is_in_pass;
+}
+
 struct conn *server_on_event(struct server *server, const struct io_event *event)
 {
     if (is_listener(server, event->owner)) {

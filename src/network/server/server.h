@@ -88,6 +88,8 @@ const struct server_stats *server_stats(const struct server *server);
 
 /* True when the event's owner is this server or one of its connections. */
 bool server_owns(const struct server *server, const struct io_event *event);
+/* Of such an event: it is about a connection whose pass is open, which has to end first. */
+bool server_is_reading(const struct server *server, const struct io_event *event);
 /* Handles the event; returns a connection with input to parse, or NULL. */
 struct conn *server_on_event(struct server *server, const struct io_event *event);
 /* A connection that was held back (server_hold, backpressure) and can be parsed again, or NULL. */
