@@ -110,11 +110,11 @@ struct conn {
     bool is_paused;    /* the io receives nothing for it */
     bool is_ended, is_closing;
     bool is_dropped;        /* conn_drop */
-    const char *overrun_of; /* the limit for which it was; NULL: for none */
     bool is_send_blocked;   /* IO_EVENT_SEND_READY will come */
     bool is_clogged;        /* in server->clogged */
     bool sends_first;       /* takes no answers: it may be sending everything before it reads */
-    uint32_t silent_ticks;  /* of a clogged one: housekeepings since it took something */
+    uint16_t silent_ticks;  /* of a clogged one: housekeepings since it took something */
+    const char *overrun_of; /* the limit for which it was; NULL: for none */
 
     /* input */
     struct slice fresh;         /* not yet parsed bytes of this pass; not owned */
@@ -139,8 +139,8 @@ struct conn {
     struct buffer later;
     size_t later_at;                 /* bytes at the front of `later` that are gone */
     struct slot *slots;              /* owned; a ring */
-    uint32_t slots_capacity;         /* 0 or a power of two */
     uint64_t slots_head, slots_tail; /* tickets: the oldest missing, and the next to be given */
+    uint32_t slots_capacity;         /* 0 or a power of two */
     uint32_t owed;                   /* deferred and not yet answered */
     size_t owed_bytes;               /* the large requests among them */
     uint64_t rest_until_ms;          /* conn_rest; 0: it does not */

@@ -469,7 +469,9 @@ void conn_listen(struct conn *conn)
     if (!conn->is_send_blocked) {
         return;
     }
-    conn->silent_ticks += conn->silent_ticks < SILENT_TICKS ? 1 : 0;
+    if (conn->silent_ticks < SILENT_TICKS) {
+        conn->silent_ticks++;
+    }
     conn->sends_first = conn->silent_ticks == SILENT_TICKS;
     conn_steer(conn);
     if (conn_gaps_stalled_bytes(conn) > 0) {

@@ -61,6 +61,7 @@ TEST(json_lines)
         "{\"id\":1,\"command\":\"LATER a\"}\nnonsense\n{\"id\":\"x\",\"command\":\"NOW b\"}\n"
         "*1\r\n{\"command\":");
     answer_all(world);
+    resume(world); /* behind a malformed line it has waited for the answers before that */
     deliver_text(world, socket, "\"NOW c\"}\n");
     server_flush(world->server);
     CHECK(sent_is(socket,
