@@ -48,7 +48,7 @@ void tree_node_drop(struct tree_heap *heap, struct tree_node *node)
     }
 }
 
-struct tree_sums tree_node_sums(const struct tree_node *node)
+static ALWAYS_INLINE struct tree_sums node_sums(const struct tree_node *node)
 {
     if (node->level == 0) {
         const struct tree_leaf *leaf = tree_leaf_of(node);
@@ -60,11 +60,17 @@ struct tree_sums tree_node_sums(const struct tree_node *node)
                                node->count };
 }
 
+struct tree_sums tree_node_sums(const struct tree_node *node)
+{
+    return node_sums(node);
+}
+
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
-static struct tree_sums tree_sums(const struct tree *tree)
+/* Inlined, so that each caller computes only its own sum. */
+static ALWAYS_INLINE struct tree_sums tree_sums(const struct tree *tree)
 {
-    return tree->root == NULL ? (struct tree_sums){ 0 } : tree_node_sums(tree->root);
+    return tree->root == NULL ? (struct tree_sums){ 0 } : node_sums(tree->root);
 }
 
 uint64_t tree_count(const struct tree *tree)

@@ -172,12 +172,6 @@ bool tree_leaf_find(const struct tree_leaf *leaf, uint64_t order, struct slice k
     return false;
 }
 
-uint32_t tree_leaf_weight(const struct tree_leaf *leaf)
-{
-    bool is_sorted = leaf->node.widths[LEAF_ORDERS] != 0;
-    return leaf->bytes + leaf->node.count * (is_sorted ? 8 + 2 + 2 : 2);
-}
-
 /* ── changing ────────────────────────────────────────────────────────────────────────────────── */
 
 /* Makes room for one more entry in each column. */

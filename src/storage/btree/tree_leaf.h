@@ -54,7 +54,11 @@ uint32_t tree_leaf_place(const struct tree_leaf *leaf, uint64_t order, uint32_t 
 MUST_USE bool tree_leaf_find(const struct tree_leaf *leaf, uint64_t order, struct slice key,
                              uint32_t guess, uint32_t *out_at, uint32_t *out_offset);
 /* How much of a node the leaf fills, whatever the width of its columns. */
-uint32_t tree_leaf_weight(const struct tree_leaf *leaf);
+static inline uint32_t tree_leaf_weight(const struct tree_leaf *leaf)
+{
+    bool is_sorted = leaf->node.widths[0] != 0;
+    return leaf->bytes + leaf->node.count * (is_sorted ? 8 + 2 + 2 : 2);
+}
 
 /* Writes over the item at this offset, in a leaf that nobody else points to; false: key or value
  * have another size, and nothing was done. */
