@@ -129,10 +129,17 @@ static void fetch_routes(const struct consensus *consensus, const struct staged 
     }
 }
 
-static bool is_read_elsewhere(const struct pipeline *pipeline, const struct staged *staged)
+/* Otherwise STRONG reads wait for an index, and their keys are fetched then (local_reads.h). */
+static bool reads_soon(const struct consensus *consensus, struct replica *replica)
+{
+    return replica_is_leader(replica) &&
+           (consensus->now_ms < replica_lease_until_ms(replica) || !replica_is_drained(replica));
+}
+
+static bool is_read_later(const struct pipeline *pipeline, const struct staged *staged)
 {
     const struct consensus *consensus = pipeline->shard->consensus;
-    return !replica_is_leader(consensus_replica(consensus, staged->place.partition)) &&
+    return !reads_soon(consensus, consensus_replica(consensus, staged->place.partition)) &&
            pipeline_level(pipeline, staged) == CONSISTENCY_STRONG;
 }
 
@@ -140,14 +147,16 @@ static bool is_read_elsewhere(const struct pipeline *pipeline, const struct stag
 static void fetch_keys(const struct pipeline *pipeline, const struct staged *batch, uint32_t count)
 {
     const struct keyspace *keyspace = &pipeline->shard->keyspace;
-    bool leads_all = consensus_leads_whole(pipeline->shard->consensus);
-    if (!leads_all) {
-        fetch_routes(pipeline->shard->consensus, batch, count);
+    const struct consensus *consensus = pipeline->shard->consensus;
+    struct replica *whole = consensus_whole(consensus);
+    bool reads_all = whole != NULL && reads_soon(consensus, whole);
+    if (whole == NULL) {
+        fetch_routes(consensus, batch, count);
     }
     struct fetch fetch;
     fetch_begin(&fetch);
     for (uint32_t i = 0; i < count; i++) {
-        if (batch[i].place.is_known && (leads_all || !is_read_elsewhere(pipeline, &batch[i]))) {
+        if (batch[i].place.is_known && (reads_all || !is_read_later(pipeline, &batch[i]))) {
             fetch_add(&fetch, keyspace->partitions[batch[i].place.partition], batch[i].place.hash,
                       batch[i].command, batch[i].argc, batch[i].argv);
         }
