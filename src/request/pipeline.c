@@ -190,13 +190,13 @@ COLD static bool refuse_hasty(struct pipeline *pipeline, struct staged *staged, 
 }
 
 /* Whether a request that is refused stands in a transaction depends on those that are held. */
-COLD static bool awaits_held(const struct pipeline *pipeline, struct conn *conn)
+COLD static bool awaits_held(struct conn *conn)
 {
-    bool may_be_held = pipeline->held_first != NULL && conn_owed(conn) > 0;
-    if (may_be_held) {
+    bool has_held = conn_info(conn)->held > 0;
+    if (has_held) {
         conn_await_answers(conn);
     }
-    return may_be_held;
+    return has_held;
 }
 
 uint64_t batch_begin(struct pipeline *pipeline, const struct staged *batch, uint32_t count)
@@ -220,7 +220,7 @@ uint32_t batch_run(struct pipeline *pipeline, struct staged *batch, uint32_t cou
             block_is_for(batch[i].command) && block_may_wait(pipeline->block, &batch[i]);
         if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]) ||
                      push_must_wait(pipeline, &batch[i]) || (is_alone && block_must_follow(conn)) ||
-                     (pipeline->rates.is_on && awaits_held(pipeline, conn)))) {
+                     (pipeline->rates.is_on && awaits_held(conn)))) {
             conn_untake(conn, count - i);
             count = i;
             break;
@@ -764,12 +764,7 @@ static ALWAYS_INLINE bool must_hold(struct pipeline *pipeline, const struct stag
         (staged->command->flags & COMMAND_WRITE) != 0) {
         return true;
     }
-    for (const struct late_request *at = pipeline->held_first; at != NULL; at = at->next) {
-        if (at->asker.client.conn == staged->conn) {
-            return true;
-        }
-    }
-    return false;
+    return conn_info(staged->conn)->held > 0;
 }
 
 /* Keeps a request, already taken off the wire, until it may run.  Before that a SELECT may. */
@@ -789,6 +784,7 @@ static void hold(struct pipeline *pipeline, struct staged *staged)
         pipeline->held_first = late;
     }
     pipeline->held_last = late;
+    conn_info(staged->conn)->held++;
     if (++pipeline->held_count >= PIPELINE_HELD_MAX) {
         set_hold(pipeline, HOLD_KEPT, true);
     }
@@ -799,6 +795,7 @@ static struct late_request *held_take(struct pipeline *pipeline)
     struct late_request *late = pipeline->held_first;
     pipeline->held_first = late->next;
     pipeline->held_count--;
+    conn_info(late->asker.client.conn)->held--;
     if (pipeline->held_first == NULL) {
         pipeline->held_last = NULL;
     }

@@ -153,9 +153,9 @@ class LargeRequests:
                 client.send(wire.encode("SET", "small", "1"))
                 client.send(wire.encode("SET", "large", b"y" * size) + wire.encode("GET", "small"))
                 self.assertEqual(client.reply(), b"OK")
-                self.assertRegex(str(client.reply()), "^-ERR the request was skipped: an argument "
-                                 r"has at most 8388608 bytes \(proto-max-bulk-len\), "
-                                 "a request 1073741824$")
+                self.assertRegex(str(client.reply()), "^-ERR the request was skipped: "
+                                 "proto-max-bulk-len is 8388608, and a request has at most "
+                                 "1073741824$")
                 self.assertEqual(client.reply(), b"1")
             self.assertEqual(client.call("STRLEN", "large"), limit)
             replies = client.pipeline([("MULTI",), ("SET", "large", largest + b"x"),

@@ -327,10 +327,10 @@ COLD static enum parse_result skip_begin(struct resp_parser *parser, const struc
     resp_parser_deinit(parser);
     parser->is_skipping = true;
     parser->skip_args = left;
-    (void)snprintf(parser->error, sizeof(parser->error),
-                   "the request was skipped: an argument has at most %u bytes "
-                   "(proto-max-bulk-len), a request %u",
-                   cursor->limits->arg_bytes_max, cursor->limits->bytes_max);
+    (void)snprintf(
+        parser->error, sizeof(parser->error),
+        "the request was skipped: proto-max-bulk-len is %u, and a request has at most %u",
+        cursor->limits->arg_bytes_max, cursor->limits->bytes_max);
     size_t used = (size_t)(cursor->at - cursor->begin);
     struct slice rest = { cursor->at, input.size - used };
     enum parse_result result = skip(parser, rest, out_request, out_consumed);

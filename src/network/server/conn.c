@@ -294,7 +294,7 @@ void conn_resume(struct conn *conn)
     conn->is_resumable = false;
     conn->is_blocked = false;
     server->stats.paused -= 1;
-    if (UNLIKELY(conn->has_skipped) && conn->owed == 0) {
+    if (UNLIKELY(conn->has_skipped) && conn->info.held == 0) {
         conn->has_skipped = false;
         transaction_break(&conn->info);
     }
@@ -627,7 +627,7 @@ void conn_untake(struct conn *conn, uint32_t count)
  * requests before it have run, which may be held. */
 static void note_skipped(struct conn *conn)
 {
-    if (conn->owed == 0) {
+    if (conn->info.held == 0) {
         transaction_break(&conn->info);
         return;
     }

@@ -124,7 +124,7 @@ struct conn {
     size_t input_at;            /* bytes of `input` parsed in this pass */
     size_t input_copied;        /* of the last bytes of `input`: came from `fresh` */
     uint32_t in_hand;           /* requests handed out and not yet answered or deferred */
-    bool has_skipped;           /* a malformed request, behind those that are owed an answer */
+    bool has_skipped;           /* a malformed request, behind some that are held */
     bool may_have_more;         /* the last conn_next_request found one */
     enum malformed malformed;   /* what the parser's error text is about */
     struct slice malformed_id;  /* JSON id to echo; lies in the arena */

@@ -250,6 +250,7 @@ struct conn_info {
     uint64_t pushes_behind;        /* conn_push */
     uint32_t publishing;           /* of `owed`: PUBLISHes that wait for other nodes */
     bool is_subscribed;            /* it is never idle */
+    uint16_t held;                 /* of `owed`: requests that have not begun to run */
     struct conn_seen *seen;        /* owned; CONN_SEEN of them, or NULL: nothing yet */
 };
 
