@@ -23,6 +23,7 @@ enum {
     PART_HEAD_BYTES = 8,                    /* the id */
     QUEUED_BYTES_MAX = FORWARD_FRAME_BYTES, /* other requests wait behind so much, and a part */
     NOTICES_PER_TIMEOUT = 16,
+    SENDINGS_MAX = 3,    /* of all its bytes; with more, progress no longer keeps a call alive */
     OVERTAKEN_MAX = 256, /* requests that the window of a group may leave behind */
 };
 
@@ -35,6 +36,7 @@ struct long_call {
     uint64_t id;                  /* of the sending whose bytes these are: */
     uint32_t arg;                 /* the next one's argument ... */
     size_t offset;                /* ... and place */
+    uint32_t sendings;            /* that have come to their end */
 };
 
 /* Kept so far, and may be remembered by the partition that remembers this one. */
@@ -149,6 +151,7 @@ static void part_send(struct forward *forward, struct long_call *call, uint64_t 
         call->offset = 0;
     }
     peers_frame_end(forward->peers, link, size);
+    call->sendings += call->arg == call->request->argc;
     forward_leader_changed(forward, call->kept->group->number); /* its window may open */
 }
 
@@ -188,7 +191,8 @@ bool forward_long_has_work(const struct forward *forward)
 
 static uint64_t due_ms(const struct forward *forward, const struct kept *kept)
 {
-    uint64_t progress_ms = kept->group->progress_ms;
+    bool is_patient = kept->long_call == NULL || kept->long_call->sendings <= SENDINGS_MAX;
+    uint64_t progress_ms = is_patient ? kept->group->progress_ms : 0;
     return (kept->arrived_ms > progress_ms ? kept->arrived_ms : progress_ms) + forward->timeout_ms;
 }
 

@@ -8,20 +8,6 @@
 
 /* ── single rules ────────────────────────────────────────────────────────────────────────────── */
 
-/* All believe that node 1 leads group 0 in term 5; node 0 has a link to it. */
-static struct world *world_led(void)
-{
-    struct world *world = world_new(1);
-    world->groups[0].leader = 1;
-    world->groups[0].term = 5;
-    for (unsigned n = 0; n < NODES; n++) {
-        believe(world, n, 0, 5, 1);
-    }
-    (void)link_up(world, 0, 1);
-    (void)link_up(world, 0, 2);
-    return world;
-}
-
 static struct forward_stats stats(struct world *world, unsigned node)
 {
     return forward_stats(world->nodes[node].forward);

@@ -114,7 +114,7 @@ struct world {
     struct op ops[OPS_MAX];
     unsigned ops_count;
     uint64_t seq_to_op[NODES][OPS_MAX]; /* op + 1 of our numbered writes */
-    bool is_sending;
+    bool is_sending, has_long_call;
     uint64_t silence_ms;  /* since anything was heard of anybody */
     unsigned overload;    /* in 1000: requests refused though we lead */
     unsigned busy;        /* in 1000: answered with an error instead of taken */
@@ -476,7 +476,7 @@ static void leader_apply(struct world *world, unsigned at, unsigned group, unsig
 }
 
 /* A leader learns that the rest of what it was asked will never happen (or just forgets). */
-static void leader_drop(struct world *world, unsigned at, unsigned group, bool refuses)
+static inline void leader_drop(struct world *world, unsigned at, unsigned group, bool refuses)
 {
     struct node *node = &world->nodes[at];
     bool says_error = prng_chance(&world->prng, 1, 2);
@@ -567,7 +567,7 @@ struct conn *asker_conn(const struct asker *asker)
 bool asker_has_left(const struct asker *asker, uint64_t waited_ms)
 {
     const struct world *world = (const struct world *)(void *)asker->client.conn;
-    CHECK(waited_ms <= TIMEOUT_MS);
+    CHECK(waited_ms <= TIMEOUT_MS || world->has_long_call);
     return world->ops[asker->client.ticket].has_left;
 }
 
@@ -667,7 +667,8 @@ static void world_free(struct world *world)
 }
 
 /* A client asks; returns the op. */
-static unsigned ask(struct world *world, unsigned node, unsigned group, bool is_write)
+static unsigned ask_with(struct world *world, unsigned node, unsigned group, bool is_write,
+                         struct slice value)
 {
     CHECK(world->ops_count < OPS_MAX);
     uint32_t at = world->ops_count++;
@@ -681,7 +682,7 @@ static unsigned ask(struct world *world, unsigned node, unsigned group, bool is_
     };
     char number[4];
     memcpy(number, &at, sizeof(at));
-    struct slice argv[3] = { slice_from("x"), slice_make(number, 4), slice_from("value") };
+    struct slice argv[3] = { slice_from("x"), slice_make(number, 4), value };
     struct forward_request request = {
         .group = group_at(group),
         .command = command_lookup(slice_from(is_write ? "set" : "get")),
@@ -696,6 +697,11 @@ static unsigned ask(struct world *world, unsigned node, unsigned group, bool is_
     world->is_sending = false;
     memset(number, '?', sizeof(number));
     return at;
+}
+
+static inline unsigned ask(struct world *world, unsigned node, unsigned group, bool is_write)
+{
+    return ask_with(world, node, group, is_write, slice_from("value"));
 }
 
 static void flush(struct world *world, unsigned node)
@@ -718,4 +724,18 @@ static void settle(struct world *world)
             }
         }
     }
+}
+
+/* All believe that node 1 leads group 0 in term 5; node 0 has a link to it. */
+static struct world *world_led(void)
+{
+    struct world *world = world_new(1);
+    world->groups[0].leader = 1;
+    world->groups[0].term = 5;
+    for (unsigned n = 0; n < NODES; n++) {
+        believe(world, n, 0, 5, 1);
+    }
+    (void)link_up(world, 0, 1);
+    (void)link_up(world, 0, 2);
+    return world;
 }

@@ -1,0 +1,60 @@
+/*
+ * forward_long_test.c — how long a call that no frame takes may be under way.
+ *
+ * Read next: forward_world.h.
+ */
+#include "forward_world.h"
+
+static unsigned ask_long(struct world *world)
+{
+    char *value = mem_zalloc(PEER_FRAME_BYTES_MAX);
+    world->has_long_call = true;
+    unsigned op = ask_with(world, 0, 0, true, slice_make(value, PEER_FRAME_BYTES_MAX));
+    mem_free(value);
+    return op;
+}
+
+/* A frame each way takes a tenth of the timeout. */
+static void creep(struct world *world)
+{
+    world->now_ms += TIMEOUT_MS / 10;
+    flush(world, 0);
+    flush(world, 1);
+    for (unsigned i = 0; i < world->links_count; i++) {
+        (void)frame_deliver(world, i, 0);
+        (void)frame_deliver(world, i, 1);
+    }
+}
+
+TEST(a_long_call_may_take_longer_than_the_timeout_to_arrive)
+{
+    struct world *world = world_led();
+    uint64_t began_ms = world->now_ms;
+    unsigned op = ask_long(world);
+    for (unsigned i = 0; i < 1000 && world->executed == 0; i++) {
+        creep(world);
+    }
+    CHECK(world->now_ms > began_ms + 2 * TIMEOUT_MS);
+    leader_apply(world, 1, 0, 1, true);
+    settle(world);
+    CHECK_EQ(world->ops[op].fate, OP_DONE);
+    world_free(world);
+}
+
+TEST(a_long_call_that_is_refused_each_time_ends)
+{
+    for (unsigned is_leader = 0; is_leader < 2; is_leader++) {
+        struct world *world = world_led();
+        world->overload =
+            1000; /* a leader refuses it when it has all of it; another node at once */
+        believe(world, 1, 0, 5, is_leader ? 1 : 2);
+        unsigned op = ask_long(world);
+        for (unsigned i = 0; i < (is_leader ? 400 : 20); i++) {
+            creep(world);
+        }
+        CHECK(world->ops[op].fate != OP_OPEN);
+        world_free(world);
+    }
+}
+
+TEST_MAIN
