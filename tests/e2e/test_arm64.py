@@ -31,7 +31,7 @@ class Arm64(harness.TestCase):
         make("src/node/page.o", "src/io/linux/io_machine.o", "src/io/linux/io_usage.o")
 
     def test_checksums_are_right_and_by_the_processor(self):
-        for name in ("bytes_test", "seal_test"):
+        for name in ("bytes_test", "checksum_paths_test", "seal_test"):
             make(f"emulated/tests/base/{name}")
             self.assertRegex(run(f"{BUILD}/emulated/tests/base/{name}"), r" passed, 0 failed\n\Z")
         for name in ("crc32c", "seal"):
