@@ -140,6 +140,7 @@ declare -A unit=(
     [MUT_LOCAL_READ_UNSEEN]=../sim/local_reads_test
     # They cost time and nothing else.
     [MUT_THRIFT_HOLDS_ALL]=../sim/thrift_test
+    [MUT_THRIFT_DELAYS_MESSAGES]=../sim/thrift_test
     [MUT_THRIFT_UNHURRIED]=../sim/thrift_test
     [MUT_THRIFT_UNTIMED]=../sim/thrift_test
     [MUT_THRIFT_KEEPS_FOLLOWER]=../sim/thrift_test

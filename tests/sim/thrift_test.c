@@ -111,6 +111,19 @@ TEST(who_waits_for_both_followers_ends_it)
     several_free(&nodes);
 }
 
+TEST(subscribers_do_not_wait)
+{
+    struct several nodes = three(7);
+    (void)ASK(nodes.first, "SUBSCRIBE", "c");
+    for (uint32_t i = 0; i < 20; i++) {
+        CHECK(begins(ASK(nodes.leader, "EXEC", "3", "SET", "k", "v", "3", "PUBLISH", "c", "m"),
+                     "*2"));
+    }
+    wait_ms(&nodes, 1);
+    CHECK(have_all_applied(&nodes));
+    several_free(&nodes);
+}
+
 TEST(either_follower_may_fall_silent)
 {
     for (uint32_t i = 0; i < 2; i++) {

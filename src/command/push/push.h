@@ -81,10 +81,11 @@ struct push {
     bool is_listening;    /* to the keyspace's changes */
     bool keeps_listening; /* though no subscriber is known */
     struct change_listener listener;
-    struct buffer events; /* of the entry that is being applied */
-    struct buffer soon;   /* push_soon */
-    uint64_t soon_sent;   /* bytes, before those */
-    uint64_t writer;      /* the client of this node that made a change; 0: not known */
+    struct buffer events;     /* of the entry that is being applied */
+    struct buffer soon;       /* push_soon */
+    uint64_t tentative_bytes; /* that all subscribers keep (tentative.h) */
+    uint64_t soon_sent;       /* bytes, before those */
+    uint64_t writer;          /* the client of this node that made a change; 0: not known */
     struct push_forwarded {
         uint64_t origin, seq, client;
     } forwarded[PUSH_FORWARDED_MAX]; /* the last writes of clients with NOLOOP, by their number */

@@ -44,14 +44,17 @@ void tentative_unsubscribe(struct subscription *subscription)
 void tentative_keep(const struct subscriber *subscriber, enum fate fate, struct slice bytes)
 {
     struct tentative *tentative = subscriber->tentative;
-    uint64_t limit = server_options(subscriber->push->server)->output_limit_bytes;
+    struct push *push = subscriber->push;
     struct buffer *both[] = { fate != FATE_ENDS ? &tentative->if_run : NULL,
                               fate != FATE_BEGINS ? &tentative->if_not : NULL };
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
-        if (both[i] != NULL && both[i]->size > (limit > 0 ? limit : RELAY_BYTES_MAX)) {
+        if (both[i] != NULL && both[i]->size > RELAY_BYTES_MAX) {
             (void)conn_drop(subscriber->conn);
-        } else if (both[i] != NULL) {
+        } else if (both[i] != NULL && conn_may_keep(subscriber->conn, both[i]->size + bytes.size,
+                                                    push->tentative_bytes + bytes.size)) {
             buffer_append_slice(both[i], bytes);
+            push->tentative_bytes += bytes.size;
+            tentative->counted += bytes.size;
         }
     }
 }
@@ -106,6 +109,7 @@ void tentative_end(struct subscriber *subscriber, bool has_run)
 void tentative_free(struct subscriber *subscriber)
 {
     if (subscriber->tentative != NULL) {
+        subscriber->push->tentative_bytes -= subscriber->tentative->counted;
         buffer_free(&subscriber->tentative->if_run);
         buffer_free(&subscriber->tentative->if_not);
         mem_free(subscriber->tentative);

@@ -13,6 +13,7 @@
 
 struct tentative {
     struct buffer if_run, if_not; /* pushes */
+    uint64_t counted;             /* of their bytes, in push->tentative_bytes */
     uint32_t ending[TOPIC_KINDS]; /* of the subscriber's counts */
     bool was_tracking, sets_tracking;
     bool has_ended_some; /* tentative_hasten */

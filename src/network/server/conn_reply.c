@@ -358,7 +358,7 @@ bool conn_drop(struct conn *conn)
 
 /* The limit that so much more would exceed, or NULL.  All connections together are brought within
  * theirs by server_flush; but one message may go to thousands of them before that. */
-static const char *limit_in_the_way(struct conn *conn, size_t size)
+static const char *limit_in_the_way(struct conn *conn, size_t size, uint64_t of_all)
 {
     struct server *server = conn->server;
     const struct server_options *options = &server->options;
@@ -371,12 +371,22 @@ static const char *limit_in_the_way(struct conn *conn, size_t size)
         return "client-output-buffer-limit";
     }
     conn_count(conn);
-    uint64_t all = server->stats.output_buffer_bytes + size;
+    uint64_t all = server->stats.output_buffer_bytes + of_all;
     if (options->buffers_limit_bytes > 0 && all / 2 > options->buffers_limit_bytes) {
         server->stats.evicted += 1;
         return "maxmemory-clients";
     }
     return NULL;
+}
+
+bool conn_may_keep(struct conn *conn, size_t size, uint64_t all)
+{
+    const char *limit = conn->is_closing ? NULL : limit_in_the_way(conn, size, all);
+    if (UNLIKELY(limit != NULL)) {
+        conn->overrun_of = limit;
+        (void)conn_drop(conn);
+    }
+    return !conn->is_closing;
 }
 
 void conn_push(struct conn *conn, struct slice bytes)
@@ -385,9 +395,7 @@ void conn_push(struct conn *conn, struct slice bytes)
     if (UNLIKELY(conn->socket == NULL || conn->is_closing)) {
         return;
     }
-    conn->overrun_of = limit_in_the_way(conn, bytes.size);
-    if (UNLIKELY(conn->overrun_of != NULL)) {
-        (void)conn_drop(conn);
+    if (UNLIKELY(!conn_may_keep(conn, bytes.size, bytes.size))) {
         return;
     }
     struct buffer *out = &conn->output;

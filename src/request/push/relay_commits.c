@@ -24,6 +24,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 
@@ -241,15 +242,18 @@ static struct relay_item backlog_next(struct slice *left)
     return item;
 }
 
-static void backlog_add(struct buffer *backlog, const struct relay_item *item)
+/* What has not come from its leader is delivered before it is forgotten. */
+static void backlog_add(struct relay *relay, const struct relay_item *item)
 {
+    struct buffer *backlog = &relay->commits.backlog;
     if (item->bytes.size > RELAY_BACKLOG_BYTES) {
         return; /* the chain shows that it is missing */
     }
     if (backlog->size > RELAY_BACKLOG_BYTES + RELAY_BACKLOG_BYTES / 2) {
         struct slice left = buffer_slice(backlog);
         while (left.size > RELAY_BACKLOG_BYTES) {
-            (void)backlog_next(&left);
+            struct relay_item oldest = backlog_next(&left);
+            commits_take(relay, &oldest);
         }
         buffer_consume(backlog, backlog->size - left.size);
     }
@@ -310,7 +314,7 @@ static void chain_add(struct relay *relay, const struct replica *replica,
     bool is_led = item->type == RELAY_ENTRY && has_several_groups(relay);
     bool leads = item->type == RELAY_ENTRY && replica_is_leader(replica);
     positions_raise(&relay->commits.last, group, item->numbers[1]);
-    backlog_add(&relay->commits.backlog, item);
+    backlog_add(relay, item);
     for (uint32_t i = 0; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
         bool is_fed = i != RELAY_SELF && relay_feeds(relay, replica, node);
@@ -324,6 +328,9 @@ static void chain_add(struct relay *relay, const struct replica *replica,
     }
     commits_take(relay, is_led && (leads || !commits_group(relay, group)->is_unled) ? &word : item);
     relay->is_due |= is_led;
+    if (leads && !MUTANT(MUT_THRIFT_DELAYS_MESSAGES)) {
+        consensus_hurry(relay->shard->consensus); /* followers deliver when they apply */
+    }
 }
 
 void commits_applied(struct relay *relay, const struct replica *replica, uint64_t position,
