@@ -547,13 +547,16 @@ static void note_taken(const struct conn *conn, const char *begin)
     server->taken[server->taken_count++ % PIPELINE_BATCH] = (struct taken){ conn, begin };
 }
 
-/* Where the connection's last requests, `count` of them, begin. */
-static const char *taken_begin(const struct conn *conn, uint32_t count)
+/* Forgets the connection's last requests, `count` of them; returns where they begin. */
+static const char *taken_forget(const struct conn *conn, uint32_t count)
 {
-    const struct server *server = conn->server;
+    struct server *server = conn->server;
     for (uint32_t i = 1; i <= PIPELINE_BATCH; i++) {
-        const struct taken *taken = &server->taken[(server->taken_count - i) % PIPELINE_BATCH];
-        count -= taken->conn == conn;
+        struct taken *taken = &server->taken[(server->taken_count - i) % PIPELINE_BATCH];
+        if (taken->conn == conn) {
+            taken->conn = NULL;
+            count--;
+        }
         if (count == 0) {
             return taken->begin;
         }
@@ -603,7 +606,7 @@ void conn_untake(struct conn *conn, uint32_t count)
     }
     conn->in_hand -= count;
     conn->info.commands -= count;
-    const char *begin = taken_begin(conn, count);
+    const char *begin = taken_forget(conn, count);
     size_t offset = (uintptr_t)begin - (uintptr_t)conn->input.data;
     if (conn->input.size > 0 && offset < conn->input.size) {
         conn->input_at = offset;

@@ -324,7 +324,8 @@ static void run(struct world *world)
         while (end < world->taken_count && world->taken[end].conn == conn) {
             end++;
         }
-        conn_untake(conn, end - i);
+        conn_untake(conn, end % 2); /* the last one by itself, as a login that has to wait */
+        conn_untake(conn, end - i - end % 2);
         world->untaken += end - i;
         i = end - 1;
     }
