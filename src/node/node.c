@@ -193,6 +193,7 @@ static uint32_t handle_events(struct node *node)
             snapshot_writer_on_event(node->snapshots.writer, &event);
         } else if (event.kind != IO_EVENT_WAKE && node->cluster.peers != NULL &&
                    peers_owns(node->cluster.peers, &event)) {
+            pipeline_run_singles(&node->pipeline); /* it may bring a long script */
             peers_on_event(node->cluster.peers, &event);
             member_on_peer_events(&node->cluster);
         } else if (event.kind != IO_EVENT_WAKE && node->cluster.gossip != NULL &&
