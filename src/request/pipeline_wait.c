@@ -20,8 +20,9 @@ struct waiting_answer {
     enum command_wait wait;
     uint64_t sequence; /* WAIT_SYNC: the log position that must be on the platter */
     uint64_t round;    /* WAIT_SNAPSHOT, WAIT_MEMORY, WAIT_SCRUB: number of the round waited for */
-    uint64_t acks;     /* WAIT_REPLICAS: as wait_replicas_begin named it */
-    uint32_t replicas; /* WAIT_REPLICAS: so many */
+    uint64_t acks;     /* WAIT_REPLICAS, WAIT_SYNC: as wait_replicas_begin named it */
+    uint32_t replicas; /* likewise: so many; 0 for a WAIT_SYNC that counts none */
+    bool needs_sync;   /* WAIT_SYNC: of this node's log */
     uint64_t compares; /* WAIT_VERIFY: as verify_ask named it */
     uint64_t index;    /* WAIT_CLUSTER: of the newest entry of the meta group, in this term */
     uint64_t term;
@@ -32,6 +33,10 @@ struct waiting_answer {
 
 void waiting_begin(struct pipeline *pipeline, struct staged *staged, const struct command_ctx *ctx)
 {
+    /* With another policy a follower does not tell when it has synced. */
+    bool counts = ctx->wait == COMMAND_WAIT_REPLICAS ||
+                  (ctx->wait == COMMAND_WAIT_SYNC && ctx->wait_replicas > 0 &&
+                   pipeline->config->appendfsync == AOF_SYNC_ALWAYS);
     struct waiting_answer *waiting = mem_zalloc(sizeof(*waiting));
     *waiting = (struct waiting_answer){
         .next = pipeline->waiting,
@@ -40,8 +45,9 @@ void waiting_begin(struct pipeline *pipeline, struct staged *staged, const struc
         .sequence = aof_recorded(pipeline->shard->aof),
         .round = ctx->wait == COMMAND_WAIT_MEMORY ? relief_ask(pipeline->relief)
                                                   : snapshots_round(pipeline->snapshots),
-        .acks = ctx->wait == COMMAND_WAIT_REPLICAS ? wait_replicas_begin(pipeline->acks) : 0,
-        .replicas = ctx->wait_replicas,
+        .acks = counts ? wait_replicas_begin(pipeline->acks) : 0,
+        .replicas = counts ? ctx->wait_replicas : 0,
+        .needs_sync = ctx->wait == COMMAND_WAIT_SYNC && ctx->wait_count > 0,
         .count = ctx->wait == COMMAND_WAIT_USERS ? ctx->wait_count : -1,
         .compares =
             ctx->wait == COMMAND_WAIT_VERIFY ? verify_ask(pipeline->verify, &ctx->verify) : 0,
@@ -57,6 +63,11 @@ void waiting_begin(struct pipeline *pipeline, struct staged *staged, const struc
         waiting->until_ms = pipeline->shard->timer_ms + pipeline->config->request_timeout;
     }
     pipeline->waiting = waiting;
+}
+
+static bool is_synced(const struct pipeline *pipeline, const struct waiting_answer *waiting)
+{
+    return aof_stats(pipeline->shard->aof).synced_sequence > waiting->sequence;
 }
 
 /* In the same term what this node proposed is what was decided. */
@@ -84,8 +95,10 @@ static void answer_waiting(struct pipeline *pipeline, const struct waiting_answe
     struct reply *reply = answer_begin(answers, &waiting->asker);
     if (waiting->wait == COMMAND_WAIT_SYNC) {
         reply_array(reply, 2); /* WAITAOF: local, replicas */
-        reply_integer(reply, in_time ? 1 : 0);
-        reply_integer(reply, 0);
+        reply_integer(reply, is_synced(pipeline, waiting));
+        reply_integer(
+            reply, waiting->replicas > 0 ? wait_replicas_count(pipeline->acks, waiting->acks) : 0);
+        wait_replicas_end(pipeline->acks, waiting->acks);
     } else if (waiting->wait == COMMAND_WAIT_REPLICAS) {
         reply_integer(reply, wait_replicas_count(pipeline->acks, waiting->acks));
         wait_replicas_end(pipeline->acks, waiting->acks);
@@ -109,7 +122,7 @@ static void answer_waiting(struct pipeline *pipeline, const struct waiting_answe
 static bool waiting_is_late(const struct pipeline *pipeline, const struct waiting_answer *waiting)
 {
     if (waiting->until_ms == 0) {
-        return waiting->wait == COMMAND_WAIT_REPLICAS && conn_is_gone(waiting->asker.client.conn);
+        return waiting->acks != 0 && conn_is_gone(waiting->asker.client.conn);
     }
     return pipeline->shard->timer_ms >= waiting->until_ms ||
            (waiting->wait == COMMAND_WAIT_VERIFY &&
@@ -147,10 +160,10 @@ static bool waiting_is_done(const struct pipeline *pipeline, struct waiting_answ
     if (waiting->wait == COMMAND_WAIT_USERS) {
         return users_have_spread(pipeline, waiting);
     }
-    if (waiting->wait == COMMAND_WAIT_SYNC) {
-        return aof_stats(pipeline->shard->aof).synced_sequence > waiting->sequence;
+    if (waiting->needs_sync && !is_synced(pipeline, waiting)) {
+        return false;
     }
-    if (waiting->wait == COMMAND_WAIT_REPLICAS) {
+    if (waiting->wait == COMMAND_WAIT_REPLICAS || waiting->wait == COMMAND_WAIT_SYNC) {
         return waiting->acks == 0 || /* too many wait: what is certain anyway */
                wait_replicas_count(pipeline->acks, waiting->acks) >= waiting->replicas;
     }

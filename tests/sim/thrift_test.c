@@ -111,6 +111,19 @@ TEST(who_waits_for_both_followers_ends_it)
     several_free(&nodes);
 }
 
+TEST(waitaof_counts_the_followers_that_have_synced)
+{
+    struct several nodes = three(8);
+    (void)stream(&nodes);
+    CHECK(begins(ASK(nodes.leader, "WAITAOF", "1", "2", "0"), "*2\r\n:1\r\n:2\r\n"));
+    cut_off(&nodes, nodes.second);
+    CHECK(begins(ASK(nodes.first, "SET", "k", "v"), "+OK"));
+    CHECK(begins(ASK(nodes.first, "WAITAOF", "1", "2", "50"), "*2\r\n:1\r\n:1\r\n"));
+    CHECK(begins(ASK(nodes.first, "CONFIG", "SET", "appendfsync", "everysec"), "+OK"));
+    CHECK(begins(ASK(nodes.first, "WAITAOF", "1", "1", "0"), "*2\r\n:1\r\n:0\r\n"));
+    several_free(&nodes);
+}
+
 TEST(subscribers_do_not_wait)
 {
     struct several nodes = three(7);

@@ -124,6 +124,11 @@ void shutdown_command(struct command_ctx *ctx)
 
 /* ── replication in Redis's words ────────────────────────────────────────────────────────────── */
 
+static uint32_t replicas_of(int64_t number)
+{
+    return number <= 0 ? 0 : number < INT32_MAX ? (uint32_t)number : (uint32_t)INT32_MAX;
+}
+
 /* WAIT numreplicas timeout: a lone node has no replicas, so waiting is pointless there. */
 void wait_command(struct command_ctx *ctx)
 {
@@ -137,9 +142,7 @@ void wait_command(struct command_ctx *ctx)
         return;
     }
     ctx->wait = COMMAND_WAIT_REPLICAS;
-    ctx->wait_replicas = replicas <= 0          ? 0
-                         : replicas < INT32_MAX ? (uint32_t)replicas
-                                                : (uint32_t)INT32_MAX;
+    ctx->wait_replicas = replicas_of(replicas);
     ctx->wait_until_ms = timeout_ms == 0 ? 0 : ctx->now_ms + timeout_ms;
 }
 
@@ -169,11 +172,14 @@ void waitaof_command(struct command_ctx *ctx)
     struct host_facts facts = { .now_ms = 0 };
     ctx->host->facts(ctx->host, &facts);
     bool is_synced = has_log && admin_synced_sequence(&facts) == facts.aof_sequence;
-    if (local == 0 || is_synced) {
+    bool has_replicas = has_log && ctx->host->member_count(ctx->host) > 1;
+    ctx->wait_replicas = has_replicas ? replicas_of(replicas) : 0;
+    if ((local == 0 || is_synced) && ctx->wait_replicas == 0) {
         admin_reply_sync(ctx->reply, is_synced);
         return;
     }
     ctx->wait = COMMAND_WAIT_SYNC;
+    ctx->wait_count = local;
     ctx->wait_until_ms = timeout_ms == 0 ? 0 : ctx->now_ms + timeout_ms;
 }
 
