@@ -12,6 +12,7 @@ from cluster import await_true
 
 VALUE = "v" * 20000
 NOT_WORTH_IT = 16 << 20      # WASTED_MIN in partition/memory/defrag.c
+BOOKKEEPING = 12 << 20       # the allocator keeps about 7 MiB about pages that it has had
 
 
 class Churn(unittest.TestCase):
@@ -46,7 +47,7 @@ class Churn(unittest.TestCase):
 
             def is_back():
                 used, resident = self.memory(client)
-                return resident - program < 1.3 * used + NOT_WORTH_IT
+                return resident - program < used + NOT_WORTH_IT + BOOKKEEPING
             await_true("the memory of what was deleted", is_back)
 
 
