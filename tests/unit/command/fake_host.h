@@ -114,6 +114,14 @@ void conn_push(struct conn *conn, struct slice bytes)
     (void)bytes;
 }
 
+bool conn_may_keep(struct conn *conn, size_t size, uint64_t all)
+{
+    (void)conn;
+    (void)size;
+    (void)all;
+    return true;
+}
+
 bool conn_drop(struct conn *conn)
 {
     conn->is_closing = true;
