@@ -213,8 +213,11 @@ def keep_half(test, servers):
         fill(clients[0], "k", 40_000)
         harness.await_true("all have them", lambda: (
             sum(figure(client, "db0:keys") for client in clients) == min(len(servers), 3) * 40_000))
-        for client in clients:
-            limit_to(client, -figure(client, "used_memory_dataset") // 2)
+        # All of them before any is set: the first limit makes the others' data shrink, too.
+        limits = [figure(client, "maxmemory_used") - figure(client, "used_memory_dataset") // 2
+                  for client in clients]
+        for client, limit in zip(clients, limits):
+            test.assertEqual(client.call("CONFIG", "SET", "maxmemory", limit), b"OK")
         await_limit(clients)
         kept = clients[0].call("DBSIZE")
         print(f"{len(servers)} nodes keep {kept} of 40000", flush=True)
