@@ -534,7 +534,7 @@ static bool stop_is_complete(struct node *node)
         return false;
     }
     bool is_idle = !server_has_work(node->server) && node->cluster.role->may_stop(&node->cluster) &&
-                   !server_has_gaps(node->server);
+                   !server_has_gaps(node->server) && !block_has_waiters(node->pipeline.block);
     return is_idle || io_clock_ns(node->io) >= node->stop_deadline_ns;
 }
 

@@ -368,6 +368,12 @@ class Failures(Clients, harness.TestCase):
             cluster.Cluster(4, "--partitions", "16", is_steady=True, is_sharded=True))
 
     def test_a_leader_that_is_stopped_hands_out_what_it_has_popped(self):
+        self.stop_beside_workers(stops_leader=True)
+
+    def test_so_does_a_follower(self):
+        self.stop_beside_workers(stops_leader=False)
+
+    def stop_beside_workers(self, stops_leader):
         def work(port):
             jobs = []
             with wire.Client(port) as worker, contextlib.suppress(OSError, EOFError):
@@ -379,13 +385,14 @@ class Failures(Clients, harness.TestCase):
         with cluster.Cluster(3, "--chaos", "yes", is_steady=True) as nodes:
             leader = nodes.leader_of("jobs")
             other = next(node for node in nodes.nodes if node is not leader)
+            stopped, other = (leader, other) if stops_leader else (other, leader)
             other.command("RPUSH", "jobs", *range(20000))
             for node in nodes.nodes:
                 node.command("FAULT", "DISK", "DELAY", 20)
             with concurrent.futures.ThreadPoolExecutor(8) as pool:
-                workers = [pool.submit(work, leader.port) for _ in range(8)]
+                workers = [pool.submit(work, stopped.port) for _ in range(8)]
                 cluster.await_true("they work", lambda: other.command("LLEN", "jobs") < 19950)
-                self.assertEqual(leader.stop(), 0)
+                self.assertEqual(stopped.stop(), 0)
             done = [int(job) for worker in workers for job in worker.result()]
             left = cluster.ask_until_node(other, "LRANGE", "jobs", 0, -1)
             self.assertEqual(sorted(done + [int(job) for job in left]), list(range(20000)))

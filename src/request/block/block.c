@@ -131,6 +131,11 @@ void block_stop(struct block *block)
     }
 }
 
+bool block_has_waiters(const struct block *block)
+{
+    return block != NULL && !list_is_empty(&block->all);
+}
+
 /* ── a waiter begins ─────────────────────────────────────────────────────────────────────────── */
 
 static struct conn *conn_of(const struct waiter *waiter)

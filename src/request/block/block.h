@@ -39,6 +39,8 @@ struct block *block_new(struct pipeline *pipeline);
 void block_free(struct block *block);
 /* The node stops: waiters' connections are closed, so that they go elsewhere.  NULL is allowed. */
 void block_stop(struct block *block);
+/* Behind block_stop: a pop is still under way, and its element would be lost with the process. */
+bool block_has_waiters(const struct block *block);
 
 /* The command, which may be NULL, is one that can wait for keys. */
 static inline bool block_is_for(const struct command *command)
