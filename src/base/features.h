@@ -24,8 +24,9 @@ enum {
     VERSION_0_1 = 1,
     VERSION_0_2 = 2,
     VERSION_0_3 = 3,
-    VERSION_OLDEST = VERSION_0_2, /* that this program runs at: the release before */
-    VERSION_NEWEST = VERSION_0_3,
+    VERSION_0_4 = 4,
+    VERSION_OLDEST = VERSION_0_2, /* that this program runs at */
+    VERSION_NEWEST = VERSION_0_4,
     VERSION_MAX = 127, /* what an entry of the log has room for */
 };
 
