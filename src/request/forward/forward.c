@@ -21,7 +21,8 @@
  * a moment.  So nothing here looks at groups that have nothing to do.
  *
  * Each sending has an id of its own; `doubts` counts those of a request that were not refused.  A
- * write with doubts may have been taken: when time is up its fate is unknown.
+ * write with doubts may have been taken: when time is up its fate is unknown.  An id names the
+ * request's slot, which it takes when it is first sent.  While all slots are taken it waits.
  *
  * Order of this file: life, keeping, routes, sending, answers, the loop.
  * Read next: forward_leader.c (the other end of the link), forward_wire.h.
@@ -40,8 +41,9 @@
 enum {
     RETRY_MS = 5,               /* after a refusal, while we know of no other leader */
     SLOT_BITS = 20,             /* of an id; the rest counts sendings */
-    SLOTS_MAX = 1 << SLOT_BITS, /* requests kept */
-    SLOTS_FULL = SLOTS_MAX / 2, /* enough, whatever they weigh */
+    SLOTS_MAX = 1 << SLOT_BITS, /* requests that have been sent, and are not settled */
+    KEPT_MANY = SLOTS_MAX / 4,  /* enough, whatever they weigh */
+    SLOT_NONE = SLOTS_MAX,      /* of a request that has never been sent */
     ARGS_KEPT_MAX = 64 << 10,   /* a larger scratch array of arguments is given back */
     SILENT_MS = 150,            /* several heartbeats: a node that answers nothing stands still */
 };
@@ -162,11 +164,16 @@ static size_t kept_wire_bytes(const struct kept *kept)
     return FORWARD_WIRE_HEAD_BYTES_MAX + kept->call_size;
 }
 
+static bool slots_are_taken(const struct forward *forward)
+{
+    return forward->slots_count - forward->free_count == SLOTS_MAX;
+}
+
 static uint32_t slot_take(struct forward *forward, struct kept *kept)
 {
     if (forward->free_count == 0 && forward->slots_count == forward->slots_capacity) {
         uint32_t capacity = forward->slots_capacity == 0 ? 256 : forward->slots_capacity * 2;
-        ASSERT(capacity <= SLOTS_MAX); /* forward_is_full came long before */
+        ASSERT(capacity <= SLOTS_MAX); /* route_next has looked */
         forward->slots = mem_realloc(forward->slots, capacity * sizeof(struct kept *));
         forward->free_slots = mem_realloc(forward->free_slots, capacity * sizeof(uint32_t));
         forward->slots_capacity = capacity;
@@ -233,7 +240,8 @@ void forward_send(struct forward *forward, const struct forward_request *request
 {
     forward->now_ms = now_ms;
     struct kept *kept = kept_new(forward, request);
-    kept->slot = slot_take(forward, kept);
+    kept->slot = SLOT_NONE;
+    forward->kept_count++;
     if (UNLIKELY(request->asker.kind == ASKER_REMOTE)) {
         kept->term = consensus_replica(forward->consensus, request->group)->term;
     }
@@ -242,17 +250,20 @@ void forward_send(struct forward *forward, const struct forward_request *request
     forward_keep(forward, kept);
 }
 
+bool forward_is_crowded(const struct forward *forward)
+{
+    return forward->kept_count >= KEPT_MANY;
+}
+
 bool forward_is_full(const struct forward *forward)
 {
-    return forward->stats.bytes >= FORWARD_BYTES_MAX ||
-           forward->slots_count - forward->free_count >= SLOTS_FULL;
+    return forward->stats.bytes >= FORWARD_BYTES_MAX || forward_is_crowded(forward);
 }
 
 /* Takes it out of everything and frees it. */
 void forward_settle(struct forward *forward, struct kept *kept)
 {
     struct kept_group *group = kept->group;
-    ASSERT(forward->slots[kept->slot] == kept);
     if (group->cursor == &kept->in_group) {
         group->cursor = kept->in_group.next;
     }
@@ -260,8 +271,13 @@ void forward_settle(struct forward *forward, struct kept *kept)
     list_remove(&kept->in_group);
     list_remove(&kept->in_age);
     list_remove(&kept->in_writes);
-    forward->slots[kept->slot] = NULL;
-    forward->free_slots[forward->free_count++] = kept->slot;
+    if (kept->slot != SLOT_NONE) {
+        ASSERT(forward->slots[kept->slot] == kept);
+        forward->has_news |= slots_are_taken(forward);
+        forward->slots[kept->slot] = NULL;
+        forward->free_slots[forward->free_count++] = kept->slot;
+    }
+    forward->kept_count--;
     forward->stats.bytes -= kept_bytes(kept);
     forward->wire_bytes -= kept_wire_bytes(kept);
     forward_kept_free(kept);
@@ -450,6 +466,9 @@ static void kept_begin(struct forward *forward, struct kept *kept)
     struct kept_group *group = kept->group;
     ASSERT(group->cursor == &kept->in_group);
     ASSERT(kept->doubts < UINT32_MAX);
+    if (kept->slot == SLOT_NONE) {
+        kept->slot = slot_take(forward, kept);
+    }
     kept->id = ++forward->sendings << SLOT_BITS | kept->slot;
     kept->id |= kept->asker.kind == ASKER_CLIENT ? REQUEST_TAKES_GAPS : 0;
     forward->stats.sent++;
@@ -494,12 +513,16 @@ static bool kept_goes_back(struct forward *forward, struct kept *kept)
 /* The next request to take this way; NULL: none. */
 static struct kept *route_next(struct forward *forward, struct route *route)
 {
-    while (!list_is_empty(&route->ready)) {
-        struct kept_group *group = OWNER_OF(route->ready.next, struct kept_group, in_list);
+    for (struct list *skipped = &route->ready; skipped->next != &route->ready;) {
+        struct kept_group *group = OWNER_OF(skipped->next, struct kept_group, in_list);
         group_route(forward, group);
         if (group->list == &route->ready) {
             struct kept *kept = OWNER_OF(group->cursor, struct kept, in_group);
             if (kept_goes_back(forward, kept)) {
+                continue;
+            }
+            if (UNLIKELY(slots_are_taken(forward)) && kept->slot == SLOT_NONE) {
+                skipped = skipped->next;
                 continue;
             }
             if (LIKELY(!asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms))) {
@@ -927,6 +950,6 @@ struct forward_stats forward_stats(const struct forward *forward)
             stats.waiting++;
         }
     }
-    stats.under_way = forward->slots_count - forward->free_count - stats.waiting;
+    stats.under_way = forward->kept_count - stats.waiting;
     return stats;
 }

@@ -89,10 +89,13 @@ typedef void forward_numbered_fn(struct relay *relay, const struct asker *asker,
 void forward_set_relay(struct forward *forward, struct relay *relay,
                        forward_numbered_fn *on_numbered);
 
-/* Keeps a copy; the asker is answered exactly once, not before this returns. */
+/* Keeps a copy, however many are kept; the asker is answered exactly once, not before this returns.
+ * Callers that begin new work look at forward_is_full first.  Those that end work do not. */
 void forward_send(struct forward *forward, const struct forward_request *request, uint64_t now_ms);
 /* True while so much is kept that no client should be read (FORWARD_BYTES_MAX). */
 bool forward_is_full(const struct forward *forward);
+/* True while it is full by the number of its requests, whatever their size. */
+bool forward_is_crowded(const struct forward *forward);
 
 /* True while requests of the group are kept that have not run here in this term.  A leader then
  * sends further requests through forward_send as well: they must not overtake those. */

@@ -98,6 +98,7 @@ struct forward {
     struct list ages, writes; /* requests by arrival; our numbered writes by number */
     struct list refused;      /* groups, by retry_ms */
     uint64_t arrivals, sendings, seq;
+    uint64_t kept_count;
     uint64_t wire_bytes; /* all requests' together, as they would be sent */
     struct forward_stats stats;
 

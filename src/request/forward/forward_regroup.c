@@ -13,6 +13,9 @@
 #include "partition/overlay.h"
 #include "request/read/seen.h"
 
+/* A request may become one for each partition.  With so many kept, no further read is split. */
+enum { SPLIT_KEPT_MAX = 1 << 21 };
+
 static void groups_begin_anew(struct forward *forward)
 {
     const struct consensus *consensus = forward->consensus;
@@ -117,6 +120,12 @@ static void sort_anew(struct forward *forward, struct kept *kept)
     kept->scope = kept->is_step ? kept->scope : pipeline_scope_again(forward->pipeline, &request);
     if (kept->scope != UINT32_MAX) {
         forward_enqueue_or_park(forward, kept);
+        return;
+    }
+    if (!kept->is_write && forward->kept_count >= SPLIT_KEPT_MAX) {
+        kept->scope = 0;
+        forward_enqueue(forward, kept);
+        kept_fail(forward, kept, "TRYAGAIN the group was split while too many requests waited");
         return;
     }
     bool spans = kept->doubts == 0 && kept->command->spread == SPREAD_EVERYWHERE;

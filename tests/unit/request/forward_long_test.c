@@ -1,5 +1,5 @@
 /*
- * forward_long_test.c — how long a call that no frame takes may be under way.
+ * forward_long_test.c — requests that are too large for a frame, and more than ids have room for.
  *
  * Read next: forward_world.h.
  */
@@ -55,6 +55,36 @@ TEST(a_long_call_that_is_refused_each_time_ends)
         CHECK(world->ops[op].fate != OP_OPEN);
         world_free(world);
     }
+}
+
+TEST(more_requests_than_ids_have_slots_wait_for_one)
+{
+    enum { SLOTS = 1 << 20, MORE = 10 };
+    struct world *world = world_led();
+    struct forward *forward = world->nodes[0].forward;
+    world->is_quiet = true;
+    world->ops_count = 1; /* all requests stand for this one */
+    believe(world, 0, 0, 6, 0);
+    struct slice argv[2] = { slice_from("get"), slice_from("k") };
+    struct forward_request request = {
+        .command = command_lookup(argv[0]),
+        .argc = 2,
+        .argv = argv,
+        .asker = asker_client((struct conn *)(void *)world, 0),
+    };
+    for (unsigned i = 0; i < SLOTS + MORE; i++) {
+        forward_send(forward, &request, world->now_ms);
+    }
+    flush(world, 0);
+    CHECK_EQ(world->executed, SLOTS);
+    CHECK_EQ(forward_stats(forward).waiting, MORE);
+    forward_answer(forward, 0, world->last.request, slice_from(":1\r\n"), 0, 0);
+    flush(world, 0);
+    CHECK_EQ(world->ops[0].fate, OP_DONE);
+    CHECK_EQ(forward_deadline_ms(forward), 0);
+    flush(world, 0);
+    CHECK_EQ(world->executed, SLOTS + 1);
+    world_free(world);
 }
 
 TEST_MAIN
