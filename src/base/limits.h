@@ -200,6 +200,8 @@ enum {
     TXN_STEP_BYTES = 2 << 20,       /* of effects or values in one message, and in one entry */
     TXN_ANSWER_BYTES_MAX = 5 << 20, /* that is kept for a client's number */
     TXN_BATCH_REQUESTS_MAX = 128,   /* that share one */
+    TXN_PARTS_MAX = 32768,          /* partitions of all that one node runs; further ones wait */
+    TXN_REQUESTS_BYTES_MAX = 256 << 20, /* that wait or run; then no client is read any more */
 
     /* Requests whose leader is another node. */
     FORWARD_BYTES_MAX = 256 << 20, /* kept at the same time; then no client is read any more */

@@ -246,6 +246,13 @@ uint32_t batch_run(struct pipeline *pipeline, struct staged *batch, uint32_t cou
     return count;
 }
 
+/* So many requests are with other nodes or with the coordinator that no further one may begin. */
+static bool is_backed_up(const struct pipeline *pipeline)
+{
+    return pipeline->forward != NULL &&
+           (forward_is_full(pipeline->forward) || txns_are_full(pipeline->txns));
+}
+
 void batch_end(struct pipeline *pipeline, const struct staged *batch, uint32_t count,
                uint64_t start_ns)
 {
@@ -254,7 +261,7 @@ void batch_end(struct pipeline *pipeline, const struct staged *batch, uint32_t c
     if (aof_stats(pipeline->shard->aof).pending_bytes > AOF_PENDING_BYTES_MAX) {
         set_hold(pipeline, HOLD_LOG, true);
     }
-    if (pipeline->forward != NULL && forward_is_full(pipeline->forward)) {
+    if (is_backed_up(pipeline)) {
         set_hold(pipeline, HOLD_FORWARD, true);
     }
 }
@@ -830,6 +837,10 @@ static void held_run(struct pipeline *pipeline)
             set_hold(pipeline, HOLD_LOG, true);
             break;
         }
+        if (is_backed_up(pipeline)) { /* each may become a request for every partition */
+            set_hold(pipeline, HOLD_FORWARD, true);
+            break;
+        }
         struct late_request *late = held_take(pipeline);
         struct staged staged = {
             .conn = late->asker.client.conn,
@@ -884,7 +895,7 @@ void pipeline_resume(struct pipeline *pipeline)
     if (log_hold_is_over(pipeline)) {
         set_hold(pipeline, HOLD_LOG, false);
     }
-    if ((pipeline->holds & HOLD_FORWARD) != 0 && !forward_is_full(pipeline->forward)) {
+    if ((pipeline->holds & HOLD_FORWARD) != 0 && !is_backed_up(pipeline)) {
         set_hold(pipeline, HOLD_FORWARD, false);
     }
     block_step(pipeline->block);
@@ -907,7 +918,8 @@ void pipeline_pause(struct pipeline *pipeline, uint64_t until_ms, bool writes_on
 uint64_t pipeline_deadline_ms(const struct pipeline *pipeline)
 {
     /* The log may drain within aof_flush, after this iteration's resume: no event will tell. */
-    if (log_hold_is_over(pipeline) || held_may_run(pipeline) || catalog_has_work(pipeline)) {
+    if (log_hold_is_over(pipeline) || held_may_run(pipeline) || catalog_has_work(pipeline) ||
+        ((pipeline->holds & HOLD_FORWARD) != 0 && !is_backed_up(pipeline))) {
         return 0;
     }
     uint64_t pause_ms = pipeline->pause_until_ms != 0 ? pipeline->pause_until_ms : UINT64_MAX;

@@ -77,7 +77,10 @@ static void tell(const struct part *part, enum step_kind kind)
 void batch_touch(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
-    for (uint32_t i = 0; batch->phase != PHASE_ABORT && i < batch->workspace->parts_count; i++) {
+    /* Each touch would add to a backlog.  Without it the locks may lapse, which is safe. */
+    bool touches =
+        batch->phase != PHASE_ABORT && !forward_is_crowded(batch->txns->pipeline->forward);
+    for (uint32_t i = 0; touches && i < batch->workspace->parts_count; i++) {
         const struct part *part = batch->workspace->parts[i];
         if (part->is_asked && part->grant != 0) {
             tell(part, STEP_TOUCH);
@@ -226,7 +229,7 @@ static void fail_with(struct txns *txns, struct txn_request *request, struct sli
 
 static void abort_end(struct batch *batch)
 {
-    bool must_dissolve = batch->workspace->must_widen || batch->must_part;
+    bool must_dissolve = batch->workspace->must_widen || batch->must_part || batch->must_wait;
     attempt_end(batch);
     if (batch->failure.size == 0) {
         batch->txns->stats.repeats++;
@@ -593,8 +596,10 @@ static bool gives_up(struct batch *batch)
     bool is_slow = batch->txns->shard->timer_ms - batch->attempt_ms > ATTEMPT_MS_MAX;
     bool needs_locks = !batch->has_locks && workspace->messages.size > 0;
     batch->must_part = workspace->remote.is_full && batch->count > 1;
+    batch->must_wait = !lanes_grow(batch);
     if (workspace->error == NULL && !is_slow && !needs_locks && !batch->must_part &&
-        !workspace->must_widen && !workspace->must_fetch && !workspace->must_repeat) {
+        !batch->must_wait && !workspace->must_widen && !workspace->must_fetch &&
+        !workspace->must_repeat) {
         return false;
     }
     if (workspace->must_widen) {

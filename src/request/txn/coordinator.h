@@ -30,6 +30,8 @@ struct txn_request {
     bool is_alone;           /* in its batch */
     bool is_wide;            /* a script that has turned out to look at partitions as a whole */
     bool awaits_answers;     /* of its connection */
+    bool awaits_room;        /* among the batches that run */
+    bool takes_all_room;     /* a script that has turned out to use more partitions than it names */
     bool has_failed;         /* it is stopped, and `answer` is an error of the transaction */
     bool is_stopped;         /* `answer` stands whatever the keys hold, and it does not run again */
     struct buffer answer;    /* RESP3 */
@@ -127,6 +129,8 @@ struct batch {
     uint32_t count;
     size_t bytes;
     uint64_t pass;               /* in which it was formed (lanes.c) */
+    uint32_t room;               /* partitions that it counts for in its lane */
+    bool must_wait;              /* it needs more of those than there are */
     bool has_locks, needs_locks; /* this attempt; the next */
     bool is_wide;                /* it looks at partitions as a whole */
     bool must_part;              /* there is no room for what some of its requests write */
@@ -159,6 +163,13 @@ struct claim {
     uint64_t pass; /* in which a request has had to wait that wants it */
 };
 
+/* Batches that share a bound on their partitions.  Wide ones have a lane of their own. */
+struct lane {
+    uint32_t room_used;
+    uint64_t moved_ms; /* when one of them last succeeded */
+    uint64_t pass;     /* in which a request has had to wait for room */
+};
+
 /* What a partition's leader has said that it has applied. */
 struct known {
     uint64_t term, index;
@@ -172,7 +183,10 @@ struct txns {
 
     struct list waiting; /* requests, in the order in which they came */
     bool may_launch;
-    bool awaits_answers; /* one of them waits for those of its connection */
+    bool awaits_answers;    /* one of them waits for those of its connection */
+    bool awaits_forward;    /* all wait until forward.c has room */
+    struct lane lanes[2];   /* by batch->is_wide */
+    uint64_t request_bytes; /* of all that wait or run */
     uint64_t passes;
     struct claim *claims; /* owned: by hashes of keys; NULL until the first */
     struct habit *habits; /* owned; likewise */
@@ -195,6 +209,8 @@ struct txns {
 
 bool lanes_may_launch(const struct txns *txns);
 void lanes_launch(struct txns *txns);
+/* Counts the partitions that its run has come upon.  False: there is no room for them. */
+bool lanes_grow(struct batch *batch);
 /* Its requests wait again, before all others.  Frees it. */
 void lanes_dissolve(struct batch *batch);
 /* Gives request->answer, and frees the request. */

@@ -130,13 +130,10 @@ static bool must_yield(struct participant *participant, const struct job *job, u
     if (stamp != 0 && stamp < job->step.stamp && !MUTANT(MUT_QUEUE_STARVES)) {
         return true;
     }
-    for (struct list *at = participant->jobs.next; at != &participant->jobs; at = at->next) {
-        const struct job *other = OWNER_OF(at, struct job, in_jobs);
-        if (other->step.stamp > job->step.stamp) {
-            break;
-        }
-        if (other->partition == job->partition && other->step.kind == STEP_LOCK &&
-            !other->is_begun && !other->is_cancelled &&
+    const struct list *jobs = &participant->jobs_of[job->partition];
+    for (struct list *at = jobs->next; at != jobs; at = at->next) {
+        const struct job *other = OWNER_OF(at, struct job, in_partition);
+        if (other->step.kind == STEP_LOCK && !other->is_begun && !other->is_cancelled &&
             is_older(&other->step, job->step.stamp, job->step.id) &&
             hash_sets_meet(&other->wanted, &job->wanted, out_hash)) {
             return true;

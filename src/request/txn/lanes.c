@@ -8,7 +8,12 @@
  *
  * Claims only spare the leaders conflicts: it is their locks that keep transactions apart.
  *
- * Order: habits of scripts, requests, claims, forming batches.
+ * A batch sends a step to each of its partitions in every round, so the partitions of all running
+ * batches are bounded (TXN_PARTS_MAX).  Batches that lock every partition exclude each other, and
+ * run one at a time.  Requests wait for room in the order in which they came, and do not time
+ * out while others of their lane succeed.  A batch that runs never waits for room to send a step.
+ *
+ * Order: habits of scripts, requests, claims, room, forming batches.
  */
 #include "request/txn/coordinator.h"
 
@@ -24,6 +29,7 @@ enum {
     HABITS = 1 << 10,
     HABIT_RUNS = 16, /* so often a script is taken for new */
     BATCH_BYTES_MAX = 4 << 20,
+    REQUEST_COUNTED_BYTES_MAX = 64 << 10,
 };
 
 struct habit {
@@ -85,6 +91,14 @@ static bool is_wide(const struct staged *staged)
            (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_KEYSPACE) != 0;
 }
 
+/* The bytes of large requests are bounded for each connection (CONN_OWED_BYTES_MAX). */
+static size_t request_bytes(const struct txn_request *request)
+{
+    size_t bytes = request->routed.staged.wire_bytes;
+    return sizeof(*request) + sizeof(*request->copy) +
+           (bytes < REQUEST_COUNTED_BYTES_MAX ? bytes : REQUEST_COUNTED_BYTES_MAX);
+}
+
 static struct txn_request *request_new(struct txns *txns, const struct routed *routed, bool spans)
 {
     const struct staged *staged = &routed->staged;
@@ -100,6 +114,7 @@ static struct txn_request *request_new(struct txns *txns, const struct routed *r
         .arrived_ns = txns->shard->now_sampled_ns,
         .spans = spans,
         .is_alone = routed->origin.node != 0 || answers_versions || is_wide(staged),
+        .is_wide = is_wide(staged),
         .answers_versions = answers_versions,
         .is_first = reads_versions || has_call(staged, COMMAND_ID_watch),
         .seed = prng_next(&txns->shard->prng),
@@ -111,6 +126,7 @@ static struct txn_request *request_new(struct txns *txns, const struct routed *r
     list_push(&txns->waiting, &request->in_list);
     txns->may_launch = true;
     txns->stats.running++;
+    txns->request_bytes += request_bytes(request);
     return request;
 }
 
@@ -166,6 +182,7 @@ static void request_leave(struct txns *txns, struct txn_request *request)
     list_remove(&request->in_list);
     txns->may_launch = true;
     txns->stats.running--;
+    txns->request_bytes -= request_bytes(request);
 }
 
 static void request_free(struct txn_request *request)
@@ -208,6 +225,7 @@ void request_end(struct txns *txns, struct txn_request *request, bool is_done)
     const struct staged *staged = &request->routed.staged;
     if (is_done) {
         count_done(txns, request);
+        txns->lanes[request->batch->is_wide].moved_ms = txns->shard->timer_ms;
         lane_moves(txns, request);
     }
     txns->stats.failures += !is_done && request->answer.data[0] == '-';
@@ -219,6 +237,7 @@ void request_end(struct txns *txns, struct txn_request *request, bool is_done)
 
 void batch_free(struct batch *batch)
 {
+    batch->txns->lanes[batch->is_wide].room_used -= batch->room;
     list_remove(&batch->in_list);
     buffer_free(&batch->failure);
     mem_free(batch);
@@ -275,6 +294,58 @@ static void claims_set(struct txns *txns, const struct txn_request *request, str
     }
 }
 
+/* ── room ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* Counts the batch for so many partitions, unless the keyspace has fewer. */
+static void room_take(struct batch *batch, uint32_t room)
+{
+    uint32_t most = batch->txns->shard->keyspace.count;
+    room = room < most ? room : most;
+    ASSERT(room >= batch->room);
+    batch->txns->lanes[batch->is_wide].room_used += room - batch->room;
+    batch->room = room;
+}
+
+static uint32_t room_wanted(const struct txn_request *request)
+{
+    return request->is_wide || request->takes_all_room ? PARTITIONS_MAX
+                                                       : request->routed.staged.argc;
+}
+
+/* False: the request has to wait, and so do the later ones of its lane. */
+static bool has_room(struct txns *txns, struct txn_request *request)
+{
+    struct lane *lane = &txns->lanes[request->is_wide];
+    if (request->awaits_room && lane->moved_ms > request->since_ms) {
+        request->since_ms = lane->moved_ms;
+    }
+    request->awaits_room =
+        lane->pass == txns->passes || lane->room_used >= (request->is_wide ? 1 : TXN_PARTS_MAX);
+    lane->pass = request->awaits_room ? txns->passes : lane->pass;
+    return !request->awaits_room;
+}
+
+/* Running batches may take twice the room, so that few of them have to begin again. */
+bool lanes_grow(struct batch *batch)
+{
+    uint32_t parts = batch->workspace->parts_count;
+    if (LIKELY(parts <= batch->room)) {
+        return true;
+    }
+    if (batch->txns->lanes[batch->is_wide].room_used >= 2 * TXN_PARTS_MAX) {
+        struct txn_request *first = OWNER_OF(batch->requests.next, struct txn_request, in_list);
+        (batch->running != NULL ? batch->running : first)->takes_all_room = true;
+        return false;
+    }
+    room_take(batch, parts);
+    return true;
+}
+
+bool txns_are_full(const struct txns *txns)
+{
+    return txns->request_bytes >= TXN_REQUESTS_BYTES_MAX;
+}
+
 /* ── forming batches ─────────────────────────────────────────────────────────────────────────── */
 
 static bool may_join(const struct txns *txns, const struct batch *batch,
@@ -322,7 +393,7 @@ static void join(struct txns *txns, struct batch *batch, struct txn_request *req
         batch->txns = txns;
         batch->pass = txns->passes;
         batch->stamp = txns_stamp(txns);
-        batch->is_wide = batch->fetches_all = request->is_wide || is_wide(staged);
+        batch->is_wide = batch->fetches_all = request->is_wide;
         batch->needs_locks = is_near_write(request) || request->is_first || batch->is_wide;
         list_init(&batch->requests);
         list_push(formed, &batch->in_list);
@@ -334,6 +405,7 @@ static void join(struct txns *txns, struct batch *batch, struct txn_request *req
     list_push(&batch->requests, &request->in_list);
     request->batch = batch;
     batch->count++;
+    room_take(batch, batch->room + room_wanted(request));
     batch->bytes += command_encode_max(staged->argc, staged->argv);
     claims_set(txns, request, batch);
 }
@@ -378,6 +450,9 @@ static bool goes_to_its_group(const struct txn_request *request)
 
 bool lanes_may_launch(const struct txns *txns)
 {
+    if (UNLIKELY(txns->awaits_forward)) {
+        return !forward_is_full(txns->pipeline->forward);
+    }
     for (struct list *at = txns->waiting.next;
          !txns->may_launch && txns->awaits_answers && at != &txns->waiting; at = at->next) {
         const struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
@@ -388,10 +463,22 @@ bool lanes_may_launch(const struct txns *txns)
     return txns->may_launch && !list_is_empty(&txns->waiting);
 }
 
+/* While forward.c is full no client is read, and that time counts against no request. */
+static void forward_has_room_again(struct txns *txns)
+{
+    for (struct list *at = txns->waiting.next; at != &txns->waiting; at = at->next) {
+        OWNER_OF(at, struct txn_request, in_list)->since_ms = txns->shard->timer_ms;
+    }
+    txns->awaits_forward = false;
+}
+
 void lanes_launch(struct txns *txns)
 {
     struct list formed;
     list_init(&formed);
+    if (UNLIKELY(txns->awaits_forward)) {
+        forward_has_room_again(txns);
+    }
     txns->passes++;
     txns->awaits_answers = false;
     for (struct list *at = txns->waiting.next, *next = NULL; at != &txns->waiting; at = next) {
@@ -400,6 +487,10 @@ void lanes_launch(struct txns *txns)
         next = at->next;
         if (request->previous != NULL && !may_join(txns, batch, request)) {
             continue;
+        }
+        if (UNLIKELY(forward_is_full(txns->pipeline->forward))) {
+            txns->awaits_forward = true;
+            break;
         }
         request->spans |= has_lost_its_group(txns, request);
         if (request->awaits_answers) { /* that is no time which it has waited for keys */
@@ -415,7 +506,8 @@ void lanes_launch(struct txns *txns)
             request_free(request);
             continue;
         }
-        if (!request->awaits_answers && keys_are_free(txns, request, &batch)) {
+        if (!request->awaits_answers && has_room(txns, request) &&
+            keys_are_free(txns, request, &batch)) {
             join(txns, batch, request, &formed);
         }
     }

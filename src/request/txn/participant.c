@@ -41,12 +41,14 @@ void participant_init(struct participant *participant, struct pipeline *pipeline
         .shard = shard,
         .stats = stats,
         .grants = io_random(shard->io) >> 16, /* not those of an earlier process */
+        .jobs_of = mem_alloc(shard->keyspace.count * sizeof(struct list)),
         .scanned = mem_zalloc(shard->keyspace.count * sizeof(uint64_t)),
     };
     list_init(&participant->holders);
     list_init(&participant->jobs);
     list_init(&participant->errands);
     for (uint32_t p = 0; p < shard->keyspace.count; p++) {
+        list_init(&participant->jobs_of[p]);
         keyspace_note_prepared(&shard->keyspace, p);
     }
 }
@@ -54,6 +56,7 @@ void participant_init(struct participant *participant, struct pipeline *pipeline
 static void job_free(struct job *job)
 {
     list_remove(&job->in_jobs);
+    list_remove(&job->in_partition);
     buffer_free(&job->wanted.hashes);
     mem_free(job);
 }
@@ -72,6 +75,7 @@ void participant_deinit(struct participant *participant)
         mem_free(effects);
     }
     resolver_deinit(participant);
+    mem_free(participant->jobs_of);
     mem_free(participant->scanned);
     mem_free(participant->args.argv);
     buffer_free(&participant->results);
@@ -274,6 +278,7 @@ static void job_keep(struct participant *participant, struct job *job)
         behind = behind->previous;
     }
     list_push(behind, &job->in_jobs);
+    list_push(&participant->jobs_of[job->partition], &job->in_partition);
 }
 
 void participant_take(struct participant *participant, uint32_t partition, struct slice step,
@@ -291,6 +296,7 @@ void participant_take(struct participant *participant, uint32_t partition, struc
     ASSERT(job->replica != NULL);
     job->term = job->replica->term;
     list_init(&job->in_jobs);
+    list_init(&job->in_partition);
     memcpy(job->bytes, step.data, step.size);
     participant_follow(participant, /* is_leaving= */ false);
     if (!step_read(slice_make(job->bytes, step.size), &job->step)) {

@@ -45,7 +45,7 @@ struct holder {
 };
 
 struct job {
-    struct list in_jobs;
+    struct list in_jobs, in_partition;
     struct step step; /* borrows from `bytes` */
     struct asker asker;
     struct request_origin origin;
@@ -71,9 +71,10 @@ struct participant {
     uint64_t clock; /* Lamport's: the highest stamp that this node has seen */
     uint64_t grants;
     struct list holders;
-    struct list jobs;    /* the oldest transaction's first */
-    struct list errands; /* that have come back (resolver.c) */
-    uint64_t *scanned;   /* owned, by partition: the term in which its records were looked at */
+    struct list jobs;     /* the oldest transaction's first */
+    struct list *jobs_of; /* owned: the same by partition, in no order */
+    struct list errands;  /* that have come back (resolver.c) */
+    uint64_t *scanned;    /* owned, by partition: the term in which its records were looked at */
     uint64_t tick_ms, ticks;
     bool has_news;                                              /* for the jobs that wait */
     uint64_t entries_applied, leadership_changes, replacements; /* as last seen */

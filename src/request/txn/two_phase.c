@@ -343,10 +343,10 @@ void decide_end(struct participant *participant, struct job *job)
 
 static void cancel_waiting(struct participant *participant, const struct job *job)
 {
-    for (struct list *at = participant->jobs.next; at != &participant->jobs; at = at->next) {
-        struct job *other = OWNER_OF(at, struct job, in_jobs);
-        if (other->partition == job->partition && other->step.kind <= STEP_PREPARE &&
-            txn_id_equal(other->step.id, job->step.id)) {
+    const struct list *jobs = &participant->jobs_of[job->partition];
+    for (struct list *at = jobs->next; at != jobs; at = at->next) {
+        struct job *other = OWNER_OF(at, struct job, in_partition);
+        if (other->step.kind <= STEP_PREPARE && txn_id_equal(other->step.id, job->step.id)) {
             other->is_cancelled = participant->has_news = true;
         }
     }
