@@ -20,6 +20,7 @@ import released                                                    # noqa: E402
 # Of the log: what was found is less than what had been written.
 LOSSES = ("log_damaged", "snapshot_rejected", "partition_damaged", "replicas_suspect",
           "partitions_suspect")
+MOVED = ("--data-moved", "yes")      # what is unpacked is a copy
 
 
 class DirectoryCase(harness.TestCase):
@@ -47,6 +48,30 @@ class DirectoryCase(harness.TestCase):
         self.assertEqual([line for line in log.splitlines()
                           if any(f"event={event}" in line for event in LOSSES)], [])
 
+    def check_catalog(self, port: int, was: dict) -> None:
+        """Scripts, functions and users, of a release that has them."""
+        if "catalog" in was:
+            with wire.Client(port) as client:
+                self.assertEqual(released.read_catalog(client, was["loads"]), was["catalog"])
+            self.assertEqual(released.read_users(port, was["loads"]), was["users"])
+
+    def members(self, name: str) -> cluster.Cluster:
+        directory, was = self.unpack(name), self.contents[name]
+        nodes = released.Members(was.get("members", released.MEMBERS), *was["options"])
+        self.addCleanup(nodes.__exit__)
+        for node in nodes.nodes:
+            node.directory = os.path.join(directory, f"n{node.number}")
+            self.check(node.directory)
+        return nodes
+
+    def start(self, nodes: cluster.Cluster, *options: str) -> None:
+        nodes.options = list(options)
+        for node in nodes.nodes:
+            node.start(wait=False)
+        for node in nodes.nodes:
+            node.wait_serving()
+        nodes.wait_settled()
+
     def repeat(self, port: int, sessions: list) -> None:
         """Writes that had been answered, sent again: the same answers, and nothing happens."""
         for request, answer in sessions:
@@ -68,10 +93,13 @@ class Lone(DirectoryCase):
                 settings = client.call("CONFIG", "GET", *was["settings"])
                 pairs = [text.decode() for text in settings]
                 self.assertEqual(dict(zip(pairs[::2], pairs[1::2])), was["settings"])
+                self.check_catalog(server.port, was)
                 self.repeat(server.port, was["sessions"])
                 self.assertEqual(released.read_keys(client), was["keys"])
                 self.assertEqual(client.call("SET", "new", "value"), b"OK")
-                self.assertNotIsInstance(client.call(*last), wire.Error)
+                # A long log starts a snapshot by itself, and SAVE is refused during that.
+                harness.await_true(f"{last} is done",
+                                   lambda: not isinstance(client.call(*last), wire.Error))
             was["keys"]["new"] = ["value", -1]
             self.check_log(server.log())
 
@@ -87,19 +115,12 @@ class Lone(DirectoryCase):
 
 class Cluster(DirectoryCase):
     def test_members_are_a_cluster_again(self) -> None:
-        directory, was = self.unpack("cluster"), self.contents["cluster"]
-        nodes = released.Members(released.MEMBERS, *was["options"])
-        self.addCleanup(nodes.__exit__)
-        for node in nodes.nodes:
-            node.directory = os.path.join(directory, f"n{node.number}")
-            self.check(node.directory)
-        for options in (["--data-moved", "yes"], []):      # what is unpacked is a copy
-            nodes.options = [*was["options"], *options]
-            for node in nodes.nodes:
-                node.start(wait=False)
-            for node in nodes.nodes:
-                node.wait_serving()
-            nodes.wait_settled()
+        self.opens("cluster")
+
+    def opens(self, name: str) -> None:
+        nodes, was = self.members(name), self.contents[name]
+        for options in (MOVED, ()):
+            self.start(nodes, *was["options"], *options)
             self.is_whole(nodes, was)
             self.assertEqual(nodes[2].command("SET", "new", "value"), "OK")
             was["keys"]["new"] = ["value", -1]
@@ -111,12 +132,14 @@ class Cluster(DirectoryCase):
     def is_whole(self, nodes: cluster.Cluster, was: dict) -> None:
         members = nodes[0].json({"type": "CLUSTER", "command": "NODES"})["data"]
         self.assertEqual([(one["id"], one["zone"]) for one in members],
-                         [(f"n{i}", f"z{i}") for i in range(1, released.MEMBERS + 1)])
+                         [(f"n{i}", f"z{i}") for i in range(1, len(nodes.nodes) + 1)])
         settings = nodes[1].command("CONFIG", "GET", "CLUSTER", "*")
+        settings += nodes[1].command("CONFIG", "GET", "notify-keyspace-events")
         self.assertLessEqual(was["settings"].items(), dict(zip(settings[::2],
                                                                settings[1::2])).items())
-        self.repeat(nodes[3].port, was["sessions"])
+        self.repeat(nodes[-1].port, was["sessions"])
         for node in nodes.nodes:
+            self.check_catalog(node.port, was)
             with wire.Client(node.port) as client:
                 self.assertEqual(released.read_keys(client), was["keys"])
             # Each replica by itself has it all, too, when it has heard of the last entries.  Of a
@@ -133,6 +156,37 @@ class LoneOfTheSecond(Lone):
 
 class ClusterOfTheSecond(Cluster):
     release = "0.2.0"
+
+
+class LoneOfTheThird(Lone):
+    release = "0.3.0"
+
+
+class ClusterOfTheThird(Cluster):
+    release = "0.3.0"
+
+    def test_one_group_after_a_split_and_a_merge(self) -> None:
+        self.opens("group")
+
+    def test_transactions_in_doubt_end_whole(self) -> None:
+        nodes, was = self.members("doubt"), self.contents["doubt"]
+        self.start(nodes, *was["options"], *MOVED)
+        found = [int(one) for one in cluster.ask_until(nodes, "MGET", *released.ACCOUNTS)]
+        for source, target, acknowledged in zip(found[::2], found[1::2], was["acknowledged"]):
+            self.assertEqual(source + target, 0)
+            self.assertIn(target, (acknowledged, acknowledged + 1))
+        self.assertEqual(cluster.ask_until(nodes, "DEL", *released.ACCOUNTS), len(found))
+        self.assertTrue(any("txn_resolved:0" not in node.command("INFO", "transactions")
+                            for node in nodes.nodes))
+
+    def test_its_backup_is_restored(self) -> None:
+        backup, was = os.path.join(self.unpack("group"), "backup"), self.contents["group"]
+        with harness.Server() as server, wire.Client(server.port) as client:
+            done = subprocess.run([harness.MINIDB_CLI, "-p", str(server.port), "restore", backup],
+                                  capture_output=True, text=True, timeout=60, check=False)
+            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+            self.assertEqual(released.read_keys(client), was["keys"])
+            self.assertEqual(released.read_catalog(client, was["loads"]), was["catalog"])
 
 
 if __name__ == "__main__":

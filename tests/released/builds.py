@@ -6,19 +6,27 @@ import platform
 import subprocess
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-COMMITS = {"0.1.0": "8085b81", "0.2.0": "69aba6b"}
-BEFORE = "0.2.0"             # the release before this build
+THIS = "0.4.0"               # what this build calls itself
+COMMITS = {"0.1.0": "8085b81", "0.2.0": "69aba6b", "0.3.0": "5e431ae"}
+BEFORE = "0.3.0"             # the release before this build
+OLDEST = "0.2.0"             # the oldest that runs in one cluster with this build
+X86_ONLY = ("0.1.0", "0.2.0")
 
 
 def missing(release: str = BEFORE) -> str | None:
     """Why it cannot be built here; None: it can."""
-    if platform.machine() != "x86_64":
+    if release in X86_ONLY and platform.machine() != "x86_64":
         return f"release {release} builds on x86-64 only"
     found = subprocess.run(["git", "cat-file", "-e", COMMITS[release] + "^{commit}"], cwd=ROOT,
                            capture_output=True, check=False)
     if found.returncode != 0 or not os.path.exists(os.path.join(ROOT, ".git")):
         return f"release {release} is built from git's history, which is not here"
     return None
+
+
+def version_of(release: str) -> str:
+    """The newest cluster version that it runs at."""
+    return release.rpartition(".")[0]
 
 
 def server(release: str = BEFORE) -> str:

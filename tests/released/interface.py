@@ -53,6 +53,21 @@ VALUES: dict[str, list[str]] = {
     "enable-debug-command": ["no", "local", "yes"], "activedefrag": ["yes", "no"],
     "maxmemory-clients": ["100mb"], "hash-max-listpack-entries": ["7"],
     "bind": ["127.0.0.1"], "dir": ["data"], "loglevel": ["debug"], "logfile": ["log"],
+    # since 0.3.0
+    "ordered-pipelines": ["yes"], "groups": ["auto", "4"], "sentinel-master-name": ["main"],
+    "client-list": ["node", "cluster"], "rejoin": ["yes"], "auto-upgrade": ["yes"],
+    "initial-cluster-version": ["0.2", "0.3"], "aclfile": ["/dev/null"], "acl-rescue": ["yes"],
+    "acl-pubsub-default": ["resetchannels", "allchannels"], "acllog-max-len": ["9"],
+    "tls-port": ["0"], "tls-auth-clients": ["yes", "no", "optional"],
+    "tls-auth-clients-user": ["off", "cn"], "tls-cluster": ["no"], "tls-replication": ["no"],
+    "tls-protocols": ["TLSv1.3"], "tls-prefer-server-ciphers": ["yes"],
+    "tls-session-caching": ["no"], "tls-session-cache-size": ["9"],
+    "tls-session-cache-timeout": ["9"], "io-threads": ["1", "4"],
+    "tracking-table-max-keys": ["9"], "proto-max-bulk-len": ["1mb"],
+    "rate-limit-connection": ["100000"], "rate-limit-address": ["100000"],
+    "rate-limit-user": ["100000"], "rate-limit-node": ["100000"], "busy-reply-threshold": ["2s"],
+    "script-time-limit": ["0", "900"], "script-memory-limit": ["64mb"],
+    "metrics-name-keys": ["yes"], "notify-keyspace-events": ["KEA", "Ex"],
 }
 ALIASES = ("bind", "dir", "loglevel", "logfile")       # of the file and of CONFIG alone
 
@@ -72,6 +87,14 @@ REQUESTS = [
     "XADD x 1-1 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >", "XINFO STREAM x",
     "XINFO GROUPS x", "XPENDING x g", "GEOADD geo 1 2 p", "GEOPOS geo p", "VERIFY", "MERKLE ROOT 0",
     "SCRUB", "RATELIMIT", "FAULT LIST", "GET h",
+    # since 0.3.0
+    "EVAL return{1,2} 0", "EVAL error('x') 0", "EVAL ( 0", "EVALSHA 0 0", "SCRIPT LOAD return(1)",
+    "SCRIPT EXISTS 0", "SCRIPT KILL", "FUNCTION LIST", "FUNCTION STATS", "FCALL none 0",
+    "ACL SETUSER ann on >secret ~a* +get", "ACL GETUSER ann", "ACL LIST", "ACL USERS", "ACL LOG",
+    "ACL DRYRUN ann GET a", "ACL DELUSER ann", "PUBLISH channel message", "PUBSUB NUMSUB channel",
+    "CLIENT TRACKINGINFO", "RPUSH q a", "BLPOP q 1", "BLPOP q 0.001", "MSETEX 1 e v EX 100",
+    "INCREX i", "XNACK x g FAIL IDS 1 1-1", "XDELEX x IDS 1 9-9", "SENTINEL MASTERS",
+    "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SLOWLOG PARTS", "TOPKEYS", "CLUSTER UPGRADE",
     # errors
     "NOSUCH", "GET", "SET k v NX XX", "INCR k", "SETEX k 0 v", "RESTORE r 0 x", "RENAME none other",
     "RESTORE k 0 x", "SELECT 7", "CONFIG SET port 1", "CONFIG SET nosuch 1", "AUTH wrong",
@@ -113,6 +136,12 @@ EXITS = [
     # since 0.2.0
     ["minidb-cli", "backup", "--help"], ["minidb-cli", "restore", "--help"],
     ["minidb-cli", "import", "--help"], ["minidb-cli", "verify", "--help"],
+    # since 0.3.0
+    ["minidb-cli", "certificates", "--help"], ["minidb-cli", "help", "GET"],
+    ["minidb-cli", "PORT", "-c", "-e", "-t", "5s", "-n", "1", "--csv", "PING"],
+    ["minidb-cli", "PORT", "--scan", "--pattern", "k*", "--count", "9"],
+    ["minidb-cli", "PORT", "--bigkeys"], ["minidb-cli", "PORT", "--memkeys"],
+    ["minidb-cli", "PORT", "--eval", "nosuch.lua"],
 ]
 
 
@@ -132,7 +161,7 @@ def merged(one: object, other: object) -> object:
 def shape(value: object) -> object:
     """Fields and types of an answer; a list has the shape of its elements; None can be anything."""
     if isinstance(value, dict):
-        return {key: shape([*one.values()]) if key == BY_COMMAND else shape(one)
+        return {key: shape([*one.values()] if key == BY_COMMAND and isinstance(one, dict) else one)
                 for key, one in sorted(value.items())}
     if isinstance(value, list):
         found: object = None
@@ -203,7 +232,7 @@ def options(client: wire.Client) -> dict:
         default = client.call("CONFIG", "GET", name)
         found[name] = {
             "values": {value: accepts(name, value) for value in values},
-            "default": default[1].decode() if default and name not in OWN else None,
+            "default": default[1].decode() if default and name not in VARYING else None,
             "set": [value for value in values
                     if client.call("CONFIG", "SET", name, value) == b"OK"]}
         if found[name]["set"] and default:
@@ -211,7 +240,8 @@ def options(client: wire.Client) -> dict:
     return found
 
 
-OWN = ("port", "data-dir", "dir", "cluster-port")       # the test's own
+# The test's own, and one whose default is the build's newest version.
+VARYING = ("port", "data-dir", "dir", "cluster-port", "initial-cluster-version")
 
 
 def words_of(arguments: list) -> list[str]:

@@ -1,6 +1,8 @@
-"""loads.py - what release 0.2.0 has written into its data directories beside strings (write.py):
-every command on collections, databases and transactions.  All keys of a load share a tag."""
+"""loads.py - what releases have written into their data directories beside strings (write.py):
+every command on collections, databases and transactions, and since 0.3.0 scripts, users and long
+strings.  The keys of a load share a tag, except for those that are to lie in several groups."""
 
+import hashlib
 from collections.abc import Iterator
 
 FAR_S = 4_102_444_800                  # the year 2100
@@ -48,12 +50,42 @@ CHANGED_SINCE = """
     XREADGROUP GROUP g c COUNT 1 STREAMS @t >; XTRIM @t MAXLEN 1
     XREADGROUP GROUP g c STREAMS @t >"""
 
+SINCE_0_3 = f"""
+    MSETEX 2 @ex1 v @ex2 w EXAT {FAR_S}; INCREX @increx BYINT 7 UBOUND 10; BITOP ONE @1 @bits @not
+    HSETEX @hnx NX FIELDS 1 f v; ZUNIONSTORE @zcount 2 @z @z2 AGGREGATE COUNT
+    RPUSH @q a b c d e f g; BLPOP @q 1; BRPOP @q 1; BLMPOP 1 1 @q LEFT; BRPOPLPUSH @q @q2 1
+    BLMOVE @q @q2 LEFT RIGHT 1; ZADD @zq 1 a 2 b 3 c 4 d; BZPOPMIN @zq 1; BZPOPMAX @zq 1
+    BZMPOP 1 1 @zq MIN
+    XADD @y 1-0 a 1; XADD @y 2-0 a 2; XADD @y 3-0 a 3; XADD @y 4-0 a 4; XADD @y 5-0 a 5
+    XGROUP CREATE @y g 0; XREADGROUP GROUP g one BLOCK 1 STREAMS @y >; XDELEX @y DELREF IDS 1 2-0
+    XACKDEL @y g IDS 1 3-0; XREADGROUP GROUP g two COUNT 1 CLAIM 0 STREAMS @y >
+    XNACK @y g FAIL IDS 1 4-0; XTRIM @y MAXLEN 2 DELREF
+    XADD @once 1-0 a 1; XCFGSET @once IDMP-DURATION 86400; XADD @once IDMP producer 1 * a 2
+    XADD @once IDMPAUTO producer * a 3
+    MULTI; INCR @m; PUBLISH channel message; SPUBLISH @channel message; EXEC"""
+# It writes a key that it was not given, and picks a member at random.
+SCRIPT = """redis.call('SADD', KEYS[1], 'a', 'b', 'c') redis.call('SPOP', KEYS[1])
+return redis.call('INCRBY', ARGV[1], 3)"""
+ECHO = "return ARGV[1]"
+LIBRARY = """#!lua name=@
+redis.register_function('@_push', function(keys, args)
+    return redis.call('RPUSH', keys[1], args[1])
+end)
+redis.register_function{function_name='@_name', callback=function() return '@' end,
+                        flags={'no-writes'}}"""
+LONG_BYTES = 9 << 20                   # of a string: no entry of the log takes it
 
-def collections(p: str) -> Iterator[tuple]:
-    for text in (HASHES, LISTS, SETS, SORTED_SETS, STREAMS, OTHERS, CHANGED_SINCE):
+
+def commands_of(p: str, *texts: str) -> Iterator[tuple]:
+    for text in texts:
         for command in text.replace("@", f"{{{p}}}:").replace("\n", ";").split(";"):
             if command.strip():
                 yield tuple(command.split())
+
+
+def collections(p: str) -> Iterator[tuple]:
+    yield from commands_of(p, HASHES, LISTS, SETS, SORTED_SETS, STREAMS, OTHERS, CHANGED_SINCE,
+                           SINCE_0_3)
     numbers = range(LARGE)
     yield "RPUSH", f"{{{p}}}:large:l", *numbers
     yield "SADD", f"{{{p}}}:large:s", *(i * 7919 % 1000 for i in numbers)
@@ -65,6 +97,53 @@ def collections(p: str) -> Iterator[tuple]:
     yield "LSET", f"{{{p}}}:large:l", 300, "changed"
     yield "SADD", f"{p}:elsewhere", 3, 1, 2
     yield "EXEC",
+
+
+def digest(script: str) -> str:
+    return hashlib.sha1(script.encode()).hexdigest()
+
+
+def scripts(p: str) -> Iterator[tuple]:
+    yield "EVAL", SCRIPT, 1, f"{p}:script:set", f"{p}:script:count"
+    yield "SCRIPT", "LOAD", SCRIPT
+    yield "EVALSHA", digest(SCRIPT), 1, f"{p}:script:set", f"{p}:script:count"
+    yield "SCRIPT", "LOAD", f"{ECHO} --{p}"
+    yield "FUNCTION", "LOAD", LIBRARY.replace("@", f"gone_{p}")
+    yield "FUNCTION", "DELETE", f"gone_{p}"
+    yield "FUNCTION", "LOAD", LIBRARY.replace("@", p)
+    yield "FCALL", f"{p}_push", 1, f"{p}:function", "pushed"
+
+
+def users(p: str) -> Iterator[tuple]:
+    yield ("ACL", "SETUSER", p, "on", f">secret-{p}", f"~{p}:*", "%R~shared:*", "&news.*", "+@read",
+           "+set", "(~other:* +del)")
+    yield "ACL", "SETUSER", f"gone-{p}", "on", "nopass"
+    yield "ACL", "DELUSER", f"gone-{p}"
+
+
+def across(p: str) -> Iterator[tuple]:
+    """Keys of several partitions: one entry in one group, a transaction across several groups.  Of
+    the large values only what changes is logged."""
+    yield "MULTI",
+    for i in range(8):
+        yield "INCRBY", f"{p}:across:{i}", i
+    yield "SETRANGE", f"{p}:large", 5000, "in part"
+    yield "HSET", f"{{{p}}}:large:h", 7, "changed"
+    yield "HDEL", f"{{{p}}}:large:h", 8
+    yield "LPUSH", f"{{{p}}}:large:l", "first"
+    yield "ZINCRBY", f"{{{p}}}:large:z", 0.5, 9
+    yield "XADD", f"{{{p}}}:y", "6-0", "a", 6
+    yield "EXPIREAT", f"{{{p}}}:large:s", FAR_S
+    yield "RENAME", f"{{{p}}}:hcopy", f"{{{p}}}:hmoved"
+    yield "EXEC",
+    yield "RENAME", f"{p}:across:7", f"{p}:across:renamed"
+    yield "SUNIONSTORE", f"{p}:across:union", f"{{{p}}}:s", f"{p}:elsewhere"
+
+
+def long_string(p: str) -> Iterator[tuple]:
+    """It is logged in chunks, and snapshots hold it in parts."""
+    yield "SET", f"{p}:long", b"0123456789abcdef" * (LONG_BYTES // 16)
+    yield "SETRANGE", f"{p}:long", LONG_BYTES - 3, "longer"
 
 
 def again(p: str) -> Iterator[tuple]:

@@ -2,7 +2,9 @@
 
 Each release has a folder here.  Its data.tar.xz has one folder a directory: lone nodes with each
 appendfsync policy, some stopped and some killed, and the members of a cluster that a fourth node
-joined, and a fifth joined and left.  contents.json says for each what a client read before the end.
+joined, and a fifth joined and left.  Since 0.3.0 there are also a cluster that is one group after a
+split and a merge, a backup of it, and a cluster that was killed amid transactions across groups.
+contents.json says for each what a client read before the end.
 write.py made both; test_released.py opens copies with the build under test.
 
 Members know each other by address.  So those of the fixture have fixed ones, and the tests run in
@@ -24,14 +26,16 @@ sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
 
 import cluster                                                     # noqa: E402
 import wire                                                        # noqa: E402
+from loads import ECHO, digest                                     # noqa: E402
 
-RELEASES = ("0.1.0", "0.2.0")
+RELEASES = ("0.1.0", "0.2.0", "0.3.0")
 ARCHIVE, CONTENTS, INTERFACE = "data.tar.xz", "contents.json", "interface.json"
 
 FIRST_PORT = 11000           # of the members: below those that harness.py gives away
 SHOWN_BYTES = 64             # of a value; a longer one is told by its size and digest
 POLICIES = ("always", "everysec", "no")
 MEMBERS = 4                  # that are left at the end
+ACCOUNTS = [f"account:{i}" for i in range(32)]     # money moves within pairs of them
 
 
 def path(release: str, name: str) -> str:
@@ -114,6 +118,28 @@ def read_keys(client: wire.Client) -> dict[str, list]:
     for database in range(15, -1, -1):
         if client.call("SELECT", database) == b"OK":
             found.update(read_database(client, f"db{database} " if database else ""))
+    return found
+
+
+def read_catalog(client: wire.Client, loads: list[str]) -> dict[str, list]:
+    """What the scripts and functions answer that these loads have left."""
+    libraries = [dict(zip(row[::2], row[1::2])) for row in client.call("FUNCTION", "LIST")]
+    answers = {"libraries": sorted(one[b"library_name"] for one in libraries),
+               "functions": [client.call("FCALL_RO", f"{p}_name", 0) for p in loads],
+               "scripts": [client.call("EVALSHA", digest(f"{ECHO} --{p}"), 0, p) for p in loads]}
+    return {name: [repr(one) for one in answer] for name, answer in answers.items()}
+
+
+def read_users(port: int, loads: list[str]) -> dict[str, list]:
+    """Who is there, and what the users of these loads are allowed: the first words of errors."""
+    with wire.Client(port) as client:
+        found = {"all": sorted(name.decode() for name in client.call("ACL", "USERS"))}
+        for p in loads:
+            answers = client.pipeline([
+                ("AUTH", p, "wrong"), ("AUTH", p, f"secret-{p}"), ("GET", f"{p}:none"),
+                ("GET", "shared:none"), ("SET", "shared:none", "v"), ("GET", "none"),
+                ("DEL", f"{p}:none"), ("DEL", "other:none")])
+            found[p] = [str(one).split()[0] for one in answers]
     return found
 
 

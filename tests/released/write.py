@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """write.py - lets a build write the data directories of this folder, and notes what they contain.
 
-    MINIDB=/path/to/minidb tests/released/write.py RELEASE          # a minute
+    MINIDB=... MINIDB_CLI=... tests/released/write.py RELEASE       # a minute
 
-It is run once for each release, with that build.  The directories of 0.1.0 have been through the
-same, but for loads.py.
+It is run once for each release, with that build.  The directories of earlier releases have been
+through the same, but for what those did not have.
 """
 
 import hashlib
@@ -15,6 +15,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import threading
 from collections.abc import Callable, Iterator
 
 import released                                                    # first: it finds the others
@@ -28,7 +29,8 @@ from loads import FAR_S, LIFETIME_S
 RESTORED = b"\0\x08restored\n\0\xb5e\xb8\xd8\xd2o\n\xf4"
 OPTIONS = ["--partitions", "16", "--aof-segment-size", "1mb"]
 SETTINGS = {"maxclients": "321", "slowlog-max-len": "9", "snapshot-log-size": "10485760",
-            "consistency": "ANY", "client-output-buffer-limit": "normal 134217728 0 0"}
+            "consistency": "ANY", "client-output-buffer-limit": "normal 134217728 0 0",
+            "notify-keyspace-events": "xE"}
 
 
 def noise(name: str, size: int) -> bytes:
@@ -104,15 +106,15 @@ def again(p: str) -> Iterator[tuple]:
 
 def run(client: wire.Client, commands: list[tuple]) -> None:
     for words, reply in zip(commands, client.pipeline(commands)):
-        if isinstance(reply, wire.Error) and "CROSSSLOT" not in str(reply):
+        if isinstance(reply, wire.Error):
             raise RuntimeError(f"{words[:3]}: {reply}")
 
 
 def is_complete(client: wire.Client) -> None:
     """The load has every command that writes, so that the log has every opcode."""
     every = {row[0].decode() for row in client.call("COMMAND") if b"write" in row[2]}
-    sent = [*strings("x"), *keys("x"), *loads.collections("x"), ("FLUSHALL",), ("FLUSHDB",),
-            ("SWAPDB",)]
+    sent = [*strings("x"), *keys("x"), *loads.collections("x"), *loads.scripts("x"),
+            ("FLUSHALL",), ("FLUSHDB",), ("SWAPDB",)]
     missing = every - {words[0].lower() for words in sent}
     if missing:
         raise RuntimeError(f"not in the load: {missing}")
@@ -125,6 +127,7 @@ class Writer:
         self.port = port
         self.sessions: list = []
         self.loads: list[str] = []
+        self.flushed: list[str] = []           # their scripts and users stay
 
     def number(self, p: str) -> None:
         """Writes that can be sent again: the last answer of each client is kept."""
@@ -136,10 +139,19 @@ class Writer:
                 if not answer["success"]:
                     raise RuntimeError(f"{request}: {answer}")
             self.sessions.append([request, answer["data"]])
+        long_answer = {"type": "CLIENT", "command": f"LPOP {{{p}}}:large:l 150",
+                       "client": f"{p}-long", "seq": 1}
+        across = {"type": "CLIENT", "command": f"MSETNX {p}:once:1 v {p}:once:2 v {p}:once:3 v",
+                  "client": f"{p}-across", "seq": 1}
+        for request in (long_answer, across):
+            self.sessions.append([request, released.ask_json(self.port, request)["data"]])
 
-    def load(self, p: str) -> None:
+    def load(self, p: str, has_long_string: bool = False) -> None:
         with wire.Client(self.port) as client:
             run(client, [*strings(p), *keys(p), *loads.collections(p)])
+            for command in (*loads.scripts(p), *loads.users(p), *loads.across(p),
+                            *(loads.long_string(p) if has_long_string else ())):
+                run(client, [command])
             for earlier in self.loads:
                 run(client, [*again(earlier), *loads.again(earlier)])
             self.number(p)
@@ -149,13 +161,24 @@ class Writer:
 
     def contents(self) -> dict:
         with wire.Client(self.port) as client:
-            return {"keys": released.read_keys(client), "sessions": self.sessions}
+            every = self.flushed + self.loads
+            return {"keys": released.read_keys(client), "sessions": self.sessions, "loads": every,
+                    "catalog": released.read_catalog(client, every),
+                    "users": released.read_users(self.port, every)}
 
 
 def is_dropped(client: wire.Client, p: str) -> bool:
     found = client.call("KEYS", f"{p}:short:*")
     expired = re.search(rb"expired_keys:(\d+)", client.call("INFO", "stats"))
     return not found and expired is not None and int(expired[1]) > 0
+
+
+def evict(client: wire.Client) -> None:
+    """The keys that have an expiry go for want of memory."""
+    run(client, [("CONFIG", "SET", "maxmemory-policy", "volatile-random", "maxmemory", 1)])
+    harness.await_true("keys are evicted",
+                       lambda: b"evicted_keys:0\r" not in client.call("INFO", "stats"))
+    run(client, [("CONFIG", "SET", "maxmemory-policy", "noeviction", "maxmemory", 0)])
 
 
 def lone(directory: str, policy: str, how: signal.Signals, is_flushed: bool) -> dict:
@@ -173,10 +196,12 @@ def lone(directory: str, policy: str, how: signal.Signals, is_flushed: bool) -> 
             client.call("SAVE")
             if is_flushed:
                 run(client, [("FLUSHDB",), ("SET", "between", "v"), ("FLUSHALL",)])
-                writer.loads.clear()
-            writer.load("b")
+                writer.flushed, writer.loads = writer.loads, []
+            writer.load("b", has_long_string=is_flushed)
             client.call("SAVE")
-            writer.load("c")
+            if is_flushed:
+                evict(client)
+            writer.load("c", has_long_string=is_flushed)
             run(client, [("SWAPDB", 7, 8)])
             words = [word for pair in SETTINGS.items() for word in pair]
             if client.call("CONFIG", "SET", *words) != b"OK" or \
@@ -215,13 +240,79 @@ def members(directory: str) -> dict:
                            nodes[1].command("DBSIZE") > 0)
         writer.load("e")
         contents = writer.contents()
-        for node in nodes.nodes[1:]:
-            if node.stop() != 0:
-                raise RuntimeError(f"n{node.number} did not stop cleanly")
-        for node in nodes.nodes:
-            os.rename(node.directory, os.path.join(directory, f"n{node.number}"))
+        keep(nodes, directory)
     settings = {"replication-factor": "3", "down-replace-after": "86400"}
     return {"options": OPTIONS, "settings": settings, **contents}
+
+
+def keep(nodes: cluster.Cluster, directory: str) -> None:
+    """Stops those that run, and takes the directories of all."""
+    for node in nodes.nodes:
+        if node.process.poll() is None and node.stop() != 0:
+            raise RuntimeError(f"n{node.number} did not stop cleanly")
+    os.mkdir(directory)
+    for node in nodes.nodes:
+        os.rename(node.directory, os.path.join(directory, f"n{node.number}"))
+
+
+def regroup(nodes: cluster.Cluster, setting: str, count: int) -> None:
+    nodes[0].command("CONFIG", "SET", "CLUSTER", "groups", setting)
+    cluster.await_true(f"there are {count} groups", lambda: all(
+        len({shard["group"] for shard in node.asked("SHARDS")}) == count for node in nodes.nodes))
+
+
+def one_group(directory: str) -> dict:
+    """Three nodes, whose logs hold a split and a merge, and a backup of them."""
+    with released.Members(3, *OPTIONS) as nodes:
+        writer = Writer(nodes[1].port)
+        writer.load("a")
+        everywhere(nodes, "SAVE")
+        regroup(nodes, "4", 4)
+        writer.load("b")
+        regroup(nodes, "auto", 1)
+        writer.load("c", has_long_string=True)
+        nodes[1].command("CONFIG", "SET", "notify-keyspace-events", "xE")
+        contents = writer.contents()
+        subprocess.run([harness.MINIDB_CLI, "-p", str(nodes[1].port), "backup",
+                        directory + "-backup"], check=True)
+        keep(nodes, directory)
+    os.rename(directory + "-backup", os.path.join(directory, "backup"))
+    settings = {"groups": "auto", "notify-keyspace-events": "xE"}
+    return {"options": OPTIONS, "members": 3, "settings": settings, **contents}
+
+
+def transfer(node: cluster.Node, number: int, done: list[int]) -> None:
+    """Moves money between accounts until the node dies."""
+    source, target = released.ACCOUNTS[2 * number:2 * number + 2]
+    try:
+        with wire.Client(node.port) as client:
+            for turn in range(1_000_000):
+                client.pipeline([("MULTI",), ("DECR", source), ("INCR", target), ("EXEC",)])
+                done[number] = turn + 1
+    except OSError:
+        pass
+
+
+def in_doubt(directory: str) -> dict:
+    """All nodes are killed while transactions across groups are prepared, and not yet decided."""
+    nodes = released.Members(3, *OPTIONS, is_sharded=True)
+    for node in nodes.nodes:
+        node.options += ["--appendfsync", "always"]
+    with nodes:
+        done = [0] * (len(released.ACCOUNTS) // 2)
+        clients = [threading.Thread(target=transfer, args=(nodes[i % 3], i, done))
+                   for i in range(len(done))]
+        for client in clients:
+            client.start()
+        harness.await_true("transfers are done", lambda: min(done) >= 2, pause_s=0.001)
+        everywhere(nodes, "SAVE")
+        for node in nodes.nodes:
+            node.signal(signal.SIGKILL)
+        for node, client in zip(nodes.nodes * len(clients), clients):
+            node.kill()
+            client.join()
+        keep(nodes, directory)
+    return {"options": OPTIONS, "members": 3, "acknowledged": done}
 
 
 def everywhere(nodes: cluster.Cluster, *words: str) -> None:
@@ -234,7 +325,9 @@ DIRECTORIES: dict[str, Callable[[str], dict]] = {
     "always": lambda at: lone(at, "always", signal.SIGKILL, is_flushed=True),
     "everysec": lambda at: lone(at, "everysec", signal.SIGTERM, is_flushed=False),
     "no": lambda at: lone(at, "no", signal.SIGKILL, is_flushed=False),
-    "cluster": lambda at: os.mkdir(at) or members(at),
+    "cluster": members,
+    "group": one_group,
+    "doubt": in_doubt,
 }
 
 
@@ -246,7 +339,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         for name, make in DIRECTORIES.items():
             contents[name] = make(os.path.join(folder, name))
-            print(f"{name}: {len(contents[name]['keys'])} keys", file=sys.stderr)
+            print(f"{name}: {len(contents[name].get('keys', ()))} keys", file=sys.stderr)
         with tarfile.open(released.path(sys.argv[1], released.ARCHIVE), "w:xz",
                           preset=9) as archive:
             for name in DIRECTORIES:
