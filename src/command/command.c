@@ -440,6 +440,8 @@ void command_reply_fault(struct reply *reply, const struct command *command,
 bool command_lacks(struct command_ctx *ctx, enum feature feature)
 {
     ASSERT(feature < FEATURES_COUNT); /* every opcode has its row */
+    /* Otherwise the request would have been forwarded to a release that misreads it. */
+    ASSERT(feature_rows[feature].version <= VERSION_ALL_REQUESTS);
     if (command_has(ctx, feature)) {
         return false;
     }

@@ -362,7 +362,7 @@ MUST_USE bool slots_admit(struct pipeline *pipeline, struct staged *staged);
 
 static inline bool version_is_behind(const struct pipeline *pipeline)
 {
-    return UNLIKELY(pipeline->shard->keyspace.cluster_version < VERSION_NEWEST);
+    return UNLIKELY(pipeline->shard->keyspace.cluster_version < VERSION_ALL_REQUESTS);
 }
 /* Answers and returns true when a checked request needs a later version. */
 bool version_refuses(struct pipeline *pipeline, struct staged *staged);

@@ -21,17 +21,20 @@ TEST(no_number_has_two_rows)
     }
 }
 
-/* Release 0.2.0 has 190 commands with an opcode.  One more in a gap of its rows would be sent to
- * it. */
+/* Release 0.2.0 has 190 commands with an opcode, and 0.3.0 has 214.  One more in a gap of their
+ * rows would be sent to them. */
 TEST(every_opcode_has_its_row)
 {
-    uint32_t released = 0;
+    uint32_t of_0_2 = 0;
+    uint32_t of_0_3 = 0;
     for (uint32_t id = 0; id < command_count(); id++) {
         uint16_t opcode = command_at(id)->opcode;
-        CHECK(opcode == 0 || version_allows(VERSION_NEWEST, KIND_COMMAND, opcode));
-        released += version_allows(VERSION_0_2, KIND_COMMAND, opcode);
+        CHECK(opcode == 0 || version_allows(VERSION_ALL_REQUESTS, KIND_COMMAND, opcode));
+        of_0_2 += version_allows(VERSION_0_2, KIND_COMMAND, opcode);
+        of_0_3 += version_allows(VERSION_0_3, KIND_COMMAND, opcode);
     }
-    CHECK_EQ(released, 190);
+    CHECK_EQ(of_0_2, 190);
+    CHECK_EQ(of_0_3, 214);
 }
 
 TEST(every_kind_of_entry_has_its_row)
@@ -66,6 +69,7 @@ TEST(files_are_written_in_the_formats_of_the_table)
         CHECK_EQ(version_format(version, KIND_SNAPSHOT), SNAPSHOT_FORMAT);
     }
     CHECK_EQ(version_format(VERSION_0_2, KIND_DIRECTORY), 4);
+    CHECK_EQ(version_format(VERSION_0_3, KIND_DIRECTORY), 5);
 }
 
 TEST(a_logged_command_goes_by_its_entry)
