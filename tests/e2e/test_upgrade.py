@@ -19,7 +19,8 @@ sys.path.insert(0, os.path.join(harness.ROOT, "tests", "released"))
 import builds                                                      # noqa: E402
 
 SMALL = ("--partitions", "16")
-BEHIND = ("--initial-cluster-version", "0.2")
+NEWEST, BEFORE = builds.version_of(builds.THIS), builds.version_of(builds.BEFORE)
+BEHIND = ("--initial-cluster-version", BEFORE)
 
 
 def needs_release(release):
@@ -45,15 +46,22 @@ class Lone(harness.TestCase):
     def test_a_new_directory_is_at_the_newest_version(self):
         with harness.Server() as server:
             self.assertEqual((info(server, "cluster_version"), info(server, "upgrade")),
-                             ("0.3", "none"))
+                             (NEWEST, "none"))
             self.assertEqual(server.command("CLUSTER", "UPGRADE"), b"OK")
             self.assertEqual(lines(server, "event=upgrade"), [])
 
     @needs_release(builds.BEFORE)
     def test_it_goes_back_until_it_is_upgraded(self):
-        with harness.Server(*SMALL, program=builds.server()) as server:
-            for number, program in enumerate([harness.MINIDB, builds.server()] * 2 +
-                                             [harness.MINIDB]):
+        self.goes_back_to(builds.BEFORE)
+
+    @needs_release(builds.OLDEST)
+    def test_it_goes_back_to_the_oldest_release_too(self):
+        self.goes_back_to(builds.OLDEST)
+
+    def goes_back_to(self, release):
+        old = builds.server(release)
+        with harness.Server(*SMALL, program=old) as server:
+            for number, program in enumerate([harness.MINIDB, old] * 2 + [harness.MINIDB]):
                 self.assertEqual(server.command("HINCRBY", "h", "f", 1), number + 1)
                 if number == 1:
                     self.assertEqual(server.command("SAVE"), b"OK")
@@ -63,20 +71,20 @@ class Lone(harness.TestCase):
                 server.program = program
                 server.start()
             self.assertEqual((info(server, "cluster_version"), info(server, "upgrade")),
-                             ("0.2", "run CLUSTER UPGRADE"))
+                             (builds.version_of(release), "run CLUSTER UPGRADE"))
             self.assertIn("CLUSTER UPGRADE", lines(server, "event=upgrade_pending")[-1])
             self.assertEqual(server.command("CLUSTER", "UPGRADE"), b"OK")
             server.kill()
             data = os.path.join(server.directory, "data")
             for lost in ("meta-a", "meta-b"):         # each copy says so by itself
                 os.rename(os.path.join(data, lost), os.path.join(server.directory, "aside"))
-                server.program = builds.server()
+                server.program = old
                 self.assertRaisesRegex(RuntimeError, "later format", server.start)
                 os.rename(os.path.join(server.directory, "aside"), os.path.join(data, lost))
             server.program = harness.MINIDB
             server.start()
             self.assertEqual((info(server, "cluster_version"), server.command("HGET", "h", "f")),
-                             ("0.3", b"5"))
+                             (NEWEST, b"5"))
 
     def test_metrics_page_and_check_show_the_version(self):
         port = harness.free_port()
@@ -85,11 +93,11 @@ class Lone(harness.TestCase):
             with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=30) as answer:
                 return answer.read().decode()
         with harness.Server(*BEHIND, "--metrics-port", str(port)) as server:
-            for version, is_pending in (("0.2", 1), ("0.3", 0)):
+            for version, is_pending in ((BEFORE, 1), (NEWEST, 0)):
                 await_version([server], version)
                 for line in (f'minidb_cluster_version_info{{version="{version}"}} 1',
                              f"minidb_upgrade_pending {is_pending}",
-                             'minidb_member_info{member="node1",version="0.3.0"} 1'):
+                             f'minidb_member_info{{member="node1",version="{builds.THIS}"}} 1'):
                     self.assertIn(line + "\n", get("/metrics"))
                 status = json.loads(get("/status.json"))["data"]
                 self.assertEqual((status["cluster_version"], bool(status["upgrade"])),
@@ -98,31 +106,31 @@ class Lone(harness.TestCase):
             server.stop()
             checked = subprocess.run([harness.MINIDB, "--check", server.directory + "/data"],
                                      capture_output=True, text=True, check=True)
-            self.assertIn("cluster version 0.3\n", checked.stdout)
+            self.assertIn(f"cluster version {NEWEST}\n", checked.stdout)
 
 
 class Members(harness.TestCase):
     def test_all_members_have_to_be_there(self):
         with cluster.Cluster(3, *SMALL) as nodes:
-            await_version(nodes.nodes, "0.3")
+            await_version(nodes.nodes, NEWEST)
         nodes = cluster.Cluster(3, *SMALL)
         nodes[0].options += BEHIND
         with nodes:
-            await_version(nodes.nodes, "0.2")         # who joins takes the cluster's
+            await_version(nodes.nodes, BEFORE)        # who joins takes the cluster's
             cluster.await_true("the log says so", lambda: bool(lines(nodes[1], "upgrade_ready")))
             nodes[2].kill()
-            advice = "start n3 (no answer) with minidb 0.3.0, then run CLUSTER UPGRADE"
+            advice = f"start n3 (no answer) with minidb {builds.THIS}, then run CLUSTER UPGRADE"
             cluster.await_true("INFO names it", lambda: all(
                 info(node, "upgrade") == advice for node in nodes.nodes[:2]))
             for node in nodes.nodes[:2]:
                 cluster.await_true("it is refused", lambda: node.command("CLUSTER", "UPGRADE") ==
-                                   "ERR the cluster stays at version 0.2: " + advice)
+                                   f"ERR the cluster stays at version {BEFORE}: {advice}")
                 node.command("CONFIG", "SET", "auto-upgrade", "yes")
             nodes[2].options += ["--auto-upgrade", "yes"]
             self.assertEqual(cluster.ask_until(nodes, "SET", "k", "v"), "OK")
-            await_version(nodes.nodes[:2], "0.2")
+            await_version(nodes.nodes[:2], BEFORE)
             nodes[2].start()
-            await_version(nodes.nodes, "0.3")
+            await_version(nodes.nodes, NEWEST)
 
     @needs_release(builds.BEFORE)
     def test_the_release_before_joins_only_until_the_upgrade(self):
@@ -130,27 +138,44 @@ class Members(harness.TestCase):
         nodes[0].options += BEHIND
         nodes[2].program = nodes[3].program = builds.server()
         with nodes:
-            cluster.await_true("INFO has all programs", lambda: info(
-                nodes[0], "node_versions") == "n1=0.3.0,n2=0.3.0,n3=0.2.0")
+            programs = f"n1={builds.THIS},n2={builds.THIS},n3={builds.BEFORE}"
+            cluster.await_true("INFO has all programs",
+                               lambda: info(nodes[0], "node_versions") == programs)
             self.assertEqual(nodes[2].stop(), 0)
             nodes[2].program = harness.MINIDB
             nodes[2].start()
             cluster.await_true("it is upgraded",
                                lambda: nodes[2].command("CLUSTER", "UPGRADE") == "OK")
-            self.assertEqual(info(nodes[2], "cluster_version"), "0.3")
-            await_version(nodes.nodes[:3], "0.3")
+            self.assertEqual(info(nodes[2], "cluster_version"), NEWEST)
+            await_version(nodes.nodes[:3], NEWEST)
             nodes[3].start(wait=False)
-            told = "node 'n4' runs minidb 0.2.0, too old for cluster version 0.3: start that node"
+            told = f"node 'n4' runs minidb {builds.BEFORE}, too old for cluster version {NEWEST}: "
             cluster.await_true("both say why", lambda: bool(lines(nodes[3], told) and
                                                             lines(nodes[0], told)))
             self.assertEqual(len(nodes[0].json({"type": "CLUSTER", "command": "NODES"})["data"]), 3)
             nodes[3].kill()
             nodes[3].program = harness.MINIDB
             nodes[3].start()
-            self.assertEqual(info(nodes[3], "cluster_version"), "0.3")
+            self.assertEqual(info(nodes[3], "cluster_version"), NEWEST)
 
     @needs_release(builds.BEFORE)
-    def test_the_groups_of_the_release_before_stay_until_they_are_told_to_merge(self):
+    def test_a_leader_of_the_release_before_goes_as_far_as_it_can(self):
+        nodes = cluster.Cluster(3, *SMALL)
+        nodes[0].options += ["--initial-cluster-version", "0.2"]
+        nodes[0].program = builds.server()
+        with nodes:
+            nodes.hand_to(nodes[0])
+            advice = f"upgrade n1 to minidb {builds.THIS}, then run CLUSTER UPGRADE"
+            cluster.await_true("it is refused", lambda: nodes[1].command("CLUSTER", "UPGRADE") ==
+                               f"ERR the cluster stays at version 0.2: {advice}")
+            cluster.await_true("n1 upgrades", lambda: nodes.hand_to(nodes[0]) or
+                               nodes[0].command("CLUSTER", "UPGRADE") == "OK")
+            await_version(nodes.nodes, BEFORE)
+            self.assertEqual(cluster.ask_until_node(nodes[1], "EVAL", "return 7", 0), 7)
+            cluster.await_true("one step is left", lambda: info(nodes[1], "upgrade") == advice)
+
+    @needs_release("0.2.0")
+    def test_the_groups_of_the_second_release_stay_until_they_are_told_to_merge(self):
         def groups():
             return {len({shard["group"] for shard in node.asked("SHARDS")}) for node in nodes}
 
@@ -162,7 +187,7 @@ class Members(harness.TestCase):
             nodes.wait_settled()
         nodes = cluster.Cluster(3)
         for node in nodes.nodes:
-            node.program = builds.server()
+            node.program = builds.server("0.2.0")
         merge = ("CONFIG", "SET", "CLUSTER", "groups", "auto")
         with nodes:
             shares.add_items(nodes[0], 2000)
@@ -171,7 +196,7 @@ class Members(harness.TestCase):
             self.assertIn("run CLUSTER UPGRADE", shares.at_any(nodes, *merge))
             cluster.await_true("it is upgraded",
                                lambda: nodes[2].command("CLUSTER", "UPGRADE") == "OK")
-            await_version(nodes.nodes, "0.3")
+            await_version(nodes.nodes, NEWEST)
             self.assertEqual(nodes[0].command("CONFIG", "GET", "CLUSTER", "groups")[1], "256")
             self.assertEqual((groups(), nodes[0].asked("MIGRATE STATUS")["waiting"]), ({256}, 0))
             self.assertEqual(cluster.ask_until(nodes, "COPY", "a", "c"), 1)
@@ -195,7 +220,7 @@ class Members(harness.TestCase):
             nodes[2].options = ["--request-timeout", "300"]
             nodes[2].start()
             self.assertEqual(len(lines(nodes[2], "event=directory_converted")), 1)
-            told = "runs minidb 0.3.0, too new for cluster version 0.1"
+            told = f"runs minidb {builds.THIS}, too new for cluster version 0.1"
             cluster.await_true("all say why", lambda: all(
                 lines(node, "runs minidb 0.1.0, too old") or lines(node, told)
                 for node in nodes.nodes))

@@ -1,11 +1,13 @@
 #!/usr/bin/python3
-"""mixed.py - a rolling upgrade, and the way back: three nodes, some of which run the release
-before.
+"""mixed.py - a rolling upgrade, and the way back: three nodes, some of them of earlier releases.
 
 With one and with two nodes upgraded, every row of the tables in commands/ and random commands go
-through the cluster.  A lone node of the release before gets the rows, too, and says what is right.
+through the cluster.  A lone node of the earlier release gets the rows, too, and says what is right.
 Whatever is added to the tables is so covered: it has to be refused by name, or to do what it did.
 Between these stages nodes are stopped, killed and started under a load whose history is judged.
+
+The release before goes through all of that, as one group and as several.  The oldest release that
+can be a member gets the tables once, in a cluster with a node of each release.
 """
 
 import glob
@@ -13,6 +15,7 @@ import os
 import re
 import sys
 import threading
+import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "..", "e2e"),
@@ -40,13 +43,13 @@ def is_too_new(reply):
 
 
 def spans_groups(reply):
-    """Before the upgrade that is refused, where the lone witness does it."""
+    """At cluster version 0.2 that is refused, where the lone witness does it."""
     return isinstance(reply, wire.Error) and re.match("CROSSSLOT|ERR SWAPDB ", reply)
 
 
 class Upgrade(harness.TestCase):
-    def setUp(self):
-        self.old = builds.server()
+    def begin_with(self, release):
+        self.old = builds.server(release)
         self.nodes = cluster.Cluster(3, "--partitions", "16", "--election-timeout-ms", "1000",
                                      "--request-timeout", "30000", "--appendfsync", "no")
         for node in self.nodes.nodes:
@@ -54,7 +57,7 @@ class Upgrade(harness.TestCase):
         self.enterContext(self.nodes)
         self.witness = self.enterContext(harness.Server(program=self.old))
         self.refused = []        # rows that need the new version
-        self.lacked = set()      # refusals of what the release before refuses, too
+        self.lacked = set()      # refusals of what the earlier release refuses, too
 
     # ── what the nodes hold ──────────────────────────────────────────────────────────────────────
 
@@ -80,11 +83,11 @@ class Upgrade(harness.TestCase):
     # ── every command ────────────────────────────────────────────────────────────────────────────
 
     def judge(self, row, reply, before, asked):
-        """`before`: what the release before answers."""
+        """`before`: what the earlier release answers."""
         where = f"{run_spec.name_of(row)} through n{asked.number}: {reply!r:.300}, " \
                 f"and before {before!r:.300}"
         if is_too_new(reply):
-            # Of a missing key, the release before may not look at an option that it does not have.
+            # Of a missing key, the earlier release may not look at an option that it does not have.
             if isinstance(before, wire.Error):
                 self.lacked.add(reply)
             self.assertIn(reply, self.lacked, where)
@@ -122,7 +125,7 @@ class Upgrade(harness.TestCase):
             ours.close()
             theirs.close()
 
-    def run_everything(self, leader, seed):
+    def run_everything(self, leader, seed, random_commands=RANDOM_COMMANDS):
         """Scenes go through the nodes in turn; `leader` logs them."""
         self.nodes.hand_to(leader)
         connections = [self.connect(node) for node in self.nodes.nodes]
@@ -133,7 +136,7 @@ class Upgrade(harness.TestCase):
                 self.run_scene(scene, self.nodes[turn % 3], run_spec.is_data(path))
                 self.replicas_become_equal(connections, run_spec.name_of(scene.rows[0]))
         generator = differential.Generator(seed)
-        for number in range(RANDOM_COMMANDS):
+        for number in range(random_commands):
             argv = generator.next()
             reply = connections[number % 3].call(argv)
             self.assertFalse(isinstance(reply, wire.Error) and
@@ -178,31 +181,60 @@ class Upgrade(harness.TestCase):
         rows = node.json({"type": "CLUSTER", "command": "NODES"})["data"]
         return [row["version"] for row in rows], rows[0].get("cluster_version")
 
+    def split(self):
+        self.assertEqual(self.nodes[0].command("CONFIG", "SET", "CLUSTER", "groups", 4), "OK")
+        cluster.await_true("there are four groups", lambda: all(
+            len({shard["group"] for shard in node.asked("SHARDS")}) == 4 for node in self.nodes))
+
+    def is_held_back(self, *releases):
+        """n1 runs this build, and the others these releases."""
+        one = self.nodes[0]
+        cluster.await_true("each node's program is shown", lambda: self.versions(one) == (
+            [builds.THIS, *releases], builds.version_of(releases[-1])))
+        self.assertRegex(one.command("CLUSTER", "UPGRADE"),
+                         f"ERR .* upgrade n2, n3 to minidb {builds.THIS}")
+
+    def is_upgraded(self):
+        newest = ([builds.THIS] * 3, builds.version_of(builds.THIS))
+        for node in self.nodes.nodes:
+            cluster.await_true("it knows", lambda: self.versions(node) == newest)
+        connection = self.connect(self.nodes[2])
+        for row in self.refused:
+            self.assertFalse(is_too_new(connection.call(row.argv)), row.text)
+        self.is_sound()
+
     def upgrade(self):
         cluster.await_true("the cluster is upgraded", lambda: self.nodes[1].command(
             "CLUSTER", "UPGRADE", timeout_s=60) == "OK")
 
     def test_forward_back_and_forward_again(self):
+        self.begin_with(builds.BEFORE)
         one, two, three = self.nodes.nodes
         new = harness.MINIDB
         self.under_load("a", self.restart(one, new))
-        cluster.await_true("each node's program is shown", lambda: self.versions(one) == (
-            ["0.3.0", "0.2.0", "0.2.0"], "0.2"))
-        self.assertRegex(one.command("CLUSTER", "UPGRADE"), "ERR .* upgrade n2, n3 to minidb 0.3.0")
+        self.is_held_back(builds.BEFORE, builds.BEFORE)
         self.run_everything(leader=one, seed=1)
-        self.under_load("b", self.restart(two, new, is_killed=True))
+        self.under_load("b", self.restart(two, new, is_killed=True), self.split)
         self.run_everything(leader=three, seed=2)
 
         self.under_load("c", self.restart(three, new),
                         self.restart(one, self.old, is_killed=True), self.restart(two, self.old),
                         self.restart(three, self.old, is_killed=True))
         self.under_load("d", *(self.restart(node, new) for node in self.nodes.nodes), self.upgrade)
-        for node in self.nodes.nodes:
-            cluster.await_true("it knows", lambda: self.versions(node) == (["0.3.0"] * 3, "0.3"))
-        connection = self.connect(three)
-        for row in self.refused:
-            self.assertFalse(is_too_new(connection.call(row.argv)), row.text)
-        self.is_sound()
+        self.is_upgraded()
+
+    @unittest.skipIf(builds.missing(builds.OLDEST), builds.missing(builds.OLDEST))
+    def test_from_the_oldest_version_in_one_step(self):
+        self.begin_with(builds.OLDEST)
+        one, two, three = self.nodes.nodes
+        self.restart(one, harness.MINIDB)()
+        self.restart(two, builds.server())()
+        self.is_held_back(builds.BEFORE, builds.OLDEST)
+        self.run_everything(leader=one, seed=3, random_commands=RANDOM_COMMANDS // 5)
+        self.under_load("a", self.restart(one, self.old),
+                        *(self.restart(node, harness.MINIDB) for node in (one, two, three)),
+                        self.upgrade)
+        self.is_upgraded()
 
 
 if __name__ == "__main__":

@@ -153,7 +153,7 @@ def main():
     program = run_spec.in_process_program()
     if not os.path.exists(program):
         return summary.end(0, 0, {"overlay": f"{os.path.relpath(program)} is not built"})
-    results = [attempt(program, options.seed, options.commands, 3),
+    results = [attempt(program, options.seed, options.commands, 4),
                attempt(program, options.seed + 1, options.commands // 4, 2)]
     return summary.end(sum(results), len(results) - sum(results), {})
 
