@@ -11,6 +11,7 @@ brackets stands the median of minidb's figure divided by that one, in the slices
   latency   SETs at a fixed rate, also while a snapshot is taken
   memory    bytes a key
   three     three nodes, beside a primary with two asynchronous replicas; all sync every write
+  unlogged  the writes of three nodes, beside a primary and two replicas that keep nothing on disk
   threads   minidb with io-threads, beside minidb without
 """
 import argparse
@@ -81,9 +82,9 @@ def lone_nodes(run: Run, sync: str = "") -> list[System]:
             *([other(run, program, sync)] for program in run.programs)]
 
 
-def replicated(run: Run, program: str) -> System:
-    primary = other(run, program, "always", "--repl-diskless-sync-delay", "0")
-    return [primary, *(other(run, program, "always", "--replicaof", "127.0.0.1", str(primary.port))
+def replicated(run: Run, program: str, sync: str) -> System:
+    primary = other(run, program, sync, "--repl-diskless-sync-delay", "0")
+    return [primary, *(other(run, program, sync, "--replicaof", "127.0.0.1", str(primary.port))
                        for _ in range(2))]
 
 
@@ -200,19 +201,31 @@ def has_replicas(primary: Server) -> bool:
     return primary.command("INFO", "replication").count(b"state=online") == 2
 
 
-def three(run: Run) -> None:
-    systems = [replicated(run, program) for program in run.programs]
+def three_nodes(run: Run, sync: str = "") -> list[System]:
+    """minidb syncs every write, whatever the others do."""
+    systems = [replicated(run, program, sync) for program in run.programs]
     systems.insert(0, cluster_bench.minidb_cluster(run.place(), "--io-threads", "1",
                                                    strong_reads="readindex"))
     for system in systems[1:]:
         wait_for("replicas", functools.partial(has_replicas, system[0]))
-    filled(run, systems)
+    return filled(run, systems)
+
+
+def three(run: Run) -> None:
+    systems = three_nodes(run, "always")
     for test, pipeline, requests in (("get", 1, 25_000), ("get", 16, 200_000), ("set", 1, 10_000),
                                      ("set", 16, 64_000)):
         throughput(run, systems, f"three nodes, {test.upper()}", test, pipeline, requests)
     run.say("three nodes, SET of one client, median: µs",
             [[paced(run, asked(systems, i, turn), 1, 0, int(200 * run.scale))[0]
               for i in range(len(systems))] for turn in range(run.slices)])
+    end(systems)
+
+
+def unlogged(run: Run) -> None:
+    systems = three_nodes(run)
+    for pipeline, requests in ((1, 10_000), (16, 64_000)):
+        throughput(run, systems, "three nodes beside no log, SET", "set", pipeline, requests)
     end(systems)
 
 
@@ -231,7 +244,8 @@ def threads(run: Run) -> None:
     end(systems)
 
 
-PARTS = {part.__name__: part for part in (strings, types, latency, memory, three, threads)}
+PARTS = {part.__name__: part
+         for part in (strings, types, latency, memory, three, unlogged, threads)}
 
 
 def main() -> None:

@@ -1,7 +1,7 @@
 """plot.py - ratios as bars, in an SVG file that needs no library to make or to show."""
 from xml.sax.saxutils import escape
 
-LABEL_WIDTH, UNIT_WIDTH, RATIO_MAX, BAR, GAP, TOP = 390, 240, 1.5, 9, 7, 58
+LABEL_WIDTH, UNIT_WIDTH, RATIO_MAX, BAR, GAP, TOP = 420, 180, 2, 9, 7, 58
 COLOURS = ("#1f6fb5", "#d9822b")
 
 
