@@ -86,8 +86,12 @@ void watching_answered(struct answers *answers, struct watching *watching, struc
     ASSERT(transaction->awaited > 0);
     transaction->awaited--;
     const char *wrong = NULL;
-    if (resp.data[0] != '-' && transaction->unwatched == watching->unwatched) {
+    bool is_wanted = transaction->unwatched == watching->unwatched;
+    if (resp.data[0] != '-' && is_wanted) {
         wrong = versions_keep(transaction, watching, resp);
+    }
+    if (is_wanted && (resp.data[0] == '-' || wrong != NULL)) {
+        transaction_lose_watch(conn_info(conn));
     }
     transaction_trim(conn_info(conn));
     struct reply *reply = answer_begin(answers, &watching->client);

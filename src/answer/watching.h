@@ -3,7 +3,8 @@
  *
  * The client is told OK, and the connection keeps the versions for its next EXEC, whose apply
  * compares them (command/calls.h).  A key is read before the OK, so what the client reads behind it
- * is never older than what was noted.
+ * is never older than what was noted.  If the WATCH fails, its keys count as changed: the client
+ * may have sent its EXEC already, or may not look at the error.
  *
  * Read next: network/server/transaction.h.
  */

@@ -12,12 +12,9 @@
  */
 #include "request/pipeline_internal.h"
 
-#include "base/mem.h"
-#include "base/text.h"
 #include "command/calls.h"
 #include "command/script/engine.h"
 #include "network/server/transaction.h"
-#include "storage/kv/kv_entry.h"
 
 static bool says_nosave(const struct staged *staged)
 {
@@ -78,31 +75,19 @@ static void refuse(struct pipeline *pipeline, struct staged *staged, const char 
     pipeline_answer_end(pipeline, staged, reply);
 }
 
-/* The version of a key cannot be had, and the script may change it.  One key is enough. */
-static void watch_as_changed(struct pipeline *pipeline, struct staged *staged, struct slice key)
+/* The versions of the keys cannot be had, and the script may change them. */
+static void watch_as_changed(struct pipeline *pipeline, struct staged *staged)
 {
-    char digits[TEXT_I64_BYTES_MAX];
-    struct slice words[] = { slice_from("3"), slice_from("watch"), key,
-                             slice_make(digits, text_from_u64(KV_U48_MAX, digits)) };
-    struct transaction *transaction = transaction_of(conn_info(staged->conn));
-    bool is_kept = transaction_add(transaction, &transaction->watches, ARRAY_COUNT(words), words);
-    transaction->keys += is_kept;
+    transaction_lose_watch(conn_info(staged->conn));
     struct reply *reply = pipeline_answer_begin(pipeline, staged);
-    if (is_kept) {
-        reply_ok(reply);
-    } else {
-        reply_error(reply, "ERR the watched keys are too large together");
-    }
+    reply_ok(reply);
     pipeline_answer_end(pipeline, staged, reply);
 }
 
 static void run_aside(struct pipeline *pipeline, struct staged *staged)
 {
     if (staged->command->id == COMMAND_ID_watch) {
-        char *room = mem_alloc(DATABASE_MARK_BYTES + staged->argv[1].size);
-        watch_as_changed(pipeline, staged,
-                         database_key(room, conn_database(staged->conn), staged->argv[1]));
-        mem_free(room);
+        watch_as_changed(pipeline, staged);
         return;
     }
     struct reply *reply = pipeline_answer_begin(pipeline, staged);
@@ -203,7 +188,7 @@ bool busy_takes(struct pipeline *pipeline, struct staged *staged)
         return false;
     }
     if (staged->command->id == COMMAND_ID_watch) {
-        watch_as_changed(pipeline, staged, staged->argv[1]);
+        watch_as_changed(pipeline, staged);
         return true;
     }
     pipeline_note_rejected(pipeline, staged);

@@ -28,6 +28,7 @@
 #include "meta/members.h"
 #include "network/server/transaction.h"
 #include "partition/snapshot/snapshots.h"
+#include "storage/kv/kv_entry.h"
 
 static const char not_allowed[] = "ERR Command not allowed inside a transaction";
 
@@ -37,9 +38,22 @@ static void refuse(struct pipeline *pipeline, struct staged *staged, const char 
     pipeline_answer_error(pipeline, staged, message);
 }
 
+/* Redis, too, refuses a WATCH for its user or its number of arguments, and then runs EXEC.  But it
+ * watches keys of any size. */
+static bool is_watch_of_long_key(const struct staged *staged)
+{
+    const struct command *command = staged->command;
+    return command != NULL && command->id == COMMAND_ID_watch &&
+           conn_is_authenticated(staged->conn) &&
+           command_check(command, staged->argc, staged->argv) == COMMAND_KEY_TOO_LONG;
+}
+
 void multi_note_refused(const struct staged *staged)
 {
     transaction_break(conn_info(staged->conn));
+    if (is_watch_of_long_key(staged)) {
+        transaction_lose_watch(conn_info(staged->conn));
+    }
 }
 
 /* ── queueing ────────────────────────────────────────────────────────────────────────────────── */
@@ -240,6 +254,24 @@ static void exec_run(struct pipeline *pipeline, struct staged *staged, uint32_t 
     }
 }
 
+/* A key could not be watched, so nothing runs.  A numbered EXEC may have run before: it goes to the
+ * partition that would remember that, with a condition that never holds. */
+static void exec_fail(struct pipeline *pipeline, struct staged *staged, struct words *given)
+{
+    const struct slice *key = command_first_key(staged->command, given->argc, given->argv);
+    if (staged->origin_node == 0 || key == NULL) {
+        struct reply *reply = pipeline_answer_begin(pipeline, staged);
+        reply_null_array(reply);
+        pipeline_answer_end(pipeline, staged, reply);
+        return;
+    }
+    words_add_number(given, 3);
+    words_add(given, slice_from("watch"));
+    words_add(given, *key);
+    words_add_number(given, KV_U48_MAX);
+    exec_run(pipeline, staged, given->argc, given->argv);
+}
+
 static void exec(struct pipeline *pipeline, struct staged *staged)
 {
     struct conn_info *info = conn_info(staged->conn);
@@ -262,6 +294,7 @@ static void exec(struct pipeline *pipeline, struct staged *staged)
         return;
     }
     struct buffer queue = { 0 }, watches = { 0 };
+    bool has_lost_watch = transaction != NULL && transaction->has_lost_watch;
     struct words given;
     words_begin(&given, &pipeline->arena, staged->command->name);
     if (transaction != NULL) {
@@ -278,7 +311,10 @@ static void exec(struct pipeline *pipeline, struct staged *staged)
     }
     struct spool *spool = queue.size > VALUE_BYTES_MAX ? spool_new(&queue) : NULL;
     staged->spool = spool != NULL ? spool : staged->spool;
-    if (!info->is_checked || acl_admits_calls(pipeline, staged, given.argc, given.argv)) {
+    bool may_run = !info->is_checked || acl_admits_calls(pipeline, staged, given.argc, given.argv);
+    if (may_run && has_lost_watch) {
+        exec_fail(pipeline, staged, &given);
+    } else if (may_run) {
         exec_run(pipeline, staged, given.argc, given.argv);
     }
     staged->spool = NULL;

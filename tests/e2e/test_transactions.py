@@ -167,6 +167,22 @@ class Lone(harness.TestCase, Clients):
             self.assertRegex(str(executed), "^-EXECABORT")
             self.assertRegex(str(discarded), "without MULTI")
 
+    def test_a_watch_that_only_minidb_refuses_fails_its_exec(self) -> None:
+        count = [("MULTI",), ("INCR", "n"), ("EXEC",)]
+        long_key = ("WATCH", "a", "k" * 70000)
+        with harness.Server() as server, wire.Client(server.port) as client:
+            for watch in long_key, ("WATCH", *["a"] * (1 << 18)):
+                refused, *_, executed = client.pipeline([watch, *count])
+                self.assertIsInstance(refused, wire.Error)
+                self.assertIsNone(executed)
+            self.assertEqual(client.pipeline(count)[-1], [1])
+            self.assertEqual(client.pipeline([long_key, ("UNWATCH",), *count])[-1], [2])
+            self.assertEqual(client.pipeline([("WATCH",), *count])[-1], [3])  # as in Redis
+            once = ("EXEC", 2, "INCR", "n")
+            self.assertEqual(client.call("ONCE", "me", 1, *once), [4])
+            self.assertEqual(client.pipeline([long_key, ("ONCE", "me", 1, *once)])[-1], [4])
+            self.assertIsNone(client.pipeline([long_key, ("ONCE", "me", 2, *once)])[-1])
+
     def test_a_repetition_may_come_without_its_watch(self) -> None:
         with harness.Server() as server, wire.Client(server.port) as client:
             self.assertEqual(client.call("WATCH", "w"), b"OK")
@@ -278,6 +294,22 @@ class Three(harness.TestCase, Clients):
                 # Those that are there together still get a version each.
                 both = ("EXEC", 3, "SETV", "a", 1, 3, "SETV", "b", 1)
                 self.assertEqual(len({versions[0] for versions in client.pipeline([both] * 9)}), 9)
+
+    def test_a_watch_without_a_leader_fails_its_exec(self) -> None:
+        sell = [("MULTI",), ("DECR", "stock"), ("EXEC",)]
+        with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes") as nodes:
+            cluster.ask_until(nodes, "SET", "stock", 1)
+            node = next(node for node in nodes if node is not nodes.leader_of("stock"))
+            with wire.Client(node.port) as waiting, wire.Client(node.port) as hasty:
+                node.command("CONFIG", "SET", "request-timeout", 200)
+                node.command("FAULT", "PARTITION", "ALL")
+                cluster.await_true("it is cut off", lambda: node.command("GET", "a") is not None)
+                self.assertRegex(str(waiting.call("WATCH", "stock", "other")), "NOQUORUM")
+                self.assertIsNone(hasty.pipeline([("WATCH", "stock"), *sell])[-1])
+                node.command("CONFIG", "SET", "request-timeout", 30000)
+                node.command("FAULT", "CLEAR")
+                self.assertIsNone(waiting.pipeline(sell)[-1])
+                self.assertEqual(waiting.pipeline([("WATCH", "stock"), *sell])[-1], [0])
 
     def test_keys_of_several_groups(self) -> None:
         with cluster.Cluster(3, "--partitions", "16", is_sharded=True) as nodes, \

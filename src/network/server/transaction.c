@@ -29,6 +29,11 @@ void transaction_break(struct conn_info *info)
     }
 }
 
+void transaction_lose_watch(struct conn_info *info)
+{
+    transaction_of(info)->has_lost_watch = true;
+}
+
 bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_t count,
                      const struct slice *words)
 {
@@ -60,7 +65,7 @@ void transaction_trim(struct conn_info *info)
 {
     const struct transaction *transaction = info->transaction;
     if (transaction != NULL && !transaction->is_open && transaction->keys == 0 &&
-        transaction->awaited == 0) {
+        transaction->awaited == 0 && !transaction->has_lost_watch) {
         transaction_free(info);
     }
 }
@@ -74,6 +79,7 @@ void transaction_unwatch(struct conn_info *info)
     ASSERT(transaction->words >= 4 * transaction->keys);
     transaction->words -= 4 * transaction->keys;
     transaction->keys = 0;
+    transaction->has_lost_watch = false;
     transaction->unwatched++;
     buffer_free(&transaction->watches);
     transaction_trim(info);

@@ -18,12 +18,13 @@
 struct conn_info;
 
 struct transaction {
-    bool is_open;     /* between MULTI and EXEC or DISCARD */
-    bool is_broken;   /* a command could not be queued: EXEC will be refused */
-    uint8_t database; /* of the next command that is queued */
-    uint32_t calls;   /* queued */
-    uint32_t keys;    /* watched */
-    uint32_t words;   /* in both buffers */
+    bool is_open;        /* between MULTI and EXEC or DISCARD */
+    bool is_broken;      /* a command could not be queued: EXEC will be refused */
+    bool has_lost_watch; /* a key could not be watched: it counts as changed */
+    uint8_t database;    /* of the next command that is queued */
+    uint32_t calls;      /* queued */
+    uint32_t keys;       /* watched */
+    uint32_t words;      /* in both buffers */
     struct buffer queue, watches;
     uint32_t awaited;   /* WATCHes whose versions are not here yet */
     uint64_t unwatched; /* counts what ended all watches: a version asked for before is not kept */
@@ -35,6 +36,8 @@ struct transaction *transaction_of(struct conn_info *info);
 bool transaction_is_open(const struct conn_info *info);
 /* If one is open: a request of it does not run, so none will. */
 void transaction_break(struct conn_info *info);
+/* A WATCH has no version for some key.  The next EXEC answers null, as if the key had changed. */
+void transaction_lose_watch(struct conn_info *info);
 /* Adds words to one of the two buffers; false, and nothing is added, when they are too many. */
 MUST_USE bool transaction_add(struct transaction *transaction, struct buffer *to, uint32_t count,
                               const struct slice *words);
