@@ -4,7 +4,6 @@
 #include "command/calls.h"
 
 #include "base/assert.h"
-#include "base/hash.h"
 #include "base/text.h"
 #include "base/varint.h"
 #include "command/command_table.h"
@@ -209,16 +208,4 @@ uint32_t exec_effect(uint32_t argc, const struct slice *argv)
         runs_once |= needs_history(&call);
     }
     return effect | (runs_once ? (uint32_t)COMMAND_OTHER_KEYS : 0);
-}
-
-uint64_t exec_digest(uint32_t argc, const struct slice *argv, uint64_t digest)
-{
-    struct call call;
-    for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
-        bool counts = call.command != NULL && call.command->id != COMMAND_ID_watch;
-        for (uint32_t i = 0; counts && i < call.argc; i++) {
-            digest = hash_key(call.argv[i], digest);
-        }
-    }
-    return digest;
 }

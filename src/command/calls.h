@@ -72,6 +72,3 @@ bool exec_is_sound(uint32_t argc, const struct slice *argv);
 bool exec_key_run(uint32_t argc, const struct slice *argv, struct key_walk *walk);
 /* The flags of all calls together. */
 uint32_t exec_effect(uint32_t argc, const struct slice *argv);
-/* Of calls that are not prepared yet.  It is the same when they are sent again: without known
- * replies (TIME), and without conditions, which a connection adds. */
-uint64_t exec_digest(uint32_t argc, const struct slice *argv, uint64_t digest);

@@ -144,8 +144,8 @@ static inline bool origin_is_of_client(const struct request_origin *origin)
            origin->floor == origin->seq;
 }
 
-/* An origin that a client has numbered gets the digest of its request, as it was sent; of a part of
- * one, as the part's leader sees it. */
+/* An origin that a client has numbered gets the fingerprint of its request
+ * (command/fingerprint.h); of a part of one, as the part's leader sees it. */
 void shard_seal_origin(struct request_origin *origin, const struct command *command, uint32_t argc,
                        const struct slice *argv);
 /* Logs a write whose keys lie in one partition. */

@@ -13,9 +13,8 @@
 #include "answer/trace.h"
 #include "base/assert.h"
 #include "base/endian.h"
-#include "base/hash.h"
-#include "command/calls.h"
 #include "command/command_table.h"
+#include "command/fingerprint.h"
 #include "replication/consensus.h"
 
 /* ── appending ───────────────────────────────────────────────────────────────────────────────── */
@@ -46,7 +45,26 @@ static inline struct entry entry_new(struct shard *shard, enum entry_kind kind, 
     };
 }
 
-static void set_origin(struct entry *entry, const struct request_origin *origin)
+/* The seed names the request by the hash that its partition has kept, if it is a repetition. */
+static void set_seed(const struct shard *shard, struct entry *entry, uint64_t fingerprint)
+{
+    struct slice answer;
+    for (uint32_t form = 0; fingerprint_has_forms(fingerprint) && form < FINGERPRINT_FORMS;
+         form++) {
+        entry->seed =
+            client_seed(entry->origin_node, entry->origin_seq, fingerprint_hash(fingerprint, form));
+        if (sessions_look_entry(&shard->sessions[entry->group], entry, &answer) == SESSION_DONE) {
+            return;
+        }
+    }
+    bool is_plain = feature_is_on(entry->cluster_version, FEATURE_PLAIN_FINGERPRINTS);
+    entry->seed = client_seed(
+        entry->origin_node, entry->origin_seq,
+        fingerprint_hash(fingerprint, is_plain ? FINGERPRINT_PLAIN : FINGERPRINT_AS_ROUTED));
+}
+
+static void set_origin(const struct shard *shard, struct entry *entry,
+                       const struct request_origin *origin)
 {
     if (origin == NULL || origin->node == 0) {
         return;
@@ -57,7 +75,7 @@ static void set_origin(struct entry *entry, const struct request_origin *origin)
     entry->origin_seq = origin->seq;
     entry->origin_floor = origin->floor;
     if (origin->digest != 0) {
-        entry->seed = client_seed(origin->node, origin->seq, origin->digest);
+        set_seed(shard, entry, origin->digest);
     }
 }
 
@@ -67,7 +85,7 @@ struct entry shard_entry_of_origin(const struct shard *shard, uint32_t partition
     struct entry entry = { .time_ms = shard->now_ms,
                            .cluster_version = shard->keyspace.cluster_version,
                            .group = (uint16_t)partition };
-    set_origin(&entry, origin);
+    set_origin(shard, &entry, origin);
     return entry;
 }
 
@@ -196,24 +214,16 @@ static ALWAYS_INLINE void append_await(const struct append *append, const struct
 void shard_seal_origin(struct request_origin *origin, const struct command *command, uint32_t argc,
                        const struct slice *argv)
 {
-    if (!origin_is_of_client(origin)) {
-        return;
+    if (origin_is_of_client(origin)) {
+        origin->digest = fingerprint_of(command, argc, argv);
     }
-    uint64_t digest = hash_key(slice_from(command->name), /* seed= */ 0);
-    if (command->id == COMMAND_ID_exec) {
-        digest = exec_digest(argc, argv, digest);
-    }
-    for (uint32_t i = 1; command->id != COMMAND_ID_exec && i < argc; i++) {
-        digest = hash_key(argv[i], digest);
-    }
-    origin->digest = digest | 1ull << 63; /* never 0 */
 }
 
 static ALWAYS_INLINE enum propose_result append_write(struct append *append, uint32_t partition,
                                                       const struct proposal *proposal, bool more)
 {
     struct entry entry = entry_new(append->shard, ENTRY_COMMAND, partition);
-    set_origin(&entry, proposal->origin);
+    set_origin(append->shard, &entry, proposal->origin);
     char *to = append_begin(append, &entry, command_encode_max(proposal->argc, proposal->argv));
     if (UNLIKELY(to == NULL)) {
         return append->result;
@@ -291,7 +301,7 @@ enum propose_result shard_propose_effects(struct shard *shard, struct replica *r
     enum propose_result result = append_several(&append, &batch, count, bytes);
     for (uint32_t i = 0; i < count && result == PROPOSE_OK; i++) {
         struct entry entry = entry_new(shard, ENTRY_EFFECT, records[i].partition);
-        set_origin(&entry, records[i].origin);
+        set_origin(shard, &entry, records[i].origin);
         (void)append_body(&append, &entry, records[i].body, /* more= */ i + 1 < count);
     }
     return result;
@@ -318,7 +328,7 @@ enum propose_result shard_propose_clear(struct shard *shard, uint32_t partition,
 {
     struct append append = append_to(shard, partition);
     struct entry entry = entry_new(shard, ENTRY_EFFECT, partition);
-    set_origin(&entry, proposal->origin);
+    set_origin(shard, &entry, proposal->origin);
     if (!append_body(&append, &entry, clear_body(shard, partition, proposal), /* more= */ false)) {
         return append.result;
     }

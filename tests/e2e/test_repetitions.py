@@ -4,6 +4,7 @@
 import cluster
 import harness
 import wire
+from test_groups import await_groups, set_groups
 
 JOB = "".join(f"{i:07} " for i in range(40000))
 
@@ -78,6 +79,64 @@ class Repetitions(harness.TestCase):
                 node.kill()
                 node.start()
             self.assertEqual([node.command("LLEN", key) for key in ("a", "b", "taken")], [1, 1, 1])
+
+
+class NumberedScripts(harness.TestCase):
+    BODY = "for _, key in ipairs(KEYS) do redis.call('INCR', key) end return 7"
+
+    def load(self, node, version=1):
+        node.command("FUNCTION", "LOAD", "REPLACE", f"#!lua name=lib\n-- {version}\n"
+                     f"redis.register_function('f', function(KEYS) {self.BODY} end)")
+        return node.command("SCRIPT", "LOAD", self.BODY)
+
+    def requests(self, sha, name):
+        """Each has a client of its own, and adds 1 to the key `a`."""
+        calls = [(command, script, len(keys), *keys) for keys in (["a"], ["a", "b", "c"])
+                 for command, script in (("EVAL", self.BODY), ("EVALSHA", sha), ("FCALL", "f"))]
+        return [(("ONCE", f"{name}{number}", 1, *words), answer) for number, (words, answer)
+                in enumerate([(call, 7) for call in calls]
+                             + [(("EXEC", len(call), *call), [7]) for call in calls])]
+
+    def check(self, node, requests, *first):
+        with cluster.Connection(node) as client:
+            for words in first:
+                self.assertEqual(client.command(*words), "OK")
+            for words, answer in requests:
+                self.assertEqual(client.command(*words), answer, words)
+            self.assertEqual(client.command("GET", "a"), str(len(requests)))
+            self.assertRegex(client.command(*requests[1][0], "more"), "^SEQUSED")
+
+    def test_a_repetition_is_recognised_whichever_way_it_takes(self):
+        with cluster.Cluster(3, "--partitions", "16", "--initial-cluster-version", "0.3") as nodes:
+            def regroup(count):
+                set_groups(nodes, count)
+                await_groups(nodes, count)
+            sha = self.load(nodes[0])
+            requests = self.requests(sha, "whole")
+            self.check(nodes[0], requests)
+            regroup(16)
+            requests += self.requests(sha, "split")
+            self.check(nodes[1], requests)
+            self.assertEqual(nodes[0].command("CLUSTER", "UPGRADE"), "OK")
+            for node in nodes:
+                cluster.await_true("it is upgraded", lambda node=node: "cluster_version:0.3"
+                                   not in node.command("INFO"))
+            self.check(nodes[2], requests)
+            requests = self.requests(sha, "new")
+            self.check(nodes[0], requests, ("SELECT", 1))
+            self.load(nodes[0], version=2)
+            self.check(nodes[1], requests, ("SELECT", 1))
+            regroup(1)
+            self.check(nodes[2], requests, ("SELECT", 1))
+
+    def test_a_repetition_is_recognised_after_the_rights_of_its_user_have_changed(self):
+        with harness.Server() as node, wire.Client(node.port) as client:
+            requests = self.requests(self.load(node).decode(), "me")
+            for rule in "+@all", "-debug":
+                node.command("ACL", "SETUSER", "default", rule)
+                self.assertEqual([client.call(*words) for words, _ in requests],
+                                 [answer for _, answer in requests])
+            self.assertEqual(node.command("GET", "a"), b"%d" % len(requests))
 
 
 if __name__ == "__main__":

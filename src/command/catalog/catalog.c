@@ -138,6 +138,17 @@ bool catalog_is_attached(struct slice argument)
     return argument.size >= ATTACHED_HEAD_BYTES && database_is_catalog(argument);
 }
 
+struct slice catalog_name(struct slice argument)
+{
+    if (!catalog_is_attached(argument)) {
+        return argument;
+    }
+    size_t size = load_u32(argument.data + ATTACHED_SIZE_AT);
+    return size <= argument.size - ATTACHED_HEAD_BYTES
+               ? slice_make(argument.data + ATTACHED_HEAD_BYTES, size)
+               : argument;
+}
+
 /* False: there is no code. */
 static bool detach(struct slice *argument, char out_sha[CATALOG_SHA_DIGITS], struct slice *out_code)
 {

@@ -40,6 +40,8 @@ MUST_USE bool catalog_function(struct command_ctx *ctx, struct slice argument,
 struct slice catalog_attach(struct arena *arena, struct slice argument,
                             const char sha[CATALOG_SHA_DIGITS], struct slice code);
 bool catalog_is_attached(struct slice argument);
+/* The argument as its client gave it, whether or not code is attached. */
+struct slice catalog_name(struct slice argument);
 
 struct catalog_counts {
     uint64_t scripts, script_bytes, libraries, functions;

@@ -1,0 +1,65 @@
+/*
+ * fingerprint.c — see fingerprint.h.  The hashes are a format: logs and snapshots hold them.
+ */
+#include "command/fingerprint.h"
+
+#include "base/hash.h"
+#include "command/calls.h"
+#include "command/catalog/catalog.h"
+#include "command/command_table.h"
+
+static bool is_script(const struct call *call)
+{
+    return (call->command->flags & COMMAND_SCRIPT) != 0 && call->argc > 1;
+}
+
+/* Adds the call's arguments, without its name. */
+static uint64_t hash_call(const struct call *call, enum fingerprint_form form, uint64_t hash)
+{
+    uint32_t database = 0;
+    bool drops_caller = form == FINGERPRINT_PLAIN && is_script(call);
+    bool drops_code = form != FINGERPRINT_AS_ROUTED && is_script(call) &&
+                      call->command->id != COMMAND_ID_eval &&
+                      call->command->id != COMMAND_ID_eval_ro;
+    uint32_t argc = drops_caller ? command_scope(call->argc, call->argv, &database) : call->argc;
+    for (uint32_t i = 1; i < argc; i++) {
+        hash = hash_key(i == 1 && drops_code ? catalog_name(call->argv[i]) : call->argv[i], hash);
+    }
+    if (argc < call->argc && database_must_mark(database, call->argv[argc - 1])) {
+        hash = hash_key(slice_make(call->argv[argc].data, DATABASE_MARK_BYTES), hash);
+    }
+    return hash;
+}
+
+static uint64_t hash_request(const struct call *request, enum fingerprint_form form,
+                             bool *out_has_script)
+{
+    uint64_t hash = hash_key(slice_from(request->command->name), /* seed= */ 0);
+    *out_has_script = is_script(request);
+    if (request->command->id != COMMAND_ID_exec) {
+        return hash_call(request, form, hash);
+    }
+    struct call call;
+    for (uint32_t at = 1; calls_next(request->argc, request->argv, &at, &call);) {
+        if (call.command != NULL && call.command->id != COMMAND_ID_watch) {
+            *out_has_script |= is_script(&call);
+            hash = hash_call(&call, form, hash_key(call.argv[0], hash));
+        }
+    }
+    return hash;
+}
+
+uint64_t fingerprint_of(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    const struct call request = { .command = command, .argc = argc, .argv = argv };
+    bool has_script = false;
+    uint64_t hash = hash_request(&request, FINGERPRINT_AS_ROUTED, &has_script);
+    if (!has_script) {
+        return hash | UINT64_C(1) << 63;
+    }
+    uint64_t fingerprint = (hash & UINT16_MAX) | UINT64_C(1) << 62;
+    for (uint32_t form = FINGERPRINT_WITHOUT_CODE; form < FINGERPRINT_FORMS; form++) {
+        fingerprint |= (hash_request(&request, form, &has_script) & UINT16_MAX) << 16 * form;
+    }
+    return fingerprint;
+}
