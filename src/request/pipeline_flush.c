@@ -6,6 +6,11 @@
  * part of a partition (command_scope's argument says which: "3/8").  Few are under way at a time,
  * and others are served between them.
  *
+ * Only a large database beside others is flushed in steps, because steps are not atomic.  This
+ * node's replicas may be missing or behind, so it has the leaders count the keys first (DBSIZE),
+ * unless its own replicas show that the flush can be atomic.  A numbered request is always atomic:
+ * its repetition has to find the first answer in the same place, however many keys there are then.
+ *
  * The client is answered when all steps are durable.  A crash before that leaves some of the keys;
  * none comes back.  Whatever the connection sends next waits until the last step is on its way.
  */
@@ -13,7 +18,9 @@
 
 #include "answer/gather.h"
 #include "base/assert.h"
+#include "base/list.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "command/command_table.h"
 
 #include <stdio.h>
@@ -26,19 +33,109 @@ enum {
     SCOPE_BYTES_MAX = DATABASE_MARK_BYTES + 24,
 };
 
+enum flush_phase {
+    FLUSH_TO_COUNT, /* the keys of database `counted` are to be asked for */
+    FLUSH_COUNTING,
+    FLUSH_FAILED, /* they could not be counted */
+    FLUSH_AT_ONCE,
+    FLUSH_IN_STEPS,
+    FLUSH_ABANDONED, /* the node ends, and the count frees the struct */
+};
+
 struct flushing {
     struct flushing *next;
-    struct routed whole;
-    struct gather *gather; /* frees itself with the last answer */
-    uint32_t database;
-    uint32_t bits; /* 2^bits steps a partition */
+    struct routed whole; /* without its arguments */
+    struct answer_taker taker;
+    enum flush_phase phase;
+    uint32_t database, counted;
+    uint64_t keys;         /* that have been counted */
+    struct buffer error;   /* FLUSH_FAILED: the reply, in RESP3 */
+    struct gather *gather; /* NULL before the first step; frees itself with the last answer */
+    uint32_t bits;         /* 2^bits steps a partition */
     uint32_t steps, asked;
 };
 
-/* In how many steps the largest partition is looked through. */
-static uint32_t bits_for(const struct keyspace *keyspace)
+/* ── counting ────────────────────────────────────────────────────────────────────────────────── */
+
+/* The database itself is counted first, and then the others until one has keys. */
+static void count_take(struct answer_taker *taker, struct slice resp)
 {
-    uint64_t most = 0;
+    struct flushing *flushing = OWNER_OF(taker, struct flushing, taker);
+    if (flushing->phase == FLUSH_ABANDONED) {
+        mem_free(flushing);
+        return;
+    }
+    ASSERT(flushing->phase == FLUSH_COUNTING);
+    int64_t keys = 0;
+    if (resp.size < 4 || resp.data[0] != ':' ||
+        !text_to_i64(slice_make(resp.data + 1, resp.size - 3), &keys)) {
+        bool is_error = resp.size > 0 && resp.data[0] == '-';
+        buffer_append_slice(&flushing->error,
+                            is_error ? resp
+                                     : slice_from("-TRYAGAIN the keys could not be counted; "
+                                                  "nothing was deleted\r\n"));
+        flushing->phase = FLUSH_FAILED;
+        return;
+    }
+    bool is_own = flushing->counted == flushing->database;
+    flushing->keys += (uint64_t)keys;
+    flushing->counted = (flushing->counted + 1) % DATABASES;
+    if (!is_own && keys > 0) {
+        flushing->phase = FLUSH_IN_STEPS;
+    } else if (flushing->keys <= AT_ONCE_KEYS || flushing->counted == flushing->database) {
+        flushing->phase = FLUSH_AT_ONCE;
+    } else {
+        flushing->phase = FLUSH_TO_COUNT;
+    }
+}
+
+/* Gives the command its database as the last argument, and returns how many it has then. */
+static uint32_t scope_add(struct slice argv[2], char mark[DATABASE_MARK_BYTES], uint32_t database)
+{
+    (void)database_mark(mark, database);
+    argv[1] = slice_make(mark, DATABASE_MARK_BYTES);
+    return database == 0 ? 1 : 2;
+}
+
+static void count_ask(struct pipeline *pipeline, struct flushing *flushing)
+{
+    char mark[DATABASE_MARK_BYTES];
+    struct slice argv[2] = { slice_from("dbsize") };
+    struct staged staged = {
+        .conn = flushing->whole.staged.conn,
+        .command = command_at(COMMAND_ID_dbsize),
+        .argc = scope_add(argv, mark, flushing->counted),
+        .argv = argv,
+        .consistency = CONSISTENCY_STRONG,
+        .has_asker = true,
+        .asker = { .kind = ASKER_TAKER, .taker = &flushing->taker },
+    };
+    flushing->phase = FLUSH_COUNTING;
+    route_read(pipeline, &staged);
+}
+
+/* ── flushing ────────────────────────────────────────────────────────────────────────────────── */
+
+/* False: there are several groups, and no transaction across them for this request. */
+static bool flush_at_once(struct pipeline *pipeline, const struct flushing *flushing)
+{
+    char mark[DATABASE_MARK_BYTES];
+    struct slice argv[2] = { slice_from("flushdb") };
+    struct routed whole = flushing->whole;
+    whole.staged.argc = scope_add(argv, mark, flushing->database);
+    whole.staged.argv = argv;
+    if (consensus_whole(pipeline->shard->consensus) != NULL) {
+        route_one(pipeline, &whole);
+        return true;
+    }
+    whole.scope = SCOPE_NONE;
+    return span_takes(pipeline, &whole);
+}
+
+/* In how many steps the largest partition is looked through, if all have at least these keys. */
+static uint32_t bits_for(const struct keyspace *keyspace, uint64_t all_keys)
+{
+    uint64_t most = all_keys / keyspace->count;
     for (uint32_t i = 0; i < keyspace->count; i++) {
         uint64_t keys = kv_stats(keyspace->partitions[i])->keys;
         most = keys > most ? keys : most;
@@ -71,8 +168,17 @@ static void ask_next(struct pipeline *pipeline, struct flushing *flushing)
 }
 
 /* False when all steps are on their way. */
-static bool go_on(struct pipeline *pipeline, struct flushing *flushing)
+static bool steps_go_on(struct pipeline *pipeline, struct flushing *flushing)
 {
+    const struct keyspace *keyspace = &pipeline->shard->keyspace;
+    struct routed *whole = &flushing->whole;
+    if (flushing->gather == NULL) {
+        /* A partition remembers one answer to a client's number. */
+        flushing->bits = whole->origin.node != 0 ? 0 : bits_for(keyspace, flushing->keys);
+        flushing->steps = keyspace->count << flushing->bits;
+        flushing->gather = gather_new(&whole->staged.asker, whole->staged.command, flushing->steps,
+                                      /* order= */ NULL, 0);
+    }
     while (flushing->asked < flushing->steps) {
         uint32_t answered = flushing->steps - gather_parts_left(flushing->gather);
         if (flushing->asked - answered >= STEPS_MAX) {
@@ -81,6 +187,41 @@ static bool go_on(struct pipeline *pipeline, struct flushing *flushing)
         ask_next(pipeline, flushing);
     }
     return false;
+}
+
+/* False when nothing is left to do but to wait for the answer. */
+static bool go_on(struct pipeline *pipeline, struct flushing *flushing)
+{
+    while (flushing->phase == FLUSH_TO_COUNT &&
+           (pipeline->forward == NULL || !forward_is_full(pipeline->forward))) {
+        count_ask(pipeline, flushing);
+    }
+    if (flushing->phase == FLUSH_FAILED) {
+        struct reply *reply = pipeline_answer_begin(pipeline, &flushing->whole.staged);
+        reply_replay(reply, buffer_slice(&flushing->error));
+        pipeline_answer_end(pipeline, &flushing->whole.staged, reply);
+        buffer_free(&flushing->error);
+        return false;
+    }
+    if (flushing->phase == FLUSH_AT_ONCE) {
+        if (flush_at_once(pipeline, flushing)) {
+            return false;
+        }
+        flushing->phase = FLUSH_IN_STEPS;
+    }
+    return flushing->phase != FLUSH_IN_STEPS || steps_go_on(pipeline, flushing);
+}
+
+/* ── for the pipeline ────────────────────────────────────────────────────────────────────────── */
+
+static bool holds_all_groups(const struct consensus *consensus)
+{
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        if (consensus->replicas[i]->is_vacant) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool flush_takes(struct pipeline *pipeline, const struct routed *whole)
@@ -94,22 +235,21 @@ bool flush_takes(struct pipeline *pipeline, const struct routed *whole)
     (void)command_scope(staged->argc, staged->argv, &database);
     uint64_t keys = keyspace_database(&shard->keyspace, database).keys;
     bool is_only = keys == keyspace_stats(&shard->keyspace).keys;
-    const struct replica *group = consensus_whole(shard->consensus);
-    bool is_little = group != NULL          ? !group->is_vacant && (is_only || keys <= AT_ONCE_KEYS)
-                     : span_is_on(pipeline) ? is_only || keys <= AT_ONCE_KEYS
-                                            : is_only && database == 0;
-    if (is_little) {
+    bool may_be_atomic = consensus_whole(shard->consensus) != NULL || span_is_on(pipeline);
+    bool is_little = holds_all_groups(shard->consensus) && (is_only || keys <= AT_ONCE_KEYS);
+    if (may_be_atomic ? is_little || whole->origin.node != 0 : is_only && database == 0) {
         return false;
     }
-    struct flushing *flushing = mem_zalloc(sizeof(*flushing));
-    flushing->whole = *whole;
-    flushing->database = database;
-    /* A partition remembers one answer to a client's number. */
-    flushing->bits = flushing->whole.origin.node != 0 ? 0 : bits_for(&shard->keyspace);
-    flushing->steps = shard->keyspace.count << flushing->bits;
-    flushing->gather = gather_new(&flushing->whole.staged.asker, staged->command, flushing->steps,
-                                  /* order= */ NULL, 0);
-    flushing->next = pipeline->flushings;
+    bool is_known = consensus_leads_whole(shard->consensus) && !whole->follows_writes;
+    struct flushing *flushing = mem_alloc(sizeof(*flushing));
+    *flushing = (struct flushing){
+        .next = pipeline->flushings,
+        .whole = *whole,
+        .taker = { .take = count_take, .conn = staged->conn },
+        .phase = may_be_atomic && !is_known ? FLUSH_TO_COUNT : FLUSH_IN_STEPS,
+        .database = database,
+        .counted = database,
+    };
     pipeline->flushings = flushing;
     return true; /* it begins with this turn's flush_resume, or the next one's */
 }
@@ -142,10 +282,18 @@ void flush_free(struct pipeline *pipeline)
     while (pipeline->flushings != NULL) {
         struct flushing *flushing = pipeline->flushings;
         pipeline->flushings = flushing->next;
+        buffer_free(&flushing->error);
+        if (flushing->gather == NULL) {
+            answer_drop(&flushing->whole.staged.asker);
+        }
         while (flushing->asked < flushing->steps) {
             struct asker part = gather_part(flushing->gather, flushing->asked++, 0);
             answer_drop(&part);
         }
-        mem_free(flushing);
+        if (flushing->phase == FLUSH_COUNTING) {
+            flushing->phase = FLUSH_ABANDONED;
+        } else {
+            mem_free(flushing);
+        }
     }
 }

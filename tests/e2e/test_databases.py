@@ -160,5 +160,68 @@ class Lone(harness.TestCase):
                 self.assertEqual(client.mget(names(MANY)), values(MANY, 0))
 
 
+class WithoutData(harness.TestCase):
+    """Flushes through a node that holds none of the keys, or only some."""
+
+    def setUp(self) -> None:
+        self.nodes = self.enterContext(cluster.Cluster(
+            3, "--partitions", "16", "--groups", "1", "--election-timeout-ms", "2000", spare=1))
+        self.nodes[3].start()
+
+        def holding() -> list[cluster.Node]:
+            names = {one["id"] for one in self.nodes[0].asked("REPLICAS k")}
+            return [node for node in self.nodes.nodes if f"n{node.number}" in names]
+
+        def is_still() -> bool:
+            moves = [node.asked("MIGRATE STATUS") for node in self.nodes.nodes]
+            held = sorted(one["partitions_held"] for one in self.nodes[0].asked("NODES"))
+            return held == [0, 16, 16, 16] and not any(m["running"] + m["waiting"] for m in moves)
+        cluster.await_true("one node holds nothing", is_still)
+        self.holder = holding()[0]
+        self.empty, = set(self.nodes.nodes) - set(holding())
+
+    def assert_atomic(self, *command: str | int) -> None:
+        keys = names(12)
+        with cluster.Connection(self.empty) as writer, cluster.Connection(self.holder) as reader:
+            for _ in range(20):
+                self.assertEqual(writer.command("MSET", *(w for k in keys for w in (k, 1))), "OK")
+                writer.send(*command)
+                for _ in range(10_000):
+                    if (seen := set(reader.command("MGET", *keys))) != {"1"}:
+                        break
+                self.assertEqual((seen, writer.reply()), ({None}, "OK"), command)
+                if command[0] == "SWAPDB":
+                    self.assertEqual(writer.command("FLUSHALL"), "OK")
+
+    def assert_once(self, seq: int) -> None:
+        """A repetition deletes nothing, although it finds a database that would go in steps."""
+        self.assertEqual(self.holder.command("ONCE", "c", seq, "FLUSHDB"), "OK")
+        fill(self.holder.port, 0, MANY)
+        for node in self.empty, self.holder:
+            self.assertEqual(node.command("ONCE", "c", seq, "FLUSHDB"), "OK")
+            self.assertEqual(node.command("DBSIZE"), MANY)
+
+    def assert_large_flush_keeps_order(self) -> None:
+        with cluster.Connection(self.empty, 30) as client:
+            commands = ("FLUSHDB",), ("SET", "after", 1), ("KEYS", "*"), ("SELECT", 1), ("DBSIZE",)
+            for words in commands:
+                client.send(*words)
+            self.assertEqual([client.reply() for _ in commands],
+                             ["OK", "OK", ["after"], "OK", KEYS])
+
+    def test_flushes_are_atomic_and_happen_once(self) -> None:
+        for seq, groups in enumerate((1, 16), start=1):
+            cluster.ask_until(self.nodes, "CONFIG", "SET", "CLUSTER", "groups", groups)
+            cluster.await_true("the groups are there", lambda groups=groups: all(
+                f"raft_groups:{groups + 1}\r" in node.command("INFO", "raft")
+                for node in self.nodes.nodes))
+            self.assert_atomic("FLUSHALL")
+            self.assert_atomic("SWAPDB", 0, 1)
+            fill(self.holder.port, 1, KEYS)
+            self.assert_atomic("FLUSHDB")
+            self.assert_once(seq)
+            self.assert_large_flush_keeps_order()
+
+
 if __name__ == "__main__":
     harness.main()
