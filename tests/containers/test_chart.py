@@ -37,6 +37,14 @@ class Rendering(harness.TestCase):
     def test_lint(self):
         self.assertEqual(helm("lint", "--strict", CHART).returncode, 0)
 
+    def test_only_a_rollback_is_allowed_on_a_degraded_cluster(self):
+        allowed = {job["metadata"]["annotations"]["helm.sh/hook"]:
+                   {"name": "MINIDB_ALLOW_DEGRADED", "value": "yes"}
+                   in job["spec"]["template"]["spec"]["containers"][0]["env"]
+                   for job in yaml.safe_load_all(helm("template", "db", CHART).stdout)
+                   if job["kind"] == "Job"}
+        self.assertEqual(allowed, {"pre-upgrade": False, "pre-rollback": True})
+
     def test_options_arrive_as_they_were_written(self):
         options = self.command_of(
             "db", given="options: {maxmemory: 700000000, activedefrag: no, log-format: json}")[4:]

@@ -12,7 +12,7 @@ spec:
   serviceName: {{ $name }}-nodes
   # No node is ready without a majority, so none may wait for another to be.
   podManagementPolicy: Parallel
-  # Time to catch up, before an update takes the next one.
+  # A pod is ready when it has caught up. This is time for leaders and clients to return to it.
   minReadySeconds: 10
   selector:
     matchLabels: {{- include "minidb.selector" . | nindent 6 }}
