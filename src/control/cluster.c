@@ -550,6 +550,7 @@ void cluster_end(struct cluster *cluster)
     io_standby_end(&cluster->shard->standby);
     quorum_loss_free(cluster->loss);
     trouble_free(cluster->trouble);
+    readiness_deinit(&cluster->readiness);
     gossip_free(cluster->gossip);
     reports_free(cluster->reports);
     coordinator_free(cluster->coordinator);

@@ -14,6 +14,7 @@
  *   seek           where the others are now, when nobody knows
  *   quorum_loss    groups whose majority is lost for good go on, when an operator says so
  *   trouble        what needs a person: replicas that stand still, groups without a majority
+ *   readiness      whether this node counts, so that another one may stop
  *   upgrade        how the cluster version rises
  *
  * A lone node has a list of one, and perhaps `peers`, which listens for a second (role.h).
@@ -25,6 +26,7 @@
 #include "base/compiler.h"
 #include "control/busy_script.h"
 #include "control/disk_watch.h"
+#include "control/readiness.h"
 #include "control/regrouping.h"
 #include "control/role.h"
 #include "control/seek.h"
@@ -106,9 +108,10 @@ struct cluster {
     struct disk_watch disk;
     struct upgrade upgrade;
     struct regrouping regrouping;
+    struct readiness readiness;
     uint64_t promised_until_ns; /* meta.promised_ms may fall to what the options say */
     uint64_t members_seen;      /* the epoch that peers and meta file know */
-    bool is_catching_up;        /* it has joined, and does not hold all of its partitions yet */
+    bool is_catching_up;        /* it has joined, and has not been ready yet */
     bool is_stopping;           /* a clean stop has begun */
     bool has_left;              /* no member any more: the node is to stop */
 

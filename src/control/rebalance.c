@@ -9,7 +9,6 @@
 #include "config/config.h"
 #include "control/cluster.h"
 #include "control/coordinator.h"
-#include "io/io.h"
 #include "io/log.h"
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
@@ -309,21 +308,8 @@ static void note_begun(struct cluster *cluster, uint32_t partitions, const struc
     buffer_free(&from);
 }
 
-/* A new member sees no move of a group whose configuration it has not been told yet. */
-static bool knows_all_groups(const struct cluster *cluster)
-{
-    for (uint32_t i = 0; i < cluster->consensus->count; i++) {
-        const struct raft_config *config =
-            rebalance_config(cluster, cluster->consensus->replicas[i]);
-        if (config == NULL || config->members_count == 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* The log says when moves begin and end, and when this node has all that it joined for.  Their end
- * has to last: what other leaders say of them comes late. */
+/* The log says when moves begin and end.  Their end has to last: what other leaders say of them
+ * comes late. */
 static void note_moves(struct cluster *cluster)
 {
     struct rebalance *moves = cluster->moves;
@@ -340,13 +326,6 @@ static void note_moves(struct cluster *cluster)
     if (partitions > 0 && moves->begun_ms == 0) {
         moves->begun_ms = now_ms;
         note_begun(cluster, partitions, &gaining, &losing);
-    }
-    if (cluster->is_catching_up && knows_all_groups(cluster) &&
-        !movers_have(&gaining, cluster->consensus->options.node)) {
-        cluster->is_catching_up = false;
-        log_event(cluster->log, LOG_INFO, "caught_up",
-                  LOG_U64("keys", keyspace_stats(&cluster->shard->keyspace).keys),
-                  LOG_U64("took_ms", (io_clock_ns(cluster->io) - cluster->started_ns) / 1000000));
     }
     if (partitions > 0 || cluster->is_catching_up) {
         moves->moving_ms = now_ms;

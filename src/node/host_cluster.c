@@ -315,6 +315,8 @@ static void facts_of_gossip(const struct node *node, struct host_facts *out)
 
 void host_cluster_facts(const struct node *node, struct host_facts *out)
 {
+    _Static_assert(sizeof(out->not_ready_reason) == READINESS_REASON_BYTES, "a reason fits");
+    out->is_ready = readiness_check(&node->cluster, out->not_ready_reason);
     if (node->cluster.peers != NULL) {
         const struct peers_stats *stats = peers_stats(node->cluster.peers);
         out->cluster_links = stats->links_up;

@@ -16,8 +16,6 @@
 
 #define TEXT "text/plain; charset=utf-8"
 
-enum { TROUBLE_BYTES = 160 };
-
 int monitor_listen(struct node *node, char *error, size_t error_size)
 {
     const struct config *config = node->config;
@@ -39,33 +37,23 @@ int monitor_listen(struct node *node, char *error, size_t error_size)
     return 0;
 }
 
-/* Why the node cannot serve; "": it can.  What is damaged, or refused because the disk is full, is
- * no reason to keep clients away from all the rest. */
-static void trouble_of(struct node *node, char out[TROUBLE_BYTES])
+/* Why the node is not ready; "": it is.  minidb-member relies on the word "joining". */
+static void trouble_of(struct node *node, char out[READINESS_REASON_BYTES])
 {
-    struct host_facts facts = { .raft_leaderless = 0 };
-    const char *text = node->is_joining            ? "joining: not a member of the cluster yet"
-                       : !node->is_serving         ? "starting"
-                       : node->cluster.is_stopping ? "stopping"
-                                                   : "";
-    (void)snprintf(out, TROUBLE_BYTES, "%s", text);
     if (node->loading != NULL) {
         struct load_progress progress = node_load_progress(node);
-        (void)snprintf(out, TROUBLE_BYTES, "loading: %u %% of the data", progress.percent);
-    }
-    if (text[0] == '\0') {
-        node->host.facts(&node->host, &facts);
-    }
-    if (facts.raft_leaderless > 0) {
-        (void)snprintf(out, TROUBLE_BYTES,
-                       "no leader with a majority is known for %u of the groups held here",
-                       facts.raft_leaderless);
+        (void)snprintf(out, READINESS_REASON_BYTES, "loading: %u %% of the data", progress.percent);
+    } else if (node->is_joining || !node->is_serving) {
+        (void)snprintf(out, READINESS_REASON_BYTES, "%s",
+                       node->is_joining ? "joining: not a member of the cluster yet" : "starting");
+    } else {
+        (void)readiness_check(&node->cluster, out);
     }
 }
 
 static void answer_ready(struct node *node, struct buffer *body, struct http_answer *answer)
 {
-    char trouble[TROUBLE_BYTES];
+    char trouble[READINESS_REASON_BYTES];
     trouble_of(node, trouble);
     bool is_ready = trouble[0] == '\0';
     answer->status = is_ready ? 200 : 503;
@@ -80,7 +68,7 @@ static void answer_metrics(struct node *node, struct buffer *body, struct http_a
 
 static void answer_status(struct node *node, struct buffer *body, struct http_answer *answer)
 {
-    char trouble[TROUBLE_BYTES];
+    char trouble[READINESS_REASON_BYTES];
     trouble_of(node, trouble);
     answer->type = "application/json";
     status_write(&node->host, trouble, body);

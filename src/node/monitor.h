@@ -4,7 +4,7 @@
  *
  *   /metrics       for Prometheus (command/stats/metrics.h)
  *   /healthz       200: the loop turns
- *   /readyz        200: the node can serve; 503: the body says why not
+ *   /readyz        200: the node is ready (control/readiness.h); 503: the body says why not
  *   /              page.html, which reads
  *   /status.json   (command/stats/status.h), /recent.json and /history.json (monitor_history.c)
  *

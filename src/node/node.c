@@ -492,6 +492,8 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     note_disk_full(node);
     note_faults(node);
     upgrade_step(&node->cluster);
+    readiness_step(&node->cluster);
+    node_tell_readiness(node);
     sentinel_tick(node);
     tend_files(node);
 }
@@ -507,6 +509,32 @@ void node_tell(struct node *node, const char *state)
         log_event(node->log, LOG_WARN, "notify_failed", LOG_SELDOM, LOG_STR("state", state),
                   LOG_ERRNO("error", status));
     }
+}
+
+/* `systemctl start` returns with READY=1, and a rolling restart then stops the next node.  But a
+ * node that waits for others has to let it return, or they might never be started. */
+void node_tell_readiness(struct node *node)
+{
+    if (!node->is_supervised || node->cluster.is_stopping) {
+        return;
+    }
+    char reason[READINESS_REASON_BYTES];
+    bool is_ready = readiness_check(&node->cluster, reason);
+    bool has_started = !node->has_told_ready && (is_ready || readiness_is_blocked(&node->cluster));
+    if (!has_started && strcmp(reason, node->told_reason) == 0) {
+        return;
+    }
+    char state[READINESS_REASON_BYTES + 32];
+    const char *head = has_started ? "READY=1\n" : "";
+    if (is_ready) {
+        (void)snprintf(state, sizeof(state), "%sSTATUS=serving on port %u%s", head, node_port(node),
+                       node->cluster.meta.is_clustered ? ", member of a cluster" : "");
+    } else {
+        (void)snprintf(state, sizeof(state), "%sSTATUS=not ready: %s", head, reason);
+    }
+    node->has_told_ready |= has_started;
+    (void)snprintf(node->told_reason, sizeof(node->told_reason), "%s", reason);
+    node_tell(node, state);
 }
 
 /* ── stop ────────────────────────────────────────────────────────────────────────────────────── */

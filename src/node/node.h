@@ -71,8 +71,10 @@ struct node {
     struct evict evict;
     struct container container;
     struct node_rates rates;
+    char told_reason[READINESS_REASON_BYTES]; /* why it is not ready, as the manager knows */
     bool has_shard, is_serving;
     bool is_supervised;         /* a service manager wants to know how the node is */
+    bool has_told_ready;        /* it was told READY=1 */
     bool is_expiry_active;      /* DEBUG SET-ACTIVE-EXPIRE */
     bool owes_expiry;           /* it was not its turn */
     bool has_more_due;          /* expiry was cut short by its bound */
@@ -116,6 +118,8 @@ uint16_t node_slot_port(const struct node *node); /* 0: none */
 
 /* node.c, for node_start.c. */
 void node_tell(struct node *node, const char *state);
+/* Tells the service manager when the node's readiness has changed. */
+void node_tell_readiness(struct node *node);
 void node_sample_memory(struct node *node);
 /* How often and how fast files are read again. */
 void node_tell_scrub(const struct config *config, struct scrub *scrub);

@@ -310,14 +310,6 @@ static int load_members(struct node *node, const struct recovery_result *result,
     return -EINVAL;
 }
 
-static void tell_ready(struct node *node)
-{
-    char state[128];
-    (void)snprintf(state, sizeof(state), "READY=1\nSTATUS=serving on port %u%s", node_port(node),
-                   node->cluster.meta.is_clustered ? ", member of a cluster" : "");
-    node_tell(node, state);
-}
-
 void node_open_pipeline(struct node *node)
 {
     struct pipeline *pipeline = &node->pipeline;
@@ -397,7 +389,8 @@ int node_loaded(struct node *node, int status, struct recovery_result *result, c
     log_event(node->log, LOG_INFO, "ready", LOG_STR("node_id", node->cluster.meta.node_id),
               LOG_U64("members", node->cluster.members.count),
               LOG_U64("took_ms", io_wall_ms(node->io) - node->started_ms));
-    tell_ready(node);
+    readiness_step(&node->cluster);
+    node_tell_readiness(node);
     return 0;
 }
 

@@ -473,6 +473,7 @@ static void take_output(struct consensus *consensus, struct replica *replica, bo
         bool is_told = role != RAFT_LEADER && !replica_is_leader(replica);
         replica->read_ms = is_told ? consensus->message->message.sent_ms : consensus->wall_ms;
         replica->confirmed_read_id = output->read_id_confirmed;
+        replica->confirmed_index = output->read_index;
         if (output->read_index > replica->read_index) {
             replica->read_index = output->read_index;
         }

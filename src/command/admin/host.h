@@ -130,6 +130,8 @@ struct host_facts {
     uint64_t verify_rounds, verify_keys_read, verify_keys_wrong, verify_keys_mended,
         verify_handed_over;
     uint64_t session_clients, sessions_memory, sessions_refused; /* clients that number writes */
+    bool is_ready; /* it counts in all its groups, and serves most keys */
+    char not_ready_reason[128];
     /* Replication; of a lone node: the term, and all groups led. */
     uint32_t groups; /* that share the partitions */
     uint32_t raft_groups, raft_groups_led, raft_suspects;

@@ -99,6 +99,7 @@ static const struct row rows[] = {
     FACT(snapshot_last_duration_ms, "snapshot_duration_seconds", "gauge", MS, "What it took."),
     FACT(snapshot_count, "snapshots_total", "counter", 1, "Snapshots written."),
 
+    FACT(is_ready, "ready", "gauge", 1, "1: it counts in all its groups, and serves most keys."),
     FACT(groups, "groups", "gauge", 1, "Raft groups that share the partitions."),
     FACT(raft_leaderless, "groups_without_leader", "gauge", 1,
          "Groups held here that nobody leads with a majority; the list of members counts, too."),
