@@ -78,4 +78,16 @@ TEST(a_pause_is_no_credit)
     CHECK_EQ(sent, 100);
 }
 
+/* The highest migrate-rate is 2^20 MiB a second. */
+TEST(a_terabyte_a_second)
+{
+    const uint64_t rate = UINT64_C(1) << 40;
+    struct rate_limiter limiter = { .per_second = rate };
+    CHECK(rate_limiter_allows(&limiter, SECOND));
+    rate_limiter_take(&limiter, rate + rate / 2);
+    CHECK_EQ(rate_limiter_deadline_ns(&limiter), SECOND + SECOND / 2 + 1);
+    CHECK(!rate_limiter_allows(&limiter, SECOND + SECOND / 2));
+    CHECK(rate_limiter_allows(&limiter, SECOND + SECOND / 2 + 1));
+}
+
 TEST_MAIN
