@@ -405,7 +405,8 @@ void catalog_attach_own(struct pipeline *pipeline, struct staged *staged)
     uint64_t broken = seals_broken;
     struct call call;
     memcpy(argv, staged->argv, staged->argc * sizeof(*argv));
-    for (uint32_t at = 0; call_next(staged, &at, &call);) {
+    size_t added = 0; /* many calls may each name a long script */
+    for (uint32_t at = 0; added <= VALUE_BYTES_MAX && call_next(staged, &at, &call);) {
         enum need need = need_of(&call, /* is_far= */ true);
         struct catalog_function found;
         if (need > NEED_CACHE && !catalog_is_attached(call.argv[1])) {
@@ -414,6 +415,7 @@ void catalog_attach_own(struct pipeline *pipeline, struct staged *staged)
                                 : catalog_script(&ctx, call.argv[1], found.sha, &found.code);
             argv[call.argv + 1 - staged->argv] =
                 attached(&pipeline->arena, &call, need, is_there ? &found.code : NULL);
+            added += is_there ? found.code.size : 0;
         }
     }
     bool fits = command_encode_max(staged->argc, argv) <= VALUE_BYTES_MAX;
