@@ -359,10 +359,7 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
         return out->key.size == 0 ? read_slice(at, end, &out->value) : NULL;
     case EFFECT_ANSWER:
         at = read_slice(at, end, &out->value);
-        return at != NULL && out->key.size == 0 && out->value.size > 0 &&
-                       reply_value_size(out->value) == out->value.size
-                   ? at
-                   : NULL;
+        return at != NULL && out->key.size == 0 && out->value.size > 0 ? at : NULL;
     }
     return NULL; /* an unknown kind is never skipped */
 }
@@ -583,7 +580,13 @@ struct slice effects_read_answer(struct slice body)
     struct effect first = { .kind = EFFECT_CLEAR };
     bool is_answer = body.size > 0 && body.data[0] == EFFECT_ANSWER &&
                      effect_read(body.data, body.data + body.size, &first) != NULL;
-    return is_answer ? first.value : (struct slice){ 0 };
+    if (!is_answer) {
+        return (struct slice){ 0 };
+    }
+    /* The effects are whole all the same.  Every replica would stop at the entry, at each start. */
+    return reply_value_size(first.value) == first.value.size
+               ? first.value
+               : slice_from("-UNKNOWN the write was carried out, but its answer is unreadable\r\n");
 }
 
 /* What is made of a wrong or damaged value must not pass for a whole one. */

@@ -173,7 +173,8 @@ static bool add_call(struct pipeline *pipeline, const struct staged *staged,
     const struct command *command = call->command;
     bool is_condition = command != NULL && command->id == COMMAND_ID_watch;
     uint32_t effect = command == NULL ? 0 : command_effect(command, call->argc, call->argv);
-    bool is_data = call->is_reply || is_condition || (effect & (COMMAND_READ | COMMAND_WRITE)) != 0;
+    /* Only nodes add known replies.  Here one has no command, and is refused. */
+    bool is_data = is_condition || (effect & (COMMAND_READ | COMMAND_WRITE)) != 0;
     if (!is_data) {
         if (command == NULL || !may_stand_inside(command, call->argc, call->argv) ||
             command_check(command, call->argc, call->argv) != COMMAND_FITS ||

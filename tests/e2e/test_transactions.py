@@ -295,6 +295,14 @@ class Three(harness.TestCase, Clients):
                 both = ("EXEC", 3, "SETV", "a", 1, 3, "SETV", "b", 1)
                 self.assertEqual(len({versions[0] for versions in client.pipeline([both] * 9)}), 9)
 
+    def test_a_client_cannot_put_a_reply_among_the_commands(self) -> None:
+        deep = ("EXEC", 2, b"\0\0", b"*1\r\n" * 127 + b":1\r\n", 2, "INCR", "a", 2, "INCR", "b")
+        with cluster.Cluster(3, "--partitions", "16") as nodes:
+            for node in nodes:
+                with wire.Client(node.port) as client:
+                    self.assertRegex(str(client.call("ONCE", "me", 1, *deep)), "^-ERR")
+                    self.assertIsNone(client.call("GET", "a"))
+
     def test_a_watch_without_a_leader_fails_its_exec(self) -> None:
         sell = [("MULTI",), ("DECR", "stock"), ("EXEC",)]
         with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes") as nodes:

@@ -74,7 +74,6 @@ void reply_json_token(struct reply *reply, struct slice token)
 
 void reply_json_aggregate(struct reply *reply, bool is_map, uint64_t values)
 {
-    ASSERT(reply->depth < REPLY_DEPTH_MAX);
     ASSERT(!json_at_key(reply));
     json_value_begin(reply);
     buffer_append_byte(reply->out, is_map ? '{' : '[');
@@ -83,6 +82,7 @@ void reply_json_aggregate(struct reply *reply, bool is_map, uint64_t values)
         json_value_end(reply);
         return;
     }
+    ASSERT(reply->depth < REPLY_DEPTH_MAX);
     reply->left[reply->depth] = values;
     reply->is_map[reply->depth] = is_map;
     reply->depth += 1;

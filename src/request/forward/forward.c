@@ -744,7 +744,10 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
     uint32_t gaps = 0;
     if (reply_value_size_gaps(resp, &gaps) != resp.size || resp.size == 0 ||
         (gaps > 0 && kept->asker.kind != ASKER_CLIENT)) {
-        return false;
+        if (forward->answering_link == 0) { /* it has run here: there is no link to close */
+            kept_fail(forward, kept, "UNKNOWN the request has run, but its answer is unreadable");
+        }
+        return forward->answering_link == 0;
     }
     if (UNLIKELY(resp.data[0] == '-') && forward_has_strayed(forward, kept, resp)) {
         return true;
