@@ -551,7 +551,10 @@ static void plan_extras(struct sim_plan *plan, uint64_t seed, const struct sim_k
     plan->has_chaos = may && seed % 4 == 1;
     plan->weights[FAULT_CHAOS] = plan->has_chaos ? 8 : 0;
     plan->has_items = may && seed % 4 < 2;
-    plan->upgrade_ms = may && seed % 5 == 2 ? 1 + (uint32_t)(seed * 997 % plan->safety_ms) : 0;
+    plan->begins_at_0_2 = may && seed % 5 == 2;
+    if (plan->begins_at_0_2 || (may && seed % 5 == 4)) {
+        plan->upgrade_ms = 1 + (uint32_t)(seed * 997 % plan->safety_ms);
+    }
     plan->has_scrub = may && seed % 9 == 3;
     if (may) {
         sim_plan_groups(plan, seed);

@@ -117,8 +117,9 @@ struct sim_plan {
     bool has_bank;              /* money moves between accounts of all partitions */
     bool has_items;             /* collections change beside them */
     bool has_scrub;             /* nodes read their files again every second */
-    uint32_t upgrade_ms;  /* the cluster begins a version behind, and rises by itself from so far
-                            into the faults on; 0: it begins at the newest */
+    bool begins_at_0_2;         /* where no request spans groups; only with upgrade_ms */
+    uint32_t upgrade_ms;  /* the cluster begins at an earlier version, and rises by itself from so
+                            far into the faults on; 0: it begins at the newest */
     uint32_t lag_entries; /* kept for a replica that is behind, among the faults; 0: as usual */
 };
 

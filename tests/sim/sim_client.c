@@ -283,7 +283,7 @@ static void take_error(struct sim_connected *client, struct sim_op *op, struct s
     /* It was done, in an earlier attempt; only the answer is lost. */
     static const char repeated[] =
         "UNKNOWN this write was carried out before, and its answer was too large to keep";
-    bool is_apart = sim->history.keys[op->key].is_spread && sim->plan.upgrade_ms != 0 &&
+    bool is_apart = sim->history.keys[op->key].is_spread && sim->plan.begins_at_0_2 &&
                     begins(error, "CROSSSLOT");
     if (!is_expected(error) && !begins(error, repeated) && !is_apart) {
         sim_fail(sim, "I14 replies", "#%08u (kind %d): unexpected error '%.*s'", op->number,

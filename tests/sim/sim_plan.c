@@ -225,7 +225,7 @@ void sim_plan_groups(struct sim_plan *plan, uint64_t seed)
 
 bool sim_plan_is_one_group(const struct sim_plan *plan)
 {
-    return plan->groups == 1 && plan->upgrade_ms == 0 && plan->weights[FAULT_REGROUP] == 0;
+    return plan->groups == 1 && !plan->begins_at_0_2 && plan->weights[FAULT_REGROUP] == 0;
 }
 
 void sim_plan_for_points(struct sim_plan *plan)
