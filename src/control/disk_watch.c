@@ -3,8 +3,10 @@
  */
 #include "control/disk_watch.h"
 
+#include "base/assert.h"
 #include "config/config.h"
 #include "control/cluster.h"
+#include "control/coordinator.h"
 #include "control/trouble.h"
 #include "io/log.h"
 #include "partition/shard.h"
@@ -57,6 +59,22 @@ static void state_log(const struct cluster *cluster, enum disk_state before, uin
     } /* that it is full the node says by itself */
 }
 
+/* Leaders judge writes by this list (replication/disks.h). */
+static void note_unfit_members(struct cluster *cluster)
+{
+    struct disks *disks = &cluster->consensus->disks;
+    disks->unfit_count = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        uint64_t node = cluster->members.items[i].number;
+        enum disk_state state = trouble_disk(cluster, node);
+        if (node != cluster->consensus->options.node &&
+            (state != DISK_OK || coordinator_state(cluster, node) != NODE_ALIVE)) {
+            ASSERT(disks->unfit_count < MEMBERS_MAX);
+            disks->unfit[disks->unfit_count++] = (struct unfit_member){ node, state == DISK_FULL };
+        }
+    }
+}
+
 void disk_watch_step(struct cluster *cluster)
 {
     struct disk_watch *disk = &cluster->disk;
@@ -71,7 +89,9 @@ void disk_watch_step(struct cluster *cluster)
         disk->well_ms = now_ms + WELL_FULL_MS;
     } else if (now_ms >= disk->well_ms) {
         disk->state = DISK_OK;
+        cluster->consensus->disks.wait_until_ms = 0;
     }
+    note_unfit_members(cluster);
     if (disk->state != before) {
         state_log(cluster, before, for_ms);
         trouble_hurry(cluster);

@@ -21,6 +21,7 @@
 #pragma once
 
 #include "network/peer/peers.h"
+#include "replication/disks.h"
 #include "replication/gathering.h"
 #include "replication/outbox.h"
 #include "replication/raft_wire.h"
@@ -147,6 +148,7 @@ struct consensus {
     struct member_pace paces[MEMBERS_MAX];
     struct outboxes outboxes;
     struct timing timing;
+    struct disks disks;
 };
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */

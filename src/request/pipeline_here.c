@@ -134,26 +134,44 @@ static bool refuse_over_memory(struct pipeline *pipeline, const struct replica *
     return true;
 }
 
-static ALWAYS_INLINE bool admits(struct pipeline *pipeline, const struct replica *replica,
-                                 struct routed *routed)
+/* Why this leader cannot log the write, or NULL. */
+static ALWAYS_INLINE const char *write_refusal(const struct pipeline *pipeline,
+                                               const struct replica *replica,
+                                               const struct staged *staged)
+{
+    const struct consensus *consensus = pipeline->shard->consensus;
+    if (UNLIKELY(consensus->disks.unfit_count > 0) &&
+        (staged->command->flags & COMMAND_FREES) == 0 && disks_lack_majority(consensus, replica)) {
+        return pipeline_disk_full;
+    }
+    return pipeline_refusal(pipeline, staged);
+}
+
+static ALWAYS_INLINE enum admission admits(struct pipeline *pipeline, const struct replica *replica,
+                                           struct routed *routed)
 {
     struct staged *staged = &routed->staged;
     if (routed->is_write && pipeline->hints != NULL &&
         UNLIKELY(refuse_over_memory(pipeline, replica, staged))) {
-        return false;
+        return ADMISSION_ANSWERED;
     }
-    const char *refused = routed->is_write ? pipeline_refusal(pipeline, staged) : NULL;
+    const char *refused = routed->is_write ? write_refusal(pipeline, replica, staged) : NULL;
     if (UNLIKELY(refused != NULL)) {
+        if (refused == pipeline_disk_full &&
+            disks_await_successor(pipeline->shard->consensus, replica)) {
+            return ADMISSION_WAITS;
+        }
         pipeline->writes_refused++;
         pipeline_note_rejected(pipeline, staged);
         pipeline_answer_error(pipeline, staged, refused);
-        return false;
+        return ADMISSION_ANSWERED;
     }
-    return LIKELY(pipeline->shard->damaged_count + pipeline->shard->disputed_count == 0) ||
-           here_serves(pipeline, routed);
+    bool is_sound = pipeline->shard->damaged_count + pipeline->shard->disputed_count == 0;
+    return LIKELY(is_sound) || here_serves(pipeline, routed) ? ADMISSION_RUNS : ADMISSION_ANSWERED;
 }
 
-bool here_admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed)
+enum admission here_admits(struct pipeline *pipeline, const struct replica *replica,
+                           struct routed *routed)
 {
     return admits(pipeline, replica, routed);
 }
@@ -284,8 +302,9 @@ enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
         UNLIKELY(!has_room(pipeline, replica, routed))) {
         return PROPOSE_BUSY;
     }
-    if (!admits(pipeline, replica, routed)) {
-        return PROPOSE_OK;
+    enum admission admission = admits(pipeline, replica, routed);
+    if (UNLIKELY(admission != ADMISSION_RUNS)) {
+        return admission == ADMISSION_WAITS ? PROPOSE_BUSY : PROPOSE_OK;
     }
     if (!routed->is_write) {
         read_here(pipeline, replica, routed);

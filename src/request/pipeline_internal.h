@@ -294,8 +294,13 @@ void here_run(struct pipeline *pipeline, struct replica *replica, struct routed 
 enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
                              struct routed *routed);
 
-/* False, and it is answered: memory, the disk or a partition that it needs do not let it run. */
-bool here_admits(struct pipeline *pipeline, const struct replica *replica, struct routed *routed);
+enum admission {
+    ADMISSION_RUNS,
+    ADMISSION_ANSWERED, /* memory, the disks or a partition that it needs do not let it run */
+    ADMISSION_WAITS,    /* for the next leader, because this one's disk is full */
+};
+enum admission here_admits(struct pipeline *pipeline, const struct replica *replica,
+                           struct routed *routed);
 
 /* A member that holds the group and has no memory left; 0: none. */
 uint64_t here_full_member(const struct pipeline *pipeline, const struct replica *replica);

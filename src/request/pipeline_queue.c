@@ -413,13 +413,10 @@ static bool may_be_repeated(const struct overlay_request *requests, uint32_t cou
 }
 
 /* False: that was its answer. */
-static bool request_make(struct pipeline *pipeline, const struct replica *replica,
-                         struct queued *item, struct overlay_request *out)
+static bool request_make(struct pipeline *pipeline, struct queued *item,
+                         struct overlay_request *out)
 {
     struct staged *staged = &item->routed.staged;
-    if (has_left(pipeline, item) || !here_admits(pipeline, replica, &item->routed)) {
-        return false;
-    }
     *out = (struct overlay_request){ .command = staged->command,
                                      .argc = staged->argc,
                                      .argv = staged->argv,
@@ -457,7 +454,16 @@ static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
         if (may_be_repeated(requests, count, &item->routed.origin)) {
             break;
         }
-        item->is_done = !request_make(pipeline, replica, item, &requests[count]);
+        enum admission admission = has_left(pipeline, item)
+                                       ? ADMISSION_ANSWERED
+                                       : here_admits(pipeline, replica, &item->routed);
+        if (UNLIKELY(admission == ADMISSION_WAITS)) {
+            sources_add(&waiting, item);
+            queue->retry_ms = pipeline->shard->timer_ms + RETRY_MS;
+            continue;
+        }
+        item->is_done =
+            admission == ADMISSION_ANSWERED || !request_make(pipeline, item, &requests[count]);
         requests[count].is_beside_pieces = queue->rest != NULL;
         items[count] = item;
         count += !item->is_done;

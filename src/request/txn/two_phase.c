@@ -62,11 +62,15 @@ static enum job_outcome log_job(struct participant *participant, struct job *job
 {
     struct aof *aof = participant->shard->aof;
     size_t bytes = body->size + ENTRY_EXTRA_BYTES;
+    struct consensus *consensus = participant->shard->consensus;
     enum aof_room room = (job->step.flags & STEP_ONLY_FREES) != 0 ? aof_room_to_free(aof, bytes)
-                                                                  : aof_room(aof, bytes);
+                         : disks_lack_majority(consensus, job->replica) ? AOF_ROOM_NONE
+                                                                        : aof_room(aof, bytes);
     if (room != AOF_ROOM_READY) {
         buffer_free(body);
-        return room == AOF_ROOM_SOON ? JOB_WAITS : job_fail(participant, job, pipeline_disk_full);
+        return room == AOF_ROOM_SOON || disks_await_successor(consensus, job->replica)
+                   ? JOB_WAITS
+                   : job_fail(participant, job, pipeline_disk_full);
     }
     if (!log_body(participant, job->partition, body, origin)) {
         return JOB_WAITS;

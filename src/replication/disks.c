@@ -1,0 +1,71 @@
+/*
+ * disks.c — see disks.h.
+ */
+#include "replication/disks.h"
+
+#include "replication/consensus.h"
+
+struct voters {
+    uint32_t majority;
+    uint32_t fit, full; /* without this node */
+};
+
+static const struct unfit_member *unfit_find(const struct disks *disks, uint64_t node)
+{
+    for (uint32_t i = 0; i < disks->unfit_count; i++) {
+        if (disks->unfit[i].node == node) {
+            return &disks->unfit[i];
+        }
+    }
+    return NULL;
+}
+
+static struct voters voters_count(const struct consensus *consensus, const struct replica *replica)
+{
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    struct voters voters = { 0 };
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        const struct raft_member *member = &config->members[i];
+        if ((member->roles & RAFT_VOTER) == 0) {
+            continue;
+        }
+        count++;
+        if (member->node != consensus->options.node) {
+            const struct unfit_member *unfit = unfit_find(&consensus->disks, member->node);
+            voters.fit += unfit == NULL;
+            voters.full += unfit != NULL && unfit->is_full;
+        }
+    }
+    voters.majority = count / 2 + 1;
+    return voters;
+}
+
+bool disks_await_successor(struct consensus *consensus, const struct replica *replica)
+{
+    if (!replica->has_others) {
+        return false;
+    }
+    struct voters voters = voters_count(consensus, replica);
+    if (voters.fit < voters.majority) {
+        return false;
+    }
+    struct disks *disks = &consensus->disks;
+    if (disks->wait_until_ms == 0 || disks->leadership_changes != consensus->leadership_changes) {
+        disks->wait_until_ms = consensus->now_ms + consensus->options.request_timeout_ms / 2;
+        disks->leadership_changes = consensus->leadership_changes;
+    }
+    /* After a hand-over that failed, the next attempt may come too late. */
+    return replica->has_transfer || (consensus->now_ms < disks->wait_until_ms &&
+                                     replica->transfer_until_ms < disks->wait_until_ms);
+}
+
+bool disks_lack_majority(const struct consensus *consensus, const struct replica *replica)
+{
+    if (!replica->has_others) {
+        return false;
+    }
+    struct voters voters = voters_count(consensus, replica);
+    return voters.full > 0 && voters.fit + 1 < voters.majority;
+}
