@@ -152,6 +152,9 @@ void exec_command(struct command_ctx *ctx)
             return;
         }
     }
+    if (ctx->effects != NULL) {
+        effects_mind_maxmemory(ctx->effects, ctx->argc, ctx->argv);
+    }
     reply_array(ctx->reply, answers);
     uint32_t number = 0;
     for (uint32_t at = 1; calls_next(ctx->argc, ctx->argv, &at, &call);) {
@@ -160,6 +163,12 @@ void exec_command(struct command_ctx *ctx)
         }
         if (ctx->effects != NULL && UNLIKELY(ctx->effects->is_abandoned)) {
             reply_aborted(ctx->reply);
+            return;
+        }
+        /* The reply is kept until the commit, and copied then. */
+        if (ctx->effects != NULL && !effects_have_room(ctx->effects, 2 * reply_size(ctx->reply))) {
+            reply_retract(ctx->reply);
+            reply_error(ctx->reply, effects_refusal(ctx->effects));
             return;
         }
     }

@@ -80,11 +80,18 @@ struct effects {
     bool is_outside;           /* another one was asked for: nothing of this may be logged */
     bool is_abandoned;    /* set by the command: its reply counts, what it did is to be dropped */
     bool is_too_large;    /* more than effects_bytes_max: further puts are left out */
+    bool lacks_room;      /* is_too_large is set because of the node's memory (room.h) */
     uint64_t steps;       /* numbers what was done */
     struct writer writer; /* of what is done now */
     struct overlay *overlay; /* owned; NULL until something is */
     struct buffer messages;  /* owned: what was published, in order (push/push.h) */
     struct spool *spool;     /* set by who runs a command: where its arguments lie; or NULL */
+
+    /* By how much the data may grow beyond what maxmemory has left; 0: maxmemory does not count. */
+    uint64_t overdraft_bytes;
+    struct {
+        uint64_t memory_bytes, data_bytes;
+    } assured; /* up to these the room need not be measured again */
 
     struct effects_seen {
         uint64_t hash;
@@ -130,6 +137,13 @@ static inline uint64_t effects_bytes_max(const struct effects *effects)
     bool has_pieces = feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS);
     return has_pieces ? EFFECTS_BYTES_MAX : EFFECTS_0_2_BYTES_MAX;
 }
+/* For a script or a transaction with these arguments: from now on maxmemory bounds the writes. */
+void effects_mind_maxmemory(struct effects *effects, uint32_t argc, const struct slice *argv);
+/* Whether the node can spare so many bytes more for the request, beside its messages, and the log
+ * takes those.  If not, is_too_large is set. */
+bool effects_have_room(struct effects *effects, uint64_t bytes);
+/* The error for effects that are too large. */
+const char *effects_refusal(const struct effects *effects);
 /* Between two commands: frees the collections that earlier ones have dropped. */
 void effects_reclaim(struct effects *effects);
 
@@ -184,7 +198,7 @@ void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t othe
 
 /* ── the log ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Makes `parts`, one for each partition that changes.  False: they are too large for the log. */
+/* Makes `parts`, one for each partition that changes.  False: see effects_refusal. */
 MUST_USE bool effects_finish(struct effects *effects);
 
 /* One more effect at the end of a body. */

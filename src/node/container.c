@@ -15,6 +15,7 @@ enum {
     SAMPLE_SHARE = 128,         /* allocated between two samples */
     SEGMENT_SHARE = 32,
     CLIENTS_SHARE = 4,
+    RESERVE_BYTES = 32 << 20, /* of the machine's memory and of address space: no request gets it */
 };
 
 static const uint64_t READ_EVERY_NS = 1000000000;
@@ -45,6 +46,41 @@ static void quota_read(struct node *node)
     log_event(node->log, LOG_INFO, "cgroup_limits", LOG_U64("memory_bytes", quota.memory_bytes),
               LOG_U64("millicores", quota.millicores),
               LOG_U64("maxmemory_effective", container_maxmemory(node)));
+}
+
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+    return a - least(a, b);
+}
+
+/* The kernel counts the pages that the allocator keeps for later as used, but a request can have
+ * them.  The addresses that it keeps are no room: they lie in pieces, and in several arenas. */
+static struct room room_of(void *context, uint32_t partition)
+{
+    struct node *node = context;
+    struct io_headroom headroom = io_headroom_read();
+    mem_stats_refresh();
+    uint64_t idle = minus(mem_resident_bytes(), mem_active_bytes());
+    uint64_t address = least(headroom.address_bytes, ROOM_UNLIMITED);
+    uint64_t memory = least(least(headroom.available_bytes, ROOM_UNLIMITED) + idle, address);
+    struct room room = {
+        .data_bytes = evict_room(&node->evict, partition),
+        .memory_bytes = minus(memory, RESERVE_BYTES),
+        .address_bytes = minus(address, RESERVE_BYTES),
+    };
+    if (node->container.quota.memory_bytes != 0) {
+        struct io_usage usage;
+        io_usage_read(&usage);
+        uint64_t used = minus(usage.resident_bytes, idle);
+        room.memory_bytes = least(room.memory_bytes, minus(ceiling_of(&node->container), used));
+    }
+    return room;
+}
+
+void container_lend_room(struct node *node)
+{
+    node->shard.keyspace.room.measure = room_of;
+    node->shard.keyspace.room.context = node;
 }
 
 /* A start reads the log a whole segment at a time, beside all the data. */

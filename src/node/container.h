@@ -4,6 +4,9 @@
  * The kernel kills a process that needs more memory than its container has.  So the node keeps a
  * limit below that, which counts as maxmemory does: writes are refused, or keys are evicted.  The
  * rest is for what nobody can refuse: replies, snapshots, and writes that are under way.
+ *
+ * A single request that grows is held to what the container, the machine and the limits of the
+ * process have left at that moment (command/room.h).
  */
 #pragma once
 
@@ -22,6 +25,8 @@ struct container {
 
 /* Before the log is opened: fits the defaults of options to the container. */
 void container_start(struct node *node);
+/* Once the keyspace exists: lets requests ask how much room is left. */
+void container_lend_room(struct node *node);
 /* With each sample of the memory in use. */
 void container_sample(struct node *node);
 /* So much has been allocated since then that the next one must not wait for its time. */

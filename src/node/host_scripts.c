@@ -88,6 +88,7 @@ void host_scripts_init(struct node *node)
         .log = scripts_log,
     };
     node->shard.keyspace.scripts = script_engine_new(&services);
+    container_lend_room(node);
     host_scripts_follow(node);
 }
 

@@ -23,8 +23,6 @@ enum {
 const char overlay_outside[] = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
 static const char damaged[] = "damage would go into the log";
 static const char not_alone[] = "pieces are for one request at a time";
-static const char too_large[] =
-    "-ERR what it would change is too large for the log; nothing was written\r\n";
 
 uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
                       const struct slice *argv)
@@ -135,8 +133,9 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
         buffer_append_text(&request->answer, " \r\n");
     }
     bool has_changed = effects->steps != steps;
-    bool is_failure =
-        reply.is_error && (!has_changed || (request->command->flags & COMMAND_SCRIPT) == 0);
+    /* Whose fault it is that the overlay is too large shows when it is logged (commit). */
+    bool is_failure = reply.is_error && !effects->is_too_large &&
+                      (!has_changed || (request->command->flags & COMMAND_SCRIPT) == 0);
     request->is_remembered = is_failure ? remembers_failure(request) : request->origin.node != 0;
     if ((is_failure && has_changed) || effects->is_abandoned || effects->is_outside ||
         seals_broken != broken) {
@@ -144,6 +143,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
         request->is_remembered &= seals_broken == broken;
         effects->versions.size = 0;
     }
+    bool is_clean = !request->is_abandoned || (!has_changed && !effects->is_too_large);
     if (UNLIKELY(effects->is_outside)) { /* MONITOR gets its calls from its next run */
         push_soon_take_back(shard->keyspace.push, shown);
     }
@@ -151,7 +151,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
     if (!request->is_abandoned) {
         spill_answer(shard, request);
     }
-    return !request->is_abandoned || !has_changed || MUTANT(MUT_ABANDONED_STAYS);
+    return is_clean || MUTANT(MUT_ABANDONED_STAYS);
 }
 
 /* ── logging ─────────────────────────────────────────────────────────────────────────────────── */
@@ -254,7 +254,7 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
     bool is_whole = effects_finish(effects);
     io_standby_take_back(&shard->standby);
     if (!is_whole || seals_broken != broken) {
-        return is_whole ? damaged : too_large;
+        return is_whole ? damaged : effects_refusal(effects);
     }
     if (UNLIKELY(pieces_are_needed(effects, answers_size(shard, requests, count)))) {
         if (count > 1 || requests[0].is_beside_pieces) {
@@ -267,7 +267,7 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
     versions_fill(shard, replica, requests, count, buffer_slice(&effects->versions));
     return log_parts(shard, replica, requests, count, effects->parts, effects->count, &out->is_any)
                ? NULL
-               : too_large;
+               : effects_refusal(effects);
 }
 
 static void answer(struct shard *shard, struct replica *replica, struct overlay_request *request,
@@ -327,7 +327,7 @@ static bool run_all(struct shard *shard, const struct replica *replica,
         bytes += request->answer.size;
         /* A version that is answered must be no later write's as well. */
         if (!is_clean || bytes > ANSWERS_BYTES_MAX || io_clock_ns(shard->io) > until_ns ||
-            shard->effects.versions.size > 0) {
+            shard->effects.versions.size > 0 || shard->effects.is_too_large) {
             *count = i + 1;
             return is_clean;
         }
@@ -349,7 +349,8 @@ static bool commit(struct shard *shard, struct replica *replica, struct overlay_
         requests[0].is_postponed = true;
         requests[0].is_remembered = false;
     } else if (*count == 1) {
-        abandon(&requests[0], failure);
+        abandon(&requests[0], "");
+        buffer_printf(&requests[0].answer, "-%s\r\n", failure);
     }
     /* What takes long has ended the run, and is not to run again and again. */
     *count = *count > 1 && !out->has_failed ? *count - 1 : (*count + 1) / 2;

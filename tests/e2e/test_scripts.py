@@ -183,6 +183,29 @@ class Limits(Lone):
                      "cjson.decode('[' .. ('[],'):rep(3e5) .. '1]')"):
             self.is_stopped(code, "script-memory-limit")
 
+    def test_coroutines_are_resumed_while_the_script_is_stopped(self):
+        """Lua allocates for a coroutine before a call protects it, and refusing that was fatal."""
+        self.call("CONFIG", "SET", "script-time-limit", 30, "script-memory-limit", "4mb")
+        prepare = ("local row, idle, wrapped = {}, coroutine.create(function() end), "
+                   "coroutine.wrap(function() end) for i = 1, 500 do row[i] = i end ")
+        for cause, option in (("while true do end", "script-time-limit"),
+                              ("string.rep('x', 2^30)", "script-memory-limit")):
+            stop = f"coroutine.resume(coroutine.create(function() {cause} end)) "
+            for resume in ("coroutine.resume(idle, unpack(row, 1, 60))",
+                           "wrapped(unpack(row, 1, 60))"):
+                self.is_stopped(f"{prepare} select('#', unpack(row)) {stop} {resume}", option)
+            # The deepest coroutine is refused with a message, which Lua has to make.
+            self.is_stopped("local function nest(n) local inner, outer = coroutine.create(nest), "
+                            "coroutine.create(function() end) "
+                            "local ok, deepest = coroutine.resume(inner) inner = nil "
+                            "if ok then return end deepest = nil collectgarbage() "
+                            "pcall(string.rep, 'x', 2^30) coroutine.resume(outer) end nest()",
+                            "script-memory-limit")
+        self.assertEqual(self.run_script(
+            "local add = coroutine.wrap(function(a, b) return coroutine.yield(a + b) * 2 end) "
+            "return {add(1, 2), add(5), select(2, pcall(add))}"),
+            [3, 10, b"cannot resume dead coroutine"])
+
     def test_garbage_is_collected_in_time(self):
         """Also beside much compiled code, by which Lua's own collector would wait longer."""
         self.run_script(f"return #'{'x' * (6 << 20)}', collectgarbage()")

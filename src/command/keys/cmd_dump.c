@@ -16,6 +16,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/room.h"
 #include "command/types/stream_request.h"
 #include "command/types/text_reply.h"
 #include "rdb/rdb_payload.h"
@@ -134,13 +135,11 @@ static bool restore_expire_ms(struct command_ctx *ctx, const struct restore_opti
     return true;
 }
 
-static enum rdb_result check_value(const struct command_ctx *ctx, struct slice value, bool is_0_2)
+/* `bytes`: that the value may become. */
+static enum rdb_result check_value(const struct command_ctx *ctx, struct slice value, bool is_0_2,
+                                   uint64_t bytes)
 {
-    uint64_t grown = (uint64_t)RESTORE_GROWTH_MAX * value.size;
-    struct rdb_reader reader = { .rest = value,
-                                 .bytes_left =
-                                     grown > RESTORE_BYTES_MAX ? grown : RESTORE_BYTES_MAX,
-                                 .is_0_2 = is_0_2 };
+    struct rdb_reader reader = { .rest = value, .bytes_left = bytes, .is_0_2 = is_0_2 };
     struct rdb_form form;
     enum rdb_result result = rdb_take_form(&reader, &form);
     if (result == RDB_OK && form.type == KV_STRING) {
@@ -164,17 +163,27 @@ static bool payload_check(struct command_ctx *ctx, struct slice payload)
     }
     struct slice value = rdb_payload_value(payload);
     bool is_0_2 = !command_has(ctx, FEATURE_RESTORE_8_8);
-    switch (check_value(ctx, value, is_0_2)) {
+    uint64_t grown = (uint64_t)RESTORE_GROWTH_MAX * value.size;
+    uint64_t most = grown > RESTORE_BYTES_MAX ? grown : RESTORE_BYTES_MAX;
+    uint64_t bytes = ROOM_UNASKED_BYTES;
+    enum rdb_result result = check_value(ctx, value, is_0_2, bytes);
+    if (result == RDB_TOO_LARGE) { /* it is unpacked, and then copied into the value */
+        uint64_t room = room_measure(ctx->keyspace, ROOM_NO_PARTITION).memory_bytes / 2;
+        bytes = room < most ? room : most;
+        result = check_value(ctx, value, is_0_2, bytes);
+    }
+    switch (result) {
     case RDB_OK:
         return true;
     case RDB_MALFORMED:
-        if (!is_0_2 || check_value(ctx, value, false) != RDB_OK ||
+        if (!is_0_2 || check_value(ctx, value, false, most) != RDB_OK ||
             !command_lacks(ctx, FEATURE_RESTORE_8_8)) {
             reply_error(ctx->reply, "ERR Bad data format");
         }
         return false;
     case RDB_TOO_LARGE:
-        reply_error(ctx->reply, "ERR the value exceeds the maximum allowed size");
+        reply_error(ctx->reply,
+                    bytes < most ? room_lacking : "ERR the value exceeds the maximum allowed size");
         return false;
     case RDB_UNSUPPORTED:
         reply_errorf(ctx->reply, "ERR %s", rdb_form_lack((unsigned char)value.data[0]));

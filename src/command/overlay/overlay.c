@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "command/overlay/drafts.h"
 #include "command/overlay/remote.h"
+#include "command/room.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
@@ -87,7 +88,7 @@ void overlay_release(struct effects *effects)
     }
     effects_reclaim(effects);
     arena_reset(&overlay->arena);
-    overlay->bytes = 0;
+    overlay->bytes = overlay->data_bytes = overlay->gone_bytes = 0;
 }
 
 void effects_reclaim(struct effects *effects)
@@ -137,6 +138,81 @@ void effects_reset(struct effects *effects, const struct keyspace *keyspace)
         .capacity = effects->capacity,
         .part_of = effects->part_of,
     };
+}
+
+/* ── room ────────────────────────────────────────────────────────────────────────────────────── */
+
+const char *effects_refusal(const struct effects *effects)
+{
+    return effects->lacks_room
+               ? room_lacking
+               : "ERR what it would change is too large for the log; nothing was written";
+}
+
+static void refuse_for_room(struct effects *effects)
+{
+    effects->lacks_room |= !effects->is_too_large;
+    effects->is_too_large = true;
+}
+
+bool effects_have_room(struct effects *effects, uint64_t bytes)
+{
+    /* The buffer of messages grows by doubling, and is copied into the last body. */
+    effects->is_too_large |= effects->messages.size > ENTRY_BYTES_MAX;
+    if (!effects->is_too_large && !room_has(effects->keyspace, bytes + 3 * effects->messages.size,
+                                            &effects->assured.memory_bytes)) {
+        refuse_for_room(effects);
+    }
+    return !effects->is_too_large;
+}
+
+/* The arguments count for maxmemory already, and go when their values have become data. */
+void effects_mind_maxmemory(struct effects *effects, uint32_t argc, const struct slice *argv)
+{
+    uint64_t bytes = ROOM_OVERDRAFT_BYTES;
+    for (uint32_t i = 0; i < argc; i++) {
+        bytes += argv[i].size;
+    }
+    effects->overdraft_bytes = bytes > effects->overdraft_bytes ? bytes : effects->overdraft_bytes;
+}
+
+static uint64_t held_bytes(const struct overlay *overlay)
+{
+    return overlay->bytes + kv_heap(overlay->trees)->nodes_bytes;
+}
+
+/* Whether the overlay may stay as it is, with so many bytes more of data in a partition. */
+static bool may_grow(struct effects *effects, uint32_t partition, uint64_t more)
+{
+    const struct overlay *overlay = effects->overlay;
+    uint64_t data = overlay->data_bytes + more;
+    uint64_t growth = data > overlay->gone_bytes ? data - overlay->gone_bytes : 0;
+    uint64_t overdraft = effects->overdraft_bytes;
+    if (UNLIKELY(growth > overdraft + effects->assured.data_bytes) && overdraft != 0) {
+        uint32_t place = effects->remote != NULL ? ROOM_NO_PARTITION : partition;
+        effects->assured.data_bytes = room_measure(effects->keyspace, place).data_bytes;
+        if (growth > overdraft + effects->assured.data_bytes) {
+            refuse_for_room(effects);
+        }
+    }
+    uint64_t held = held_bytes(overlay);
+    return effects_have_room(effects, held > growth ? held : growth);
+}
+
+static void layer_count_data(struct overlay *overlay, struct layer *layer)
+{
+    uint64_t bytes = kv_stats(layer->kv)->data_bytes;
+    overlay->data_bytes += bytes - layer->data_bytes;
+    layer->data_bytes = bytes;
+}
+
+void layer_count_gone(struct effects *effects, uint32_t partition, uint64_t bytes)
+{
+    struct layer *layer = &effects->overlay->layers[partition];
+    uint64_t all = kv_stats(effects->keyspace->partitions[partition])->data_bytes;
+    uint64_t left = all > layer->gone_bytes ? all - layer->gone_bytes : 0;
+    layer->gone_bytes += bytes < left ? bytes : left;
+    effects->overlay->gone_bytes += bytes < left ? bytes : left;
 }
 
 /* ── notes ───────────────────────────────────────────────────────────────────────────────────── */
@@ -223,6 +299,9 @@ static struct note *note_new(struct effects *effects, struct layer *layer, struc
     *(layer->last == 0 ? &layer->first : &note_at(overlay, layer->last)->next) = overlay->count;
     layer->last = overlay->count;
     layer->hidden[database] += stored != NULL;
+    if (is_origin) {
+        layer_count_gone(effects, key.partition, kv_entry_data_bytes(stored));
+    }
     overlay->bytes += NOTE_BYTES + key.name.size;
     return note_at(overlay, overlay->count);
 }
@@ -237,7 +316,7 @@ struct writing {
 static struct writing write_begin(struct effects *effects, struct effects_key key)
 {
     (void)effects_reach(effects, key.partition);
-    remote_need_key(effects, key);
+    (void)remote_need_key(effects, key);
     struct layer *layer = layer_use(effects, key.partition);
     if (UNLIKELY(layer->kv == NULL)) {
         layer->kv = kv_new_overlay(effects->overlay->trees);
@@ -261,13 +340,15 @@ static void write_end(struct effects *effects, struct note *note, uint64_t bytes
     overlay->bytes += bytes - note->bytes;
     note->bytes = bytes;
     note->is_touched |= is_touched;
-    effects->is_too_large |=
-        overlay->bytes + kv_heap(overlay->trees)->nodes_bytes > effects_bytes_max(effects);
+    layer_count_data(overlay, &overlay->layers[note->partition]);
+    effects->is_too_large |= held_bytes(overlay) > effects_bytes_max(effects);
+    (void)may_grow(effects, note->partition, /* more= */ 0);
 }
 
 void note_delete(struct overlay *overlay, struct note *note)
 {
     (void)kv_delete(overlay->layers[note->partition].kv, note->key, note->hash);
+    layer_count_data(overlay, &overlay->layers[note->partition]);
     overlay->bytes -= note->bytes;
     note->bytes = 0;
     note->origin = NULL;
@@ -290,12 +371,12 @@ const struct kv_entry *effects_find(struct effects *effects, struct effects_key 
     if (!effects_reach(effects, key.partition)) {
         return NULL;
     }
-    remote_need_key(effects, key);
+    bool is_known = remote_need_key(effects, key);
     const struct layer *layer = layer_look(effects, key.partition);
     if (layer != NULL && note_find(effects->overlay, key.name, key.hash) != NULL) {
         return kv_find(layer->kv, key.name, key.hash, now_ms);
     }
-    if (layer != NULL && layer_is_cleared(layer, database_of(key.name))) {
+    if (!is_known || (layer != NULL && layer_is_cleared(layer, database_of(key.name)))) {
         return NULL;
     }
     const struct kv_entry *stored =
@@ -334,7 +415,7 @@ static uint64_t own_bytes(const struct kv_entry *entry)
 void effects_put(struct effects *effects, struct effects_key key, struct slice value,
                  uint64_t expire_ms, bool raw)
 {
-    if (effects->is_too_large) {
+    if (!effects_have_room(effects, value.size)) {
         return;
     }
     struct writing to = write_begin(effects, key);
@@ -346,10 +427,33 @@ void effects_put(struct effects *effects, struct effects_key key, struct slice v
     write_end(effects, to.note, key.name.size + value.size, /* is_touched= */ true);
 }
 
+/* A long string is allocated whole as soon as a part of it is written, and its pages are filled
+ * later.  One that is the overlay's own, and has room for the part, is written in place. */
+static bool may_write_part(struct effects *effects, struct effects_key key,
+                           const struct kv_entry *from, size_t end)
+{
+    size_t before = from != NULL ? kv_entry_value_size(from) : 0;
+    size_t size = end > before ? end : before;
+    if (LIKELY(size <= ROOM_UNASKED_BYTES)) {
+        return true;
+    }
+    const struct kv *own = overlay_of(effects)->layers[key.partition].kv;
+    const struct kv_block *block = from != NULL ? kv_entry_block(from) : NULL;
+    if (block != NULL && block->shared.refs == 1 &&
+        kv_block_memory(size) == kv_block_memory(before) && own != NULL &&
+        kv_peek(own, key.name, key.hash) == from) {
+        return true;
+    }
+    if (kv_block_memory(size) > room_measure(effects->keyspace, ROOM_NO_PARTITION).address_bytes) {
+        refuse_for_room(effects);
+    }
+    return may_grow(effects, key.partition, size - before);
+}
+
 void effects_write(struct effects *effects, struct effects_key key, const struct kv_entry *from,
                    size_t offset, struct slice part)
 {
-    if (effects->is_too_large) {
+    if (effects->is_too_large || !may_write_part(effects, key, from, offset + part.size)) {
         return;
     }
     struct writing to = write_begin(effects, key);

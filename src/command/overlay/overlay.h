@@ -10,6 +10,9 @@
  * kv of its own.  A key without a note is what the keyspace says, unless its database was emptied.
  * Large values share their memory with the keyspace, which must not change until they are gone.
  *
+ * The overlay grows only while the node has room (command/room.h): for what the data grows by, and
+ * to build the values a second time when their effects are applied.
+ *
  * Nothing here costs by the size of the keyspace or of a value, and all tables stay for the next
  * use.
  *
@@ -36,6 +39,8 @@ struct note {
 struct layer {
     struct kv *kv;        /* owned; NULL until it is needed */
     uint32_t first, last; /* notes: their places plus one */
+    uint64_t data_bytes;  /* of `kv`, as they were last counted */
+    uint64_t gone_bytes;  /* of the keyspace's entries that it replaces or removes */
     uint32_t cleared;     /* a bit for each database that was emptied */
     bool is_used;
     uint32_t hidden[DATABASE_CATALOG + 1]; /* the keyspace's entries that have a note */
@@ -49,8 +54,9 @@ struct overlay {
     uint32_t count, capacity;
     uint32_t *index; /* owned: 2 * capacity places of notes, plus one, by hash */
     struct arena arena;
-    uint64_t bytes; /* of all notes */
-    uint16_t *used; /* owned: the partitions whose layer is */
+    uint64_t bytes;                  /* of all notes */
+    uint64_t data_bytes, gone_bytes; /* of all layers */
+    uint16_t *used;                  /* owned: the partitions whose layer is */
     uint32_t used_count;
     uint32_t partitions;
     struct layer layers[];
@@ -79,6 +85,8 @@ static inline struct note *note_at(const struct overlay *overlay, uint32_t place
 struct layer *layer_use(struct effects *effects, uint32_t partition);
 /* NULL: the key has none. */
 struct note *note_find(const struct overlay *overlay, struct slice key, uint64_t hash);
+/* So many bytes more of the partition's data are going to go. */
+void layer_count_gone(struct effects *effects, uint32_t partition, uint64_t bytes);
 /* The key is gone. */
 void note_delete(struct overlay *overlay, struct note *note);
 /* The partition's entry that the value of an entry, its own or the overlay's, is most like. */

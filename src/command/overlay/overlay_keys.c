@@ -20,6 +20,11 @@ enum {
 static bool reach_all_of(struct effects *effects, uint32_t partition)
 {
     effects->has_seen_all = true;
+    if (UNLIKELY(remote_shares_table(effects))) { /* the request runs again, with a table each */
+        (void)remote_need_partition(effects, partition, /* database= */ 0,
+                                    /* needs_names= */ false);
+        return false;
+    }
     return effects_reach(effects, partition);
 }
 
@@ -148,6 +153,12 @@ static void clear(struct effects *effects, uint32_t partition, uint32_t database
     struct layer *layer = layer_use(effects, partition);
     struct overlay *overlay = effects->overlay;
     layer->cleared |= databases;
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        if ((databases >> database & 1) != 0 &&
+            kv_database(effects->keyspace->partitions[partition], database).keys > 0) {
+            layer_count_gone(effects, partition, UINT64_MAX); /* databases have no sizes */
+        }
+    }
     for (struct note *note = note_at(overlay, layer->first); note != NULL;
          note = note_at(overlay, note->next)) {
         if ((databases >> database_of(note->key) & 1) != 0) {
@@ -178,6 +189,7 @@ struct swapping {
         const struct kv_entry *origin;
     } * keys;
     size_t count, capacity;
+    uint64_t bytes; /* that the short ones among them take */
 };
 
 static bool swap_take(void *context, const struct kv_entry *entry)
@@ -188,16 +200,17 @@ static bool swap_take(void *context, const struct kv_entry *entry)
         swapping->keys = mem_realloc(swapping->keys, swapping->capacity * sizeof(struct swapped));
     }
     struct slice key = kv_entry_key(entry);
-    remote_need_key(swapping->effects,
-                    (struct effects_key){ key, keyspace_hash(swapping->effects->keyspace, key),
-                                          swapping->partition });
-    if (kv_entry_check(entry)) {
+    struct effects_key place = { key, keyspace_hash(swapping->effects->keyspace, key),
+                                 swapping->partition };
+    if (remote_need_key(swapping->effects, place) && kv_entry_check(entry)) {
+        bool is_shared = (kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0;
+        swapping->bytes += sizeof(struct swapped) + (is_shared ? key.size : kv_entry_memory(entry));
         swapping->keys[swapping->count++] = (struct swapped){
             .entry = kv_entry_share(entry),
             .origin = overlay_origin(swapping->effects, swapping->partition, entry),
         };
     }
-    return true;
+    return effects_have_room(swapping->effects, swapping->bytes);
 }
 
 void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t other, uint64_t now_ms)
@@ -210,7 +223,7 @@ void effects_swap_databases(struct effects *effects, uint32_t one, uint32_t othe
             continue;
         }
         swapping.partition = p;
-        swapping.count = 0;
+        swapping.count = swapping.bytes = 0;
         walk_live(effects, p, both, now_ms, swap_take, &swapping);
         clear(effects, p, both);
         for (size_t i = 0; i < swapping.count; i++) {

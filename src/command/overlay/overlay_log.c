@@ -35,8 +35,9 @@ struct logging {
     bool has_parts;     /* FEATURE_SMALL_EFFECTS */
     size_t end;         /* of the last range in `text` */
     uint32_t partition;
-    bool may_draft; /* there */
-    uint64_t cost;  /* of the whole values so far */
+    bool may_draft;                        /* there */
+    uint64_t cost;                         /* of the whole values so far */
+    uint64_t earlier_bytes, drafted_bytes; /* of the bodies before this one; of all drafts */
 };
 
 static struct buffer *body_of(struct effects *effects, uint32_t partition)
@@ -64,6 +65,25 @@ static uint64_t room_left(const struct logging *logging)
     return logging->room > logging->body->size ? logging->room - logging->body->size : 0;
 }
 
+/* Whether the node has memory for this body with so many bytes more.  Each body exists twice, as
+ * itself and as pieces, and a third time while its buffer grows or its pieces are joined.  A draft
+ * is built once.  Across groups the coordinator and a participant each keep their copies, and may
+ * be the same node. */
+static bool has_memory(const struct logging *logging, uint64_t more)
+{
+    uint64_t body = logging->body->size + more;
+    uint64_t bytes = 2 * logging->earlier_bytes + 3 * body + logging->drafted_bytes;
+    return effects_have_room(logging->effects,
+                             logging->effects->remote != NULL ? 2 * bytes : bytes);
+}
+
+/* Whether so many bytes may be appended to the body.  If not, is_too_large is set. */
+static bool may_append(const struct logging *logging, uint64_t bytes)
+{
+    logging->effects->is_too_large |= bytes > room_left(logging);
+    return has_memory(logging, bytes);
+}
+
 /* ── one key ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* A value has to be logged whole.  True: that is seen to. */
@@ -78,6 +98,10 @@ static bool log_draft(struct logging *logging, const struct kv_entry *entry, uin
     }
     if (bytes > room_left(logging)) {
         logging->effects->is_too_large = true;
+        return true;
+    }
+    logging->drafted_bytes += kv_entry_data_bytes(entry);
+    if (!has_memory(logging, /* more= */ 0)) {
         return true;
     }
     logging->room -= bytes;
@@ -99,6 +123,9 @@ static bool is_mostly_new(const struct kv_entry *entry, const struct kv_entry *o
 static void add_range(void *context, size_t offset, struct slice part)
 {
     struct logging *logging = context;
+    if (!has_memory(logging, logging->text.size + part.size)) {
+        return;
+    }
     char *to = buffer_reserve(&logging->text, 2 * VARINT_BYTES_MAX);
     char *end = varint_write(varint_write(to, offset - logging->end), part.size);
     logging->text.size += (size_t)(end - to);
@@ -154,9 +181,7 @@ static void log_text(struct logging *logging, const struct kv_entry *entry,
                ((is_mostly_new(entry, origin) && log_draft(logging, entry, /* items= */ 0)) ||
                 log_ranges(logging, entry, origin))) {
         return;
-    } else if (is_string && kv_entry_value_size(entry) > room_left(logging)) {
-        logging->effects->is_too_large = true;
-    } else {
+    } else if (may_append(logging, kv_entry_value_size(entry))) {
         effect_append_value(logging->body, entry);
     }
 }
@@ -207,8 +232,7 @@ static void log_large(struct logging *logging, const struct kv_entry *entry,
     if (log_draft(logging, entry, items_large_count(large))) {
         return;
     }
-    logging->effects->is_too_large |= bytes > room;
-    if (!logging->effects->is_too_large) {
+    if (may_append(logging, bytes)) {
         append_all_items(logging->body, entry, text);
     }
 }
@@ -329,12 +353,14 @@ static void log_partition(struct logging *logging, uint32_t partition)
             log_writer(logging->body, writer);
         }
         log_key(logging, layer, note);
+        (void)has_memory(logging, /* more= */ 0);
     }
     if (UNLIKELY(writer.origin != 0)) { /* another body may follow in the same entry */
         log_writer(logging->body, (struct writer){ 0 });
     }
     effects->is_too_large |= logging->body->size > logging->room;
     logging->room = room_left(logging);
+    logging->earlier_bytes += logging->body->size;
 }
 
 /* With the last part: who gets one finds all that was written. */
@@ -343,7 +369,6 @@ static void log_messages(struct effects *effects)
     struct buffer *body = effects->count > 0 ? &effects->parts[effects->count - 1].body
                                              : body_of(effects, effects->range.first);
     effect_append_messages(body, buffer_slice(&effects->messages));
-    effects->is_too_large |= effects->messages.size > ENTRY_BYTES_MAX;
 }
 
 bool effects_finish(struct effects *effects)
@@ -354,11 +379,12 @@ bool effects_finish(struct effects *effects)
         .room = effects_bytes_max(effects),
         .has_parts = feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS),
     };
+    effects->assured.memory_bytes = 0; /* a script may have taken more since */
     for (uint32_t i = 0; overlay != NULL && i < overlay->used_count && !effects->is_too_large;
          i++) {
         log_partition(&logging, overlay->used[i]);
     }
-    if (effects->messages.size > 0) {
+    if (effects->messages.size > 0 && effects_have_room(effects, /* bytes= */ 0)) {
         log_messages(effects);
     }
     for (uint32_t i = 0; i < effects->count && !logging.has_parts; i++) { /* nor any pieces */

@@ -14,7 +14,8 @@
 #include "command/effect.h"
 
 struct remote {
-    void (*need_key)(struct remote *remote, struct effects_key key);
+    /* False: it has not been fetched.  The keyspace may hold its name, but no value. */
+    bool (*need_key)(struct remote *remote, struct effects_key key);
     /* The partition's keys as a whole: their number, or also their names.  Returns how many of the
      * database there are beside those in the keyspace. */
     uint64_t (*need_partition)(struct remote *remote, uint32_t partition, uint32_t database,
@@ -22,13 +23,17 @@ struct remote {
     /* In the place of ctx->command->run: the command may run where its key lies. */
     void (*run)(struct remote *remote, struct command_ctx *ctx);
 
-    bool is_guessing;     /* something was not there */
-    bool is_halted;       /* not even a guess can go on: all further calls fail */
-    bool is_full;         /* a node that holds one of the keys has no memory left */
-    bool is_watch_broken; /* the conditions of EXEC were looked at where their keys lie */
-    uint64_t calls;       /* of this run, by scripts */
-    uint64_t calls_sure;  /* of those, before it began to guess */
-    uint64_t calls_told;  /* of all runs: so many were counted, and shown to MONITOR */
+    /* The copies of all partitions share one table, so no partition can be looked at as a whole. */
+    bool shares_table;
+    bool is_guessing;       /* something was not there */
+    bool is_halted;         /* not even a guess can go on: all further calls fail */
+    bool is_full;           /* a node that holds one of the keys has no memory left */
+    bool is_watch_broken;   /* the conditions of EXEC were looked at where their keys lie */
+    uint64_t held_bytes;    /* of names and values that the attempt has gathered */
+    uint64_t assured_bytes; /* for those (command/room.h) */
+    uint64_t calls;         /* of this run, by scripts */
+    uint64_t calls_sure;    /* of those, before it began to guess */
+    uint64_t calls_told;    /* of all runs: so many were counted, and shown to MONITOR */
 };
 
 static inline struct remote *remote_of(const struct command_ctx *ctx)
@@ -36,11 +41,9 @@ static inline struct remote *remote_of(const struct command_ctx *ctx)
     return ctx->effects != NULL ? ctx->effects->remote : NULL;
 }
 
-static inline void remote_need_key(const struct effects *effects, struct effects_key key)
+static inline bool remote_need_key(const struct effects *effects, struct effects_key key)
 {
-    if (UNLIKELY(effects->remote != NULL)) {
-        effects->remote->need_key(effects->remote, key);
-    }
+    return LIKELY(effects->remote == NULL) || effects->remote->need_key(effects->remote, key);
 }
 
 static inline uint64_t remote_need_partition(const struct effects *effects, uint32_t partition,
@@ -48,6 +51,11 @@ static inline uint64_t remote_need_partition(const struct effects *effects, uint
 {
     struct remote *remote = effects->remote;
     return remote != NULL ? remote->need_partition(remote, partition, database, needs_names) : 0;
+}
+
+static inline bool remote_shares_table(const struct effects *effects)
+{
+    return effects->remote != NULL && effects->remote->shares_table;
 }
 
 /* Runs a prepared call of a transaction or a script. */

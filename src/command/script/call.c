@@ -282,7 +282,10 @@ static void run_data(lua_State *lua, struct script_engine *engine, struct comman
         }
         script_stop(lua, SCRIPT_MET_DAMAGE);
     }
-    if (inner->effects != NULL && UNLIKELY(inner->effects->is_too_large)) {
+    if (inner->effects == NULL) {
+        return;
+    }
+    if (UNLIKELY(!effects_have_room(inner->effects, /* bytes= */ 0))) {
         script_stop(lua, SCRIPT_TOO_LARGE);
     }
 }

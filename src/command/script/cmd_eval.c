@@ -158,9 +158,11 @@ static void reply_stopped(const struct script_engine *engine, const struct scrip
                      "ERR Script stopped: it needs more than script-memory-limit (%llu bytes). %s",
                      (unsigned long long)engine->limits.memory_bytes, nothing);
         return;
+    case SCRIPT_OUT_OF_ROOM:
+        reply_errorf(reply, "OOM Script stopped: the node has no room for it. %s", nothing);
+        return;
     case SCRIPT_TOO_LARGE:
-        reply_errorf(reply, "ERR Script stopped: what it changes is too large for the log. %s",
-                     nothing);
+        reply_error(reply, effects_refusal(run->ctx->effects));
         return;
     case SCRIPT_MET_DAMAGE:
         reply_errorf(reply, "TRYAGAIN a key is damaged in the memory of this node. %s", nothing);
@@ -245,6 +247,9 @@ static void evaluate(struct command_ctx *ctx, struct evaluation *evaluation)
     struct script_engine *engine = ctx->keyspace->scripts;
     struct script_run *run = &evaluation->run;
     struct buffer error = { 0 };
+    if (ctx->effects != NULL) {
+        effects_mind_maxmemory(ctx->effects, ctx->argc, ctx->argv);
+    }
     engine->answer.size = 0;
     reply_begin_kept(&evaluation->answer, &engine->answer);
     if ((run->is_function || shebang_of_script(evaluation->code, &evaluation->shebang, &error)) &&

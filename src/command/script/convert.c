@@ -293,6 +293,8 @@ static void write_value(lua_State *lua, struct reply *reply, uint32_t depth)
                  reply_size(reply) > REPLY_VALUES_BYTES_MAX)) {
         script_stop(lua, SCRIPT_OUT_OF_MEMORY);
     }
+    /* The buffer doubles, and the reply is copied on its way to the client. */
+    script_need_room(lua, 3 * (uint64_t)reply_size(reply), &engine->run->reply_assured);
     script_work(engine, lua, VALUE_WORK + reply_size(reply) - before);
 }
 

@@ -8,7 +8,9 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "command/admin/host.h"
 #include "command/overlay/remote.h"
+#include "command/room.h"
 
 /* EVP takes longer to find SHA-1 than a short script takes to run. */
 #define OPENSSL_SUPPRESS_DEPRECATED
@@ -70,6 +72,16 @@ static void look_at_clock(struct script_engine *engine)
     }
 }
 
+static void look_at_room(struct script_engine *engine, uint64_t bytes)
+{
+    uint64_t free_bytes = room_measure(engine->node.host->keyspace, ROOM_NO_PARTITION).memory_bytes;
+    if (bytes + ALLOWANCE_BYTES > free_bytes) {
+        halt(engine, SCRIPT_OUT_OF_ROOM);
+    } else {
+        engine->bytes_assured = engine->bytes + bytes + (free_bytes - bytes) / ROOM_ASSURED_SHARE;
+    }
+}
+
 /* Whether the script may go on, with so many bytes more.  Does not use Lua. */
 static bool may_go_on(struct script_engine *engine, uint64_t bytes)
 {
@@ -79,6 +91,10 @@ static bool may_go_on(struct script_engine *engine, uint64_t bytes)
     }
     if (bytes > engine->bytes_max || engine->bytes > engine->bytes_max - bytes) {
         halt(engine, SCRIPT_OUT_OF_MEMORY);
+    }
+    if (UNLIKELY(engine->bytes + bytes > engine->bytes_assured) && engine->node.host != NULL &&
+        engine->run->stop == SCRIPT_GOES_ON) {
+        look_at_room(engine, bytes);
     }
     if (engine->run->stop == SCRIPT_GOES_ON) {
         look_at_clock(engine);
@@ -142,6 +158,25 @@ void script_reserve(lua_State *lua, uint64_t bytes)
         script_stop(lua, SCRIPT_GOES_ON);
     }
     engine->allowance += (int64_t)bytes;
+}
+
+void script_need_room(lua_State *lua, uint64_t bytes, uint64_t *assured)
+{
+    if (UNLIKELY(!room_has(engine_of(lua)->run->ctx->keyspace, bytes, assured))) {
+        script_stop(lua, SCRIPT_OUT_OF_ROOM);
+    }
+}
+
+/* The stack doubles at most, and the limits are looked at afterwards. */
+void script_grow_stack(lua_State *lua, lua_State *coroutine, int count)
+{
+    struct script_engine *engine = engine_of(lua);
+    int64_t allowance = engine->allowance;
+    engine->allowance = INT64_MAX;
+    (void)lua_checkstack(coroutine, count);
+    size_t taken = (size_t)(INT64_MAX - engine->allowance);
+    engine->allowance = allowance;
+    script_work(engine, lua, taken);
 }
 
 /* ── the state ───────────────────────────────────────────────────────────────────────────────── */
@@ -295,6 +330,7 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
     engine->run = run;
     engine->task = task;
     engine->bytes_max = engine->bytes + engine->limits.memory_bytes;
+    engine->bytes_assured = engine->bytes + ROOM_UNASKED_BYTES;
     engine->collect_at = engine->bytes + engine->limits.memory_bytes / COLLECT_SHARE;
     engine->allowance = ALLOWANCE_BYTES;
     int status = lua_pcall(lua, 1, 0, AT_HANDLER);

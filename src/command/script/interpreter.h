@@ -12,7 +12,9 @@
  * is used only inside interpreter_call, and no function holds memory of its own across a use of it.
  *
  * A script is stopped by refusing it memory.  That is the one error for which Lua runs no handler,
- * and it is raised again after each pcall.  The state is then closed, whatever it held.
+ * and it is raised again after each pcall.  The state is then closed, whatever it held.  Lua ends
+ * the process if it is refused memory on behalf of a coroutine that does not run, so sandbox.c sees
+ * to it that it needs none there.
  */
 #pragma once
 
@@ -32,7 +34,8 @@ enum script_stop {
     SCRIPT_SHUT_DOWN,
     SCRIPT_OUT_OF_TIME,
     SCRIPT_OUT_OF_MEMORY,
-    SCRIPT_TOO_LARGE, /* for the log */
+    SCRIPT_OUT_OF_ROOM, /* the node's memory, not script-memory-limit */
+    SCRIPT_TOO_LARGE,   /* its effects: for the log, or for the node's memory */
     SCRIPT_MET_DAMAGE,
 };
 
@@ -50,8 +53,9 @@ struct script_run {
     bool is_loading; /* the code of a library runs */
     bool has_written;
     uint64_t calls;
-    uint64_t random;  /* of math.random */
-    uint64_t time_us; /* of TIME; 0: it was not asked for */
+    uint64_t reply_assured; /* command/room.h */
+    uint64_t random;        /* of math.random */
+    uint64_t time_us;       /* of TIME; 0: it was not asked for */
     uint64_t limit_ms, began_ns, serve_at_ns;
     uint64_t guessed_ns; /* since when it lacks a key (overlay/remote.h); 0: it does not */
     enum script_stop stop;
@@ -71,6 +75,7 @@ enum script_slot {
     SLOT_GLOBALS,         /* behind _G while a script runs */
     SLOT_LOADING_GLOBALS, /* while a library is loaded */
     SLOT_JSON,            /* cjson as Debian has it */
+    SLOT_MESSAGES,        /* texts that Lua must find without allocating (sandbox.c) */
     SLOTS,
 };
 
@@ -82,6 +87,7 @@ struct script_engine {
     lua_CFunction task;     /* of interpreter_call */
     uint64_t bytes;         /* that Lua holds */
     uint64_t bytes_max;     /* during this run */
+    uint64_t bytes_assured; /* up to so many the node has room (command/room.h) */
     uint64_t collect_at;    /* Lua by itself may wait for more garbage than the limit allows */
     int64_t allowance;      /* work, in bytes, before limits are looked at again */
     bool is_json_changed;   /* its settings have to be put back */
@@ -144,6 +150,10 @@ void script_stop(lua_State *lua, enum script_stop why);
 void script_poll(lua_State *lua);
 /* So many bytes are about to be needed.  Lua is not refused them. */
 void script_reserve(lua_State *lua, uint64_t bytes);
+/* Likewise for bytes outside Lua, which count only against the node's memory. */
+void script_need_room(lua_State *lua, uint64_t bytes, uint64_t *assured);
+/* Makes room for so many values on the stack of a coroutine that does not run. */
+void script_grow_stack(lua_State *lua, lua_State *coroutine, int count);
 /* C has done about as much as copying so many bytes. */
 static inline void script_work(struct script_engine *engine, lua_State *lua, size_t bytes)
 {

@@ -246,8 +246,9 @@ struct script_library *script_library_read(struct script_engine *engine, struct 
         return reading.library;
     }
     if (run.stop != SCRIPT_GOES_ON) {
-        buffer_append_text(&why, run.stop == SCRIPT_OUT_OF_TIME
-                                     ? "ERR FUNCTION LOAD timeout"
+        buffer_append_text(&why, run.stop == SCRIPT_OUT_OF_TIME ? "ERR FUNCTION LOAD timeout"
+                                 : run.stop == SCRIPT_OUT_OF_ROOM
+                                     ? "OOM the node has no room for the library"
                                      : "ERR the library needs more than script-memory-limit");
     }
     buffer_append_text(error, run.is_loading ? "ERR Error registering functions: " : "");

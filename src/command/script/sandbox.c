@@ -251,6 +251,31 @@ static int guard_tohex(lua_State *lua)
     return call_guarded(lua);
 }
 
+/* Lua moves the arguments to the coroutine's stack before any call protects that coroutine. */
+static int guard_resume(lua_State *lua)
+{
+    if (lua_isthread(lua, 1)) {
+        script_grow_stack(lua, lua_tothread(lua, 1), lua_gettop(lua) - 1);
+    }
+    return call_guarded(lua);
+}
+
+/* Its upvalues are the coroutine, as Lua's own function expects it, and that function. */
+static int guard_wrapped(lua_State *lua)
+{
+    script_grow_stack(lua, lua_tothread(lua, lua_upvalueindex(1)), lua_gettop(lua));
+    return lua_tocfunction(lua, lua_upvalueindex(2))(lua);
+}
+
+static int guard_wrap(lua_State *lua)
+{
+    (void)call_guarded(lua);
+    (void)lua_getupvalue(lua, -1, 1);
+    lua_insert(lua, -2);
+    lua_pushcclosure(lua, guard_wrapped, 2);
+    return 1;
+}
+
 /* Of the table on top. */
 static void guard_all(lua_State *lua, const luaL_Reg *guards)
 {
@@ -391,7 +416,13 @@ static void add_base(lua_State *lua)
         { "unpack", guard_unpack },
         { NULL, NULL },
     };
+    static const luaL_Reg coroutine_guards[] = {
+        { "resume", guard_resume },
+        { "wrap", guard_wrap },
+        { NULL, NULL },
+    };
     open_stock(lua, luaopen_base, "coroutine");
+    guard_all(lua, coroutine_guards);
     add_library(lua, "coroutine");
     for (size_t i = 0; i < ARRAY_COUNT(taken); i++) {
         lua_getglobal(lua, taken[i]);
@@ -458,8 +489,25 @@ static void add_api(lua_State *lua, void (*open)(lua_State *lua, const char *nam
     sandbox_make_strict(lua);
 }
 
+/* Lua makes these messages outside any protected call.  A string that exists is not allocated. */
+static void keep_messages(lua_State *lua)
+{
+    static const char *const messages[] = {
+        "C stack overflow",
+        "cannot resume non-suspended coroutine",
+        "error in error handling",
+    };
+    slot_push(lua, SLOT_MESSAGES);
+    for (size_t i = 0; i < ARRAY_COUNT(messages); i++) {
+        lua_pushstring(lua, messages[i]);
+        lua_rawseti(lua, -2, (int)i + 1);
+    }
+    lua_pop(lua, 1);
+}
+
 void sandbox_open(lua_State *lua)
 {
+    keep_messages(lua);
     slot_push(lua, SLOT_LOADING_GLOBALS);
     add_api(lua, api_open_loading);
     slot_push(lua, SLOT_GLOBALS);

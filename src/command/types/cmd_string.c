@@ -12,6 +12,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/types/items_reply.h"
 #include "command/types/text_reply.h"
 
 /* ── several keys ────────────────────────────────────────────────────────────────────────────── */
@@ -22,7 +23,7 @@ static bool is_string(const struct kv_entry *entry)
 }
 
 /* A short request may name a long value many times.  Few keys are not looked up twice:
- * text_reply sees to those that are longer than an argument. */
+ * text_reply sees to those that are longer than an argument.  False: the error was answered. */
 static bool mget_is_bounded(struct command_ctx *ctx)
 {
     if (LIKELY(ctx->argc - 1 <= REPLY_VALUES_BYTES_MAX / VALUE_BYTES_MAX)) {
@@ -34,14 +35,12 @@ static bool mget_is_bounded(struct command_ctx *ctx)
         struct kv_scratch scratch;
         bytes += is_string(entry) ? kv_entry_value_unchecked(entry, &scratch).size : 0;
     }
-    return bytes <= REPLY_VALUES_BYTES_MAX;
+    return items_reply_fits(ctx, /* count= */ 0, bytes);
 }
 
 void mget_command(struct command_ctx *ctx)
 {
     if (!mget_is_bounded(ctx)) {
-        reply_errorf(ctx->reply, "ERR values exceed maximum allowed size of a reply (%d bytes)",
-                     REPLY_VALUES_BYTES_MAX);
         return;
     }
     reply_array(ctx->reply, ctx->argc - 1);

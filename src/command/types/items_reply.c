@@ -4,6 +4,7 @@
 #include "command/types/items_reply.h"
 
 #include "base/assert.h"
+#include "command/room.h"
 
 #include <math.h>
 
@@ -15,8 +16,14 @@ static bool is_small(uint64_t count, uint64_t bytes)
 
 bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes)
 {
+    /* A script gets the reply whole, in a buffer that grows by doubling, and then as values. */
     if (LIKELY(is_small(count, bytes))) {
-        return true;
+        bool fits = !ctx->is_scripted ||
+                    room_has(ctx->keyspace, 3 * (bytes + count * ITEM_FRAME_BYTES), NULL);
+        if (!fits) {
+            reply_error(ctx->reply, "OOM the node has no room for this reply to a script");
+        }
+        return fits;
     }
     reply_errorf(ctx->reply, "ERR values exceed maximum allowed size of a reply (%d bytes)",
                  REPLY_VALUES_BYTES_MAX);
@@ -26,7 +33,8 @@ bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes)
 bool items_reply_fits_range(struct command_ctx *ctx, const struct items *items, uint64_t rank,
                             uint64_t count)
 {
-    if (LIKELY(is_small(2 * count, items_bytes(items)))) {
+    if (LIKELY(is_small(2 * count, items_bytes(items))) &&
+        (!ctx->is_scripted || items_bytes(items) <= ROOM_UNASKED_BYTES)) {
         return true;
     }
     uint64_t bytes = 0;

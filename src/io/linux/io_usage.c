@@ -1,10 +1,11 @@
 /*
- * io_usage.c — getrusage, sysconf, prctl and /proc/self/statm.
+ * io_usage.c — getrusage, getrlimit, sysconf, prctl and /proc.
  */
 #include "io/linux/io_usage.h"
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -16,22 +17,58 @@ static uint64_t microseconds(struct timeval time)
     return (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_usec;
 }
 
-static uint64_t resident_bytes(uint64_t page_bytes)
+/* The beginning of a file, NUL-terminated; "" when there is none. */
+static void proc_read(const char *path, char *out, size_t size)
+{
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t got = file < 0 ? -1 : read(file, out, size - 1);
+    if (file >= 0) {
+        (void)close(file);
+    }
+    out[got > 0 ? got : 0] = '\0';
+}
+
+/* The columns of /proc/self/statm. */
+enum statm_column { STATM_MAPPED = 0, STATM_RESIDENT = 1, STATM_DATA = 5 };
+
+static uint64_t statm_bytes(enum statm_column wanted)
 {
     char text[128];
-    int file = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
-    if (file < 0) {
-        return 0;
+    char *at = text;
+    uint64_t pages = 0;
+    proc_read("/proc/self/statm", text, sizeof(text));
+    for (unsigned column = 0; column <= wanted; column++) {
+        pages = strtoull(at, &at, 10);
     }
-    ssize_t size = read(file, text, sizeof(text) - 1);
-    (void)close(file);
-    if (size <= 0) {
-        return 0;
+    return pages * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+static uint64_t left_under(struct rlimit limit, enum statm_column column)
+{
+    if (limit.rlim_cur == RLIM_INFINITY) {
+        return UINT64_MAX;
     }
-    text[size] = '\0';
-    unsigned long long total = 0;
-    unsigned long long resident = 0;
-    return sscanf(text, "%llu %llu", &total, &resident) == 2 ? resident * page_bytes : 0;
+    uint64_t used = statm_bytes(column);
+    return limit.rlim_cur > used ? limit.rlim_cur - used : 0;
+}
+
+struct io_headroom io_headroom_read(void)
+{
+    static const char name[] = "MemAvailable:";
+    char text[256]; /* it is the third line */
+    struct rlimit mapped = { .rlim_cur = RLIM_INFINITY };
+    struct rlimit data = mapped;
+    (void)getrlimit(RLIMIT_AS, &mapped);
+    (void)getrlimit(RLIMIT_DATA, &data);
+    uint64_t mapped_left = left_under(mapped, STATM_MAPPED);
+    uint64_t data_left = left_under(data, STATM_DATA);
+    proc_read("/proc/meminfo", text, sizeof(text));
+    const char *line = strstr(text, name);
+    return (struct io_headroom){
+        .available_bytes =
+            line != NULL ? strtoull(line + strlen(name), NULL, 10) * 1024 : UINT64_MAX,
+        .address_bytes = mapped_left < data_left ? mapped_left : data_left,
+    };
 }
 
 void io_usage_read(struct io_usage *out_usage)
@@ -48,7 +85,7 @@ void io_usage_read(struct io_usage *out_usage)
         .cpu_system_us = microseconds(self.ru_stime),
         .cpu_user_children_us = microseconds(children.ru_utime),
         .cpu_system_children_us = microseconds(children.ru_stime),
-        .resident_bytes = resident_bytes(page_bytes),
+        .resident_bytes = statm_bytes(STATM_RESIDENT),
         .system_memory_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * page_bytes,
         .process_id = (uint32_t)getpid(),
     };

@@ -15,9 +15,17 @@ struct io_usage {
     uint32_t process_id;
 };
 
+/* What the kernel would still give to the process, cgroups aside.  UINT64_MAX: there is no such
+ * limit, or the kernel does not tell. */
+struct io_headroom {
+    uint64_t available_bytes; /* of the machine's memory, without swapping */
+    uint64_t address_bytes;   /* under RLIMIT_AS and RLIMIT_DATA */
+};
+
 /* Whether the kernel may put pages of this process together to huge ones; it does at first. */
 void io_huge_pages_allow(bool allow);
 /* Costs some microseconds. */
 void io_usage_read(struct io_usage *out_usage);
+struct io_headroom io_headroom_read(void);
 /* "Linux 6.1.0 x86_64", NUL-terminated, cut to size. */
 void io_os_name(char *out, size_t size);

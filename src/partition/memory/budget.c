@@ -197,3 +197,25 @@ bool budget_has_room(const struct budget *budget, uint64_t node)
     }
     return false;
 }
+
+static uint64_t lower_room(uint64_t room, uint64_t limit, uint64_t used)
+{
+    uint64_t left = limit > used ? limit - used : 0;
+    return left < room ? left : room;
+}
+
+uint64_t budget_room(const struct budget *budget, uint32_t partition, bool may_evict)
+{
+    uint64_t room = ROOM_UNLIMITED;
+    if (budget->limit != 0) {
+        room = lower_room(room, budget->limit, may_evict ? budget->overhead : budget_used(budget));
+    }
+    for (uint32_t i = 0; i < budget->quotas_count; i++) {
+        const struct quota *quota = &budget->quotas[i];
+        if (is_in_force(budget, quota) && budget_is_shared(budget, partition, quota->node)) {
+            room = lower_room(room, quota->bytes,
+                              may_evict ? 0 : shared_with(budget, quota->node).quota_bytes);
+        }
+    }
+    return room;
+}

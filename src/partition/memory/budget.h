@@ -61,3 +61,6 @@ bool budget_is_shared(const struct budget *budget, uint32_t partition, uint64_t 
 uint64_t budget_excess_of(const struct budget *budget, const struct quota *quota);
 /* True when the member has given a quota, and something of it is left. */
 bool budget_has_room(const struct budget *budget, uint64_t node);
+/* The least that this node and the other replicas of a partition have left; ROOM_UNLIMITED: none
+ * has a limit.  `may_evict`: the data that is there counts as room. */
+uint64_t budget_room(const struct budget *budget, uint32_t partition, bool may_evict);

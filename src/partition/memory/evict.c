@@ -343,3 +343,14 @@ bool evict_is_full(struct evict *evict)
     uint64_t keys = evict->how.only_volatile ? budget->held.volatile_keys : budget->held.keys;
     return keys == 0 || excess > evict->inherited_bytes + allowance;
 }
+
+uint64_t evict_room(struct evict *evict, uint32_t partition)
+{
+    struct budget *budget = &evict->budget;
+    if (partition == ROOM_NO_PARTITION) {
+        return budget->limit != 0 ? budget->limit : ROOM_UNLIMITED;
+    }
+    budget_update(budget);
+    bool may_evict = evict->is_on && (!evict->how.only_volatile || budget->held.volatile_keys > 0);
+    return budget_room(budget, partition, may_evict);
+}

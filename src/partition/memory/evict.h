@@ -51,3 +51,6 @@ uint64_t evict_deadline_ns(const struct evict *evict);
 /* Whether writes that need memory must be refused right now.  A cache refuses them when there is
  * nothing left that may go, or it goes too slowly. */
 bool evict_is_full(struct evict *evict);
+/* By how many bytes one request may let a partition grow: what this node and the other replicas
+ * have left, and in a cache what may go.  For ROOM_NO_PARTITION only this node's limit is known. */
+uint64_t evict_room(struct evict *evict, uint32_t partition);

@@ -6,6 +6,7 @@
 
 #include "base/mutant.h"
 #include "command/push/push.h"
+#include "command/room.h"
 #include "command/watch.h"
 #include "partition/spoiled.h"
 #include "request/forward/forward_wire.h"
@@ -234,6 +235,7 @@ const char *operations_run(struct participant *participant, uint32_t partition,
     struct operation operation;
     struct wire wire = wire_of(step->body);
     uint64_t broken = seals_broken;
+    uint64_t assured_bytes = 0;
     participant->results.size = 0;
     participant->are_results_newer = false;
     while (operation_next(&wire, &operation) && seals_broken == broken) {
@@ -249,9 +251,14 @@ const char *operations_run(struct participant *participant, uint32_t partition,
         if (!is_good) {
             return step_malformed;
         }
-        if (participant->results.size > EFFECTS_BYTES_MAX ||
-            (running.ctx.effects != NULL && running.ctx.effects->is_too_large)) {
+        if (participant->results.size > EFFECTS_BYTES_MAX) {
             return txn_too_large;
+        }
+        if (running.ctx.effects != NULL && running.ctx.effects->is_too_large) {
+            return effects_refusal(running.ctx.effects);
+        }
+        if (!room_has(&shard->keyspace, 2 * participant->results.size, &assured_bytes)) {
+            return room_lacking;
         }
     }
     return seals_broken != broken ? spoiled_try_again : wire.has_failed ? step_malformed : NULL;

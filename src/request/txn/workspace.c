@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/push/push.h"
+#include "command/room.h"
 #include "network/protocol/reply_check.h"
 #include "partition/overlay.h"
 #include "storage/collections/items_large.h"
@@ -25,7 +26,7 @@ enum {
     KV_USES_MAX = 256, /* deleted keys stay in its wheel of expiries */
 };
 
-static void need_key(struct remote *remote, struct effects_key key);
+static bool need_key(struct remote *remote, struct effects_key key);
 static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32_t database,
                                bool needs_names);
 
@@ -47,7 +48,8 @@ struct workspace *workspace_new(struct batch *batch)
         workspace->copies = mem_zalloc(COPIES_FIRST * sizeof(struct copy *));
         workspace->copies_capacity = COPIES_FIRST;
     }
-    workspace->remote = (struct remote){ need_key, need_partition, .run = shipping_run };
+    workspace->remote = (struct remote){ need_key, need_partition, .run = shipping_run,
+                                         .shares_table = !batch->is_wide };
     workspace->txns = txns;
     workspace->batch = batch;
     workspace->names_allowed = 1;
@@ -185,9 +187,25 @@ struct part *workspace_part(struct workspace *workspace, uint32_t partition)
     return part;
 }
 
+/* The attempt is about to hold so many bytes more.  It goes on only while the node has as much
+ * again to spare: for buffers that double, and for what is on its way.  False: it has to end. */
+static bool workspace_hold(struct workspace *workspace, uint64_t bytes)
+{
+    struct remote *remote = &workspace->remote;
+    remote->held_bytes += bytes;
+    if (workspace->error == NULL &&
+        !room_has(&workspace->txns->shard->keyspace, remote->held_bytes, &remote->assured_bytes)) {
+        workspace->error = room_lacking;
+    }
+    remote->is_halted |= workspace->error == room_lacking;
+    return workspace->error != room_lacking;
+}
+
+/* The name or the call is kept in the workspace, in the step, and in its message. */
 bool part_ask(struct part *part, const struct operation *operation)
 {
-    if (part->operations.size > TXN_STEP_BYTES) {
+    if (part->operations.size > TXN_STEP_BYTES ||
+        !workspace_hold(part->batch->workspace, sizeof(struct copy) + 3 * operation->text.size)) {
         return false;
     }
     operation_write(&part->operations, operation);
@@ -306,7 +324,7 @@ bool workspace_has_expired(const struct workspace *workspace)
     return false;
 }
 
-static void need_key(struct remote *remote, struct effects_key key)
+static bool need_key(struct remote *remote, struct effects_key key)
 {
     struct workspace *workspace = (struct workspace *)remote;
     struct copy *copy = copy_need(workspace, key.name, key.hash);
@@ -315,6 +333,7 @@ static void need_key(struct remote *remote, struct effects_key key)
             workspace_fetch_whole(workspace, copy);
         }
     }
+    return copy != NULL && copy->state == COPY_HERE;
 }
 
 static void want_conditions(struct workspace *workspace, const struct staged *staged)
@@ -329,7 +348,7 @@ static void want_conditions(struct workspace *workspace, const struct staged *st
                 copy_want(workspace, call.argv[i], keyspace_hash(keyspace, call.argv[i]));
             if (copy == NULL || !text_to_u64(call.argv[i + 1], &operation.number) ||
                 !part_ask(copy->part, &operation)) {
-                workspace->error = calls_too_large;
+                workspace->error = workspace->error != NULL ? workspace->error : calls_too_large;
                 return;
             }
             copy->part->is_used = !MUTANT(MUT_WATCHED_UNLOCKED);
@@ -473,6 +492,10 @@ bool workspace_take(struct workspace *workspace, struct part *part, struct slice
     struct wire results = wire_of(bytes);
     struct operation operation;
     size_t calls = 0;
+    if (!workspace_hold(workspace, bytes.size)) {
+        part->operations.size = part->shipped.size = 0;
+        return true; /* the attempt ends with the workspace's error before anything runs */
+    }
     for (struct wire operations = wire_of(buffer_slice(&part->operations));
          !results.has_failed && operation_next(&operations, &operation);) {
         switch (operation.kind) {
@@ -525,6 +548,7 @@ static struct keyspace *keyspace_of(const struct workspace *workspace)
     keyspace->is_lfu = real->is_lfu;
     keyspace->event_classes = real->event_classes;
     keyspace->encodings = real->encodings;
+    keyspace->room = real->room;
     keyspace->push = real->push;
     keyspace->scripts = real->scripts;
     return keyspace;
@@ -628,7 +652,7 @@ static bool judge(struct workspace *workspace, struct txn_request *request, bool
         return true;
     }
     request->answer.size = 0;
-    buffer_printf(&request->answer, "-%s\r\n", txn_too_large);
+    buffer_printf(&request->answer, "-%s\r\n", effects_refusal(effects));
     return abandon(workspace, request, /* is_stopped= */ true);
 }
 
@@ -651,6 +675,9 @@ static void note_progress(struct workspace *workspace, const struct txn_request 
 bool workspace_run(struct workspace *workspace, struct txn_request *request)
 {
     struct remote *remote = &workspace->remote;
+    if (workspace->error == room_lacking) { /* results may have been dropped */
+        return false;
+    }
     if (workspace->first_shipment == workspace->shipments_count) { /* else calls have gone by it */
         uint64_t now_ms = workspace->txns->shard->now_ms;
         workspace->newest_ms = now_ms > workspace->newest_ms ? now_ms : workspace->newest_ms;

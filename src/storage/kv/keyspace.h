@@ -21,6 +21,15 @@ struct keyspace_encodings {
     int32_t list_size; /* elements; -1 to -5: 4 KiB to 64 KiB */
 };
 
+/* What a node has left (command/room.h). */
+struct room {
+    uint64_t data_bytes;    /* by which the data may grow under maxmemory, here and on replicas */
+    uint64_t memory_bytes;  /* that can be allocated and used */
+    uint64_t address_bytes; /* that can be allocated, if their pages stay untouched */
+};
+#define ROOM_UNLIMITED (UINT64_C(1) << 62)
+enum { ROOM_NO_PARTITION = PARTITIONS_MAX }; /* the data may lie on any node */
+
 struct keyspace {
     struct kv *partitions[PARTITIONS_MAX]; /* owned; [0, count) */
     uint32_t count;                        /* power of two, PARTITIONS_MIN..PARTITIONS_MAX */
@@ -46,6 +55,10 @@ struct keyspace {
         bool (*is_unfit)(const void *context, uint32_t partition);
         const void *context; /* NULL: one log, and all are fit */
     } groups;
+    struct { /* the node measures its room for writes to a partition; NULL: there is no limit */
+        struct room (*measure)(void *context, uint32_t partition);
+        void *context;
+    } room;
     struct push *push;             /* borrowed: command/push/push.h; NULL: there are no clients */
     struct script_engine *scripts; /* borrowed: command/script/engine.h; NULL: none run here */
 };

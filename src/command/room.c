@@ -1,0 +1,27 @@
+/*
+ * room.c — see room.h.
+ */
+#include "command/room.h"
+
+const char room_lacking[] = "OOM the node has no room for what this request needs; nothing was "
+                            "written";
+
+struct room room_measure(const struct keyspace *keyspace, uint32_t partition)
+{
+    if (keyspace->room.measure == NULL) {
+        return (struct room){ ROOM_UNLIMITED, ROOM_UNLIMITED, ROOM_UNLIMITED };
+    }
+    return keyspace->room.measure(keyspace->room.context, partition);
+}
+
+bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured)
+{
+    if (LIKELY(bytes <= ROOM_UNASKED_BYTES) || (assured != NULL && bytes <= *assured)) {
+        return true;
+    }
+    uint64_t free_bytes = room_measure(keyspace, ROOM_NO_PARTITION).memory_bytes;
+    if (bytes <= free_bytes && assured != NULL) {
+        *assured = bytes + (free_bytes - bytes) / ROOM_ASSURED_SHARE;
+    }
+    return bytes <= free_bytes;
+}

@@ -1,0 +1,36 @@
+/*
+ * room.h — whether the node has memory for what one request is piling up.
+ *
+ * Allocation does not fail (base/mem.h), and a short request can ask for any amount: a script that
+ * writes in a loop, a transaction of SETRANGEs.  So whatever grows at a request's word asks here
+ * first, and the request is refused while that is still possible.
+ *
+ * Measuring costs some tens of microseconds.  Small amounts are therefore granted unasked, and each
+ * measurement assures a part of what it has found.
+ *
+ * The answers differ between nodes, so nothing that is applied from the log may depend on them.
+ *
+ * Read next: node/container.c (the measurement), overlay/overlay.c.
+ */
+#pragma once
+
+#include "storage/kv/keyspace.h"
+
+enum {
+    ROOM_UNASKED_BYTES = 4 << 20,
+    /* A request that has begun to write may finish, as in Redis, if it ends no further than this
+     * above maxmemory. */
+    ROOM_OVERDRAFT_BYTES = 16 << 20,
+    /* Of what is spare, this part may be taken before the next measurement: a byte that is counted
+     * may cost several. */
+    ROOM_ASSURED_SHARE = 8,
+};
+
+/* The reply to a request that is refused for this reason. */
+extern const char room_lacking[];
+
+struct room room_measure(const struct keyspace *keyspace, uint32_t partition);
+
+/* Whether so many bytes more can be allocated and used.  `assured` is for a caller who asks again
+ * and again as its need grows, and begins at 0; it may be NULL. */
+bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured);

@@ -1,0 +1,117 @@
+#!/usr/bin/python3
+"""A request that would take more memory than a node has is refused, and leaves nothing behind.
+
+The nodes get a limit of address space, as `ulimit -v` sets it, so that one which fails to stop a
+request ends by itself and does not trouble the machine.
+"""
+
+import re
+import resource
+
+import cluster
+import harness
+import wire
+
+MIB = 1 << 20
+NO_ROOM = r"^-OOM .*no room.*[Nn]othing was written\.?$"
+VALUE = "local s = ('x'):rep(1e6) "
+RUNAWAYS = [
+    VALUE + "while true do redis.call('RPUSH', KEYS[1], s) end",
+    VALUE + "while true do redis.pcall('APPEND', KEYS[1], s) end",
+    "local s = ('x'):rep(2e4) for i = 1, 1e9 do redis.call('SET', KEYS[1] .. i, s) end",
+    "for i = 1, 1e9 do redis.call('SETRANGE', KEYS[1] .. i, 3e6, 'x') end",
+    "redis.call('SETBIT', KEYS[1], 2^32 - 1, 1)",
+    VALUE + "redis.call('SET', KEYS[1], s) "
+            "for i = 1, 2000 do redis.call('COPY', KEYS[1], KEYS[1] .. i) end",
+]
+
+
+def confine(test, node, spare_bytes):
+    if "san" in harness.MINIDB:
+        test.skipTest("with a sanitizer's allocator the server does not know its memory")
+    with open(f"/proc/{node.process.pid}/status", encoding="ascii") as status:
+        mapped = int(re.search(r"VmSize:\s*(\d+) kB", status.read())[1]) * 1024
+    resource.prlimit(node.process.pid, resource.RLIMIT_AS, (mapped + spare_bytes,) * 2)
+
+
+def push(client, megabytes, before=""):
+    return client.call("EVAL", VALUE + before + " for i = 1, ARGV[1] do "
+                       "redis.call('RPUSH', KEYS[1], s) end return 1", 1, "list", megabytes)
+
+
+class Room(harness.TestCase):
+    def assert_refused(self, client, *requests, error=NO_ROOM):
+        count = client.call("DBSIZE")
+        reply = client.pipeline(requests)[-1]
+        self.assertIsInstance(reply, wire.Error, requests[:2])
+        self.assertRegex(reply.args[0], error, requests[:2])
+        self.assertEqual(client.call("DBSIZE"), count)
+
+    def lone(self, *options, spare_bytes=200 * MIB):
+        server = self.enterContext(harness.Server("--appendfsync", "no", *options))
+        confine(self, server, spare_bytes)
+        return self.enterContext(wire.Client(server.port))
+
+    def test_writes_without_maxmemory(self):
+        client = self.lone()
+        self.assertEqual(push(client, 30), 1)
+        for code in RUNAWAYS:
+            self.assert_refused(client, ["EVAL", code, 1, "k"])
+        self.assert_refused(client, ["MULTI"], ["SET", "a", 1], ["EVAL", RUNAWAYS[0], 1, "k"],
+                            ["SET", "b", 1], ["EXEC"])
+        self.assert_refused(client, ["MULTI"],
+                            *(["SETRANGE", i, 50 * MIB, "x"] for i in range(20)), ["EXEC"])
+        self.assertEqual(push(client, 1), 1)
+
+    def test_requests_in_the_same_batch_are_served(self):
+        count = ["EVAL", "return redis.call('INCR', KEYS[1])", 1, "n"]
+        replies = self.lone().pipeline([count, ["EVAL", RUNAWAYS[4], 1, "k"], count,
+                                        ["EVAL", RUNAWAYS[0], 1, "k"], count])
+        self.assertEqual(replies[::2], [1, 2, 3])
+
+    def test_what_a_script_holds_besides(self):
+        client = self.lone("--script-memory-limit", "1gb")
+        publish = ["EVAL", VALUE + "while true do redis.call('PUBLISH', 'c', s) end", 0]
+        self.assert_refused(client, publish, error="too large for the log")
+        self.assertEqual(client.call("SET", "k", b"v" * MIB), b"OK")
+        for code in (VALUE + "local t = {} for i = 1, 1e9 do t[i] = s .. i end",
+                     "return ('x'):rep(4e8)",
+                     VALUE + "local t = {} for i = 1, 250 do t[i] = s end return t"):
+            self.assert_refused(client, ["EVAL", "redis.call('SET', 'half', 1) " + code, 0])
+        self.assert_refused(client, ["EVAL", "redis.call('MGET', unpack(ARGV))", 0, *["k"] * 250],
+                            error="^-OOM .*no room")
+        self.assert_refused(client, ["MULTI"], ["SET", "half", 1], *[["GET", "k"]] * 250, ["EXEC"])
+        self.assert_refused(client, publish, error="too large for the log|no room")
+
+    def test_maxmemory_bounds_what_the_data_grows_by(self):
+        client = self.lone("--maxmemory", "60mb", spare_bytes=1000 * MIB)
+        self.assert_refused(client, ["EVAL", RUNAWAYS[0], 1, "list"])
+        self.assertEqual(push(client, 40), 1)
+        self.assertRegex(push(client, 40).args[0], "^-OOM ")
+        for before in ("redis.call('DEL', KEYS[1])", "redis.call('FLUSHALL')"):
+            self.assertEqual(push(client, 40, before), 1)
+        self.assertEqual(client.call("LLEN", "list"), 40)
+
+    def test_a_cache_takes_what_eviction_can_make_room_for(self):
+        client = self.lone("--maxmemory", "60mb", "--maxmemory-policy", "allkeys-lru",
+                           spare_bytes=1000 * MIB)
+        client.pipeline([["SET", number, b"v" * 100000] for number in range(400)])
+        self.assertRegex(push(client, 100).args[0], NO_ROOM)
+        self.assertEqual(push(client, 40), 1)
+
+    def test_across_groups(self):
+        with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no",
+                          is_sharded=True) as nodes:
+            for node in nodes.nodes:
+                confine(self, node, 150 * MIB)
+            client = self.enterContext(wire.Client(nodes[0].port))
+            for code in RUNAWAYS[:2] + RUNAWAYS[3:]:
+                self.assert_refused(client, ["EVAL", code, 3, "k", "a", "b"])
+            self.assert_refused(client, ["EVAL", "local s = ('k'):rep(6e4) "
+                                         "for i = 1, 1e9 do redis.call('GET', i .. s) end", 0])
+            self.assertEqual(client.call("MSET", "k", 1, "a", 2, "b", 3), b"OK")
+            self.assertEqual([node.command("PING") for node in nodes.nodes], ["PONG"] * 3)
+
+
+if __name__ == "__main__":
+    harness.main()
