@@ -99,6 +99,31 @@ bool acl_category_find(struct slice name, uint32_t *out_category)
     return false;
 }
 
+/* Where Redis knows better than flags and group. */
+static const struct {
+    const char *names;
+    uint32_t also, not ;
+} by_name[] = {
+    { " lolwut ", 1u << ACL_READ, 0 },
+    { " eval_ro evalsha_ro fcall_ro ", 0, 1u << ACL_READ },
+    { " keys flushall flushdb restore info role swapdb client|kill client|list ",
+      1u << ACL_DANGEROUS, 0 },
+    /* They only show something, so their rows let them stand in a transaction. */
+    { " cluster|count-failure-reports cluster|replicas cluster|slaves ",
+      1u << ACL_ADMIN | 1u << ACL_DANGEROUS, 0 },
+    { " migrate ", 1u << ACL_KEYSPACE | 1u << ACL_WRITE | 1u << ACL_DANGEROUS, 0 },
+    /* minidb's own, which show keys of any name, or what INFO shows */
+    { " readout stats verify merkle|root merkle|tree merkle|diff ", 1u << ACL_DANGEROUS, 0 },
+    { " verify merkle|root merkle|tree merkle|diff ", 1u << ACL_ADMIN, 1u << ACL_BLOCKING },
+    { " memory|purge ", 0, 1u << ACL_BLOCKING },
+    { " dbsize flushall flushdb swapdb ", 1u << ACL_KEYSPACE, 0 },
+    { " sort sort_ro ", 1u << ACL_SET | 1u << ACL_SORTEDSET | 1u << ACL_LIST | 1u << ACL_DANGEROUS,
+      1u << ACL_KEYSPACE },
+    { " wait waitaof readonly readwrite asking command command|count command|docs "
+      "command|getkeys command|getkeysandflags command|help command|info command|list ",
+      1u << ACL_CONNECTION, 1u << ACL_KEYSPACE },
+};
+
 uint32_t acl_categories_of(const struct command_view *view)
 {
     static const struct {
@@ -125,27 +150,6 @@ uint32_t acl_categories_of(const struct command_view *view)
         { "stream", ACL_STREAM },
         { "transactions", ACL_TRANSACTION },
         { "scripting", ACL_SCRIPTING },
-    };
-    /* Where Redis knows better than flags and group. */
-    static const struct {
-        const char *names;
-        uint32_t also, not ;
-    } by_name[] = {
-        { " lolwut ", 1u << ACL_READ, 0 },
-        { " eval_ro evalsha_ro fcall_ro ", 0, 1u << ACL_READ },
-        { " keys flushall flushdb restore info role swapdb client|kill client|list ",
-          1u << ACL_DANGEROUS, 0 },
-        /* minidb's own, which show keys of any name, or what INFO shows */
-        { " readout stats verify merkle|root merkle|tree merkle|diff ", 1u << ACL_DANGEROUS, 0 },
-        { " verify merkle|root merkle|tree merkle|diff ", 1u << ACL_ADMIN, 1u << ACL_BLOCKING },
-        { " memory|purge ", 0, 1u << ACL_BLOCKING },
-        { " dbsize flushall flushdb swapdb ", 1u << ACL_KEYSPACE, 0 },
-        { " sort sort_ro ",
-          1u << ACL_SET | 1u << ACL_SORTEDSET | 1u << ACL_LIST | 1u << ACL_DANGEROUS,
-          1u << ACL_KEYSPACE },
-        { " wait waitaof readonly readwrite asking command command|count command|docs "
-          "command|getkeys command|getkeysandflags command|help command|info command|list ",
-          1u << ACL_CONNECTION, 1u << ACL_KEYSPACE },
     };
     uint32_t mask = (view->flags & COMMAND_FAST) != 0 ? 1u << ACL_FAST : 1u << ACL_SLOW;
     if (view->is_container) {

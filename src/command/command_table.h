@@ -46,7 +46,7 @@ command_prepare_fn getex_prepare, delex_prepare;
 command_prepare_fn incrby_prepare, decrby_prepare, incrbyfloat_prepare;
 command_prepare_fn exec_prepare;
 command_prepare_fn setrange_prepare, restore_prepare, copy_prepare, flush_prepare;
-command_prepare_fn readout_prepare;
+command_prepare_fn readout_prepare, publish_prepare;
 command_prepare_fn move_prepare, swapdb_prepare;
 command_prepare_fn expire_prepare, pexpire_prepare, expireat_prepare, pexpireat_prepare;
 command_prepare_fn hset_prepare, hincrby_prepare, hincrbyfloat_prepare, spop_prepare;

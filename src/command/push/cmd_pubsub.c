@@ -147,6 +147,15 @@ void unsubscribe_command(struct command_ctx *ctx)
 
 /* ── publishing ──────────────────────────────────────────────────────────────────────────────── */
 
+int publish_prepare(struct command_ctx *ctx)
+{
+    if (push_is_reserved(ctx->argv[1])) {
+        reply_error(ctx->reply, push_reserved_error);
+        return 1;
+    }
+    return 0;
+}
+
 /* Inside a transaction or script.  By itself it does not come here. */
 void publish_command(struct command_ctx *ctx)
 {

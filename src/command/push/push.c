@@ -286,7 +286,56 @@ static uint64_t client_of_writer(const struct push *push, struct writer writer)
     return client;
 }
 
+const char push_reserved_error[] =
+    "ERR this channel is reserved for the events of Sentinel, which only nodes publish";
+
+bool push_is_reserved(struct slice channel)
+{
+    static const char *const events[] = {
+        "switch-master",
+        "reset-master",
+        "reboot",
+        "sdown",
+        "odown",
+        "slave",
+        "replica",
+        "sentinel",
+        "dup-sentinel",
+        "monitor",
+        "new-epoch",
+        "tilt",
+        "try-failover",
+        "elected-leader",
+        "failover-end",
+        "failover-end-for-timeout",
+        "promoted-slave",
+        "selected-slave",
+        "convert-to-slave",
+        "fix-slave-config",
+        "slave-reconf-done",
+        "replica-reconf-done",
+        "role-change",
+    };
+    if (LIKELY(channel.size == 0 || (channel.data[0] != '+' && channel.data[0] != '-'))) {
+        return false;
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(events); i++) {
+        if (slice_equal_nocase(slice_make(channel.data + 1, channel.size - 1), events[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A node of an earlier release still passes on what its clients publish on reserved channels. */
 void push_deliver(struct push *push, const struct event *event)
+{
+    if (event->kind != EVENT_MESSAGE || !push_is_reserved(event->name)) {
+        push_announce(push, event);
+    }
+}
+
+void push_announce(struct push *push, const struct event *event)
 {
     const struct topic *topic = topic_of(push, event);
     if (event->kind == EVENT_CHANGE) {

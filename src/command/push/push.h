@@ -20,6 +20,7 @@
 #include "command/effect.h"
 #include "command/push/topics.h"
 
+struct acl;
 struct entry;
 struct server;
 
@@ -70,8 +71,9 @@ struct push_router {
 };
 
 struct push {
-    struct keyspace *keyspace; /* borrowed, as the next two */
+    struct keyspace *keyspace; /* borrowed, as the next three */
     struct server *server;
+    const struct acl *acl;
     struct push_router *router; /* NULL: a lone node */
     uint64_t id;                /* of this process among those of a cluster; else 0 */
     struct topics topics;
@@ -132,7 +134,12 @@ static inline void push_soon_take_back(struct push *push, uint64_t mark)
 }
 /* To this node's subscribers, now.  Not while a reply to one of them is being written. */
 void push_deliver(struct push *push, const struct event *event);
-/* The same with encoded ones. */
+/* The same for the node's own message on a channel of Sentinel, which push_deliver drops. */
+void push_announce(struct push *push, const struct event *event);
+/* Clients of Sentinel believe what they hear on these channels, so no client may publish there. */
+bool push_is_reserved(struct slice channel);
+extern const char push_reserved_error[];
+/* As push_deliver, with encoded events. */
 void push_deliver_all(struct push *push, struct slice events);
 /* To channels or patterns, on this node. */
 bool push_has_subscribers(const struct push *push);

@@ -79,6 +79,10 @@ static const struct asker *answer_first(struct staged *staged)
 
 static void publish(struct pipeline *pipeline, struct staged *staged)
 {
+    if (staged->command->id == COMMAND_ID_publish && push_is_reserved(staged->argv[1])) {
+        refuse(pipeline, staged, push_reserved_error);
+        return;
+    }
     if (state_of(pipeline) != RELAY_READY) {
         refuse(pipeline, staged, cut_off);
         return;
