@@ -135,18 +135,22 @@ static bool would_be_taken(const struct tls_context *context, const char *file, 
 }
 
 /* A client's certificate of the same authority must not open the cluster port.  It cannot be told
- * from a node's where nodes dial with client certificates of their own, but by tls-cluster-name. */
+ * from a node's where nodes dial with client certificates of their own, but by tls-cluster-name.
+ * The same holds for a certificate that lists no usages. */
 static bool nodes_load(const struct config *config, struct io_tls_rule *rule, struct buffer *error)
 {
     bool has_second = config->tls_client_cert_file[0] != '\0';
     struct tls_settings settings = server_settings(config, TLS_VERIFY_YES);
     settings.caches_sessions = false;
-    settings.demands_server_usage = !has_second;
+    settings.usage = has_second                            ? TLS_USAGE_CLIENT
+                     : config->tls_cluster_name[0] != '\0' ? TLS_USAGE_SERVER
+                                                           : TLS_USAGE_NAMES_SERVER;
     rule->mode = config_cluster_tls(config);
     rule->refusal = refusals[IO_ROLE_NODE];
     (void)snprintf(rule->name, sizeof(rule->name), "%s", config->tls_cluster_name);
     rule->accepting = tls_context_new(&settings, error);
-    settings.is_server = settings.demands_server_usage = false;
+    settings.is_server = false;
+    settings.usage = TLS_USAGE_CLIENT;
     if (has_second) {
         settings.cert_file = config->tls_client_cert_file;
         settings.key_file = config->tls_client_key_file;

@@ -72,6 +72,11 @@ bool tls_certificate_common_name(const X509 *certificate, struct buffer *out)
     return is_good;
 }
 
+bool tls_certificate_lists_usages(const X509 *certificate)
+{
+    return X509_get_ext_by_NID(certificate, NID_ext_key_usage, -1) >= 0;
+}
+
 /* "db1, 10.0.0.1" */
 static void quote_hosts(const X509 *certificate, struct buffer *out)
 {
@@ -136,6 +141,10 @@ void tls_certificate_explain(const X509 *certificate, int error, const char *nam
     case X509_V_ERR_INVALID_PURPOSE:
         buffer_append_text(out, "is not made for this use (see its extended key usage: a server "
                                 "needs serverAuth, a client clientAuth, a node both)");
+        break;
+    case TLS_ERROR_NO_USAGE:
+        buffer_append_text(out, "has no extended key usage, so it could be a client's: a node's "
+                                "needs serverAuth and clientAuth, or set tls-cluster-name");
         break;
     default:
         buffer_printf(out, "is refused: %s", X509_verify_cert_error_string(error));

@@ -236,8 +236,13 @@ bool tls_context_is_trusted(const struct tls_context *context, const char *name,
         return false;
     }
     int why = X509_STORE_CTX_get_error(check);
+    const X509 *bad = X509_STORE_CTX_get_current_cert(check);
+    if (why == X509_V_OK && context->usage == TLS_USAGE_NAMES_SERVER &&
+        !tls_certificate_lists_usages(X509_STORE_CTX_get0_cert(check))) {
+        why = TLS_ERROR_NO_USAGE;
+        bad = NULL;
+    }
     if (why != X509_V_OK) {
-        const X509 *bad = X509_STORE_CTX_get_current_cert(check);
         buffer_append_text(error, "the certificate ");
         tls_certificate_explain(bad != NULL ? bad : X509_STORE_CTX_get0_cert(check), why, name,
                                 error);
@@ -362,7 +367,7 @@ struct tls_context *tls_context_new(const struct tls_settings *settings, struct 
         .ssl = SSL_CTX_new(settings->is_server ? TLS_server_method() : TLS_client_method()),
         .references = 1,
         .is_server = settings->is_server,
-        .demands_server_usage = settings->demands_server_usage,
+        .usage = settings->usage,
     };
     if (!context_load(context, settings, error)) {
         tls_context_release(context);

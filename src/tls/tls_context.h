@@ -25,14 +25,21 @@ enum tls_verify {
     TLS_VERIFY_YES,
 };
 
+/* What a server demands of the extended key usage of a client's certificate. */
+enum tls_usage {
+    TLS_USAGE_CLIENT,       /* it allows clientAuth, as one without any usage does */
+    TLS_USAGE_SERVER,       /* it allows serverAuth, too */
+    TLS_USAGE_NAMES_SERVER, /* it lists both */
+};
+
 /* Texts are borrowed for the call; NULL and "" mean none, or the default. */
 struct tls_settings {
     bool is_server;
     const char *cert_file, *key_file, *key_password;
     const char *ca_file, *ca_dir; /* a client without either trusts the machine's authorities */
     enum tls_verify verify;
-    bool demands_server_usage; /* of a client's certificate: it has to be good for a server, too */
-    const char *protocols;     /* "TLSv1.2 TLSv1.3" */
+    enum tls_usage usage;
+    const char *protocols; /* "TLSv1.2 TLSv1.3" */
     const char *ciphers, *ciphersuites, *dh_params_file;
     bool prefers_server_ciphers;
     bool caches_sessions;
@@ -43,7 +50,8 @@ struct tls_context {
     SSL_CTX *ssl;
     struct bio_method_st *wire; /* made by the first stream */
     atomic_uint references;
-    bool is_server, demands_server_usage;
+    bool is_server;
+    enum tls_usage usage;
     /* In seconds since 1970; 0: there is none. */
     int64_t expiry_s;           /* of the first to expire in cert_file */
     int64_t authority_expiry_s; /* of the authority that signed it, or else of the first trusted */

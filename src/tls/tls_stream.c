@@ -139,11 +139,15 @@ static int on_certificate(int is_good, X509_STORE_CTX *check)
     const SSL *ssl = X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct tls_stream *stream = BIO_get_data(SSL_get_rbio(ssl));
     X509 *certificate = X509_STORE_CTX_get_current_cert(check);
-    if (is_good && stream->context->demands_server_usage &&
-        X509_STORE_CTX_get_error_depth(check) == 0 &&
-        X509_check_purpose(certificate, X509_PURPOSE_SSL_SERVER, 0) != 1) {
-        X509_STORE_CTX_set_error(check, X509_V_ERR_INVALID_PURPOSE);
-        is_good = 0;
+    enum tls_usage usage = stream->context->usage;
+    if (is_good && usage != TLS_USAGE_CLIENT && X509_STORE_CTX_get_error_depth(check) == 0) {
+        if (X509_check_purpose(certificate, X509_PURPOSE_SSL_SERVER, 0) != 1) {
+            X509_STORE_CTX_set_error(check, X509_V_ERR_INVALID_PURPOSE);
+            is_good = 0;
+        } else if (usage == TLS_USAGE_NAMES_SERVER && !tls_certificate_lists_usages(certificate)) {
+            X509_STORE_CTX_set_error(check, TLS_ERROR_NO_USAGE);
+            is_good = 0;
+        }
     }
     if (!is_good && certificate != NULL && stream->failure.size == 0) {
         buffer_append_text(&stream->failure, "the other side's certificate ");

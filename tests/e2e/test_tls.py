@@ -284,6 +284,7 @@ class Options(Case):
                 ([*ours, "--tls-ciphers", "none-such"], "none-such: no such ciphers"),
                 ([*self.ours.for_node(self.ours.sign("far", "DNS:far.test")), *member],
                  "is for far.test, not for 127.0.0.1"),
+                ([*self.ours.for_node(self.ours.sign("bare")), *member], "no extended key usage"),
                 ([*self.ours.for_node("client"), *member], "not made for this use"),
                 ([*ours, *member, "--tls-ca-cert-file", self.theirs.file], "not a trusted")):
             for way in [], ["--check-config"]:

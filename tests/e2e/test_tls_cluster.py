@@ -134,6 +134,11 @@ class Nodes(harness.TestCase):
             port = nodes[0].cluster_port
             with connect(port, self.ours.context("n2")) as link:
                 self.assertIn('"code":"HELLO"', ask(link, "hello"))
+            with self.assertRaises(OSError), connect(
+                    port, self.ours.context(self.ours.sign("bare"))) as link:
+                ask(link, "hello")
+            cluster.await_true("the log tells why",
+                               lambda: "has no extended key usage" in nodes[0].log())
             for context in (self.ours.context(None), self.ours.context("client"),
                             theirs.context("n2", trusts=self.ours)):
                 with self.assertRaises(OSError), connect(port, context) as link:
@@ -157,6 +162,16 @@ class Nodes(harness.TestCase):
             await_links(nodes, [0, 0])
             with self.assertRaises(OSError), connect(nodes[0].cluster_port,
                                                      self.unchecked("client")) as link:
+                ask(link, "hello")
+
+    def test_a_name_stands_in_for_the_usages(self):
+        nodes = self.secured(2, "--tls-cluster-name", "nodes.test")
+        for node in nodes.nodes:
+            node.options = self.ours.for_node(self.ours.sign(f"s{node.number}", "DNS:nodes.test"))
+        with nodes:
+            await_links(nodes, [0, 0])
+            with self.assertRaises(OSError), connect(
+                    nodes[0].cluster_port, self.unchecked(self.ours.sign("bare"))) as link:
                 ask(link, "hello")
 
     def unchecked(self, name):
