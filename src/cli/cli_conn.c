@@ -34,12 +34,20 @@ void cli_conn_init_like(struct cli_conn *conn, const struct cli_conn *other)
     conn->greeting_ms = other->greeting_ms;
 }
 
+static void queued_login_drop(struct cli_conn *conn)
+{
+    mem_free(conn->queued_login.user);
+    mem_free(conn->queued_login.password);
+    conn->queued_login = (struct cli_queued_login){ .call = 0 };
+}
+
 void cli_conn_deinit(struct cli_conn *conn)
 {
     client_link_free(&conn->link);
     mem_free(conn->host);
     mem_free(conn->user);
     mem_free(conn->password);
+    queued_login_drop(conn);
     buffer_free(&conn->output);
 }
 
@@ -59,6 +67,39 @@ void cli_conn_login(struct cli_conn *conn, const char *user, const char *passwor
     mem_free(conn->password);
     conn->user = client_text_copy(user);
     conn->password = client_text_copy(password);
+}
+
+static void word_keep(char **to, const struct slice *word)
+{
+    mem_free(*to);
+    *to = word != NULL ? mem_zalloc(word->size + 1) : NULL;
+    if (word != NULL && word->size > 0) {
+        memcpy(*to, word->data, word->size);
+    }
+}
+
+/* Replaces the two if the command is a login. */
+static bool login_read(const struct slice *args, uint32_t count, char **user, char **password)
+{
+    uint32_t at = slice_equal_nocase(args[0], "auth") && count <= 3 ? count - 1 : 0;
+    for (uint32_t i = 2; slice_equal_nocase(args[0], "hello") && i + 2 < count; i += 2) {
+        if (slice_equal_nocase(args[i], "auth")) {
+            at = ++i + 1;
+        }
+    }
+    if (at > 0) {
+        word_keep(user, at > 1 ? &args[at - 1] : NULL);
+        word_keep(password, &args[at]);
+    }
+    return at > 0;
+}
+
+void cli_conn_take_login(struct cli_conn *conn, const struct slice *args, uint32_t count)
+{
+    if (!login_read(args, count, &conn->user, &conn->password) &&
+        slice_equal_nocase(args[0], "reset")) {
+        cli_conn_login(conn, NULL, NULL);
+    }
 }
 
 void cli_conn_name(const struct cli_conn *conn, char *out, size_t size)
@@ -149,12 +190,54 @@ static int greet(struct cli_conn *conn)
     return greeting.is_hopeless ? broken(conn, -EACCES, greeting.refusal) : 0;
 }
 
+/* Whether the reply to EXEC says that the queued login has succeeded. */
+static bool queued_login_holds(const struct cli_conn *conn)
+{
+    const struct cli_node *nodes = conn->link.parser.reply.nodes;
+    const struct cli_queued_login *login = &conn->queued_login;
+    if (login->password == NULL || nodes[0].kind != CLI_ARRAY || login->call >= nodes[0].count) {
+        return false;
+    }
+    uint32_t at = 1;
+    for (uint32_t call = 0; call < login->call; call++) {
+        at = nodes[at].end;
+    }
+    return nodes[at].kind == CLI_STATUS;
+}
+
+/* Notes who the connection is, and its consistency level, after a command without an error. */
+static void login_follow(struct cli_conn *conn, const struct slice *args, uint32_t count)
+{
+    struct cli_queued_login *login = &conn->queued_login;
+    if (conn->is_in_multi &&
+        slice_equal(cli_text(&conn->link.parser.reply, 0), slice_from("QUEUED"))) {
+        if (login_read(args, count, &login->user, &login->password)) {
+            login->call = conn->calls;
+        }
+        conn->calls++;
+    } else if (slice_equal_nocase(args[0], "multi")) {
+        conn->calls = 0;
+        queued_login_drop(conn);
+    } else if (slice_equal_nocase(args[0], "exec")) {
+        if (conn->is_in_multi && queued_login_holds(conn)) {
+            cli_conn_login(conn, login->user, login->password);
+        }
+    } else if (count == 2 && slice_equal_nocase(args[0], "consistency")) {
+        (void)snprintf(conn->level, sizeof(conn->level), "%.*s", (int)args[1].size, args[1].data);
+    } else {
+        cli_conn_take_login(conn, args, count);
+    }
+}
+
 /* Notes what the command and its reply have changed about the connection. */
 static void state_follow(struct cli_conn *conn, const struct slice *args, uint32_t count)
 {
     const struct cli_node *node = &conn->link.parser.reply.nodes[0];
     struct slice text = cli_text(&conn->link.parser.reply, 0);
     uint64_t database = 0;
+    if (node->kind != CLI_ERROR) {
+        login_follow(conn, args, count);
+    }
     if (count == 2 && slice_equal_nocase(args[0], "select") && node->kind == CLI_STATUS &&
         text_to_u64(args[1], &database)) {
         bool is_queued = slice_equal(text, slice_from("QUEUED"));
@@ -169,6 +252,7 @@ static void state_follow(struct cli_conn *conn, const struct slice *args, uint32
     } else if (slice_equal_nocase(args[0], "reset")) {
         conn->queued = 0;
         conn->database = 0;
+        conn->level[0] = '\0';
     }
     bool is_ok = node->kind == CLI_STATUS;
     bool ends = slice_equal_nocase(args[0], "exec") || slice_equal_nocase(args[0], "discard");
@@ -186,7 +270,9 @@ int cli_conn_open(struct cli_conn *conn)
     conn->queued = 0;
     conn->is_in_multi = conn->is_watching = false;
     int result = connect_wait(conn);
-    return result < 0 ? result : greet(conn);
+    result = result < 0 ? result : greet(conn);
+    struct slice level[] = { slice_from("CONSISTENCY"), slice_from(conn->level) };
+    return result == 0 && level[1].size > 0 ? cli_conn_command(conn, level, 2) : result;
 }
 
 /* ── sending and receiving ───────────────────────────────────────────────────────────────────── */

@@ -22,6 +22,12 @@ struct cli_conn {
     char *user, *password; /* owned; NULL: none */
     uint32_t database;     /* selected, and again whenever the connection is opened */
     uint32_t queued; /* what a SELECT behind MULTI will make of it, plus one; 0: there is none */
+    uint32_t calls;  /* commands that were queued since MULTI */
+    struct cli_queued_login {
+        char *user, *password; /* owned; password NULL: there is none */
+        uint32_t call;         /* its place in the reply to EXEC */
+    } queued_login;
+    char level[8]; /* of CONSISTENCY, set again whenever the connection is opened; "": none */
     bool is_in_multi, is_watching; /* the server holds a transaction of this connection */
     bool follows_redirects;        /* cli_conn_send goes where MOVED and ASK say */
     int connect_ms, greeting_ms;   /* how long to wait for either; -1: without limit */
@@ -39,6 +45,8 @@ void cli_conn_deinit(struct cli_conn *conn);
 void cli_conn_target(struct cli_conn *conn, struct slice host, uint16_t port);
 /* Who to be there; both are copied, and may be NULL. */
 void cli_conn_login(struct cli_conn *conn, const char *user, const char *password);
+/* If the command is AUTH, HELLO with AUTH, or RESET, that is the login from now on. */
+void cli_conn_take_login(struct cli_conn *conn, const struct slice *args, uint32_t count);
 /* Instead of cli_conn_init: the server, TLS, login and protocol of another one. */
 void cli_conn_init_like(struct cli_conn *conn, const struct cli_conn *other);
 /* Connects (closing what was open), authenticates, negotiates.  < 0: conn->error says why. */
@@ -58,8 +66,9 @@ enum cli_parse cli_conn_next(struct cli_conn *conn);
 int64_t cli_conn_receive(struct cli_conn *conn);
 /* Sends what the socket takes of conn->output, without waiting.  < 0: closed. */
 int64_t cli_conn_flush(struct cli_conn *conn);
-/* cli_conn_command for a command that a person gave: it follows SELECT, and redirects if asked to.
- * A transaction is never redirected: the other node would run its commands one by one. */
+/* cli_conn_command for a command that a person gave: it follows SELECT, logins and CONSISTENCY,
+ * and redirects if asked to.  A transaction is never redirected: the other node would run its
+ * commands one by one. */
 MUST_USE int cli_conn_send(struct cli_conn *conn, const struct slice *args, uint32_t count);
 /* Splits "host", "host:port" or "[::1]:port".  The host may be empty; without a port, *out_port
  * stays as it is. */

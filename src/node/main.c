@@ -99,6 +99,23 @@ static int check_config(const struct config *config)
     return is_good ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
+/* Overwrites the passwords among the flags, which every user of the machine sees with `ps`. */
+static void passwords_hide(int argc, char **argv)
+{
+    for (int i = 1; i < argc; i++) {
+        if (strncmp(argv[i], "--", 2) != 0) {
+            continue;
+        }
+        char *name = argv[i] + 2;
+        size_t size = strcspn(name, "=");
+        int id = config_option_find(slice_make(name, size));
+        if (id >= 0 && config_option_at((enum config_id)id)->kind == CONFIG_PASSWORD) {
+            char *value = name[size] == '=' ? name + size + 1 : argv[++i];
+            memset(value, '*', strlen(value));
+        }
+    }
+}
+
 int main(int argc, char **argv)
 {
     if (argc >= 2 && strcmp(argv[1], "--check") == 0) {
@@ -110,6 +127,7 @@ int main(int argc, char **argv)
     int status = EXIT_SUCCESS;
     switch (outcome) {
     case CONFIG_SERVE:
+        passwords_hide(argc, argv);
         print(stderr, &config.warnings);
         status = serve(&config);
         break;

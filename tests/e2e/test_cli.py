@@ -262,16 +262,38 @@ class Password(CliCase):
         self.assertEqual(wrong.returncode, 1)
         self.assertIn("WRONGPASS", wrong.stderr)
 
+    def test_the_shell_stays_who_it_is_after_ctrl_c(self):
+        for name in "ann", "bob", "cy":
+            self.run_cli("-a", "secret", "ACL", "SETUSER", name, "on", ">word", "&*", "+@all")
+        with self.terminal("-a", "secret") as terminal:
+            terminal.type("CONSISTENCY any\n", "OK\r\n.*> ")
+            for name, lines in (("ann", ["AUTH ann word", "AUTH bob wrong"]),
+                                ("bob", ["HELLO 3 SETNAME n AUTH bob word"]),
+                                ("cy", ["MULTI", "ACL CAT list", "AUTH cy word", "EXEC"])):
+                for line in lines:
+                    terminal.type(line + "\n", "\n.*\n.*> ")
+                terminal.type("SUBSCRIBE c\n", "listening until Ctrl-C")
+                terminal.type("\x03", "> ", at_prompt=False)
+                self.assertEqual(terminal.type("ACL WHOAMI\n", '"(\\w+)"\r\n.*> ')[1], name)
+            terminal.type("CONSISTENCY\n", '"ANY".*> ')
+            terminal.type("MULTI\n", "OK\r\n.*> ")
+            self.run_cli("-a", "secret", "ACL", "DELUSER", "cy")
+            terminal.type("PING\n", "MULTI and WATCH have ended.*WRONGPASS.*> ")
+            terminal.type("AUTH ann word\n", "OK\r\n.*> ")
+
     def test_shell_logs_in_and_keeps_no_password(self):
+        with open(os.path.join(self.home, ".minidb_history"), "w", encoding="ascii") as file:
+            file.write("_HiStOrY_V2_\nECHO\\040first\nAUTH\\040secret\nECHO\\040then\n")
         with self.terminal() as terminal:
             terminal.type("GET k\n", "NOAUTH")
             terminal.type("AUTH secret\n", "OK\r\n.*> ")
             terminal.type("SET k v\n", "OK\r\n.*> ")
             terminal.type("CONFIG SET requirepass other\n", "OK\r\n.*> ")
+            terminal.type("CONFIG SET requirepass-also other\n", "OK\r\n.*> ")
             self.assertEqual(terminal.end("quit\n"), 0)
         with open(os.path.join(self.home, ".minidb_history"), encoding="utf-8") as file:
             kept = file.read()
-        self.assertIn("SET", kept)
+        self.assertRegex(kept, "(?s)first.*then.*SET")
         self.assertNotIn("secret", kept)
         self.assertNotIn("other", kept)
         mode = os.stat(os.path.join(self.home, ".minidb_history")).st_mode & 0o777

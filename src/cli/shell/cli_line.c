@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "command/secrets.h"
 
 static bool is_space(char c)
 {
@@ -131,21 +132,24 @@ void cli_quote(struct buffer *out, struct slice text)
     buffer_append_byte(out, '"');
 }
 
-static bool is_word(const struct cli_args *args, uint32_t at, const char *word)
+/* Options of passwords and URLs with a login count in any line, whose command may be mistyped. */
+static bool looks_secret(const struct cli_args *args, uint32_t at)
 {
-    return at < args->count && slice_equal_nocase(args->items[at], word);
+    static const char *const patterns[] = { "requirepass*", "cluster-secret*", "tls-*-pass" };
+    bool has_value = at + 1 < args->count && !slice_equal_nocase(args->items[at - 1], "get");
+    for (size_t i = 0; has_value && i < ARRAY_COUNT(patterns); i++) {
+        if (text_glob(slice_from(patterns[i]), args->items[at], /* ignore_case= */ true)) {
+            return true;
+        }
+    }
+    return text_glob(slice_from("*://*:*@*"), args->items[at], /* ignore_case= */ false);
 }
 
 bool cli_is_secret(const struct cli_args *args)
 {
-    if (is_word(args, 0, "auth") || (is_word(args, 0, "acl") && is_word(args, 1, "setuser"))) {
-        return true;
-    }
-    bool takes_auth = is_word(args, 0, "hello") || is_word(args, 0, "migrate");
-    bool sets = is_word(args, 0, "config") && is_word(args, 1, "set");
-    for (uint32_t i = 1; i < args->count; i++) {
-        if ((takes_auth && (is_word(args, i, "auth") || is_word(args, i, "auth2"))) ||
-            (sets && (is_word(args, i, "requirepass") || is_word(args, i, "masterauth")))) {
+    struct secret_walk walk = { 0 };
+    for (uint32_t i = 0; i < args->count; i++) {
+        if (secret_next(&walk, args->items) || (i > 0 && looks_secret(args, i))) {
             return true;
         }
     }

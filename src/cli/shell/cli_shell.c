@@ -5,8 +5,9 @@
  * typed, the wait for a reply, or the rest of a long output, and never the shell.  Lines that hold
  * a password do not go into the history.
  *
- * A connection that was lost is made again before the next command.  A command that was under way
- * when it was lost is not sent twice: it may have run.
+ * A connection that was lost is made again before the next command, with the same login, database
+ * and consistency level.  A command that was under way when it was lost is not sent twice: it may
+ * have run.
  */
 #include "cli/cli.h"
 #include "cli/shell/cli_faults.h"
@@ -53,6 +54,22 @@ static void line_run(struct shell *shell, struct slice line);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
+/* Lines with passwords that an earlier release has kept are gone when the file is next written. */
+static void history_load(struct shell *shell)
+{
+    HistEvent event;
+    History *file = history_init();
+    (void)history(file, &event, H_SETSIZE, HISTORY_LINES);
+    (void)history(file, &event, H_LOAD, shell->history_path);
+    for (int step = H_LAST; history(file, &event, step) == 0; step = H_PREV) {
+        const char *line = event.str;
+        if (cli_args_split(&shell->args, slice_from(line)) && !cli_is_secret(&shell->args)) {
+            (void)history(shell->history, &event, H_ENTER, line);
+        }
+    }
+    history_end(file);
+}
+
 static void history_open(struct shell *shell)
 {
     HistEvent event;
@@ -70,7 +87,7 @@ static void history_open(struct shell *shell)
     if (text.size > 0) {
         buffer_append_byte(&text, '\0');
         shell->history_path = text.data; /* the buffer's memory is the shell's now */
-        (void)history(shell->history, &event, H_LOAD, shell->history_path);
+        history_load(shell);
     }
 }
 
@@ -149,6 +166,9 @@ static bool signals_take(int fd)
 static bool shell_connect(struct shell *shell, bool is_again)
 {
     struct cli *cli = shell->cli;
+    if (cli->conn.is_in_multi || cli->conn.is_watching) {
+        printf("MULTI and WATCH have ended with the connection\n");
+    }
     if (cli_conn_open(&cli->conn) < 0) {
         printf("could not connect to %s\n", cli->conn.error);
         return false;
@@ -222,6 +242,8 @@ static bool connection_ready(struct shell *shell)
     if (shell->cli->conn.link.fd >= 0) {
         printf("the connection was lost\n");
     }
+    /* The former login may be refused by now, and must not keep a new one out. */
+    cli_conn_take_login(&shell->cli->conn, shell->args.items, shell->args.count);
     return shell_connect(shell, /* is_again= */ true);
 }
 
@@ -232,7 +254,9 @@ static void reply_show(struct shell *shell)
     cli_print(&out, cli->style, &cli->conn.link.parser.reply, shell->args.items, shell->args.count);
     cli_write(cli, buffer_slice(&out));
     buffer_free(&out);
-    bool logged_in = is_command(shell, "auth") && !cli_reply_is_error(cli);
+    /* After MULTI the shell's own commands would be queued among the person's. */
+    bool logged_in =
+        is_command(shell, "auth") && !cli_reply_is_error(cli) && !cli->conn.is_in_multi;
     cli_watch(cli, shell->args.items, shell->args.count);
     if (logged_in) {
         struct slice hello[2] = { slice_from("HELLO"), slice_from("3") };

@@ -4,6 +4,7 @@
 #include "command/push/monitor.h"
 
 #include "command/admin/admin.h"
+#include "command/secrets.h"
 
 #include <inttypes.h>
 
@@ -41,24 +42,6 @@ static void append_quoted(struct buffer *out, struct slice word)
     buffer_append_byte(out, '"');
 }
 
-/* How many words may be shown.  What follows HELLO's version is hidden whole if it has a login, or
- * may be meant as one. */
-static uint32_t public_words(const struct call *call)
-{
-    uint32_t id = call->command->id;
-    if (id == COMMAND_ID_auth) {
-        return 1;
-    }
-    bool may_log_in = id == COMMAND_ID_hello || id == COMMAND_ID_migrate;
-    for (uint32_t i = 1; may_log_in && i < call->argc; i++) {
-        if (slice_equal_nocase(call->argv[i], "auth") ||
-            slice_equal_nocase(call->argv[i], "auth2")) {
-            return i + 1;
-        }
-    }
-    return call->argc;
-}
-
 static void line_write(struct buffer *out, const struct call *call, uint32_t database,
                        const char *address, uint64_t time_us)
 {
@@ -72,10 +55,11 @@ static void line_write(struct buffer *out, const struct call *call, uint32_t dat
     }
     buffer_printf(out, "%" PRIu64 ".%06" PRIu64 " [%u %s]", time_us / US_PER_S, time_us % US_PER_S,
                   database, address);
-    uint32_t shown = public_words(call);
+    struct secret_walk secrets = { 0 };
     size_t end = out->size + MONITOR_LINE_BYTES_MAX;
     for (uint32_t i = 0; i < argc; i++) {
-        struct slice word = i < shown ? database_bare(call->argv[i]) : slice_from("(redacted)");
+        struct slice word = secret_next(&secrets, call->argv) ? slice_from("(redacted)")
+                                                              : database_bare(call->argv[i]);
         if (out->size + word.size > end) {
             buffer_printf(out, " \"... (%u more arguments)\"", argc - i);
             break;

@@ -12,7 +12,7 @@
 #include "base/database.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "command/secrets.h"
 
 #include <stdio.h>
 
@@ -20,7 +20,6 @@ enum { SLOWLOG_NOTE_BYTES = 48 }; /* "... (4294967295 more arguments)" */
 
 static void ring_grow(struct slowlog *log);
 static void drop_oldest(struct slowlog *log);
-static bool is_secret(const struct slice *argv, uint32_t argc, uint32_t at);
 
 void slowlog_init(struct slowlog *log, int64_t slower_than_us, uint32_t length_max)
 {
@@ -167,13 +166,14 @@ struct slowlog_args *slowlog_args_new(const struct slice *argv, uint32_t argc)
     struct slowlog_args *args = mem_alloc(room);
     args->argc = kept;
     char *text = (char *)(args->argv + kept);
+    struct secret_walk secrets = { 0 };
     for (uint32_t i = 0; i < kept; i++) {
         struct slice arg = database_bare(argv[i]);
         char *begin = text;
         if (i == SLOWLOG_ARGS_MAX - 1 && argc > SLOWLOG_ARGS_MAX) {
             text += snprintf(text, SLOWLOG_NOTE_BYTES, "... (%u more arguments)",
                              argc - SLOWLOG_ARGS_MAX + 1);
-        } else if (is_secret(argv, argc, i)) {
+        } else if (secret_next(&secrets, argv)) {
             text += snprintf(text, SLOWLOG_NOTE_BYTES, "(redacted)");
         } else if (arg.size > SLOWLOG_TEXT_MAX) {
             memcpy(text, arg.data, SLOWLOG_TEXT_MAX);
@@ -188,23 +188,4 @@ struct slowlog_args *slowlog_args_new(const struct slice *argv, uint32_t argc)
     }
     ASSERT((size_t)(text - (char *)args) <= room);
     return args;
-}
-
-/* AUTH and HELLO are skipped by their flag; what is left is CONFIG SET requirepass x, and all
- * that follows such a command among the arguments of an EXEC. */
-static bool is_secret(const struct slice *argv, uint32_t argc, uint32_t at)
-{
-    for (uint32_t i = 2; i < at && slice_equal_nocase(argv[0], "exec"); i++) {
-        if (slice_equal_nocase(argv[i], "auth") || slice_equal_nocase(argv[i], "acl") ||
-            slice_equal_nocase(argv[i], "config")) {
-            return true;
-        }
-    }
-    if (at < 3 || at % 2 == 0 || argc < 4 || !slice_equal_nocase(argv[0], "config") ||
-        !slice_equal_nocase(argv[1], "set")) {
-        return false;
-    }
-    return text_glob(slice_from("*pass*"), argv[at - 1], true) ||
-           text_glob(slice_from("*auth*"), argv[at - 1], true) ||
-           text_glob(slice_from("*secret*"), argv[at - 1], true);
 }

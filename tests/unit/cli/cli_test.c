@@ -243,10 +243,17 @@ TEST(lines)
     for (size_t i = 0; i < ARRAY_COUNT(bad); i++) {
         CHECK(!cli_args_split(&args, slice_from(bad[i])));
     }
-    const char *const secret[] = {
-        "auth x",           "AUTH u p",         "config set requirepass x",
-        "hello 3 auth u p", "acl setuser u >p", "config set hz 1 RequirePass x"
-    };
+    const char *const secret[] = { "auth x",
+                                   "AUTH u p",
+                                   "config set requirepass x",
+                                   "hello 3 auth u p",
+                                   "acl setuser u >p",
+                                   "config set hz 1 RequirePass x",
+                                   "config set cluster-secret-also x",
+                                   "config set tls-key-file-pass x",
+                                   "confg set requirepass x",
+                                   "once c 1 auth x",
+                                   "connect redis://u:p@host" };
     for (size_t i = 0; i < ARRAY_COUNT(secret); i++) {
         CHECK(cli_args_split(&args, slice_from(secret[i])) && cli_is_secret(&args));
     }
