@@ -18,6 +18,7 @@ enum {
     IID_ROWS = 4, /* that an idempotent id becomes */
     IDMP_DURATION_S_MAX = 86400,
     IDMP_SIZE_MAX = 10000,
+    PART_BYTES_MAX = 128 << 20, /* of an entry or a name: trees and listpacks take this much */
     FLAG_DELETED = 1,
     FLAG_SAME_NAMES = 2,
     NODE_ENTRIES = 100,                /* as Redis has them; below 128 */
@@ -76,7 +77,7 @@ static bool take_fields(struct reading *reading, uint32_t *out)
 /* What a collection costs when it is restored (rdb_value.h). */
 static bool charge(struct rdb_reader *reader, uint64_t bytes)
 {
-    if (bytes + RDB_ITEM_BYTES > reader->bytes_left) {
+    if (bytes > PART_BYTES_MAX || bytes + RDB_ITEM_BYTES > reader->bytes_left) {
         reader->is_too_large = true;
         return false;
     }
@@ -213,6 +214,14 @@ static bool take_head(struct reading *reading, enum rdb_stream_form form)
     return length == stream_length(reading->stream) && stream_id_compare(head.last, top) >= 0;
 }
 
+/* Whether the stream can number so many more groups and consumers. */
+static bool has_numbers(struct reading *reading, uint64_t count)
+{
+    bool has = stream_head(reading->stream).numbers + count <= STREAM_NUMBER_MAX;
+    reading->reader->is_too_large |= !has;
+    return has;
+}
+
 /* Nobody's yet: the consumers tell what is theirs. */
 static bool take_pending(struct reading *reading, const struct stream_group *group, uint64_t nobody)
 {
@@ -270,7 +279,8 @@ static bool take_consumer(struct reading *reading, enum rdb_stream_form form,
     }
     consumer.active_ms = consumer.seen_ms;
     if ((form >= RDB_STREAM_7_2 && !rdb_take_integer(&reader->rest, 8, &consumer.active_ms)) ||
-        !rdb_take_length(&reader->rest, &count) || !charge(reader, 2 * name.size)) {
+        !rdb_take_length(&reader->rest, &count) || !charge(reader, 2 * name.size) ||
+        !has_numbers(reading, 1)) {
         return false;
     }
     stream_consumer_put(reading->stream, group, name, &consumer);
@@ -287,7 +297,7 @@ static bool take_released(struct reading *reading, const struct stream_group *gr
         return false;
     }
     if (count > 0 && !stream_consumer_find(reading->stream, group, name, &consumer)) {
-        if (!charge(reading->reader, 0)) {
+        if (!charge(reading->reader, 0) || !has_numbers(reading, 1)) {
             return false;
         }
         consumer = (struct stream_consumer){ .active_ms = STREAM_NEVER };
@@ -308,7 +318,7 @@ static bool take_group(struct reading *reading, enum rdb_stream_form form)
     if (!rdb_take_string(reader, &reading->room[0], &name) ||
         stream_group_find(stream, name, &group) || !take_id(&reader->rest, &group.last) ||
         (form != RDB_STREAM_5_0 && !rdb_take_length(&reader->rest, &read)) ||
-        !charge(reader, name.size)) {
+        !charge(reader, name.size) || !has_numbers(reading, 2)) {
         return false;
     }
     group.read = form == RDB_STREAM_5_0 ? stream_lag_read(&lag, group.last) : (int64_t)read;

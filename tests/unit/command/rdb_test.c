@@ -12,6 +12,7 @@
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
 #include "storage/collections/items_large.h"
+#include "storage/collections/stream.h"
 
 #include <math.h>
 
@@ -320,3 +321,43 @@ TEST(what_unfolds_too_far_is_refused)
 }
 
 TEST_MAIN
+
+/* ── streams that are too large in one respect ───────────────────────────────────────────────── */
+
+/* Frees the value, which is a stream in the form of Redis 5.0 without its first byte. */
+static enum rdb_result check_stream_5_0(struct buffer *value)
+{
+    struct rdb_reader reader = { .rest = slice_make("\x0f", 1), .bytes_left = UINT64_MAX };
+    struct rdb_form form;
+    CHECK_EQ(rdb_take_form(&reader, &form), RDB_OK);
+    reader.rest = buffer_slice(value);
+    enum rdb_result result = rdb_take_items(&reader, form, NULL);
+    buffer_free(value);
+    return result;
+}
+
+TEST(a_stream_with_more_groups_than_numbers_is_refused)
+{
+    const uint32_t groups = STREAM_NUMBER_MAX / 2 + 1; /* each takes two while it is read */
+    struct buffer value = { 0 };
+    buffer_append(&value, "\0\0\0\0", 4); /* nodes, length, last id */
+    rdb_put_length(&value, groups);
+    for (uint32_t i = 0; i < groups; i++) {
+        uint32_t name = __builtin_bswap32(i);
+        rdb_put_length(&value, sizeof(name));
+        buffer_append(&value, &name, sizeof(name));
+        buffer_append(&value, "\0\0\0\0", 4); /* last id, pending entries, consumers */
+    }
+    CHECK_EQ(check_stream_5_0(&value), RDB_TOO_LARGE);
+}
+
+TEST(a_stream_with_a_name_of_more_than_128_mib_is_refused)
+{
+    const size_t size = (128 << 20) + 1;
+    struct buffer value = { 0 };
+    buffer_append(&value, "\0\0\0\0\1", 5); /* nodes, length, last id, groups */
+    rdb_put_length(&value, size);
+    memset(buffer_reserve(&value, size + 4), 0, size + 4);
+    value.size += size + 4;
+    CHECK_EQ(check_stream_5_0(&value), RDB_TOO_LARGE);
+}
