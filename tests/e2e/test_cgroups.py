@@ -112,6 +112,16 @@ class Cgroups(harness.TestCase):
                 self.assertEqual(server.command("FLUSHALL"), b"OK")
                 harness.await_true("room", lambda: server.command("SET", "k", "v") == b"OK")
 
+    def test_a_script_is_stopped_before_the_kernel_would_kill(self):
+        with self.contain(harness.Server("--script-memory-limit", "1gb")) as server:
+            for step in ("redis.call('RPUSH', 'k', s)", "kept[i] = s .. i",
+                         "redis.call('SET', i, s:sub(1, 500))"):
+                count = 600000 if "SET" in step else 400
+                reply = server.command("EVAL", "local s, kept = ('x'):rep(1e6), {} "
+                                       f"for i = 1, {count} do {step} end", 0)
+                self.assertRegex(str(reply), "OOM .*no room", step)
+                self.assertLess(peak_of(server), LIMIT, step)
+
     def test_a_cache_evicts_instead(self):
         with self.contain(harness.Server("--maxmemory-policy", "allkeys-lru")) as server:
             self.assertFalse(self.fill(server.port, 50000, 20, LIMIT * 3 // 2)[1])
