@@ -165,7 +165,7 @@ class WithoutData(harness.TestCase):
 
     def setUp(self) -> None:
         self.nodes = self.enterContext(cluster.Cluster(
-            3, "--partitions", "16", "--groups", "1", "--election-timeout-ms", "2000", spare=1))
+            3, "--groups", "1", "--election-timeout-ms", "2000", spare=1))
         self.nodes[3].start()
 
         def holding() -> list[cluster.Node]:
@@ -175,7 +175,7 @@ class WithoutData(harness.TestCase):
         def is_still() -> bool:
             moves = [node.asked("MIGRATE STATUS") for node in self.nodes.nodes]
             held = sorted(one["partitions_held"] for one in self.nodes[0].asked("NODES"))
-            return held == [0, 16, 16, 16] and not any(m["running"] + m["waiting"] for m in moves)
+            return held == [0] + [256] * 3 and not any(m["running"] + m["waiting"] for m in moves)
         cluster.await_true("one node holds nothing", is_still)
         self.holder = holding()[0]
         self.empty, = set(self.nodes.nodes) - set(holding())
