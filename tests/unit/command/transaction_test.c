@@ -7,6 +7,7 @@
 
 #include "base/prng.h"
 #include "base/text.h"
+#include "command/effect_internal.h"
 #include "test_db.h"
 
 #include <stdio.h>
@@ -239,6 +240,21 @@ TEST(calls_that_are_none_are_refused)
     test_db_run(&db, 4, reply);
     CHECK(db.out.data[0] == '-');
     test_db_deinit(&db);
+}
+
+/* Release 0.3.0 could log an answer that is nested too deeply. */
+TEST(an_unreadable_answer_does_not_stop_its_effects)
+{
+    struct buffer body = { 0 };
+    struct kv *kv = kv_new(1);
+    effect_append_answer(&body, slice_from("*2\r\n:1\r\n"));
+    effect_append_put(&body, slice_from("k"), slice_from("v"), KV_NO_EXPIRY, /* raw= */ false);
+    CHECK(effects_apply(kv, buffer_slice(&body), 1));
+    CHECK_EQ(kv_stats(kv)->keys, 1);
+    struct slice answer = effects_read_answer(buffer_slice(&body));
+    CHECK(answer.size > 8 && memcmp(answer.data, "-UNKNOWN", 8) == 0);
+    kv_free(kv);
+    buffer_free(&body);
 }
 
 TEST_MAIN
