@@ -20,7 +20,6 @@
 
 #include "answer/selecting.h"
 #include "answer/watching.h"
-#include "base/assert.h"
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/command_table.h"
@@ -295,11 +294,12 @@ static void exec(struct pipeline *pipeline, struct staged *staged)
         return;
     }
     struct buffer queue = { 0 }, watches = { 0 };
-    bool has_lost_watch = transaction != NULL && transaction->has_lost_watch;
+    /* EXEC waits for its versions (multi_must_wait), unless it was held as a ONCE in MULTI. */
+    bool has_lost_watch =
+        transaction != NULL && (transaction->has_lost_watch || transaction->awaited > 0);
     struct words given;
     words_begin(&given, &pipeline->arena, staged->command->name);
     if (transaction != NULL) {
-        ASSERT(transaction->awaited == 0); /* multi_must_wait */
         queue = transaction->queue;
         watches = transaction->watches;
         transaction->queue = transaction->watches = (struct buffer){ 0 };

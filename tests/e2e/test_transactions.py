@@ -295,13 +295,19 @@ class Three(harness.TestCase, Clients):
                 both = ("EXEC", 3, "SETV", "a", 1, 3, "SETV", "b", 1)
                 self.assertEqual(len({versions[0] for versions in client.pipeline([both] * 9)}), 9)
 
-    def test_a_client_cannot_put_a_reply_among_the_commands(self) -> None:
+    def test_no_form_of_exec_ends_a_node(self) -> None:
         deep = ("EXEC", 2, b"\0\0", b"*1\r\n" * 127 + b":1\r\n", 2, "INCR", "a", 2, "INCR", "b")
         with cluster.Cluster(3, "--partitions", "16") as nodes:
             for node in nodes:
                 with wire.Client(node.port) as client:
                     self.assertRegex(str(client.call("ONCE", "me", 1, *deep)), "^-ERR")
                     self.assertIsNone(client.call("GET", "a"))
+                    # ONCE is read within MULTI, and runs outside it, right behind the WATCH.
+                    key = f"n{node.number}"
+                    held = [("CLIENT", "PAUSE", 50, "WRITE"), ("MULTI",), ("INCR", key),
+                            ("DISCARD",), ("WATCH", key), ("ONCE", key, 1, "EXEC", 2, "INCR", key)]
+                    self.assertIn((client.pipeline(held)[-1], client.call("GET", key)),
+                                  [([1], b"1"), (None, None)])
 
     def test_a_watch_without_a_leader_fails_its_exec(self) -> None:
         sell = [("MULTI",), ("DECR", "stock"), ("EXEC",)]
