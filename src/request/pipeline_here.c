@@ -64,6 +64,10 @@ static ALWAYS_INLINE bool needs_overlay(const struct shard *shard, const struct 
     if (routed->is_write && routed->scope >= GROUP_WIDE) {
         return true;
     }
+    if (routed->is_write && staged->command->id == COMMAND_ID_exec &&
+        sizes_may_multiply(staged->argc, staged->argv, shard->keyspace.cluster_version)) {
+        return true;
+    }
     /* Nothing else keeps it from looking at the keys of other groups. */
     return group_width(routed->scope) < shard->keyspace.count &&
            (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_OTHER_KEYS) != 0;

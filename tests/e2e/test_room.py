@@ -63,6 +63,16 @@ class Room(harness.TestCase):
                             *(["SETRANGE", i, 50 * MIB, "x"] for i in range(20)), ["EXEC"])
         self.assertEqual(push(client, 1), 1)
 
+    def test_a_transaction_within_one_partition(self):
+        client = self.lone()
+        self.assertEqual(client.call("SET", "{t}", b"v" * 3 * MIB), b"OK")
+        for words in (["SETRANGE", "KEY", 3 * MIB, "x"], ["SETBIT", "KEY", 24 * MIB, 1],
+                      ["BITFIELD", "KEY", "SET", "i64", "#400000", 1],
+                      ["BITOP", "NOT", "KEY", "{t}"]):
+            self.assert_refused(client, ["MULTI"], *(
+                [f"{{t}}{i}" if word == "KEY" else word for word in words] for i in range(200)),
+                ["EXEC"])
+
     def test_requests_in_the_same_batch_are_served(self):
         count = ["EVAL", "return redis.call('INCR', KEYS[1])", 1, "n"]
         replies = self.lone().pipeline([count, ["EVAL", RUNAWAYS[4], 1, "k"], count,
