@@ -141,7 +141,7 @@ def check_banned(tidy, path, lines):
 
 # What a signal handler can reach has nowhere else to be.
 MUTABLE_STATICS = {"src/node/main.c": {"stop_signals", "stop_signal", "wants_files_reopened",
-                                        "has_told", "signal_io", "signal_log"}}
+                                        "has_told", "signal_io", "signal_log", "signal_node"}}
 STATIC = re.compile(r"^static (?!const\b|inline\b)[\w\s\*]*?\b(\w+)(\[[^\]]*\])*\s*(=|;)")
 
 

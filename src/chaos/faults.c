@@ -163,6 +163,12 @@ struct faults_disk faults_disk(const struct faults *faults)
     };
 }
 
+bool faults_crash_on(const struct faults *faults, struct slice argument)
+{
+    const struct fault *crash = fault_of(faults, FAULT_CRASH);
+    return crash != NULL && slice_equal(argument, slice_from(crash->word));
+}
+
 int64_t faults_clock_ms(const struct faults *faults)
 {
     const struct fault *clock = fault_of(faults, FAULT_CLOCK);

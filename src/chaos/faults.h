@@ -2,8 +2,8 @@
  * faults.h — what goes wrong on purpose on this node: a pure plan.  The node's io asks it and obeys
  * (io/io_chaos.h); FAULT changes it (command/admin/cmd_fault.c).
  *
- * Faults concern what nodes say to each other, and this node's disk and wall clock; never its
- * clients' connections.  Each ends by itself.
+ * Faults concern what nodes say to each other, and this node's disk, wall clock and process; never
+ * its clients' connections.  Each ends by itself.
  *
  * Time and seed are passed in.  A fault of the same kind, about the same node, takes the place of
  * the one before.
@@ -13,6 +13,7 @@
 #include "base/compiler.h"
 #include "base/limits.h"
 #include "base/prng.h"
+#include "base/slice.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -25,7 +26,10 @@ enum fault_kind {
     FAULT_DISK_ERROR, /* they fail */
     FAULT_DISK_FULL,  /* those that need space do */
     FAULT_CLOCK,      /* the wall clock is wrong */
+    FAULT_CRASH,      /* a request with a certain argument ends the process */
 };
+
+enum { FAULT_WORD_BYTES = 48 }; /* with the zero at its end */
 
 enum fault_way { FAULT_IN = 1 << 0, FAULT_OUT = 1 << 1 };
 
@@ -37,6 +41,7 @@ struct fault {
     uint32_t jitter_ms;          /* DELAY: up to so much more */
     uint32_t percent;            /* DROP */
     int64_t clock_ms;            /* CLOCK: ahead by so much */
+    char word[FAULT_WORD_BYTES]; /* CRASH: that argument */
     uint64_t since_ns, until_ns; /* of the monotonic clock */
 };
 
@@ -83,3 +88,5 @@ struct faults_disk {
 };
 struct faults_disk faults_disk(const struct faults *faults);
 int64_t faults_clock_ms(const struct faults *faults);
+/* True when a request with this argument is to end the process (partition/current.h). */
+bool faults_crash_on(const struct faults *faults, struct slice argument);

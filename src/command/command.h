@@ -63,6 +63,7 @@ enum command_flag {
     COMMAND_FOR_NODES = 1 << 21,   /* one node may run it for another (admin_on_nodes, ask.h):
                                     it does without a connection */
     COMMAND_PREPARES_OPTIONS = 1 << 22, /* without optional arguments `prepare` has nothing to do */
+    COMMAND_POPS = 1 << 23,   /* hands out a job: its answer must not be lost (forward.h) */
     COMMAND_SCRIPT = 1 << 29, /* runs a script: it has one more argument (script/caller.h) */
 };
 

@@ -121,6 +121,9 @@ static void on_peer_event(struct cluster *cluster, const struct peer_event *even
     if (event->channel == PEER_BULK && seek_on_event(cluster, event)) {
         return;
     }
+    if (poison_on_peer_event(cluster->pipeline, event)) {
+        return;
+    }
     if (event->channel == PEER_RAFT) {
         on_raft_event(cluster, event);
     } else if (event->channel == PEER_CLIENT) {
@@ -221,6 +224,7 @@ static void send_all(struct cluster *cluster)
     while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
         forward_leader_changed(cluster->forward, changed->group);
     }
+    poison_step(cluster->pipeline);
     relay_flush(cluster->relay); /* word of a commit goes before its answer */
     local_reads_flush(cluster->pipeline);
     quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
@@ -244,6 +248,7 @@ void member_stand_in(void *context)
     const struct cluster *cluster = context;
     timing_say_busy(cluster->consensus, cluster->shard->now_sampled_ns,
                     cluster->shard->keyspace.cluster_version);
+    poison_watch(cluster->pipeline);
 }
 
 static bool has_work(const struct cluster *cluster)

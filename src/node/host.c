@@ -456,5 +456,6 @@ void host_init(struct node *node)
         .sleep = host_sleep,
         .set_active_expire = host_set_active_expire,
     };
+    node->shard.current.faults = node->host.faults;
     host_cluster_init(&node->host);
 }

@@ -25,7 +25,11 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { EXIT_USAGE = 2 };
+enum {
+    EXIT_USAGE = 2,
+    CRASH_LIMIT_S = 2,      /* the crash handler may hang: the process is in any state */
+    CRASH_WAIT_US = 100000, /* a peer that writes to a dead process drops the link, unread */
+};
 
 static int serve(struct config *config);
 static int check(int argc, char **argv);
@@ -37,6 +41,7 @@ static volatile sig_atomic_t wants_files_reopened;
 static volatile sig_atomic_t has_told; /* why the process ends */
 static struct io *signal_io;
 static struct log *signal_log;
+static struct node *signal_node; /* while it runs */
 
 static void print(FILE *to, const struct buffer *text)
 {
@@ -187,6 +192,20 @@ void panic_tell(const char *what)
     log_last_words(signal_log, "crashed", what);
 }
 
+static void name_current_request(void)
+{
+    struct node *node = signal_node;
+    if (node == NULL || gettid() != getpid()) { /* only the loop's thread runs requests */
+        return;
+    }
+    signal_node = NULL;
+    (void)alarm(CRASH_LIMIT_S);
+    if (node_name_crash(node)) {
+        (void)usleep(CRASH_WAIT_US);
+    }
+    (void)alarm(0);
+}
+
 /* The signal comes again as this returns, and then ends the process as it would have. */
 static void on_crash_signal(int signal_number)
 {
@@ -194,6 +213,7 @@ static void on_crash_signal(int signal_number)
         has_told = 1;
         log_last_words(signal_log, "crashed", strsignal(signal_number));
     }
+    name_current_request();
     (void)raise(signal_number);
 }
 
@@ -293,7 +313,9 @@ static int live(struct node *node, struct config *config, struct io *io, struct 
     }
     status = node_start(node, config, io, log, error, sizeof(error));
     if (status >= 0) {
+        signal_node = node;
         status = run(node, log);
+        signal_node = NULL;
         (void)snprintf(error, sizeof(error), "%s", node->error);
     }
     if (node->rejoins) {

@@ -556,6 +556,15 @@ void node_stop(struct node *node)
     }
 }
 
+bool node_name_crash(struct node *node)
+{
+    if (node->shard.current.asker == NULL) {
+        return false;
+    }
+    io_standby_take_back(&node->shard.standby);
+    return poison_name_current(&node->pipeline);
+}
+
 static bool stop_is_complete(struct node *node)
 {
     if (node->stop_waits_snapshot && node->snapshots.is_running) {

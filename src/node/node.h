@@ -116,6 +116,10 @@ void node_deinit(struct node *node);
 uint16_t node_port(const struct node *node);
 uint16_t node_slot_port(const struct node *node); /* 0: none */
 
+/* From the crash handler, on the loop's thread: tells the other nodes which request was running
+ * (request/poison.h).  False: none was, or nobody needs to know. */
+bool node_name_crash(struct node *node);
+
 /* node.c, for node_start.c. */
 void node_tell(struct node *node, const char *state);
 /* Tells the service manager when the node's readiness has changed. */

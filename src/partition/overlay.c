@@ -121,6 +121,8 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
     effects->writer = push_writer(shard->keyspace.push, asker_conn(&request->asker),
                                   request->origin.node, request->origin.seq);
     effects->fills_versions = true;
+    /* It stays the current request while the effects are encoded: a long run is the last one. */
+    current_begin(&shard->current, &request->asker, &request->origin, request->argc, request->argv);
     run_sealed(&shard->standby, &ctx);
     meter_one(shard->meter, request->command, request->argv, request->argc,
               asker_conn(&request->asker), shard->now_ms, io_clock_ns(shard->io) - start_ns);
@@ -395,6 +397,7 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
            !commit(shard, replica, requests, &count, &logged)) {
         push_soon_take_back(shard->keyspace.push, shown);
     }
+    current_end(&shard->current);
     *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests) : NULL;
     effects_reset(&shard->effects, &shard->keyspace);
     if (*out_rest == NULL) {

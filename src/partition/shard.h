@@ -34,6 +34,7 @@
 #include "command/command.h"
 #include "command/effect.h"
 #include "io/linux/io_standby.h"
+#include "partition/current.h"
 #include "replication/group.h"
 #include "storage/kv/keyspace.h"
 #include "storage/sessions/sessions.h"
@@ -77,6 +78,7 @@ struct shard {
     struct consensus *consensus; /* `first`, or a member's, which is borrowed */
     struct consensus *first;     /* owned: the group of one that every node begins as */
     struct io_standby standby;   /* a member's */
+    struct current_request current;
     struct answers answers;
     uint32_t damaged_count;  /* groups with is_damaged */
     uint32_t disputed_count; /* groups with disputed keys */

@@ -423,8 +423,10 @@ static void answer_read(struct shard *shard, const struct replica *replica,
     bool is_part = late->is_part;
     struct key_place place = { .is_known = is_part, .partition = late->partition };
     struct read_moment moment = { time_of_read(shard, replica, late), prng_next(&shard->prng) };
+    current_begin(&shard->current, &late->asker, /* origin= */ NULL, late->argc, late->argv);
     shard_run_read_as_of(shard, late->command, late->argc, late->argv, place, moment, &shard->delta,
                          reply);
+    current_end(&shard->current);
     struct conn *conn = late->asker.kind == ASKER_CLIENT ? late->asker.client.conn : NULL;
     if (!is_part) {
         meter_one(shard->meter, late->command, late->argv, late->argc, conn, shard->now_ms,

@@ -323,6 +323,9 @@ void consensus_hint_applied(struct consensus *consensus, struct replica *replica
  * Other nodes know it by these very words, and send the write again (request/forward/forward.h). */
 static const char consensus_not_done[] =
     "NOQUORUM the partition's leader changed before the write was accepted; it was not carried out";
+/* The answer to a write in doubt.  Other nodes know these words too, and send a pop again. */
+static const char consensus_unknown[] =
+    "UNKNOWN the write was not acknowledged by a majority in time; it may or may not take effect";
 /* For shard.c: the group has applied up to here .  Forgets entries
  * nobody needs. */
 void consensus_applied(struct consensus *consensus, struct replica *replica);

@@ -17,9 +17,6 @@ static void refuse_by(struct consensus *consensus, uint64_t time_ms)
     }
 }
 
-static const char unknown[] =
-    "UNKNOWN the write was not acknowledged by a majority in time; it may "
-    "or may not take effect";
 static const char no_read[] = "NOQUORUM no majority confirmed the read in time";
 
 static void answer_pending(struct consensus *consensus, struct pending *pending, const char *text)
@@ -54,7 +51,8 @@ static void fail_queue(struct consensus *consensus, struct pending_queue *queue)
 {
     while (queue->head != queue->tail) {
         struct pending pending = *pending_at(queue, queue->head++);
-        answer_pending(consensus, &pending, pending_is_write(&pending) ? unknown : no_read);
+        answer_pending(consensus, &pending,
+                       pending_is_write(&pending) ? consensus_unknown : no_read);
     }
 }
 
@@ -85,7 +83,7 @@ static void sweep_queue(struct consensus *consensus, struct pending_queue *queue
         }
         queue->head++;
         bool is_sure = !pending_is_write(&pending) || MUTANT(MUT_TIMEOUT_IS_DEFINITE);
-        answer_pending(consensus, &pending, is_sure ? no_read : unknown);
+        answer_pending(consensus, &pending, is_sure ? no_read : consensus_unknown);
     }
 }
 

@@ -47,6 +47,7 @@ void pipeline_deinit(struct pipeline *pipeline)
     sync_free(pipeline);
     catalog_free(pipeline);
     rates_deinit(&pipeline->rates);
+    poison_deinit(&pipeline->poison);
     while (pipeline->held_first != NULL) {
         struct late_request *next = pipeline->held_first->next;
         late_request_free(pipeline->held_first);

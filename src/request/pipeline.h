@@ -15,6 +15,7 @@
 #include "base/arena.h"
 #include "network/server/server.h"
 #include "partition/shard.h"
+#include "request/poison.h"
 #include "request/rates.h"
 #include "request/read/local_reads.h"
 
@@ -94,6 +95,7 @@ struct pipeline {
     struct block *block;
     struct large_writes large;
     struct busy_elsewhere busy;
+    struct poison poison;
     bool is_loading; /* the data is not there yet: only what needs none runs */
     uint32_t holds;  /* enum pipeline_hold */
     struct request_queues queues;

@@ -17,6 +17,7 @@
 #include "meta/members.h"
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
+#include "partition/overlay.h"
 #include "request/forward/leader_hints.h"
 
 enum {
@@ -151,10 +152,34 @@ static ALWAYS_INLINE const char *write_refusal(const struct pipeline *pipeline,
     return pipeline_refusal(pipeline, staged);
 }
 
+/* A write that has ended a node does not run, but its first answer may be in the log.  A new leader
+ * has applied that by now (here_is_locked). */
+COLD static void answer_poison(struct pipeline *pipeline, struct routed *routed)
+{
+    struct shard *shard = pipeline->shard;
+    struct staged *staged = &routed->staged;
+    struct request_origin origin = routed->origin;
+    shard_seal_origin(&origin, staged->command, staged->argc, staged->argv);
+    /* Of a command that is logged in parts, a partition knows only its own. */
+    bool is_whole = routed->scope < GROUP_WIDE || needs_overlay(shard, routed);
+    uint32_t home = routed->scope < GROUP_WIDE
+                        ? routed->scope
+                        : overlay_home(shard, staged->command, staged->argc, staged->argv);
+    struct entry entry = shard_entry_of_origin(shard, home, &origin);
+    if (!is_whole || !shard_answer_again(shard, &entry, &staged->asker, staged->command)) {
+        pipeline_note_rejected(pipeline, staged);
+        pipeline_answer_error(pipeline, staged, poison_error);
+    }
+}
+
 static ALWAYS_INLINE enum admission admits(struct pipeline *pipeline, const struct replica *replica,
                                            struct routed *routed)
 {
     struct staged *staged = &routed->staged;
+    if (poison_has(&pipeline->poison, &routed->origin)) {
+        answer_poison(pipeline, routed);
+        return ADMISSION_ANSWERED;
+    }
     if (routed->is_write && pipeline->hints != NULL &&
         UNLIKELY(refuse_over_memory(pipeline, replica, staged))) {
         return ADMISSION_ANSWERED;
@@ -297,19 +322,11 @@ static ALWAYS_INLINE enum propose_result propose(struct pipeline *pipeline, stru
     return result;
 }
 
-enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
-                             struct routed *routed)
+static ALWAYS_INLINE enum propose_result
+run_admitted(struct pipeline *pipeline, struct replica *replica, struct routed *routed)
 {
     struct staged *staged = &routed->staged;
     struct command_ctx ctx;
-    if (routed->is_write && pipeline->forward != NULL &&
-        UNLIKELY(!has_room(pipeline, replica, routed))) {
-        return PROPOSE_BUSY;
-    }
-    enum admission admission = admits(pipeline, replica, routed);
-    if (UNLIKELY(admission != ADMISSION_RUNS)) {
-        return admission == ADMISSION_WAITS ? PROPOSE_BUSY : PROPOSE_OK;
-    }
     if (!routed->is_write) {
         read_here(pipeline, replica, routed);
         return PROPOSE_OK;
@@ -320,6 +337,25 @@ enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
     return pipeline_prepare(pipeline, staged, &ctx)
                ? propose(pipeline, replica, routed, ctx.command, ctx.argc, ctx.argv)
                : PROPOSE_OK;
+}
+
+enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
+                             struct routed *routed)
+{
+    struct current_request *current = &pipeline->shard->current;
+    const struct staged *staged = &routed->staged;
+    if (routed->is_write && pipeline->forward != NULL &&
+        UNLIKELY(!has_room(pipeline, replica, routed))) {
+        return PROPOSE_BUSY;
+    }
+    enum admission admission = admits(pipeline, replica, routed);
+    if (UNLIKELY(admission != ADMISSION_RUNS)) {
+        return admission == ADMISSION_WAITS ? PROPOSE_BUSY : PROPOSE_OK;
+    }
+    current_begin(current, &staged->asker, &routed->origin, staged->argc, staged->argv);
+    enum propose_result result = run_admitted(pipeline, replica, routed);
+    current_end(current);
+    return result;
 }
 
 void here_run(struct pipeline *pipeline, struct replica *replica, struct routed *routed)

@@ -240,6 +240,14 @@ struct routed {
     enum consistency level; /* of a read */
     struct request_origin origin;
 };
+/* A pop that its client cannot repeat, so that this node has to find out what became of it. */
+static inline bool routed_is_pop(const struct routed *routed)
+{
+    const struct staged *staged = &routed->staged;
+    return UNLIKELY((staged->command->flags & (COMMAND_POPS | COMMAND_TRANSACTION)) != 0) &&
+           routed->origin.node == 0 &&
+           (command_effect(staged->command, staged->argc, staged->argv) & COMMAND_POPS) != 0;
+}
 /* Gives the answer a place; the scope is still to be set. */
 struct routed routed_of(const struct pipeline *pipeline, struct staged *staged, bool is_write);
 /* Here, or to the partition's leader. */

@@ -427,7 +427,10 @@ static bool request_make(struct pipeline *pipeline, struct queued *item,
     shard_seal_origin(&out->origin, staged->command, staged->argc, staged->argv);
     if (command_needs_prepare(staged->command, staged->argc)) {
         struct command_ctx *ctx = arena_alloc(&pipeline->arena, sizeof(*ctx)); /* holds arguments */
-        if (!pipeline_prepare(pipeline, staged, ctx)) {
+        current_begin(&pipeline->shard->current, &staged->asker, &out->origin, /* argc= */ 0, NULL);
+        bool is_prepared = pipeline_prepare(pipeline, staged, ctx);
+        current_end(&pipeline->shard->current);
+        if (!is_prepared) {
             return false;
         }
         out->command = ctx->command;

@@ -69,6 +69,7 @@ static void send_on(struct pipeline *pipeline, const struct routed *routed)
         .source = source_of(pipeline->shard, routed->staged.conn),
         .home = home_of(pipeline->shard, routed),
         .is_write = routed->is_write,
+        .is_pop = routed_is_pop(routed),
         .follows_writes = routed->follows_writes,
         .origin = routed->origin,
         .asker = routed->staged.asker,
@@ -159,12 +160,13 @@ static bool leads(const struct pipeline *pipeline, const struct replica *replica
 
 /* What runs here by way of forward.c.  A read that will wait for its confirmation: what its
  * connection sends next stays behind it.  A write that a late successor may overwrite: it is then
- * sent there. */
+ * sent there.  A pop: if this node is cut off, the next leader is asked what became of it. */
 static bool is_to_be_kept(const struct pipeline *pipeline, struct replica *replica,
                           const struct routed *routed)
 {
     if (routed->is_write) {
-        return replica->has_invited && !MUTANT(MUT_LATE_SUCCESSOR_FORGOTTEN);
+        return (replica->has_invited && !MUTANT(MUT_LATE_SUCCESSOR_FORGOTTEN)) ||
+               (routed_is_pop(routed) && !replica_is_sole(replica));
     }
     return pipeline->shard->consensus->now_ms >= replica_lease_until_ms(replica) ||
            (routed->follows_writes && replica_has_waiting_reads(replica));

@@ -166,7 +166,7 @@ static const char *fault_name(enum fault_kind kind)
         [FAULT_DELAY] = "delay",           [FAULT_DROP] = "drop",
         [FAULT_PARTITION] = "partition",   [FAULT_DISK_DELAY] = "disk delay",
         [FAULT_DISK_ERROR] = "disk error", [FAULT_DISK_FULL] = "disk full",
-        [FAULT_CLOCK] = "clock",
+        [FAULT_CLOCK] = "clock",           [FAULT_CRASH] = "crash",
     };
     return names[kind];
 }
@@ -197,6 +197,9 @@ static void value_write(struct host *host, const struct fault *fault, char *out,
         break;
     case FAULT_CLOCK:
         (void)snprintf(out, size, "%+lld ms", (long long)fault->clock_ms);
+        break;
+    case FAULT_CRASH:
+        (void)snprintf(out, size, "%s", fault->word);
         break;
     case FAULT_DISK_ERROR:
     case FAULT_DISK_FULL:
@@ -340,6 +343,34 @@ void fault_clock_command(struct command_ctx *ctx)
         ms_read(ctx, 2, -most_ms, most_ms, &fault.clock_ms)) {
         fault_add(ctx, &fault, 3, duration_ns);
     }
+}
+
+/* The word is shown in INFO and in the log. */
+static bool is_plain_word(struct slice word)
+{
+    for (size_t i = 0; i < word.size; i++) {
+        if (word.data[i] <= ' ' || word.data[i] > '~') {
+            return false;
+        }
+    }
+    return word.size > 0 && word.size < FAULT_WORD_BYTES;
+}
+
+/* FAULT CRASH word */
+void fault_crash_command(struct command_ctx *ctx)
+{
+    struct fault fault = { .kind = FAULT_CRASH };
+    uint64_t duration_ns = 0;
+    if (!fault_begin(ctx) || !duration_take(ctx, &duration_ns)) {
+        return;
+    }
+    if (!is_plain_word(ctx->argv[2])) {
+        reply_errorf(ctx->reply, "ERR CRASH takes a word of 1 to %d printable characters",
+                     FAULT_WORD_BYTES - 1);
+        return;
+    }
+    memcpy(fault.word, ctx->argv[2].data, ctx->argv[2].size);
+    fault_add(ctx, &fault, 3, duration_ns);
 }
 
 /* FAULT CORRUPT key */

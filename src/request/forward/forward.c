@@ -24,8 +24,8 @@
  * write with doubts may have been taken: when time is up its fate is unknown.  An id names the
  * request's slot, which it takes when it is first sent.  While all slots are taken it waits.
  *
- * Order of this file: life, keeping, routes, sending, answers, the loop.
- * Read next: forward_leader.c (the other end of the link), forward_wire.h.
+ * Order of this file: life, keeping, routes, sending, frames, the loop.
+ * Read next: forward_answers.c, forward_leader.c (the other end of the link), forward_wire.h.
  */
 #include "request/forward/forward_internal.h"
 
@@ -34,12 +34,10 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "io/log.h"
-#include "network/protocol/reply_check.h"
 #include "replication/consensus.h"
-#include "request/read/seen.h"
+#include "request/poison.h"
 
 enum {
-    RETRY_MS = 5,               /* after a refusal, while we know of no other leader */
     SLOT_BITS = 20,             /* of an id; the rest counts sendings */
     SLOTS_MAX = 1 << SLOT_BITS, /* requests that have been sent, and are not settled */
     KEPT_MANY = SLOTS_MAX / 4,  /* enough, whatever they weigh */
@@ -49,10 +47,7 @@ enum {
 };
 
 static struct route *route_to(struct forward *forward, uint64_t number);
-static void group_route(struct forward *forward, struct kept_group *group);
 static void group_place(struct forward *forward, struct kept_group *group);
-static bool answers_take(struct forward *forward, struct slice body);
-static void kept_refused(struct forward *forward, uint64_t id);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -72,6 +67,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     forward->boot = boot;
     forward->timeout_ms = timeout_ms;
     list_init(&forward->ages);
+    forward->overdue_end = &forward->ages;
     list_init(&forward->writes);
     list_init(&forward->refused);
     list_init(&forward->long_calls);
@@ -84,6 +80,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
         struct kept_group *group = &forward->groups[i];
         group->number = i + 1 < consensus->count ? consensus->replicas[i]->group : GROUP_META;
         list_init(&group->requests);
+        list_init(&group->overdue);
         list_init(&group->in_list);
         group->cursor = &group->requests;
     }
@@ -233,7 +230,7 @@ void forward_enqueue(struct forward *forward, struct kept *kept)
         group->cursor = &kept->in_group;
     }
     forward->has_news = true;
-    group_route(forward, group);
+    kept_group_route(forward, group);
 }
 
 void forward_send(struct forward *forward, const struct forward_request *request, uint64_t now_ms)
@@ -269,7 +266,7 @@ void forward_settle(struct forward *forward, struct kept *kept)
     }
     group->reads -= !kept->is_write;
     list_remove(&kept->in_group);
-    list_remove(&kept->in_age);
+    kept_leave_ages(forward, kept);
     list_remove(&kept->in_writes);
     if (kept->slot != SLOT_NONE) {
         ASSERT(forward->slots[kept->slot] == kept);
@@ -284,14 +281,13 @@ void forward_settle(struct forward *forward, struct kept *kept)
     group_place(forward, group);
 }
 
-static void partial_free(struct forward *forward, struct kept *kept)
+void kept_partial_free(struct forward *forward, struct kept *kept)
 {
     forward->stats.bytes -= kept->partial.capacity;
     buffer_free(&kept->partial);
 }
 
-/* The request one of whose sendings had this id; NULL: it is settled, or never was. */
-static struct kept *kept_find(const struct forward *forward, uint64_t id)
+struct kept *kept_find(const struct forward *forward, uint64_t id)
 {
     uint64_t slot = id & (SLOTS_MAX - 1);
     struct kept *kept = slot < forward->slots_count ? forward->slots[slot] : NULL;
@@ -301,6 +297,21 @@ static struct kept *kept_find(const struct forward *forward, uint64_t id)
         return other;
     }
     return is_one ? kept : NULL;
+}
+
+void forward_set_poison(struct forward *forward, uint64_t id, bool is_poison)
+{
+    struct kept *kept = kept_find(forward, id);
+    if (kept != NULL) {
+        kept->is_poison = is_poison;
+    }
+}
+
+const struct asker *forward_first_asker(const struct forward *forward, const struct asker *asker)
+{
+    bool is_kept = asker->kind == ASKER_REMOTE && asker->remote.link == 0;
+    const struct kept *kept = is_kept ? kept_find(forward, asker->remote.request) : NULL;
+    return kept != NULL ? &kept->asker : asker;
 }
 
 /* ── routes ──────────────────────────────────────────────────────────────────────────────────── */
@@ -382,8 +393,7 @@ static void group_restart(struct forward *forward, struct kept_group *group)
     group_place(forward, group);
 }
 
-/* Looks where the group's leader is. */
-static void group_route(struct forward *forward, struct kept_group *group)
+void kept_group_route(struct forward *forward, struct kept_group *group)
 {
     const struct replica *replica = consensus_replica(forward->consensus, group->number);
     bool is_ours = replica != NULL && replica_is_leader(replica);
@@ -404,7 +414,7 @@ void forward_leader_changed(struct forward *forward, uint32_t group)
     struct kept_group *changed = forward_group(forward, group);
     ASSERT(changed != NULL);
     if (!list_is_empty(&changed->requests)) {
-        group_route(forward, changed);
+        kept_group_route(forward, changed);
     }
 }
 
@@ -478,16 +488,25 @@ static void kept_begin(struct forward *forward, struct kept *kept)
         forward->stats.repeated++;
     }
     kept->doubts++;
-    partial_free(forward, kept);
+    kept_partial_free(forward, kept);
     group->cursor = kept->in_group.next;
     group->is_renewed = false;
+}
+
+/* The lowest number in a list of writes; UINT64_MAX: it is empty. */
+static uint64_t lowest_seq(const struct list *writes)
+{
+    return list_is_empty(writes) ? UINT64_MAX
+                                 : OWNER_OF(writes->next, struct kept, in_writes)->origin.seq;
 }
 
 static struct request_origin kept_origin(const struct forward *forward, const struct kept *kept)
 {
     struct request_origin origin = kept->origin;
     if (kept->is_numbered) {
-        origin.floor = OWNER_OF(forward->writes.next, struct kept, in_writes)->origin.seq;
+        uint64_t timely = lowest_seq(&forward->writes);
+        uint64_t overdue = lowest_seq(&kept->group->overdue);
+        origin.floor = timely < overdue ? timely : overdue;
         /* Never its own number: so it is told from a client's (shard_seal_origin). */
         origin.floor -= origin.floor == origin.seq;
         ASSERT(origin.floor <= origin.seq);
@@ -515,7 +534,7 @@ static struct kept *route_next(struct forward *forward, struct route *route)
 {
     for (struct list *skipped = &route->ready; skipped->next != &route->ready;) {
         struct kept_group *group = OWNER_OF(skipped->next, struct kept_group, in_list);
-        group_route(forward, group);
+        kept_group_route(forward, group);
         if (group->list == &route->ready) {
             struct kept *kept = OWNER_OF(group->cursor, struct kept, in_group);
             if (kept_goes_back(forward, kept)) {
@@ -523,6 +542,10 @@ static struct kept *route_next(struct forward *forward, struct route *route)
             }
             if (UNLIKELY(slots_are_taken(forward)) && kept->slot == SLOT_NONE) {
                 skipped = skipped->next;
+                continue;
+            }
+            if (UNLIKELY(kept->is_poison)) {
+                kept_fail(forward, kept, poison_error);
                 continue;
             }
             if (LIKELY(!asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms))) {
@@ -638,7 +661,7 @@ static void refused_retry(struct forward *forward)
             break;
         }
         group->is_refused = false;
-        group_route(forward, group);
+        kept_group_route(forward, group);
         ASSERT(group->list != &forward->refused);
     }
 }
@@ -655,7 +678,7 @@ static void own_answers_take(struct forward *forward)
         own->last = NULL;
         own->bytes = 0;
         for (struct answers_frame *at = taken.first; at != NULL; at = at->next) {
-            bool is_ours = answers_take(forward, buffer_slice(&at->bytes));
+            bool is_ours = kept_answers_take(forward, buffer_slice(&at->bytes));
             ASSERT(is_ours);
         }
         taken.refused = NULL;
@@ -687,214 +710,7 @@ void forward_flush(struct forward *forward, uint64_t now_ms)
     loans_step(&forward->loans, now_ms);
 }
 
-/* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
-
-/* Puts it to the queue's end, as if it had just come: what was sent behind it is under way. */
-static void kept_requeue(struct forward *forward, struct kept *kept)
-{
-    struct kept_group *group = kept->group;
-    list_remove(&kept->in_group);
-    list_push(&group->requests, &kept->in_group);
-    kept->order = ++forward->arrivals;
-    kept->writes_before = group->writes++;
-    if (group->cursor == &group->requests) {
-        group->cursor = &kept->in_group;
-    }
-}
-
-static void kept_refused(struct forward *forward, uint64_t id)
-{
-    struct kept *kept = kept_find(forward, id);
-    if (kept == NULL || kept->doubts == 0) {
-        return;
-    }
-    kept->doubts--;
-    forward->stats.refused++;
-    struct kept_group *group = kept->group;
-    if (id == kept->id && forward_is_under_way(kept) && group != &forward->parked) {
-        if (group->number == GROUP_META) {
-            kept_requeue(forward, kept);
-        } else {
-            group->cursor = &kept->in_group;
-        }
-        group->is_renewed = true;
-        if (!group->is_refused) {
-            group->is_refused = true;
-            group->retry_ms = forward->now_ms + RETRY_MS;
-        }
-        group_route(forward, group);
-    }
-}
-
-/* An answer in parts: false when it is malformed. */
-static bool kept_take_part(struct forward *forward, struct kept *kept, struct slice part)
-{
-    if (kept->partial.size + part.size > FORWARD_ANSWERS_BYTES_MAX) {
-        return false;
-    }
-    forward->stats.bytes -= kept->partial.capacity;
-    buffer_append_slice(&kept->partial, part);
-    forward->stats.bytes += kept->partial.capacity;
-    return true;
-}
-
-static bool kept_answered(struct forward *forward, struct kept *kept, struct slice resp,
-                          const struct forward_wire_answer *answer)
-{
-    uint32_t gaps = 0;
-    if (reply_value_size_gaps(resp, &gaps) != resp.size || resp.size == 0 ||
-        (gaps > 0 && kept->asker.kind != ASKER_CLIENT)) {
-        if (forward->answering_link == 0) { /* it has run here: there is no link to close */
-            kept_fail(forward, kept, "UNKNOWN the request has run, but its answer is unreadable");
-        }
-        return forward->answering_link == 0;
-    }
-    if (UNLIKELY(resp.data[0] == '-') && forward_has_strayed(forward, kept, resp)) {
-        return true;
-    }
-    uint64_t version = answer->version;
-    struct asker asker = kept->asker;
-    /* An older node says no more than the version of the key. */
-    seen_note(forward->consensus, &asker, kept->group->number,
-              answer->applied > 0 ? answer->applied : version);
-    const struct command *command = kept->command;
-    struct buffer partial = kept->partial; /* resp may lie in it */
-    forward->stats.bytes -= partial.capacity;
-    kept->partial = (struct buffer){ 0 };
-    forward_settle(forward, kept);
-    forward->stats.answered++;
-    answer_replay_gaps(forward->answers, &asker, command, resp, version,
-                       LIKELY(gaps == 0) ? NULL
-                                         : loans_borrow(&forward->loans, forward->answering_link,
-                                                        answer->id, gaps));
-    buffer_free(&partial);
-    return true;
-}
-
-static bool error_begins(struct slice resp, const char *word)
-{
-    size_t size = strlen(word);
-    return resp.size > size + 1 && resp.data[0] == '-' && resp.data[size + 1] == ' ' &&
-           memcmp(resp.data + 1, word, size) == 0;
-}
-
-/* True for errors that say that a sending was not taken.  (Errors of the command itself are results
- * like any other: a repetition has the same.) */
-static bool is_turned_away(struct slice resp)
-{
-    static const char *const words[] = { "NOQUORUM", "BUSY",        "OOM",
-                                         "MISCONF",  "CLUSTERDOWN", "LOADING" };
-    for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
-        if (error_begins(resp, words[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Another leader's entry has taken the place of the write's. */
-static bool is_overwritten(struct slice resp)
-{
-    size_t size = strlen(consensus_not_done);
-    return resp.size > size && memcmp(resp.data + 1, consensus_not_done, size) == 0;
-}
-
-/* The write is to be sent again: answers to the reads behind it, which lack it, are for nobody. */
-static void reads_behind_forget(struct kept *write)
-{
-    for (struct list *at = write->in_group.next; at != &write->group->requests; at = at->next) {
-        struct kept *kept = OWNER_OF(at, struct kept, in_group);
-        if (kept->is_write) {
-            return; /* it was overwritten as well, and sees to those behind it */
-        }
-        kept->first_id = 0;
-        kept->id = 0;
-    }
-}
-
-/* A read that is to be sent again, behind another one: that may get a newer answer than this is. */
-static bool read_is_overtaken(const struct kept *kept)
-{
-    if (LIKELY(kept->is_write || forward_is_under_way(kept))) {
-        return false;
-    }
-    for (struct list *at = kept->group->requests.next; at != &kept->in_group; at = at->next) {
-        if (!OWNER_OF(at, struct kept, in_group)->is_write) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* What is said about one sending is not the whole truth when there were others: a definite error is
- * believed only of the single one, and a read is run again by whoever runs the writes before it. */
-static bool answer_take_whole(struct forward *forward, struct kept *kept,
-                              const struct forward_wire_answer *answer)
-{
-    bool is_away = is_turned_away(answer->resp);
-    bool is_settled = kept->is_write && !is_away && !error_begins(answer->resp, "UNKNOWN");
-    if (answer->id != kept->id && !is_settled) {
-        if (is_away) {
-            kept_refused(forward, answer->id);
-        }
-        return true; /* a later sending is under way */
-    }
-    if (read_is_overtaken(kept)) {
-        return true;
-    }
-    if (is_away && kept->is_write && is_overwritten(answer->resp)) {
-        reads_behind_forget(kept);
-        kept_refused(forward, answer->id);
-        return true;
-    }
-    if (is_away && kept->is_write && kept->doubts > 1) {
-        static const char doubtful[] = "-UNKNOWN the write was sent again and turned away; it may "
-                                       "or may not have taken effect before\r\n";
-        static const struct forward_wire_answer unknown = { .kind = FORWARD_ANSWER_WHOLE };
-        return kept_answered(forward, kept, slice_from(doubtful), &unknown);
-    }
-    return kept_answered(forward, kept, answer->resp, answer);
-}
-
-static bool answer_take(struct forward *forward, const struct forward_wire_answer *answer)
-{
-    struct kept *kept = kept_find(forward, answer->id);
-    if (kept == NULL) {
-        return true; /* settled before */
-    }
-    switch (answer->kind) {
-    case FORWARD_ANSWER_REFUSED:
-        kept_refused(forward, answer->id);
-        return true;
-    case FORWARD_ANSWER_WHOLE:
-        return answer_take_whole(forward, kept, answer);
-    case FORWARD_ANSWER_PART:
-    case FORWARD_ANSWER_LAST:
-        break;
-    case FORWARD_ANSWER_KINDS:
-        return false;
-    }
-    if (answer->id != kept->id) {
-        return true; /* of an earlier sending: its beginning was thrown away */
-    }
-    if (!kept_take_part(forward, kept, answer->resp)) {
-        return false;
-    }
-    return answer->kind == FORWARD_ANSWER_PART || read_is_overtaken(kept) ||
-           kept_answered(forward, kept, buffer_slice(&kept->partial), answer);
-}
-
-/* False: malformed. */
-static bool answers_take(struct forward *forward, struct slice body)
-{
-    while (body.size > 0) {
-        struct forward_wire_answer answer;
-        if (!forward_wire_answer_read(&body, &answer) || !answer_take(forward, &answer)) {
-            return false;
-        }
-    }
-    return true;
-}
+/*  frames ────────────────────────────────────────────────────────────────────────────────────── */
 
 void forward_on_frame(struct forward *forward, struct pipeline *pipeline,
                       const struct peer_event *event, uint64_t now_ms)
@@ -907,7 +723,7 @@ void forward_on_frame(struct forward *forward, struct pipeline *pipeline,
     } else if (event->frame_kind == PEER_FRAME_ANSWERS && event->is_outgoing) {
         route_to(forward, event->number)->asked_ms = 0;
         forward->answering_link = event->link;
-        is_good = answers_take(forward, event->body);
+        is_good = kept_answers_take(forward, event->body);
     } else if (event->frame_kind ==
                (event->is_outgoing ? PEER_FRAME_PROGRESS : PEER_FRAME_ARGUMENTS)) {
         is_good = forward_long_on_frame(forward, event);
@@ -939,6 +755,9 @@ uint64_t forward_deadline_ms(const struct forward *forward)
     if (!list_is_empty(&forward->refused)) {
         uint64_t retry_ms = OWNER_OF(forward->refused.next, struct kept_group, in_list)->retry_ms;
         deadline_ms = retry_ms < deadline_ms ? retry_ms : deadline_ms;
+    }
+    if (forward->overdue_count > 0 && forward->overdue_check_ms < deadline_ms) {
+        deadline_ms = forward->overdue_check_ms;
     }
     uint64_t loans_ms = loans_deadline_ms(&forward->loans);
     return loans_ms < deadline_ms ? loans_ms : deadline_ms;

@@ -25,6 +25,12 @@
  * A request that is not settled in `request-timeout` is answered: NOQUORUM when it was never sent
  * or surely not done, UNKNOWN when it may still take effect.
  *
+ * Pops in doubt.  The answer to a pop is the only copy of a job, so UNKNOWN would lose it.  A pop
+ * that may have taken effect is sent again after `request-timeout` as well: while its client is
+ * there, and for as long as the sessions keep an answer (POP_DOUBT_MS).
+ *
+ * Poison requests.  One that has ended its leader is not run by the next one (request/poison.h).
+ *
  * Waiting for room.  A write that its group does not take right now waits here as well, at the
  * leader, whoever asked: it runs when there is room, in order with what its connection sends.  When
  * the term ends first, another node's request goes back to that node.
@@ -60,6 +66,7 @@ struct forward_request {
     struct spool *spool;      /* ... unless they lie here; may be NULL */
     uint32_t home;            /* the partition that remembers a write; if it is none, any may */
     bool is_write;
+    bool is_pop;                  /* a write whose answer must not be given up */
     bool follows_writes;          /* its connection has requests under way: a read must see their
                                      writes, a write must not be seen by their reads */
     uint16_t source;              /* tells most connections apart; 0: it may be any */
@@ -100,6 +107,11 @@ bool forward_is_crowded(const struct forward *forward);
 /* True while requests of the group are kept that have not run here in this term.  A leader then
  * sends further requests through forward_send as well: they must not overtake those. */
 bool forward_holds(const struct forward *forward, uint32_t group);
+
+/* The leader has named the request with this id, or withdraws the name.  Id 0 is no request. */
+void forward_set_poison(struct forward *forward, uint64_t id, bool is_poison);
+/* For a request that runs here after it was kept: who asked for it.  Any other asker is itself. */
+const struct asker *forward_first_asker(const struct forward *forward, const struct asker *asker);
 
 /* A group has another leader, or another term, or none. */
 void forward_leader_changed(struct forward *forward, uint32_t group);

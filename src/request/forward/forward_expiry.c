@@ -8,6 +8,8 @@
 
 #include <stdio.h>
 
+enum { OVERDUE_CHECK_MS = 250 };
+
 void kept_fail(struct forward *forward, struct kept *kept, const char *message)
 {
     struct asker asker = kept->asker;
@@ -52,10 +54,64 @@ static void kept_expire(struct forward *forward, struct kept *kept)
     kept_fail(forward, kept, message);
 }
 
+/* ── pops in doubt ───────────────────────────────────────────────────────────────────────────── */
+
+static bool may_ask_on(const struct forward *forward, const struct kept *kept)
+{
+    return kept->is_pop && kept->is_numbered && kept->doubts > 0 &&
+           kept->group != &forward->parked && forward->now_ms - kept->arrived_ms < POP_DOUBT_MS;
+}
+
+static void make_overdue(struct forward *forward, struct kept *kept)
+{
+    kept->is_overdue = true;
+    forward->overdue_count++;
+    list_remove(&kept->in_writes);
+    list_push(&kept->group->overdue, &kept->in_writes);
+    while (forward->overdue_end->next != &forward->ages &&
+           OWNER_OF(forward->overdue_end->next, struct kept, in_age)->is_overdue) {
+        forward->overdue_end = forward->overdue_end->next;
+    }
+}
+
+void kept_leave_ages(struct forward *forward, struct kept *kept)
+{
+    if (UNLIKELY(kept->is_overdue)) {
+        kept->is_overdue = false;
+        forward->overdue_count--;
+        if (forward->overdue_end == &kept->in_age) {
+            forward->overdue_end = kept->in_age.previous;
+        }
+    }
+    list_remove(&kept->in_age);
+}
+
+static void overdue_check(struct forward *forward)
+{
+    forward->overdue_check_ms = forward->now_ms + OVERDUE_CHECK_MS;
+    for (uint32_t i = 0; i < forward->groups_count; i++) {
+        struct list *overdue = &forward->groups[i].overdue;
+        for (struct list *at = overdue->next, *next = NULL; at != overdue; at = next) {
+            struct kept *kept = OWNER_OF(at, struct kept, in_writes);
+            next = at->next;
+            if (asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms)) {
+                kept_abandon(forward, kept);
+            } else if (!may_ask_on(forward, kept)) {
+                kept_expire(forward, kept);
+            }
+        }
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
 void kept_expire_due(struct forward *forward)
 {
     uint64_t later_ms = 0;
     for (struct kept *due = NULL; (due = forward_first_due(forward, &later_ms)) != NULL;) {
-        kept_expire(forward, due);
+        (may_ask_on(forward, due) ? make_overdue : kept_expire)(forward, due);
+    }
+    if (UNLIKELY(forward->overdue_count > 0) && forward->now_ms >= forward->overdue_check_ms) {
+        overdue_check(forward);
     }
 }

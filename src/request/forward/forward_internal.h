@@ -28,6 +28,9 @@ struct kept {
     uint32_t scope;  /* forward_request.group */
     uint32_t doubts; /* sendings that were not refused */
     bool is_write, follows_writes, is_numbered, is_step;
+    bool is_pop;
+    bool is_overdue; /* a pop in doubt after `request-timeout`; in_writes is in its group's list */
+    bool is_poison;  /* it is not sent again */
     uint16_t source;
     struct request_origin origin;
     struct asker asker;
@@ -45,6 +48,7 @@ struct kept_group {
     bool is_refused; /* waits until retry_ms */
     bool is_renewed; /* the next request is to be marked as such */
     struct list requests;
+    struct list overdue; /* pops, by number: they hold back the floor of this group only */
     struct list *cursor; /* the first to be sent; &requests: none */
     struct route *route; /* NULL: no leader is known */
     uint64_t term;
@@ -97,6 +101,8 @@ struct forward {
     bool has_parked;          /* ever: else no connection has to be looked at */
     struct list ages, writes; /* requests by arrival; our numbered writes by number */
     struct list refused;      /* groups, by retry_ms */
+    struct list *overdue_end; /* in `ages`: all requests up to this one are overdue pops */
+    uint64_t overdue_count, overdue_check_ms;
     uint64_t arrivals, sendings, seq;
     uint64_t kept_count;
     uint64_t wire_bytes; /* all requests' together, as they would be sent */
@@ -134,6 +140,12 @@ void forward_keep(struct forward *forward, struct kept *kept);
 void forward_enqueue(struct forward *forward, struct kept *kept);
 void forward_settle(struct forward *forward, struct kept *kept);
 
+/* The request one of whose sendings had this id; NULL: it is settled, or never was. */
+struct kept *kept_find(const struct forward *forward, uint64_t id);
+void kept_partial_free(struct forward *forward, struct kept *kept);
+/* Looks where the group's leader is. */
+void kept_group_route(struct forward *forward, struct kept_group *group);
+
 /* True when it was sent in this term over this link. */
 static inline bool forward_is_under_way(const struct kept *kept)
 {
@@ -141,6 +153,13 @@ static inline bool forward_is_under_way(const struct kept *kept)
     return group->cursor == &group->requests ||
            kept->order < OWNER_OF(group->cursor, struct kept, in_group)->order;
 }
+
+/*  forward_answers.c ─────────────────────────────────────────────────────────────────────────── */
+
+/* The answers in a frame.  False: malformed. */
+MUST_USE bool kept_answers_take(struct forward *forward, struct slice body);
+/* The sending with this id was surely not carried out. */
+void kept_refused(struct forward *forward, uint64_t id);
 
 /* ── forward_long.c ──────────────────────────────────────────────────────────────────────────── */
 
@@ -171,6 +190,8 @@ void kept_fail(struct forward *forward, struct kept *kept, const char *message);
 /* Its client waits no more; if it reads after all, this is what became of the request. */
 void kept_abandon(struct forward *forward, struct kept *kept);
 void kept_expire_due(struct forward *forward);
+/* The request is about to leave `ages`; it counts as overdue no more. */
+void kept_leave_ages(struct forward *forward, struct kept *kept);
 
 /* ── forward_regroup.c ───────────────────────────────────────────────────────────────────────── */
 

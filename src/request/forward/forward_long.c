@@ -59,6 +59,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct forward_requ
         .is_write = request->is_write,
         .follows_writes = request->follows_writes,
         .is_step = request->is_step,
+        .is_pop = request->is_pop && !is_long,
         .source = request->source,
         .asker = request->asker,
         .command = request->command,
@@ -199,8 +200,11 @@ static uint64_t due_ms(const struct forward *forward, const struct kept *kept)
 struct kept *forward_first_due(const struct forward *forward, uint64_t *out_ms)
 {
     *out_ms = UINT64_MAX;
-    for (struct list *at = forward->ages.next; at != &forward->ages; at = at->next) {
+    for (struct list *at = forward->overdue_end->next; at != &forward->ages; at = at->next) {
         struct kept *kept = OWNER_OF(at, struct kept, in_age);
+        if (UNLIKELY(kept->is_overdue)) {
+            continue;
+        }
         uint64_t least_ms = kept->arrived_ms + forward->timeout_ms; /* also for those behind it */
         uint64_t ms = least_ms > forward->now_ms ? least_ms : due_ms(forward, kept);
         *out_ms = ms < *out_ms ? ms : *out_ms;

@@ -26,6 +26,7 @@ static void groups_begin_anew(struct forward *forward)
             .number = i + 1 < consensus->count ? consensus->replicas[i]->group : GROUP_META,
         };
         list_init(&group->requests);
+        list_init(&group->overdue);
         list_init(&group->in_list);
         group->cursor = &group->requests;
     }
@@ -187,7 +188,7 @@ void forward_regroup(struct forward *forward)
     list_init(&before);
     while (!list_is_empty(&forward->ages)) {
         struct kept *kept = OWNER_OF(forward->ages.next, struct kept, in_age);
-        list_remove(&kept->in_age);
+        kept_leave_ages(forward, kept);
         list_remove(&kept->in_writes);
         list_push(&before, &kept->in_age);
     }

@@ -45,6 +45,16 @@ static uint32_t patience_ms(const struct batch *batch)
     return (step_patience_ms(batch->txns->shard) << doublings) + 2 * batch->longest_run_ms;
 }
 
+static bool has_pop(const struct batch *batch)
+{
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        if (routed_is_pop(&OWNER_OF(at, struct txn_request, in_list)->routed)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static struct step step_of(const struct part *part, enum step_kind kind, struct slice body)
 {
     const struct batch *batch = part->batch;
@@ -64,6 +74,7 @@ static struct step step_of(const struct part *part, enum step_kind kind, struct 
             (kind == STEP_READ && batch->is_confirmed ? STEP_CONFIRMS : 0) |
             (kind == STEP_DECIDE && batch->workspace->versions.size > 0 ? STEP_TELLS_OTHERS : 0),
         .body = body,
+        .is_pop = kind == STEP_DECIDE && has_pop(batch),
     };
 }
 
@@ -77,9 +88,17 @@ static void tell(const struct part *part, enum step_kind kind)
 void batch_touch(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
+    /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
+     * requests that wait for the batch's keys time out. */
+    uint64_t timeout_ms = shard->consensus->options.request_timeout_ms;
+    bool is_overdue =
+        batch->phase == PHASE_DECIDE && shard->timer_ms - batch->round_ms > timeout_ms;
+    if (UNLIKELY(is_overdue)) {
+        lanes_expire(batch->txns, locked);
+    }
     /* Each touch would add to a backlog.  Without it the locks may lapse, which is safe. */
-    bool touches =
-        batch->phase != PHASE_ABORT && !forward_is_crowded(batch->txns->pipeline->forward);
+    bool touches = batch->phase != PHASE_ABORT && !is_overdue &&
+                   !forward_is_crowded(batch->txns->pipeline->forward);
     for (uint32_t i = 0; touches && i < batch->workspace->parts_count; i++) {
         const struct part *part = batch->workspace->parts[i];
         if (part->is_asked && part->grant != 0) {
@@ -615,12 +634,30 @@ static bool gives_up(struct batch *batch)
     return true;
 }
 
+/* False: it has to run again.  A poison request fails without running, and the home then says
+ * whether its number was used before. */
+static bool run_request(struct batch *batch, struct txn_request *request)
+{
+    struct current_request *current = &batch->txns->shard->current;
+    const struct routed *routed = &request->routed;
+    if (poison_has(&batch->txns->pipeline->poison, &routed->origin)) {
+        request->answer.size = 0;
+        buffer_printf(&request->answer, "-%s\r\n", poison_error);
+        return true;
+    }
+    current_begin(current, &routed->staged.asker, &routed->origin, routed->staged.argc,
+                  routed->staged.argv);
+    bool has_run = workspace_run(batch->workspace, request);
+    current_end(current);
+    return has_run;
+}
+
 static void run_next(struct batch *batch)
 {
     struct txn_request *request = batch->running;
     struct io *io = batch->txns->shard->io;
     uint64_t began_ns = io_clock_ns(io);
-    if (request->is_stopped || workspace_run(batch->workspace, request)) {
+    if (request->is_stopped || run_request(batch, request)) {
         struct list *next = request->in_list.next;
         batch->running =
             next != &batch->requests ? OWNER_OF(next, struct txn_request, in_list) : NULL;
@@ -690,6 +727,9 @@ static void on_error(struct part *part)
     }
     if (is_error) {
         buffer_append_slice(&batch->failure, resp);
+    }
+    if (says(resp, poison_error) && first_of(batch)->routed.origin.node != 0) {
+        poison_add(batch->txns->pipeline, &first_of(batch)->routed.origin);
     }
     if (part->step == STEP_DECIDE && (is_doubt || !is_error) && !MUTANT(MUT_DOUBT_ABORTS)) {
         buffer_append_text(&batch->failure,

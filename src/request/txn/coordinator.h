@@ -209,6 +209,8 @@ struct txns {
 
 bool lanes_may_launch(const struct txns *txns);
 void lanes_launch(struct txns *txns);
+/* Fails the requests that have waited for keys longer than `request-timeout`. */
+void lanes_expire(struct txns *txns, const char *error);
 /* Counts the partitions that its run has come upon.  False: there is no room for them. */
 bool lanes_grow(struct batch *batch);
 /* Its requests wait again, before all others.  Frees it. */

@@ -448,6 +448,22 @@ static bool goes_to_its_group(const struct txn_request *request)
     return request->previous == NULL && !request->spans && !is_shared;
 }
 
+void lanes_expire(struct txns *txns, const char *error)
+{
+    uint64_t timeout_ms = txns->shard->consensus->options.request_timeout_ms;
+    for (struct list *at = txns->waiting.next, *next = NULL; at != &txns->waiting; at = next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        bool awaits_keys = request->previous == NULL && !request->awaits_answers &&
+                           !request->awaits_room && !txns->awaits_forward;
+        next = at->next;
+        if (awaits_keys && txns->shard->timer_ms - request->since_ms >= timeout_ms) {
+            request->answer.size = 0;
+            buffer_printf(&request->answer, "-%s\r\n", error);
+            request_end(txns, request, /* is_done= */ false);
+        }
+    }
+}
+
 bool lanes_may_launch(const struct txns *txns)
 {
     if (UNLIKELY(txns->awaits_forward)) {

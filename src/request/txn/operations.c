@@ -151,6 +151,7 @@ static bool run_call(struct running *running, const struct operation *operation)
     ctx.seed = operation->number;
     ctx.is_scripted = operation->flag;
     ctx.stats = &participant->shard->delta;
+    current_check_faults(&participant->shard->current, ctx.argc, ctx.argv);
     run_sealed(&participant->shard->standby, &ctx);
     reply_end(&reply);
     buffer_append_varint(running->results, ctx.effects != NULL && ctx.effects->steps != steps);

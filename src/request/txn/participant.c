@@ -104,6 +104,7 @@ void step_send(struct participant *participant, uint32_t partition, const struct
         .argv = argv,
         .is_write = step->kind == STEP_DECIDE, /* so its answer outlives its leader */
         .is_step = true,
+        .is_pop = step->is_pop,
         .home = partition,
         .origin = origin != NULL ? *origin : (struct request_origin){ 0 },
         .asker = asker != NULL ? *asker : (struct asker){ .kind = ASKER_NOBODY },
@@ -256,8 +257,11 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
 /* False: it is over. */
 static bool job_advance(struct participant *participant, struct job *job)
 {
+    struct current_request *current = &participant->shard->current;
     if (!job->is_begun) {
+        current_begin(current, &job->asker, /* origin= */ NULL, /* argc= */ 0, NULL);
         enum job_outcome outcome = job_begin(participant, job);
+        current_end(current);
         if (outcome != JOB_BEGUN) {
             return outcome == JOB_WAITS;
         }
@@ -266,7 +270,9 @@ static bool job_advance(struct participant *participant, struct job *job)
     if (job->replica->applied < job->index) {
         return true;
     }
+    current_begin(current, &job->asker, /* origin= */ NULL, /* argc= */ 0, NULL);
     halves[job->step.kind].end(participant, job);
+    current_end(current);
     return false;
 }
 

@@ -79,6 +79,7 @@ struct step {
     uint64_t now_ms;      /* the time by which calls go */
     uint32_t flags;       /* enum step_flag */
     struct slice body;
+    bool is_pop; /* not sent: it is the DECIDE of a pop (forward_request.is_pop) */
 };
 
 enum step_status {

@@ -1,0 +1,19 @@
+/*
+ * current.c — see current.h.
+ */
+#include "partition/current.h"
+
+#include "base/assert.h"
+#include "chaos/faults.h"
+
+#include <stdlib.h>
+
+void current_obey_faults(const struct faults *faults, uint32_t argc, const struct slice *argv)
+{
+    for (uint32_t i = 1; i < argc; i++) {
+        if (faults_crash_on(faults, argv[i])) {
+            panic_say("crashed on purpose (FAULT CRASH)");
+            abort();
+        }
+    }
+}
