@@ -63,6 +63,7 @@ class Readiness(harness.TestCase):
         third.start(wait=False)
         self.await_ready(third)
         self.assert_counts(third, 300)
+        self.assertIn("ready:1\r\nnot_ready_reason:\r\n", third.command("INFO", "raft"))
         self.assertIn("\nminidb_ready 1\n", get(self.ports[third], "/metrics")[2])
 
     def test_a_replaced_node_is_ready_when_it_votes(self) -> None:

@@ -618,6 +618,8 @@ static void info_raft_stuck(struct info *info)
 static void info_raft(struct info *info)
 {
     const struct host_facts *facts = &info->facts;
+    line_number(info, "ready", facts->is_ready);
+    line_text(info, "not_ready_reason", facts->not_ready_reason);
     line_number(info, "raft_groups", facts->raft_groups);
     line_number(info, "raft_groups_led", facts->raft_groups_led);
     line_number(info, "raft_groups_suspect", facts->raft_suspects);
