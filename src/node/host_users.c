@@ -6,6 +6,7 @@
  * only for ACL LOAD.
  */
 #include "command/acl/acl.h"
+#include "command/push/push.h"
 #include "config/config.h"
 #include "config/config_tls.h"
 #include "io/io.h"
@@ -251,10 +252,32 @@ static uint64_t host_random(struct host *host)
     return io_random(((struct node *)host->node)->io);
 }
 
+/* A start cannot know whether its options or the stored rules are newer. */
+static void warn_of_passwords(struct node *node)
+{
+    if (node->config->requirepass[0] == '\0') {
+        return;
+    }
+    const struct acl_words *rules = &node->acl->default_user->passwords;
+    char hash[ACL_HASH_DIGITS];
+    acl_password_hash(slice_from(node->config->requirepass), hash);
+    struct slice option = slice_make(hash, sizeof(hash));
+    uint32_t same = acl_words_find(rules, option) != NULL;
+    if (rules->count > same) {
+        bool is_revoked = same == 0 && acl_words_find(&node->acl->users.revoked, option) != NULL;
+        log_event(node->log, LOG_WARN, "users_differ",
+                  LOG_STR("meaning", is_revoked ? "ACL SETUSER has replaced the password in "
+                                                  "requirepass, and it lets no client in"
+                                                : "the user `default` has other passwords beside "
+                                                  "requirepass: CONFIG SET requirepass ends them"));
+    }
+}
+
 void host_users_init(struct node *node)
 {
     struct host *host = &node->host;
     host->acl = node->acl;
+    node->pipeline.push->acl = node->acl;
     host->users_get = host_users_get;
     host->users_set = host_users_set;
     host->users_load = host_users_load;
@@ -264,4 +287,5 @@ void host_users_init(struct node *node)
     node->acl->denials.length_max = node->config->acllog_max_len;
     acl_follow_options(host);
     host_users_follow(node);
+    warn_of_passwords(node);
 }

@@ -7,6 +7,7 @@
  */
 #include "request/pipeline_internal.h"
 
+#include "base/text.h"
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
 #include "network/server/transaction.h"
@@ -41,9 +42,24 @@ static uint64_t session_of(const struct acl_user *user, uint64_t client)
 bool acl_plainly_admits(const struct pipeline *pipeline, const struct staged *staged)
 {
     const struct acl *acl = pipeline->host->acl;
-    return staged->origin_node == 0 &&
+    return staged->origin_node == 0 && staged->in_database == 0 &&
            acl_plainly_allows(&acl->table, acl_user_of(acl, conn_info(staged->conn)),
                               staged->command, staged->argc, staged->argv);
+}
+
+/* A request that names another database than its connection's needs the right to SELECT that. */
+static bool database_is_allowed(const struct acl *acl, const struct acl_user *user,
+                                const struct staged *staged, struct acl_denial *out_denial)
+{
+    if (staged->in_database == 0 || staged->in_database - 1 == conn_database(staged->conn) ||
+        (staged->command->flags & COMMAND_NOAUTH) != 0) {
+        return true;
+    }
+    char digits[TEXT_I64_BYTES_MAX];
+    struct slice argv[] = { slice_from("select"),
+                            slice_make(digits, text_from_u64(staged->in_database - 1, digits)) };
+    struct call call = { .command = command_at(COMMAND_ID_select), .argc = 2, .argv = argv };
+    return acl_allows(&acl->table, user, &call, /* is_inner= */ false, out_denial);
 }
 
 bool acl_admits(struct pipeline *pipeline, struct staged *staged)
@@ -51,10 +67,12 @@ bool acl_admits(struct pipeline *pipeline, struct staged *staged)
     const struct acl *acl = pipeline->host->acl;
     struct conn_info *info = conn_info(staged->conn);
     struct call call = { .command = staged->command, .argc = staged->argc, .argv = staged->argv };
+    const struct acl_user *user = acl_user_of(acl, info);
     struct acl_denial denial;
     /* A subcommand that does not exist does nothing but say so. */
     if (call.command->run != subcommand_command &&
-        !acl_allows(&acl->table, acl_user_of(acl, info), &call, /* is_inner= */ false, &denial)) {
+        !(acl_allows(&acl->table, user, &call, /* is_inner= */ false, &denial) &&
+          database_is_allowed(acl, user, staged, &denial))) {
         denial.is_in_transaction = transaction_is_open(info);
         multi_note_refused(staged);
         if (call.command->id == COMMAND_ID_exec) {

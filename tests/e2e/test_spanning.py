@@ -104,6 +104,11 @@ class Cost(harness.TestCase):
         self.assertEqual(sorted(one[0] for one in answers), list(range(1, 5 * rounds + 1)))
         [leader] = [node for node in self.nodes
                     if counted(node).get("txn_contended0", "").startswith(f"key={SHOWN},waits=")]
+        leader.command("ACL", "SETUSER", "tenant", "on", "nopass", "~tenant:*", "+info")
+        with cluster.Connection(leader) as tenant:
+            self.assertEqual(tenant.command("AUTH", "tenant", "any"), "OK")
+            self.assertEqual({"txn_lock_waits", "txn_contended0"} & set(counted(tenant)),
+                             {"txn_lock_waits"})
         series = f'minidb_txn_contended_key_waits{{key="{SHOWN}"}}'
         self.assertGreater(self.metrics(leader)["minidb_txn_lock_waits_total"], 0)
         self.assertNotIn(series, self.metrics(leader))

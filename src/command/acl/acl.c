@@ -77,36 +77,70 @@ void acl_follow_options(struct host *host)
     options->is_default_checked = !acl_user_is_almighty(host->acl->default_user);
 }
 
-static bool may_stay_subscribed(const struct acl_user *user, const struct subscriber *subscriber)
+bool acl_shows_key(const struct acl *acl, const struct conn_info *info, struct slice key)
 {
-    for (enum topic_kind kind = TOPIC_CHANNEL; subscriber != NULL && kind <= TOPIC_PATTERN;
-         kind++) {
+    return !info->is_checked || acl_may_read(acl_user_of(acl, info), key);
+}
+
+bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info)
+{
+    return !info->is_checked || acl_may_read_all(acl_user_of(acl, info));
+}
+
+static bool may_send(const struct acl *acl, const struct acl_user *user, const char *name,
+                     struct slice argument)
+{
+    struct slice argv[] = { slice_from(name), argument };
+    struct call call = { .command = command_resolve(2, argv), .argc = 2, .argv = argv };
+    struct acl_denial denial;
+    return acl_allows(&acl->table, user, &call, /* is_inner= */ false, &denial);
+}
+
+/* Whether `user` could begin everything that the connection listens to.  A client with BCAST is not
+ * told of keys that it may not read, so its cache would go stale if it lost some of `before`. */
+static bool may_keep_listening(const struct acl *acl, const struct acl_user *before,
+                               const struct acl_user *user, const struct subscriber *subscriber)
+{
+    static const char *const commands[] = {
+        [TOPIC_CHANNEL] = "subscribe",
+        [TOPIC_SHARD_CHANNEL] = "ssubscribe",
+        [TOPIC_PATTERN] = "psubscribe",
+        [TOPIC_MONITOR] = "monitor",
+    };
+    if (subscriber == NULL || acl_user_is_almighty(user)) {
+        return true;
+    }
+    for (enum topic_kind kind = 0; kind < ARRAY_COUNT(commands); kind++) {
         for (const struct subscription *at = NULL; (at = subscriber_next(subscriber, kind, at));) {
-            if (!acl_allows_channel(user, topic_name(at->topic), kind == TOPIC_PATTERN)) {
+            if (!may_send(acl, user, commands[kind], topic_name(at->topic))) {
                 return false;
             }
         }
     }
-    return true;
+    return subscriber->counts[TOPIC_TRACKING] == 0 ||
+           (may_send(acl, user, "client", slice_from("tracking")) &&
+            (subscriber->counts[TOPIC_PREFIX] == 0 || acl_reads_as_much(user, before)));
 }
 
 void acl_adopt(struct host *host, struct acl_users *users)
 {
     struct acl *acl = host->acl;
     struct acl_users before = acl->users;
+    const struct acl_user *default_before = acl->default_user;
     acl->users = *users;
-    acl->default_user = acl_users_find(users, slice_from("default"));
+    const struct acl_user *default_user = acl_users_find(users, slice_from("default"));
+    ASSERT(default_user != NULL);
+    acl->default_user = default_user;
     *users = (struct acl_users){ .count = 0 };
     acl_follow_options(host);
     struct conn *next = NULL;
     for (struct conn *conn = server_next_conn(host->server, NULL); conn != NULL; conn = next) {
         next = server_next_conn(host->server, conn);
         struct conn_info *info = conn_info(conn);
-        const struct acl_user *user =
-            info->user != NULL ? acl_users_find(&acl->users, slice_from(info->user->name))
-                               : acl->default_user;
-        become(acl, info, user != NULL ? user : acl->default_user);
-        if (user == NULL || !may_stay_subscribed(user, info->subscriber)) {
+        const struct acl_user *was = info->user != NULL ? info->user : default_before;
+        const struct acl_user *user = acl_users_find(&acl->users, slice_from(was->name));
+        become(acl, info, user != NULL ? user : default_user);
+        if (user == NULL || !may_keep_listening(acl, was, user, info->subscriber)) {
             info->authenticated = false; /* what it has sent already does not run */
             (info->waiter != NULL ? conn_kill : conn_close_after_reply)(conn);
         }
@@ -116,25 +150,14 @@ void acl_adopt(struct host *host, struct acl_users *users)
 
 /* ── logging in ──────────────────────────────────────────────────────────────────────────────── */
 
-uint32_t acl_option_hashes(const struct host *host, char out[2][ACL_HASH_DIGITS])
-{
-    uint32_t count = 0;
-    if (is_set(host->password)) {
-        acl_password_hash(slice_from(host->password), out[count++]);
-    }
-    if (count > 0 && is_set(host->password_also)) {
-        acl_password_hash(slice_from(host->password_also), out[count++]);
-    }
-    return count;
-}
-
 /* Hashes are compared, all of them, in a time that does not tell how much of one was right. */
 static bool password_is_right(const struct host *host, const struct acl_user *user,
                               const char given[ACL_HASH_DIGITS])
 {
-    char options[2][ACL_HASH_DIGITS];
-    uint32_t count = user == host->acl->default_user ? acl_option_hashes(host, options) : 0;
-    bool is_right = user->needs_no_password && count == 0;
+    char options[ACL_OPTIONS][ACL_HASH_DIGITS];
+    bool has_options = user == host->acl->default_user && is_set(host->password);
+    uint32_t count = has_options ? acl_option_hashes(host, options) : 0;
+    bool is_right = user->needs_no_password && !has_options;
     for (uint32_t i = 0; i < count; i++) {
         is_right |= hmac_is_equal(given, options[i], ACL_HASH_DIGITS);
     }
@@ -150,8 +173,12 @@ bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name)
     if (user == NULL || !user->is_on) {
         return false;
     }
-    become(host->acl, conn_info(conn), user);
-    conn_info(conn)->authenticated = true;
+    struct conn_info *info = conn_info(conn);
+    if (!may_keep_listening(host->acl, acl_user_of(host->acl, info), user, info->subscriber)) {
+        conn_close_after_reply(conn);
+    }
+    become(host->acl, info, user);
+    info->authenticated = true;
     return true;
 }
 

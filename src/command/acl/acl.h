@@ -5,7 +5,7 @@
  * connection of an almighty `default` is not checked at all.
  *
  * `requirepass` and its companion are passwords of `default` beside those that its rules give it,
- * and with them `default` is not `nopass`.
+ * and with them `default` is not `nopass` (passwords.h).
  *
  * Read next: user.h (rules), users.h (the text of all users), node/host_users.c (where it is kept).
  */
@@ -13,6 +13,7 @@
 
 #include "command/acl/denials.h"
 #include "command/acl/logins.h"
+#include "command/acl/passwords.h"
 #include "command/acl/users.h"
 
 struct conn;
@@ -35,7 +36,7 @@ void acl_free(struct acl *acl); /* NULL is allowed */
 struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored);
 
 /* These are the users from now on; takes them over.  Connections end whose user is gone, or
- * has lost a channel that they subscribe to. */
+ * may no longer subscribe to, monitor or track what they do. */
 void acl_adopt(struct host *host, struct acl_users *users);
 /* Tells the server how new connections begin; `requirepass` has changed. */
 void acl_follow_options(struct host *host);
@@ -51,5 +52,6 @@ MUST_USE bool acl_log_in(struct host *host, struct conn *conn, struct slice name
 MUST_USE bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name);
 /* It is as a new one. */
 void acl_log_out(struct host *host, struct conn *conn);
-/* The hashes of `requirepass` and its companion; returns how many there are. */
-uint32_t acl_option_hashes(const struct host *host, char out[2][ACL_HASH_DIGITS]);
+/* Whether the name of a key, without its database, may be shown to the connection. */
+bool acl_shows_key(const struct acl *acl, const struct conn_info *info, struct slice key);
+bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info);

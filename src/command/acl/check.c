@@ -71,6 +71,51 @@ static bool may_read_all(const struct acl_selector *selector)
     return false;
 }
 
+bool acl_may_read(const struct acl_user *user, struct slice key)
+{
+    for (uint32_t i = 0; i < user->selectors_count; i++) {
+        const struct acl_selector *selector = &user->selectors[i];
+        if (selector->all_keys || key_is_allowed(selector, key, ACL_KEY_READ)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_read_pattern(const struct acl_user *user, struct slice text)
+{
+    for (uint32_t i = 0; i < user->selectors_count; i++) {
+        const struct acl_word *pattern = acl_words_find(&user->selectors[i].keys, text);
+        if (user->selectors[i].all_keys ||
+            (pattern != NULL && (pattern->number & ACL_KEY_READ) != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool acl_may_read_all(const struct acl_user *user)
+{
+    return has_read_pattern(user, slice_from("*"));
+}
+
+bool acl_reads_as_much(const struct acl_user *user, const struct acl_user *other)
+{
+    if (acl_may_read_all(user)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < other->selectors_count; i++) {
+        const struct acl_words *keys = &other->selectors[i].keys;
+        for (uint32_t j = 0; j < keys->count; j++) {
+            if ((keys->items[j].number & ACL_KEY_READ) != 0 &&
+                !has_read_pattern(user, acl_word_text(&keys->items[j]))) {
+                return false;
+            }
+        }
+    }
+    return !acl_may_read_all(other);
+}
+
 static bool reads_other_keys(const struct call *call)
 {
     const struct command *command = call->command;
@@ -97,16 +142,6 @@ static bool channel_is_allowed(const struct acl_selector *selector, struct slice
         }
     }
     return selector->all_channels;
-}
-
-bool acl_allows_channel(const struct acl_user *user, struct slice name, bool is_pattern)
-{
-    for (uint32_t i = 0; i < user->selectors_count; i++) {
-        if (channel_is_allowed(&user->selectors[i], name, is_pattern)) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* As selector_check, of a command of pub/sub.  Anybody may unsubscribe. */

@@ -33,8 +33,11 @@ MUST_USE bool acl_allows(const struct acl_table *table, const struct acl_user *u
 /* A quick answer for most requests, which fit their command; false: acl_allows has to decide. */
 bool acl_plainly_allows(const struct acl_table *table, const struct acl_user *user,
                         const struct command *command, uint32_t argc, const struct slice *argv);
-/* Whether the user may subscribe to this.  A pattern has to stand in its rules as it is. */
-bool acl_allows_channel(const struct acl_user *user, struct slice name, bool is_pattern);
+/* Whether some selector lets the user read the key, which stands without its database. */
+bool acl_may_read(const struct acl_user *user, struct slice key);
+bool acl_may_read_all(const struct acl_user *user);
+/* Whether `user` may read all keys that `other` may.  Patterns are compared as they are written. */
+bool acl_reads_as_much(const struct acl_user *user, const struct acl_user *other);
 /* Redis's words, without the code of the error.  Only ACL DRYRUN names the key. */
 void acl_denial_write(const struct acl_denial *denial, const struct acl_user *user, bool names_key,
                       struct buffer *out);

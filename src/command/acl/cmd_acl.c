@@ -24,21 +24,25 @@ void acl_users_command(struct command_ctx *ctx)
 /* The user as it holds on this node: `default` with `requirepass`.  In the arena. */
 static struct acl_user in_force(struct command_ctx *ctx, const struct acl_user *user)
 {
-    char hashes[2][ACL_HASH_DIGITS];
+    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
     struct acl_user shown = *user;
-    uint32_t count =
+    uint32_t options =
         user == ctx->host->acl->default_user ? acl_option_hashes(ctx->host, hashes) : 0;
-    struct acl_word *words = arena_alloc(ctx->arena, (user->passwords.count + 2) * sizeof(*words));
-    for (uint32_t i = 0; i < count; i++) {
+    struct acl_word *words =
+        arena_alloc(ctx->arena, (user->passwords.count + ACL_OPTIONS) * sizeof(*words));
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < options; i++) {
         char *text = arena_alloc(ctx->arena, ACL_HASH_DIGITS + 1);
         memcpy(text, hashes[i], ACL_HASH_DIGITS);
         text[ACL_HASH_DIGITS] = '\0';
-        words[i] = (struct acl_word){ .text = text, .size = ACL_HASH_DIGITS };
+        if (acl_words_find(&user->passwords, slice_from(text)) == NULL) {
+            words[count++] = (struct acl_word){ .text = text, .size = ACL_HASH_DIGITS };
+        }
     }
     for (uint32_t i = 0; i < user->passwords.count; i++) {
         words[count + i] = user->passwords.items[i];
     }
-    shown.needs_no_password &= count == 0;
+    shown.needs_no_password &= options == 0;
     shown.passwords = (struct acl_words){ words, count + user->passwords.count };
     return shown;
 }

@@ -70,22 +70,68 @@ static void users_propose(struct command_ctx *ctx, struct acl_users *users, int6
     }
 }
 
-/* ">password" becomes "#hash", and "<password" "!hash". */
+static bool changes_options(const struct command_ctx *ctx)
+{
+    return slice_equal(ctx->argv[2], slice_from("default")) &&
+           command_has(ctx, FEATURE_ONE_PASSWORD);
+}
+
+static struct slice marked_hash(struct arena *arena, char mark, const char hash[ACL_HASH_DIGITS])
+{
+    char *word = arena_alloc(arena, 1 + ACL_HASH_DIGITS);
+    word[0] = mark;
+    memcpy(word + 1, hash, ACL_HASH_DIGITS);
+    return slice_make(word, 1 + ACL_HASH_DIGITS);
+}
+
+/* ">password" becomes "#hash", and "<password" "!hash".  The rules of `default` follow a word
+ * "=hash" for each password among this node's options, which the leader may not have. */
 static void pass_on_hashed(struct command_ctx *ctx)
 {
-    struct slice *argv = arena_alloc(ctx->arena, ctx->argc * sizeof(*argv));
-    for (uint32_t i = 0; i < ctx->argc; i++) {
-        struct slice word = ctx->argv[i];
-        argv[i] = word;
-        if (i >= 3 && word.size > 0 && (word.data[0] == '>' || word.data[0] == '<')) {
-            char *hashed = arena_alloc(ctx->arena, 1 + ACL_HASH_DIGITS);
-            hashed[0] = word.data[0] == '>' ? '#' : '!';
-            acl_password_hash(slice_make(word.data + 1, word.size - 1), hashed + 1);
-            argv[i] = slice_make(hashed, 1 + ACL_HASH_DIGITS);
-        }
+    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
+    uint32_t options = changes_options(ctx) ? acl_option_hashes(ctx->host, hashes) : 0;
+    struct slice *argv = arena_alloc(ctx->arena, (ctx->argc + options) * sizeof(*argv));
+    uint32_t argc = 3;
+    memcpy(argv, ctx->argv, argc * sizeof(*argv));
+    for (uint32_t i = 0; i < options; i++) {
+        argv[argc++] = marked_hash(ctx->arena, '=', hashes[i]);
     }
-    ctx->asked.argc = ctx->argc;
+    for (uint32_t i = 3; i < ctx->argc; i++) {
+        struct slice word = ctx->argv[i];
+        if (word.size > 0 && (word.data[0] == '>' || word.data[0] == '<')) {
+            acl_password_hash(slice_make(word.data + 1, word.size - 1), hashes[0]);
+            word = marked_hash(ctx->arena, word.data[0] == '>' ? '#' : '!', hashes[0]);
+        }
+        argv[argc++] = word;
+    }
+    ctx->asked.argc = argc;
     ctx->asked.argv = argv;
+}
+
+static bool rules_apply(struct command_ctx *ctx, struct acl_users *users, struct buffer *error)
+{
+    struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ false);
+    if (!changes_options(ctx)) {
+        return acl_user_apply(acl_users_get(users, &reading, ctx->argv[2]), &reading, ctx->argv + 3,
+                              ctx->argc - 3, error);
+    }
+    struct acl_words options = { .count = 0 };
+    char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
+    for (uint32_t i = acl_option_hashes(ctx->host, hashes); i-- > 0;) {
+        (void)acl_words_add(&options, slice_make(hashes[i], ACL_HASH_DIGITS), 0);
+    }
+    uint32_t at = 3;
+    for (; at < ctx->argc && ctx->argv[at].size > 0 && ctx->argv[at].data[0] == '='; at++) {
+        struct slice hash = slice_make(ctx->argv[at].data + 1, ctx->argv[at].size - 1);
+        if (ctx->conn != NULL || !acl_is_hash(hash)) {
+            break;
+        }
+        (void)acl_words_add(&options, hash, 0);
+    }
+    bool is_good =
+        acl_default_apply(users, &reading, &options, ctx->argv + at, ctx->argc - at, error);
+    acl_words_clear(&options);
+    return is_good;
 }
 
 /* ACL SETUSER name [rule ...] */
@@ -104,18 +150,31 @@ void acl_setuser_command(struct command_ctx *ctx)
         pass_on_hashed(ctx);
         return;
     }
-    struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ false);
     struct acl_users users;
     if (!users_now(ctx, &users)) {
         return;
     }
     struct buffer error = { 0 };
-    if (acl_user_apply(acl_users_get(&users, &reading, ctx->argv[2]), &reading, ctx->argv + 3,
-                       ctx->argc - 3, &error)) {
+    if (rules_apply(ctx, &users, &error)) {
         users_propose(ctx, &users, -1);
     } else {
         acl_users_free(&users);
         error_reply(ctx, &error);
+    }
+}
+
+void acl_passwords_propose(struct command_ctx *ctx, struct slice hashes)
+{
+    struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ false);
+    struct acl_users users;
+    if (!users_now(ctx, &users)) {
+        return;
+    }
+    if (acl_passwords_replace(&users, &reading, hashes)) {
+        users_propose(ctx, &users, -1);
+    } else {
+        acl_users_free(&users);
+        reply_syntax_error(ctx->reply);
     }
 }
 
@@ -156,6 +215,21 @@ static void pass_on_loaded(struct command_ctx *ctx, const struct acl_users *user
     buffer_free(&text);
 }
 
+/* A file replaces the users, but brings back no password that was revoked.  Frees `loaded`. */
+static void loaded_propose(struct command_ctx *ctx, struct acl_users *loaded)
+{
+    struct acl_users before;
+    if (!users_now(ctx, &before)) {
+        acl_users_free(loaded);
+        return;
+    }
+    for (uint32_t i = 0; i < before.revoked.count; i++) {
+        (void)acl_words_add(&loaded->revoked, acl_word_text(&before.revoked.items[i]), 0);
+    }
+    acl_users_free(&before);
+    users_propose(ctx, loaded, -1);
+}
+
 /* ACL LOAD; from another node: ACL LOAD text */
 void acl_load_command(struct command_ctx *ctx)
 {
@@ -173,7 +247,7 @@ void acl_load_command(struct command_ctx *ctx)
         acl_adopt(ctx->host, &users);
         reply_ok(ctx->reply);
     } else if (is_decided_here(ctx)) {
-        users_propose(ctx, &users, -1);
+        loaded_propose(ctx, &users);
     } else {
         pass_on_loaded(ctx, &users);
         acl_users_free(&users);

@@ -54,7 +54,7 @@ static bool has_space(struct slice text)
     return false;
 }
 
-static struct acl_word *words_find(const struct acl_words *words, struct slice text)
+struct acl_word *acl_words_find(const struct acl_words *words, struct slice text)
 {
     for (uint32_t i = 0; i < words->count; i++) {
         if (slice_equal(acl_word_text(&words->items[i]), text)) {
@@ -77,7 +77,7 @@ static void words_append(struct acl_words *words, struct slice text, uint32_t nu
 
 bool acl_words_add(struct acl_words *words, struct slice text, uint32_t number)
 {
-    struct acl_word *known = words_find(words, text);
+    struct acl_word *known = acl_words_find(words, text);
     if (known != NULL) {
         known->number |= number;
     } else {
@@ -93,7 +93,15 @@ static void words_remove(struct acl_words *words, struct acl_word *word)
     memmove(word, word + 1, (size_t)(words->items + words->count - word) * sizeof(*word));
 }
 
-static void words_clear(struct acl_words *words)
+void acl_words_remove(struct acl_words *words, struct slice text)
+{
+    struct acl_word *word = acl_words_find(words, text);
+    if (word != NULL) {
+        words_remove(words, word);
+    }
+}
+
+void acl_words_clear(struct acl_words *words)
 {
     for (uint32_t i = 0; i < words->count; i++) {
         mem_free(words->items[i].text);
@@ -117,10 +125,10 @@ static void selectors_keep(struct acl_user *user, uint32_t count)
 {
     while (user->selectors_count > count) {
         struct acl_selector *selector = &user->selectors[--user->selectors_count];
-        words_clear(&selector->rules);
-        words_clear(&selector->first_args);
-        words_clear(&selector->keys);
-        words_clear(&selector->channels);
+        acl_words_clear(&selector->rules);
+        acl_words_clear(&selector->first_args);
+        acl_words_clear(&selector->keys);
+        acl_words_clear(&selector->channels);
     }
 }
 
@@ -136,7 +144,7 @@ void acl_user_free(struct acl_user *user)
 {
     if (user != NULL) {
         selectors_keep(user, 0);
-        words_clear(&user->passwords);
+        acl_words_clear(&user->passwords);
         mem_free(user->selectors);
         mem_free(user->name);
         mem_free(user);
@@ -174,8 +182,8 @@ static void allow_all(struct acl_selector *selector, bool allows)
 {
     memset(selector->allowed, allows ? UINT8_MAX : 0, sizeof(selector->allowed));
     selector->from_all = allows;
-    words_clear(&selector->rules);
-    words_clear(&selector->first_args);
+    acl_words_clear(&selector->rules);
+    acl_words_clear(&selector->first_args);
 }
 
 /* It takes the place of earlier rules for the same name, and for the subcommands of that. */
@@ -314,10 +322,10 @@ static const char *selector_apply(struct acl_selector *selector, const struct ac
 {
     if (is_either(rule, "allkeys", "~*") || slice_equal_nocase(rule, "resetkeys")) {
         selector->all_keys = !slice_equal_nocase(rule, "resetkeys");
-        words_clear(&selector->keys);
+        acl_words_clear(&selector->keys);
     } else if (is_either(rule, "allchannels", "&*") || slice_equal_nocase(rule, "resetchannels")) {
         selector->all_channels = !slice_equal_nocase(rule, "resetchannels");
-        words_clear(&selector->channels);
+        acl_words_clear(&selector->channels);
     } else if (is_either(rule, "allcommands", "+@all")) {
         allow_all(selector, true);
     } else if (is_either(rule, "nocommands", "-@all")) {
@@ -367,6 +375,15 @@ void acl_password_hash(struct slice password, char out[ACL_HASH_DIGITS])
     }
 }
 
+bool acl_is_hash(struct slice text)
+{
+    bool is_hash = text.size == ACL_HASH_DIGITS;
+    for (size_t i = 0; is_hash && i < text.size; i++) {
+        is_hash = text.data[i] != '\0' && strchr("0123456789abcdef", text.data[i]) != NULL;
+    }
+    return is_hash;
+}
+
 /* ">password" and "#hash" add, "<password" and "!hash" remove. */
 static const char *apply_password(struct acl_user *user, struct slice rule)
 {
@@ -377,16 +394,16 @@ static const char *apply_password(struct acl_user *user, struct slice rule)
     } else if (given.size == ACL_HASH_DIGITS) {
         memcpy(hashed, given.data, ACL_HASH_DIGITS);
     }
-    if (strspn(hashed, "0123456789abcdef") != ACL_HASH_DIGITS) {
+    if (!acl_is_hash(slice_from(hashed))) {
         return "The password hash must be exactly 64 characters and contain only lowercase "
                "hexadecimal characters";
     }
     if (rule.data[0] == '>' || rule.data[0] == '#') {
-        (void)acl_words_add(&user->passwords, slice_from(hashed), 0);
+        (void)acl_words_add(&user->passwords, slice_from(hashed), ACL_PASSWORD_BY_RULE);
         user->needs_no_password = false;
         return NULL;
     }
-    struct acl_word *known = words_find(&user->passwords, slice_from(hashed));
+    struct acl_word *known = acl_words_find(&user->passwords, slice_from(hashed));
     if (known == NULL) {
         return "The password you are trying to remove from the user does not exist";
     }
@@ -406,12 +423,12 @@ static const char *user_apply(struct acl_user *user, const struct acl_reading *r
         user->skips_sanitizing = !slice_equal_nocase(rule, "sanitize-payload");
     } else if (is_either(rule, "nopass", "resetpass")) {
         user->needs_no_password = slice_equal_nocase(rule, "nopass");
-        words_clear(&user->passwords);
+        acl_words_clear(&user->passwords);
     } else if (slice_equal_nocase(rule, "clearselectors")) {
         selectors_keep(user, 1);
     } else if (slice_equal_nocase(rule, "reset")) {
         user->is_on = user->needs_no_password = user->skips_sanitizing = false;
-        words_clear(&user->passwords);
+        acl_words_clear(&user->passwords);
         selectors_keep(user, 0);
         (void)selector_add(user, reading);
     } else if (rule.data[0] != '\0' && strchr("><#!", rule.data[0]) != NULL) {

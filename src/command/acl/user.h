@@ -16,6 +16,7 @@
 
 enum { ACL_ROWS = COMMANDS_COUNT + SUBCOMMANDS_COUNT, ACL_HASH_DIGITS = 2 * SHA256_BYTES };
 enum { ACL_KEY_READ = 1, ACL_KEY_WRITE = 2, ACL_KEY_BOTH = ACL_KEY_READ | ACL_KEY_WRITE };
+enum { ACL_PASSWORD_BY_RULE = 1 }; /* the number of a password's word (passwords.h) */
 
 /* What rules need to know of the command table, by the id of a row; made once. */
 struct acl_table {
@@ -77,8 +78,13 @@ void acl_keys_write(const struct acl_selector *selector, struct buffer *out);
 void acl_channels_write(const struct acl_selector *selector, struct buffer *out);
 
 void acl_password_hash(struct slice password, char out[ACL_HASH_DIGITS]);
+bool acl_is_hash(struct slice text);
 /* False: it is there already. */
 bool acl_words_add(struct acl_words *words, struct slice text, uint32_t number);
+/* NULL: it is not there. */
+struct acl_word *acl_words_find(const struct acl_words *words, struct slice text);
+void acl_words_remove(struct acl_words *words, struct slice text);
+void acl_words_clear(struct acl_words *words);
 
 /* The first eight bytes, or all and zeros. */
 static inline uint64_t acl_head_of(struct slice text)

@@ -62,6 +62,7 @@ void acl_users_free(struct acl_users *users)
         acl_user_free(users->items[i]);
     }
     mem_free(users->items);
+    acl_words_clear(&users->revoked);
     *users = (struct acl_users){ .count = 0 };
 }
 
@@ -71,6 +72,9 @@ void acl_users_write(const struct acl_users *users, struct buffer *out)
         buffer_printf(out, "user %s", users->items[i]->name);
         acl_user_write(users->items[i], out);
         buffer_append_byte(out, '\n');
+    }
+    for (uint32_t i = 0; i < users->revoked.count; i++) {
+        buffer_printf(out, "#revoked %s\n", users->revoked.items[i].text);
     }
 }
 
@@ -98,6 +102,9 @@ static uint32_t line_split(struct slice line, struct slice **out_words)
 static bool words_read(struct acl_users *users, const struct acl_reading *reading,
                        const struct slice *words, uint32_t count, struct buffer *why)
 {
+    if (count == 2 && slice_equal(words[0], slice_from("#revoked")) && acl_is_hash(words[1])) {
+        (void)acl_words_add(&users->revoked, words[1], 0);
+    }
     if (count == 0 || words[0].data[0] == '#') {
         return true;
     }

@@ -2,7 +2,8 @@
  * users.h — all users, and the text that they are kept and sent as.
  *
  * The text is an ACL file of Redis: a line "user name rule ..." for each.  `default` is always
- * there; without a line it is on, needs no password and may do everything.
+ * there; without a line it is on, needs no password and may do everything.  A line
+ * "#revoked hash", which Redis does not have, stands for each revoked option.
  *
  * A set of users never changes.  ACL SETUSER makes the text of another one, which the cluster
  * agrees on (meta/user_list.h), and each node reads that.
@@ -14,6 +15,7 @@
 struct acl_users {
     struct acl_user **items; /* owned, and each of them; in the order of their names */
     uint32_t count;
+    struct acl_words revoked; /* hashes of options that are no passwords any more (passwords.h) */
 };
 
 /* False: `error` says what is wrong, as "origin:line: why"; *out is empty. */

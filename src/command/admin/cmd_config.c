@@ -4,7 +4,8 @@
  * The options themselves belong to the root (host->config_*): here patterns are matched, names
  * looked up and the errors said that do not depend on what an option means.  CONFIG GET CLUSTER and
  * CONFIG SET CLUSTER are about what all nodes agree on: cmd_membership.c.  So is one option,
- * notify-keyspace-events: a member passes it on to the leader of the cluster.
+ * notify-keyspace-events: a member passes it on to the leader of the cluster.  A new requirepass
+ * may change the cluster's users as well (acl/passwords.h).
  */
 #include "base/arena.h"
 #include "base/event_classes.h"
@@ -13,6 +14,9 @@
 #include "command/admin/admin.h"
 
 enum { CONFIG_NONE = UINT32_MAX };
+
+/* In the place of an option: how a member passes the new hashes of `default` on to the leader. */
+static const char default_hashes[] = "default-hashes";
 
 static uint32_t config_match(const struct command_ctx *ctx, const char *name);
 static bool is_pattern(struct slice text);
@@ -98,11 +102,48 @@ static void events_set(struct command_ctx *ctx, uint32_t at, uint32_t classes)
     }
 }
 
+static void hashes_set(struct command_ctx *ctx, struct slice hashes)
+{
+    if (ctx->host->leads_cluster(ctx->host)) {
+        acl_passwords_propose(ctx, hashes);
+        return;
+    }
+    struct slice *argv = arena_alloc(ctx->arena, 4 * sizeof(*argv));
+    memcpy(argv, ctx->argv, 2 * sizeof(*argv));
+    argv[2] = slice_from(default_hashes);
+    argv[3] = slice_make(memcpy(arena_alloc(ctx->arena, hashes.size), hashes.data, hashes.size),
+                         hashes.size);
+    ctx->wait = COMMAND_WAIT_LEADER;
+    ctx->asked.argc = 4;
+    ctx->asked.argv = argv;
+}
+
+/* The options first, on this node; then the passwords of `default`, for the cluster. */
+static void passwords_set(struct command_ctx *ctx, struct slice hashes, bool sets_events)
+{
+    struct host_facts facts;
+    ctx->host->facts(ctx->host, &facts);
+    if (facts.loading) {
+        reply_error(ctx->reply, "LOADING minidb is loading the dataset in memory");
+    } else if (sets_events) {
+        reply_error(ctx->reply, "ERR CONFIG SET failed - the password and notify-keyspace-events "
+                                "both change the cluster: set them one after the other");
+    } else if (options_set(ctx, ctx->argv + 2, ctx->argc - 2)) {
+        hashes_set(ctx, hashes);
+    }
+}
+
 /* CONFIG SET [CLUSTER] name value [name value ...]: all or nothing. */
 void config_set_command(struct command_ctx *ctx)
 {
     if (ctx->argc % 2 != 0 && admin_word(ctx, 2, "cluster")) {
         admin_settings_set(ctx);
+        return;
+    }
+    bool has_one_password = command_has(ctx, FEATURE_ONE_PASSWORD);
+    if (has_one_password && ctx->conn == NULL && ctx->argc == 4 &&
+        admin_word(ctx, 2, default_hashes)) {
+        hashes_set(ctx, ctx->argv[3]);
         return;
     }
     uint32_t classes = 0;
@@ -118,11 +159,18 @@ void config_set_command(struct command_ctx *ctx)
         (events_at != 0 && classes != 0 && command_lacks(ctx, FEATURE_KEYSPACE_EVENTS))) {
         return;
     }
-    if (is_shared) {
+    struct buffer hashes = { 0 };
+    if (has_one_password) {
+        acl_passwords_after(ctx->host, ctx->argv + 2, ctx->argc - 2, &hashes);
+    }
+    if (hashes.size > 0) {
+        passwords_set(ctx, buffer_slice(&hashes), is_shared);
+    } else if (is_shared) {
         events_set(ctx, events_at, classes);
     } else if (options_set(ctx, ctx->argv + 2, ctx->argc - 2)) {
         reply_ok(ctx->reply);
     }
+    buffer_free(&hashes);
 }
 
 void config_resetstat_command(struct command_ctx *ctx)

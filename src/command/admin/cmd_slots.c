@@ -20,6 +20,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "command/acl/acl.h"
 #include "command/admin/admin.h"
 
 #include <inttypes.h>
@@ -383,7 +384,8 @@ void cluster_countkeysinslot_command(struct command_ctx *ctx)
     reply_integer(ctx->reply, (int64_t)count);
 }
 
-/* CLUSTER GETKEYSINSLOT slot count: fewer only when there are no more, or they are very long. */
+/* CLUSTER GETKEYSINSLOT slot count: fewer only when there are no more that the user may read, or
+ * they are very long. */
 void cluster_getkeysinslot_command(struct command_ctx *ctx)
 {
     struct slot_walk walk;
@@ -401,10 +403,14 @@ void cluster_getkeysinslot_command(struct command_ctx *ctx)
     const struct kv_entry **keys = NULL;
     uint64_t count = 0;
     uint64_t capacity = 0;
+    const struct conn_info *info = conn_info(ctx->conn);
     walk_begin(&walk, ctx, (uint32_t)slot);
     while (!walk.is_over && count < most && bytes <= REPLY_VALUES_BYTES_MAX) {
         walk_step(&walk);
         for (uint32_t i = 0; i < walk.found_count && count < most; i++) {
+            if (!acl_shows_key(ctx->host->acl, info, database_bare(kv_entry_key(walk.found[i])))) {
+                continue;
+            }
             if (count == capacity) {
                 capacity = capacity == 0 ? 64 : capacity * 2;
                 keys = mem_realloc(keys, capacity * sizeof(*keys));

@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "command/acl/acl.h"
 #include "command/script/caller.h"
 #include "network/server/server.h"
 
@@ -382,10 +383,12 @@ void tracking_changed(struct push *push, struct slice key)
 /* `keys` has room for all that have changed. */
 static void broadcast_to(const struct subscription *to, struct slice *keys)
 {
-    const struct topics *topics = &to->subscriber->push->topics;
+    const struct push *push = to->subscriber->push;
+    const struct topics *topics = &push->topics;
     uint32_t count = 0;
     for (const struct topic *at = NULL; (at = topics_next(topics, TOPIC_CHANGED_KEY, at));) {
-        if (has_prefix(topic_name(at), to->topic) && !is_spared(to->subscriber, at->writer)) {
+        if (has_prefix(topic_name(at), to->topic) && !is_spared(to->subscriber, at->writer) &&
+            acl_shows_key(push->acl, to->subscriber->info, topic_name(at))) {
             keys[count++] = topic_name(at);
         }
     }

@@ -702,7 +702,9 @@ static void info_transactions(struct info *info)
     line_number(info, "txn_locks_taken_away", txn->wounds);
     line_number(info, "txn_resolved", txn->resolved);
     struct contended_shown keys[CONTENDED_KEYS];
-    uint32_t count = txn_stats_contended(txn, keys);
+    const struct command_ctx *ctx = info->ctx; /* a script's has no connection */
+    bool shows_keys = ctx->conn != NULL && acl_shows_all_keys(ctx->host->acl, conn_info(ctx->conn));
+    uint32_t count = shows_keys ? txn_stats_contended(txn, keys) : 0;
     for (uint32_t i = 0; i < count; i++) {
         buffer_printf(&info->text, "txn_contended%u:key=%s,waits=%" PRIu64 "\r\n", i, keys[i].name,
                       keys[i].waits);
