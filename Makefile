@@ -104,7 +104,9 @@ COMMITTED := $(lastword $(COMMIT))
 FLAGS  := -std=gnu17 $(opt_$(VARIANT)) $(WARN) -fno-common -fno-strict-aliasing -fno-omit-frame-pointer \
           -ffp-contract=off $(TUNE) -D_GNU_SOURCE $(CFLAGS)
 LDFLAGS += -Wl,-z,relro,-z,now,--as-needed
-LDLIBS  += -ljansson -lssl -lcrypto -llzf -llua5.1-cjson -llua5.1-bitop -llua5.1 -lpthread -lm
+# Lua is linked statically, so that src/command/script/overrides.c can replace four of its calls.
+LUA     := -l:liblua5.1-bitop.a -l:liblua5.1.a -Wl,--wrap=luaS_newlstr,--wrap=strcoll,--wrap=luaO_str2d,--wrap=lua_next
+LDLIBS  += -ljansson -lssl -lcrypto -llzf $(LUA) -lpthread -lm
 ifeq ($(findstring MINIDB_LIBC_MALLOC,$(FLAGS)),)
 LDLIBS  += -ljemalloc
 endif
@@ -117,7 +119,7 @@ all: $(addprefix $(if $(CROSS),$(B),build)/,minidb minidb-cli)   ## build the op
 
 # The first build says what is missing before the compiler does.
 headers   := jansson.h xxhash.h openssl/evp.h histedit.h jemalloc/jemalloc.h liblzf/lzf.h \
-             lua5.1/lua.h lua5.1/lua-cjson.h lua5.1/lua-bitop.h
+             lua5.1/lua.h lua5.1/lua-bitop.h
 has_headers = $(shell printf '\043include <%s>\n' $(headers) | $(CC) $(TUNE) $(CFLAGS) -E - >/dev/null 2>&1 && echo yes)
 
 # Rebuild everything when compiler or flags change.

@@ -9,15 +9,17 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 libraries="libjansson-dev libxxhash-dev libjemalloc-dev libedit-dev libssl-dev liblzf-dev
-           liblua5.1-0-dev lua-cjson-dev lua-bitop-dev"
+           liblua5.1-0-dev lua-bitop-dev"
 build_packages="gcc make libc6-dev $libraries"
 arm64_packages="make gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
 manual_packages="help2man"
 deb_packages="help2man debhelper"
 sandbox_packages="bubblewrap iproute2 python3-yaml"
+# Release 0.3.0, which the tests build from git, needs this as well.
+released_packages="lua-cjson-dev"
 test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellcheck
                libclang-rt-dev libasan8 libubsan1 libtsan2
-               man-db $deb_packages
+               man-db $deb_packages $released_packages
                git openssl strace redis-server redis-tools python3 python3-redis libhiredis-dev
                python3-django-redis python3-channels-redis python3-limits
                php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events

@@ -18,14 +18,13 @@ RUN make -j"$(nproc)" ${COMMIT:+"COMMIT=$COMMIT"} all \
 FROM $BASE
 RUN apt-get update \
  && apt-get install -y --no-install-recommends \
-        libedit2 libjansson4 libjemalloc2 liblua5.1-0 liblzf1 libssl3 libxxhash0 \
-        lua-bitop lua-cjson \
+        libedit2 libjansson4 libjemalloc2 liblzf1 libssl3 libxxhash0 \
  && apt-get clean && rm -rf /var/lib/apt/lists/* \
  && groupadd --system --gid 999 minidb \
  && useradd --system --uid 999 --gid 999 --home-dir /data minidb \
  && install -d -o minidb -g minidb /data
 COPY --from=build /out/ /usr/local/bin/
-COPY LICENSE /usr/share/doc/minidb/copyright
+COPY dist/debian/copyright /usr/share/doc/minidb/copyright
 LABEL org.opencontainers.image.title=minidb org.opencontainers.image.licenses=MIT
 ENV MINIDB_HOST=0.0.0.0 MINIDB_DATA_DIR=/data MINIDB_METRICS_PORT=9121
 USER 999:999

@@ -88,18 +88,26 @@ class Sandbox(Lone):
                        "getmetatable('').__index = {}", "getmetatable('').__index.len = 1",
                        "rawget(_G, 'string').len = 1", "select(2, pairs(table)).concat = 1",
                        "for _, t in next, _G do if t == server then t.call = 1 end end",
-                       "loadstring('x = 1')()", "coroutine.wrap(function() x = 1 end)()",
-                       "cjson.new().encode = 1"):
+                       "loadstring('x = 1')()", "coroutine.wrap(function() x = 1 end)()"):
             self.assertIn("Attempt to modify a readonly table", says(self.run_script(change)),
                           change)
         look = "return {cjson.encode({1 / 3, {{}}}), collectgarbage('count') < 20000, #KEYS}"
         before = self.run_script(look)
         self.run_script("cjson.encode_number_precision(2) cjson.encode_max_depth(1) KEYS[1] = 1 "
-                        "collectgarbage('stop') collectgarbage('setpause', 1e6)")
+                        "collectgarbage('stop') collectgarbage('setpause', 1e6) "
+                        "cjson.new().encode = 1")
         self.run_script("for i = 1, 3e5 do local garbage = {i} end")
         self.assertEqual(self.run_script(look), before)
         self.assertNotEqual(*(self.run_script("local r = math.random(2^30) math.randomseed(1) "
                                               "return r") for _ in range(2)))
+
+    def test_an_instance_of_cjson_has_settings_of_its_own(self):
+        self.assertEqual(self.run_script(
+            "local one, other = cjson.new(), cjson.new() "
+            "one.encode_number_precision(2) cjson.encode_number_precision(3) "
+            "return {one.encode(1/3), cjson.encode(1/3), other.encode(0.1234), "
+            "one.new().encode(0.1234), one.encode(cjson.null)}"),
+            [b"0.33", b"0.333", b"0.1234", b"0.1234", b"null"])
 
     def test_what_has_crashed_redis_is_an_error(self):
         for code, error in [
@@ -112,6 +120,8 @@ class Sandbox(Lone):
                 ("return cmsgpack.unpack('\\219\\255\\255\\255\\255')", "Missing bytes"),
                 ("return cjson.decode(('['):rep(1e5))", "too many nested"),
                 ("local t = {} t[1] = t return cjson.encode(t)", "excessive nesting"),
+                ("cjson.decode_max_depth(1e9) cjson.decode(('['):rep(1e6))", "too many nested"),
+                ("cjson.encode_max_depth(1e9) local t = {} t[1] = t cjson.encode(t)", "nesting"),
                 ("return ('a'):rep(3e5):find(('a?'):rep(3e5))", "too complex"),
                 ("local function f() return 1 + f() end return f()", "stack overflow"),
                 ("local function f() ('a'):gsub('a', f) end f()", "stack overflow"),
@@ -169,9 +179,17 @@ class Limits(Lone):
                      "while true do redis.pcall('PING') end",
                      "('a'):rep(99):find(('.-'):rep(20) .. 'b')",
                      "('('):rep(1e6):gsub('%b()', '')",
+                     "local a = ('\\0'):rep(2e6) while a < a .. 'y' do end",
+                     "loadstring('local a return a' .. (' or a'):rep(3e4))",
                      "local t = {} "
                      "local s = ('x'):rep(4e6) for i = 1, 1e4 do t[i] = s end table.sort(t)"):
             self.is_stopped("do " + code + " end", "script-time-limit")
+
+    def test_similar_strings_are_no_reason_to_stop(self):
+        """These take a tenth of a second.  A hash that skips their first bytes takes minutes."""
+        self.assertEqual(self.run_script(
+            "local t, rest = {}, ('x'):rep(122) for i = 100000, 299999 do t[i .. rest] = i end "
+            "return t[123456 .. rest]"), 123456)
 
     def test_memory(self):
         self.call("CONFIG", "SET", "script-memory-limit", "4mb")
@@ -182,6 +200,17 @@ class Limits(Lone):
                      "cjson.encode_sparse_array(false, 0) cjson.encode({[2^30] = 1})",
                      "cjson.decode('[' .. ('[],'):rep(3e5) .. '1]')"):
             self.is_stopped(code, "script-memory-limit")
+
+    def test_cjson_is_held_to_the_memory_that_it_takes(self):
+        self.call("CONFIG", "SET", "script-memory-limit", "8mb")
+        for code, wanted in [
+                ("return #cjson.encode(('x'):rep(2e6))", 2_000_002),
+                ("return #cjson.decode('\"' .. ('{:['):rep(1e5) .. '\"')", 300_000),
+                ("local row = '{\"id\":1,\"n\":\"a\",\"ok\":true,\"t\":[1,2]},' "
+                 "local text, n = '[' .. row:rep(1e4) .. '0]', 0 "
+                 "for i = 1, 9 do n = n + #cjson.decode(text) end return n", 90_009)]:
+            self.assertEqual(self.run_script(code), wanted, code)
+        self.is_stopped("cjson.encode(('\\0'):rep(2e6))", "script-memory-limit")
 
     def test_coroutines_are_resumed_while_the_script_is_stopped(self):
         """Lua allocates for a coroutine before a call protects it, and refusing that was fatal."""

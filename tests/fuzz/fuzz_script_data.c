@@ -1,7 +1,8 @@
 /*
  * fuzz_script_data.c — any bytes as what a script parses: MessagePack, the formats and data of
- * struct, patterns, and a first line of flags.  What unpacks and is packed again unpacks to values
- * that pack to as many bytes, and a match lies within its subject.
+ * struct, patterns, JSON, and a first line of flags.  What unpacks and is packed again unpacks to
+ * values that pack to as many bytes, a match lies within its subject, and cjson reads what it has
+ * written.
  *
  * The first byte says what is parsed.  A line break parts a format or a pattern from its data.
  */
@@ -31,6 +32,12 @@ static const char *const scripts[] = {
     "if ARGV[2]:gsub(ARGV[1], '%0') ~= ARGV[2] then return {err='WRONG'} end "
     "for _ in ARGV[2]:gmatch(ARGV[1]) do end "
     "ARGV[2]:gsub(ARGV[1], ARGV[1])",
+
+    NULL, /* a first line */
+
+    "local all = ARGV[1] .. ARGV[2] "
+    "if cjson.decode(cjson.encode(all)) ~= all then return {err='WRONG'} end "
+    "if not pcall(cjson.decode, cjson.encode(cjson.decode(all))) then return {err='WRONG'} end",
 };
 
 /* A millisecond at each look, so that an input takes the same way each time. */
@@ -87,8 +94,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     struct slice rest = slice_make(data + 1, size - 1);
-    size_t kind = data[0] % (ARRAY_COUNT(scripts) + 1);
-    if (kind == ARRAY_COUNT(scripts)) {
+    size_t kind = (uint8_t)(data[0] - '0') % ARRAY_COUNT(scripts);
+    if (scripts[kind] == NULL) {
         read_first_line(rest);
         return 0;
     }

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """differential_scripts.py [SEED [ROUNDS]] - random scripts get the same replies from minidb and
-from redis-server, in RESP2 and RESP3: what they call and return, patterns, struct, cmsgpack, cjson
-and bit.  Tables have at most one key that is no index, since the order of keys is open."""
+from redis-server, in RESP2 and RESP3: what they call and return, the language, patterns, struct,
+cmsgpack, cjson and bit.  Tables have at most one key that is no index, since the order of keys is
+open.  The release before this one is compared too, also with changed settings of cjson."""
 
 import os
 import random
@@ -9,8 +10,10 @@ import shutil
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "..", "e2e")]
+sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "..", "e2e"),
+                os.path.join(HERE, "..", "released")]
 
+import builds                                                      # noqa: E402
 import harness                                                     # noqa: E402
 import summary                                                     # noqa: E402
 import wire                                                        # noqa: E402
@@ -39,6 +42,15 @@ PATTERN_ITEMS = ["a", "b", "1", ".", "%a", "%d", "%S", "%w", "%p", "%z", "%.", "
                  "[a-c1]", "[%d_]", "[]a]", "[a-]", " "]
 PATTERN_ODDS = ["(", ")", "()", "%1", "%2", "%0", "%b()", "%f[%w]", "^", "$", "%", "[", "%b", "%f",
                 "]", "-", "*"]
+JSON_SCALARS = ["0", "-0", "12", "-7", "1.5", "1e3", "2E-2", "123456789012345",
+                "1234567890123456789", "true", "false", "null", '""', '"a/b"',
+                r'"\n\"\\\/\b\f\r\t"', '"é\x7f\x01"', r'"\u0000\u00e9x\u20AC"',
+                r'"a\ud83d\ude00"']
+JSON_ODDS = [*'{}[]:,"\\ \t\0-+.ex0', "0x1f", "012", "inf", "-Infinity", "NaN", "nan", "nul", "tru",
+             "1e999", r"\u12", r"\ud800", r"\udc00", r"\ud800\u0041", r"\q"]
+JSON_SETTINGS = ["encode_sparse_array", "encode_max_depth", "decode_max_depth",
+                 "encode_keep_buffer", "encode_number_precision", "encode_invalid_numbers",
+                 "decode_invalid_numbers"]
 
 
 def shown(code):
@@ -129,6 +141,56 @@ def arithmetic(rng):
         f"table.insert(t, {rng.randrange(1, 41)}, 0) return table.remove(t, 3), t"])), 0]
 
 
+def language(rng):
+    number = rng.choice([rng.choice(NUMBERS), f"{rng.randrange(10 ** 14)}5",
+                         f"{rng.randrange(999)} / 8", repr(rng.random() * 10 ** rng.randrange(20))])
+    holes = ", ".join(rng.choices(["1", "nil"], k=rng.randrange(9)))
+    form = rng.choice(["%d", "%5.2f", "%.0f", "%g", "%.3e", "%s", "%q"])
+    one, other = (rng.choice(["", "", "x" * 4095]) + text(rng, "ab\0é", 4) for _ in range(2))
+    digits = rng.choice([text(rng, "0123456789", 20), text(rng, "01 .e-xb\0", 6)])
+    return [shown(rng.choice([
+        f"return {number} .. '', ('{form}'):format({number} % 2^31), ({number}) % 7",
+        f"return #{{{holes}}}, unpack({{{holes}}})",
+        "return ARGV[1] < ARGV[2], ARGV[1] <= ARGV[2], ARGV[1] .. 'a' == ARGV[2]",
+        "return tonumber(ARGV[3]), tonumber(ARGV[3], 16), ARGV[3] + 1"])), 0, one, other, digits]
+
+
+def json_text(rng, depth=0):
+    kind = rng.randrange(4 if depth < 3 else 2)
+    if kind < 2:
+        return rng.choice(JSON_SCALARS)
+    parts = [json_text(rng, depth + 1) for _ in range(rng.randrange(4))]
+    if kind == 2:
+        return "[" + rng.choice([",", " ,\n"]).join(parts) + "]"
+    return "{" + ",".join(f'"{text(rng, "abc", 4)}": {part}' for part in parts) + "}"
+
+
+def json_texts(rng):
+    """Good ones, and ones with a mistake or two."""
+    document = json_text(rng)
+    for _ in range(rng.randrange(3)):
+        at = rng.randrange(len(document) + 1)
+        document = document[:at] + rng.choice(["", *JSON_ODDS]) + document[at + rng.randrange(3):]
+    return [shown("return cjson.decode(ARGV[1])"), 0, document]
+
+
+def json_settings(rng):
+    """In Redis they would outlast the script.  Short keys keep their order between releases."""
+    lines = []
+    for name in rng.sample(JSON_SETTINGS, rng.randrange(4)):
+        words = rng.choices(["true", "false", "'on'", "'null'", "nil", "0", "1", "2", "3", "15"],
+                            k=rng.choice([0, 1, 1, 1, 1, 2, 3, 4]))
+        lines.append(f"show(pcall(function() return cjson.{name}({', '.join(words)}) end))")
+    keys = rng.sample([1, 2, 3, 5, 11, 30, 0, 1.5, "'k'", "'id'"], rng.randrange(4))
+    odd = rng.choice(["0/0", "1/0", "-1/0", "-1/(1/0)", "1/3", "10^14", "10^14-1", "999", "type",
+                      "cjson.null", "{[true]=1}", "ARGV[1]", value(rng)])
+    table = "{" + ", ".join(f"[{key}]={odd}" for key in keys) + "}"
+    lines.append(rng.choice([f"cjson.encode({table})", f"cjson.encode({odd})", "cjson.encode()",
+                             "cjson.decode(ARGV[2])", "cjson.encode(cjson.decode(ARGV[2]))"]))
+    lines[-1] = f"show(pcall(function() return {lines[-1]} end))"
+    return [shown("return " + ", ".join(lines)), 0, rng.randbytes(9), json_texts(rng)[2]]
+
+
 def command(rng):
     key, other = (f"'{rng.choice('abcd')}'" for _ in range(2))
     number, word = rng.choice(NUMBERS), f"'{text(rng, 'xyz', 3)}'"
@@ -181,27 +243,37 @@ def differences(rng, make, connections, rounds):
         ours, theirs = (connection.call(words) for connection in rng.choice(connections))
         if comparable(ours) != comparable(theirs):
             words[1] = words[1].replace(SHOW.encode(), b"")
-            print(f"{make.__name__}: {words}\n  minidb {ours!r}\n  redis  {theirs!r}")
+            print(f"{make.__name__}: {words}\n  minidb {ours!r}\n  other  {theirs!r}")
             found += 1
             if found == 5:
                 break
     return found
 
 
+def failures(other, kinds, seed, rounds):
+    with other, harness.Server("--appendonly", "no") as minidb:
+        connections = [(wire.Tcp(minidb.port, "minidb").connect(protocol),
+                        wire.Tcp(other.port, other.kind).connect(protocol))
+                       for protocol in ("resp2", "resp3")]
+        return [differences(random.Random(seed), make, connections, rounds) > 0 for make in kinds]
+
+
 def main():
-    if not shutil.which("redis-server"):
-        return summary.end(0, 0, {"random scripts": "redis-server is not installed"})
     seed = int(sys.argv[1]) if len(sys.argv) > 1 else 1
     rounds = int(sys.argv[2]) if len(sys.argv) > 2 else ROUNDS
-    kinds = [calls, results, patterns, structs, packing, arithmetic]
-    with harness.Server("--appendonly", "no", kind="redis") as redis, \
-            harness.Server("--appendonly", "no") as minidb:
-        connections = [(wire.Tcp(minidb.port, "minidb").connect(protocol),
-                        wire.Tcp(redis.port, "redis").connect(protocol))
-                       for protocol in ("resp2", "resp3")]
-        failed = sum(differences(random.Random(seed), make, connections, rounds) > 0
-                     for make in kinds)
-    return summary.end(len(kinds) - failed, failed)
+    kinds = [results, language, patterns, structs, packing, json_texts, arithmetic]
+    failed, skipped = [], {}
+    if shutil.which("redis-server"):
+        failed += failures(harness.Server("--appendonly", "no", kind="redis"), [calls, *kinds],
+                           seed, rounds)
+    else:
+        skipped["random scripts beside Redis"] = "redis-server is not installed"
+    if builds.missing() is None:
+        failed += failures(harness.Server("--appendonly", "no", program=builds.server()),
+                           [*kinds, json_settings], seed, rounds)
+    else:
+        skipped["random scripts beside the release before"] = builds.missing()
+    return summary.end(failed.count(False), failed.count(True), skipped)
 
 
 if __name__ == "__main__":

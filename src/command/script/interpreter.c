@@ -2,7 +2,7 @@
  * interpreter.c — see interpreter.h.  Order: limits, the state, calls, who looks on.
  *
  * Limits are looked at every few instructions, after each megabyte that Lua allocates, and where C
- * does a script's work (script_work).
+ * does a script's work (script_work), which includes Lua's own slow steps (overrides.c).
  */
 #include "command/script/interpreter.h"
 
@@ -11,6 +11,7 @@
 #include "command/admin/host.h"
 #include "command/overlay/remote.h"
 #include "command/room.h"
+#include "command/script/overrides.h"
 
 /* EVP takes longer to find SHA-1 than a short script takes to run. */
 #define OPENSSL_SUPPRESS_DEPRECATED
@@ -26,6 +27,7 @@ enum {
     SERVE_EVERY_MS = 2,
     SERVE_SHARE = 10, /* other clients take at most one part in so many of the time */
     BUFFER_KEPT_BYTES = 256 << 10,
+    PARSED_AT_ONCE_BYTES = 256,
 };
 
 /* These stay at the bottom of the stack. */
@@ -83,7 +85,7 @@ static void look_at_room(struct script_engine *engine, uint64_t bytes)
 }
 
 /* Whether the script may go on, with so many bytes more.  Does not use Lua. */
-static bool may_go_on(struct script_engine *engine, uint64_t bytes)
+bool script_may_go_on(struct script_engine *engine, uint64_t bytes)
 {
     if (engine->run == NULL) {
         engine->allowance = ALLOWANCE_BYTES;
@@ -111,7 +113,7 @@ static void *allocate(void *owner, void *memory, size_t old_size, size_t size)
         size_t more = size - old_size;
         if (LIKELY(engine->allowance > 0 && more <= (uint64_t)engine->allowance)) {
             engine->allowance -= (int64_t)more;
-        } else if (!may_go_on(engine, more)) {
+        } else if (!script_may_go_on(engine, more)) {
             return NULL;
         }
     }
@@ -127,37 +129,44 @@ static void *allocate(void *owner, void *memory, size_t old_size, size_t size)
 
 static void on_hook(lua_State *lua, lua_Debug *where)
 {
-    struct script_engine *engine = engine_of(lua);
     (void)where;
     script_poll(lua);
-    if (UNLIKELY(engine->bytes > engine->collect_at)) {
-        (void)lua_gc(lua, LUA_GCCOLLECT, 0);
-        engine->collect_at = engine->bytes + engine->limits.memory_bytes / COLLECT_SHARE;
-    }
+}
+
+void script_stop_soon(lua_State *lua)
+{
+    (void)lua_sethook(lua, on_hook, LUA_MASKCOUNT, 1);
 }
 
 void script_stop(lua_State *lua, enum script_stop why)
 {
     halt(engine_of(lua), why);
-    (void)lua_sethook(lua, on_hook, LUA_MASKCOUNT, 1);
+    script_stop_soon(lua);
     (void)lua_newuserdata(lua, 1);
     UNREACHABLE();
 }
 
 void script_poll(lua_State *lua)
 {
-    if (UNLIKELY(!may_go_on(engine_of(lua), 0))) {
+    struct script_engine *engine = engine_of(lua);
+    script_expect(lua, 0);
+    if (UNLIKELY(engine->bytes > engine->collect_at)) {
+        (void)lua_gc(lua, LUA_GCCOLLECT, 0);
+        engine->collect_at = engine->bytes + engine->limits.memory_bytes / COLLECT_SHARE;
+    }
+}
+
+void script_expect(lua_State *lua, uint64_t bytes)
+{
+    if (!script_may_go_on(engine_of(lua), bytes)) {
         script_stop(lua, SCRIPT_GOES_ON);
     }
 }
 
 void script_reserve(lua_State *lua, uint64_t bytes)
 {
-    struct script_engine *engine = engine_of(lua);
-    if (!may_go_on(engine, bytes)) {
-        script_stop(lua, SCRIPT_GOES_ON);
-    }
-    engine->allowance += (int64_t)bytes;
+    script_expect(lua, bytes);
+    engine_of(lua)->allowance += (int64_t)bytes;
 }
 
 void script_need_room(lua_State *lua, uint64_t bytes, uint64_t *assured)
@@ -210,11 +219,7 @@ static int on_error(lua_State *lua)
 
 static int run_task(lua_State *lua)
 {
-    struct script_engine *engine = engine_of(lua);
-    if (UNLIKELY(engine->is_json_changed)) {
-        json_reset(lua);
-    }
-    return engine->task(lua);
+    return engine_of(lua)->task(lua);
 }
 
 static int on_panic(lua_State *lua)
@@ -228,6 +233,7 @@ static void state_open(struct script_engine *engine)
     lua_State *lua = lua_newstate(allocate, engine);
     ASSERT(lua != NULL);
     (void)lua_atpanic(lua, on_panic);
+    overrides_check(lua);
     for (enum script_slot slot = 0; slot < SLOTS; slot++) {
         lua_newtable(lua);
         slot_set(lua, slot);
@@ -246,8 +252,6 @@ static void state_close(struct script_engine *engine)
         lua_close(engine->lua);
     }
     engine->lua = NULL;
-    engine->is_json_changed = false;
-    engine->is_json_sparse = false;
 }
 
 /* Compiled code and what libraries hold on to are bounded together. */
@@ -333,7 +337,10 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
     engine->bytes_assured = engine->bytes + ROOM_UNASKED_BYTES;
     engine->collect_at = engine->bytes + engine->limits.memory_bytes / COLLECT_SHARE;
     engine->allowance = ALLOWANCE_BYTES;
+    struct script_engine *outer = overrides_engine; /* of another node, in a test */
+    overrides_engine = engine;
     int status = lua_pcall(lua, 1, 0, AT_HANDLER);
+    overrides_engine = outer;
     engine->run = NULL;
     if (UNLIKELY(run->serve_at_ns != 0)) {
         engine->node.end_busy(engine->node.node);
@@ -351,6 +358,20 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
     return status == 0 && run->stop == SCRIPT_GOES_ON;
 }
 
+/* Some code takes the compiler quadratic time, such as a long chain of `or`.  So it gets small
+ * pieces, and its input ends early when the script has to stop. */
+static const char *read_code(lua_State *lua, void *unread, size_t *out_size)
+{
+    struct slice *code = unread;
+    const char *piece = code->data;
+    *out_size = code->size < PARSED_AT_ONCE_BYTES ? code->size : PARSED_AT_ONCE_BYTES;
+    if (*out_size == 0 || !script_may_go_on(engine_of(lua), 0)) {
+        return NULL;
+    }
+    *code = slice_make(piece + *out_size, code->size - *out_size);
+    return piece;
+}
+
 bool script_compile(lua_State *lua, struct slice code, const char *chunk_name)
 {
     if (code.size > 0 && code.data[0] == LUA_SIGNATURE[0]) {
@@ -363,8 +384,8 @@ bool script_compile(lua_State *lua, struct slice code, const char *chunk_name)
     }
     /* The parser does not keep its chunk's name from being collected. */
     lua_pushstring(lua, chunk_name);
-    int status = luaL_loadbuffer(lua, code.data, code.size, lua_tostring(lua, -1));
-    if (status == LUA_ERRMEM) {
+    int status = lua_load(lua, read_code, &code, lua_tostring(lua, -1));
+    if (status == LUA_ERRMEM || engine_of(lua)->run->stop != SCRIPT_GOES_ON) {
         script_stop(lua, SCRIPT_OUT_OF_MEMORY);
     }
     lua_remove(lua, -2);

@@ -2,11 +2,12 @@
  * interpreter.h — what the parts of the engine share.  Internal to command/script.
  *
  *   interpreter.c   the Lua state, protected calls, limits of time and memory
+ *   overrides.c     what replaces parts of Lua itself
  *   sandbox.c       what a script sees, and why it cannot change that
  *   api.c, call.c   the tables `redis` and `server`; redis.call
  *   convert.c       replies to Lua's values, and back
  *   library.c       what a library of functions registers
- *   lib_*.c         patterns, cjson, cmsgpack, struct
+ *   lib_*.c         patterns, cjson (with json_*.c), cmsgpack, struct
  *
  * Lua reports errors by a long jump, and any allocation may be the one that stops a script.  So Lua
  * is used only inside interpreter_call, and no function holds memory of its own across a use of it.
@@ -21,6 +22,7 @@
 #include "base/arena.h"
 #include "command/command.h"
 #include "command/script/engine.h"
+#include "command/script/json.h"
 #include "command/stats/stats.h"
 
 #include <lua5.1/lauxlib.h>
@@ -52,6 +54,8 @@ struct script_run {
     bool is_function;
     bool is_loading; /* the code of a library runs */
     bool has_written;
+    bool has_json; /* `json` is filled in when cjson is first used */
+    struct json_settings json;
     uint64_t calls;
     uint64_t reply_assured; /* command/room.h */
     uint64_t random;        /* of math.random */
@@ -74,7 +78,6 @@ enum script_slot {
     SLOT_FROZEN,          /* read-only proxy -> the table behind it */
     SLOT_GLOBALS,         /* behind _G while a script runs */
     SLOT_LOADING_GLOBALS, /* while a library is loaded */
-    SLOT_JSON,            /* cjson as Debian has it */
     SLOT_MESSAGES,        /* texts that Lua must find without allocating (sandbox.c) */
     SLOTS,
 };
@@ -90,9 +93,7 @@ struct script_engine {
     uint64_t bytes_assured; /* up to so many the node has room (command/room.h) */
     uint64_t collect_at;    /* Lua by itself may wait for more garbage than the limit allows */
     int64_t allowance;      /* work, in bytes, before limits are looked at again */
-    bool is_json_changed;   /* its settings have to be put back */
-    bool is_json_sparse;    /* they may allow arrays with any number of holes */
-    struct buffer scratch;  /* a command's reply; what cmsgpack packs */
+    struct buffer scratch;  /* a command's reply; what cjson and cmsgpack put together */
     struct buffer answer;   /* the script's reply */
     struct arena arena;     /* a command's arguments */
 };
@@ -147,8 +148,10 @@ MUST_USE bool script_compile(lua_State *lua, struct slice code, const char *chun
 
 /* These do not return when the script has to stop. */
 void script_stop(lua_State *lua, enum script_stop why);
-void script_poll(lua_State *lua);
-/* So many bytes are about to be needed.  Lua is not refused them. */
+void script_poll(lua_State *lua); /* may collect garbage */
+/* So many bytes are about to be needed. */
+void script_expect(lua_State *lua, uint64_t bytes);
+/* The same, and Lua is not refused them. */
 void script_reserve(lua_State *lua, uint64_t bytes);
 /* Likewise for bytes outside Lua, which count only against the node's memory. */
 void script_need_room(lua_State *lua, uint64_t bytes, uint64_t *assured);
@@ -162,6 +165,23 @@ static inline void script_work(struct script_engine *engine, lua_State *lua, siz
         script_poll(lua);
     }
 }
+
+/* For a step that is mostly quick, but may pass over all that Lua holds.  It counts as a share of
+ * that, so the limits are looked at before such steps can have passed over 256 MiB. */
+static inline void script_work_unknown(struct script_engine *engine, lua_State *lua)
+{
+    script_work(engine, lua, engine->bytes / 256);
+}
+
+/* These are for places where no error may be raised.  False: the script has to stop. */
+MUST_USE bool script_may_go_on(struct script_engine *engine, uint64_t bytes);
+MUST_USE static inline bool script_may_work(struct script_engine *engine, size_t bytes)
+{
+    engine->allowance -= (int64_t)bytes;
+    return LIKELY(engine->allowance >= 0) || script_may_go_on(engine, 0);
+}
+/* Makes the next instruction look at the limits. */
+void script_stop_soon(lua_State *lua);
 
 /* ── what fills the state ────────────────────────────────────────────────────────────────────── */
 
@@ -181,5 +201,3 @@ void msgpack_open(lua_State *lua);
 void struct_open(lua_State *lua);
 /* Puts find, match, gmatch and gsub into the table on top. */
 void pattern_open(lua_State *lua);
-/* Gives cjson its first settings again. */
-void json_reset(lua_State *lua);

@@ -1,183 +1,158 @@
 /*
- * lib_json.c — Debian's cjson, held to a script's limits.
+ * lib_json.c — the table `cjson`, its settings, and the instances that cjson.new makes.
  *
- * cjson takes its buffers from the C library, counts their bytes in ints, ends the process when one
- * cannot grow, and loses one when Lua is refused memory.  So what a call may need is worked out and
- * reserved before it begins.  Its settings hold until the script ends.
+ * The first upvalue of a function is the settings of its instance as userdata, or nil for `cjson`
+ * itself.  All scripts share that one, so its settings belong to the run and end with it.
  *
- * Each wrapper has the upvalue of the function that it wraps, then that function.
+ * Read next: json.h.
  */
 #include "command/script/interpreter.h"
 
-#include <lua5.1/lua-cjson.h>
+#include <limits.h>
 
-enum {
-    DEPTH_MAX = 1000,          /* cjson's own, which a script can only lower */
-    ESCAPED_BYTES = 6,         /* \u0000 */
-    SCALAR_BYTES = 32,         /* with its punctuation */
-    HOLE_BYTES = 5,            /* null, */
-    BUFFER_KEPT = 1 << 20,     /* by cjson, between scripts */
-    DECODED_BYTES_MAX = 128,   /* of Lua's memory for one byte of JSON */
-    UNCOUNTED_BYTES = 4 << 10, /* of JSON, for which that is simply reserved */
-};
+enum { PRECISION_MAX = 14 };
 
-static int call_wrapped(lua_State *lua)
+static const struct json_settings defaults = { {
+    [JSON_SPARSE_CONVERT] = JSON_OFF,
+    [JSON_SPARSE_RATIO] = 2,
+    [JSON_SPARSE_SAFE] = 10,
+    [JSON_ENCODE_DEPTH] = 1000,
+    [JSON_DECODE_DEPTH] = 1000,
+    [JSON_PRECISION] = PRECISION_MAX,
+    [JSON_KEEP_BUFFER] = JSON_ON,
+    [JSON_ENCODE_INVALID_NUMBERS] = JSON_OFF,
+    [JSON_DECODE_INVALID_NUMBERS] = JSON_ON,
+} };
+
+static struct json_settings *settings_of(lua_State *lua)
 {
-    return lua_tocfunction(lua, lua_upvalueindex(2))(lua);
+    struct json_settings *own = lua_touserdata(lua, lua_upvalueindex(1));
+    if (own != NULL) {
+        return own;
+    }
+    struct script_run *run = engine_of(lua)->run;
+    if (!run->has_json) {
+        run->json = defaults;
+        run->has_json = true;
+    }
+    return &run->json;
 }
 
-/* ── encoding ────────────────────────────────────────────────────────────────────────────────── */
-
-struct measure {
-    struct script_engine *engine;
-    uint64_t bytes;
-};
-
-static void measure_more(lua_State *lua, struct measure *measure, uint64_t bytes)
+static int encode(lua_State *lua)
 {
-    measure->bytes += bytes;
-    if (measure->bytes > measure->engine->limits.memory_bytes) {
-        script_stop(lua, SCRIPT_OUT_OF_MEMORY);
-    }
-    script_work(measure->engine, lua, SCALAR_BYTES);
+    luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
+    json_encode(lua, settings_of(lua));
+    return 1;
 }
 
-static void measure_scalar(lua_State *lua, struct measure *measure, int at)
+static int decode(lua_State *lua)
 {
-    size_t size = lua_type(lua, at) == LUA_TSTRING ? lua_objlen(lua, at) : 0;
-    measure_more(lua, measure, SCALAR_BYTES + size * ESCAPED_BYTES);
-}
-
-/* Of the value on top.  By default an array has at most as many holes as elements, or ten. */
-static void measure_value(lua_State *lua, struct measure *measure, int depth)
-{
-    measure_scalar(lua, measure, -1);
-    if (!lua_istable(lua, -1)) {
-        return;
-    }
-    if (depth > DEPTH_MAX || !lua_checkstack(lua, 3)) {
-        (void)luaL_error(lua, "Cannot serialise, excessive nesting (%d)", depth);
-    }
-    lua_Number last = 10;
-    for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
-        if (measure->engine->is_json_sparse && lua_type(lua, -2) == LUA_TNUMBER &&
-            lua_tonumber(lua, -2) > last) {
-            last = lua_tonumber(lua, -2) < INT32_MAX ? lua_tonumber(lua, -2) : INT32_MAX;
-        }
-        measure_scalar(lua, measure, -2);
-        measure_value(lua, measure, depth + 1);
-    }
-    measure_more(lua, measure, (uint64_t)last * HOLE_BYTES);
-}
-
-static int json_encode(lua_State *lua)
-{
-    struct measure measure = { engine_of(lua), 0 };
-    if (lua_gettop(lua) == 1) {
-        measure_value(lua, &measure, 1);
-        script_reserve(lua, measure.bytes);
-        measure.engine->is_json_changed |= measure.bytes > BUFFER_KEPT;
-    }
-    return call_wrapped(lua);
-}
-
-/* ── decoding ────────────────────────────────────────────────────────────────────────────────── */
-
-static uint64_t decoded_bytes(struct slice text)
-{
-    /* A table, a node with room to grow, an element likewise, half a string's header. */
-    static const uint8_t costs[UINT8_MAX + 1] = {
-        ['{'] = 64, ['['] = 96, [':'] = 120, [','] = 32, ['"'] = 24,
-    };
-    if (text.size <= UNCOUNTED_BYTES) {
-        return text.size * DECODED_BYTES_MAX;
-    }
-    uint64_t bytes = 2 * text.size;
-    for (size_t i = 0; i < text.size; i++) {
-        bytes += costs[(uint8_t)text.data[i]];
-    }
-    return bytes;
-}
-
-static int json_decode(lua_State *lua)
-{
-    if (lua_gettop(lua) == 1) {
-        script_reserve(lua, decoded_bytes(script_text_argument(lua, 1)));
-    }
-    return call_wrapped(lua);
+    luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
+    json_decode(lua, settings_of(lua));
+    return 1;
 }
 
 /* ── settings ────────────────────────────────────────────────────────────────────────────────── */
 
-static int json_set(lua_State *lua)
+/* Here and below: takes the argument unless it is nil, and pushes the setting. */
+static void set_integer(lua_State *lua, int at, int *setting, int least, int most)
 {
-    engine_of(lua)->is_json_changed = true;
-    return call_wrapped(lua);
-}
-
-static int json_set_sparse(lua_State *lua)
-{
-    engine_of(lua)->is_json_sparse |= lua_gettop(lua) > 1;
-    return json_set(lua);
-}
-
-/* Another instance would have buffers of its own, which nobody counts. */
-static int json_new(lua_State *lua)
-{
-    lua_getglobal(lua, "cjson");
-    return 1;
-}
-
-void json_reset(lua_State *lua)
-{
-    static const char defaults[] = "local json = ... "
-                                   "json.encode_sparse_array(false, 2, 10) "
-                                   "json.encode_max_depth(1000) "
-                                   "json.decode_max_depth(1000) "
-                                   "json.encode_number_precision(14) "
-                                   "json.encode_keep_buffer(false) "
-                                   "json.encode_keep_buffer(true) "
-                                   "json.encode_invalid_numbers(false) "
-                                   "json.decode_invalid_numbers(true)";
-    if (!script_compile(lua, slice_from(defaults), "=cjson")) {
-        (void)lua_error(lua);
+    if (!lua_isnil(lua, at)) {
+        int value = luaL_checkint(lua, at);
+        luaL_argcheck(lua, value >= least && value <= most, 1,
+                      lua_pushfstring(lua, "expected integer between %d and %d", least, most));
+        *setting = value;
     }
-    slot_push(lua, SLOT_JSON);
-    lua_call(lua, 1, 0);
-    engine_of(lua)->is_json_changed = false;
-    engine_of(lua)->is_json_sparse = false;
+    lua_pushinteger(lua, *setting);
+}
+
+static void set_switch(lua_State *lua, int at, int *setting, bool may_be_null)
+{
+    const char *const names[] = { "off", "on", may_be_null ? "null" : NULL, NULL };
+    if (!lua_isnil(lua, at)) {
+        *setting = lua_isboolean(lua, at) ? lua_toboolean(lua, at)
+                                          : luaL_checkoption(lua, at, NULL, names);
+    }
+    if (*setting == JSON_AS_NULL) {
+        lua_pushliteral(lua, "null");
+    } else {
+        lua_pushboolean(lua, *setting);
+    }
+}
+
+/* Its second and third upvalue: the first of the settings that it takes, and how many. */
+static int configure(lua_State *lua)
+{
+    int first = (int)lua_tointeger(lua, lua_upvalueindex(2));
+    int count = (int)lua_tointeger(lua, lua_upvalueindex(3));
+    luaL_argcheck(lua, lua_gettop(lua) <= count, count + 1, "found too many arguments");
+    lua_settop(lua, count);
+    for (int at = 1; at <= count; at++) {
+        enum json_setting which = (enum json_setting)(first + at - 1);
+        int *setting = &settings_of(lua)->of[which];
+        if (which == JSON_SPARSE_RATIO || which == JSON_SPARSE_SAFE) {
+            set_integer(lua, at, setting, 0, INT_MAX);
+        } else if (which == JSON_ENCODE_DEPTH || which == JSON_DECODE_DEPTH) {
+            set_integer(lua, at, setting, 1, INT_MAX);
+        } else if (which == JSON_PRECISION) {
+            set_integer(lua, at, setting, 1, PRECISION_MAX);
+        } else {
+            set_switch(lua, at, setting, which == JSON_ENCODE_INVALID_NUMBERS);
+        }
+    }
+    return count;
+}
+
+/* ── instances ───────────────────────────────────────────────────────────────────────────────── */
+
+static int instance_new(lua_State *lua);
+
+/* Replaces the settings on top by the table of their functions. */
+static void push_instance(lua_State *lua)
+{
+    static const struct {
+        const char *name;
+        lua_CFunction function;
+        enum json_setting first;
+        int count;
+    } functions[] = {
+        { "decode", decode, JSON_SETTINGS, 0 },
+        { "decode_invalid_numbers", configure, JSON_DECODE_INVALID_NUMBERS, 1 },
+        { "decode_max_depth", configure, JSON_DECODE_DEPTH, 1 },
+        { "encode", encode, JSON_SETTINGS, 0 },
+        { "encode_invalid_numbers", configure, JSON_ENCODE_INVALID_NUMBERS, 1 },
+        { "encode_keep_buffer", configure, JSON_KEEP_BUFFER, 1 },
+        { "encode_max_depth", configure, JSON_ENCODE_DEPTH, 1 },
+        { "encode_number_precision", configure, JSON_PRECISION, 1 },
+        { "encode_sparse_array", configure, JSON_SPARSE_CONVERT, 3 },
+        { "new", instance_new, JSON_SETTINGS, 0 },
+    };
+    lua_newtable(lua);
+    for (size_t i = 0; i < ARRAY_COUNT(functions); i++) {
+        lua_pushvalue(lua, -2);
+        lua_pushinteger(lua, functions[i].first);
+        lua_pushinteger(lua, functions[i].count);
+        lua_pushcclosure(lua, functions[i].function, 3);
+        lua_setfield(lua, -2, functions[i].name);
+    }
+    lua_pushlightuserdata(lua, NULL);
+    lua_setfield(lua, -2, "null");
+    lua_pushliteral(lua, "cjson");
+    lua_setfield(lua, -2, "_NAME");
+    lua_pushliteral(lua, "2.1.0");
+    lua_setfield(lua, -2, "_VERSION");
+    lua_remove(lua, -2);
+}
+
+static int instance_new(lua_State *lua)
+{
+    *(struct json_settings *)lua_newuserdata(lua, sizeof(defaults)) = defaults;
+    push_instance(lua);
+    return 1;
 }
 
 void json_open(lua_State *lua)
 {
-    static const luaL_Reg wrappers[] = {
-        { "decode", json_decode },
-        { "decode_invalid_numbers", json_set },
-        { "decode_max_depth", json_set },
-        { "encode", json_encode },
-        { "encode_invalid_numbers", json_set },
-        { "encode_keep_buffer", json_set },
-        { "encode_max_depth", json_set },
-        { "encode_number_precision", json_set },
-        { "encode_sparse_array", json_set_sparse },
-    };
-    static const char *const constants[] = { "null", "_NAME", "_VERSION" };
-    lua_newtable(lua);
-    int shown = lua_gettop(lua);
-    lua_pushcfunction(lua, luaopen_cjson);
-    lua_call(lua, 0, 1);
-    for (size_t i = 0; i < ARRAY_COUNT(wrappers); i++) {
-        lua_getfield(lua, -1, wrappers[i].name);
-        (void)lua_getupvalue(lua, -1, 1);
-        lua_insert(lua, -2);
-        lua_pushcclosure(lua, wrappers[i].func, 2);
-        lua_setfield(lua, shown, wrappers[i].name);
-    }
-    for (size_t i = 0; i < ARRAY_COUNT(constants); i++) {
-        lua_getfield(lua, -1, constants[i]);
-        lua_setfield(lua, shown, constants[i]);
-    }
-    slot_set(lua, SLOT_JSON);
-    lua_pushcfunction(lua, json_new);
-    lua_setfield(lua, shown, "new");
+    lua_pushnil(lua);
+    push_instance(lua);
 }

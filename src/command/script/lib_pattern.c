@@ -314,6 +314,7 @@ static struct slice first_match(lua_State *lua, struct matcher *matcher, bool ma
     from = from < 0 ? from + size : from - 1;
     from = from < 0 ? 0 : from > size ? size : from;
     matcher_begin(matcher, lua, subject);
+    script_work(matcher->engine, lua, pattern.size);
     if (may_be_plain && (lua_toboolean(lua, 4) || strpbrk(pattern.data, "^$*+?.([%-") == NULL)) {
         const char *at = subject.data + from;
         const char *found = memmem(at, (size_t)(size - from), pattern.data, pattern.size);

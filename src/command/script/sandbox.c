@@ -125,6 +125,13 @@ static int guard_look(lua_State *lua)
     return call_guarded(lua);
 }
 
+/* Of a function that may take long and make no long string. */
+static int guard_slow(lua_State *lua)
+{
+    script_work_unknown(engine_of(lua), lua);
+    return call_guarded(lua);
+}
+
 /* Its upvalue is the guarded `next`. */
 static int base_pairs(lua_State *lua)
 {
@@ -413,6 +420,7 @@ static void add_base(lua_State *lua)
         { "rawget", guard_look },
         { "rawset", guard_change },
         { "setmetatable", guard_change },
+        { "tonumber", guard_slow },
         { "unpack", guard_unpack },
         { NULL, NULL },
     };
@@ -452,11 +460,8 @@ static void add_string(lua_State *lua)
 static void add_others(lua_State *lua)
 {
     static const luaL_Reg table_guards[] = {
-        { "foreachi", guard_foreachi },
-        { "insert", guard_insert },
-        { "remove", guard_remove },
-        { "sort", guard_sort },
-        { NULL, NULL },
+        { "concat", guard_slow },   { "foreachi", guard_foreachi }, { "insert", guard_insert },
+        { "remove", guard_remove }, { "sort", guard_sort },         { NULL, NULL },
     };
     static const luaL_Reg bit_guards[] = { { "tohex", guard_tohex }, { NULL, NULL } };
     open_stock(lua, luaopen_table, "table");

@@ -1,0 +1,26 @@
+/*
+ * overrides.h — four functions that the linker puts in the place of those that Lua calls.
+ *
+ * Lua 5.1 hashes at most 32 bytes of a string, so making n similar strings takes n² steps.  And no
+ * hook runs within an instruction, which may compare, join or convert megabytes.  minidb links
+ * Debian's static library with `--wrap` (see the Makefile), which mends both and leaves the
+ * language as Redis has it.
+ *
+ * Another engine would change the results of stored scripts, in instructions that no library can
+ * replace.  LuaJIT differs on `'' .. 100000000000005`, `#{1, nil, 3}` and `'0b11' + 0`, and Lua 5.3
+ * on `10 / 2 .. ''`.  tests/spec/commands/lua.txt has more.
+ *
+ * A script can be suspended anywhere, also inside pcall, by running it on a C stack of its own:
+ * Lua 5.1 keeps protected calls by Lua thread (tests/unit/command/interpreter_test.c).
+ */
+#pragma once
+
+#include <lua5.1/lua.h>
+
+struct script_engine;
+
+/* The engine whose script runs on this thread, or NULL.  Lua passes no state to two of the four. */
+extern _Thread_local struct script_engine *overrides_engine;
+
+/* Asserts that a new state is laid out as overrides.c expects. */
+void overrides_check(lua_State *lua);
