@@ -293,7 +293,7 @@ uint32_t command_counted_keys(const struct command *command, uint32_t argc,
 }
 
 /* What is wrong with a count the command says itself, and has to get there: then one word is a key
- * all the same.  Only a script may have none. */
+ * all the same. */
 static bool counted_key_run(const struct command *command, uint32_t argc, const struct slice *argv,
                             struct key_walk *walk)
 {
@@ -306,13 +306,26 @@ static bool counted_key_run(const struct command *command, uint32_t argc, const 
         return false;
     }
     uint32_t count = command_counted_keys(command, argc, argv);
-    if (count == 0 && (command->flags & COMMAND_SCRIPT) != 0) {
-        return false;
-    }
     walk->at = first;
     walk->step = counted_step(command);
     walk->last = count == 0 ? first : first + (count - 1) * walk->step;
     walk->position = END;
+    return true;
+}
+
+/* EVAL script count key ...  Unlike the others, a script may have no keys. */
+static bool script_key_run(uint32_t argc, const struct slice *argv, struct key_walk *walk)
+{
+    enum { FIRST_KEY_AT = 3 };
+    uint64_t count = 0;
+    if (walk->position != 0 || argc <= FIRST_KEY_AT ||
+        !text_to_u64(argv[FIRST_KEY_AT - 1], &count) || count == 0 || count > argc - FIRST_KEY_AT) {
+        return false;
+    }
+    walk->at = FIRST_KEY_AT;
+    walk->step = 1;
+    walk->last = FIRST_KEY_AT + (uint32_t)count - 1;
+    walk->position = 1;
     return true;
 }
 
@@ -321,6 +334,9 @@ bool command_key_run(const struct command *command, uint32_t argc, const struct 
 {
     if (LIKELY((command->flags & COMMAND_MOVABLE_KEYS) == 0)) {
         return fixed_key_run(command, argc, walk);
+    }
+    if ((command->flags & COMMAND_SCRIPT) != 0) {
+        return script_key_run(argc, argv, walk);
     }
     if (command->id == COMMAND_ID_exec) {
         return exec_key_run(argc, argv, walk);

@@ -9,6 +9,7 @@
 #include "base/mutant.h"
 #include "command/calls.h"
 #include "command/command_table.h"
+#include "command/overlay/overlay.h"
 #include "command/push/push.h"
 #include "io/io.h"
 #include "partition/spoiled.h"
@@ -95,8 +96,9 @@ static void spill_answer(struct shard *shard, const struct overlay_request *requ
                 shard->now_ms + SESSION_SPILLED_MS, /* raw= */ true);
 }
 
-/* False: it is abandoned, and has changed the overlay. */
-static bool run_one(struct shard *shard, struct overlay_request *request)
+/* False: it is abandoned, and has changed the overlay.  *clock_ns moves from its start to its end,
+ * which saves reading the clock twice between two requests. */
+static bool run_one(struct shard *shard, struct overlay_request *request, uint64_t *clock_ns)
 {
     struct effects *effects = &shard->effects;
     uint64_t steps = effects->steps;
@@ -116,7 +118,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
         .effects = effects,
         .stats = &shard->delta,
     };
-    uint64_t start_ns = io_clock_ns(shard->io);
+    uint64_t start_ns = *clock_ns;
     effects->spool = request->spool;
     effects->writer = push_writer(shard->keyspace.push, asker_conn(&request->asker),
                                   request->origin.node, request->origin.seq);
@@ -124,8 +126,9 @@ static bool run_one(struct shard *shard, struct overlay_request *request)
     /* It stays the current request while the effects are encoded: a long run is the last one. */
     current_begin(&shard->current, &request->asker, &request->origin, request->argc, request->argv);
     run_sealed(&shard->standby, &ctx);
+    *clock_ns = io_clock_ns(shard->io);
     meter_one(shard->meter, request->command, request->argv, request->argc,
-              asker_conn(&request->asker), shard->now_ms, io_clock_ns(shard->io) - start_ns);
+              asker_conn(&request->asker), shard->now_ms, *clock_ns - start_ns);
     reply_end(&reply);
 
     /* An error changes nothing; but a script keeps what it wrote before it failed. */
@@ -301,11 +304,33 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
 
 /* ── all of them ─────────────────────────────────────────────────────────────────────────────── */
 
+/* The keys that the next requests name wait for memory together.  Returns how many requests. */
+static uint32_t fetch_keys(const struct effects *effects, const struct overlay_request *requests,
+                           uint32_t most)
+{
+    struct slice keys[KV_PREFETCH_MAX];
+    uint32_t count = 0, taken = 0;
+    for (; taken < most && count < KV_PREFETCH_MAX; taken++) {
+        const struct overlay_request *request = &requests[taken];
+        for (struct key_walk walk = { 0 };
+             count < KV_PREFETCH_MAX &&
+             command_key_next(request->command, request->argc, request->argv, &walk);) {
+            keys[count++] = request->argv[walk.at];
+        }
+    }
+    if (count > 1) {
+        layers_prefetch(effects, keys, count);
+    }
+    return taken;
+}
+
 /* Runs up to *count over an empty overlay, and says how many.  False: they have to run again. */
 static bool run_all(struct shard *shard, const struct replica *replica,
                     struct overlay_request *requests, uint32_t *count)
 {
-    uint64_t until_ns = io_clock_ns(shard->io) + RUN_NS_MAX;
+    uint64_t clock_ns = io_clock_ns(shard->io);
+    uint64_t until_ns = clock_ns + RUN_NS_MAX;
+    uint32_t fetched = 0;
     size_t bytes = 0;
     effects_reset(&shard->effects, &shard->keyspace);
     if (replica->width < shard->keyspace.count) {
@@ -317,6 +342,9 @@ static bool run_all(struct shard *shard, const struct replica *replica,
         if (request->is_answered || request->is_abandoned || request->is_postponed) {
             continue;
         }
+        if (i >= fetched) {
+            fetched = i + fetch_keys(&shard->effects, request, *count - i);
+        }
         if (request->origin.node != 0) {
             request->home = overlay_home(shard, request->command, request->argc, request->argv);
             if (i > 0 && shard->sessions[request->home].clients.count + i >= SESSION_CLIENTS_MAX) {
@@ -325,10 +353,10 @@ static bool run_all(struct shard *shard, const struct replica *replica,
             }
         }
         request->is_answered = was_done_before(shard, request);
-        bool is_clean = request->is_answered || run_one(shard, request);
+        bool is_clean = request->is_answered || run_one(shard, request, &clock_ns);
         bytes += request->answer.size;
         /* A version that is answered must be no later write's as well. */
-        if (!is_clean || bytes > ANSWERS_BYTES_MAX || io_clock_ns(shard->io) > until_ns ||
+        if (!is_clean || bytes > ANSWERS_BYTES_MAX || clock_ns > until_ns ||
             shard->effects.versions.size > 0 || shard->effects.is_too_large) {
             *count = i + 1;
             return is_clean;

@@ -405,6 +405,19 @@ class Requests(Lone):
     def test_ways_in(self):
         check_ways_in(self, self.server.port)
 
+    def test_each_call_of_a_batch_gets_its_own_script(self):
+        one, two = (self.call("SCRIPT", "LOAD", f"redis.call('SET', 'k', 0) return {number}")
+                    for number in (1, 2))
+        calls = [["EVALSHA", sha, 0] for sha in (one, one, one, two, one, one.upper())]
+        replies = self.client.pipeline([["MULTI"], *calls, ["SCRIPT", "FLUSH"], calls[0],
+                                        ["EXEC"]])[-1]
+        self.assertEqual(replies[:-1], [1, 1, 1, 2, 1, 1, b"OK"])
+        self.assertRegex(says(replies[-1]), "^NOSCRIPT ")
+        self.call("SCRIPT", "LOAD", "redis.call('SET', 'k', 0) return 1")
+        self.assertEqual(self.client.pipeline(calls[:3]), [1, 1, 1])
+        self.call("SCRIPT", "FLUSH")
+        self.assertRegex(says(self.call(*calls[0])), "^NOSCRIPT ")
+
     def test_functions(self):
         self.call("FUNCTION", "LOAD", "REPLACE", LIBRARY)
         self.assertEqual([self.call("FCALL", "COUNT", 1, "n", 5) for _ in range(2)],

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "command/args.h"
 #include "command/effect.h"
+#include "command/overlay/overlay.h"
 
 _Static_assert((int)CATALOG_FUNCTIONS < CATALOG_KEYS - 1, "each table has a key");
 
@@ -190,13 +191,34 @@ bool catalog_find_script(const struct command_ctx *ctx, struct slice sha, struct
     return sha_read(sha, lower) && body_find(ctx, lower, out_body);
 }
 
+/* The requests over one overlay mostly call the same script.  The keyspace does not change under
+ * them, so the overlay remembers the last one, unless they change the catalog (has_seen_all). */
+static struct overlay *remembering(const struct command_ctx *ctx)
+{
+    const struct effects *effects = ctx->effects;
+    return effects != NULL && effects->remote == NULL && !effects->has_seen_all ? effects->overlay
+                                                                                : NULL;
+}
+
 bool catalog_script(struct command_ctx *ctx, struct slice argument,
                     char out_sha[CATALOG_SHA_DIGITS], struct slice *out_body)
 {
     if (UNLIKELY(catalog_is_attached(argument))) {
         return detach(&argument, out_sha, out_body);
     }
-    return sha_read(argument, out_sha) && body_find(ctx, out_sha, out_body);
+    struct overlay *overlay = remembering(ctx);
+    if (overlay != NULL && overlay->script.body.size > 0 &&
+        slice_equal(argument, slice_make(overlay->script.sha, CATALOG_SHA_DIGITS))) {
+        memcpy(out_sha, overlay->script.sha, CATALOG_SHA_DIGITS);
+        *out_body = overlay->script.body;
+        return true;
+    }
+    bool is_there = sha_read(argument, out_sha) && body_find(ctx, out_sha, out_body);
+    if (is_there && overlay != NULL) {
+        memcpy(overlay->script.sha, out_sha, CATALOG_SHA_DIGITS);
+        overlay->script.body = *out_body;
+    }
+    return is_there;
 }
 
 /* Takes the script of this rank out of the cache. */

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/prefetch.h"
 #include "command/overlay/drafts.h"
 #include "command/overlay/remote.h"
 #include "command/room.h"
@@ -88,6 +89,7 @@ void overlay_release(struct effects *effects)
     }
     effects_reclaim(effects);
     arena_reset(&overlay->arena);
+    overlay->script.body.size = 0;
     overlay->bytes = overlay->data_bytes = overlay->gone_bytes = 0;
 }
 
@@ -356,6 +358,30 @@ void note_delete(struct overlay *overlay, struct note *note)
 }
 
 /* ── finding ─────────────────────────────────────────────────────────────────────────────────── */
+
+void layers_prefetch(const struct effects *effects, const struct slice *keys, uint32_t count)
+{
+    struct kv_wanted stored[KV_PREFETCH_MAX], changed[KV_PREFETCH_MAX];
+    uint32_t changed_count = 0;
+    ASSERT(count > 0 && count <= KV_PREFETCH_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t partition = keyspace_partition(effects->keyspace, keys[i]);
+        uint64_t hash = keyspace_hash(effects->keyspace, keys[i]);
+        const struct kv *kv =
+            effects->overlay != NULL ? effects->overlay->layers[partition].kv : NULL;
+        stored[i] = (struct kv_wanted){ effects->keyspace->partitions[partition], hash };
+        prefetch_line(stored[i].kv);
+        if (kv != NULL) {
+            changed[changed_count++] = (struct kv_wanted){ kv, hash };
+            prefetch_line(kv);
+            kv_prefetch_sums(kv, hash);
+        }
+    }
+    kv_prefetch(stored, count);
+    if (changed_count > 0) {
+        kv_prefetch(changed, changed_count);
+    }
+}
 
 bool effects_reach(struct effects *effects, uint32_t partition)
 {

@@ -22,6 +22,7 @@
 
 #include "base/arena.h"
 #include "base/database.h"
+#include "command/catalog/catalog.h"
 #include "command/effect.h"
 
 struct note {
@@ -58,6 +59,11 @@ struct overlay {
     uint64_t data_bytes, gone_bytes; /* of all layers */
     uint16_t *used;                  /* owned: the partitions whose layer is */
     uint32_t used_count;
+    /* What EVALSHA has last found in the keyspace (catalog/catalog.c); size 0: nothing. */
+    struct {
+        struct slice body;
+        char sha[CATALOG_SHA_DIGITS];
+    } script;
     uint32_t partitions;
     struct layer layers[];
 };
@@ -81,6 +87,8 @@ static inline struct note *note_at(const struct overlay *overlay, uint32_t place
     return place == 0 ? NULL : &overlay->notes[place - 1];
 }
 
+/* Fetches the memory that reading and changing up to KV_PREFETCH_MAX keys is going to need. */
+void layers_prefetch(const struct effects *effects, const struct slice *keys, uint32_t count);
 /* For a change. */
 struct layer *layer_use(struct effects *effects, uint32_t partition);
 /* NULL: the key has none. */

@@ -22,6 +22,9 @@ bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes)
                     room_has(ctx->keyspace, 3 * (bytes + count * ITEM_FRAME_BYTES), NULL);
         if (!fits) {
             reply_error(ctx->reply, "OOM the node has no room for this reply to a script");
+        } else if (ctx->is_scripted && bytes > ROOM_UNASKED_BYTES && !ctx->reply->is_sink) {
+            /* Each doubling would copy it to fresh pages. */
+            (void)buffer_reserve(ctx->reply->out, bytes + count * ITEM_FRAME_BYTES);
         }
         return fits;
     }

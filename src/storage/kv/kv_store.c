@@ -41,6 +41,7 @@ struct kv *kv_new_overlay(struct kv *trees)
 {
     struct kv *kv = kv_new(trees->table.seed);
     kv->trees = trees;
+    kv->table.is_reused = true;
     return kv;
 }
 

@@ -23,6 +23,7 @@ enum {
     RESERVED_MAX = 330,   /* entries of a segment on average, so that hardly any has to split */
     MERGE_MAX = 224,      /* entries of two buddies that merge: half of what a segment holds */
     SHRINK_STEP = 16,     /* deletions between two looks at whether a segment should shrink */
+    SIZE_REUSED = 2,      /* up to this size a table that is reused does not shrink */
     ROOM_CHAIN_MAX = 8,   /* entries moved on to make room for one */
     DIRECTORY_SLACK = 16, /* the directory doubles while it is below this plus count / 64 */
 };
@@ -199,7 +200,8 @@ void kv_table_remove(struct kv_table *table, struct kv_place place, uint64_t has
     }
     segment->count -= 1;
     table->count -= 1;
-    if (segment->count % SHRINK_STEP == 0) {
+    if (segment->count % SHRINK_STEP == 0 &&
+        !(table->is_reused && table->depth == 0 && segment->size <= SIZE_REUSED)) {
         table_shrink(table, hash);
     }
 }
