@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """script_bench.py [--slices N] - scripts beside Redis or Valkey ($REDIS_SERVER), 50 clients.
 
-  a rate limiter's script on a lone node: processor time, both with a log that is synced each second
+  a rate limiter's script on a lone node, at pipeline 1 and 16: processor time, both with a log that
+    is synced each second
+  reading 30,000 similar strings: processor time, against reading 3,000
   20 calls over 8 untagged keys on three nodes: throughput, against two replicas and a sync a write
 
 Both sides get the same load in alternating slices; a row has the ratios of neighbouring ones.
@@ -10,6 +12,8 @@ import argparse
 import os
 import statistics
 import tempfile
+import time
+import uuid
 
 import cluster_bench
 import servers
@@ -17,6 +21,7 @@ import servers
 LIMITER = """local n = redis.call('INCR', KEYS[1])
 if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return n"""
+READER = "return #redis.call('LRANGE', KEYS[1], 0, -1)"
 TWENTY = """for i = 1, 4 do
     redis.call('INCR', KEYS[i])
     redis.call('GET', KEYS[i])
@@ -30,15 +35,15 @@ Measured = list[tuple[float, float]]
 
 
 def measure(sides: list[Side], script: str, words: list[str], requests: int, slices: int,
-            at: int) -> Measured:
+            at: int, pipeline: int = 1) -> Measured:
     """Pairs of requests a second (at 0), or of microseconds of processor a request (at 1)."""
     sha = [side[0].command("SCRIPT", "LOAD", script).decode() for side in sides][0]
     pairs = []
     for number in range(slices):
         figures = [0.0, 0.0]
         for side in (number % 2, 1 - number % 2):
-            figures[side] = servers.load(sides[side][0], ["EVALSHA", sha, *words], requests, 1,
-                                         keys=10_000, measured=sides[side])[at]
+            figures[side] = servers.load(sides[side][0], ["EVALSHA", sha, *words], requests,
+                                         pipeline, keys=10_000, measured=sides[side])[at]
         pairs.append((figures[0], figures[1]))
     for server in sides[0] + sides[1]:
         server.stop()
@@ -51,10 +56,41 @@ def logged(directory: str, sync: str, *more: str) -> servers.Server:
                          "--repl-diskless-sync-delay", "0", *more, directory=directory)
 
 
-def lone(directory: str, slices: int) -> Measured:
+def limiter(directory: str, slices: int, pipeline: int, requests: int) -> Measured:
     sides = [[servers.minidb(directory + "/lone", "--appendfsync", "everysec")],
              [logged(directory + "/other", "everysec")]]
-    return measure(sides, LIMITER, ["1", "hits:__rand_int__", "60000"], 40_000, slices, 1)
+    return measure(sides, LIMITER, ["1", "hits:__rand_int__", "60000"], requests, slices, 1,
+                   pipeline)
+
+
+def lone(directory: str, slices: int) -> Measured:
+    return limiter(directory, slices, 1, 40_000)
+
+
+def pipelined(directory: str, slices: int) -> Measured:
+    return limiter(directory, slices, 16, 80_000)
+
+
+def read_similar(directory: str, count: int) -> float:
+    """Milliseconds for a list of jobs that differ only in an id near their beginning.  The node is
+    new, since one that has run the script before has the memory for a short list at hand."""
+    server = servers.minidb(directory, "--appendonly", "no")
+    for _ in range(count // 100):
+        server.command("RPUSH", "jobs", *(f'{{"uuid":"{uuid.uuid4()}","data":"{"x" * 1180}"}}'
+                                          for _ in range(100)))
+    server.command("EVAL", "return 1", 0)
+    before = server.loop_cpu_s()
+    if server.command("EVAL", READER, 1, "jobs") != b":%d" % count:
+        raise RuntimeError("the script has failed")
+    time.sleep(0.02)    # the kernel counts a thread's time when it sleeps
+    spent = server.loop_cpu_s() - before
+    server.stop()
+    return spent * 1000
+
+
+def similar(directory: str, slices: int) -> Measured:
+    return [(read_similar(f"{directory}/long{number}", 30_000),
+             read_similar(f"{directory}/short{number}", 3000)) for number in range(slices)]
 
 
 def three(directory: str, slices: int) -> Measured:
@@ -73,12 +109,14 @@ def three(directory: str, slices: int) -> Measured:
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--slices", type=int, default=10)
-    parser.add_argument("--only", choices=("lone", "three"))
+    parser.add_argument("--only", choices=("lone", "pipelined", "similar", "three"))
     options = parser.parse_args()
     table = servers.Table()
     table.print_row(table.HEAD)
     for run, figure, must, aim, unit in (
             (lone, "a rate limiter's script: processor time", "1.2", "0.8", "us"),
+            (pipelined, "the same at pipeline 16", "1.0", "0.6", "us"),
+            (similar, "30,000 similar strings against 3,000", "15", "10", "ms"),
             (three, "20 calls over 8 keys, three nodes: throughput", "0.6", "1.0", "scripts/s")):
         if options.only in (None, run.__name__):
             with tempfile.TemporaryDirectory(prefix="minidb-scripts-") as directory:
