@@ -64,6 +64,10 @@ static void scripts_run_on_node(void *context, struct command_ctx *ctx)
     struct node *node = context;
     io_standby_take_back(&node->shard.standby);
     ctx->command->run(ctx);
+    if (ctx->wait == COMMAND_WAIT_MEMORY) { /* MEMORY PURGE begins, but a script cannot wait */
+        (void)relief_ask(&node->relief);
+        reply_ok(ctx->reply);
+    }
     io_standby_lend(&node->shard.standby);
 }
 

@@ -358,7 +358,7 @@ static void walk_begin(struct slot_walk *walk, const struct command_ctx *ctx, ui
 
 void cluster_keyslot_command(struct command_ctx *ctx)
 {
-    if (is_on_slot_port(ctx)) {
+    if (ctx->is_scripted || is_on_slot_port(ctx)) {
         reply_integer(ctx->reply, hash_slot(ctx->argv[2]));
     }
 }
@@ -428,10 +428,11 @@ void cluster_getkeysinslot_command(struct command_ctx *ctx)
 
 /* ── helpers ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* False, with an error written, for connections of the plain port. */
+/* False, with an error written, for connections of the plain port.  A script has no connection, and
+ * may run on any node: it gets the same. */
 static bool is_on_slot_port(struct command_ctx *ctx)
 {
-    bool is_on = conn_info(ctx->conn)->by_slots;
+    bool is_on = ctx->conn != NULL && conn_info(ctx->conn)->by_slots;
     if (!is_on) {
         reply_error(ctx->reply, "ERR This instance has cluster support disabled");
     }

@@ -102,13 +102,14 @@ static bool is_data(const struct command *command)
     return (command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0;
 }
 
-/* Of the commands about the node, only those that change nothing and need no connection. */
+/* Of the commands about the node, those that Valkey allows, unless they change the cluster. */
 static bool is_allowed(const struct command *command)
 {
     static const uint32_t named[] = {
-        COMMAND_ID_command, COMMAND_ID_echo,    COMMAND_ID_info, COMMAND_ID_lastsave,
-        COMMAND_ID_lolwut,  COMMAND_ID_ping,    COMMAND_ID_time, COMMAND_ID_select,
-        COMMAND_ID_wait,    COMMAND_ID_waitaof,
+        COMMAND_ID_command, COMMAND_ID_echo,     COMMAND_ID_info,      COMMAND_ID_lastsave,
+        COMMAND_ID_lolwut,  COMMAND_ID_ping,     COMMAND_ID_time,      COMMAND_ID_select,
+        COMMAND_ID_wait,    COMMAND_ID_waitaof,  COMMAND_ID_slowlog,   COMMAND_ID_memory,
+        COMMAND_ID_cluster, COMMAND_ID_readonly, COMMAND_ID_readwrite, COMMAND_ID_asking,
     };
     bool is_barred = (command->flags & (COMMAND_NOSCRIPT | COMMAND_ADMIN)) != 0;
     if (LIKELY(is_data(command)) || (command->flags & COMMAND_PUBSUB) != 0) {
@@ -116,7 +117,8 @@ static bool is_allowed(const struct command *command)
     }
     for (size_t i = 0; i < ARRAY_COUNT(named); i++) {
         if (command_container(command)->id == named[i]) {
-            return true;
+            return (command->flags & (COMMAND_NOSCRIPT | COMMAND_PROPOSES)) == 0 ||
+                   named[i] == COMMAND_ID_wait || named[i] == COMMAND_ID_waitaof;
         }
     }
     return command->run == subcommand_help_command;
