@@ -232,11 +232,12 @@ enum {
     TRACKING_PREFIXES_MAX = 256,         /* of a client: each is compared with all others */
     MONITOR_LINE_BYTES_MAX = 1 << 20,    /* of the arguments that a line shows */
     PUSH_NODES_MAX = NODES_KNOWN_MAX,
-    RELAY_BYTES_MAX = 128 << 20,    /* that wait for a link, or behind a commit */
-    RELAY_BACKLOG_BYTES = 16 << 20, /* messages of commits, for nodes that have missed them */
-    RELAY_LINKS_MS = 2000,          /* missing links are waited for: more than between two dials */
-    RELAY_LEADER_MS = 500,          /* a message of one of several groups waits for its leader */
-    RELAY_BEHIND_MS = 5000,         /* a message waits for a commit: more than an election takes */
+    KEY_MESSAGES_BYTES_MAX = 64 << 20, /* keyspace events of one commit: a link takes them */
+    RELAY_BYTES_MAX = 128 << 20,       /* that wait for a link, or behind a commit */
+    RELAY_BACKLOG_BYTES = 16 << 20,    /* messages of commits, for nodes that have missed them */
+    RELAY_LINKS_MS = 2000,  /* missing links are waited for: more than between two dials */
+    RELAY_LEADER_MS = 500,  /* a message of one of several groups waits for its leader */
+    RELAY_BEHIND_MS = 5000, /* a message waits for a commit: more than an election takes */
 
     /* Faults on purpose, and rates (src/chaos). */
     FAULTS_MAX = 32,                /* of a node at a time */
@@ -282,6 +283,8 @@ enum {
 /* Expiries are 48 bits of milliseconds; later ones are kept as this (the year 10889). */
 #define EXPIRE_MS_MAX ((1ull << 48) - 1)
 
+_Static_assert(KEY_MESSAGES_BYTES_MAX + 2 * ENTRY_BYTES_MAX < RELAY_BYTES_MAX,
+               "one item of a link");
 _Static_assert(ENTRY_BYTES_MAX < AOF_SEGMENT_BYTES, "an entry fits into one segment");
 _Static_assert(AOF_PENDING_BYTES_MAX > 2 * ENTRY_BYTES_MAX, "one entry never blocks the log");
 _Static_assert(PEER_LINKS_MAX - PEER_LINKS_INBOUND_MAX >= PEER_DIALED_MAX + 2 * PEER_MEMBERS_MAX,

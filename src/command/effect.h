@@ -85,6 +85,9 @@ struct effects {
     struct writer writer; /* of what is done now */
     struct overlay *overlay; /* owned; NULL until something is */
     struct buffer messages;  /* owned: what was published, in order (push/push.h) */
+    size_t published_bytes;  /* of those, but for keyspace events (push/key_messages.h) */
+    bool has_gap;            /* keyspace events are left out */
+    uint64_t touched_script; /* the first digits of one that needs no touch (catalog/catalog.h) */
     struct spool *spool;     /* set by who runs a command: where its arguments lie; or NULL */
 
     /* By how much the data may grow beyond what maxmemory has left; 0: maxmemory does not count. */
@@ -139,8 +142,8 @@ static inline uint64_t effects_bytes_max(const struct effects *effects)
 }
 /* For a script or a transaction with these arguments: from now on maxmemory bounds the writes. */
 void effects_mind_maxmemory(struct effects *effects, uint32_t argc, const struct slice *argv);
-/* Whether the node can spare so many bytes more for the request, beside its messages, and the log
- * takes those.  If not, is_too_large is set. */
+/* Whether the node can spare so many bytes more for the request, beside its messages.  If not,
+ * keyspace events are dropped; if that does not help, is_too_large is set. */
 bool effects_have_room(struct effects *effects, uint64_t bytes);
 /* The error for effects that are too large. */
 const char *effects_refusal(const struct effects *effects);

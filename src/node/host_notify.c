@@ -6,7 +6,9 @@
  */
 #include "base/assert.h"
 #include "command/notify/notify.h"
+#include "command/push/push.h"
 #include "config/config.h"
+#include "io/log.h"
 #include "meta/roster.h"
 #include "node/node.h"
 #include "replication/consensus.h"
@@ -25,6 +27,17 @@ void host_notify_follow(struct node *node)
     bool is_read = event_classes_read(slice_from(node->config->notify_keyspace_events), &classes);
     ASSERT(is_read); /* the option has checked it */
     notify_configure(&node->shard.keyspace, &node->notify_listener, classes);
+}
+
+void host_notify_report(struct node *node)
+{
+    struct push *push = node->pipeline.push;
+    if (UNLIKELY(push->gap_disconnects > 0)) {
+        log_event(node->log, LOG_WARN, "subscribers_disconnected", LOG_SELDOM,
+                  LOG_U64("clients", push->gap_disconnects),
+                  LOG_STR("reason", "a write has caused too many keyspace events"));
+        push->gap_disconnects = 0;
+    }
 }
 
 bool host_is_member(struct host *host)

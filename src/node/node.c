@@ -136,6 +136,7 @@ int node_run_once(struct node *node)
     }
     pipeline_answer_waiting(&node->pipeline);
     push_flush(node->pipeline.push);
+    host_notify_report(node);
     server_flush(node->server);
     trace_sent(shard->answers.tracer, shard->now_ms);
     if (aof_failure(shard->aof) != 0) {

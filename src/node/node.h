@@ -130,6 +130,8 @@ void node_tell_scrub(const struct config *config, struct scrub *scrub);
 /* What OBJECT answers depends on. */
 /* host_notify.c: after the option or the cluster's settings have changed. */
 void host_notify_follow(struct node *node);
+/* Logs that a gap in the events has disconnected subscribers. */
+void host_notify_report(struct node *node);
 bool host_is_member(struct host *host);
 enum host_change host_events_set(struct host *host, uint32_t classes);
 void node_tell_keyspace(const struct config *config, struct keyspace *keyspace);

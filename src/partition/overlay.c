@@ -261,6 +261,9 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
     if (!is_whole || seals_broken != broken) {
         return is_whole ? damaged : effects_refusal(effects);
     }
+    if (UNLIKELY(effects->has_gap) && count > 1) { /* the events of fewer requests may fit */
+        return not_alone;
+    }
     if (UNLIKELY(pieces_are_needed(effects, answers_size(shard, requests, count)))) {
         if (count > 1 || requests[0].is_beside_pieces) {
             return not_alone;

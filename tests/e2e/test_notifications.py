@@ -4,6 +4,7 @@ commands are compared with Redis in tests/spec/notifications.py."""
 
 import cluster
 import harness
+import test_room
 import wire
 
 OPTION = "notify-keyspace-events"
@@ -26,7 +27,76 @@ class Listener(wire.Client):
                 for _, _, channel, key in messages]
 
 
-class Alone(harness.TestCase):
+# Each call of TOUCHES causes two messages with this name of 60 KB, and changes little.
+LONG_KEY = "k" * 60000
+TOUCHES = ("for i = 1, ARGV[1] do redis.call('INCR', KEYS[i % #KEYS + 1]) end "
+           "redis.call('PUBLISH', 'news', 'done') return 1")
+
+
+class Case(harness.TestCase):
+    def check_all_events_arrive(self, nodes):
+        """More than the 8 MiB that an entry of the log takes."""
+        keys = [f"{i:03}{LONG_KEY}" for i in range(150)]
+        writes = [("set", [("MSET", *[word for key in keys for word in (key, 1)])]),
+                  ("incrby", [("EVAL", "for _, key in ipairs(KEYS) do redis.call('INCR', key) end",
+                               len(keys), *keys)]),
+                  ("append", [("MULTI",), *[("APPEND", key, 1) for key in keys], ("EXEC",)]),
+                  ("del", [("DEL", *keys)])]
+        call(nodes[0], "CONFIG", "SET", OPTION, "EA")
+        with wire.Client(nodes[0].port, 60) as client:
+            for _, requests in writes:
+                self.assertNotIsInstance(client.pipeline(requests)[-1], wire.Error)
+            with Listener(nodes[-1]) as listener:
+                client.call("SET", "begin", 1)
+                while listener.take(1) != ["0 set begin"]:      # one of the writes above
+                    pass
+                for event, requests in writes:
+                    self.assertNotIsInstance(client.pipeline(requests)[-1], wire.Error)
+                    heard = listener.take(len(keys))
+                    self.assertTrue(sorted(heard) == [f"0 {event} {key}" for key in keys], event)
+
+    def check_a_gap_disconnects(self, nodes, count=600):
+        """More than the 64 MiB that are delivered."""
+        call(nodes[0], "CONFIG", "SET", OPTION, "KE$")
+        keys = [tag + LONG_KEY for tag in ("{a}", "{b}")]
+        concerned, others = [], []
+        for node in nodes:
+            for clients, *words in ((concerned, "SUBSCRIBE", "__keyevent@0__:incrby"),
+                                    (concerned, "PSUBSCRIBE", "__key*__:*"),
+                                    (concerned, "PSUBSCRIBE", "*incrby"),
+                                    (others, "SUBSCRIBE", "news"), (others, "PSUBSCRIBE", "n*")):
+                clients.append(self.enterContext(wire.Client(node.port, 60)))
+                clients[-1].call(*words)
+        self.assertEqual(call(nodes[0], "EVAL", TOUCHES, 2, *keys, count), 1)
+        self.assertEqual(call(nodes[0], "MGET", *keys), [b"%d" % (count // 2)] * 2)
+        for client in concerned:
+            self.assertRaises(ConnectionError, client.reply)
+        for client in others:
+            self.assertEqual(client.reply()[-2:], [b"news", b"done"])
+        for node in nodes:
+            harness.await_true("it is logged", lambda: "too many keyspace events" in node.log())
+        with Listener(nodes[-1]) as listener:
+            call(nodes[0], "SET", "next", 1)
+            self.assertEqual(listener.take(1), ["0 set next"])
+
+
+class Alone(Case):
+    def test_many_events_fail_no_write(self):
+        with harness.Server("--appendfsync", "no") as node:
+            self.check_all_events_arrive([node])
+            self.check_a_gap_disconnects([node])
+
+    def test_events_that_the_node_has_no_room_for(self):
+        with harness.Server("--appendfsync", "no") as node:
+            test_room.confine(self, node, 150 << 20)
+            self.check_a_gap_disconnects([node], count=500)
+
+    def test_before_cluster_version_0_4_there_is_no_gap(self):
+        with harness.Server("--initial-cluster-version", "0.3", f"--{OPTION}", "KE$") as node:
+            self.assertEqual(call(node, "EVAL", TOUCHES, 1, LONG_KEY, 100), 1)
+            self.assertIn("too large for the log",
+                          str(call(node, "EVAL", TOUCHES, 1, LONG_KEY, 600)))
+
     def test_the_letters(self):
         with harness.Server(f"--{OPTION}", "xE") as node:
             self.assertEqual(call(node, "CONFIG", "GET", OPTION)[1], b"xE")
@@ -75,7 +145,7 @@ class Alone(harness.TestCase):
             self.assertEqual(sorted(listener.take(2)), ["0 evicted a", "0 evicted b"])
 
 
-class Together(harness.TestCase):
+class Together(Case):
     def check_cluster(self, count):
         with cluster.Cluster(count, "--partitions", "16", "--request-timeout", "60000",
                              "--appendfsync", "everysec", is_steady=True,
@@ -98,6 +168,8 @@ class Together(harness.TestCase):
             nodes.wait_settled()
             self.assertEqual([call(node, "CONFIG", "GET", OPTION)[1] for node in nodes.nodes],
                              [b"$xE"] * count)
+            self.check_all_events_arrive(nodes.nodes)
+            self.check_a_gap_disconnects(nodes.nodes)
 
     def test_three_nodes(self):
         self.check_cluster(3)

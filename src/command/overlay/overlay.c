@@ -8,6 +8,7 @@
 #include "base/prefetch.h"
 #include "command/overlay/drafts.h"
 #include "command/overlay/remote.h"
+#include "command/push/key_messages.h"
 #include "command/room.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_block.h"
@@ -159,11 +160,15 @@ static void refuse_for_room(struct effects *effects)
 
 bool effects_have_room(struct effects *effects, uint64_t bytes)
 {
-    /* The buffer of messages grows by doubling, and is copied into the last body. */
-    effects->is_too_large |= effects->messages.size > ENTRY_BYTES_MAX;
-    if (!effects->is_too_large && !room_has(effects->keyspace, bytes + 3 * effects->messages.size,
-                                            &effects->assured.memory_bytes)) {
-        refuse_for_room(effects);
+    while (!effects->is_too_large) {
+        uint64_t messages =
+            LIKELY(effects->messages.size == 0) ? 0 : effects_messages_cost(effects);
+        if (room_has(effects->keyspace, bytes + messages, &effects->assured.memory_bytes)) {
+            break;
+        }
+        if (!effects_drop_key_messages(effects)) {
+            refuse_for_room(effects);
+        }
     }
     return !effects->is_too_large;
 }

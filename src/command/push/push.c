@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/varint.h"
+#include "command/push/key_messages.h"
 #include "command/push/monitor.h"
 #include "command/push/tentative.h"
 #include "command/push/tracking.h"
@@ -142,7 +143,7 @@ void event_append(struct buffer *events, const struct event *event)
 
 bool event_next(struct slice *events, struct event *out)
 {
-    if (events->size == 0 || events->data[0] < EVENT_MESSAGE || events->data[0] > EVENT_BROKEN) {
+    if (events->size == 0 || events->data[0] < EVENT_MESSAGE || events->data[0] > EVENT_GAP) {
         return false;
     }
     struct slice rest = slice_make(events->data + 1, events->size - 1);
@@ -173,6 +174,7 @@ static const struct topic *topic_of(const struct push *push, const struct event 
     case EVENT_READ:
     case EVENT_INVALIDATION:
     case EVENT_BROKEN:
+    case EVENT_GAP:
         return NULL;
     }
     UNREACHABLE();
@@ -189,6 +191,29 @@ static const struct topic *pattern_next(const struct push *push, const struct ev
         at = topics_next(&push->topics, TOPIC_PATTERN, at);
     } while (at != NULL && !text_glob(topic_name(at), event->name, /* ignore_case= */ false));
     return at;
+}
+
+/* The next channel or pattern that a gap concerns. */
+static const struct topic *gap_next(const struct push *push, const struct topic *at)
+{
+    enum topic_kind kind = at != NULL ? at->kind : TOPIC_CHANNEL;
+    do {
+        at = topics_next(&push->topics, kind, at);
+        if (at == NULL && kind == TOPIC_CHANNEL) {
+            kind = TOPIC_PATTERN;
+            at = topics_next(&push->topics, kind, NULL);
+        }
+    } while (at != NULL && !key_messages_may_reach(at));
+    return at;
+}
+
+static void gap_deliver(struct push *push)
+{
+    for (const struct topic *topic = NULL; (topic = gap_next(push, topic)) != NULL;) {
+        for (const struct subscription *at = NULL; (at = topic_next(topic, at)) != NULL;) {
+            push->gap_disconnects += conn_drop(at->subscriber->conn);
+        }
+    }
 }
 
 static void audience_add(struct audience *audience, const struct topic *topic)
@@ -209,6 +234,10 @@ struct audience push_audience(const struct push *push, const struct event *event
     struct audience audience = { .count = 0 };
     audience_add(&audience, topic_of(push, event));
     for (const struct topic *at = NULL; (at = pattern_next(push, event, at)) != NULL;) {
+        audience_add(&audience, at);
+    }
+    for (const struct topic *at = NULL;
+         event->kind == EVENT_GAP && (at = gap_next(push, at)) != NULL;) {
         audience_add(&audience, at);
     }
     return audience;
@@ -344,6 +373,8 @@ void push_announce(struct push *push, const struct event *event)
         push->is_flushed = true;
     } else if (event->kind == EVENT_WRITER) {
         push->writer = client_of_writer(push, writer_of(event));
+    } else if (event->kind == EVENT_GAP) {
+        gap_deliver(push);
     } else if (event->kind >= EVENT_READ) {
         tracking_receive(push, event);
     } else if (topic != NULL) {
@@ -397,8 +428,15 @@ static void soon_flush(struct push *push)
 void push_with_entry(const struct keyspace *keyspace, const struct event *event)
 {
     struct push *push = keyspace->push;
-    if (keyspace->changes.kv != NULL && push != NULL && push->is_listening) {
+    if (keyspace->changes.kv == NULL || push == NULL || !push->is_listening) {
+        return;
+    }
+    if (LIKELY(push->events.size <= KEY_MESSAGES_BYTES_MAX) || !key_message_is(event) ||
+        !feature_is_on(keyspace->cluster_version, FEATURE_EVENT_GAPS)) {
         event_append(&push->events, event);
+    } else if (!push->has_gap) {
+        event_append(&push->events, &(struct event){ .kind = EVENT_GAP });
+        push->has_gap = true;
     }
 }
 
@@ -407,9 +445,9 @@ void push_with_commit(const struct command_ctx *ctx, const struct event *event)
     struct effects *effects = ctx->effects;
     if (effects == NULL) {
         push_with_entry(ctx->keyspace, event);
-    } else if (effects->messages.size <= ENTRY_BYTES_MAX) { /* else effects_finish refuses all */
+    } else {
         /* Also when nobody subscribes: somebody may begin to before the commit. */
-        event_append(&effects->messages, event);
+        effects_add_message(effects, event);
         effects->steps++;
     }
 }
@@ -492,6 +530,7 @@ void push_entry_events(struct push *push, uint32_t partition, uint64_t index)
         push->router->on_applied(push->router, partition, index, events);
     }
     push->events.size = 0;
+    push->has_gap = false;
 }
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */

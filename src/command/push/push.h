@@ -39,6 +39,7 @@ enum event_kind {
     EVENT_INVALIDATION = 8, /* the name has a CHANGE for each key, none for all; redirected by the
                                client with that number */
     EVENT_BROKEN = 9,       /* the client that it redirects to, with that number, is gone */
+    EVENT_GAP = 10,         /* among messages: keyspace events are left out here (key_messages.h) */
 };
 
 /* Encoded: u8 kind, then each of the two with a varint size. */
@@ -84,6 +85,8 @@ struct push {
     bool keeps_listening; /* though no subscriber is known */
     struct change_listener listener;
     struct buffer events;     /* of the entry that is being applied */
+    bool has_gap;             /* among those */
+    uint32_t gap_disconnects; /* of subscribers; the node logs and clears it */
     struct buffer soon;       /* push_soon */
     uint64_t tentative_bytes; /* that all subscribers keep (tentative.h) */
     uint64_t soon_sent;       /* bytes, before those */

@@ -8,7 +8,8 @@
 
 static bool is_message(const struct event *event)
 {
-    return event->kind == EVENT_MESSAGE || event->kind == EVENT_SHARD_MESSAGE;
+    return event->kind == EVENT_MESSAGE || event->kind == EVENT_SHARD_MESSAGE ||
+           event->kind == EVENT_GAP;
 }
 
 /* ── PUBLISH ─────────────────────────────────────────────────────────────────────────────────── */

@@ -614,7 +614,9 @@ static bool gives_up(struct batch *batch)
     const struct workspace *workspace = batch->workspace;
     bool is_slow = batch->txns->shard->timer_ms - batch->attempt_ms > ATTEMPT_MS_MAX;
     bool needs_locks = !batch->has_locks && workspace->messages.size > 0;
-    batch->must_part = workspace->remote.is_full && batch->count > 1;
+    bool is_crowded =
+        workspace->remote.is_full || workspace->messages.size > KEY_MESSAGES_BYTES_MAX;
+    batch->must_part = is_crowded && batch->count > 1;
     batch->must_wait = !lanes_grow(batch);
     if (workspace->error == NULL && !is_slow && !needs_locks && !batch->must_part &&
         !batch->must_wait && !workspace->must_widen && !workspace->must_fetch &&

@@ -159,7 +159,8 @@ static bool run_call(struct running *running, const struct operation *operation)
     buffer_append_sized(running->results, ctx.effects != NULL ? buffer_slice(&ctx.effects->messages)
                                                               : slice_from(""));
     if (ctx.effects != NULL) {
-        ctx.effects->messages.size = 0;
+        ctx.effects->messages.size = ctx.effects->published_bytes = 0;
+        ctx.effects->has_gap = false;
     }
     return ctx.effects == NULL || !ctx.effects->is_outside;
 }

@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
-#include "command/push/push.h"
+#include "command/push/key_messages.h"
 #include "command/types/stream_keys.h"
 #include "request/forward/forward_wire.h"
 
@@ -53,7 +53,10 @@ static void replay(struct workspace *workspace, struct command_ctx *ctx, struct 
         return;
     }
     reply_replay(ctx->reply, shipment->reply);
-    buffer_append_slice(&ctx->effects->messages, shipment->messages);
+    struct slice messages = shipment->messages;
+    for (struct event event; event_next(&messages, &event);) {
+        effects_add_message(ctx->effects, &event);
+    }
 }
 
 static void ship(struct workspace *workspace, struct command_ctx *ctx, struct copy *copy)
@@ -144,7 +147,9 @@ static struct slice run_probe(struct parts *parts, uint32_t id, struct slice key
 {
     size_t messages = parts->ctx->effects->messages.size;
     struct slice said = run_named(parts, id, key, NULL);
-    parts->ctx->effects->messages.size = messages;
+    if (!parts->ctx->effects->has_gap) {
+        parts->ctx->effects->messages.size = messages;
+    }
     return said;
 }
 
@@ -284,7 +289,9 @@ static bool run_move(struct parts *parts)
     parts->said = (struct buffer){ 0 };
     (void)run_named(parts, pushes_left ? COMMAND_ID_lpush : COMMAND_ID_rpush, ctx->argv[2],
                     &element);
-    swap_messages(&ctx->effects->messages, messages, popped_at);
+    if (!ctx->effects->has_gap) {
+        swap_messages(&ctx->effects->messages, messages, popped_at);
+    }
     reply_bulk(ctx->reply, element);
     buffer_free(&popped);
     return true; /* whatever the push answers */

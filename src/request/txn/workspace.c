@@ -597,8 +597,9 @@ static bool keep_effects(struct workspace *workspace, const struct txn_request *
     struct effects *effects = &workspace->txns->effects;
     struct buffer messages = effects->messages;
     effects->messages = (struct buffer){ 0 };
+    effects->published_bytes = 0;
     io_standby_lend(&workspace->txns->shard->standby);
-    bool fits = messages.size <= ENTRY_BYTES_MAX && effects_finish(effects);
+    bool fits = effects_finish(effects);
     bool is_last = request->in_list.next == &workspace->batch->requests;
     for (uint32_t i = 0; fits && i < effects->count; i++) {
         struct slice body = buffer_slice(&effects->parts[i].body);

@@ -1,0 +1,98 @@
+/*
+ * key_messages.c — see key_messages.h.
+ */
+#include "command/push/key_messages.h"
+
+static const char *const prefixes[] = { "__keyspace@", "__keyevent@" };
+enum { PREFIX_BYTES = 11 };
+
+/* Whether a channel that begins with these bytes may be one of keyspace events. */
+static bool fits_prefix(const char *name, size_t size)
+{
+    size_t compared = size < PREFIX_BYTES ? size : PREFIX_BYTES;
+    return compared == 0 || memcmp(name, prefixes[0], compared) == 0 ||
+           memcmp(name, prefixes[1], compared) == 0;
+}
+
+static bool is_key_channel(struct slice channel)
+{
+    return channel.size >= PREFIX_BYTES && fits_prefix(channel.data, channel.size);
+}
+
+bool key_message_is(const struct event *event)
+{
+    return event->kind == EVENT_MESSAGE && is_key_channel(event->name);
+}
+
+/* A pattern is judged by what stands before its first special character. */
+bool key_messages_may_reach(const struct topic *topic)
+{
+    static const char specials[] = { '*', '?', '[', '\\' };
+    struct slice name = topic_name(topic);
+    for (size_t i = 0; topic->kind == TOPIC_PATTERN && i < name.size; i++) {
+        if (memchr(specials, name.data[i], sizeof(specials)) != NULL) {
+            return fits_prefix(name.data, i);
+        }
+    }
+    return is_key_channel(name);
+}
+
+/* ── in effects mode ─────────────────────────────────────────────────────────────────────────── */
+
+static void make_gap(struct effects *effects)
+{
+    struct buffer kept = { 0 };
+    struct slice left = buffer_slice(&effects->messages);
+    event_append(&kept, &(struct event){ .kind = EVENT_GAP });
+    for (struct event event; event_next(&left, &event);) {
+        if (!key_message_is(&event)) {
+            event_append(&kept, &event);
+        }
+    }
+    buffer_free(&effects->messages);
+    effects->messages = kept;
+    effects->has_gap = true;
+}
+
+static size_t key_messages_bytes(const struct effects *effects)
+{
+    return effects->has_gap ? 0 : effects->messages.size - effects->published_bytes;
+}
+
+bool effects_drop_key_messages(struct effects *effects)
+{
+    bool may_drop = key_messages_bytes(effects) > 0 &&
+                    feature_is_on(effects->keyspace->cluster_version, FEATURE_EVENT_GAPS);
+    if (may_drop) {
+        make_gap(effects);
+    }
+    return may_drop;
+}
+
+void effects_add_message(struct effects *effects, const struct event *event)
+{
+    bool is_published = event->kind != EVENT_GAP && !key_message_is(event);
+    if (effects->is_too_large || (effects->has_gap && !is_published)) {
+        return;
+    }
+    if (event->kind == EVENT_GAP) {
+        make_gap(effects);
+        return;
+    }
+    size_t before = effects->messages.size;
+    event_append(&effects->messages, event);
+    effects->published_bytes += is_published ? effects->messages.size - before : 0;
+    if (effects->published_bytes > ENTRY_BYTES_MAX ||
+        (key_messages_bytes(effects) > KEY_MESSAGES_BYTES_MAX &&
+         !effects_drop_key_messages(effects))) {
+        effects->is_too_large = true;
+    }
+    (void)effects_have_room(effects, /* bytes= */ 0);
+}
+
+/* The buffer grows by doubling, and is copied into the last body.  Key messages may be so many that
+ * they are logged in pieces, which are joined and copied again when they are applied. */
+uint64_t effects_messages_cost(const struct effects *effects)
+{
+    return 3 * ((uint64_t)effects->messages.size + key_messages_bytes(effects));
+}
