@@ -49,7 +49,7 @@ enum {
     SCRIPT_ERROR_BYTES_MAX = 64 << 10,   /* of the text that a script raises */
     SCRIPT_LOAD_MS_MAX = 500,            /* a library's code while it registers, as in Redis */
     SCRIPTS_LOADED_BYTES_MAX = 64 << 20, /* by SCRIPT LOAD: they stay */
-    SCRIPTS_CACHED_MAX = 500,            /* by EVAL, as in Redis 7.4: the oldest makes way */
+    SCRIPTS_CACHED_MAX = 500,            /* by EVAL, as in Redis 7.4: the longest unused goes */
     SCRIPTS_CACHED_BYTES_MAX = 16 << 20,
     SCRIPT_CACHED_BYTES_MAX = 1 << 20, /* one of those: it shares an entry with what it writes */
     LIBRARIES_BYTES_MAX = 7 << 20,     /* what FUNCTION DUMP answers fits into an argument */

@@ -901,6 +901,7 @@ void pipeline_resume(struct pipeline *pipeline)
     }
     block_step(pipeline->block);
     catalog_resume(pipeline);
+    script_uses_send(pipeline);
     held_run(pipeline);
     flush_resume(pipeline);
     if (pipeline->txns != NULL) {
@@ -933,5 +934,7 @@ uint64_t pipeline_deadline_ms(const struct pipeline *pipeline)
     waiting_ms = txns_ms < waiting_ms ? txns_ms : waiting_ms;
     waiting_ms = sync_ms < waiting_ms ? sync_ms : waiting_ms;
     waiting_ms = block_ms < waiting_ms ? block_ms : waiting_ms;
+    uint64_t uses_ms = script_uses_deadline_ms(&pipeline->script_uses);
+    waiting_ms = uses_ms < waiting_ms ? uses_ms : waiting_ms;
     return pause_ms < waiting_ms ? pause_ms : waiting_ms;
 }

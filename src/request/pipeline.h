@@ -18,6 +18,7 @@
 #include "request/poison.h"
 #include "request/rates.h"
 #include "request/read/local_reads.h"
+#include "request/script_uses.h"
 
 struct asks;
 struct block;
@@ -112,7 +113,8 @@ struct pipeline {
     struct flushing *flushings; /* owned list: FLUSHDBs under way */
     struct lookup *lookups;     /* owned: the catalog has answered them (pipeline_catalog.c) */
     struct recent_script *recent_scripts; /* owned: likewise; NULL: none */
-    struct sync *syncs;                   /* list: RDB files on their way to clients */
+    struct script_uses script_uses;
+    struct sync *syncs; /* list: RDB files on their way to clients */
     uint64_t commands_processed;
     uint64_t writes_refused;
     struct rates rates; /* owned */

@@ -11,6 +11,7 @@
  *
  * Meanwhile the connection's later requests wait.  A script never changes, so one that this node's
  * own replica has needs no such step; nor, for a second, does one that the catalog has just shown.
+ * The catalog hears of such uses later (script_uses.h).
  */
 #include "request/pipeline_internal.h"
 
@@ -274,6 +275,7 @@ static void lookup_drop(struct lookup *lookup)
 void catalog_free(struct pipeline *pipeline)
 {
     recent_forget(pipeline);
+    buffer_free(&pipeline->script_uses.shas);
     while (pipeline->lookups != NULL) {
         struct lookup *lookup = pipeline->lookups;
         pipeline->lookups = lookup->next;
@@ -332,6 +334,7 @@ static void lookup_begin(struct pipeline *pipeline, struct staged *staged, bool 
             words_add(&words, slice_from(need == NEED_CACHE ? "cache" : "show"));
             words_add(&words, call.argv[1]);
             lookup->needs_code |= need != NEED_CACHE;
+            pipeline->script_uses.cached_here += need == NEED_CACHE;
         }
     }
     struct staged question = {
@@ -376,6 +379,9 @@ static bool answer_here(struct pipeline *pipeline, const struct staged *staged, 
                                                         : catalog_script(&ctx, name, sha, &body));
         if (!is_found || seals_broken != broken || values->size > VALUE_BYTES_MAX) {
             return false;
+        }
+        if (need == NEED_CACHE) {
+            script_uses_note(pipeline, name);
         }
         struct reply reply;
         reply_begin_kept(&reply, values);
@@ -445,6 +451,12 @@ bool catalog_takes_any(struct pipeline *pipeline, struct staged *staged)
         return false;
     }
     bool is_far = is_far_away(pipeline, staged);
+    for (uint32_t at = 0; call_next(staged, &at, &call);) {
+        if (need_of(&call, /* is_far= */ true) == NEED_SCRIPT &&
+            (is_far || call.command->id == COMMAND_ID_evalsha_ro)) {
+            script_uses_note(pipeline, call.argv[1]);
+        }
+    }
     if (!is_far && pipeline->pause_until_ms != 0) {
         return false; /* a read goes on while writes are paused */
     }

@@ -25,7 +25,8 @@ static bool call_is_too_new(struct pipeline *pipeline, const struct call *call, 
         .now_ms = pipeline->shard->now_ms,
         .arena = &pipeline->arena,
     };
-    if (command_lacks(&ctx, feature_of(KIND_COMMAND, command_container(command)->opcode))) {
+    if (command_lacks(&ctx, feature_of(KIND_COMMAND, command_container(command)->opcode)) ||
+        (command->run == script_touch_command && command_lacks(&ctx, FEATURE_SCRIPT_USES))) {
         return true;
     }
     return command_needs_prepare(command, call->argc) && command_prepare(&ctx) != 0 &&

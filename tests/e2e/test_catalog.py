@@ -3,6 +3,7 @@
 
 import hashlib
 import os
+import re
 import subprocess
 import tempfile
 
@@ -37,6 +38,10 @@ def libraries(node):
     return sorted(call(node, "FUNCTION", "LIST", "WITHCODE"))
 
 
+def evicted(node):
+    return int(re.search(rb"evicted_scripts:(\d+)", call(node, "INFO", "stats"))[1])
+
+
 class Case(harness.TestCase):
     LOADED, EVALUATED, READ = script(1, 40000), script(2, 40000), script(3)
 
@@ -56,6 +61,26 @@ class Case(harness.TestCase):
                 self.assertEqual(client.pipeline([
                     ("EVALSHA", sha(self.LOADED), 1, key), ("EVALSHA", sha(self.EVALUATED), 1, key),
                     ("EVALSHA", sha(self.READ), 1, key), ("FCALL", "f", 1, key)]), [1, 2, 3, 4])
+
+    def check_used_scripts_stay(self, users, adder):
+        """Each user calls scripts of its own, in each way, while others fill the cache."""
+        ways = [(node, command, key) for node in users for key in ("{06S}", "a")
+                for command in ("EVALSHA", "EVALSHA_RO", "EVAL", "EVAL_RO")]
+        bodies = [script(f"'used {i}'") for i in range(len(ways))]
+        idle = script("'idle'")
+        clients = {node: self.enterContext(wire.Client(node.port, 60)) for node in {*users, adder}}
+        clients[adder].pipeline([("EVAL", body, 0) for body in [idle, *bodies]])
+        for turn in range(CACHED_MAX // 50 + 3):
+            for (node, command, key), body in zip(ways, bodies):
+                name = sha(body) if "SHA" in command else body
+                self.assertEqual(clients[node].call(command, name, 1, key), body[8:-4].encode())
+            for node in users:      # one without partition 0 reports its uses when it adds a script
+                clients[node].call("EVAL_RO", script(f"'{node.port} {turn}'"), 0)
+            clients[adder].pipeline([("EVAL", script(turn * 50 + i), 0) for i in range(50)])
+            self.assertEqual(clients[adder].call("SCRIPT", "EXISTS", *map(sha, bodies)),
+                             [1] * len(bodies), turn)
+        self.assertEqual(clients[adder].call("SCRIPT", "EXISTS", sha(idle)), [0])
+        return 1 + len(bodies) + (turn + 1) * (50 + len(users)) - CACHED_MAX
 
 
 class Alone(Case):
@@ -83,6 +108,34 @@ class Alone(Case):
             client.pipeline([("EVAL", body, 0) for body in large])
             self.assertEqual(client.call("SCRIPT", "EXISTS", *map(sha, large + bodies[3:4])),
                              [0] * 4 + [1] * 17)
+
+    def test_used_scripts_stay(self):
+        with harness.Server("--appendfsync", "no") as node:
+            count = self.check_used_scripts_stay([node], node)
+            self.assertEqual(evicted(node), count)
+            call(node, "CONFIG", "RESETSTAT")
+            call(node, "EVAL", script("'one more'"), 0)
+            self.assertEqual(evicted(node), 1)
+
+    def test_a_used_script_stays_among_large_ones_and_in_one_pipeline(self):
+        with harness.Server("--appendfsync", "no") as node, wire.Client(node.port) as client:
+            for count, size in (CACHED_MAX + 100, 0), (20, 1000000):
+                requests = [("SCRIPT", "FLUSH"), ("EVAL", script(-1), 0)]
+                for i in range(count):
+                    requests += [("EVAL", script(i, size), 0), ("EVALSHA", sha(script(-1)), 0)]
+                self.assertEqual(client.pipeline(requests)[1::2], [-1] * (count + 1))
+
+    def test_uses_write_nothing_while_no_script_is_added(self):
+        with harness.Server("--appendfsync", "no") as node, wire.Client(node.port) as client:
+            bodies = [script(i) for i in range(CACHED_MAX)]
+            client.pipeline([("EVAL", body, 0) for body in bodies])
+            self.assertEqual(client.call("SCRIPT", "TOUCH", sha(bodies[0]).upper()), 1)
+            uses = [("EVALSHA", sha(body), 0) for body in bodies]
+            client.pipeline(uses)
+            version = client.call("SETV", "{06S}", 1)
+            self.assertEqual(client.pipeline(uses), list(range(CACHED_MAX)))
+            self.assertEqual(client.call("SCRIPT", "TOUCH", *map(sha, bodies)), 0)
+            self.assertEqual(client.call("SETV", "{06S}", 1), version + 1)
 
     def test_a_cache_does_not_evict_them(self):
         with harness.Server("--appendfsync", "no", "--maxmemory-policy", "allkeys-random") as node:
@@ -204,6 +257,9 @@ class Together(Case):
                     self.assertEqual(replies[4:6], [[node.number + 10] * 2 + [4], b"OK"])
                     self.assertRegex(str(replies[6]), NOSCRIPT)
                     self.assertEqual(str(replies[7]), "-ERR Function not found")
+            leader = nodes.leader_of("{06S}")
+            count = self.check_used_scripts_stay(nodes.nodes, leader)
+            harness.await_true("they are counted", lambda: evicted(leader) == count)
 
     def test_three_nodes(self):
         self.check_cluster(3)

@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "command/acl/acl.h"
 #include "command/admin/admin.h"
+#include "command/catalog/catalog.h"
 
 enum { CONFIG_NONE = UINT32_MAX };
 
@@ -180,6 +181,7 @@ void config_resetstat_command(struct command_ctx *ctx)
     *host->error_stats = (struct error_stats){ .total = 0 };
     memset(host->samples, 0, sizeof(*host->samples));
     host->auth_failures = 0;
+    host->evicted_scripts_before = catalog_evicted(host->keyspace);
     memset(host->acl->denials.counts, 0, sizeof(host->acl->denials.counts));
     host->stats_reset(host);
     reply_ok(ctx->reply);

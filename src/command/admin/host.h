@@ -265,8 +265,9 @@ struct host {
     bool lists_all_clients; /* client-list cluster */
     enum consistency consistency_default;
     enum host_debug debug;
-    struct faults *faults;  /* NULL: the node was not started with `chaos yes` */
-    uint64_t auth_failures; /* counted by AUTH and HELLO; RESETSTAT clears it */
+    struct faults *faults;           /* NULL: the node was not started with `chaos yes` */
+    uint64_t auth_failures;          /* counted by AUTH and HELLO; RESETSTAT clears it */
+    uint64_t evicted_scripts_before; /* the cluster's count at the last RESETSTAT */
 
     void (*facts)(struct host *host, struct host_facts *out);
     /* CONFIG RESETSTAT: the node's own counters (those in this struct are reset by the command). */

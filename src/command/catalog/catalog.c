@@ -10,7 +10,7 @@
 #include "command/effect.h"
 #include "command/overlay/overlay.h"
 
-_Static_assert((int)CATALOG_FUNCTIONS < CATALOG_KEYS - 1, "each table has a key");
+_Static_assert((int)CATALOG_CACHE_USE < CATALOG_KEYS - 1, "each table has a key");
 
 /* ── tables ──────────────────────────────────────────────────────────────────────────────────── */
 
@@ -247,40 +247,153 @@ static bool may_change(const struct command_ctx *ctx)
            (ctx->command->flags & COMMAND_WRITE) != 0;
 }
 
-void catalog_note_script(struct command_ctx *ctx, const char sha[CATALOG_SHA_DIGITS],
-                         struct slice body)
-{
-    struct slice known;
-    if (!may_change(ctx) || body.size > SCRIPT_CACHED_BYTES_MAX || body_find(ctx, sha, &known)) {
-        return;
-    }
-    for (uint64_t count = count_of(ctx, CATALOG_CACHE_ORDER);
-         count >= SCRIPTS_CACHED_MAX ||
-         (count > 0 && catalog_bytes(ctx, CATALOG_CACHED) + body.size > SCRIPTS_CACHED_BYTES_MAX);
-         count--) {
-        uncache(ctx, 0);
-    }
-    struct edit order;
-    edit_begin(ctx, CATALOG_CACHE_ORDER, &order);
-    items_insert(&order.items, items_count(&order.items), slice_make(sha, CATALOG_SHA_DIGITS));
-    db_items_end(ctx, order.key, &order.items);
-    catalog_set(ctx, CATALOG_CACHED, slice_make(sha, CATALOG_SHA_DIGITS), body);
-}
-
-void catalog_load_script(struct command_ctx *ctx, struct slice sha, struct slice body)
+/* False: it is not cached. */
+static bool rank_find(const struct command_ctx *ctx, struct slice sha, uint64_t *out_rank)
 {
     struct items order;
     struct items_walk walk;
     struct item item;
     catalog_read(ctx, CATALOG_CACHE_ORDER, &order);
     items_walk_begin(&walk, &order, 0);
-    for (uint64_t rank = 0; items_next(&walk, &item); rank++) {
+    for (*out_rank = 0; items_next(&walk, &item); *out_rank += 1) {
         if (slice_equal(item.member, sha)) {
-            uncache(ctx, rank);
-            break;
+            return true;
         }
     }
+    return false;
+}
+
+void catalog_load_script(struct command_ctx *ctx, struct slice sha, struct slice body)
+{
+    uint64_t rank = 0;
+    if (rank_find(ctx, sha, &rank)) {
+        uncache(ctx, rank);
+    }
     catalog_set(ctx, CATALOG_LOADED, sha, body);
+}
+
+/* ── the use of cached scripts ───────────────────────────────────────────────────────────────── */
+
+/* The clock advances by one for a new script, and for a large one by its share of the cache.
+ * A script is fresh if it was added or moved in the present period.  CATALOG_CACHE_USE is missing
+ * until the cache has held a period's worth of scripts, and until then all count as fresh. */
+enum {
+    PERIOD_TICKS = SCRIPTS_CACHED_MAX / 10,
+    TICK_BYTES = SCRIPTS_CACHED_BYTES_MAX / SCRIPTS_CACHED_MAX,
+};
+static const char clock_field[] = "clock", evicted_field[] = "evicted";
+
+static uint64_t counter_get(const struct command_ctx *ctx, const char *field)
+{
+    struct slice text;
+    uint64_t number = 0;
+    bool is_there = catalog_find(ctx, CATALOG_CACHE_USE, slice_from(field), &text);
+    return is_there && text_to_u64(text, &number) ? number : 0;
+}
+
+static void counter_set(struct items *use, const char *field, uint64_t number)
+{
+    char digits[TEXT_I64_BYTES_MAX];
+    (void)items_set(use, slice_from(field), slice_make(digits, text_from_u64(number, digits)));
+}
+
+uint64_t catalog_clock(struct keyspace *keyspace)
+{
+    return counter_get(&(struct command_ctx){ .keyspace = keyspace }, clock_field);
+}
+
+uint64_t catalog_evicted(struct keyspace *keyspace)
+{
+    return counter_get(&(struct command_ctx){ .keyspace = keyspace }, evicted_field);
+}
+
+/* The script has just been cached, and so many others have made way for it. */
+static void clock_advance(struct command_ctx *ctx, struct slice sha, size_t size, uint64_t evicted)
+{
+    uint64_t before = counter_get(ctx, clock_field);
+    if (!command_has(ctx, FEATURE_SCRIPT_USES) ||
+        (before == 0 && count_of(ctx, CATALOG_CACHE_ORDER) < PERIOD_TICKS &&
+         catalog_bytes(ctx, CATALOG_CACHED) < (uint64_t)PERIOD_TICKS * TICK_BYTES)) {
+        return;
+    }
+    uint64_t after = before + 1 + size / TICK_BYTES;
+    evicted += counter_get(ctx, evicted_field);
+    if (after / PERIOD_TICKS != before / PERIOD_TICKS) {
+        catalog_clear(ctx, CATALOG_CACHE_USE);
+    }
+    struct edit use;
+    edit_begin(ctx, CATALOG_CACHE_USE, &use);
+    counter_set(&use.items, clock_field, after);
+    counter_set(&use.items, evicted_field, evicted);
+    (void)items_set(&use.items, sha, slice_from(""));
+    db_items_end(ctx, use.key, &use.items);
+    ctx->effects->touched_script = 0;
+}
+
+static bool is_stale(const struct command_ctx *ctx, struct slice text, char out[CATALOG_SHA_DIGITS])
+{
+    struct slice sha = slice_make(out, CATALOG_SHA_DIGITS);
+    struct items use;
+    struct item item;
+    catalog_read(ctx, CATALOG_CACHE_USE, &use);
+    return items_count(&use) > 0 && sha_read(text, out) &&
+           catalog_find(ctx, CATALOG_CACHED, sha, &item.value) && !items_find(&use, sha, &item);
+}
+
+bool catalog_needs_touch(struct keyspace *keyspace, struct slice sha)
+{
+    char lower[CATALOG_SHA_DIGITS];
+    return is_stale(&(struct command_ctx){ .keyspace = keyspace }, sha, lower);
+}
+
+bool catalog_touch(struct command_ctx *ctx, struct slice sha)
+{
+    if (!may_change(ctx) || sha.size != CATALOG_SHA_DIGITS ||
+        ctx->effects->touched_script == load_u64(sha.data)) {
+        return false; /* the requests over one overlay mostly call the same script */
+    }
+    ctx->effects->touched_script = load_u64(sha.data);
+    char digits[CATALOG_SHA_DIGITS];
+    struct slice lower = slice_make(digits, sizeof(digits));
+    uint64_t rank = 0;
+    if (!is_stale(ctx, sha, digits) || !rank_find(ctx, lower, &rank)) {
+        return false;
+    }
+    struct edit order;
+    edit_begin(ctx, CATALOG_CACHE_ORDER, &order);
+    items_remove_range(&order.items, rank, 1);
+    items_insert(&order.items, items_count(&order.items), lower);
+    db_items_end(ctx, order.key, &order.items);
+    catalog_set(ctx, CATALOG_CACHE_USE, lower, slice_from(""));
+    return true;
+}
+
+void catalog_note_script(struct command_ctx *ctx, const char sha[CATALOG_SHA_DIGITS],
+                         struct slice body)
+{
+    struct slice field = slice_make(sha, CATALOG_SHA_DIGITS);
+    struct slice known;
+    if (!may_change(ctx) || body.size > SCRIPT_CACHED_BYTES_MAX) {
+        return;
+    }
+    if (body_find(ctx, sha, &known)) {
+        (void)catalog_touch(ctx, field);
+        return;
+    }
+    uint64_t evicted = 0;
+    for (uint64_t count = count_of(ctx, CATALOG_CACHE_ORDER);
+         count >= SCRIPTS_CACHED_MAX ||
+         (count > 0 && catalog_bytes(ctx, CATALOG_CACHED) + body.size > SCRIPTS_CACHED_BYTES_MAX);
+         count--) {
+        uncache(ctx, 0);
+        evicted++;
+    }
+    struct edit order;
+    edit_begin(ctx, CATALOG_CACHE_ORDER, &order);
+    items_insert(&order.items, items_count(&order.items), field);
+    db_items_end(ctx, order.key, &order.items);
+    catalog_set(ctx, CATALOG_CACHED, field, body);
+    clock_advance(ctx, field, body.size, evicted);
 }
 
 /* ── functions ───────────────────────────────────────────────────────────────────────────────── */

@@ -9,6 +9,10 @@
  * A group that does not own partition 0 cannot look there.  A call for it comes with its code
  * attached to the first argument (request/pipeline_catalog.c).
  *
+ * The cache of EVAL evicts the script that has been unused for longest.  Its order is replicated,
+ * and must not change with every call.  So the cache has a clock that only new scripts advance, and
+ * a use moves a script to the end of the order once in a period of that clock.
+ *
  * Texts that are handed out are valid until the next change of a key.
  *
  * Read next: catalog_tables.h.
@@ -25,6 +29,15 @@ MUST_USE bool catalog_script(struct command_ctx *ctx, struct slice argument,
 /* EVAL has compiled this body, and is about to run it.  Cheap when it is known already. */
 void catalog_note_script(struct command_ctx *ctx, const char sha[CATALOG_SHA_DIGITS],
                          struct slice body);
+/* The script is used.  True: it was moved.  Only a write in the group of partition 0 does that;
+ * request/script_uses.h sees to other calls. */
+bool catalog_touch(struct command_ctx *ctx, struct slice sha);
+/* Whether that would move it, as far as this replica knows. */
+bool catalog_needs_touch(struct keyspace *keyspace, struct slice sha);
+/* Grows when a script is added to a cache that is not nearly empty. */
+uint64_t catalog_clock(struct keyspace *keyspace);
+/* How many scripts the cluster has ever evicted. */
+uint64_t catalog_evicted(struct keyspace *keyspace);
 
 struct catalog_function {
     struct slice name;            /* as it was asked for: any case */

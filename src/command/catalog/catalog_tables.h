@@ -11,10 +11,11 @@
 enum catalog_table {
     CATALOG_LOADED,      /* SHA-1 -> body: by SCRIPT LOAD, until SCRIPT FLUSH */
     CATALOG_CACHED,      /* SHA-1 -> body: by EVAL, while there is room */
-    CATALOG_CACHE_ORDER, /* a list of those, the oldest first */
+    CATALOG_CACHE_ORDER, /* a list of those, the next to be evicted first */
     CATALOG_LIBRARIES,   /* name -> code */
     CATALOG_CONTENTS,    /* a library's name -> its functions (cmd_function.c) */
     CATALOG_FUNCTIONS,   /* name in lower case -> the SHA-1 of its library's code, and its name */
+    CATALOG_CACHE_USE,   /* the SHA-1s that are fresh, and the cache's counters (catalog.c) */
 };
 
 /* Opens one for reading; an empty one when it is missing. */

@@ -1,5 +1,5 @@
 /*
- * cmd_script.c — SCRIPT LOAD, CACHE, EXISTS, SHOW, FLUSH and DEBUG.
+ * cmd_script.c — SCRIPT LOAD, CACHE, EXISTS, SHOW, TOUCH, FLUSH and DEBUG.
  *
  * They are data commands over the catalog: those that change it run once, in effects mode.
  */
@@ -69,6 +69,18 @@ void script_show_command(struct command_ctx *ctx)
     } else {
         reply_error(ctx->reply, "NOSCRIPT No matching script.");
     }
+}
+
+void script_touch_command(struct command_ctx *ctx)
+{
+    if (command_lacks(ctx, FEATURE_SCRIPT_USES)) {
+        return;
+    }
+    int64_t moved = 0;
+    for (uint32_t i = 2; i < ctx->argc; i++) {
+        moved += catalog_touch(ctx, ctx->argv[i]);
+    }
+    reply_integer(ctx->reply, moved);
 }
 
 void script_flush_command(struct command_ctx *ctx)

@@ -99,6 +99,8 @@ static int evaluate_task(lua_State *lua)
         push_script(lua, evaluation);
         if (evaluation->is_sent) {
             catalog_note_script(run->ctx, evaluation->sha, evaluation->code);
+        } else {
+            (void)catalog_touch(run->ctx, run->name);
         }
         if (evaluation->shebang.is_there) {
             take_flags(lua, run, evaluation->shebang.flags);

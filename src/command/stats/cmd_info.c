@@ -494,6 +494,8 @@ static void info_stats(struct info *info)
     line_ratio(info, "expired_keys_per_sec", facts->expired_per_second_x100, 100);
     line_number(info, "evicted_keys", facts->evicted);
     line_number(info, "evicted_clients", stats->evicted);
+    line_number(info, "evicted_scripts",
+                since(catalog_evicted(host->keyspace), host->evicted_scripts_before));
     line_number(info, "keyspace_hits", facts->hits);
     line_number(info, "keyspace_misses", facts->misses);
     lines_of_push(info);

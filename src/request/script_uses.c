@@ -1,0 +1,99 @@
+/*
+ * script_uses.c — see script_uses.h.
+ */
+#include "request/script_uses.h"
+
+#include "base/list.h"
+#include "command/calls.h"
+#include "command/catalog/catalog.h"
+#include "request/pipeline_internal.h"
+
+enum { QUIET_MS = 250 }; /* after a touch that has moved nothing */
+
+static bool has_catalog(const struct pipeline *pipeline)
+{
+    return !consensus_replica(pipeline->shard->consensus, 0)->is_vacant;
+}
+
+static bool is_full(const struct script_uses *uses)
+{
+    return uses->shas.size >= (size_t)SCRIPTS_CACHED_MAX * CATALOG_SHA_DIGITS;
+}
+
+void script_uses_note(struct pipeline *pipeline, struct slice sha)
+{
+    struct keyspace *keyspace = &pipeline->shard->keyspace;
+    struct script_uses *uses = &pipeline->script_uses;
+    if (sha.size != CATALOG_SHA_DIGITS || is_full(uses) ||
+        !feature_is_on(keyspace->cluster_version, FEATURE_SCRIPT_USES) ||
+        (has_catalog(pipeline) && !catalog_needs_touch(keyspace, sha))) {
+        return;
+    }
+    for (size_t at = 0; at < uses->shas.size; at += CATALOG_SHA_DIGITS) {
+        if (memcmp(uses->shas.data + at, sha.data, CATALOG_SHA_DIGITS) == 0) {
+            return;
+        }
+    }
+    buffer_append_slice(&uses->shas, sha);
+}
+
+static void answer_take(struct answer_taker *taker, struct slice resp)
+{
+    struct script_uses *uses = OWNER_OF(taker, struct script_uses, taker);
+    uses->is_under_way = false;
+    if (resp.size > 1 && resp.data[0] == ':' && resp.data[1] != '0') {
+        uses->quiet_until_ms = 0;
+    }
+}
+
+static void touch_send(struct pipeline *pipeline, struct script_uses *uses)
+{
+    struct words words;
+    words_begin(&words, &pipeline->arena, "script");
+    words_add(&words, slice_from("touch"));
+    for (size_t at = 0; at < uses->shas.size; at += CATALOG_SHA_DIGITS) {
+        words_add(&words, slice_make(uses->shas.data + at, CATALOG_SHA_DIGITS));
+    }
+    struct routed routed = {
+        .staged = { .command = command_resolve(words.argc, words.argv),
+                    .argc = words.argc,
+                    .argv = words.argv,
+                    .has_asker = true,
+                    .asker = { .kind = ASKER_TAKER, .taker = &uses->taker },
+                    .wire_bytes = command_encode_max(words.argc, words.argv) },
+        .scope = consensus_replica(pipeline->shard->consensus, 0)->group,
+        .is_write = true,
+    };
+    if (pipeline_may_begin(pipeline, &routed.staged) &&
+        pipeline_refusal(pipeline, &routed.staged) == NULL) {
+        uses->taker.take = answer_take;
+        uses->is_under_way = true;
+        if (pipeline->forward != NULL) { /* forwarding, also to itself, needs no connection */
+            route_not_now(pipeline, &routed);
+        } else {
+            route_one(pipeline, &routed);
+        }
+    }
+    uses->shas.size = 0;
+    arena_reset(&pipeline->arena);
+}
+
+void script_uses_send(struct pipeline *pipeline)
+{
+    struct shard *shard = pipeline->shard;
+    struct script_uses *uses = &pipeline->script_uses;
+    if (LIKELY(uses->shas.size == 0) || uses->is_under_way) {
+        return;
+    }
+    uint64_t clock = has_catalog(pipeline) ? catalog_clock(&shard->keyspace) : uses->cached_here;
+    if (shard->timer_ms >= uses->quiet_until_ms || clock != uses->clock || is_full(uses)) {
+        uses->clock = clock;
+        uses->quiet_until_ms = shard->timer_ms + QUIET_MS;
+        touch_send(pipeline, uses);
+    }
+}
+
+uint64_t script_uses_deadline_ms(const struct script_uses *uses)
+{
+    return uses->shas.size == 0 || uses->is_under_way ? UINT64_MAX : uses->quiet_until_ms;
+}
