@@ -10,7 +10,7 @@ enum { OPTION_NAME_BYTES_MAX = 64 };
 
 bool secret_is_option(struct slice name)
 {
-    static const char *const patterns[] = { "*pass*", "*secret*", "*auth" };
+    static const char *const patterns[] = { "*pass*", "*secret*", "*auth", "*hashes" };
     for (size_t i = 0; name.size <= OPTION_NAME_BYTES_MAX && i < ARRAY_COUNT(patterns); i++) {
         if (text_glob(slice_from(patterns[i]), name, /* ignore_case= */ true)) {
             return true;

@@ -1,7 +1,7 @@
 /*
  * host_users.c — where a node's users come from (command/acl/acl.h).
  *
- * Until somebody changes a user by command, each node has those of its own options: `aclfile`, or
+ * Until a command changes a user, each node has those of its own options: `aclfile`, or
  * the `user` lines.  From then on they are the cluster's (meta/user_list.h), and the options count
  * only for ACL LOAD.
  */

@@ -196,6 +196,24 @@ class Passwords(harness.TestCase):
                 self.assertEqual(admin.call(*line.split()), b"OK", line)
                 self.assertEqual(self.valid(server), valid, line)
 
+    def test_a_revoked_password_does_not_come_back_by_the_way(self):
+        server = harness.Server(*SMALL, "--requirepass", "old")
+        path = os.path.join(server.directory, "users.acl")
+        server.options += ["--aclfile", path]
+        with open(path, "w", encoding="ascii") as file:
+            file.write("user other on >also ~* +get\n")
+        with server:
+            admin = self.admin(server, "old")
+            for line in ("CONFIG SET requirepass-also new", "ACL SETUSER default resetpass >new",
+                         "CONFIG SET requirepass-also "):
+                self.assertEqual(admin.call(*line.split(" ")), b"OK", line)
+            self.assertIn("revoked requirepass", str(admin.call("ACL", "LOAD")))
+            self.assertEqual(self.valid(server), "new")
+            for line, valid in (("ACL SETUSER default nopass", "old"),
+                                ("ACL SETUSER default >newer", "old newer")):
+                self.assertEqual(admin.call(*line.split()), b"OK", line)
+                self.assertEqual(self.valid(server), valid, line)
+
     def test_in_a_cluster_through_every_node(self):
         with cluster.Cluster(3, *SMALL) as nodes:
             admins = [self.enterContext(cluster.Connection(node, 60)) for node in nodes.nodes]

@@ -223,6 +223,15 @@ static void loaded_propose(struct command_ctx *ctx, struct acl_users *loaded)
         acl_users_free(loaded);
         return;
     }
+    if (before.revoked.count > 0 &&
+        acl_users_find(loaded, slice_from("default"))->needs_no_password) {
+        reply_error(ctx->reply, "ERR the file gives the user 'default' no password, which would "
+                                "make a revoked requirepass valid again; nothing was loaded. "
+                                "If that is intended, run ACL SETUSER default nopass first");
+        acl_users_free(&before);
+        acl_users_free(loaded);
+        return;
+    }
     for (uint32_t i = 0; i < before.revoked.count; i++) {
         (void)acl_words_add(&loaded->revoked, acl_word_text(&before.revoked.items[i]), 0);
     }

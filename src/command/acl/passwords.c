@@ -69,6 +69,9 @@ bool acl_default_apply(struct acl_users *users, const struct acl_reading *readin
             acl_words_remove(&user->passwords, hash);
         }
     }
+    if (user->needs_no_password) {
+        acl_words_clear(&users->revoked); /* the rule nopass makes every option valid again */
+    }
     user->needs_no_password |= was_open && are_all_kept && user->passwords.count == 0;
     reinstate(users, user);
     return true;
@@ -126,7 +129,9 @@ void acl_passwords_after(const struct host *host, const struct slice *pairs, uin
     if (second.is_named && second.is_set && is_revoked(host->acl, hash_text(second.hash))) {
         changes |= acl_words_add(&after, hash_text(second.hash), 0);
     }
-    /* Other nodes may have no requirepass, and must not be left without a password. */
+    /* Other nodes may have no requirepass, and must not be left without a password.  If the option
+     * is revoked, it cannot be that password: then the rules keep theirs. */
+    changes &= first.is_named || after.count > 0 || !is_revoked(host->acl, hash_text(first.hash));
     if (first.is_named || after.count == 0) {
         (void)acl_words_add(&after, hash_text(first.hash), 0);
     }
