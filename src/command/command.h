@@ -364,6 +364,9 @@ void db_items_end(struct command_ctx *ctx, struct slice key, struct items *items
 /* Puts what an entry holds under another key, or under its own with another expiry. */
 void db_put_copy(struct command_ctx *ctx, struct slice key, const struct kv_entry *from,
                  uint64_t expire_ms);
+/* Gives the entry of the key `from` another key. */
+void db_move(struct command_ctx *ctx, struct slice from, struct slice to,
+             const struct kv_entry *entry);
 
 /* ── the log form of a write ─────────────────────────────────────────────────────────────────── */
 

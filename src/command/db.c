@@ -195,6 +195,18 @@ void db_put_copy(struct command_ctx *ctx, struct slice key, const struct kv_entr
     }
 }
 
+void db_move(struct command_ctx *ctx, struct slice from, struct slice to,
+             const struct kv_entry *entry)
+{
+    if (ctx->effects != NULL) {
+        notify_put(ctx, to);
+        effects_put_moved(ctx->effects, db_key(to, db_place_of(ctx, to)), entry);
+    } else {
+        db_put_copy(ctx, to, entry, kv_entry_expire_ms(entry));
+    }
+    (void)db_delete(ctx, from);
+}
+
 void db_clear(struct command_ctx *ctx, uint32_t partition)
 {
     ASSERT(db_may_write(ctx));

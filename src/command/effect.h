@@ -173,6 +173,9 @@ void effects_write(struct effects *effects, struct effects_key key, const struct
                    size_t offset, struct slice part);
 void effects_put_copy(struct effects *effects, struct effects_key key, const struct kv_entry *from,
                       uint64_t expire_ms);
+/* The same for an entry whose key is deleted next, so that the data does not grow by it. */
+void effects_put_moved(struct effects *effects, struct effects_key key,
+                       const struct kv_entry *from);
 void effects_set_expiry(struct effects *effects, struct effects_key key,
                         const struct kv_entry *entry, uint64_t expire_ms);
 void effects_delete(struct effects *effects, struct effects_key key);

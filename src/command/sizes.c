@@ -144,6 +144,12 @@ static bool copies(const struct call *call)
     }
 }
 
+static bool moves(const struct call *call)
+{
+    uint32_t id = call->command->id;
+    return id == COMMAND_ID_rename || id == COMMAND_ID_renamenx || id == COMMAND_ID_move;
+}
+
 /* Many bits of one bitmap are common, so a row of calls on one key counts once. */
 bool sizes_may_multiply(uint32_t argc, const struct slice *argv, uint8_t cluster_version)
 {
@@ -153,6 +159,10 @@ bool sizes_may_multiply(uint32_t argc, const struct slice *argv, uint8_t cluster
     struct slice key = { 0 };
     struct call call;
     for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
+        if (call.command != NULL && moves(&call)) { /* its old name is free for another value */
+            key = (struct slice){ 0 };
+            of_key = 0;
+        }
         if (call.command == NULL || (call.command->flags & COMMAND_DENYOOM) == 0) {
             continue;
         }

@@ -73,6 +73,23 @@ class Room(harness.TestCase):
                 [f"{{t}}{i}" if word == "KEY" else word for word in words] for i in range(200)),
                 ["EXEC"])
 
+    def test_renaming_does_not_hide_what_a_transaction_writes(self):
+        calls = [call for i in range(200) for call in (["SETRANGE", "{t}", 3 * MIB, "x"],
+                                                       ["RENAME", "{t}", f"{{t}}{i}"])]
+        self.assert_refused(self.lone(), ["MULTI"], *calls, ["EXEC"])
+
+    def test_a_key_that_moves_needs_no_room(self):
+        client = self.lone("--maxmemory", "100mb", spare_bytes=600 * MIB)
+        self.assertEqual(push(client, 60), 1)
+        self.assertEqual(client.pipeline([["MULTI"], ["RENAME", "list", "live"], ["EXEC"]])[-1],
+                         [b"OK"])
+        self.assertEqual(client.call("EVAL", "return redis.call('MOVE', KEYS[1], 1)", 1, "live"), 1)
+
+    def test_the_copy_of_a_json_string_with_an_escape(self):
+        client = self.lone(spare_bytes=260 * MIB)
+        text = b'"\\n' + b"x" * 70 * MIB + b'"'
+        self.assert_refused(client, ["EVAL", "return #cjson.decode(ARGV[1])", 0, text])
+
     def test_requests_in_the_same_batch_are_served(self):
         count = ["EVAL", "return redis.call('INCR', KEYS[1])", 1, "n"]
         replies = self.lone().pipeline([count, ["EVAL", RUNAWAYS[4], 1, "k"], count,

@@ -5,6 +5,7 @@
 
 #include "base/arena.h"
 #include "base/assert.h"
+#include "base/seal.h"
 #include "base/text.h"
 #include "command/args.h"
 #include "command/effect.h"
@@ -213,8 +214,9 @@ bool catalog_script(struct command_ctx *ctx, struct slice argument,
         *out_body = overlay->script.body;
         return true;
     }
+    uint64_t broken = seals_broken;
     bool is_there = sha_read(argument, out_sha) && body_find(ctx, out_sha, out_body);
-    if (is_there && overlay != NULL) {
+    if (is_there && overlay != NULL && seals_broken == broken) {
         memcpy(overlay->script.sha, out_sha, CATALOG_SHA_DIGITS);
         overlay->script.body = *out_body;
     }

@@ -55,8 +55,7 @@ void move_command(struct command_ctx *ctx)
     const struct kv_entry *entry = db_peek(ctx, from);
     bool is_moved = entry != NULL && db_peek(ctx, to) == NULL;
     if (is_moved) {
-        db_put_copy(ctx, to, entry, kv_entry_expire_ms(entry));
-        (void)db_delete(ctx, from);
+        db_move(ctx, from, to, entry);
         notify(ctx, NOTIFY_MOVE_FROM, from);
         notify(ctx, NOTIFY_MOVE_TO, to);
     }

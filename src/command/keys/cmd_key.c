@@ -61,8 +61,7 @@ static void rename_to(struct command_ctx *ctx, const struct kv_entry *entry)
     if (!slice_equal(from, to)) {
         int old_type = notify_renewing(ctx, to);
         enum kv_type type = kv_entry_type(entry);
-        db_put_copy(ctx, to, entry, kv_entry_expire_ms(entry));
-        (void)db_delete(ctx, from);
+        db_move(ctx, from, to, entry);
         notify(ctx, NOTIFY_RENAME_FROM, from);
         notify(ctx, NOTIFY_RENAME_TO, to);
         notify_replaced(ctx, to, old_type, type);

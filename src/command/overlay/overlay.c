@@ -515,6 +515,15 @@ void effects_put_copy(struct effects *effects, struct effects_key key, const str
     overlay_put_copy(effects, key, from, overlay_origin(effects, key.partition, from), expire_ms);
 }
 
+void effects_put_moved(struct effects *effects, struct effects_key key, const struct kv_entry *from)
+{
+    struct overlay *overlay = overlay_of(effects);
+    uint64_t bytes = kv_entry_data_bytes(from);
+    overlay->gone_bytes += bytes; /* until the deletion counts them */
+    effects_put_copy(effects, key, from, kv_entry_expire_ms(from));
+    overlay->gone_bytes -= bytes;
+}
+
 void effects_set_expiry(struct effects *effects, struct effects_key key,
                         const struct kv_entry *entry, uint64_t expire_ms)
 {

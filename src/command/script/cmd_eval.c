@@ -7,6 +7,7 @@
  * Read next: caller.h (whose script it is), call.c (what it calls).
  */
 #include "base/assert.h"
+#include "base/seal.h"
 #include "base/text.h"
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
@@ -131,7 +132,8 @@ bool script_check(struct script_engine *engine, struct slice body, struct buffer
     bool is_good = shebang_of_script(body, &shebang, error) &&
                    interpreter_call(engine, &run, check_task, &shebang, error);
     if (run.stop != SCRIPT_GOES_ON) {
-        buffer_append_text(error, "ERR Error compiling script (new function): it is too large");
+        buffer_printf(error, "ERR Error compiling script (new function): it %s",
+                      run.stop == SCRIPT_OUT_OF_TIME ? "takes too long" : "is too large");
     }
     return is_good;
 }
@@ -292,8 +294,13 @@ void evalsha_command(struct command_ctx *ctx)
     if (!begin(ctx, &evaluation, /* is_function= */ false)) {
         return;
     }
+    uint64_t broken = seals_broken;
     if (!catalog_script(ctx, ctx->argv[1], evaluation.sha, &evaluation.code)) {
         reply_error(ctx->reply, "NOSCRIPT No matching script. Please use EVAL.");
+        return;
+    }
+    if (UNLIKELY(seals_broken != broken)) { /* its code would be kept under the right SHA-1 */
+        reply_error(ctx->reply, "TRYAGAIN the script is damaged in the memory of this node");
         return;
     }
     evaluate(ctx, &evaluation);

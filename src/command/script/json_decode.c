@@ -34,6 +34,7 @@ struct decoder {
     const char *begin, *at;
     const char *token_at; /* where the last token begins, or where it is bad */
     const char *trouble;  /* of TOKEN_BAD */
+    uint64_t assured;     /* command/room.h */
 };
 
 static enum token bad_token(struct decoder *decoder, const char *at, const char *trouble)
@@ -109,6 +110,14 @@ static size_t unescape(struct buffer *out, const char *at)
     return 2 * (size_t)HEX_ESCAPE_BYTES;
 }
 
+/* The buffer doubles, and its bytes are copied once more into Lua's string. */
+static void copy_plain(struct decoder *decoder, const char *at, size_t size)
+{
+    struct buffer *copy = &decoder->engine->scratch;
+    script_need_room(decoder->lua, 3 * (uint64_t)(copy->size + size), &decoder->assured);
+    buffer_append(copy, at, size);
+}
+
 /* Only a string with escapes is copied.  The copy is smaller than the text, which is counted. */
 static enum token take_string(struct decoder *decoder)
 {
@@ -117,7 +126,7 @@ static enum token take_string(struct decoder *decoder)
     size_t plain = strcspn(at, "\"\\");
     for (copy->size = 0; at[plain] == '\\'; plain = strcspn(at, "\"\\")) {
         script_work(decoder->engine, decoder->lua, TOKEN_WORK + plain);
-        buffer_append(copy, at, plain);
+        copy_plain(decoder, at, plain);
         at += plain;
         size_t size = unescape(copy, at);
         if (size == 0) {
@@ -130,7 +139,7 @@ static enum token take_string(struct decoder *decoder)
         return bad_token(decoder, at + plain, "unexpected end of string");
     }
     if (copy->size > 0) {
-        buffer_append(copy, at, plain);
+        copy_plain(decoder, at, plain);
     }
     script_push_text(decoder->lua, copy->size > 0 ? buffer_slice(copy) : slice_make(at, plain));
     decoder->at = at + plain + 1;

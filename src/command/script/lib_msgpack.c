@@ -131,10 +131,14 @@ static void pack_table(lua_State *lua, int depth)
         lua_rawgeti(lua, -1, i);
         pack_value(lua, depth + 1);
     }
-    for (lua_pushnil(lua); !is_array && lua_next(lua, -2) != 0;) {
+    int left = is_array ? 0 : count;
+    for (lua_pushnil(lua); !is_array && lua_next(lua, -2) != 0; left--) {
         lua_pushvalue(lua, -2);
         pack_value(lua, depth + 1);
         pack_value(lua, depth + 1);
+    }
+    for (int i = 0; i < 2 * left; i++) { /* a weak table has lost pairs since they were counted */
+        put(lua, TAG_NIL, 0, 0);
     }
 }
 

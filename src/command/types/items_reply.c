@@ -23,8 +23,10 @@ bool items_reply_fits(struct command_ctx *ctx, uint64_t count, uint64_t bytes)
         if (!fits) {
             reply_error(ctx->reply, "OOM the node has no room for this reply to a script");
         } else if (ctx->is_scripted && bytes > ROOM_UNASKED_BYTES && !ctx->reply->is_sink) {
-            /* Each doubling would copy it to fresh pages. */
-            (void)buffer_reserve(ctx->reply->out, bytes + count * ITEM_FRAME_BYTES);
+            /* Each doubling would copy it to fresh pages.  `bytes` may include what is there. */
+            uint64_t total = bytes + count * ITEM_FRAME_BYTES;
+            uint64_t written = reply_size(ctx->reply);
+            (void)buffer_reserve(ctx->reply->out, total > written ? total - written : 0);
         }
         return fits;
     }
