@@ -66,6 +66,11 @@ static void probe_step(struct cluster *cluster, struct replica *replica,
             watch->target_index = replica->confirmed_index;
         }
         bool is_reached = watch->target_index != 0 && has_reached(replica, watch->target_index);
+        /* A leader that runs a long command answers no probe, and commits nothing meanwhile. */
+        if (watch->target_index == 0 && replica->leader_busy_ms != 0 &&
+            cluster->consensus->now_ms < replica->leader_busy_ms + PROBE_MS) {
+            watch->asked_ms = now_ms;
+        }
         if (!is_reached && now_ms < watch->asked_ms + round_ms) {
             return;
         }

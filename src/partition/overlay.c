@@ -423,12 +423,17 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
 {
     ASSERT(count > 0 && (replica_is_drained(replica) || MUTANT(MUT_OVERLAY_UNDRAINED)));
     struct logged logged = { 0 };
+    uint64_t began_ns = io_clock_ns(shard->io);
     uint64_t shown = push_soon_mark(shard->keyspace.push);
     while (!run_all(shard, replica, requests, &count) ||
            !commit(shard, replica, requests, &count, &logged)) {
         push_soon_take_back(shard->keyspace.push, shown);
     }
     current_end(&shard->current);
+    uint64_t now_ns = io_clock_ns(shard->io);
+    if (UNLIKELY(now_ns - began_ns > RUN_NS_MAX)) { /* the wait for a majority begins now */
+        consensus_set_clock(shard->consensus, now_ns);
+    }
     *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests) : NULL;
     effects_reset(&shard->effects, &shard->keyspace);
     if (*out_rest == NULL) {

@@ -130,5 +130,10 @@ bool timing_on_frame(struct consensus *consensus, const struct peer_event *event
         return false;
     }
     step_all(consensus, event->number, /* for_ms= */ 0);
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        if (consensus->replicas[i]->leader == event->number) {
+            consensus->replicas[i]->leader_busy_ms = consensus->now_ms;
+        }
+    }
     return true;
 }

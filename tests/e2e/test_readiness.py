@@ -4,6 +4,7 @@ notification, INFO and the chart's hook."""
 
 import os
 import re
+import select
 import shutil
 import socket
 import subprocess
@@ -65,6 +66,22 @@ class Readiness(harness.TestCase):
         self.assert_counts(third, 300)
         self.assertIn("ready:1\r\nnot_ready_reason:\r\n", third.command("INFO", "raft"))
         self.assertIn("\nminidb_ready 1\n", get(self.ports[third], "/metrics")[2])
+
+    def test_followers_stay_ready_while_a_script_keeps_their_leader_busy(self) -> None:
+        nodes = self.begin(3, "--script-time-limit", "15000", "--strong-reads", "readindex")
+        leader = nodes.leader_of("k")
+        followers = [node for node in nodes.nodes if node is not leader]
+        said = set()
+        with cluster.Connection(leader, 60) as client:
+            for _ in range(200):    # the followers probe only while their logs grow
+                client.command("INCR", "k")
+            client.send("EVAL", "redis.call('INCR', KEYS[1]) while true do end", 1, "k")
+            for _ in range(600):
+                said |= {self.readyz(node) for node in followers}
+                if select.select([client.socket], [], [], 0.1)[0]:
+                    break
+            self.assertRegex(client.reply(), "^ERR Script stopped")
+        self.assertEqual(said, {"ready"})
 
     def test_a_replaced_node_is_ready_when_it_votes(self) -> None:
         first, second, third = self.begin(3, "--migrate-rate", "1").nodes
