@@ -119,14 +119,39 @@ uint64_t here_full_member(const struct pipeline *pipeline, const struct replica 
                : full;
 }
 
+bool here_answer_again(struct pipeline *pipeline, const struct routed *routed)
+{
+    struct shard *shard = pipeline->shard;
+    const struct staged *staged = &routed->staged;
+    struct request_origin origin = routed->origin;
+    /* Of a command that is logged in parts, a partition knows only its own. */
+    if (origin.node == 0 ||
+        (routed->scope >= GROUP_WIDE &&
+         (!needs_overlay(shard, routed) || staged->command->spread == SPREAD_EVERYWHERE))) {
+        return false;
+    }
+    shard_seal_origin(&origin, staged->command, staged->argc, staged->argv);
+    uint32_t home = routed->scope < GROUP_WIDE
+                        ? routed->scope
+                        : overlay_home(shard, staged->command, staged->argc, staged->argv);
+    struct entry entry = shard_entry_of_origin(shard, home, &origin);
+    struct slice answer;
+    return sessions_look_entry(&shard->sessions[home], &entry, &answer) == SESSION_DONE &&
+           shard_answer_again(shard, &entry, &staged->asker, staged->command);
+}
+
 /* Answers and returns true when a replica of the partition has no room for what the write needs. */
 static bool refuse_over_memory(struct pipeline *pipeline, const struct replica *replica,
-                               struct staged *staged)
+                               struct routed *routed)
 {
+    struct staged *staged = &routed->staged;
     uint64_t full = here_full_member(pipeline, replica);
     const struct member *member = full != 0 ? members_find(pipeline->members, full) : NULL;
     if (LIKELY(member == NULL) || !pipeline_needs_memory(staged)) {
         return false;
+    }
+    if (here_answer_again(pipeline, routed)) {
+        return true;
     }
     pipeline->writes_refused++;
     pipeline_note_rejected(pipeline, staged);
@@ -156,19 +181,9 @@ static ALWAYS_INLINE const char *write_refusal(const struct pipeline *pipeline,
  * has applied that by now (here_is_locked). */
 COLD static void answer_poison(struct pipeline *pipeline, struct routed *routed)
 {
-    struct shard *shard = pipeline->shard;
-    struct staged *staged = &routed->staged;
-    struct request_origin origin = routed->origin;
-    shard_seal_origin(&origin, staged->command, staged->argc, staged->argv);
-    /* Of a command that is logged in parts, a partition knows only its own. */
-    bool is_whole = routed->scope < GROUP_WIDE || needs_overlay(shard, routed);
-    uint32_t home = routed->scope < GROUP_WIDE
-                        ? routed->scope
-                        : overlay_home(shard, staged->command, staged->argc, staged->argv);
-    struct entry entry = shard_entry_of_origin(shard, home, &origin);
-    if (!is_whole || !shard_answer_again(shard, &entry, &staged->asker, staged->command)) {
-        pipeline_note_rejected(pipeline, staged);
-        pipeline_answer_error(pipeline, staged, poison_error);
+    if (!here_answer_again(pipeline, routed)) {
+        pipeline_note_rejected(pipeline, &routed->staged);
+        pipeline_answer_error(pipeline, &routed->staged, poison_error);
     }
 }
 
@@ -181,11 +196,14 @@ static ALWAYS_INLINE enum admission admits(struct pipeline *pipeline, const stru
         return ADMISSION_ANSWERED;
     }
     if (routed->is_write && pipeline->hints != NULL &&
-        UNLIKELY(refuse_over_memory(pipeline, replica, staged))) {
+        UNLIKELY(refuse_over_memory(pipeline, replica, routed))) {
         return ADMISSION_ANSWERED;
     }
     const char *refused = routed->is_write ? write_refusal(pipeline, replica, staged) : NULL;
     if (UNLIKELY(refused != NULL)) {
+        if (here_answer_again(pipeline, routed)) {
+            return ADMISSION_ANSWERED;
+        }
         if (refused == pipeline_disk_full &&
             disks_await_successor(pipeline->shard->consensus, replica)) {
             return ADMISSION_WAITS;

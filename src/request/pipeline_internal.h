@@ -310,6 +310,9 @@ enum admission {
 enum admission here_admits(struct pipeline *pipeline, const struct replica *replica,
                            struct routed *routed);
 
+/* Before a write is refused.  True: it was carried out earlier, and has got that answer. */
+COLD bool here_answer_again(struct pipeline *pipeline, const struct routed *routed);
+
 /* A member that holds the group and has no memory left; 0: none. */
 uint64_t here_full_member(const struct pipeline *pipeline, const struct replica *replica);
 /* Why a damaged or disputed partition is not served. */

@@ -388,8 +388,10 @@ static void judge_all(struct request_queue *queue, struct queued *large)
 static bool has_left(struct pipeline *pipeline, struct queued *item)
 {
     struct staged *staged = &item->routed.staged;
-    if (LIKELY(!item->routed.is_write ||
-               !asker_has_left(&staged->asker, pipeline->shard->timer_ms - item->since_ms))) {
+    bool is_gone = is_direct(item)
+                       ? asker_has_left(&staged->asker, pipeline->shard->timer_ms - item->since_ms)
+                       : forward_client_has_left(pipeline->forward, &staged->asker);
+    if (LIKELY(!item->routed.is_write || !is_gone)) {
         return false;
     }
     pipeline_note_rejected(pipeline, staged);
@@ -560,7 +562,7 @@ static bool expire(struct pipeline *pipeline, struct request_queue *queue)
     for (struct queued *item = queue->first;
          item != NULL && expiry_ms(pipeline, queue, item) <= pipeline->shard->timer_ms;
          item = item->next) {
-        if (!item->is_done) {
+        if (!item->is_done && !here_answer_again(pipeline, &item->routed)) {
             pipeline_answer_error(pipeline, &item->routed.staged,
                                   item->is_locked && locks_may_be(pipeline->shard)
                                       ? "NOQUORUM a transaction across groups has kept one of its "

@@ -160,7 +160,8 @@ static bool leads(const struct pipeline *pipeline, const struct replica *replica
 
 /* What runs here by way of forward.c.  A read that will wait for its confirmation: what its
  * connection sends next stays behind it.  A write that a late successor may overwrite: it is then
- * sent there.  A pop: if this node is cut off, the next leader is asked what became of it. */
+ * sent there.  A pop: if this node is cut off, the next leader is asked what became of it;
+ * and a read after such a pop, which has to follow it there. */
 static bool is_to_be_kept(const struct pipeline *pipeline, struct replica *replica,
                           const struct routed *routed)
 {
@@ -169,7 +170,10 @@ static bool is_to_be_kept(const struct pipeline *pipeline, struct replica *repli
                (routed_is_pop(routed) && !replica_is_sole(replica));
     }
     return pipeline->shard->consensus->now_ms >= replica_lease_until_ms(replica) ||
-           (routed->follows_writes && replica_has_waiting_reads(replica));
+           (routed->follows_writes &&
+            (replica_has_waiting_reads(replica) ||
+             forward_may_keep_pop(pipeline->forward,
+                                  source_of(pipeline->shard, routed->staged.conn))));
 }
 
 /* Reads at QUORUM and ALL ask the replicas; behind such a one, others of its connection do so as
@@ -686,7 +690,7 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
     if ((request->command->flags & COMMAND_KEYSPACE) != 0 && request->group < GROUP_WIDE) {
         routed.staged.place = (struct key_place){ .is_known = true, .partition = request->group };
     }
-    pipeline->commands_processed++;
+    pipeline->commands_processed += request->link != 0; /* else it was counted when it came */
     if (request->group == GROUP_META) {
         run_for_cluster(pipeline, &routed.staged);
         return;

@@ -36,12 +36,13 @@ static bool may_tell(const struct pipeline *pipeline)
            feature_is_on(pipeline->shard->keyspace.cluster_version, FEATURE_POISON_FRAME);
 }
 
-static void tell(const struct pipeline *pipeline, uint64_t link, const struct suspect *suspect)
+/* False: the link takes nothing more right now. */
+static bool tell(const struct pipeline *pipeline, uint64_t link, const struct suspect *suspect)
 {
     uint64_t now_ms = pipeline->shard->timer_ms;
     bool is_final = suspect->until_ms != 0;
     if (is_final && suspect->until_ms <= now_ms) {
-        return;
+        return true;
     }
     char *body = peers_frame_begin(peers_of(pipeline), link, PEER_FRAME_POISON, POISON_FRAME_BYTES);
     if (body != NULL) {
@@ -51,20 +52,23 @@ static void tell(const struct pipeline *pipeline, uint64_t link, const struct su
         store_u32(body + 24, is_final ? (uint32_t)(suspect->until_ms - now_ms) : 0);
         peers_frame_end(peers_of(pipeline), link, POISON_FRAME_BYTES);
     }
+    return body != NULL;
 }
 
 /* Only `asking_link` gets the request's id.  Over a RAFT link only the node that dialed speaks
- * (network/peer/peer_aside.c). */
-static void tell_all(const struct pipeline *pipeline, struct suspect suspect, uint64_t asking_link)
+ * (network/peer/peer_aside.c).  False: some link was full. */
+static bool tell_all(const struct pipeline *pipeline, struct suspect suspect, uint64_t asking_link)
 {
     uint64_t request = suspect.request;
+    bool are_told = true;
     struct peer_link_info info;
     for (uint32_t at = 0; peers_link_next(peers_of(pipeline), &at, &info);) {
         if (info.channel == PEER_CLIENT || (info.channel == PEER_RAFT && info.is_outgoing)) {
             suspect.request = info.link == asking_link ? request : 0;
-            tell(pipeline, info.link, &suspect);
+            are_told &= !info.is_up || tell(pipeline, info.link, &suspect);
         }
     }
+    return are_told;
 }
 
 /* ── the list ────────────────────────────────────────────────────────────────────────────────── */
@@ -127,7 +131,7 @@ static void add_final(struct pipeline *pipeline, uint64_t node, uint64_t seq, ui
     };
     list_add(poison, &suspect);
     if (may_tell(pipeline)) {
-        tell_all(pipeline, suspect, /* asking_link= */ 0);
+        (void)tell_all(pipeline, suspect, /* asking_link= */ 0);
     }
 }
 
@@ -155,7 +159,7 @@ bool poison_name_current(struct pipeline *pipeline)
         .node = has_origin ? current->origin->node : 0,
         .seq = has_origin ? current->origin->seq : 0,
     };
-    tell_all(pipeline, suspect, is_remote ? asker->remote.link : 0);
+    (void)tell_all(pipeline, suspect, is_remote ? asker->remote.link : 0);
     peers_flush(peers_of(pipeline));
     pipeline->poison.named_run = current->runs;
     return true;
@@ -164,8 +168,9 @@ bool poison_name_current(struct pipeline *pipeline)
 static void withdraw(struct pipeline *pipeline)
 {
     if (UNLIKELY(pipeline->poison.named_run != 0)) {
-        pipeline->poison.named_run = 0;
-        tell_all(pipeline, (struct suspect){ 0 }, /* asking_link= */ 0);
+        if (tell_all(pipeline, (struct suspect){ 0 }, /* asking_link= */ 0)) {
+            pipeline->poison.named_run = 0;
+        }
         peers_flush(peers_of(pipeline));
     }
 }
@@ -243,7 +248,7 @@ static void on_up(const struct pipeline *pipeline, const struct peer_event *even
     const struct poison *poison = &pipeline->poison;
     for (uint32_t i = 0; event->is_outgoing && may_tell(pipeline) && i < poison->count; i++) {
         if (poison->list[i].link == 0) {
-            tell(pipeline, event->link, &poison->list[i]);
+            (void)tell(pipeline, event->link, &poison->list[i]);
         }
     }
 }

@@ -86,7 +86,7 @@ void script_uses_send(struct pipeline *pipeline)
         return;
     }
     uint64_t clock = has_catalog(pipeline) ? catalog_clock(&shard->keyspace) : uses->cached_here;
-    if (shard->timer_ms >= uses->quiet_until_ms || clock != uses->clock || is_full(uses)) {
+    if (shard->timer_ms >= uses->quiet_until_ms || clock != uses->clock) {
         uses->clock = clock;
         uses->quiet_until_ms = shard->timer_ms + QUIET_MS;
         touch_send(pipeline, uses);

@@ -151,6 +151,53 @@ TEST(a_pop_is_given_up_when_its_client_has_gone)
     several_free(&nodes);
 }
 
+TEST(a_leader_without_memory_still_gives_the_first_answer)
+{
+    struct several nodes = with_answer_lost("RPOPLPUSH k {k}taken\r\n");
+    wait_ms(&nodes, LONG_CUT_MS);
+    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "maxmemory", "1"), "+OK"));
+    wait_ms(&nodes, 1000);
+    CHECK(begins(ASK(nodes.leader, "SET", "other", "v"), "-OOM "));
+    sim_net_heal(nodes.world);
+    CHECK(begins(answers(nodes.first, HEALING_MS), "$3\r\njob\r\n"));
+    several_free(&nodes);
+}
+
+/* The pop is overwritten, and runs at the next leader. */
+TEST(a_read_follows_its_pop_to_the_next_leader)
+{
+    struct several nodes =
+        several_with(1, 3, (const char *const[]){ "strong-reads", "lease", NULL });
+    CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "k", "job")), 1);
+    cut_off(&nodes, nodes.leader);
+    send_text(nodes.leader, "LPOP k\r\n");
+    CHECK_EQ(strlen(answers(nodes.leader, 2)), 0);
+    send_text(nodes.leader, "LLEN k\r\n");
+    CHECK_EQ(strlen(answers(nodes.leader, 1500)), 0);
+    sim_net_heal(nodes.world);
+    CHECK(begins(answers(nodes.leader, HEALING_MS), "$3\r\njob\r\n:0\r\n"));
+    several_free(&nodes);
+}
+
+/* The pop waits at the leader until the write before it is committed. */
+TEST(a_leader_pops_nothing_for_a_client_that_has_gone)
+{
+    struct several nodes =
+        several_with(1, 3, (const char *const[]){ "election-timeout-ms", "3000", NULL });
+    CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "k", "job")), 1);
+    struct sim_client *worker = sim_client_connect(nodes.world, nodes.leader->node, PORT, NULL);
+    wait_ms(&nodes, 10);
+    cut_off(&nodes, nodes.leader);
+    CHECK(sim_client_send(worker, slice_from("SET before v\r\nLMPOP 2 other k LEFT\r\n")) > 0);
+    wait_ms(&nodes, 20);
+    sim_client_close(worker);
+    wait_ms(&nodes, 400);
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, HEALING_MS);
+    CHECK_EQ(number_of(ASK(nodes.leader, "EXISTS", "before", "k")), 2);
+    several_free(&nodes);
+}
+
 TEST(a_pop_in_doubt_outlasts_a_split)
 {
     struct several nodes = several_with(1, 4, (const char *const[]){ "groups", "1", NULL });

@@ -239,6 +239,7 @@ void forward_send(struct forward *forward, const struct forward_request *request
     struct kept *kept = kept_new(forward, request);
     kept->slot = SLOT_NONE;
     forward->kept_count++;
+    forward->pops[kept->source % POP_BUCKETS] += kept->is_pop;
     if (UNLIKELY(request->asker.kind == ASKER_REMOTE)) {
         kept->term = consensus_replica(forward->consensus, request->group)->term;
     }
@@ -275,6 +276,7 @@ void forward_settle(struct forward *forward, struct kept *kept)
         forward->free_slots[forward->free_count++] = kept->slot;
     }
     forward->kept_count--;
+    forward->pops[kept->source % POP_BUCKETS] -= kept->is_pop;
     forward->stats.bytes -= kept_bytes(kept);
     forward->wire_bytes -= kept_wire_bytes(kept);
     forward_kept_free(kept);
@@ -307,11 +309,29 @@ void forward_set_poison(struct forward *forward, uint64_t id, bool is_poison)
     }
 }
 
-const struct asker *forward_first_asker(const struct forward *forward, const struct asker *asker)
+bool forward_may_keep_pop(const struct forward *forward, uint16_t source)
+{
+    return forward->pops[source % POP_BUCKETS] > 0;
+}
+
+/* The request that runs here under this asker; NULL: it was not kept here. */
+static const struct kept *kept_of_asker(const struct forward *forward, const struct asker *asker)
 {
     bool is_kept = asker->kind == ASKER_REMOTE && asker->remote.link == 0;
-    const struct kept *kept = is_kept ? kept_find(forward, asker->remote.request) : NULL;
+    return is_kept ? kept_find(forward, asker->remote.request) : NULL;
+}
+
+const struct asker *forward_first_asker(const struct forward *forward, const struct asker *asker)
+{
+    const struct kept *kept = kept_of_asker(forward, asker);
     return kept != NULL ? &kept->asker : asker;
+}
+
+bool forward_client_has_left(const struct forward *forward, const struct asker *asker)
+{
+    const struct kept *kept = kept_of_asker(forward, asker);
+    return kept != NULL && kept->doubts == 1 && kept->id == asker->remote.request &&
+           asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms);
 }
 
 /* ── routes ──────────────────────────────────────────────────────────────────────────────────── */

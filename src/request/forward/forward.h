@@ -108,6 +108,12 @@ bool forward_is_crowded(const struct forward *forward);
  * sends further requests through forward_send as well: they must not overtake those. */
 bool forward_holds(const struct forward *forward, uint32_t group);
 
+/* False when no pop of the connection with this forward_request.source is kept. */
+bool forward_may_keep_pop(const struct forward *forward, uint16_t source);
+/* True for a request that runs here after it was kept, for the first time, and whose client waits
+ * for no answer any more. */
+bool forward_client_has_left(const struct forward *forward, const struct asker *asker);
+
 /* The leader has named the request with this id, or withdraws the name.  Id 0 is no request. */
 void forward_set_poison(struct forward *forward, uint64_t id, bool is_poison);
 /* For a request that runs here after it was kept: who asked for it.  Any other asker is itself. */

@@ -13,6 +13,7 @@
 
 enum {
     FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */
+    POP_BUCKETS = 1024,
 };
 
 /* A request that is not settled. */
@@ -103,6 +104,7 @@ struct forward {
     struct list refused;      /* groups, by retry_ms */
     struct list *overdue_end; /* in `ages`: all requests up to this one are overdue pops */
     uint64_t overdue_count, overdue_check_ms;
+    uint32_t pops[POP_BUCKETS]; /* that are kept, by their source */
     uint64_t arrivals, sendings, seq;
     uint64_t kept_count;
     uint64_t wire_bytes; /* all requests' together, as they would be sent */

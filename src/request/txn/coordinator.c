@@ -730,9 +730,6 @@ static void on_error(struct part *part)
     if (is_error) {
         buffer_append_slice(&batch->failure, resp);
     }
-    if (says(resp, poison_error) && first_of(batch)->routed.origin.node != 0) {
-        poison_add(batch->txns->pipeline, &first_of(batch)->routed.origin);
-    }
     if (part->step == STEP_DECIDE && (is_doubt || !is_error) && !MUTANT(MUT_DOUBT_ABORTS)) {
         buffer_append_text(&batch->failure,
                            is_error ? "" : "-UNKNOWN the decision was not understood\r\n");
@@ -741,6 +738,39 @@ static void on_error(struct part *part)
         abort_some(batch, part);
     } else {
         abort_with(batch, part, step_malformed);
+    }
+}
+
+/* The step has ended its leader.  If it carried calls, they were those of the request that runs.
+ * Otherwise any request of the batch may be the cause. */
+static void stop_poison(struct part *part)
+{
+    struct batch *batch = part->batch;
+    const struct txn_request *cause = part->shipped.size > 0 ? batch->running : NULL;
+    bool are_all_stopped = true;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (cause == NULL || cause == request) {
+            stop_with(request, buffer_slice(&part->resp));
+        }
+        are_all_stopped &= request->is_stopped;
+    }
+    if (first_of(batch)->routed.origin.node != 0) { /* it is alone in its batch */
+        poison_add(batch->txns->pipeline, &first_of(batch)->routed.origin);
+    }
+    if (are_all_stopped && batch->failure.size == 0) {
+        buffer_append_slice(&batch->failure, buffer_slice(&part->resp));
+    }
+}
+
+static void on_poison(struct part *part)
+{
+    struct batch *batch = part->batch;
+    stop_poison(part);
+    if (batch->phase != PHASE_ABORT && part->step != STEP_DECIDE) {
+        abort_attempt(batch);
+    } else if (batch->awaited == 0) {
+        abort_end(batch); /* after a DECIDE the others ask the home */
     }
 }
 
@@ -843,6 +873,10 @@ void part_on_reply(struct part *part)
     struct batch *batch = part->batch;
     struct step_reply reply;
     batch->awaited--;
+    if (UNLIKELY(says(buffer_slice(&part->resp), poison_error)) && batch->phase != PHASE_COMMIT) {
+        on_poison(part);
+        return;
+    }
     if (batch->phase == PHASE_ABORT) {
         on_late_reply(part);
         return;
