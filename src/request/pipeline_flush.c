@@ -235,12 +235,12 @@ bool flush_takes(struct pipeline *pipeline, const struct routed *whole)
     (void)command_scope(staged->argc, staged->argv, &database);
     uint64_t keys = keyspace_database(&shard->keyspace, database).keys;
     bool is_only = keys == keyspace_stats(&shard->keyspace).keys;
-    bool may_be_atomic = consensus_whole(shard->consensus) != NULL || span_is_on(pipeline);
+    bool is_known = consensus_leads_whole(shard->consensus) && !whole->follows_writes;
     bool is_little = holds_all_groups(shard->consensus) && (is_only || keys <= AT_ONCE_KEYS);
+    bool may_be_atomic = consensus_whole(shard->consensus) != NULL || span_is_on(pipeline);
     if (may_be_atomic ? is_little || whole->origin.node != 0 : is_only && database == 0) {
         return false;
     }
-    bool is_known = consensus_leads_whole(shard->consensus) && !whole->follows_writes;
     struct flushing *flushing = mem_alloc(sizeof(*flushing));
     *flushing = (struct flushing){
         .next = pipeline->flushings,

@@ -3,6 +3,7 @@
  */
 #include "command/push/monitor.h"
 
+#include "base/assert.h"
 #include "command/admin/admin.h"
 #include "command/secrets.h"
 
@@ -45,6 +46,7 @@ static void append_quoted(struct buffer *out, struct slice word)
 static void line_write(struct buffer *out, const struct call *call, uint32_t database,
                        const char *address, uint64_t time_us)
 {
+    ASSERT(call->argv != NULL);
     const struct command *command = call->command;
     const struct slice *key = command_first_key(command, call->argc, call->argv);
     uint32_t argc = call->argc;
