@@ -68,6 +68,7 @@ mutants:                           ## prove that the random Raft test finds know
 PURE    := cluster sharding merkle chaos judge
 HEAP_OK := mem_alloc|mem_zalloc|mem_realloc|mem_free|qsort|memmem
 LIBC_OK := memchr|memcpy|memmove|memset|memcmp|strlen|abort|panic_fail|__stack_chk_fail|__memcpy_chk|__memmove_chk|__memset_chk
+LIBC_OK := $(LIBC_OK)|__divti3|__udivti3# the compiler divides 128-bit numbers with these
 purity: $(PURE:%=$(B)/lib%.a) $(B)/libbase.a      ## prove that the pure layers are pure
 	@nm --defined-only $(patsubst %,$(B)/lib%.a,$(PURE)) $(filter-out %/mem.o %/buffer.o %/hmac.o %/sha256.o,$(objs_base)) \
 	  | awk 'NF==3{print $$3}' | sort -u > $(B)/have; \
