@@ -140,11 +140,6 @@ $$(objs_$(1)): $(B)/%.o: %.c $(B)/flags $(B)/inc/$(1)/.ok
 	$$(Q)$$(CC) $$(FLAGS) $$(DEFS) -I$(B)/inc/$(1) $(api_$(1)) -ffile-prefix-map=$(B)/inc/$(1)/=src/ -MMD -MP -c $$< -o $$@
 $(B)/lib$(1).a: $$(filter-out %/node/main.o %/cli/cli.o,$$(objs_$(1)))
 	@rm -f $$@; $$(AR) rcs $$@ $$^
-tests_$(1) := $$(patsubst tests/unit/%.c,$(B)/tests/%,$$(wildcard tests/unit/$(1)/*_test.c))
-$$(tests_$(1)): $(B)/tests/%: tests/unit/%.c tests/unit/test.h $(call link,$(1)) $(B)/flags
-	@mkdir -p $$(@D)
-	$$(Q)$$(CC) $$(FLAGS) -Og -g1 -I$(B)/inc/$(1) $(api_$(1)) -Itests/unit -MMD -MP $$< $(call link,$(1)) $$(LDFLAGS) $$(LDLIBS) -o $$@
-UNIT_TESTS += $$(tests_$(1))
 OBJS  += $$(objs_$(1))
 endef
 Q := @
@@ -217,4 +212,4 @@ clean:                             ## remove build/
 	rm -rf build
 .PHONY: help clean
 
--include $(OBJS:.o=.d) $(lib_objs:.o=.d) $(wildcard $(B)/tests/*/*.d)
+-include $(OBJS:.o=.d) $(lib_objs:.o=.d)

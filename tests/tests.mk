@@ -2,7 +2,28 @@
 
 PYTHON := /usr/bin/python3
 JOBS   := $(shell nproc)
-libs   := $(LAYERS:%=$(B)/lib%.a)
+
+# The simulated machine is a backend of the layer io that only tests link.
+machine      := $(B)/libmachine.a
+machine_objs := $(patsubst tests/%.c,$(B)/%.o,$(wildcard tests/machine/*.c))
+libs         := $(machine) $(LAYERS:%=$(B)/lib%.a)
+$(machine_objs): $(B)/%.o: tests/%.c $(B)/flags $(B)/inc/io/.ok
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(FLAGS) -I$(B)/inc/io -Itests -MMD -MP -c $< -o $@
+$(machine): $(machine_objs)
+	@rm -f $@; $(AR) rcs $@ $^
+
+# tests/unit/LAYER/x_test.c is one program, which sees what its layer sees.
+unit_libs = $(if $(filter io,$1 $(call need,$1)),$(machine)) $(call link,$1)
+define unit_tests
+tests_$(1) := $$(patsubst tests/unit/%.c,$(B)/tests/%,$$(wildcard tests/unit/$(1)/*_test.c))
+$$(tests_$(1)): $(B)/tests/%: tests/unit/%.c tests/unit/test.h $(call unit_libs,$(1)) $(B)/flags
+	@mkdir -p $$(@D)
+	$$(Q)$$(CC) $$(FLAGS) -Og -g1 -I$(B)/inc/$(1) $(api_$(1)) -Itests/unit -Itests -MMD -MP $$< $(call unit_libs,$(1)) $$(LDFLAGS) $$(LDLIBS) -o $$@
+UNIT_TESTS += $$(tests_$(1))
+endef
+$(foreach l,$(LAYERS),$(eval $(call unit_tests,$(l))))
+-include $(machine_objs:.o=.d) $(wildcard $(B)/tests/*/*.d)
 
 # TESTS_SKIP="a b": without tests/unit/*/a_test and b_test.
 UNIT_TESTS := $(filter-out $(foreach t,$(TESTS_SKIP),%/$(t)_test),$(UNIT_TESTS))
@@ -109,7 +130,7 @@ lint-new: $(LINT_C)
 	@$(if $(LINT_TYPED),MYPYPATH=bench:tests/e2e mypy --no-error-summary --cache-dir build/lint/mypy \
 	  --strict --allow-untyped-calls --follow-imports silent $(LINT_TYPED))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
-LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE -Iinclude -Isrc -Itests/unit -Itests/sim
+LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE -Iinclude -Isrc -Itests/unit -Itests/sim -Itests
 # The analyzer follows paths in full depth for what is about to be committed, and in a soak.
 LINT_DEPTH := $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=20000)
 $(LINT_C): build/lint/%.clean: % .clang-tidy
@@ -131,7 +152,7 @@ fuzz_until   := $(if $(FUZZ_RUNS),-seed=1 -use_cmp=0 -reload=0 -runs=$(FUZZ_RUNS
 FUZZERS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 $(FUZZERS): $(B)/fuzz/%: tests/fuzz/%.c $(libs) $(B)/flags
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(FLAGS) -fsanitize=fuzzer -Iinclude -Isrc -MMD -MP $< $(libs) $(LDFLAGS) $(LDLIBS) -o $@
+	$(Q)$(CC) $(FLAGS) -fsanitize=fuzzer -Iinclude -Isrc -Itests -MMD -MP $< $(libs) $(LDFLAGS) $(LDLIBS) -o $@
 fuzz-build: $(FUZZERS)
 fuzz-list:
 	@printf '%s\n' $(FUZZERS)
@@ -161,12 +182,12 @@ sim_parts := $(patsubst tests/sim/%.c,$(B)/sim/%.o,\
              $(filter-out %_sim.c %_test.c,$(wildcard tests/sim/*.c tests/sim/invariants/*.c)))
 $(sim_parts): $(B)/sim/%.o: tests/sim/%.c $(B)/flags
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -MMD -MP -c $< -o $@
+	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP -c $< -o $@
 $(B)/sim/libsim.a: $(sim_parts)
 	@rm -f $@; $(AR) rcs $@ $^
 $(SIMS) $(SIM_TESTS): $(B)/sim/%: tests/sim/%.c $(B)/sim/libsim.a $(libs) $(B)/flags
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -MMD -MP $< $(B)/sim/libsim.a $(libs) $(LDFLAGS) $(LDLIBS) -o $@
+	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP $< $(B)/sim/libsim.a $(libs) $(LDFLAGS) $(LDLIBS) -o $@
 .PHONY: sim sim-build sim-list sim-link sim-mutants sim-points bench bench-more
 sim-build: $(SIMS) $(SIM_TESTS)
 sim-list:

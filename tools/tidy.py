@@ -33,19 +33,22 @@ LONG_LINES = {
     "src/base/limits.h": "a table: one row a bound",
 }
 
+# The simulated machine keeps the product's rules: a seed has to decide all that it does.
+STRICT = ("src/", "tests/machine/")
+
 # pattern, folders it is looked for in, files that may use it, what to use instead
 BANNED = [
     (r"\b(malloc|calloc|realloc|strdup|strndup|asprintf|posix_memalign|aligned_alloc)\s*\(",
-     ["src"], {"src/base/mem.c"}, "mem_alloc and friends (base/mem.h)"),
+     STRICT, {"src/base/mem.c"}, "mem_alloc and friends (base/mem.h)"),
     # text.c lays out numbers of known size; io_usage.c reads two numbers that the kernel wrote.
     (r"\b(strcpy|strcat|sprintf|vsprintf|gets|strtok|strncpy|strncat|scanf|sscanf|atoi|atol)\s*\(",
-     ["src"], {"src/base/text.c", "src/io/linux/io_usage.c"},
+     STRICT, {"src/base/text.c", "src/io/linux/io_usage.c"},
      "struct buffer, struct slice, base/text.h"),
     (r"(?<![>.\w])(rand|srand|random|drand48|time|gettimeofday|localtime|gmtime|ctime)\s*\(",
-     ["src"], set(), "base/prng.h and the clock of io.h"),
-    (r"\b(alloca|setjmp|longjmp|system|popen)\s*\(", ["src"], set(), "nothing"),
-    (r"\bgoto\b", ["src"], set(), "early returns"),
-    (r"\bconsensus [!=]= NULL", ["src"], set(), "its replicas: a lone node has them, too"),
+     STRICT, set(), "base/prng.h and the clock of io.h"),
+    (r"\b(alloca|setjmp|longjmp|system|popen)\s*\(", STRICT, set(), "nothing"),
+    (r"\bgoto\b", STRICT, set(), "early returns"),
+    (r"\bconsensus [!=]= NULL", STRICT, set(), "its replicas: a lone node has them, too"),
 ]
 
 # The seam between a lone node and a member (docs/ARCHITECTURE.md): file -> how often it asks.
@@ -131,7 +134,7 @@ def function_name(lines, brace):
 
 def check_banned(tidy, path, lines):
     for pattern, folders, allowed, instead in BANNED:
-        if path.split("/")[0] not in folders or path in allowed:
+        if not path.startswith(folders) or path in allowed:
             continue
         for number, line in enumerate(lines, 1):
             match = re.search(pattern, line)
@@ -141,7 +144,7 @@ def check_banned(tidy, path, lines):
 
 # What a signal handler can reach has nowhere else to be.
 MUTABLE_STATICS = {"src/node/main.c": {"stop_signals", "stop_signal", "wants_files_reopened",
-                                        "has_told", "signal_io", "signal_log", "signal_node"}}
+                                       "has_told", "signal_io", "signal_log", "signal_node"}}
 STATIC = re.compile(r"^static (?!const\b|inline\b)[\w\s\*]*?\b(\w+)(\[[^\]]*\])*\s*(=|;)")
 
 
@@ -172,7 +175,7 @@ def check_c(tidy, path):
         tidy.report(path, 1, f"{len(lines) - 1} lines, at most {FILE_LINES_MAX}")
     check_functions(tidy, path, lines)
     check_banned(tidy, path, lines)
-    if path.startswith("src/"):
+    if path.startswith(STRICT):
         check_statics(tidy, path, lines)
         check_seam(tidy, path, lines)
 

@@ -11,7 +11,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "base/mem.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 #include "network/peer/peer_link.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -24,7 +24,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "config/config.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 #include "node/node.h"
 #include "storage/wal/aof_reader.h"
 

@@ -8,7 +8,7 @@
 #include "chaos/faults.h"
 #include "config/config.h"
 #include "io/io_chaos.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 #include "network/protocol/reply_check.h"
 #include "node/node.h"
 

@@ -176,8 +176,8 @@ build() { # name, program's source without .c, ...
         [ -e "$(tr / _ <<<"${file%.o}.c").o" ] || rest+=("$at")
     done
     for file in "$@"; do
-        "${compile[@]}" -Isrc -Itests/sim -Itests/unit "$file.c" ${objects[@]+"${objects[@]}"} \
-            "${rest[@]}" "${linked[@]}" -o "${file##*/}"
+        "${compile[@]}" -Isrc -Itests/sim -Itests/unit -Itests "$file.c" \
+            ${objects[@]+"${objects[@]}"} "${rest[@]}" "${linked[@]}" -o "${file##*/}"
     done
     rm -f ${objects[@]+"${objects[@]}"}
 }

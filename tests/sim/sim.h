@@ -28,8 +28,8 @@
 #include "base/buffer.h"
 #include "base/prng.h"
 #include "config/config.h"
-#include "io/sim/io_sim.h"
 #include "judge/linearizability.h"
+#include "machine/io_sim.h"
 #include "node/node.h"
 
 struct checks;

@@ -8,7 +8,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "chaos/faults.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 #include "test.h"
 
 #include <errno.h>

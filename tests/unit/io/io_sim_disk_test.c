@@ -5,7 +5,7 @@
  * rules: what was synced is there; any other sector is one of the versions it has had since; a name
  * without a directory sync may be there or not.
  */
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 
 #include "base/buffer.h"
 #include "base/mem.h"

@@ -2,7 +2,7 @@
  * io_sim_test.c — the simulated machine keeps its promises: order, durability, determinism.
  * Read next: io_sim_disk_test.c (what crashes leave).
  */
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 
 #include "base/buffer.h"
 #include "base/mem.h"

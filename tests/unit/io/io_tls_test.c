@@ -8,7 +8,7 @@
 #include "base/limits.h"
 #include "certificate.h"
 #include "io/io_chaos.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 #include "test.h"
 #include "tls/tls_context.h"
 

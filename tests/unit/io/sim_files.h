@@ -4,7 +4,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 
 static const uint64_t NS_PER_S = 1000000000;
 static const uint64_t NS_PER_MS = 1000000;

@@ -8,7 +8,7 @@
 
 #include "base/limits.h"
 #include "base/text.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 #include "test.h"
 
 static const uint64_t NS_PER_MS = 1000000;

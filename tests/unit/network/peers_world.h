@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "io/io.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 #include "test.h"
 
 enum { HOSTS_MAX = 4, SEEN_MAX = 8192, CLUSTER_PORT = 7700 };

@@ -22,7 +22,7 @@
 #include "cluster/raft/confchange.h"
 #include "control/removal.h"
 #include "io/io.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 #include "node/node.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"

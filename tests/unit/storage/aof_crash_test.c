@@ -16,7 +16,7 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/prng.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 #include "storage/wal/aof_reader.h"
 #include "test.h"
 

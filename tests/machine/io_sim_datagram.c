@@ -10,7 +10,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
-#include "io/sim/io_sim_internal.h"
+#include "machine/io_sim_internal.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -14,7 +14,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
-#include "io/sim/io_sim_internal.h"
+#include "machine/io_sim_internal.h"
 
 enum { WRITE_BACK_PPM = 250000 };
 

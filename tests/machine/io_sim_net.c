@@ -18,7 +18,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "io/sim/io_sim_internal.h"
+#include "machine/io_sim_internal.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -15,7 +15,7 @@
 #pragma once
 
 #include "io/io_backend.h"
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 
 enum { SIM_NAME_MAX = 32, SIM_OUTSIDE = SIM_NODES_MAX, SIM_PATH_MAX = 512, SIM_PPM = 1000000 };
 

@@ -12,11 +12,11 @@
  *
  * Read next: io_sim_internal.h, io_sim_net.c, io_sim_disk.c.
  */
-#include "io/sim/io_sim.h"
+#include "machine/io_sim.h"
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "io/sim/io_sim_internal.h"
+#include "machine/io_sim_internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>

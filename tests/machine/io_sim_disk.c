@@ -12,7 +12,7 @@
 #include "base/assert.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "io/sim/io_sim_internal.h"
+#include "machine/io_sim_internal.h"
 
 #include <errno.h>
 
