@@ -481,6 +481,11 @@ void sim_node_clock_rate(struct sim_node *node, uint32_t rate_ppm)
     }
 }
 
+void sim_world_wall_hold(struct sim_world *world, uint64_t wall_ms)
+{
+    world->held_wall_ms = wall_ms;
+}
+
 void sim_node_wall_step(struct sim_node *node, int64_t step_ms)
 {
     node->wall_offset_ms += step_ms;
@@ -557,6 +562,9 @@ static uint64_t sim_clock_ns(struct io *io)
 static uint64_t sim_wall_us(struct io *io)
 {
     const struct sim_node *node = sim_io_from(io)->node;
+    if (node->world->held_wall_ms != 0) {
+        return node->world->held_wall_ms * 1000;
+    }
     return (WALL_BASE_MS + (uint64_t)node->wall_offset_ms) * 1000 + node->world->now_ns / 1000;
 }
 

@@ -105,6 +105,9 @@ void sim_world_free(struct sim_world *world);
 uint64_t sim_world_now_ns(const struct sim_world *world);
 struct sim_options *sim_world_options(struct sim_world *world); /* may be changed at any time */
 
+/* All wall clocks stand at this time until the next call; the clocks of timeouts run on. */
+void sim_world_wall_hold(struct sim_world *world, uint64_t wall_ms);
+
 /* Whose turn it is: exactly one of the two. */
 struct sim_turn {
     struct sim_node *node;

@@ -233,6 +233,7 @@ struct sim_node {
 struct sim_world {
     struct sim_options options;
     uint64_t now_ns;
+    uint64_t held_wall_ms; /* 0: wall clocks run */
     uint64_t sequence;
     uint64_t trace_hash;
     void (*trace_line)(void *context, const char *text);
