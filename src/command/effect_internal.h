@@ -5,8 +5,6 @@
 
 #include "command/effect.h"
 
-enum { ITEMS_PIECE_BYTES = 64 << 10 }; /* of a large collection in one effect, about */
-
 enum items_effect { ITEMS_FIRST, ITEMS_MORE, ITEMS_CHANGE, ITEMS_CHANGE_GROUPS };
 enum key_effect { KEY_TAKE, KEY_PLACE };
 

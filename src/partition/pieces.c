@@ -6,15 +6,14 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/seal.h"
+#include "base/thresholds.h"
 #include "command/overlay/drafts.h"
 #include "replication/replica.h"
 
 #include <stdlib.h>
 
 enum {
-    WHOLE_BYTES_MAX = 6 << 20, /* of one append, beside the heads of its records */
-    STEP_COST = 1 << 20,       /* and one piece more (drafts_cost): about a millisecond */
-    SMALL_BODY_BYTES = 128,    /* stays as it is, also in all partitions at once */
+    SMALL_BODY_BYTES = 128, /* stays as it is, also in all partitions at once */
     STEP_RECORDS_MAX = 1024,
 };
 
@@ -46,7 +45,7 @@ bool pieces_are_needed(const struct effects *effects, size_t answers_bytes)
         bytes += effects->parts[i].body.size;
     }
     return effects->drafts != NULL ||
-           (bytes > WHOLE_BYTES_MAX &&
+           (bytes > thresholds.append_bytes &&
             feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS));
 }
 
@@ -130,7 +129,8 @@ struct pieces *pieces_begin(struct shard *shard, struct effects *effects)
         effects->parts[i].body = (struct buffer){ 0 };
         size_t size = pieces->parts[i].body.size;
         if (size > SMALL_BODY_BYTES) {
-            pieces->counts[i] = (uint32_t)((size + EFFECTS_PIECE_BYTES - 1) / EFFECTS_PIECE_BYTES);
+            pieces->counts[i] =
+                (uint32_t)((size + thresholds.piece_bytes - 1) / thresholds.piece_bytes);
         }
     }
     effects->drafts = NULL;
@@ -169,10 +169,10 @@ static bool has_more(struct pieces *pieces)
 static size_t piece_take(struct pieces *pieces, struct buffer *bodies, uint32_t *out_partition)
 {
     struct buffer *body = &pieces->parts[pieces->at].body;
-    size_t offset = (size_t)pieces->logged * EFFECTS_PIECE_BYTES;
+    size_t offset = (size_t)pieces->logged * thresholds.piece_bytes;
     size_t left = body->size - offset;
-    struct slice piece =
-        slice_make(body->data + offset, left < EFFECTS_PIECE_BYTES ? left : EFFECTS_PIECE_BYTES);
+    struct slice piece = slice_make(body->data + offset,
+                                    left < thresholds.piece_bytes ? left : thresholds.piece_bytes);
     effect_append_piece(bodies, pieces->logged++, piece, pieces->shard->now_ms);
     if (piece.size == left) {
         buffer_free(body);
@@ -204,13 +204,14 @@ static void step_make(struct pieces *pieces)
     struct effect_record *records = pieces->records;
     uint32_t count = 0;
     bodies->size = 0;
-    for (uint64_t cost = 0; has_more(pieces) && count < STEP_RECORDS_MAX && cost < STEP_COST;) {
+    for (uint64_t cost = 0;
+         has_more(pieces) && count < STEP_RECORDS_MAX && cost < thresholds.step_cost;) {
         size_t before = bodies->size;
         uint32_t partition = 0;
         cost += drafts_are_logged(pieces->drafts)
                     ? piece_take(pieces, bodies, &partition)
-                    : drafts_write(pieces->drafts, STEP_COST - cost, pieces->shard->now_ms, bodies,
-                                   &partition);
+                    : drafts_write(pieces->drafts, thresholds.step_cost - cost,
+                                   pieces->shard->now_ms, bodies, &partition);
         records[count++] =
             (struct effect_record){ partition, NULL, { NULL, bodies->size - before } };
     }
@@ -229,7 +230,7 @@ bool pieces_need_drain(const struct pieces *pieces)
 /* With some to spare: who finds none holds up all clients. */
 static enum aof_room log_room(const struct pieces *pieces)
 {
-    return aof_room(pieces->shard->aof, 4 * (uint64_t)STEP_COST);
+    return aof_room(pieces->shard->aof, 4 * (uint64_t)thresholds.step_cost);
 }
 
 bool pieces_are_ready(const struct pieces *pieces, const struct replica *replica)

@@ -21,15 +21,15 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "base/thresholds.h"
 #include "command/command_table.h"
 
 #include <stdio.h>
 
 enum {
-    AT_ONCE_KEYS = 16384, /* one group deletes so many as one batch */
-    STEP_KEYS = 2048,     /* looked at in a step */
-    STEPS_MAX = 32,       /* under way */
-    BITS_MAX = 10,        /* a partition has at most 2^10 steps */
+    STEP_KEYS = 2048, /* looked at in a step */
+    STEPS_MAX = 32,   /* under way */
+    BITS_MAX = 10,    /* a partition has at most 2^10 steps */
     SCOPE_BYTES_MAX = DATABASE_MARK_BYTES + 24,
 };
 
@@ -82,7 +82,8 @@ static void count_take(struct answer_taker *taker, struct slice resp)
     flushing->counted = (flushing->counted + 1) % DATABASES;
     if (!is_own && keys > 0) {
         flushing->phase = FLUSH_IN_STEPS;
-    } else if (flushing->keys <= AT_ONCE_KEYS || flushing->counted == flushing->database) {
+    } else if (flushing->keys <= thresholds.atomic_flush_keys ||
+               flushing->counted == flushing->database) {
         flushing->phase = FLUSH_AT_ONCE;
     } else {
         flushing->phase = FLUSH_TO_COUNT;
@@ -236,7 +237,8 @@ bool flush_takes(struct pipeline *pipeline, const struct routed *whole)
     uint64_t keys = keyspace_database(&shard->keyspace, database).keys;
     bool is_only = keys == keyspace_stats(&shard->keyspace).keys;
     bool is_known = consensus_leads_whole(shard->consensus) && !whole->follows_writes;
-    bool is_little = holds_all_groups(shard->consensus) && (is_only || keys <= AT_ONCE_KEYS);
+    bool is_little =
+        holds_all_groups(shard->consensus) && (is_only || keys <= thresholds.atomic_flush_keys);
     bool may_be_atomic = consensus_whole(shard->consensus) != NULL || span_is_on(pipeline);
     if (may_be_atomic ? is_little || whole->origin.node != 0 : is_only && database == 0) {
         return false;

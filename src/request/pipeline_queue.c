@@ -26,12 +26,12 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/thresholds.h"
 #include "partition/locks.h"
 #include "partition/overlay.h"
 #include "request/txn/txn.h"
 
 enum {
-    OVERLAY_REQUESTS_MAX = 512,     /* over one overlay */
     SOURCES_MAX = 64,               /* told apart; beyond that all count as one */
     RETRY_MS = 2,                   /* when the group has no room */
     STARVED_NS = 100 * 1000 * 1000, /* a queue that stands still does not keep keys from expiring */
@@ -445,7 +445,8 @@ static bool request_make(struct pipeline *pipeline, struct queued *item,
 static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
                          struct request_queue *queue)
 {
-    uint32_t most = queue->overlaid < OVERLAY_REQUESTS_MAX ? queue->overlaid : OVERLAY_REQUESTS_MAX;
+    uint32_t most = queue->overlaid < thresholds.overlay_requests ? queue->overlaid
+                                                                  : thresholds.overlay_requests;
     struct overlay_request *requests = arena_alloc(&pipeline->arena, most * sizeof(*requests));
     struct queued **items = arena_alloc(&pipeline->arena, most * sizeof(struct queued *));
     struct sources waiting;

@@ -9,6 +9,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/thresholds.h"
 #include "command/effect_internal.h"
 #include "command/overlay/overlay.h"
 #include "storage/collections/items_large.h"
@@ -130,7 +131,8 @@ static uint64_t items_write(struct draft *draft, struct effect_draft to, struct 
                             struct buffer *body)
 {
     part->size = 0;
-    uint32_t count = items_large_write(draft->items, draft->logged, ITEMS_PIECE_BYTES, part);
+    uint32_t count =
+        items_large_write(draft->items, draft->logged, thresholds.items_piece_bytes, part);
     effect_append_draft_items(body, to, draft->items->type, draft->logged == 0, buffer_slice(part));
     draft->logged = count > 0 ? draft->logged + count : draft->size; /* 0: it is damaged */
     return drafts_cost(part->size, count);

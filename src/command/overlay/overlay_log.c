@@ -13,6 +13,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/thresholds.h"
 #include "base/varint.h"
 #include "command/effect_internal.h"
 #include "command/overlay/drafts.h"
@@ -22,8 +23,6 @@
 #include "storage/kv/kv_block.h"
 
 enum {
-    AT_ONCE_COST = 4 << 20, /* of all whole values that are no drafts (drafts_cost) */
-    DRAFT_COST_MIN = 64 << 10,
     SHORT_BYTES = 64, /* such a value is put whatever it was */
 };
 
@@ -92,8 +91,8 @@ static bool log_draft(struct logging *logging, const struct kv_entry *entry, uin
     uint64_t bytes = kv_entry_value_size(entry);
     uint64_t cost = drafts_cost(bytes, items);
     logging->cost += cost;
-    if (LIKELY(logging->cost <= AT_ONCE_COST) || cost < DRAFT_COST_MIN || !logging->may_draft ||
-        (items > 0 && logging->effects->has_seen_all)) {
+    if (LIKELY(logging->cost <= thresholds.whole_values_cost) || cost < thresholds.draft_cost ||
+        !logging->may_draft || (items > 0 && logging->effects->has_seen_all)) {
         return false;
     }
     if (bytes > room_left(logging)) {
@@ -190,7 +189,7 @@ static void append_all_items(struct buffer *body, const struct kv_entry *entry, 
 {
     for (uint64_t rank = 0, count = 1; count > 0; rank += count) {
         text->size = 0;
-        count = items_large_write(kv_entry_large(entry), rank, ITEMS_PIECE_BYTES, text);
+        count = items_large_write(kv_entry_large(entry), rank, thresholds.items_piece_bytes, text);
         if (count > 0) {
             effect_append_items(body, rank == 0 ? ITEMS_FIRST : ITEMS_MORE, entry,
                                 buffer_slice(text));

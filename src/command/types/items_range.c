@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/thresholds.h"
 #include "command/types/items_reply.h"
 #include "command/types/stream_request.h"
 #include "network/protocol/gap.h"
@@ -123,7 +124,8 @@ static enum gap_result frozen_fill(struct gap *gap, struct buffer *out)
         cursor_begin(cursor, &frozen->reply, &frozen->items, cursor->range);
     }
     frozen->reply.out = out;
-    for (uint32_t i = 0; i < GAP_SLICE_ITEMS && cursor->range.count > 0 && out->size < end; i++) {
+    for (uint32_t i = 0;
+         i < thresholds.gap_slice_items && cursor->range.count > 0 && out->size < end; i++) {
         cursor_write(cursor, &frozen->reply);
     }
     if (UNLIKELY(seals_broken != broken)) {
@@ -166,7 +168,7 @@ static bool is_long(const struct items_large *large, uint64_t count)
     if (large == NULL || count < 2 || count > UINT32_MAX) {
         return false;
     }
-    return count >= GAP_ITEMS_MIN ||
+    return count >= thresholds.gap_items ||
            tree_bytes(&large->ranked) / tree_count(&large->ranked) * count >= GAP_BYTES_MIN;
 }
 

@@ -16,6 +16,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/thresholds.h"
 #include "command/effect_internal.h"
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
@@ -180,15 +181,15 @@ static void ask_to_log(struct part *part)
     struct buffer body = { 0 };
     struct request_origin origin = { 0 };
     size_t left = part->effects.size - part->sent;
-    enum step_kind kind = left > TXN_STEP_BYTES ? STEP_WRITE
-                          : part == batch->home ? STEP_DECIDE
-                                                : STEP_PREPARE;
+    enum step_kind kind = left > thresholds.txn_step_bytes ? STEP_WRITE
+                          : part == batch->home            ? STEP_DECIDE
+                                                           : STEP_PREPARE;
     if (kind == STEP_DECIDE) {
         origin = put_decision(batch, &body);
     } else if (kind == STEP_PREPARE) {
         buffer_append_varint(&body, batch->home->partition);
     }
-    part->sending = kind == STEP_WRITE ? TXN_STEP_BYTES : left;
+    part->sending = kind == STEP_WRITE ? thresholds.txn_step_bytes : left;
     if (part->sending > 0) {
         buffer_append(&body, part->effects.data + part->sent, part->sending);
     }

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/thresholds.h"
 
 /* ── holders ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -223,7 +224,8 @@ static enum job_outcome reply_next(struct participant *participant, const struct
 {
     size_t left = holder->body.size - holder->done;
     struct slice part =
-        slice_make(holder->body.data + holder->done, left < TXN_STEP_BYTES ? left : TXN_STEP_BYTES);
+        slice_make(holder->body.data + holder->done,
+                   left < thresholds.txn_step_bytes ? left : thresholds.txn_step_bytes);
     (void)job_reply(participant, job, holder, part.size < left ? STEP_GO_ON : STEP_DONE, part);
     holder->done += part.size;
     if (part.size == left) {
@@ -246,7 +248,7 @@ void lock_end(struct participant *participant, struct job *job)
     if (error != NULL) {
         holder_free(participant, holder);
         (void)job_fail(participant, job, error);
-    } else if (participant->results.size <= TXN_STEP_BYTES) {
+    } else if (participant->results.size <= thresholds.txn_step_bytes) {
         (void)job_reply(participant, job, holder, STEP_DONE, buffer_slice(&participant->results));
     } else {
         buffer_free(&holder->body);

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/thresholds.h"
 #include "io/linux/io_standby.h"
 #include "network/protocol/reply_check.h"
 #include "partition/spoiled.h"
@@ -172,8 +173,9 @@ static enum job_outcome log_chunk(struct participant *participant, struct job *j
                                   struct holder *holder)
 {
     size_t left = holder->body.size - holder->done;
-    struct slice chunk = slice_make(left > 0 ? holder->body.data + holder->done : "",
-                                    left < TXN_STEP_BYTES ? left : TXN_STEP_BYTES);
+    struct slice chunk =
+        slice_make(left > 0 ? holder->body.data + holder->done : "",
+                   left < thresholds.txn_step_bytes ? left : thresholds.txn_step_bytes);
     struct prepared record = {
         .id = holder->id,
         .flags = (holder->body.size > 0 ? PREPARED_WRITES : 0) |
@@ -309,7 +311,7 @@ enum job_outcome decide_begin(struct participant *participant, struct job *job)
     if (error != NULL) {
         return refuse(participant, job, holder, error);
     }
-    return holder->body.size > TXN_STEP_BYTES && holder->done < holder->body.size
+    return holder->body.size > thresholds.txn_step_bytes && holder->done < holder->body.size
                ? log_chunk(participant, job, holder)
                : log_decision(participant, job, holder, partitions, answer);
 }

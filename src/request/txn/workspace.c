@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/text.h"
+#include "base/thresholds.h"
 #include "command/calls.h"
 #include "command/push/push.h"
 #include "command/room.h"
@@ -17,7 +18,6 @@
 #include "storage/collections/items_large.h"
 
 enum {
-    TRAVEL_COST_MAX = 16 << 10, /* of a value that comes with its lock */
     SPARE_MAX = 64,
     COPIES_FIRST = 32,
     COPIES_KEPT = 1024, /* a workspace that has had more is not kept for the next use */
@@ -265,7 +265,7 @@ static struct copy *copy_want(struct workspace *workspace, struct slice key, uin
     struct operation operation = {
         .kind = OPERATION_KEY,
         .text = key,
-        .number = workspace->batch->fetches_all ? UINT64_MAX : TRAVEL_COST_MAX,
+        .number = workspace->batch->fetches_all ? UINT64_MAX : thresholds.travel_cost,
     };
     if (!part_ask(part, &operation)) {
         return NULL;

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/hash.h"
+#include "base/thresholds.h"
 #include "storage/collections/fields.h"
 #include "storage/collections/items_large.h"
 #include "storage/collections/packed.h"
@@ -118,7 +119,7 @@ static bool small_splice(struct items *items, const struct spot *spot, uint32_t 
     uint32_t left = packed_count(items->text) - count + (item != NULL);
     size_t at = items->text.size == 0 ? 1 : (size_t)(spot->at - items->room);
     size_t size = (items->text.size == 0 ? 1 : items->text.size) - old_size + new_size;
-    if (left > ITEMS_SMALL_MAX || size > ITEMS_SMALL_BYTES_MAX) {
+    if (left > ITEMS_SMALL_MAX || left > thresholds.packed_items || size > ITEMS_SMALL_BYTES_MAX) {
         return false;
     }
     ASSERT(items->text.size == 0 || items->text.data == items->room);

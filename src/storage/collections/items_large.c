@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/thresholds.h"
 #include "storage/collections/fields.h"
 #include "storage/collections/packed.h"
 #include "storage/collections/stale.h"
@@ -258,12 +259,12 @@ void items_large_remove_range(struct items_large *large, uint64_t rank, uint64_t
 {
     ASSERT(large->shared.refs == 1);
     uint64_t left = tree_count(&large->ranked) - count;
-    if (large->type == KV_ZSET && left < count && left <= RANGE_AT_ONCE_MAX) {
+    if (large->type == KV_ZSET && left < count && left <= thresholds.range_items) {
         tree_remove(large->heap, &large->ranked, rank, count);
         names_rebuild(large);
         return;
     }
-    if (large->type == KV_ZSET && count > RANGE_AT_ONCE_MAX) {
+    if (large->type == KV_ZSET && count > thresholds.range_items) {
         stale_add(large, rank, count);
     } else if (left == 0) {
         tree_free(large->heap, &large->members);

@@ -1,0 +1,23 @@
+/*
+ * thresholds.c — the values of thresholds.h.
+ */
+#include "base/thresholds.h"
+
+#include "base/limits.h"
+
+struct thresholds thresholds = {
+    .packed_items = UINT32_MAX, /* as many as the packed form takes */
+    .range_items = RANGE_AT_ONCE_MAX,
+    .gap_items = GAP_ITEMS_MIN,
+    .gap_slice_items = GAP_SLICE_ITEMS,
+    .overlay_requests = 512,
+    .append_bytes = 6 << 20,
+    .piece_bytes = EFFECTS_PIECE_BYTES,
+    .step_cost = 1 << 20,
+    .items_piece_bytes = 64 << 10,
+    .whole_values_cost = 4 << 20,
+    .draft_cost = 64 << 10,
+    .travel_cost = 16 << 10,
+    .txn_step_bytes = TXN_STEP_BYTES,
+    .atomic_flush_keys = 16384,
+};
