@@ -124,6 +124,9 @@ STAGES = [
                                "crash_sim": [["1", lives(60)]]}),
     Stage("sim asan", "programs", make("VARIANT=asan", "sim-list"), 900, build=ASAN,
           at_once=CPUS, words={"crash_sim": [["2", lives(8)]], "cluster_sim": [["2", lives(8)]]}),
+    Stage("mutants", "suites", ["tests/mutants/mutants.py"], 3600,
+          build=make("CC=gcc", "sim-build"),
+          words={"mutants.py": [[] if IS_SOAK else ["--sample"]]}),
     Stage("fuzz", "check", make(*FUZZ, "fuzz-run"), 900,
           build=make(*FUZZ, "fuzz-build", "build/fuzz-clang/minidb")),
     Stage("lint", "check", make("lint"), 1800),
@@ -292,8 +295,9 @@ def suites(stage, result):
     paths = sorted(path for pattern in stage.command
                    for path in glob.glob(os.path.join(ROOT, pattern))
                    if os.path.basename(path) not in stage.without)
-    run_tests(stage, [(os.path.basename(path), [PYTHON, path], os.path.basename(path))
-                      for path in paths], result)
+    run_tests(stage, [(os.path.basename(path), [PYTHON, path, *words], os.path.basename(path))
+                      for path in paths
+                      for words in stage.words.get(os.path.basename(path), [[]])], result)
 
 
 def check(stage, result):

@@ -80,10 +80,6 @@ unit: $(UNIT_TESTS)                ## run the unit tests
 unit-list:
 	@printf '%s\n' $(UNIT_TESTS)
 
-.PHONY: mutants
-mutants:                           ## prove that the random Raft test finds known bugs (SEEDS=n)
-	@SEEDS="$(if $(filter command line environment,$(origin SEEDS)),$(SEEDS))" tests/unit/cluster/mutants.sh
-
 # Pure layers may reference no libc symbol beyond these (no clock, no I/O, no heap, no rand).  The
 # judge of histories is allowed the heap.
 PURE    := cluster sharding merkle chaos judge
@@ -98,14 +94,6 @@ purity: $(PURE:%=$(B)/lib%.a) $(B)/libbase.a      ## prove that the pure layers 
 	  ok='$(LIBC_OK)'; [ $$l != judge ] || ok+='|$(HEAP_OK)'; \
 	  if comm -23 $(B)/$$l.want $(B)/have | grep -vxE "$$ok" | sed "s/^/impure symbol in $$l: /" | grep .; then exit 1; fi; \
 	done; echo "pure: $(PURE)"
-
-# A server with a known bug (src/base/mutant.h), to show that what watches servers finds it: MUT_X is
-# $(B)/mutant/MUT_X.  Only the files that have the bug are compiled for it.
-$(B)/mutant/%: $(B)/minidb
-	@mkdir -p $(@D) && rm -rf $@.objects && mkdir $@.objects
-	@for f in $$(grep -rlE 'MUTANT\($*\)' src --include='*.c'); do \
-	  $(CC) $(FLAGS) -D$* -Iinclude -Isrc -c $$f -o $@.objects/$$(tr / _ <<<$$f).o; done
-	@$(CC) $(FLAGS) $@.objects/*.o $(B)/src/node/main.o $(call link,node) $(LDFLAGS) $(LDLIBS) -o $@
 
 # ── style ───────────────────────────────────────────────────────────────────────────────────────
 C_FILES = $(shell git ls-files --cached --others --exclude-standard '*.c' '*.h')
@@ -188,18 +176,16 @@ $(B)/sim/libsim.a: $(sim_parts)
 $(SIMS) $(SIM_TESTS): $(B)/sim/%: tests/sim/%.c $(B)/sim/libsim.a $(libs) $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP $< $(B)/sim/libsim.a $(libs) $(LDFLAGS) $(LDLIBS) -o $@
-.PHONY: sim sim-build sim-list sim-link sim-mutants sim-points bench bench-more
+.PHONY: sim sim-build sim-list sim-points bench bench-more
 sim-build: $(SIMS) $(SIM_TESTS)
 sim-list:
 	@printf '%s\n' $(SIM_TESTS) $(SIMS)
-sim-link:
-	@echo $(B)/sim/libsim.a $(libs)
-sim-mutants:                       ## prove that the simulator finds known bugs of whole nodes (SEEDS=n)
-	@SEEDS="$(if $(filter command line environment,$(origin SEEDS)),$(SEEDS),300)" tests/sim/mutants.sh
 sim-points: $(B)/sim/cluster_sim    ## crash nodes at each named point of a migration (SEED=n)
 	@$< $(SEED) --points --quiet
 sim: $(SIMS)                       ## simulate crashes and clusters (SEED=first SEEDS=count)
 	@for s in $(SIMS); do $$s $(SEED) $(SEEDS) || exit 1; done
+
+include tests/mutants/mutants.mk
 
 # ── chaos ───────────────────────────────────────────────────────────────────────────────────────
 KILLS ?= 3

@@ -1,15 +1,18 @@
 /*
- * mutant.h — known bugs, compiled in on demand to prove that the tests find them.
+ * mutant.h — known bugs, which prove that the tests find them.
  *
- * MUTANT(MUT_X) is the constant false unless the compiler is given -DMUT_X; then it is true and
- * the code around it has the bug of that name.  tests/unit/cluster/mutants.sh builds the Raft core
- * with each of its bugs and demands that the random test catches it; tests/sim/mutants.sh does so
- * with whole nodes and the simulators.  A normal build carries nothing of this.
+ * MUTANT(MUT_X) is the constant false, so a normal build carries nothing of them.  The programs in
+ * build/release/mutants are compiled with MINIDB_MUTANTS: there it is true for the one name that
+ * the environment variable MINIDB_MUTANT holds, and the code around it has the bug of that name.
+ * tests/mutants/killers.txt names the test that has to fail with each.
  */
 #pragma once
 
-#define MUTANT(name) MUTANT_PASTE(name)
-#define MUTANT_PASTE(value) MUTANT_PICK(MUTANT_ARG_##value)
-#define MUTANT_PICK(junk_or_comma) MUTANT_SECOND(junk_or_comma 1, 0, 0)
-#define MUTANT_SECOND(ignored, second, ...) (second)
-#define MUTANT_ARG_1 0,
+#ifdef MINIDB_MUTANTS
+#include <stdbool.h>
+
+bool mutant_is_chosen(const char *name);
+#define MUTANT(name) mutant_is_chosen(#name)
+#else
+#define MUTANT(name) (0)
+#endif

@@ -16,10 +16,12 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [os.path.join(TESTS, "e2e"), os.path.join(TESTS, "mutants")]
 
 import cluster                                                     # noqa: E402
 import harness                                                     # noqa: E402
+import mutants                                                     # noqa: E402
 
 WITHIN_S = int(os.environ.get("WITHIN", "600"))
 SOUND_S = 60            # so long a cluster without a bug is tried
@@ -27,8 +29,8 @@ ROUND = ("--duration", "6", "--rate", "3000", "--keys", "6", "--clients", "24")
 # Nodes give requests up while a fault still lasts, and have to say what became of them.
 NODE = ("--partitions", "16", "--chaos", "yes", "--request-timeout", "700")
 STOPPED_S = 1.2         # longer than an election
-# What only a power loss or two candidates in one term show is for the simulator (sim-mutants), and
-# so is what ends a node by an assertion before a client sees it.
+# What only a power loss or two candidates in one term show is for the simulator (make mutants),
+# and so is what ends a node by an assertion before a client sees it.
 BUGS = (
     "MUT_READ_LOCAL",                   # followers answer reads that ask for the leader
     "MUT_READ_BEFORE_NOOP",             # a new leader reads before it knows what is committed
@@ -41,13 +43,6 @@ BUGS = (
     "MUT_EXEC_IN_PART",                 # a transaction ends halfway
     "MUT_APPLY_UNCOMMITTED",            # a write is acknowledged before a majority has it
 )
-
-
-def build(name):
-    target = f"build/release/mutant/{name}"
-    subprocess.run(["make", "--no-print-directory", target], cwd=harness.ROOT, check=True,
-                   capture_output=True)
-    return os.path.join(harness.ROOT, target)
 
 
 def disturb(nodes):
@@ -93,9 +88,9 @@ def verify_once(nodes, is_disturbed):
     return ", ".join(f"{what} {count}" for what, count in counts if count != "0")
 
 
-def try_server(program, within_s=WITHIN_S):
+def try_server(mutant, within_s=WITHIN_S):
     """(seconds, what was found or None)"""
-    harness.MINIDB = program
+    os.environ["MINIDB_MUTANT"] = mutant
     with cluster.Cluster(3, *NODE) as nodes:
         start = time.monotonic()
         found, turns = None, itertools.cycle((False, True))
@@ -105,13 +100,14 @@ def try_server(program, within_s=WITHIN_S):
 
 
 def main():
-    missed, sound = 0, harness.MINIDB
+    missed = 0
+    harness.MINIDB, = mutants.build("minidb")
     for name in sys.argv[1:] or BUGS:
-        seconds, found = try_server(build(name))
+        seconds, found = try_server(name)
         missed += found is None
         print(f"{'missed' if found is None else 'found'}  {name:<30} {seconds:>5.0f} s  "
               f"{found or ''}", flush=True)
-    seconds, found = try_server(sound, SOUND_S)
+    seconds, found = try_server("", SOUND_S)
     print(f"{'wrong' if found else 'right'}  without a bug {'':<16} {seconds:>5.0f} s  "
           f"{found or ''}", flush=True)
     return 1 if missed or found else 0

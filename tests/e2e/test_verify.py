@@ -2,9 +2,11 @@
 """minidb-cli verify: it finds nothing wrong with a cluster whose nodes are killed, and finds what
 is wrong with Redis and its replicas, and with a minidb that has a known bug."""
 
+import contextlib
 import os
 import signal
 import subprocess
+import sys
 import unittest.mock
 import xml.dom.minidom
 
@@ -13,18 +15,22 @@ import harness
 import wire
 from relay import Relay
 
+sys.path.insert(0, os.path.join(harness.ROOT, "tests", "mutants"))
+
+import mutants                                                     # noqa: E402
+
 KEYS = 3                                            # in use at a time
 ROUNDS = 10                                         # one is enough, but nothing promises it
 BRISK = ("--keys", str(KEYS), "--rate", "5000")
 TORN = r"reads that saw a part of one +[1-9]"
 
 
+@contextlib.contextmanager
 def mutant(name):
     """Servers that are started within it have this bug."""
-    target = f"build/release/mutant/{name}"
-    subprocess.run(["make", "--no-print-directory", target], cwd=harness.ROOT, check=True,
-                   capture_output=True, timeout=300)
-    return unittest.mock.patch.object(harness, "MINIDB", os.path.join(harness.ROOT, target))
+    with unittest.mock.patch.object(harness, "MINIDB", *mutants.build("minidb")), \
+         unittest.mock.patch.dict(os.environ, MINIDB_MUTANT=name):
+        yield
 
 
 class Verify:

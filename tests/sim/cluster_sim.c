@@ -63,7 +63,7 @@
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
  *        cluster_sim [first seed] --points [--third] [--quiet] [--first]: deaths at named points
- * A failure prints one line that repeats it.  mutants.sh proves that known bugs are found.
+ * A failure prints one line that repeats it.  `make mutants` proves that known bugs are found.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -773,7 +773,7 @@ int main(int argc, char **argv)
         bool is_fixed = i < found ? found_seeds[i].is_fixed : arguments.is_fixed;
         const struct sim_kill *to_kill = has_kill ? &kill : NULL;
         struct outcome outcome = run_seed(seed, is_fixed, to_kill, &arguments);
-        if (outcome.passed && i % AGAIN_EVERY == 0 && !arguments.is_traced) {
+        if (outcome.passed && seed % AGAIN_EVERY == 0 && !arguments.is_traced) {
             struct outcome again = run_seed(seed, is_fixed, to_kill, &arguments);
             sum.virtual_ns += again.virtual_ns;
             if (again.hash != outcome.hash) {

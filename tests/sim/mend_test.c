@@ -1,7 +1,7 @@
 /*
  * mend_test.c — replicas that differ: what each level answers, who is mended, and when nobody is.
  *
- * The judge is what the client has written.  mutants.sh breaks each of these rules.
+ * The judge is what the client has written.  A mutant breaks each of these rules.
  */
 #include "filled.h"
 

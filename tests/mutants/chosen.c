@@ -1,0 +1,20 @@
+/*
+ * chosen.c — the environment chooses the one mutant that a program has (src/base/mutant.h).
+ */
+#define MINIDB_MUTANTS
+#include "base/mutant.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static const char *chosen;
+
+__attribute__((constructor)) static void choose(void)
+{
+    chosen = getenv("MINIDB_MUTANT");
+}
+
+bool mutant_is_chosen(const char *name)
+{
+    return chosen != NULL && strcmp(chosen, name) == 0;
+}
