@@ -23,6 +23,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "config/config.h"
 #include "machine/io_sim.h"
 #include "node/node.h"
@@ -154,7 +155,9 @@ static void op_value(const struct op *op, struct buffer *out)
     out->size = 0;
     buffer_printf(out, "%" PRIu64, op->unique);
     while (out->size < op->size) {
-        buffer_printf(out, ".%" PRIu64, op->unique * 2654435761u + out->size);
+        char text[1 + TEXT_I64_BYTES_MAX] = "."; /* printf would take half of a life's time */
+        size_t digits = text_from_u64(op->unique * 2654435761u + out->size, text + 1);
+        buffer_append(out, text, 1 + digits);
     }
 }
 
