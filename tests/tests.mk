@@ -66,7 +66,7 @@ test-arm64:                        ## under qemu-user: unit tests, tables of com
 # The longest random tests run a tenth of their rounds there (test_rounds).
 $(B)/emulated/%: $(B)/% tests/tests.mk
 	@mkdir -p $(@D)
-	@printf '#!/bin/sh\nexec qemu-$(CPU) -cpu neoverse-n1 -p 65536 -L /usr/$(MACHINE) -E TEST_EMULATED=1 -E LD_LIBRARY_PATH=%q %q "$$@"\n' \
+	@printf '#!/bin/sh\nexec qemu-$(CPU) -cpu neoverse-n1 -p 65536 -L /usr/$(MACHINE) -E TEST_ROUNDS_PERCENT=10 -E LD_LIBRARY_PATH=%q %q "$$@"\n' \
 	  "$$PWD/$(FOREIGN)/lib/$(MACHINE)" "$$PWD/$<" >$@ && chmod +x $@
 ifneq ($(CROSS),)
 UNIT_TESTS := $(UNIT_TESTS:$(B)/%=$(B)/emulated/%)

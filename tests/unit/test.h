@@ -36,10 +36,12 @@ static inline void test_register(const char *name, void (*run)(void))
     test_cases[test_count++] = (struct test_case){ name, run };
 }
 
-/* How many of so many random rounds are run: a tenth under an emulator (make test-arm64). */
+/* How many of so many random rounds are run: all, or TEST_ROUNDS_PERCENT of them.  A test that
+ * demands that its rounds reach something so often scales that number with this as well. */
 static inline unsigned test_rounds(unsigned rounds)
 {
-    return getenv("TEST_EMULATED") != NULL ? (rounds + 9) / 10 : rounds;
+    const char *percent = getenv("TEST_ROUNDS_PERCENT");
+    return percent != NULL ? (unsigned)((rounds * strtoul(percent, NULL, 10) + 99) / 100) : rounds;
 }
 
 static inline void test_fail(const char *file, int line, const char *text)

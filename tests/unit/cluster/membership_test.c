@@ -217,7 +217,7 @@ TEST(who_hears_nobody_does_not_get_the_others_killed)
 
 TEST(views_converge_after_a_partition)
 {
-    for (uint32_t seed = 0; seed < 20; seed++) {
+    for (uint32_t seed = 0; seed < test_rounds(20); seed++) {
         struct world *world = world_formed(seed, 5);
         for (uint32_t a = 0; a < 2; a++) {
             for (uint32_t b = 2; b < 5; b++) {

@@ -103,7 +103,7 @@ TEST(nodes_show_who_leads)
 {
     struct prng prng;
     prng_init(&prng, 1);
-    for (uint32_t round = 0; round < ROUNDS; round++) {
+    for (uint32_t round = 0; round < test_rounds(ROUNDS); round++) {
         struct fixture f;
         struct plan random;
         begin_three(&f);

@@ -232,7 +232,7 @@ TEST(random_faults)
 {
     uint64_t downs = 0;
     uint64_t frames = 0;
-    for (uint64_t seed = 100; seed < 130; seed++) {
+    for (uint64_t seed = 100; seed < 100 + test_rounds(30); seed++) {
         struct prng prng;
         prng_init(&prng, seed);
         struct sim_options options = sim_options_draw(&prng);
@@ -289,8 +289,8 @@ TEST(random_faults)
         }
         world_free(world);
     }
-    CHECK(downs > 100);
-    CHECK(frames > 10000);
+    CHECK(downs > test_rounds(100));
+    CHECK(frames > test_rounds(10000));
 }
 
 /* ── members come and go ─────────────────────────────────────────────────────────────────────── */

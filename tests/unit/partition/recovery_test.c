@@ -224,7 +224,7 @@ TEST(random_damage)
 {
     unsigned suspects = 0;
     unsigned damaged = 0;
-    for (uint64_t seed = 1; seed <= 600 && test_failures == 0; seed++) {
+    for (uint64_t seed = 1; seed <= test_rounds(600) && test_failures == 0; seed++) {
         struct world *world = world_lived(seed, 3, 60);
         for (unsigned tries = 0; tries < 5000 && !damage_log(world); tries++) {
         }
@@ -247,8 +247,8 @@ TEST(random_damage)
         }
         world_free(world);
     }
-    CHECK(damaged > 200);
-    CHECK(suspects > 200);
+    CHECK(damaged > test_rounds(200));
+    CHECK(suspects > test_rounds(200));
     CHECK(suspects < damaged * GROUPS);
 }
 

@@ -961,15 +961,15 @@ static void run_random(uint64_t seed, unsigned *out_fates)
 TEST(random)
 {
     unsigned fates[4] = { 0 };
-    for (uint64_t seed = 1; seed <= 60 && test_failures == 0; seed++) {
+    for (uint64_t seed = 1; seed <= test_rounds(60) && test_failures == 0; seed++) {
         run_random(seed, fates);
         if (test_failures > 0) {
             printf("  seed %" PRIu64 "\n", seed);
         }
     }
-    CHECK(fates[OP_DONE] > 1000);
-    CHECK(fates[OP_NOQUORUM] > 100);
-    CHECK(fates[OP_UNKNOWN] > 100);
+    CHECK(fates[OP_DONE] > test_rounds(1000));
+    CHECK(fates[OP_NOQUORUM] > test_rounds(100));
+    CHECK(fates[OP_UNKNOWN] > test_rounds(100));
 }
 
 TEST_MAIN

@@ -136,7 +136,7 @@ TEST(replicas_are_distinct_nodes)
     struct prng prng;
     static struct placement placement;
     prng_init(&prng, 1);
-    for (unsigned round = 0; round < CLUSTERS; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS); round++) {
         struct cluster cluster = wild_cluster(&prng);
         uint32_t factor = 1 + (uint32_t)prng_below(&prng, RAFT_VOTERS_MAX);
         uint32_t partitions = UINT32_C(1) << (4 + prng_below(&prng, 6));
@@ -158,7 +158,7 @@ TEST(the_same_list_has_one_answer)
     static struct placement one;
     static struct placement two;
     prng_init(&prng, 2);
-    for (unsigned round = 0; round < CLUSTERS; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS); round++) {
         struct cluster cluster = wild_cluster(&prng);
         place(&cluster, PARTITIONS, FACTOR, &one);
         memset(&work, (int)prng_below(&prng, 256), sizeof(work));
@@ -230,7 +230,7 @@ TEST(replicas_are_spread_over_zones)
     struct prng prng;
     static struct placement placement;
     prng_init(&prng, 3);
-    for (unsigned round = 0; round < CLUSTERS; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS); round++) {
         struct cluster cluster = wild_cluster(&prng);
         uint32_t factor = 1 + (uint32_t)prng_below(&prng, RAFT_VOTERS_MAX);
         place(&cluster, 64, factor, &placement);
@@ -248,7 +248,7 @@ TEST(nodes_carry_alike)
     struct prng prng;
     static struct placement placement;
     prng_init(&prng, 4);
-    for (unsigned round = 0; round < 3 * CLUSTERS; round++) {
+    for (unsigned round = 0; round < test_rounds(3 * CLUSTERS); round++) {
         struct cluster cluster = random_cluster(&prng, 3 + (uint32_t)prng_below(&prng, 10));
         uint32_t held[MEMBERS_MESH_MAX];
         uint32_t led[MEMBERS_MESH_MAX];
@@ -268,7 +268,7 @@ TEST(three_nodes_lead_86_85_85)
     struct prng prng;
     static struct placement placement;
     prng_init(&prng, 5);
-    for (unsigned round = 0; round < CLUSTERS; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS); round++) {
         struct cluster cluster = random_cluster(&prng, 3);
         uint32_t held[MEMBERS_MESH_MAX];
         uint32_t led[MEMBERS_MESH_MAX];
@@ -286,7 +286,7 @@ TEST(weights_are_respected)
     struct prng prng;
     static struct placement placement;
     prng_init(&prng, 6);
-    for (unsigned round = 0; round < CLUSTERS; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS); round++) {
         struct cluster cluster = random_cluster(&prng, 6 + (uint32_t)prng_below(&prng, 7));
         uint32_t sum = 0;
         for (uint32_t i = 0; i < cluster.count; i++) {
@@ -313,7 +313,7 @@ TEST(a_heavy_node_holds_everything_once)
     struct prng prng;
     static struct placement placement;
     prng_init(&prng, 7);
-    for (unsigned round = 0; round < CLUSTERS; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS); round++) {
         struct cluster cluster = random_cluster(&prng, 5);
         uint32_t held[MEMBERS_MESH_MAX];
         uint32_t led[MEMBERS_MESH_MAX];
@@ -334,7 +334,7 @@ TEST(nodes_of_a_zone_share_what_it_holds)
     struct prng prng;
     static struct placement placement;
     prng_init(&prng, 8);
-    for (unsigned round = 0; round < CLUSTERS; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS); round++) {
         struct cluster cluster = random_cluster(&prng, 3 + (uint32_t)prng_below(&prng, 10));
         uint32_t size[4] = { 0 };
         for (uint32_t i = 0; i < cluster.count; i++) {
@@ -442,7 +442,7 @@ TEST(a_member_that_joins_or_leaves_moves_little_else)
     struct prng prng;
     prng_init(&prng, 9);
     movements_clear();
-    for (unsigned round = 0; round < CLUSTERS / 2; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS / 2); round++) {
         struct cluster cluster = random_cluster(&prng, 3);
         while (cluster.count < 12) {
             join_measure(&joins, &cluster, random_member(&prng));
@@ -463,7 +463,7 @@ TEST(histories_of_joins_and_leaves_move_little_else)
     struct prng prng;
     prng_init(&prng, 10);
     movements_clear();
-    for (unsigned round = 0; round < CLUSTERS / 10; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS / 10); round++) {
         struct cluster cluster = random_cluster(&prng, 3);
         struct ring_member gone = random_member(&prng);
         for (unsigned step = 0; step < 60; step++) {
@@ -489,7 +489,7 @@ TEST(weights_and_zones_move_little_else)
     prng_init(&prng, 11);
     movements_clear();
     static struct movement zoned;
-    for (unsigned round = 0; round < CLUSTERS / 4; round++) {
+    for (unsigned round = 0; round < test_rounds(CLUSTERS / 4); round++) {
         struct cluster cluster = random_cluster(&prng, 3);
         struct cluster of_zones = cluster;
         for (uint32_t i = 0; i < 3; i++) {

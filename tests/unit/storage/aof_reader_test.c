@@ -392,7 +392,7 @@ TEST(every_bit)
 TEST(every_tail)
 {
     struct shape shape = { .flushes = 60, .body_max = 60, .is_killed = true };
-    for (uint64_t seed = 1; seed <= 2; seed++) {
+    for (uint64_t seed = 1; seed <= test_rounds(2); seed++) {
         struct log *log = log_make(seed, &shape);
         struct buffer *bytes = &disk_need(log->disk, name_of(0))->bytes;
         uint64_t end = records_end(log, 0);
@@ -481,7 +481,7 @@ TEST(random_changes)
         CHECK(log->segments >= 3);
         struct prng prng;
         prng_init(&prng, seed * 1000);
-        for (unsigned round = 0; round < 300 && test_failures == 0; round++) {
+        for (unsigned round = 0; round < test_rounds(300) && test_failures == 0; round++) {
             unsigned changed = 0;
             for (uint64_t n = 1 + prng_below(&prng, 3); n > 0; n--) {
                 changed |= change(log, &prng);

@@ -286,7 +286,7 @@ static void model_free(struct model *model)
 
 TEST(a_few_nodes)
 {
-    for (uint64_t seed = 1; seed <= 20; seed++) {
+    for (uint64_t seed = 1; seed <= test_rounds(20); seed++) {
         struct plan plan = {
             .nodes = 5, .steps = 5000, .floor_percent = 30, .reply_max = 30, .reboots = 100
         };
