@@ -16,17 +16,21 @@ A stage first runs its build command, then one of three kinds of tests:
 Tests of one stage run side by side, each in a lane of its own: as many as the stage says, those of
 LONGEST first.
 
-With SOAK=1 (`make soak`) the same tests run with more seeds, more of them with sanitizers, and real
-nodes are the profile-guided build.
+The run is bound by processor time, which each stage's line shows.  So a test that runs with the
+sanitizers does not run without them as well, unless it shows something else there.
+
+With SOAK=1 (`make soak`) the tests run with more seeds and all their rounds, most of them both with
+and without sanitizers, and real nodes are the profile-guided build.
 
 A program that crashes, hangs, or ends without that line counts as a failed test.  Words on the
-command line select stages whose name contains one of them; `check` is CHECK.  Logs of everything
+command line select stages whose name contains one of them; `check` runs CHECK.  Logs of everything
 lie in build/log.
 """
 
 import collections
 import concurrent.futures
 import dataclasses
+import fnmatch
 import glob
 import os
 import queue
@@ -61,10 +65,16 @@ class Stage:
     timeout_s: int                 # of each
     build: list = dataclasses.field(default_factory=list)
     env: dict = dataclasses.field(default_factory=dict)
-    words: dict = dataclasses.field(default_factory=dict)   # program -> arguments of each run
+    words: dict = dataclasses.field(default_factory=dict)   # pattern -> arguments of each run
     without: tuple = ()            # file names that are left out
     at_once: int = 1               # so many side by side
     has_nodes: bool = False        # real ones: of the track that is not to be disturbed
+
+    def runs_of(self, path):
+        """The arguments of each run of this program: the first pattern that matches decides."""
+        name = os.path.basename(path)
+        return next((runs for pattern, runs in self.words.items()
+                     if fnmatch.fnmatch(name, pattern)), [[]])
 
 
 def make(*words):
@@ -79,11 +89,30 @@ def servers(variant):
     return {"MINIDB": f"build/{variant}/minidb", "MINIDB_CLI": "build/minidb-cli"}
 
 
-UNIT = make("CC=gcc", "unit-build")
-ASAN = make("VARIANT=asan", "CC=gcc", "unit-build", "sim-build", "build/asan/minidb")
-# What has threads; not what only simulates, a hundred times slower.
-THREADED = ("LAYERS_ONLY=io",)
-TSAN = make("VARIANT=tsan", "CC=gcc", *THREADED, "unit-build")
+def knows_the_sanitizer(path):
+    """Whether a C test asks which build it is, or what the allocator has counted."""
+    with open(path, encoding="utf-8") as file:
+        return re.search(r"__SANITIZE_ADDRESS__|MINIDB_LIBC_MALLOC|mem_allocator_name"
+                         r"|mem_(allocated|resident|active)_bytes|used_memory", file.read())
+
+
+# With asan these take a minute each, for code that `sim asan` runs as well.
+SIMULATED = ["transfer", "consensus", "raft_random", "placement"]
+# The C tests that run without a sanitizer.  The tables of commands are sent to spec_stdio_test.
+UNSANITIZED = [*SIMULATED, "spec_stdio", *sorted(
+    os.path.basename(path).removesuffix("_test.c")
+    for path in glob.glob(os.path.join(glob.escape(ROOT), "tests/**/*_test.c"), recursive=True)
+    if knows_the_sanitizer(path))]
+PLAIN = ("CC=gcc", *([] if IS_SOAK else ["TESTS_ONLY=" + " ".join(UNSANITIZED)]))
+ASAN = ("VARIANT=asan", "CC=gcc", *([] if IS_SOAK else ["TESTS_SKIP=" + " ".join(SIMULATED)]))
+# What has threads; not what runs on the simulated machine, which has none.
+TSAN = ("VARIANT=tsan", "CC=gcc", "LAYERS_ONLY=io", "TESTS_SKIP=io_sim io_sim_disk io_tls")
+# Stages that need the same files name the same command, so that only one of them runs it at a time.
+PLAIN_BUILD = make(*PLAIN, "unit-build", "sim-build")
+ASAN_BUILD = make(*ASAN, "unit-build", "sim-build", "build/asan/minidb")
+ROUNDS = {} if IS_SOAK else {"TEST_ROUNDS_PERCENT": "30"}       # see test_rounds in unit/test.h
+# zone_test costs ten times as much with its 200 nodes.  70 still need two words of a node_set.
+ZONE = {} if IS_SOAK else {"NODES": "70"}
 # Not with asan.  Long, and about time and other people's clients rather than about memory:
 LONG = ("test_elastic.py", "test_elastic_clients.py", "test_gossip.py", "test_hosts.py",
         "test_install.py", "test_verify.py", "test_moving.py")
@@ -94,50 +123,76 @@ ELSEWHERE = ("test_hosting.py", "test_membership.py", "test_keyspace.py", "test_
 # The sanitizer's allocator does not count what maxmemory limits.
 COUNTED = ("test_interface.py", "test_cache.py", "test_maxmemory.py")
 # With asan in every run: what clients and files send in, and what no simulated client asks for.
-SANITIZED = [f"tests/e2e/test_{name}.py" for name in (
-    "commands", "dump", "library", "limits", "long_replies", "metrics", "operations", "program",
-    "redis_conf", "released", "replicas", "requests", "scrub", "seals", "tls", "transactions",
-    "upkeep", "users")]
+# The first are not run without it; the others also look at memory, which only jemalloc counts.
+ONLY_SANITIZED = tuple(f"test_{name}.py" for name in (
+    "commands", "dump", "library", "long_replies", "released", "requests", "transactions", "users"))
+SANITIZED = [f"tests/e2e/{name}" for name in ONLY_SANITIZED] + [
+    f"tests/e2e/test_{name}.py" for name in (
+        "limits", "metrics", "operations", "program", "redis_conf", "replicas", "scrub", "seals",
+        "tls", "upkeep")]
 SUITES = ["tests/e2e/test_*.py"]
-# With asan these take a minute each, for code that `sim asan` runs as well.
-SIMULATED = ("transfer_test", "consensus_test", "raft_random_test", "placement_test")
+SPECS = ["tests/spec/*.py"]
+# `spec asan` sends the same commands.  The tables themselves go to both builds.
+SPECS_ONLY_SANITIZED = ("differential.py", "differential_groups.py", "differential_scripts.py",
+                        "mixed.py", "notifications.py", "overlay.py")
 # A lane that begins one of these last would leave the others idle meanwhile.
 LONGEST = ("cluster_sim", "zone_test",
            "transfer_test", "placement_test", "test_copies.py", "test_slot_port.py",
            "test_cluster.py", "test_keyspace.py", "test_cache.py", "test_membership.py",
            "test_hosts.py", "test_elastic_clients.py", "test_flow.py", "run_spec.py",
-           "raft_random_test")
+           "raft_random_test", "txn_test", "many_test", "mixed.py", "test_applications.py",
+           "test_moving.py", "test_sources.py", "test_upgrade.py", "test_verify.py")
 POINTS = ["--points", "--quiet", *([] if IS_SOAK else ["--third"])]
 FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={FUZZ_RUNS}")
 
 # Suites that run side by side ask make for these; two of them must not build the same file at once.
 SHARED = [f"build/release/{name}" for name in ("libminidb.so", "libminidb.a")]
 FIRST = Stage("build gcc", "check", make("CC=gcc", "all", *SHARED), BUILD_TIMEOUT_S)
+# Real nodes wait for the build with asan, so it comes first.  What keeps all cores busy to its end
+# comes last.
 STAGES = [
-    Stage("unit", "programs", make("unit-list"), 600, build=UNIT, at_once=CPUS),
-    Stage("unit asan", "programs", make("VARIANT=asan", "unit-list"), 600, build=ASAN,
-          without=() if IS_SOAK else SIMULATED, at_once=CPUS),
-    Stage("unit tsan", "programs", make("VARIANT=tsan", *THREADED, "unit-list"), 600, build=TSAN,
+    Stage("unit asan", "programs", make(*ASAN, "unit-list"), 600, build=ASAN_BUILD, env=ROUNDS,
           at_once=CPUS),
-    Stage("sim", "programs", make("sim-list"), 1800, build=make("CC=gcc", "sim-build"),
-          at_once=CPUS, words={"cluster_sim": [["1", lives(100)], POINTS],
-                               "crash_sim": [["1", lives(60)]]}),
-    Stage("sim asan", "programs", make("VARIANT=asan", "sim-list"), 900, build=ASAN,
-          at_once=CPUS, words={"crash_sim": [["2", lives(8)]], "cluster_sim": [["2", lives(8)]]}),
-    Stage("mutants", "suites", ["tests/mutants/mutants.py"], 3600,
-          build=make("CC=gcc", "sim-build"),
-          words={"mutants.py": [[] if IS_SOAK else ["--sample"]]}),
+    Stage("unit", "programs", make(*PLAIN, "unit-list"), 600, build=PLAIN_BUILD, env=ROUNDS,
+          at_once=CPUS),
+    Stage("sim", "programs", make(*PLAIN, "sim-list"), 1800, build=PLAIN_BUILD, env=ROUNDS | ZONE,
+          at_once=CPUS, words={
+              "cluster_sim": [["1", lives(100)], POINTS],
+              "crash_sim": [["1", lives(60)]],
+          }),
+    Stage("sim asan", "programs", make(*ASAN, "sim-list"), 900, build=ASAN_BUILD, env=ROUNDS,
+          at_once=CPUS, words={
+              "*_sim": [["2", lives(8)]],
+          }),
     Stage("fuzz", "check", make(*FUZZ, "fuzz-run"), 900,
           build=make(*FUZZ, "fuzz-build", "build/fuzz-clang/minidb")),
+    Stage("mutants", "suites", ["tests/mutants/mutants.py"], 3600, build=PLAIN_BUILD,
+          words={"mutants.py": [[] if IS_SOAK else ["--sample"]]}),
+    Stage("unit tsan", "programs", make(*TSAN, "unit-list"), 600, build=make(*TSAN, "unit-build"),
+          at_once=CPUS),
     Stage("lint", "check", make("lint"), 1800),
     Stage("purity", "check", make("purity"), 300),
+    # A suite keeps four tenths of a core busy, so that three leave two cores room to spare.
     Stage("e2e", "suites", SUITES, 900, build=make("pgo") if IS_SOAK else [],
-          env=servers("pgo" if IS_SOAK else "release"), at_once=CPUS, has_nodes=True),
-    Stage("spec", "suites", ["tests/spec/*.py"], 300, build=UNIT, env=servers("release"),
-          at_once=CPUS, has_nodes=True),
-    Stage("e2e asan", "suites", ["tests/spec/*.py", *(SUITES if IS_SOAK else SANITIZED)], 900,
-          build=ASAN, env=servers("asan"), without=LONG + ELSEWHERE + COUNTED, at_once=CPUS,
+          env=servers("pgo" if IS_SOAK else "release"), without=() if IS_SOAK else ONLY_SANITIZED,
+          at_once=CPUS + 1, has_nodes=True),
+    Stage("spec", "suites", SPECS, 300, build=PLAIN_BUILD, env=servers("release"),
+          without=() if IS_SOAK else SPECS_ONLY_SANITIZED, at_once=CPUS, has_nodes=True),
+    Stage("e2e asan", "suites", SUITES if IS_SOAK else SANITIZED, 900, build=ASAN_BUILD,
+          env=servers("asan"), without=LONG + ELSEWHERE + COUNTED, at_once=CPUS, has_nodes=True),
+    Stage("spec asan", "suites", SPECS, 900, build=ASAN_BUILD, env=servers("asan"), at_once=CPUS,
           has_nodes=True),
+]
+
+# For the work between commits: three minutes, and nothing is built with a sanitizer.
+CHECK_BUILD = make("CC=gcc", "unit-build", "lives-build")
+CHECK = [
+    Stage("unit", "programs", make("unit-list"), 600, build=CHECK_BUILD, env=ROUNDS, at_once=CPUS),
+    Stage("sim", "programs", make("lives-list"), 600, build=CHECK_BUILD, at_once=CPUS,
+          words={"*_sim": [["2", "4"]]}),
+    *(stage for stage in STAGES if stage.name in ("lint", "purity")),
+    Stage("spec", "suites", SPECS, 300, build=CHECK_BUILD, env=servers("release"),
+          at_once=CPUS, has_nodes=True),
 ]
 
 EMULATED = "build/release-aarch64/emulated"
@@ -146,13 +201,11 @@ ARM64 = make(CROSS, "unit-build", f"{EMULATED}/minidb", f"{EMULATED}/minidb-cli"
 # Only when the command line asks for them.
 ON_REQUEST = [
     Stage("arm64 unit", "programs", make(CROSS, "unit-list"), 1800, build=ARM64, at_once=CPUS),
-    Stage("arm64 spec", "suites", ["tests/spec/*.py"], 900, build=ARM64,
+    Stage("arm64 spec", "suites", SPECS, 900, build=ARM64,
           env={"MINIDB": f"{EMULATED}/minidb"}, at_once=CPUS, has_nodes=True),
     Stage("arm64 mixed", "suites", ["tests/arm64/test_*.py"], 900, build=ARM64, has_nodes=True),
     Stage("containers", "suites", ["tests/containers/test_*.py"], 1800, has_nodes=True),
 ]
-
-CHECK = ("lint", "purity", "unit", "spec")      # for the work between commits: three minutes
 
 IS_TERMINAL = sys.stdout.isatty()
 
@@ -163,6 +216,11 @@ class Result:
     seconds: float = 0.0
     runs: dict = dataclasses.field(default_factory=dict)    # label -> what summary.read gives
     tests: list = dataclasses.field(default_factory=list)   # of (seconds, what)
+    costs: list = dataclasses.field(default_factory=list)   # of (processor seconds, what)
+
+    @property
+    def processor_s(self):
+        return sum(seconds for seconds, _ in self.costs)
 
     def add_check(self, label, is_good):
         self.runs[label] = (int(is_good), int(not is_good), {})
@@ -205,9 +263,10 @@ def end_all(number, _):
     os._exit(128 + number)    # threads would go on with the next test
 
 
-def run(command, timeout_s, env, label):
+def run(command, timeout_s, env, label, result):
     """Runs a command in a process group of its own; returns (status, output).  Status None: it took
-    too long and was killed with all its children.
+    too long and was killed with all its children.  The result is charged with the processor time of
+    the command and of the children that it has waited for.
 
     Not in a session of its own: Linux gives each session an equal share of the processors
     (autogroups), whatever the priority of what runs in it."""
@@ -218,14 +277,16 @@ def run(command, timeout_s, env, label):
                                    stderr=subprocess.STDOUT, process_group=0,
                                    env={**os.environ, **env})
         RUNNING.add(process)
-        try:
-            status = process.wait(timeout_s)
-        except subprocess.TimeoutExpired:
-            status = None
-        finally:
-            end_group(process)
-            process.wait()
-            RUNNING.discard(process)
+        deadline = time.monotonic() + timeout_s
+        watchdog = threading.Timer(timeout_s, end_group, [process])
+        watchdog.start()
+        _, ended, usage = os.wait4(process.pid, 0)
+        watchdog.cancel()
+        process.returncode = os.waitstatus_to_exitcode(ended)
+        end_group(process)
+        RUNNING.discard(process)
+    status = process.returncode if time.monotonic() < deadline else None
+    result.costs.append((usage.ru_utime + usage.ru_stime, label))
     with open(log, "rb") as output:
         return status, output.read().decode("utf-8", "replace")
 
@@ -246,13 +307,13 @@ def show_failure(label, status, output):
     sys.stdout.flush()
 
 
-def run_test(stage, lanes, label, command):
+def run_test(stage, result, lanes, label, command):
     """Runs it as soon as a lane is free; returns (seconds, status, output)."""
     lane = lanes.get()
     start = time.monotonic()
     try:
         status, output = run(command, stage.timeout_s, {**stage.env, "TEST_LANE": str(lane)},
-                             f"{stage.name}-{label}")
+                             f"{stage.name}: {label}", result)
     finally:
         lanes.put(lane)
     return time.monotonic() - start, status, output
@@ -266,7 +327,7 @@ def run_tests(stage, commands, result):
     for lane in range(min(stage.at_once, LANES_MAX)):
         lanes.put(lane)
     with concurrent.futures.ThreadPoolExecutor(lanes.qsize()) as pool:
-        futures = {pool.submit(run_test, stage, lanes, *one[:2]): one[0]
+        futures = {pool.submit(run_test, stage, result, lanes, *one[:2]): one[0]
                    for one in sorted(commands, key=rank)}
         for number, future in enumerate(concurrent.futures.as_completed(futures), 1):
             label = futures[future]
@@ -279,7 +340,7 @@ def run_tests(stage, commands, result):
 
 
 def programs(stage, result):
-    status, output = run(stage.command, 60, stage.env, f"{stage.name}-list")
+    status, output = run(stage.command, 60, stage.env, f"{stage.name}: list", result)
     paths = [path for path in output.split() if path.startswith("build/")]
     if status != 0 or not paths:
         show_failure(stage.name, status, output)
@@ -288,7 +349,7 @@ def programs(stage, result):
     run_tests(stage, [(" ".join([path.split("/", 2)[2], *words]), [path, *words],
                        os.path.basename(path))
                       for path in paths if os.path.basename(path) not in stage.without
-                      for words in stage.words.get(os.path.basename(path), [[]])], result)
+                      for words in stage.runs_of(path)], result)
 
 
 def suites(stage, result):
@@ -297,12 +358,12 @@ def suites(stage, result):
                    if os.path.basename(path) not in stage.without)
     run_tests(stage, [(os.path.basename(path), [PYTHON, path, *words], os.path.basename(path))
                       for path in paths
-                      for words in stage.words.get(os.path.basename(path), [[]])], result)
+                      for words in stage.runs_of(path)], result)
 
 
 def check(stage, result):
     progress(stage.name)
-    status, output = run(stage.command, stage.timeout_s, stage.env, stage.name)
+    status, output = run(stage.command, stage.timeout_s, stage.env, stage.name, result)
     result.add_check(stage.name, status == 0)
     if status != 0:
         show_failure(stage.name, status, output)
@@ -314,7 +375,7 @@ def run_stage(stage):
     if stage.build:
         progress(f"{stage.name}: building")
         with BUILDS[" ".join(stage.build)]:
-            status, output = run(stage.build, BUILD_TIMEOUT_S, {}, f"{stage.name}-build")
+            status, output = run(stage.build, BUILD_TIMEOUT_S, {}, f"{stage.name}: build", result)
         result.tests.append((time.monotonic() - start, f"{stage.name}: build"))
         if status != 0:
             show_failure(f"{stage.name}: build", status, output)
@@ -324,7 +385,8 @@ def run_stage(stage):
     result.seconds = time.monotonic() - start
     passed, failed, skipped = total([result])
     say(f"{'FAILED' if failed else 'ok    '} {stage.name:<12} {passed:>6} passed "
-        f"{failed:>4} failed {skipped:>4} skipped {result.seconds:>7.1f} s")
+        f"{failed:>4} failed {skipped:>4} skipped {result.seconds:>7.1f} s"
+        f"{result.processor_s:>8.1f} s of processor")
     return result
 
 
@@ -346,10 +408,9 @@ def run_stages(stages):
         return [run_stage(stage) for stage in nodes] + beside.result()
 
 
-def show_slowest(results):
-    tests = sorted((test for result in results for test in result.tests), reverse=True)
-    print(f"\n{'seconds':>9}  slowest")
-    for seconds, what in tests[:SLOWEST_SHOWN]:
+def show_most(title, tests):
+    print(f"\n{'seconds':>9}  {title}")
+    for seconds, what in sorted(tests, reverse=True)[:SLOWEST_SHOWN]:
         print(f"{seconds:>9.1f}  {what}")
 
 
@@ -363,20 +424,24 @@ def show_skipped(results):
 
 def main():
     words = sys.argv[1:]
-    stages = [s for s in STAGES if not words or any(word in s.name for word in words)
-              or words == ["check"] and s.name in CHECK]
+    stages = [s for s in STAGES if not words or any(word in s.name for word in words)]
+    stages += CHECK if words == ["check"] else []
     stages += [s for s in ON_REQUEST if {s.name, s.name.split()[0]} & set(words)]
     if not stages:
         sys.exit(f"no such stage; there are: {', '.join(s.name for s in STAGES + ON_REQUEST)}")
     os.chdir(ROOT)
     os.environ["WERROR"] = "1"
+    start = time.monotonic()
     results = [run_stage(FIRST), *run_stages(stages)]
-    show_slowest(results)
+    show_most("slowest", (test for result in results for test in result.tests))
+    show_most("most processor time", (cost for result in results for cost in result.costs))
     show_skipped(results)
-    print(f"\n{'stage':<14}{'passed':>8}{'failed':>8}{'skipped':>8}{'seconds':>9}")
+    print(f"\n{'stage':<14}{'passed':>8}{'failed':>8}{'skipped':>8}{'seconds':>9}{'processor':>11}")
     for result in results:
         counts = "".join(f"{count:>8}" for count in total([result]))
-        print(f"{result.name:<14}{counts}{result.seconds:>9.1f}")
+        print(f"{result.name:<14}{counts}{result.seconds:>9.1f}{result.processor_s:>11.1f}")
+    print(f"{'all':<38}{time.monotonic() - start:>9.1f}"
+          f"{sum(result.processor_s for result in results):>11.1f}")
     passed, failed, skipped = total(results)
     print(summary.line(passed, failed, skipped), flush=True)
     return 1 if failed or not passed else 0

@@ -25,8 +25,14 @@ endef
 $(foreach l,$(LAYERS),$(eval $(call unit_tests,$(l))))
 -include $(machine_objs:.o=.d) $(wildcard $(B)/tests/*/*.d)
 
-# TESTS_SKIP="a b": without tests/unit/*/a_test and b_test.
-UNIT_TESTS := $(filter-out $(foreach t,$(TESTS_SKIP),%/$(t)_test),$(UNIT_TESTS))
+# TESTS_ONLY="a b": of the unit tests and the simulated scenes, only a_test and b_test.
+# TESTS_SKIP="a b": all but those.
+chosen = $(filter-out $(foreach t,$(TESTS_SKIP),%/$t_test),$(filter $(or $(foreach t,$(TESTS_ONLY),%/$t_test),%),$1))
+UNIT_TESTS := $(call chosen,$(UNIT_TESTS))
+
+# Test programs are many, and gold links each in half the time.
+QUICK_LINKER := $(if $(CROSS),,$(if $(shell command -v ld.gold),-fuse-ld=gold))
+$(B)/tests/% $(B)/sim/% $(B)/fuzz/% $(B)/mutants/%: LDFLAGS += $(QUICK_LINKER)
 
 .PHONY: run test soak check unit unit-build unit-list purity lint lint-new docs format fuzz fuzz-build fuzz-list fuzz-run
 
@@ -50,7 +56,7 @@ test:                              ## install what is missing, build and run eve
 soak:                              ## the same with more seeds and sanitizers, on the build of `make pgo`: before a release
 	@tools/deps.sh test
 	@SOAK=1 $(PYTHON) tests/run.py $(ONLY)
-check:                             ## build, lint, unit tests and tables of commands: between commits
+check:                             ## build, lint, unit tests, tables of commands and a few simulated lives: between commits
 	@tools/deps.sh test
 	@CHANGED=1 $(PYTHON) tests/run.py check
 .PHONY: test-arm64 test-containers
@@ -119,8 +125,10 @@ lint-new: $(LINT_C)
 	  --strict --allow-untyped-calls --follow-imports silent $(LINT_TYPED))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
 LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE -Iinclude -Isrc -Itests/unit -Itests/sim -Itests
-# The analyzer follows paths in full depth for what is about to be committed, and in a soak.
-LINT_DEPTH := $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=20000)
+# The analyzer follows paths in full depth for what is about to be committed, and in a soak.  In a
+# file that the last hundred commits have left alone it follows fewest: it has looked there before.
+LINT_RECENT := $(if $(NEW),$(sort $(shell git log -100 --format= --name-only; tools/new_files.py --changed)))
+LINT_DEPTH   = $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=$(if $(filter $<,$(LINT_RECENT)),20000,4000))
 $(LINT_C): build/lint/%.clean: % .clang-tidy
 	@mkdir -p $(@D)
 	@clang-tidy --quiet $< -- $(LINT_FLAGS) $(LINT_DEPTH) 2>$@.err || { cat $@.err; exit 1; }
@@ -165,7 +173,7 @@ fuzz:                              ## a minute of fuzzing for each tests/fuzz/fu
 SEED  ?= 1
 SEEDS ?= 1000
 SIMS  := $(patsubst tests/sim/%.c,$(B)/sim/%,$(wildcard tests/sim/*_sim.c))
-SIM_TESTS := $(patsubst tests/sim/%.c,$(B)/sim/%,$(wildcard tests/sim/*_test.c))
+SIM_TESTS := $(call chosen,$(patsubst tests/sim/%.c,$(B)/sim/%,$(wildcard tests/sim/*_test.c)))
 sim_parts := $(patsubst tests/sim/%.c,$(B)/sim/%.o,\
              $(filter-out %_sim.c %_test.c,$(wildcard tests/sim/*.c tests/sim/invariants/*.c)))
 $(sim_parts): $(B)/sim/%.o: tests/sim/%.c $(B)/flags
@@ -176,10 +184,13 @@ $(B)/sim/libsim.a: $(sim_parts)
 $(SIMS) $(SIM_TESTS): $(B)/sim/%: tests/sim/%.c $(B)/sim/libsim.a $(libs) $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP $< $(B)/sim/libsim.a $(libs) $(LDFLAGS) $(LDLIBS) -o $@
-.PHONY: sim sim-build sim-list sim-points bench bench-more
+.PHONY: sim sim-build sim-list lives-build lives-list sim-points bench bench-more
 sim-build: $(SIMS) $(SIM_TESTS)
 sim-list:
 	@printf '%s\n' $(SIM_TESTS) $(SIMS)
+lives-build: $(SIMS)
+lives-list:
+	@printf '%s\n' $(SIMS)
 sim-points: $(B)/sim/cluster_sim    ## crash nodes at each named point of a migration (SEED=n)
 	@$< $(SEED) --points --quiet
 sim: $(SIMS)                       ## simulate crashes and clusters (SEED=first SEEDS=count)
