@@ -175,7 +175,7 @@ SEEDS ?= 1000
 SIMS  := $(patsubst tests/sim/%.c,$(B)/sim/%,$(wildcard tests/sim/*_sim.c))
 SIM_TESTS := $(call chosen,$(patsubst tests/sim/%.c,$(B)/sim/%,$(wildcard tests/sim/*_test.c)))
 sim_parts := $(patsubst tests/sim/%.c,$(B)/sim/%.o,\
-             $(filter-out %_sim.c %_test.c,$(wildcard tests/sim/*.c tests/sim/invariants/*.c)))
+             $(filter-out %_sim.c %_test.c,$(wildcard tests/sim/*.c tests/sim/*/*.c)))
 $(sim_parts): $(B)/sim/%.o: tests/sim/%.c $(B)/flags
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(FLAGS) -Isrc -Itests/sim -Itests -MMD -MP -c $< -o $@
