@@ -182,13 +182,18 @@ class Passwords(harness.TestCase):
             self.assertEqual(self.valid(server), "new")
             self.assertIn("has replaced the password in requirepass", server.log())
 
-    def test_a_file_brings_back_no_password_and_opens_nothing(self):
+    @staticmethod
+    def with_file(rule):
+        """A server, not yet started, with the password "old" and an ACL file of one line."""
         server = harness.Server(*SMALL, "--requirepass", "old")
         path = os.path.join(server.directory, "users.acl")
         server.options += ["--aclfile", path]
         with open(path, "w", encoding="ascii") as file:
-            file.write("user default on >also ~* &* +@all\n")
-        with server:
+            file.write(rule + "\n")
+        return server
+
+    def test_a_file_brings_back_no_password_and_opens_nothing(self):
+        with self.with_file("user default on >also ~* &* +@all") as server:
             admin = self.admin(server, "old")
             for line, valid in (("ACL SETUSER default resetpass >new", "new"), ("ACL LOAD", "also"),
                                 ("CONFIG SET requirepass newer", "newer"),
@@ -197,12 +202,7 @@ class Passwords(harness.TestCase):
                 self.assertEqual(self.valid(server), valid, line)
 
     def test_a_revoked_password_does_not_come_back_by_the_way(self):
-        server = harness.Server(*SMALL, "--requirepass", "old")
-        path = os.path.join(server.directory, "users.acl")
-        server.options += ["--aclfile", path]
-        with open(path, "w", encoding="ascii") as file:
-            file.write("user other on >also ~* +get\n")
-        with server:
+        with self.with_file("user other on >also ~* +get") as server:
             admin = self.admin(server, "old")
             for line in ("CONFIG SET requirepass-also new", "ACL SETUSER default resetpass >new",
                          "CONFIG SET requirepass-also "):

@@ -13,8 +13,7 @@
 #include <sys/types.h>
 #include <unistd.h>
 
-/* The beginning of a small file, NUL-terminated; "" when there is none. */
-static void head_read(const char *path, char *out, size_t size)
+void io_machine_read_head(const char *path, char *out, size_t size)
 {
     int file = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t got = file < 0 ? -1 : read(file, out, size - 1);
@@ -26,7 +25,7 @@ static void head_read(const char *path, char *out, size_t size)
 
 void io_machine_read_boot(char *out)
 {
-    head_read("/proc/sys/kernel/random/boot_id", out, IO_MACHINE_BOOT_BYTES);
+    io_machine_read_head("/proc/sys/kernel/random/boot_id", out, IO_MACHINE_BOOT_BYTES);
     out[strcspn(out, "\n")] = '\0';
 }
 
@@ -36,7 +35,7 @@ bool io_machine_is_virtual(void)
 {
 #if defined(__x86_64__)
     char processor[4096]; /* its flags begin after some 400 bytes, and have less than 3000 */
-    head_read("/proc/cpuinfo", processor, sizeof(processor));
+    io_machine_read_head("/proc/cpuinfo", processor, sizeof(processor));
     return strstr(processor, " hypervisor ") != NULL || access("/sys/hypervisor/type", F_OK) == 0;
 #else
     return true;
@@ -66,7 +65,7 @@ static uint64_t number_read(const char *cgroup, const char *name, bool is_second
     char path[PATH_MAX];
     char text[64] = "";
     if (snprintf(path, sizeof(path), "%s/%s", cgroup, name) < (int)sizeof(path)) {
-        head_read(path, text, sizeof(text));
+        io_machine_read_head(path, text, sizeof(text));
     }
     const char *word = text;
     if (is_second) {
@@ -168,7 +167,7 @@ struct io_quota io_machine_quota_of(const char *membership, const char *mount)
 struct io_quota io_machine_quota(void)
 {
     char membership[8192];
-    head_read("/proc/self/cgroup", membership, sizeof(membership));
+    io_machine_read_head("/proc/self/cgroup", membership, sizeof(membership));
     struct io_quota quota = io_machine_quota_of(membership, "/sys/fs/cgroup");
     uint64_t memory_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
     return (struct io_quota){

@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Reads the beginning of a small file, NUL-terminated; "" when there is none. */
+void io_machine_read_head(const char *path, char *out, size_t size);
 /* Writes at most IO_MACHINE_BOOT_BYTES, NUL included; see io_machine_boot. */
 void io_machine_read_boot(char *out);
 bool io_machine_is_virtual(void);

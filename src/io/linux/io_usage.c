@@ -3,7 +3,8 @@
  */
 #include "io/linux/io_usage.h"
 
-#include <fcntl.h>
+#include "io/linux/io_machine.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,17 +18,6 @@ static uint64_t microseconds(struct timeval time)
     return (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_usec;
 }
 
-/* The beginning of a file, NUL-terminated; "" when there is none. */
-static void proc_read(const char *path, char *out, size_t size)
-{
-    int file = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t got = file < 0 ? -1 : read(file, out, size - 1);
-    if (file >= 0) {
-        (void)close(file);
-    }
-    out[got > 0 ? got : 0] = '\0';
-}
-
 /* The columns of /proc/self/statm. */
 enum statm_column { STATM_MAPPED = 0, STATM_RESIDENT = 1, STATM_DATA = 5 };
 
@@ -36,7 +26,7 @@ static uint64_t statm_bytes(enum statm_column wanted)
     char text[128];
     char *at = text;
     uint64_t pages = 0;
-    proc_read("/proc/self/statm", text, sizeof(text));
+    io_machine_read_head("/proc/self/statm", text, sizeof(text));
     for (unsigned column = 0; column <= wanted; column++) {
         pages = strtoull(at, &at, 10);
     }
@@ -62,7 +52,7 @@ struct io_headroom io_headroom_read(void)
     (void)getrlimit(RLIMIT_DATA, &data);
     uint64_t mapped_left = left_under(mapped, STATM_MAPPED);
     uint64_t data_left = left_under(data, STATM_DATA);
-    proc_read("/proc/meminfo", text, sizeof(text));
+    io_machine_read_head("/proc/meminfo", text, sizeof(text));
     const char *line = strstr(text, name);
     return (struct io_headroom){
         .available_bytes =

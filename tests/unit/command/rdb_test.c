@@ -320,8 +320,6 @@ TEST(what_unfolds_too_far_is_refused)
     buffer_free(&value);
 }
 
-TEST_MAIN
-
 /* ── streams that are too large in one respect ───────────────────────────────────────────────── */
 
 /* Frees the value, which is a stream in the form of Redis 5.0 without its first byte. */
@@ -361,3 +359,5 @@ TEST(a_stream_with_a_name_of_more_than_128_mib_is_refused)
     value.size += size + 4;
     CHECK_EQ(check_stream_5_0(&value), RDB_TOO_LARGE);
 }
+
+TEST_MAIN
