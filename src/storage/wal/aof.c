@@ -5,6 +5,9 @@
  * record is sealed for the place where its batch is going to stand, right behind the batch before
  * it; only when the batch does not fit and the log rolls must its records be sealed again.
  *
+ * A batch has no bound of its own: it grows while the disk stalls.  One that is too large for a
+ * segment is cut between two atomic groups of records, and its rest begins the next batch.
+ *
  * What is known to be durable when a batch is written (its floor) is fixed when its first record
  * is appended: everything before it, if the write in flight ends with a sync (the batch cannot be
  * written before that has succeeded), else what the last sync covered.
@@ -41,6 +44,8 @@ enum {
     MARK_AFTER_MS = 1000,
     WATERMARK_AFTER_MS = 1000,
     STALL_RETRY_MS = 1000,
+    /* A new segment is made for twice the batch, which may end with a long atomic group. */
+    WRITE_BYTES_MAX = AOF_SEGMENT_BYTES_MAX / 4,
 };
 
 static const uint64_t NS_PER_MS = 1000000;
@@ -67,6 +72,7 @@ struct aof {
     struct io *io;
     bool in_memory; /* there are no files: what is flushed is durable */
     enum aof_sync sync;
+    uint64_t write_bytes_max;
     struct batch batches[2];
     unsigned filling; /* batches[filling] is appended to; the other one is in flight */
     enum flight flight;
@@ -118,6 +124,7 @@ static bool watermark_is_stale(const struct aof *aof);
 static void watermark_note(struct aof *aof);
 static void watermark_step(struct aof *aof, uint64_t now_ns);
 static bool marks_skip(struct slice *left);
+static bool record_take(struct slice *left, struct aof_record *out_record);
 static bool flight_syncs(const struct aof *aof);
 static void memory_flight(struct aof *aof);
 static bool write_is_a_copy(const struct aof *aof);
@@ -151,6 +158,8 @@ int aof_open(struct io *io, const struct aof_options *options, struct aof **out_
     struct aof *aof = mem_zalloc(sizeof(*aof));
     aof->io = io;
     aof->sync = options->sync;
+    aof->write_bytes_max =
+        options->write_bytes_max != 0 ? options->write_bytes_max : WRITE_BYTES_MAX;
     aof->next_sequence = options->next_sequence;
     aof->recorded_sequence = options->next_sequence - 1;
     aof->written_sequence = options->next_sequence;
@@ -344,6 +353,43 @@ static void batch_seal(struct batch *batch, uint32_t nonce, uint64_t offset)
     }
 }
 
+/* The front of the filling batch that one write takes. */
+struct front {
+    uint64_t size;
+    uint64_t end_sequence;
+};
+
+static struct front batch_front(struct aof *aof)
+{
+    const struct batch *batch = batch_filling(aof);
+    if (LIKELY(batch->bytes.size <= aof->write_bytes_max)) {
+        return (struct front){ batch->bytes.size, batch->end_sequence };
+    }
+    struct front front = { 0 };
+    struct aof_record record;
+    for (struct slice left = buffer_slice(&batch->bytes); record_take(&left, &record);) {
+        uint64_t size = batch->bytes.size - left.size;
+        if (size > aof->write_bytes_max && front.size > 0) {
+            return front;
+        }
+        front = record.more ? front : (struct front){ size, record.sequence + 1 };
+    }
+    return (struct front){ batch->bytes.size, batch->end_sequence };
+}
+
+/* Moves what follows the front into the empty batch `rest`.  Its seals and its floor stay right. */
+COLD static void batch_cut(struct batch *batch, struct front front, struct batch *rest)
+{
+    struct buffer bytes = rest->bytes;
+    buffer_append(&bytes, batch->bytes.data + front.size, batch->bytes.size - front.size);
+    *rest = *batch;
+    rest->bytes = bytes;
+    rest->first_sequence = front.end_sequence;
+    rest->offset += front.size;
+    batch->bytes.size = front.size;
+    batch->end_sequence = front.end_sequence;
+}
+
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* Rolls between two batches, whether or not anything waits to be written. */
@@ -353,7 +399,7 @@ static void leave_distrusted(struct aof *aof)
     if (UNLIKELY(segments->current.number == segments->distrusted) && !segments->rolling &&
         aof->flight == FLIGHT_NONE && !aof_is_full(aof)) {
         aof_segments_roll(segments, segments->current.number + 1, aof->written_sequence,
-                          aof->synced_sequence, batch_filling(aof)->bytes.size);
+                          aof->synced_sequence, batch_front(aof).size);
     }
 }
 
@@ -412,10 +458,9 @@ static void memory_flight(struct aof *aof)
 
 /* False while the batch must wait: for a new segment, for zeros that are being written where it is
  * going to stand, or for a sync (two at once could not tell whose pages an error was about). */
-static bool flight_has_place(struct aof *aof, struct batch *batch)
+static bool flight_has_place(struct aof *aof, struct batch *batch, uint64_t size)
 {
     struct aof_segments *segments = &aof->segments;
-    uint64_t size = batch->bytes.size;
     if (!segments->rolling && !aof_segments_fit(segments, size)) {
         aof_segments_roll(segments, segments->current.number + 1, batch->first_sequence,
                           batch->floor, size);
@@ -435,8 +480,13 @@ static bool flight_has_place(struct aof *aof, struct batch *batch)
 static void flight_start(struct aof *aof, uint64_t now_ns)
 {
     struct batch *batch = batch_filling(aof);
-    if (!flight_has_place(aof, batch)) {
+    struct front front = batch_front(aof);
+    if (!flight_has_place(aof, batch, front.size)) {
         return;
+    }
+    ASSERT(batch_flying(aof)->bytes.size == 0);
+    if (UNLIKELY(front.size < batch->bytes.size)) {
+        batch_cut(batch, front, batch_flying(aof));
     }
     struct aof_segment *current = &aof->segments.current;
     batch_seal(batch, current->nonce, current->used);
@@ -456,7 +506,6 @@ static void flight_start(struct aof *aof, uint64_t now_ns)
     };
     current->used += size;
     aof->filling ^= 1u;
-    ASSERT(batch_filling(aof)->bytes.size == 0);
     write_submit(aof, now_ns);
 }
 

@@ -78,6 +78,8 @@ struct aof_options {
     uint64_t reserve_bytes; /* of the disk that stay free while nothing else is left: for snapshots,
                                and for records that free space (aof_room_to_free); 0: none */
     uint64_t end_offset; /* of the newest segment's records, as recovery read them; 0: not known */
+    uint64_t write_bytes_max; /* a larger batch is written in parts; 0: a quarter of the largest
+                                 segment */
 };
 
 /* Makes durable what earlier processes left (aof_settle.h), creates the first segment (both

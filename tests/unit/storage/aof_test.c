@@ -20,7 +20,7 @@ static const uint64_t SECOND = UINT64_C(1000000000);
 struct model {
     struct disk *disk;
     struct aof *aof;
-    uint64_t segment_bytes, reserve_bytes;
+    uint64_t segment_bytes, reserve_bytes, write_bytes_max;
     uint64_t seeds[RECORDS_MAX]; /* of the record's body; 0: none, or the log's own */
     bool more[RECORDS_MAX];
     uint64_t next_seed;
@@ -51,6 +51,7 @@ static void model_open(struct model *model, enum aof_sync sync, uint64_t sequenc
         .dir = "d",
         .segment_bytes = model->segment_bytes,
         .reserve_bytes = model->reserve_bytes,
+        .write_bytes_max = model->write_bytes_max,
         .sync = sync,
         .identity = IDENTITY,
         .next_sequence = sequence,
@@ -271,6 +272,32 @@ TEST(a_record_larger_than_a_segment)
     CHECK_EQ(record.body.size, size);
     CHECK_EQ(aof_reader_next(reader, &record), AOF_READ_END);
     aof_reader_close(reader);
+    model_free(model);
+}
+
+/* A segment has a largest size, and a batch has none. */
+TEST(a_large_batch_is_written_in_parts)
+{
+    enum { RECORDS = 9000, SEGMENT_BYTES = 64 << 10, WRITE_BYTES = 100 << 10 };
+    struct model *model = model_new(SEGMENT_BYTES);
+    model->write_bytes_max = WRITE_BYTES;
+    model_open(model, AOF_SYNC_ALWAYS, 1, 1);
+    for (unsigned i = 0; i < RECORDS; i++) {
+        append(model, i % 3 != 2);
+    }
+    unsigned taken = 0;
+    for (unsigned i = 0; i < 2000 && taken < RECORDS; i++) {
+        aof_flush(model->aof, model->disk->now_ns);
+        disk_run_all(model->disk);
+        dispatch(model);
+        taken += take(model);
+        CHECK_EQ(taken % 3, 0);
+    }
+    CHECK_EQ(taken, RECORDS);
+    CHECK_EQ(aof_close(model->aof), 0);
+    struct aof_end end;
+    CHECK_EQ(read_back(model, &end), RECORDS);
+    CHECK(end.next_segment > 5); /* each takes at most two writes' worth of about 1.8 MB */
     model_free(model);
 }
 
@@ -843,6 +870,7 @@ TEST(random_steps_with_kills)
         struct prng prng;
         prng_init(&prng, seed);
         struct model *model = model_new(UINT64_C(65536) << prng_below(&prng, 5));
+        model->write_bytes_max = seed % 3 == 0 ? 512 : 0;
         model_open(model, (enum aof_sync)prng_below(&prng, 3), 1, 1);
         for (unsigned life = 0; life < 6; life++) {
             for (unsigned i = 0; i < 700; i++) {
