@@ -44,11 +44,11 @@ static void refuse(struct snapshot_transfers *transfers, uint64_t link, const ch
     peers_close_after_flush(transfers->peers, link);
 }
 
-/* The group's views are few: one is for this node's own snapshot and one for a backup, the others
- * are for peers. */
+/* The group's views are few: one is for this node's own snapshot, some are for backups, and
+ * the others are for peers. */
 bool transfers_have_view_left(const struct snapshot_transfers *transfers, uint32_t group)
 {
-    uint32_t open = 2;
+    uint32_t open = 1 + READOUTS_SHARING_MAX;
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++) {
         open += transfers->sendings[i].link != 0 && transfers->sendings[i].group == group;
         const struct fetch *fetch = &transfers->fetches[i];

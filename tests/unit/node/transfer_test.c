@@ -10,6 +10,7 @@
 #include "consensus_world.h"
 
 #include "base/endian.h"
+#include "partition/snapshot/snapshot_transfer_internal.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/snapshot/snapshot.h"
 
@@ -721,6 +722,19 @@ TEST(more_than_at_a_time)
     check_history(world);
     check_quiet(world);
     world_free(world);
+}
+
+/* Clients decide how many backups read a partition, whatever is being sent of it. */
+TEST(transfers_leave_views_for_a_snapshot_and_all_backups)
+{
+    struct snapshot_transfers *transfers = mem_zalloc(sizeof(*transfers));
+    uint32_t sent = 0;
+    while (sent < TRANSFERS_MAX && transfers_have_view_left(transfers, /* group= */ 0)) {
+        transfers->sendings[sent++].link = 1;
+    }
+    CHECK(sent > 1);
+    CHECK(sent + 1 + READOUTS_SHARING_MAX <= KV_VIEWS_MAX);
+    mem_free(transfers);
 }
 
 /* The members' group has no keys: the list itself travels. */
