@@ -95,6 +95,11 @@ size_t mem_resident_bytes(void)
     return info.arena + info.hblkhd;
 }
 
+size_t mem_retained_bytes(void)
+{
+    return 0;
+}
+
 void mem_stats_refresh(void)
 {
 }
@@ -176,6 +181,11 @@ size_t mem_allocated_bytes(void)
 size_t mem_resident_bytes(void)
 {
     return stat_read("stats.resident");
+}
+
+size_t mem_retained_bytes(void)
+{
+    return stat_read("stats.retained");
 }
 
 size_t mem_active_bytes(void)

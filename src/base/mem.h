@@ -45,6 +45,7 @@ size_t mem_active_bytes(void);
  * when mem_stats_refresh is called (that call costs microseconds). */
 size_t mem_allocated_bytes(void);
 size_t mem_resident_bytes(void);
+size_t mem_retained_bytes(void); /* addresses that the allocator keeps without their pages */
 void mem_stats_refresh(void);
 /* Counts the bytes that this thread has ever allocated, for who looks too often to refresh.  NULL:
  * the allocator does not say. */

@@ -109,6 +109,9 @@ struct effects {
     struct drafts *drafts;  /* owned; after effects_finish.  NULL: none */
     struct buffer versions; /* owned: a struct effects_version for each one that was answered */
 
+    uint64_t growth_bytes; /* of the data; after effects_finish */
+    bool has_moves;        /* a value was put under another key */
+
     struct effects_part {
         uint32_t partition;
         struct buffer body;

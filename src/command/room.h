@@ -16,6 +16,9 @@
 
 #include "storage/kv/keyspace.h"
 
+struct command_ctx;
+struct items;
+
 enum {
     ROOM_UNASKED_BYTES = 4 << 20,
     /* A request that has begun to write may finish, as in Redis, if it ends no further than this
@@ -34,3 +37,9 @@ struct room room_measure(const struct keyspace *keyspace, uint32_t partition);
 /* Whether so many bytes more can be allocated and used.  `assured` is for a caller who asks again
  * and again as its need grows, and begins at 0; it may be NULL. */
 bool room_has(const struct keyspace *keyspace, uint64_t bytes, uint64_t *assured);
+/* For a command that is building a result of so many bytes.  False: it is to stop, and its request
+ * is refused.  Without an overlay the answer is yes, because the leader has decided before it
+ * logged the command (growth.h). */
+bool room_for_result(const struct command_ctx *ctx, uint64_t bytes);
+/* The same before each item that is added to a new collection. */
+bool room_for_item(const struct command_ctx *ctx, const struct items *items);

@@ -3,7 +3,6 @@
  */
 #include "command/sizes.h"
 
-#include "base/text.h"
 #include "command/calls.h"
 #include "command/command_table.h"
 
@@ -88,96 +87,4 @@ bool sizes_need_overlay(const struct command *command, uint32_t argc, const stru
     return feature_is_on(cluster_version, FEATURE_LARGE_REQUESTS) &&
            (command->id == COMMAND_ID_exec ? sizes_of(argc, argv).sum > SIZES_PLAIN_BYTES
                                            : is_oversized(command, argc, argv));
-}
-
-/* ── transactions that multiply ──────────────────────────────────────────────────────────────── */
-
-enum { PLAIN_COPIES_MAX = 4, PLAIN_PADDING_BYTES_MAX = 16 << 20 };
-
-/* How long a string may be made by the offsets that a call names. */
-static uint64_t padding_of(const struct call *call)
-{
-    uint32_t id = call->command->id;
-    uint64_t most = 0;
-    if (id != COMMAND_ID_setrange && id != COMMAND_ID_setbit && id != COMMAND_ID_bitfield) {
-        return 0;
-    }
-    for (uint32_t at = 2; at < call->argc; at++) {
-        bool is_offset = id != COMMAND_ID_bitfield
-                             ? at == 2
-                             : slice_equal_nocase(call->argv[at - 2], "set") ||
-                                   slice_equal_nocase(call->argv[at - 2], "incrby");
-        struct slice word = call->argv[at];
-        size_t in_fields = word.size > 0 && word.data[0] == '#'; /* of up to 8 bytes */
-        uint64_t offset = 0;
-        if (is_offset && word.size > in_fields &&
-            text_to_u64(slice_make(word.data + in_fields, word.size - in_fields), &offset)) {
-            offset = offset < UINT32_MAX ? offset : UINT32_MAX;
-            offset = id == COMMAND_ID_setrange ? offset : in_fields ? offset * 8 : offset / 8;
-            most = offset > most ? offset : most;
-        }
-    }
-    return most;
-}
-
-/* Its result is as large as other keys are, or as a payload unpacks to. */
-static bool copies(const struct call *call)
-{
-    switch (call->command->id) {
-    case COMMAND_ID_copy:
-    case COMMAND_ID_restore:
-    case COMMAND_ID_bitop:
-    case COMMAND_ID_sort:
-    case COMMAND_ID_sdiffstore:
-    case COMMAND_ID_sinterstore:
-    case COMMAND_ID_sunionstore:
-    case COMMAND_ID_zdiffstore:
-    case COMMAND_ID_zinterstore:
-    case COMMAND_ID_zunionstore:
-    case COMMAND_ID_zrangestore:
-    case COMMAND_ID_georadius:
-    case COMMAND_ID_georadiusbymember:
-    case COMMAND_ID_geosearchstore:
-        return true;
-    default:
-        return false;
-    }
-}
-
-static bool moves(const struct call *call)
-{
-    uint32_t id = call->command->id;
-    return id == COMMAND_ID_rename || id == COMMAND_ID_renamenx || id == COMMAND_ID_move;
-}
-
-/* Many bits of one bitmap are common, so a row of calls on one key counts once. */
-bool sizes_may_multiply(uint32_t argc, const struct slice *argv, uint8_t cluster_version)
-{
-    uint64_t padding = 0;
-    uint64_t of_key = 0;
-    uint32_t copied = 0;
-    struct slice key = { 0 };
-    struct call call;
-    for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
-        if (call.command != NULL && moves(&call)) { /* its old name is free for another value */
-            key = (struct slice){ 0 };
-            of_key = 0;
-        }
-        if (call.command == NULL || (call.command->flags & COMMAND_DENYOOM) == 0) {
-            continue;
-        }
-        uint64_t bytes = padding_of(&call);
-        copied += copies(&call);
-        if (bytes > 0 && !slice_equal(key, call.argv[1])) {
-            key = call.argv[1];
-            of_key = 0;
-        }
-        if (bytes > of_key) {
-            padding += bytes - of_key;
-            of_key = bytes;
-        }
-    }
-    bool pads_several = padding > of_key && padding > PLAIN_PADDING_BYTES_MAX;
-    return (pads_several || copied > PLAIN_COPIES_MAX) &&
-           feature_is_on(cluster_version, FEATURE_LARGE_REQUESTS);
 }

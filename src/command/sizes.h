@@ -18,8 +18,5 @@ const char *sizes_trouble(const struct command *command, uint32_t argc, const st
 /* Of one that is not refused. */
 bool sizes_need_overlay(const struct command *command, uint32_t argc, const struct slice *argv,
                         uint8_t cluster_version);
-/* Whether a transaction may make the data grow by far more than its own size.  It then runs over
- * an overlay, too: there it can be refused for lack of room, which an entry of the log cannot. */
-bool sizes_may_multiply(uint32_t argc, const struct slice *argv, uint8_t cluster_version);
 
 extern const char sizes_too_large[];

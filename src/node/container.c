@@ -53,8 +53,16 @@ static uint64_t minus(uint64_t a, uint64_t b)
     return a - least(a, b);
 }
 
+/* What COPY shares is allocated when one of the keys changes, or at the next start. */
+static uint64_t shared_bytes(struct node *node)
+{
+    budget_update(&node->evict.budget);
+    return minus(node->evict.budget.held.data_bytes, mem_active_bytes());
+}
+
 /* The kernel counts the pages that the allocator keeps for later as used, but a request can have
- * them.  The addresses that it keeps are no room: they lie in pieces, and in several arenas. */
+ * them.  The addresses that it keeps lie in pieces, and in several arenas: they are room only
+ * for small allocations, and only half of them count. */
 static struct room room_of(void *context, uint32_t partition)
 {
     struct node *node = context;
@@ -62,19 +70,21 @@ static struct room room_of(void *context, uint32_t partition)
     mem_stats_refresh();
     uint64_t idle = minus(mem_resident_bytes(), mem_active_bytes());
     uint64_t address = least(headroom.address_bytes, ROOM_UNLIMITED);
-    uint64_t memory = least(least(headroom.available_bytes, ROOM_UNLIMITED) + idle, address);
-    struct room room = {
-        .data_bytes = evict_room(&node->evict, partition),
-        .memory_bytes = minus(memory, RESERVE_BYTES),
-        .address_bytes = minus(address, RESERVE_BYTES),
-    };
+    uint64_t shared = shared_bytes(node);
+    uint64_t kept = RESERVE_BYTES + shared;
+    uint64_t memory = minus(least(headroom.available_bytes, ROOM_UNLIMITED) + idle, kept);
     if (node->container.quota.memory_bytes != 0) {
         struct io_usage usage;
         io_usage_read(&usage);
-        uint64_t used = minus(usage.resident_bytes, idle);
-        room.memory_bytes = least(room.memory_bytes, minus(ceiling_of(&node->container), used));
+        uint64_t used = minus(usage.resident_bytes, idle) + shared;
+        memory = least(memory, minus(ceiling_of(&node->container), used));
     }
-    return room;
+    return (struct room){
+        .data_bytes = evict_room(&node->evict, partition),
+        .memory_bytes = least(memory, minus(address, kept)),
+        .address_bytes = minus(address, RESERVE_BYTES),
+        .small_bytes = least(memory, minus(address + (idle + mem_retained_bytes()) / 2, kept)),
+    };
 }
 
 void container_lend_room(struct node *node)

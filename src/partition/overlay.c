@@ -9,8 +9,10 @@
 #include "base/mutant.h"
 #include "command/calls.h"
 #include "command/command_table.h"
+#include "command/growth.h"
 #include "command/overlay/overlay.h"
 #include "command/push/push.h"
+#include "command/room.h"
 #include "io/io.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
@@ -242,6 +244,18 @@ static size_t answers_size(const struct shard *shard, const struct overlay_reque
     return bytes;
 }
 
+/* The size of the requests, if one of them pads, copies or unpacks; else 0. */
+static uint64_t brought_bytes(const struct overlay_request *requests, uint32_t count)
+{
+    uint64_t bytes = 0;
+    bool may_grow = false;
+    for (const struct overlay_request *request = requests; request < requests + count; request++) {
+        bytes += command_encode_max(request->argc, request->argv);
+        may_grow = may_grow || growth_is_possible(request->command, request->argc, request->argv);
+    }
+    return may_grow ? bytes : 0;
+}
+
 struct logged {
     bool is_any;
     bool has_failed;
@@ -260,6 +274,11 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
     io_standby_take_back(&shard->standby);
     if (!is_whole || seals_broken != broken) {
         return is_whole ? damaged : effects_refusal(effects);
+    }
+    if (effects->growth_bytes > GROWTH_IGNORED_BYTES &&
+        !promises_can_be_kept(shard, replica, effects->growth_bytes,
+                              brought_bytes(requests, count))) {
+        return room_lacking;
     }
     if (UNLIKELY(effects->has_gap) && count > 1) { /* the events of fewer requests may fit */
         return not_alone;
@@ -406,13 +425,16 @@ struct overlay_rest {
     struct pieces *pieces;          /* owned */
     struct buffer versions;         /* owned: those of its effects */
     struct overlay_request request; /* its answer is owned, its arguments gone */
+    struct growth growth;
 };
 
 static struct overlay_rest *rest_new(struct shard *shard, struct pieces *pieces,
-                                     struct overlay_request *request)
+                                     struct overlay_request *request, struct growth growth)
 {
     struct overlay_rest *rest = mem_alloc(sizeof(*rest));
-    *rest = (struct overlay_rest){ shard, pieces, shard->effects.versions, *request };
+    *rest = (struct overlay_rest){ shard, pieces, shard->effects.versions, *request, growth };
+    shard->promises.pieces_bytes += growth.bytes;
+    shard->promises.ever_bytes += growth.bytes;
     rest->request.argv = NULL;
     shard->effects.versions = request->answer = (struct buffer){ 0 };
     return rest;
@@ -434,9 +456,13 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
     if (UNLIKELY(now_ns - began_ns > RUN_NS_MAX)) { /* the wait for a majority begins now */
         consensus_set_clock(shard->consensus, now_ns);
     }
-    *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests) : NULL;
+    struct growth growth = { .bytes = shard->effects.growth_bytes,
+                             .fresh_bytes = shard->effects.growth_bytes,
+                             .has_moves = shard->effects.has_moves };
+    *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests, growth) : NULL;
     effects_reset(&shard->effects, &shard->keyspace);
     if (*out_rest == NULL) {
+        promises_make(shard, replica, &growth);
         answer_all(shard, replica, requests, count, logged.is_any);
     }
     return count;
@@ -468,12 +494,14 @@ enum pieces_state overlay_go_on(struct overlay_rest *rest, struct replica *repli
     versions_fill(rest->shard, replica, &rest->request, 1, buffer_slice(&rest->versions));
     bool fits = log_parts(rest->shard, replica, &rest->request, 1, parts, count, &is_logged);
     ASSERT(fits && is_logged); /* one answer, and small parts */
+    promises_make(rest->shard, replica, &rest->growth);
     answer(rest->shard, replica, &rest->request, is_logged);
     return state;
 }
 
 void overlay_rest_free(struct overlay_rest *rest)
 {
+    rest->shard->promises.pieces_bytes -= rest->growth.bytes;
     buffer_free(&rest->request.answer);
     buffer_free(&rest->versions);
     pieces_end(rest->pieces);

@@ -107,6 +107,7 @@ void shard_deinit(struct shard *shard)
     mem_free(shard->sessions);
     mem_free(shard->groups);
     mem_free(shard->locks);
+    mem_free(shard->promises.groups);
     effects_deinit(&shard->effects);
     buffer_free(&shard->captured);
     answers_deinit(&shard->answers);

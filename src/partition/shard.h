@@ -35,6 +35,7 @@
 #include "command/effect.h"
 #include "io/linux/io_standby.h"
 #include "partition/current.h"
+#include "partition/memory/promises.h"
 #include "replication/group.h"
 #include "storage/kv/keyspace.h"
 #include "storage/sessions/sessions.h"
@@ -85,6 +86,7 @@ struct shard {
 
     struct list *locks; /* owned, by partition (locks.h); NULL until there is one */
     uint32_t locks_count;
+    struct promises promises;
 
     struct effects effects; /* scratch of effects mode */
     struct buffer captured; /* scratch: a reply in RESP3 that is given later or elsewhere */

@@ -5,7 +5,8 @@
  *                        behind the writes that its connection sent before it
  *   a write              of one partition is logged as it is, and runs at apply
  *   MSET, DEL ...        likewise, a part for each partition, all in one append
- *   all other writes     run once over an overlay, when the log has drained (pipeline_queue.c)
+ *   all other writes     run once over an overlay, when the log has drained (pipeline_queue.c);
+ *                        so does a write that may not fit into memory (partition/memory/promises.h)
  *
  * Order: what keeps a request from running, reads, writes.
  */
@@ -14,6 +15,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "command/growth.h"
 #include "meta/members.h"
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
@@ -49,7 +51,7 @@ void here_reply_unfit(const struct shard *shard, uint32_t partition, struct repl
 static ALWAYS_INLINE bool needs_overlay(const struct shard *shard, const struct routed *routed)
 {
     const struct staged *staged = &routed->staged;
-    if (staged_is_oversized(shard, staged) && routed->is_write) {
+    if ((staged_is_oversized(shard, staged) && routed->is_write) || UNLIKELY(routed->may_not_fit)) {
         return true;
     }
     if (LIKELY(staged->command->spread == SPREAD_NONE && routed->scope < GROUP_WIDE &&
@@ -63,10 +65,6 @@ static ALWAYS_INLINE bool needs_overlay(const struct shard *shard, const struct 
                feature_is_on(shard->keyspace.cluster_version, FEATURE_TRANSACTIONS);
     }
     if (routed->is_write && routed->scope >= GROUP_WIDE) {
-        return true;
-    }
-    if (routed->is_write && staged->command->id == COMMAND_ID_exec &&
-        sizes_may_multiply(staged->argc, staged->argv, shard->keyspace.cluster_version)) {
         return true;
     }
     /* Nothing else keeps it from looking at the keys of other groups. */
@@ -357,6 +355,51 @@ run_admitted(struct pipeline *pipeline, struct replica *replica, struct routed *
                : PROPOSE_OK;
 }
 
+/* Whether a plain write may need more memory than it brings, or changes what later ones need. */
+static ALWAYS_INLINE bool bears_on_growth(const struct routed *routed)
+{
+    const struct staged *staged = &routed->staged;
+    return routed->is_write &&
+           (growth_kind_of(staged->command) != GROWTH_NONE ||
+            staged->command->id == COMMAND_ID_exec || staged->wire_bytes >= LARGE_WRITE_BYTES) &&
+           routed->scope < GROUP_WIDE;
+}
+
+/* Estimates a plain write, and sets routed->may_not_fit. */
+static struct growth estimate(struct pipeline *pipeline, const struct replica *replica,
+                              struct routed *routed)
+{
+    struct shard *shard = pipeline->shard;
+    const struct staged *staged = &routed->staged;
+    struct growth earlier = promises_open(shard, replica);
+    /* Small writes make no promises, but many of them may be building a value. */
+    if (!replica_is_drained(replica)) {
+        earlier.fresh_bytes += pipeline->forward != NULL
+                                   ? raft_uncommitted_bytes(replica->raft) + replica->queued_bytes
+                                   : aof_stats(shard->aof).pending_bytes;
+    }
+    struct growth growth = growth_of(shard->keyspace.partitions[routed->scope], earlier,
+                                     staged->command, staged->argc, staged->argv);
+    routed->may_not_fit = growth.bytes > GROWTH_IGNORED_BYTES &&
+                          feature_is_on(shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS) &&
+                          !promises_are_safe(shard, replica, growth.bytes);
+    return growth;
+}
+
+__attribute__((noinline)) static enum propose_result
+run_growing(struct pipeline *pipeline, struct replica *replica, struct routed *routed)
+{
+    struct growth growth = estimate(pipeline, replica, routed);
+    if (UNLIKELY(routed->may_not_fit)) {
+        return PROPOSE_BUSY;
+    }
+    enum propose_result result = run_admitted(pipeline, replica, routed);
+    if (result == PROPOSE_OK) {
+        promises_make(pipeline->shard, replica, &growth);
+    }
+    return result;
+}
+
 enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
                              struct routed *routed)
 {
@@ -371,7 +414,9 @@ enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
         return admission == ADMISSION_WAITS ? PROPOSE_BUSY : PROPOSE_OK;
     }
     current_begin(current, &staged->asker, &routed->origin, staged->argc, staged->argv);
-    enum propose_result result = run_admitted(pipeline, replica, routed);
+    enum propose_result result = UNLIKELY(bears_on_growth(routed))
+                                     ? run_growing(pipeline, replica, routed)
+                                     : run_admitted(pipeline, replica, routed);
     current_end(current);
     return result;
 }
@@ -384,11 +429,19 @@ void here_run(struct pipeline *pipeline, struct replica *replica, struct routed 
          here_is_locked(pipeline, replica, routed)) ||
         (UNLIKELY(pipeline->queues.count > 0) && queue_holds(pipeline, replica) &&
          (routed->is_write || routed->follows_writes))) {
-        queue_add(pipeline, replica, routed, is_overlaid);
+        if (!is_overlaid && bears_on_growth(routed)) { /* those that need an overlay share one */
+            (void)estimate(pipeline, replica, routed);
+        }
+        queue_add(pipeline, replica, routed, is_overlaid || routed->may_not_fit);
         return;
     }
     enum propose_result result = here_try(pipeline, replica, routed);
-    if (UNLIKELY(result != PROPOSE_OK)) {
+    if (LIKELY(result == PROPOSE_OK)) {
+        return;
+    }
+    if (routed->may_not_fit) {
+        queue_add(pipeline, replica, routed, /* needs_overlay= */ true);
+    } else {
         (result == PROPOSE_BUSY ? route_wait_for_room : route_not_now)(pipeline, routed);
     }
 }

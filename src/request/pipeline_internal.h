@@ -235,8 +235,9 @@ struct routed {
     bool is_write;
     bool follows_writes;
     bool is_partial;
-    bool is_again;   /* it was with forward.c when the groups changed, and goes there again */
-    uint16_t source; /* of another node's: forward_request.source */
+    bool is_again;    /* it was with forward.c when the groups changed, and goes there again */
+    bool may_not_fit; /* into memory: it runs over an overlay, where it can be refused */
+    uint16_t source;  /* of another node's: forward_request.source */
     enum consistency level; /* of a read */
     struct request_origin origin;
 };
@@ -298,7 +299,8 @@ bool span_takes(struct pipeline *pipeline, const struct routed *routed);
 
 void here_run(struct pipeline *pipeline, struct replica *replica, struct routed *routed);
 
-/* The same for what needs no overlay and whose turn it is.  Nothing was done unless PROPOSE_OK. */
+/* The same for what needs no overlay and whose turn it is.  Nothing was done unless PROPOSE_OK.
+ * With PROPOSE_BUSY it may have set routed->may_not_fit: then the request needs an overlay. */
 enum propose_result here_try(struct pipeline *pipeline, struct replica *replica,
                              struct routed *routed);
 

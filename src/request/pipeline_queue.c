@@ -473,6 +473,10 @@ static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
         requests[count].is_beside_pieces = queue->rest != NULL;
         items[count] = item;
         count += !item->is_done;
+        /* RESTORE unpacks its payload when it is prepared: again in each round that it waits. */
+        if (!item->is_done && item->routed.staged.command->id == COMMAND_ID_restore) {
+            break;
+        }
     }
     struct overlay_rest *rest = NULL;
     uint32_t ran = count > 0 ? overlay_run(pipeline->shard, replica, requests, count, &rest) : 0;
@@ -516,8 +520,14 @@ static void run_plain(struct pipeline *pipeline, struct replica *replica,
         }
         item->is_done =
             has_left(pipeline, item) || here_try(pipeline, replica, &item->routed) == PROPOSE_OK;
-        if (!item->is_done) {
-            sources_add(&waiting, item);
+        if (item->is_done) {
+            continue;
+        }
+        sources_add(&waiting, item);
+        if (item->routed.may_not_fit) {
+            item->needs_overlay = true;
+            queue->overlaid += 1;
+        } else {
             queue->retry_ms = pipeline->shard->timer_ms + RETRY_MS;
         }
     }

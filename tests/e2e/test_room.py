@@ -39,7 +39,7 @@ def push(client, megabytes, before=""):
                        "redis.call('RPUSH', KEYS[1], s) end return 1", 1, "list", megabytes)
 
 
-class Room(harness.TestCase):
+class Confined(harness.TestCase):
     def assert_refused(self, client, *requests, error=NO_ROOM):
         count = client.call("DBSIZE")
         reply = client.pipeline(requests)[-1]
@@ -52,6 +52,8 @@ class Room(harness.TestCase):
         confine(self, server, spare_bytes)
         return self.enterContext(wire.Client(server.port))
 
+
+class Room(Confined):
     def test_writes_without_maxmemory(self):
         client = self.lone()
         self.assertEqual(push(client, 30), 1)
@@ -138,6 +140,111 @@ class Room(harness.TestCase):
                                          "for i = 1, 1e9 do redis.call('GET', i .. s) end", 0])
             self.assertEqual(client.call("MSET", "k", 1, "a", 2, "b", 3), b"OK")
             self.assertEqual([node.command("PING") for node in nodes.nodes], ["PONG"] * 3)
+
+
+class PlainWrites(Confined):
+    """Commands outside scripts and transactions that make much memory from a small request."""
+
+    def assert_some_refused(self, client, words, count, between=()):
+        """Pipelines `count` requests, each with its own key for KEY.  Only those that are not
+        refused write their keys.  Returns these keys."""
+        keys = [f"{{t}}{i}" if "{t}" in words + list(between) else f"k{i}" for i in range(count)]
+        forms = [words, between] if between else [words]
+        replies = client.pipeline([[key if word == "KEY" else word for word in form]
+                                   for key in keys for form in forms])[::len(forms)]
+        errors = [reply.args[0] for reply in replies if isinstance(reply, wire.Error)]
+        self.assertTrue(0 < len(errors) < count, (words[0], len(errors)))
+        for error in set(errors):
+            self.assertRegex(error, "^-OOM ", words[0])
+        written = [key for key, reply in zip(keys, replies) if not isinstance(reply, wire.Error)]
+        exists = client.pipeline([["EXISTS", key] for key in keys])
+        self.assertEqual([key for key, is_there in zip(keys, exists) if is_there], written)
+        return written
+
+    def test_one_that_pads_a_string(self):
+        client = self.lone()
+        for words in (["SETRANGE", "k", 512 * MIB - 1, "x"], ["SETBIT", "k", 2**32 - 1, 1],
+                      ["BITFIELD", "k", "INCRBY", "i64", "#60000000", 1]):
+            self.assert_refused(client, words)
+            self.assert_refused(client, ["MULTI"], ["SET", "{k}", 1], words, ["EXEC"])
+        self.assertEqual(client.call("SETRANGE", "k", 60 * MIB, "x"), 60 * MIB + 1)
+
+    def test_a_string_that_outgrows_its_memory(self):
+        with harness.Server("--appendfsync", "no") as server, wire.Client(server.port) as client:
+            size = client.call("SETRANGE", "k", 111 * MIB, "x")
+            confine(self, server, 50 * MIB)
+            self.assert_refused(client, ["APPEND", "k", b"v" * MIB])
+            self.assertEqual(client.call("APPEND", "k", "v"), size + 1)
+            self.assertEqual(client.pipeline([["SETBIT", "k", 799 * MIB, 1]] * 3), [0, 1, 1])
+
+    def test_pipelines_that_pad(self):
+        for offset, count in (50 * MIB, 20), (MIB, 250), (100000, 2200):
+            self.assert_some_refused(self.lone(), ["SETRANGE", "KEY", offset, "x"], count)
+
+    def test_renaming_does_not_hide_what_a_pipeline_writes(self):
+        client = self.lone()
+        client.call("SETRANGE", "{t}", 10 * MIB, "x")
+        self.assert_some_refused(client, ["SETRANGE", "{t}", 10 * MIB, "x"], 50,
+                                 between=["RENAME", "{t}", "KEY"])
+
+    def test_pipelines_that_copy(self):
+        members = [b"%05d" % i * 200 for i in range(3000)]
+        scored = ["ZADD", "{t}", *(word for member in members for word in (0, member))]
+        for source, words in (
+                (["SET", "{t}", b"v" * 3 * MIB], ["BITOP", "NOT", "KEY", "{t}"]),
+                (["SADD", "{t}", *members], ["SUNIONSTORE", "KEY", "{t}"]),
+                (scored, ["ZRANGESTORE", "KEY", "{t}", 0, -1])):
+            client = self.lone(spare_bytes=120 * MIB)
+            client.call(*source)
+            self.assert_some_refused(client, words, 45)
+
+    def test_a_source_that_is_not_applied_yet(self):
+        replies = self.lone().pipeline([["SETRANGE", "{t}", 10 * MIB, "x"], *(
+            ["BITOP", "NOT", f"{{t}}{i}", "{t}"] for i in range(50))])
+        self.assertEqual(replies[:2], [10 * MIB + 1] * 2)
+        self.assertRegex(replies[-1].args[0], NO_ROOM)
+
+    def test_one_result_that_is_too_large(self):
+        client = self.lone()
+        for i in range(55):
+            client.call("ZADD", "{t}", 0, b"%d" % i + b"v" * (MIB - 1000))
+        for words in (["ZUNIONSTORE", "{t}1", 1, "{t}"], ["ZRANGESTORE", "{t}1", "{t}", 0, -1],
+                      ["SORT", "{t}", "ALPHA", *["GET", "#"] * 3, "STORE", "{t}1"]):
+            self.assert_refused(client, words)
+        self.assertEqual(client.call("SETRANGE", "small", 100000, "x"), 100001)
+
+    def test_copies_have_room_to_differ(self):
+        client = self.lone()
+        client.call("SETRANGE", "{t}", 10 * MIB, "x")
+        keys = self.assert_some_refused(client, ["COPY", "{t}", "KEY"], 50)
+        replies = [client.call("SETBIT", key, 0, 1) for key in keys]
+        self.assertGreater(replies.count(0), len(keys) // 2)
+        for error in (reply for reply in replies if reply != 0):  # the allocator wastes addresses
+            self.assertRegex(error.args[0], NO_ROOM)
+
+    def test_payloads_that_unpack(self):
+        repeats = 12000
+        packed = b"\0v" + b"\xe0\xff\0" * repeats  # LZF: each repeats the last byte 264 times
+        sizes = [b"\x80" + size.to_bytes(4, "big") for size in (len(packed), 1 + 264 * repeats)]
+        payload = wire.dump_payload(b"".join([b"\0\xc3", *sizes, packed]))
+        self.assert_some_refused(self.lone(), ["RESTORE", "KEY", 0, payload], 100)
+
+    def test_maxmemory(self):
+        client = self.lone("--maxmemory", "60mb", spare_bytes=1000 * MIB)
+        self.assert_refused(client, ["SETRANGE", "k", 100 * MIB, "x"])
+        self.assertLessEqual(
+            len(self.assert_some_refused(client, ["SETRANGE", "KEY", 10 * MIB, "x"], 50)), 7)
+
+    def test_in_a_cluster(self):
+        for is_sharded in False, True:
+            with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no",
+                              is_sharded=is_sharded) as nodes:
+                for node in nodes.nodes:
+                    confine(self, node, 200 * MIB)
+                client = self.enterContext(wire.Client(nodes[0].port))
+                self.assert_refused(client, ["SETBIT", "k", 2**32 - 1, 1])
+                self.assert_some_refused(client, ["SETRANGE", "KEY", 10 * MIB, "x"], 50)
+                self.assertEqual([node.command("PING") for node in nodes.nodes], ["PONG"] * 3)
 
 
 if __name__ == "__main__":

@@ -234,23 +234,15 @@ class Files(Case):
         self.assertEqual(state(NODE.port), expected)
 
 
-def payload(value):
-    data, crc = value + b"\x0e\x00", 0
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x95ac9329ac4bc9b5 if crc & 1 else 0)
-    return data + struct.pack("<Q", crc)
-
-
 class ClusterVersion(harness.TestCase):
     def test_restore_goes_by_it(self):
         """Release 0.2 takes any three bytes for a back length, and its log is read again."""
         def list_of(back_length):
             entry = b"\xf0" + struct.pack("<I", 16378) + b"x" * 16378 + back_length
-            return payload(b"\x12\x01\x02" + text(struct.pack("<IH", len(entry) + 7, 1) + entry +
-                                                  b"\xff"))
-        newer = list_of(b"\x7f\xff"), payload(b"\x1b" + bytes(10) + b"\x40\x64\x40\x64" + bytes(3))
+            return wire.dump_payload(
+                b"\x12\x01\x02" + text(struct.pack("<IH", len(entry) + 7, 1) + entry + b"\xff"))
+        newer = (list_of(b"\x7f\xff"),
+                 wire.dump_payload(b"\x1b" + bytes(10) + b"\x40\x64\x40\x64" + bytes(3)))
         with harness.Server("--initial-cluster-version", "0.2") as server:
             for value in newer:
                 self.assertIn(b"needs cluster version", server.command("RESTORE", "k", 0, value))

@@ -94,6 +94,16 @@ class Client:
 # -- load --------------------------------------------------------------------------------------
 
 
+def dump_payload(value):
+    """An encoded value with the version and the checksum that RESTORE wants."""
+    data, crc = value + b"\x0e\x00", 0
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x95ac9329ac4bc9b5 if crc & 1 else 0)
+    return data + crc.to_bytes(8, "little")
+
+
 def payload(number):
     """The value of write `number`: unique, of many sizes."""
     return b"%d:" % number + b"v" * (number * 7919 % 300)

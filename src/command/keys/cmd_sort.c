@@ -16,6 +16,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/room.h"
 #include "command/types/items_reply.h"
 #include "command/types/members.h"
 
@@ -323,7 +324,7 @@ static void sort_store(const struct sort *sort, const struct answer *answers, ui
     struct command_ctx *ctx = sort->ctx;
     struct slice key = ctx->argv[sort->request.store];
     db_items_new(ctx, key, KV_LIST, &items);
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count && room_for_item(ctx, &items); i++) {
         items_insert(&items, i, answers[i].value);
     }
     notify_store(ctx, NOTIFY_SORTSTORE, key, &items);

@@ -478,7 +478,9 @@ static bool may_write_part(struct effects *effects, struct effects_key key,
     if (kv_block_memory(size) > room_measure(effects->keyspace, ROOM_NO_PARTITION).address_bytes) {
         refuse_for_room(effects);
     }
-    return may_grow(effects, key.partition, size - before);
+    /* When the write is applied, a string that outgrows its block is copied. */
+    return (kv_block_memory(size) == kv_block_memory(before) || effects_have_room(effects, size)) &&
+           may_grow(effects, key.partition, size - before);
 }
 
 void effects_write(struct effects *effects, struct effects_key key, const struct kv_entry *from,
@@ -501,6 +503,7 @@ void overlay_put_copy(struct effects *effects, struct effects_key key, const str
         return;
     }
     uint64_t bytes = own_bytes(from);
+    effects->has_moves = true;
     struct writing to = write_begin(effects, key);
     if (origin != NULL && (kv_entry_flags(origin) & KV_ENTRY_SHARED) != 0) {
         to.note->origin = origin; /* a small one is not worth taking from another key */

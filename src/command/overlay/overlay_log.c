@@ -390,6 +390,9 @@ bool effects_finish(struct effects *effects)
         effects->is_too_large |= effects->parts[i].body.size > ENTRY_BYTES_MAX;
     }
     buffer_free(&logging.text);
+    if (overlay != NULL && overlay->data_bytes > overlay->gone_bytes) {
+        effects->growth_bytes = overlay->data_bytes - overlay->gone_bytes;
+    }
     if (effects->drafts != NULL) {
         drafts_detach(effects);
     }

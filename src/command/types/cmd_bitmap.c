@@ -12,6 +12,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/room.h"
 #include "command/types/bits.h"
 #include "command/types/text_reply.h"
 
@@ -403,8 +404,13 @@ void bitop_command(struct command_ctx *ctx)
         reply_integer(ctx->reply, 0);
         return;
     }
+    size_t scratch_bytes = operation == BITS_ONE ? 2 * size : size;
+    if (!room_for_result(ctx, scratch_bytes + size)) {
+        reply_error(ctx->reply, room_lacking);
+        return;
+    }
     struct kv_scratch scratch;
-    char *bytes = mem_zalloc(operation == BITS_ONE ? 2 * size : size);
+    char *bytes = mem_zalloc(scratch_bytes);
     bool unites_others = operation > BITS_NOT && operation < BITS_ONE;
     for (uint32_t i = ctx->argc - 1; i > 3; i--) { /* the first source comes last */
         bool unites = unites_others || (operation == BITS_AND && i == ctx->argc - 1);

@@ -14,6 +14,7 @@
 #include "base/text.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/room.h"
 #include "command/types/geo_args.h"
 #include "command/types/items_reply.h"
 
@@ -418,7 +419,7 @@ static void store_places(struct command_ctx *ctx, const struct geo_request *requ
     struct slice key = ctx->argv[request->store];
     bool by_distance = (request->said & GEO_STORE_DISTANCES) != 0;
     db_items_new(ctx, key, KV_ZSET, &items);
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count && room_for_item(ctx, &items); i++) {
         const struct place *place = &found->places[i];
         double score = by_distance ? place->distance / request->unit : place->score;
         (void)items_set_score(&items, place->member, score);

@@ -12,6 +12,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/room.h"
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
 #include "command/types/members.h"
@@ -315,7 +316,7 @@ static void store_combined(struct command_ctx *ctx, enum operation operation)
     }
     struct items set;
     db_items_new(ctx, ctx->argv[1], KV_SET, &set);
-    for (uint64_t i = 0; i < members.count; i++) {
+    for (uint64_t i = 0; i < members.count && room_for_item(ctx, &set); i++) {
         (void)items_set(&set, members.at[i], no_value);
     }
     static const enum key_event events[] = {

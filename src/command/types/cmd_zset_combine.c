@@ -17,6 +17,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/room.h"
 #include "command/types/items_reply.h"
 #include "command/types/members.h"
 
@@ -434,7 +435,7 @@ static void combine_store(const struct combine *combine)
 {
     struct items items;
     db_items_new(combine->ctx, combine->ctx->argv[1], KV_ZSET, &items);
-    for (uint32_t i = 0; i < combine->count; i++) {
+    for (uint32_t i = 0; i < combine->count && room_for_item(combine->ctx, &items); i++) {
         (void)items_set_score(&items, combine->members[i].name, combine->members[i].score + 0.0);
     }
     enum key_event event = combine->op == COMBINE_INTER  ? NOTIFY_ZINTERSTORE

@@ -10,6 +10,7 @@
 #include "command/args.h"
 #include "command/command_table.h"
 #include "command/notify/notify.h"
+#include "command/room.h"
 #include "command/types/zset_range.h"
 
 /* ── ranges with options ─────────────────────────────────────────────────────────────────────── */
@@ -159,7 +160,8 @@ void zrangestore_command(struct command_ctx *ctx)
     struct zset_span span = range_request_find(&request, &from);
     db_items_new(ctx, ctx->argv[1], KV_ZSET, &to);
     items_walk_begin(&walk, &from, span.begin);
-    for (uint64_t left = zset_span_count(span); left > 0 && items_next(&walk, &item); left--) {
+    for (uint64_t left = zset_span_count(span);
+         left > 0 && room_for_item(ctx, &to) && items_next(&walk, &item); left--) {
         (void)items_set_score(&to, item.member, item.score);
     }
     notify_store(ctx, NOTIFY_ZRANGESTORE, ctx->argv[1], &to);

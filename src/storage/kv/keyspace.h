@@ -26,6 +26,7 @@ struct room {
     uint64_t data_bytes;    /* by which the data may grow under maxmemory, here and on replicas */
     uint64_t memory_bytes;  /* that can be allocated and used */
     uint64_t address_bytes; /* that can be allocated, if their pages stay untouched */
+    uint64_t small_bytes;   /* memory_bytes for small allocations, which fit into freed addresses */
 };
 #define ROOM_UNLIMITED (UINT64_C(1) << 62)
 enum { ROOM_NO_PARTITION = PARTITIONS_MAX }; /* the data may lie on any node */

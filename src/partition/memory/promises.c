@@ -1,0 +1,117 @@
+/*
+ * promises.c — see promises.h.
+ */
+#include "partition/memory/promises.h"
+
+#include "base/mem.h"
+#include "command/growth.h"
+#include "command/room.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+enum {
+    SAFE_SHARE = 4,          /* of the room: estimates are rough, and the measurement may be old */
+    MEASURED_MS = 250,       /* how long a measurement is used for estimates of a few MiB */
+    SMALL_BYTES = 256 << 10, /* of growth: it fits into the gaps that deletions have left */
+};
+
+struct promise {
+    struct growth growth;
+    uint64_t position; /* in the log: of the last write that it covers */
+};
+
+/* New promises join `newer`, so that `older` comes to an end under a steady stream of writes. */
+struct group_promises {
+    struct promise older, newer;
+    uint64_t safe_ever_bytes, safe_until_ms; /* up to both the room need not be measured again */
+};
+
+static struct group_promises *settle(struct shard *shard, uint32_t partition)
+{
+    struct promises *promises = &shard->promises;
+    if (UNLIKELY(promises->groups == NULL)) {
+        promises->groups = mem_zalloc(shard->keyspace.count * sizeof(*promises->groups));
+    }
+    struct group_promises *group = &promises->groups[partition];
+    const struct replica *replica = consensus_replica(shard->consensus, partition);
+    /* A log that was cut back never reaches the position. */
+    while ((group->older.position | group->newer.position) != 0 &&
+           (replica->applied >= group->older.position || replica_is_drained(replica))) {
+        group->older = group->newer;
+        group->newer = (struct promise){ 0 };
+    }
+    return group;
+}
+
+static uint64_t open_bytes(struct shard *shard)
+{
+    uint64_t bytes = shard->promises.pieces_bytes;
+    for (uint32_t partition = 0; partition < shard->keyspace.count; partition++) {
+        const struct group_promises *group = settle(shard, partition);
+        bytes += group->older.growth.bytes + group->newer.growth.bytes;
+    }
+    return bytes;
+}
+
+/* How many leaders may be filling this node at the same time. */
+static uint64_t leaders_of(const struct shard *shard, const struct replica *replica)
+{
+    uint64_t at = 0;
+    return consensus_whole(shard->consensus) != NULL
+               ? 1
+               : raft_config(replica->raft, &at)->members_count;
+}
+
+struct growth promises_open(struct shard *shard, const struct replica *replica)
+{
+    const struct group_promises *group = settle(shard, replica->first);
+    struct growth growth = group->older.growth;
+    growth_add(&growth, group->newer.growth);
+    return growth;
+}
+
+bool promises_are_safe(struct shard *shard, const struct replica *replica, uint64_t bytes)
+{
+    struct group_promises *group = settle(shard, replica->first);
+    uint64_t ever_bytes = shard->promises.ever_bytes;
+    if (bytes > ROOM_UNASKED_BYTES || shard->timer_ms >= group->safe_until_ms ||
+        ever_bytes + bytes > group->safe_ever_bytes) {
+        struct room room = room_measure(&shard->keyspace, replica->first);
+        uint64_t memory = room.memory_bytes / leaders_of(shard, replica);
+        uint64_t data = room.data_bytes + ROOM_OVERDRAFT_BYTES;
+        uint64_t safe = (memory < data ? memory : data) / SAFE_SHARE;
+        uint64_t open = open_bytes(shard);
+        group->safe_ever_bytes = ever_bytes + (safe > open ? safe - open : 0);
+        group->safe_until_ms = shard->timer_ms + MEASURED_MS;
+    }
+    return ever_bytes + bytes <= group->safe_ever_bytes;
+}
+
+bool promises_can_be_kept(struct shard *shard, const struct replica *replica, uint64_t bytes,
+                          uint64_t brought_bytes)
+{
+    bool is_multiplied = brought_bytes > 0 && bytes > brought_bytes + GROWTH_IGNORED_BYTES;
+    if (LIKELY(!is_multiplied && bytes <= ROOM_UNASKED_BYTES) ||
+        promises_are_safe(shard, replica, bytes)) {
+        return true;
+    }
+    struct room room = room_measure(&shard->keyspace, replica->first);
+    uint64_t leaders = leaders_of(shard, replica);
+    uint64_t open = open_bytes(shard);
+    if (!is_multiplied) {
+        return open * leaders + bytes <= room.memory_bytes;
+    }
+    return (open + bytes) * leaders <=
+               (bytes <= SMALL_BYTES ? room.small_bytes : room.memory_bytes) &&
+           open + bytes <= room.data_bytes + ROOM_OVERDRAFT_BYTES + brought_bytes;
+}
+
+void promises_make(struct shard *shard, const struct replica *replica, const struct growth *growth)
+{
+    struct promise *promise = &settle(shard, replica->first)->newer;
+    if (!replica_is_drained(replica)) {
+        growth_add(&promise->growth, *growth);
+        promise->position = replica->window_last;
+        shard->promises.ever_bytes += growth->bytes;
+    }
+}
