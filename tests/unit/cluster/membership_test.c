@@ -53,7 +53,7 @@ static uint64_t detect(uint32_t count, uint32_t loss_percent, uint32_t runs)
 
 TEST(a_killed_node_is_dead_everywhere_within_two_seconds)
 {
-    uint32_t runs = measures() ? 1000 : 200;
+    uint32_t runs = measures() ? 1000 : test_rounds(200);
     for (uint32_t count = 2; count <= 7; count++) {
         CHECK(detect(count, 0, runs) <= 2000);
     }
@@ -62,7 +62,7 @@ TEST(a_killed_node_is_dead_everywhere_within_two_seconds)
 
 TEST(also_when_a_third_of_the_packets_is_lost)
 {
-    uint32_t runs = measures() ? 1000 : 50;
+    uint32_t runs = measures() ? 1000 : test_rounds(50);
     for (uint32_t count = 2; count <= 7; count++) {
         CHECK(detect(count, 30, runs) <= 3500);
     }

@@ -539,7 +539,7 @@ TEST(a_lying_disk_is_found_out)
     struct prng prng;
     prng_init(&prng, 6);
     struct model *model = model_new(8000, 20000, 1000, &prng);
-    for (unsigned round = 0; round < 40; round++) {
+    for (unsigned round = 0; round < test_rounds(40); round++) {
         struct disk *disk = disk_new();
         struct snapshot_writer *writer = snapshot_writer_new(&disk->io, "d");
         struct snapshot_meta meta = meta_make(1, 10);
