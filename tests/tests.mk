@@ -30,9 +30,9 @@ $(foreach l,$(LAYERS),$(eval $(call unit_tests,$(l))))
 chosen = $(filter-out $(foreach t,$(TESTS_SKIP),%/$t_test),$(filter $(or $(foreach t,$(TESTS_ONLY),%/$t_test),%),$1))
 UNIT_TESTS := $(call chosen,$(UNIT_TESTS))
 
-# Test programs are many, and gold links each in half the time.
-QUICK_LINKER := $(if $(CROSS),,$(if $(shell command -v ld.gold),-fuse-ld=gold))
-$(B)/tests/% $(B)/sim/% $(B)/fuzz/% $(B)/mutants/%: LDFLAGS += $(QUICK_LINKER)
+# Test programs are many, and gold links each in half the time.  It warns of clang's sanitizers.
+QUICK_LINKER := $(if $(CROSS)$(findstring clang,$(CC)),,$(if $(shell command -v ld.gold),-fuse-ld=gold))
+$(B)/tests/% $(B)/sim/% $(B)/mutants/%: LDFLAGS += $(QUICK_LINKER)
 
 .PHONY: run test soak check unit unit-build unit-list purity lint lint-new docs format fuzz fuzz-build fuzz-list fuzz-run
 
