@@ -54,7 +54,7 @@ TEST(dumped_strings_come_back)
     prng_init(&prng, 3);
     struct buffer payload = { 0 };
     struct buffer room = { 0 };
-    for (int round = 0; round < 3000; round++) {
+    for (unsigned round = 0; round < test_rounds(3000); round++) {
         char text[20000];
         size_t size = prng_below(&prng, prng_chance(&prng, 1, 10) ? sizeof(text) : 100);
         for (size_t i = 0; i < size; i++) {
@@ -193,7 +193,7 @@ TEST(dumped_collections_come_back)
     struct prng prng;
     world_init(&world);
     prng_init(&prng, 5);
-    for (int round = 0; round < 2000; round++) {
+    for (unsigned round = 0; round < test_rounds(2000); round++) {
         struct items items;
         struct items back;
         items_init(&items, types[prng_below(&prng, 4)], &world.heap);

@@ -670,7 +670,7 @@ static unsigned append_until_full(struct model *model, struct prng *prng)
 
 TEST(what_there_was_room_for_is_written_on_a_full_disk)
 {
-    for (uint64_t seed = 1; seed <= 50; seed++) {
+    for (uint64_t seed = 1; seed <= test_rounds(50); seed++) {
         struct prng prng;
         prng_init(&prng, seed);
         struct model *model = model_new((uint64_t)(64 << 10) << prng_below(&prng, 5));
@@ -866,7 +866,7 @@ static void kill_and_recover(struct model *model, struct prng *prng, bool clean)
 
 TEST(random_steps_with_kills)
 {
-    for (uint64_t seed = 1; seed <= 30; seed++) {
+    for (uint64_t seed = 1; seed <= test_rounds(30); seed++) {
         struct prng prng;
         prng_init(&prng, seed);
         struct model *model = model_new(UINT64_C(65536) << prng_below(&prng, 5));
