@@ -5,6 +5,7 @@
  */
 #include "control/regrouping.h"
 
+#include "base/assert.h"
 #include "base/endian.h"
 #include "base/mutant.h"
 #include "config/config.h"
@@ -274,9 +275,23 @@ bool regrouping_on_frame(struct cluster *cluster, const struct peer_event *event
     return true;
 }
 
+static bool has_applied_ends(struct cluster *cluster)
+{
+    bool has = true;
+    for (uint32_t i = 0; i + 1 < cluster->consensus->count; i++) {
+        const struct replica *replica = cluster->consensus->replicas[i];
+        has &= replica->applied_end.attempt == cluster->regrouping.attempt ||
+               !should_hold(cluster, replica);
+    }
+    return has;
+}
+
 static void ready_tell(struct cluster *cluster, uint64_t index)
 {
     struct regrouping *regrouping = &cluster->regrouping;
+    /* READY promises that this node has applied every END, and will have after a power loss. */
+    ASSERT(has_applied_ends(cluster));
+    ASSERT(aof_stats(cluster->shard->aof).synced_sequence >= regrouping->sequence);
     uint64_t leader = consensus_replica(cluster->consensus, GROUP_META)->leader;
     uint64_t link = peers_link(cluster->peers, leader, PEER_RAFT);
     char *to =
@@ -429,6 +444,9 @@ static void decide(struct cluster *cluster)
 {
     struct regrouping *regrouping = &cluster->regrouping;
     const struct consensus *consensus = cluster->consensus;
+    /* A READY counts only for the attempt that is under way. */
+    ASSERT(cluster->members.attempt.groups != 0 &&
+           regrouping->attempt == cluster->members.attempt.number);
     bool are_ready = true;
     struct node_set holders = holders_of(cluster);
     NODE_SET_EACH (i, &holders) {

@@ -7,6 +7,7 @@
  */
 #include "meta/layout.h"
 
+#include "base/assert.h"
 #include "base/endian.h"
 #include "base/limits.h"
 
@@ -65,8 +66,8 @@ bool layout_step_read(struct slice bytes, struct layout_step *out)
     return layout_attempt_read(bytes.data + 1, &out->attempt) && out->index < POSITION_LIMIT;
 }
 
-bool layout_step_apply(const struct layout_step *step, uint64_t epoch, struct layout *layout,
-                       struct layout_attempt *attempt)
+static bool apply(const struct layout_step *step, uint64_t epoch, struct layout *layout,
+                  struct layout_attempt *attempt)
 {
     bool is_under_way = attempt->groups != 0;
     if (step->kind == LAYOUT_BEGIN) {
@@ -84,4 +85,15 @@ bool layout_step_apply(const struct layout_step *step, uint64_t epoch, struct la
     *layout = (struct layout){ attempt->number, attempt->groups, step->index, attempt->term };
     *attempt = (struct layout_attempt){ .number = attempt->number };
     return true;
+}
+
+bool layout_step_apply(const struct layout_step *step, uint64_t epoch, struct layout *layout,
+                       struct layout_attempt *attempt)
+{
+    uint64_t over = layout_attempts_over(attempt);
+    bool is_changed = apply(step, epoch, layout, attempt);
+    /* Whatever the step says, an attempt ends once: one that was aborted is never committed. */
+    ASSERT(layout_attempts_over(attempt) >= over);
+    ASSERT(!is_changed || (layout->generation > over && attempt->groups == 0));
+    return is_changed;
 }

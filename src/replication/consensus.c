@@ -825,6 +825,8 @@ char *consensus_propose_begin(struct consensus *consensus, struct replica *repli
         *out_result = replica->has_transfer ? RAFT_TRANSFERRING : RAFT_NOT_LEADER;
         return NULL;
     }
+    /* Nothing follows an END while its attempt may still be committed. */
+    ASSERT(replica->end.attempt <= consensus->attempts_over);
     size_t header = entry_header_size(entry);
     uint64_t queued = replica->window_last + 1 - replica->queued_first;
     retention_make_room(replica, queued + 1);

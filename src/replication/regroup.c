@@ -54,6 +54,7 @@ void regroup_note_end(const struct consensus *consensus, struct replica *replica
 
 void regroup_thaw(struct consensus *consensus, uint64_t attempts_over)
 {
+    ASSERT(attempts_over >= consensus->attempts_over); /* an attempt that is over stays so */
     consensus->attempts_over = attempts_over;
     for (uint32_t i = 0; i < consensus->count; i++) {
         consensus_freeze_follow(consensus, consensus->replicas[i]);
@@ -126,6 +127,9 @@ static struct replica *replica_after(const struct consensus *consensus, const st
     uint64_t any_floor = 0;
     for (uint32_t i = slots.first; i < slots.end; i++) {
         const struct replica *old = consensus->replicas[i];
+        /* Keys go into a new group only from a replica that has applied all of the old one. */
+        ASSERT(!is_carried || layout->generation == LAYOUT_FOUNDED ||
+               old->applied_end.attempt == layout->generation);
         bool was_ever_held = !replica_is_empty(old) || old->is_vacated;
         log.boot.is_suspect |= is_carried ? raft_is_suspect(old->raft) : was_ever_held;
         any_floor = old->any_floor > any_floor ? old->any_floor : any_floor;
@@ -141,6 +145,7 @@ static struct replica *replica_after(const struct consensus *consensus, const st
         any_floor = any_floor > layout->index ? any_floor : layout->index;
     }
     struct replica *replica = consensus_replica_new(consensus, group, &log);
+    ASSERT(raft_term(replica->raft) >= layout->term); /* it shares no term with an old group */
     replica->any_floor = any_floor;
     replica->applied_ms = consensus->replicas[slots.first]->applied_ms;
     raft_set_slack(replica->raft, consensus->timing.slack_ms);

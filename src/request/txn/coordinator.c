@@ -115,6 +115,7 @@ static void ask(struct part *part, enum step_kind kind, struct slice body,
     struct step step = step_of(part, kind, body);
     part->step = kind;
     part->is_asked = true;
+    part->batch->may_be_decided |= kind == STEP_DECIDE;
     part->batch->awaited++;
     step_send(&part->batch->txns->participant, part->partition, &step,
               &(struct asker){ .kind = ASKER_TAKER, .taker = &part->taker }, origin);
@@ -211,6 +212,7 @@ static void attempt_end(struct batch *batch)
     workspace_free(batch->workspace);
     batch->workspace = NULL;
     batch->home = NULL;
+    batch->may_be_decided = false;
 }
 
 /* A read at ANY that follows is answered by no replica that lacks what the request has seen. */
@@ -225,6 +227,7 @@ static void note_seen(const struct batch *batch, const struct txn_request *reque
 
 static void succeed(struct batch *batch)
 {
+    ASSERT(batch->phase <= PHASE_CHECK || batch->may_be_decided); /* writes need their decision */
     fill_versions(batch->workspace, &first_of(batch)->answer);
     while (!list_is_empty(&batch->requests)) {
         struct txn_request *request = first_of(batch);
@@ -249,6 +252,7 @@ static void fail_with(struct txns *txns, struct txn_request *request, struct sli
 
 static void abort_end(struct batch *batch)
 {
+    ASSERT(!batch->may_be_decided || batch->failure.size > 0); /* or it might be done twice */
     bool must_dissolve = batch->workspace->must_widen || batch->must_part || batch->must_wait;
     attempt_end(batch);
     if (batch->failure.size == 0) {
@@ -266,6 +270,7 @@ static void abort_end(struct batch *batch)
  * otherwise. */
 static void abort_attempt(struct batch *batch)
 {
+    ASSERT(!batch->may_be_decided);
     for (uint32_t i = 0; batch->has_locks && i < batch->workspace->parts_count; i++) {
         if (batch->workspace->parts[i]->is_asked) {
             tell(batch->workspace->parts[i], STEP_ABORT);
@@ -525,8 +530,20 @@ static void check_all(struct batch *batch)
     }
 }
 
+static bool are_others_prepared(const struct batch *batch)
+{
+    bool are = batch->awaited == 0;
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        const struct part *part = batch->workspace->parts[i];
+        are &= !part->is_used || part == batch->home ||
+               (part->step == STEP_PREPARE && part->sent == part->effects.size);
+    }
+    return are;
+}
+
 static void decide(struct batch *batch)
 {
+    ASSERT(batch->phase == PHASE_PREPARE && are_others_prepared(batch));
     TXN_NOTE(batch->txns->shard, "txn_all_prepared", batch->home->partition);
     batch->phase = PHASE_DECIDE;
     round_begin(batch);
@@ -536,6 +553,7 @@ static void decide(struct batch *batch)
 static void commit_others(struct batch *batch)
 {
     const struct workspace *workspace = batch->workspace;
+    ASSERT(batch->may_be_decided);
     batch->phase = PHASE_COMMIT;
     round_begin(batch);
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
@@ -723,6 +741,7 @@ static void on_error(struct part *part)
     struct slice resp = buffer_slice(&part->resp);
     bool is_error = resp.size > 0 && resp.data[0] == '-';
     bool is_doubt = is_error && resp.size > 8 && memcmp(resp.data, "-UNKNOWN", 8) == 0;
+    batch->may_be_decided &= is_doubt || !is_error;
     batch->must_part = says(resp, pipeline_disk_full) && batch->count > 1;
     if (says(resp, consensus_not_done) || batch->must_part) {
         lose(batch);
@@ -891,6 +910,7 @@ void part_on_reply(struct part *part)
         return;
     }
     take_reply(part, &reply);
+    batch->may_be_decided &= reply.status == STEP_DONE && reply.body.size == 0;
     if ((part->step == STEP_DECIDE || part->step == STEP_CHECK) &&
         (reply.status == STEP_REPEATED || reply.body.size > 0)) {
         on_repeated(part, &reply);

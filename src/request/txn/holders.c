@@ -9,6 +9,7 @@
  */
 #include "request/txn/participant.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/thresholds.h"
@@ -62,6 +63,7 @@ struct holder *holder_of(struct participant *participant, const struct job *job)
     struct holder *holder = holder_find(participant, job->partition, job->step.id);
     bool is_next = holder != NULL && holder->grant != 0 && holder->grant == job->step.grant &&
                    holder->count == job->step.count;
+    ASSERT(!is_next || holder->term == job->term); /* locks in memory end with their term */
     return is_next ? holder : NULL;
 }
 
@@ -204,11 +206,13 @@ enum job_outcome lock_begin(struct participant *participant, struct job *job)
     }
     if (holder == NULL) {
         holder = holder_new(participant, job->partition, step->id);
+        holder->logged_before = job->replica->window_last;
         holder->stamp = step->stamp;
         holder->grant = job->step.grant = ++participant->grants;
         holder->count = step->count;
     }
     holder_hear(participant, holder, step);
+    job->index = holder->logged_before;
     if (is_more) { /* what was logged before may change the keys */
         holder->lock.keys.is_whole |= job->wanted.is_whole;
         buffer_append_slice(&holder->lock.keys.hashes, buffer_slice(&job->wanted.hashes));
@@ -242,6 +246,8 @@ void lock_end(struct participant *participant, struct job *job)
         (void)job_say(participant, job, STEP_LOST);
         return;
     }
+    /* The keys are read only after the writes that were logged before their locks. */
+    ASSERT(job->replica->applied >= holder->logged_before);
     const char *error = operations_run(participant, job->partition, &job->step, holder);
     holder->count++;
     TXN_NOTE(participant->shard, "txn_locked", job->partition);

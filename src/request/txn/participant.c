@@ -158,6 +158,10 @@ static enum job_outcome reply_now(struct participant *participant, const struct 
 enum job_outcome job_reply(struct participant *participant, const struct job *job,
                            const struct holder *holder, enum step_status status, struct slice body)
 {
+    /* A vote to commit is given only once the locks and all effects are committed. */
+    ASSERT(job->step.kind != STEP_PREPARE || status != STEP_DONE ||
+           (holder != NULL && holder->state == HOLDER_PREPARED &&
+            holder->done == holder->body.size && job->replica->applied >= job->index));
     struct step_reply reply = reply_of(participant, job->partition, status, body);
     bool is_full =
         job->step.kind == STEP_LOCK && here_full_member(participant->pipeline, job->replica) != 0;

@@ -30,6 +30,7 @@ struct holder {
     enum holder_state state;
     uint32_t partition, home;
     uint64_t term;
+    uint64_t logged_before; /* the end of the log when it took its first locks */
     uint64_t stamp;
     uint64_t grant;  /* 0: its coordinator cannot go on with it */
     uint64_t count;  /* of steps */

@@ -4,6 +4,7 @@
  */
 #include "request/txn/participant.h"
 
+#include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/thresholds.h"
@@ -28,6 +29,8 @@ static bool log_body(struct participant *participant, uint32_t partition, struct
     for (struct list *at = locks->next; at != locks; at = at->next) {
         const struct holder *holder = OWNER_OF(at, struct holder, lock.in_partition);
         if (holder->state == HOLDER_TOLD) {
+            /* A decision is forgotten only when every other partition has confirmed it. */
+            ASSERT(holder->errands == 0 && !holder->has_errand_failed);
             prepared_append_forget(body, holder->id);
         }
     }
@@ -100,6 +103,17 @@ static bool stay_within_locks(struct participant *participant, const struct hold
     return is_good || MUTANT(MUT_EFFECTS_TRUSTED);
 }
 
+/* Whether its coordinator can still have it prepared or decided.  holder may be NULL. */
+static bool is_open(const struct holder *holder)
+{
+    return holder != NULL && holder->grant != 0 && holder->state <= HOLDER_PREPARED;
+}
+
+static bool is_fenced(struct participant *participant, const struct job *job)
+{
+    return !is_open(holder_find(participant, job->partition, job->step.id));
+}
+
 /* From now on it cannot be decided.  What it has prepared here is undone like anywhere else. */
 static void fence(struct participant *participant, struct holder *holder)
 {
@@ -120,6 +134,15 @@ static enum job_outcome refuse(struct participant *participant, struct job *job,
 {
     fence(participant, holder);
     return job_fail(participant, job, error);
+}
+
+/* The others abort on this answer, so no decision may follow it. */
+static enum job_outcome say_never(struct participant *participant, struct job *job,
+                                  struct holder *holder)
+{
+    fence(participant, holder);
+    ASSERT(is_fenced(participant, job));
+    return job_confirm(participant, job, STEP_LOST, slice_from(""));
 }
 
 /* What its calls have done here comes before the coordinator's effects.  Returns the error, or
@@ -172,6 +195,7 @@ enum job_outcome write_begin(struct participant *participant, struct job *job)
 static enum job_outcome log_chunk(struct participant *participant, struct job *job,
                                   struct holder *holder)
 {
+    ASSERT(is_open(holder));
     size_t left = holder->body.size - holder->done;
     struct slice chunk =
         slice_make(left > 0 ? holder->body.data + holder->done : "",
@@ -262,6 +286,9 @@ static enum job_outcome log_decision(struct participant *participant, struct job
                                      struct holder *holder, struct slice partitions,
                                      struct slice answer)
 {
+    /* The home decides only under the locks that it gave, and with all of its own effects. */
+    ASSERT(is_open(holder));
+    ASSERT(holder->state == HOLDER_ACTIVE || holder->done == holder->body.size);
     struct buffer body = { 0 };
     if (answer.size > 0) {
         effect_append_answer(&body, answer);
@@ -281,6 +308,7 @@ static enum job_outcome log_decision(struct participant *participant, struct job
     } else if (outcome == JOB_ANSWERED && !MUTANT(MUT_REFUSED_DECIDES)) { /* as in refuse() */
         fence(participant, holder);
     }
+    ASSERT(outcome == JOB_WAITS || is_fenced(participant, job)); /* it is decided once at most */
     return outcome;
 }
 
@@ -303,8 +331,7 @@ enum job_outcome decide_begin(struct participant *participant, struct job *job)
     }
     if (holder == NULL || holder != holder_of(participant, job) ||
         holder->state > HOLDER_PREPARED) {
-        fence(participant, holder);
-        return job_confirm(participant, job, STEP_LOST, slice_from(""));
+        return say_never(participant, job, holder);
     }
     const char *error = take_effects(participant, job, holder, wire.left);
     holder->home = job->partition;
@@ -419,6 +446,6 @@ enum job_outcome ask_begin(struct participant *participant, struct job *job)
         prepared_all(kv).has_failed) {
         return job_say(participant, job, STEP_AGAIN);
     }
-    fence(participant, holder);
-    return job_confirm(participant, job, STEP_LOST, slice_from(""));
+    ASSERT(!prepared_find(kv, job->step.id, /* is_decided= */ true, &record));
+    return say_never(participant, job, holder);
 }
