@@ -174,10 +174,28 @@ static void vacate_partitions(struct recovery_member *member, uint32_t number)
     }
 }
 
+/* A snapshot may tell of a split or merge whose beginning the log has lost.  Then the groups before
+ * it may have taken a partition further than its new group's log says: the partition stands there,
+ * and its replica is not whole until a leader has sent the rest. */
+static void keep_former_groups_work(struct recovery_member *member, const struct group_log *log)
+{
+    uint32_t number = group_log_number(member, log);
+    for (uint32_t p = group_first(number); group_owns(number, p); p++) {
+        const struct group *group = &member->shard->groups[p];
+        struct partition_base *base = &member->bases[p];
+        if (group->applied > base->index && group->applied > log->applied &&
+            !MUTANT(MUT_FORMER_GROUP_FORGOTTEN)) {
+            base->index = group->applied;
+            base->term = group->term;
+        }
+    }
+}
+
 static struct replica_log finish_group(struct recovery_member *member, struct group_log *log,
                                        const struct recovery_verdict *verdict)
 {
     uint32_t number = group_log_number(member, log);
+    keep_former_groups_work(member, log);
     struct partitions all = partitions_of(member, number);
     if (group_width(number) > 1 && !group_log_commit_to(member, log, all.newest)) {
         log->hard.is_suspect = true;
