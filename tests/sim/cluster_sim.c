@@ -34,7 +34,8 @@
  *   I5   term, vote and durable log survive crashes; one vote a term; commit never goes back
  *   I6   equal state at equal index, before and after restarts
  *   I7   configurations that follow each other have no two disjoint majorities
- *   I9   per key, everything but ANY reads is linearizable; unanswered writes happen once or never
+ *   I9   per key, everything but ANY reads is linearizable; unanswered writes happen once or never.
+ *        Only a follower that has lost a key with its checksums intact may answer wrongly for it
  *   I10  acknowledged: committed, and with appendfsync always on a majority's platters
  *   I11  refused for certain: never happens
  *   I12  a session's repeated write is applied once
@@ -55,7 +56,8 @@
  *   I36  reads at QUORUM and ALL find no replicas that contradict each other
  *   I37  files that go bad under running nodes are mended: then all may lose their power at once
  *   I38  a delta from a sound replica to a sound one is never rejected
- *   I39  writes of one connection take effect in their order within a partition, or the only group
+ *   I39  writes of one connection take effect in their order within a group; one across groups
+ *        in order with all others, and with ordered-pipelines every one
  *   I40  the meta file names a cluster version before the log holds anything of it
  *   I41  transfers between any accounts: the sum never changes, each is in both ledgers once or in
  *        none, and all ledgers and answers agree on one order
@@ -63,11 +65,13 @@
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
  *        cluster_sim [first seed] --points [--third] [--quiet] [--first]: deaths at named points
+ * --strict fails for the known failures (known.def) too.
  * A failure prints one line that repeats it.  `make mutants` proves that known bugs are found.
  */
 #include "base/assert.h"
 #include "base/mem.h"
 #include "invariants/checks.h"
+#include "known.h"
 #include "sim.h"
 
 #include <inttypes.h>
@@ -87,6 +91,7 @@ enum {
     QUIET_TURNS_MAX = 3000, /* a second, of an idle node */
     FAILURES_MAX = 5,
     DELTA_LIVES = 90,     /* so many have a delta for every third of them at least */
+    KNOWN_LIVES = 500,    /* so many meet every known failure */
     KILLS_MAX = 6,        /* of a life with --points */
     POINT_LIVES = 8,      /* seeds that follow each other ... */
     POINT_LIVES_MAX = 40, /* ... and others far away, for points that few lives come by */
@@ -104,6 +109,7 @@ struct arguments {
     uint32_t kill;        /* that one only; UINT32_MAX: none */
     bool is_third;        /* of the ways at each point: other ones from point to point */
     bool ends_with_first; /* failure */
+    struct known *known;  /* borrowed */
 };
 
 /* For the handler of SIGABRT and the like alone: which life it was. */
@@ -395,12 +401,11 @@ static void be_busy(struct sim *sim)
     }
 }
 
-/* I31: what memory has not kept is found and mended, and clients never see it. */
+/* I31: what memory has not kept is found and mended.  Clients see none of it, except a key that a
+ * follower has lost with its checksums intact, if they read it through that follower. */
 static void memory(struct sim *sim)
 {
     bool is_busy = sim->seed % 4 == 0; /* it takes as long as all the rest */
-    sim->had_bad_memory = true;
-    sim->is_memory_bad = true;
     if (sim_memory_rot(sim, /* spares_leaders= */ true) > 0) {
         if (is_busy) {
             be_busy(sim);
@@ -409,10 +414,12 @@ static void memory(struct sim *sim)
             read_in_peace(sim);
         }
     }
+    sim_memory_mended(sim);
     if (sim->invariant == NULL && sim_memory_rot(sim, /* spares_leaders= */ false) > 0 &&
         !converge_within(sim, MENDED_WITHIN_S)) {
         say_why_not(sim, "I31 bad memory is mended");
     }
+    sim_memory_mended(sim);
     if (sim->invariant == NULL && sim->seed % 4 == 1) {
         sim_memory_rot_leaders(sim);
         be_busy(sim);
@@ -420,7 +427,7 @@ static void memory(struct sim *sim)
             say_why_not(sim, "I31 bad memory is mended");
         }
     }
-    sim->is_memory_bad = false;
+    sim_memory_mended(sim);
     if (sim->invariant == NULL) {
         read_in_peace(sim);
     }
@@ -599,6 +606,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     running_seed = seed;
     sim->is_traced = arguments->is_traced;
     sim->is_fixed = is_fixed;
+    sim->known = arguments->known;
     prng_init(&sim->prng, seed);
     sim_plan_draw(&sim->plan, seed, is_fixed || arguments->nodes != 0);
     sim->plan.nodes = arguments->nodes != 0 ? arguments->nodes : sim->plan.nodes;
@@ -657,10 +665,10 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     return outcome;
 }
 
-static struct arguments arguments_read(int argc, char **argv)
+static struct arguments arguments_read(int argc, char **argv, struct known *known)
 {
     struct arguments arguments = {
-        .first = 1, .count = 100, .is_quiet = argc <= 1, .kill = UINT32_MAX
+        .first = 1, .count = 100, .is_quiet = argc <= 1, .kill = UINT32_MAX, .known = known
     };
     uint32_t numbers = 0;
     for (int i = 1; i < argc; i++) {
@@ -668,6 +676,8 @@ static struct arguments arguments_read(int argc, char **argv)
             arguments.is_traced = true;
         } else if (strcmp(argv[i], "--first") == 0) {
             arguments.ends_with_first = true;
+        } else if (strcmp(argv[i], "--strict") == 0) {
+            known->is_strict = true;
         } else if (strcmp(argv[i], "--fixed") == 0) {
             arguments.is_fixed = true;
         } else if (strcmp(argv[i], "--kill") == 0 && i + 1 < argc) {
@@ -750,7 +760,8 @@ static int run_points(const struct arguments *arguments)
 
 int main(int argc, char **argv)
 {
-    struct arguments arguments = arguments_read(argc, argv);
+    struct known known = { 0 };
+    struct arguments arguments = arguments_read(argc, argv, &known);
     (void)signal(SIGABRT, on_crash);
     (void)signal(SIGSEGV, on_crash);
     if (arguments.is_points) {
@@ -807,6 +818,8 @@ int main(int argc, char **argv)
                sum.keys);
         failed++;
     }
+    bool is_standard = passed >= KNOWN_LIVES && arguments.nodes == 0 && !has_kill;
+    failed += known_report(&known, "CLUSTER_", is_standard);
     printf("cluster_sim: %" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);
     return failed > 0;
 }

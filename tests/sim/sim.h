@@ -33,6 +33,7 @@
 #include "node/node.h"
 
 struct checks;
+struct known;
 struct log_field;
 struct sim;
 
@@ -165,8 +166,9 @@ struct sim_machine {
     uint32_t starts;
     uint32_t starts_failed; /* in a row */
     bool lost_power;        /* since its last start */
-    bool is_meta_bad;       /* one of its meta files, since its last start */
-    uint32_t damages;       /* done to its files */
+    uint32_t bad_memory; /* a set: the partitions whose memory was harmed and may not be mended */
+    bool is_meta_bad;    /* one of its meta files, since its last start */
+    uint32_t damages;    /* done to its files */
     struct sim_node *shelf; /* where an earlier state of its disk lies; NULL: none */
     bool went_back;         /* its disk became that, and the others have not let it in yet */
     uint64_t turns_seen, turns_since_ns;
@@ -201,8 +203,9 @@ enum key_class { KEY_REGISTER, KEY_COUNTER, KEY_TEXT, KEY_BRIEF, KEY_CLASSES };
 struct sim_key {
     char name[32];
     enum key_class class;
-    bool is_pair;   /* every operation is a transaction that does the same to {name}~ */
-    bool is_spread; /* that second key is {name~}: of another slot */
+    bool is_pair;     /* every operation is a transaction that does the same to {name}~ */
+    bool is_spread;   /* that second key is {name~}: of another slot */
+    uint32_t lost_on; /* a set: followers that have lost it or its twin, and cannot know */
     uint32_t number;
     uint32_t operations, pending, unanswered;
     uint32_t first_op, last_op; /* linked by next_of_key */
@@ -223,6 +226,10 @@ struct sim_op {
     enum consistency level; /* of reads */
     bool names_level;       /* RESP: GET key level */
     bool is_one_command;    /* on a pair: MGET or MSET */
+    bool is_excused;        /* a read through a node of its key's `lost_on`: it may show anything */
+    /* What the node that it was sent to had at that time. */
+    uint32_t group_width; /* partitions of a group */
+    bool is_ordered;      /* ordered-pipelines, and a cluster version that has them */
     uint32_t client;
     uint32_t attempts;
     uint64_t seq;  /* of the client's session; 0: none */
@@ -297,11 +304,10 @@ struct sim_connected {
     uint64_t wake_ns;    /* something to do by itself */
     uint64_t next_op_ns; /* thinking until then */
     uint64_t connected_ns;
-    struct {
-        uint32_t key;
-        uint64_t index;
-    } any_seen[64]; /* per place: of this connection at ANY: what it wrote or saw of the key */
-    uint64_t written[64]; /* per partition: the index of this connection's latest write */
+    /* What this connection has done, as numbers of writes plus one (invariants/effects.c). */
+    uint32_t any_seen[64];            /* per place: the newest that it wrote or saw of the key */
+    uint32_t written[SIM_PARTITIONS]; /* per partition: its latest one */
+    uint32_t written_across;          /* its latest one across groups */
 };
 
 void sim_clients_new(struct sim *sim);
@@ -345,6 +351,11 @@ void sim_bank_close(struct sim_bank *bank);
 uint32_t sim_bank_check(struct sim_bank *bank, sim_run_fn *run);
 
 /* sim_wire.c */
+struct sim_twin {
+    char name[40];
+};
+/* The second key of a pair. */
+struct sim_twin sim_twin_of(const struct sim_key *key);
 void sim_wire_resp(const struct sim *sim, const struct sim_op *op, struct buffer *out);
 void sim_wire_json(const struct sim *sim, const struct sim_op *op, struct buffer *out);
 /* The next complete reply; its size, 0: none yet. */
@@ -385,6 +396,8 @@ void sim_rot_check(struct sim_machine *machine);
 uint32_t sim_memory_rot(struct sim *sim, bool spares_leaders);
 /* Bits flip in the values of leaders. */
 void sim_memory_rot_leaders(struct sim *sim);
+/* All replicas are equal again, so nothing is excused any more. */
+void sim_memory_mended(struct sim *sim);
 
 /* sim_back.c */
 void sim_back(struct sim *sim);
@@ -425,7 +438,7 @@ struct sim {
     struct sim_plan plan;
     enum sim_phase phase;
     bool is_settled; /* PHASE_END: leaders and rumours have come to rest */
-    bool is_memory_bad, had_bad_memory;
+    bool had_bad_memory;
     bool are_files_bad; /* of any machine, under its running node */
     struct sim_world *world;
     struct sim_machine *clone; /* of a member, with its disk and its name; NULL: none yet */
@@ -449,6 +462,7 @@ struct sim {
     uint32_t faults_done[FAULT_KINDS];
     struct sim_history history;
     struct checks *checks;
+    struct known *known; /* borrowed: of the whole run */
     uint64_t turns;
     const char *invariant; /* NULL: all is well */
     char detail[1024];

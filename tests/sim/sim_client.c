@@ -207,7 +207,17 @@ static void connect_somewhere(struct sim_connected *client)
     }
     memset(client->any_seen, 0, sizeof(client->any_seen));
     memset(client->written, 0, sizeof(client->written));
+    client->written_across = 0;
     resend(client);
+}
+
+static void note_promises(const struct sim_machine *to, struct sim_op *op)
+{
+    struct probe probe;
+    bool is_member = to->is_serving && probe_group(to, 0, &probe) && probe.raft != NULL;
+    op->group_width = is_member ? probe.width : 1;
+    op->is_ordered = is_member && to->sim->plan.orders_pipelines &&
+                     feature_is_on(to->node->shard.keyspace.cluster_version, FEATURE_TRANSACTIONS);
 }
 
 static void send_op(struct sim_connected *client, uint32_t number)
@@ -215,6 +225,7 @@ static void send_op(struct sim_connected *client, uint32_t number)
     struct sim *sim = client->sim;
     struct sim_op *op = &sim->history.ops[number];
     level_choose(client, op);
+    note_promises(client->to, op);
     op->attempts = 1;
     if (client->has_session && sim_op_is_write(op)) {
         op->seq = ++client->next_seq;
@@ -335,6 +346,14 @@ static bool is_own_value(const struct sim *sim, const struct sim_op *op)
     return begins(op->text, key->name) && op->text.size > size && op->text.data[size] == '#';
 }
 
+/* A transaction goes to the leader, and so is never excused. */
+static bool is_excused(const struct sim_connected *client, const struct sim_op *op)
+{
+    const struct sim_key *key = &client->sim->history.keys[op->key];
+    return (key->lost_on >> client->to->number & 1) != 0 && !sim_op_is_write(op) &&
+           (!key->is_pair || op->is_one_command);
+}
+
 static void take_answer(struct sim_connected *client, const struct sim_reply *reply)
 {
     struct sim *sim = client->sim;
@@ -347,6 +366,11 @@ static void take_answer(struct sim_connected *client, const struct sim_reply *re
     }
     if (reply->kind == REPLY_ERROR) {
         take_error(client, op, reply->text);
+        return;
+    }
+    if (is_excused(client, op)) {
+        op->is_excused = true;
+        sim_op_end(sim, op, OP_ANSWERED);
         return;
     }
     bool is_fitting = answer_set(op, reply);
@@ -385,7 +409,7 @@ static void take_answers(struct sim_connected *client)
             sim_fail(client->sim, "I14 replies", "client %u: %s: '%.*s'", client->number,
                      reply.kind == REPLY_BAD ? "malformed" : "a reply to nothing", (int)in.size,
                      in.data);
-        } else if (reply.kind == REPLY_TORN) {
+        } else if (reply.kind == REPLY_TORN && !is_excused(client, oldest(client))) {
             sim_fail(client->sim, "I35 transactions are whole", "client %u, #%08u: '%.*s'",
                      client->number, oldest(client)->number, (int)size, in.data);
         } else if (client->is_level_owed) {

@@ -5,12 +5,12 @@
  * At most one replica of a partition is harmed at a time, so a majority knows better: the others
  * have to find it, and mend it (verify.h).  What clients read meanwhile must be right.
  * A key that is gone or there again, with counts and sums to match, stands for a mistake of this
- * program.  A replica cannot know of that by itself.  So while clients read, a leader's bytes alone
- * change, and a follower that has met such a mistake passes reads on, as that of a cache does.
+ * program.  A replica cannot know of that by itself, and serves it until replicas are compared.  So
+ * while clients read, a leader's bytes alone change, and one kind of read may be wrong: that of a
+ * key which a follower has lost, through that follower (docs/REPAIR.md).
  */
 #include "base/assert.h"
 #include "invariants/checks.h"
-#include "replication/consensus.h"
 #include "sim.h"
 #include "storage/kv/kv_internal.h"
 
@@ -43,26 +43,47 @@ static uint32_t voters_of(const struct sim *sim, uint32_t group, uint32_t *out_l
     return is_whole && (voters & ~sim->core) == 0 ? voters : 0;
 }
 
-/* True: it is a mistake, which breaks no seal. */
-static bool harm(struct sim *sim, struct kv *kv, uint32_t number)
+static void note_lost(const struct sim_machine *machine, struct slice name)
 {
+    const struct sim_history *history = &machine->sim->history;
+    for (uint32_t i = 0; i < history->keys_count; i++) {
+        struct sim_key *key = &history->keys[i];
+        if (slice_equal(name, slice_from(key->name)) ||
+            slice_equal(name, slice_from(sim_twin_of(key).name))) {
+            key->lost_on |= 1u << machine->number;
+        }
+    }
+}
+
+/* The keys of a partition, whose memory is about to go bad. */
+static struct kv *victim_of(struct sim_machine *machine, uint32_t group)
+{
+    sim_say(machine->sim, "node%u: memory of group %u goes bad", machine->number + 1, group);
+    machine->sim->had_bad_memory = true;
+    machine->bad_memory |= 1u << group;
+    return machine->node->shard.keyspace.partitions[group];
+}
+
+static void harm(const struct sim_machine *machine, struct kv *kv, uint32_t number)
+{
+    struct sim *sim = machine->sim;
     const struct kv_entry *entry = kv_successor(kv, prng_next(&sim->prng), 0, /* now_ms= */ 0);
     char name[32];
     struct slice ghost = slice_make(name, (size_t)snprintf(name, sizeof(name), "ghost:%u", number));
     if (entry == NULL || prng_chance(&sim->prng, 1, 4)) {
         kv_put(kv, ghost, kv_hash(kv, ghost), slice_from("deleted long ago"), KV_NO_EXPIRY,
                /* version= */ 1);
-        return true;
+        return;
     }
     uint64_t hash = kv_hash(kv, kv_entry_key(entry));
     /* A leader does not let expire what it has lost: under a successor whose clock is behind, that
      * key would outlive its twin. */
     if (prng_chance(&sim->prng, 1, 3) && kv_entry_expire_ms(entry) == KV_NO_EXPIRY) {
+        note_lost(machine, kv_entry_key(entry));
         (void)kv_delete(kv, kv_entry_key(entry), hash);
-        return true;
+        return;
     }
     (void)kv_corrupt(kv, kv_entry_key(entry), hash, KV_HARM_FLIP);
-    return false;
 }
 
 /* Half of the keys, so that clients meet some. */
@@ -102,8 +123,7 @@ void sim_memory_rot_leaders(struct sim *sim)
     for (uint32_t group = 0; group < SIM_PARTITIONS; group++) {
         uint32_t leader = 0;
         if (voters_of(sim, group, &leader) != 0) {
-            sim_say(sim, "node%u: memory of group %u goes bad", leader + 1, group);
-            struct kv *kv = sim->machines[leader].node->shard.keyspace.partitions[group];
+            struct kv *kv = victim_of(&sim->machines[leader], group);
             harm_contents(sim, kv);
             harm_table(sim, kv);
         }
@@ -120,16 +140,22 @@ uint32_t sim_memory_rot(struct sim *sim, bool spares_leaders)
         if ((voters >> victim & 1) == 0 || (spares_leaders && victim == leader)) {
             continue;
         }
-        struct kv *kv = sim->machines[victim].node->shard.keyspace.partitions[group];
+        struct kv *kv = victim_of(&sim->machines[victim], group);
         uint64_t harms = 1 + prng_below(&sim->prng, HARMS_MAX);
-        sim_say(sim, "node%u: memory of group %u goes bad", victim + 1, group);
         for (uint64_t i = 0; i < harms; i++) {
-            if (harm(sim, kv, (uint32_t)i) && spares_leaders) {
-                consensus_replica(sim->machines[victim].node->shard.consensus, group)
-                    ->reads_rest_ms = UINT64_MAX;
-            }
+            harm(&sim->machines[victim], kv, (uint32_t)i);
         }
         harmed++;
     }
     return harmed;
+}
+
+void sim_memory_mended(struct sim *sim)
+{
+    for (uint32_t i = 0; i < sim->count; i++) {
+        sim->machines[i].bad_memory = 0;
+    }
+    for (uint32_t i = 0; i < sim->history.keys_count; i++) {
+        sim->history.keys[i].lost_on = 0;
+    }
 }

@@ -51,20 +51,15 @@ static void words_make(const struct sim *sim, const struct sim_op *op, const cha
     }
 }
 
-/* The second key of a pair. */
-struct twin {
-    char name[40];
-};
-
-static struct twin twin_of(const struct sim_key *key)
+struct sim_twin sim_twin_of(const struct sim_key *key)
 {
-    struct twin twin;
+    struct sim_twin twin;
     (void)snprintf(twin.name, sizeof(twin.name), key->is_spread ? "{%s~}" : "{%s}~", key->name);
     return twin;
 }
 
 /* GET and SET of one key become MGET and MSET of both. */
-static void words_join(struct words *words, const struct twin *twin)
+static void words_join(struct words *words, const struct sim_twin *twin)
 {
     bool is_write = words->count > 2;
     words->items[0] = slice_from(is_write ? "MSET" : "MGET");
@@ -89,7 +84,7 @@ void sim_wire_resp(const struct sim *sim, const struct sim_op *op, struct buffer
     struct words words;
     struct buffer value = { 0 };
     words_make(sim, op, key->name, &value, &words);
-    struct twin twin = twin_of(key);
+    struct sim_twin twin = sim_twin_of(key);
     if (op->is_one_command) {
         words_join(&words, &twin);
     }
@@ -121,7 +116,7 @@ void sim_wire_json(const struct sim *sim, const struct sim_op *op, struct buffer
     struct words words;
     struct buffer value = { 0 };
     words_make(sim, op, key->name, &value, &words);
-    struct twin twin = twin_of(key);
+    struct sim_twin twin = sim_twin_of(key);
     bool is_multi = key->is_pair && !op->is_one_command;
     if (op->is_one_command) {
         words_join(&words, &twin);

@@ -40,12 +40,6 @@ struct created {
     uint8_t kind;
 };
 
-struct effect_place {
-    uint64_t index;
-    uint32_t group, count;
-    bool is_done; /* else it was only prepared, by a transaction across groups */
-};
-
 struct prepared_value {
     char id[sizeof(struct txn_id)];
     uint32_t number;
@@ -58,7 +52,7 @@ struct check_chain {
     struct follower followers[SIM_MACHINES_MAX][SIM_GROUPS];
     struct created *registry;
     uint64_t registry_count, registry_capacity;
-    struct effect_place *places; /* by operation */
+    struct check_place *places; /* by operation; index 0: it has not taken effect */
     uint64_t places_capacity;
     struct buffer prepared; /* of struct prepared_value, until their transaction ends */
     uint64_t entries;
@@ -128,21 +122,10 @@ uint64_t check_chain_entries(const struct check_chain *check)
     return check->entries;
 }
 
-uint64_t check_chain_find(const struct check_chain *check, uint32_t number, uint32_t *out_group,
-                          uint32_t *out_count)
+const struct check_place *check_chain_find(const struct check_chain *check, uint32_t number)
 {
-    *out_count = 0;
-    if (number >= check->places_capacity || check->places[number].count == 0) {
-        return 0;
-    }
-    *out_group = check->places[number].group;
-    *out_count = check->places[number].count;
-    return check->places[number].index;
-}
-
-bool check_chain_has_done(const struct check_chain *check, uint32_t number)
-{
-    return number < check->places_capacity && check->places[number].is_done;
+    bool is_done = number < check->places_capacity && check->places[number].index != 0;
+    return is_done ? &check->places[number] : NULL;
 }
 
 /* ── the registry ────────────────────────────────────────────────────────────────────────────── */
@@ -260,12 +243,9 @@ static void look_at_log(struct check_chain *check, const struct sim_machine *mac
 
 /* ── the chain ───────────────────────────────────────────────────────────────────────────────── */
 
-static void note_effect(struct check_chain *check, uint32_t group, uint64_t index, uint32_t number,
-                        const char *id)
+/* A value is logged again by what appends to it, or returns it: the first place counts. */
+static void note_done(struct check_chain *check, const struct check_place *place, uint32_t number)
 {
-    if (number >= check->sim->history.count) {
-        return;
-    }
     if (number >= check->places_capacity) {
         uint64_t capacity = (number + 1024u) * 2u;
         check->places = mem_realloc(check->places, capacity * sizeof(*check->places));
@@ -273,36 +253,44 @@ static void note_effect(struct check_chain *check, uint32_t group, uint64_t inde
                (capacity - check->places_capacity) * sizeof(*check->places));
         check->places_capacity = capacity;
     }
-    struct effect_place *place = &check->places[number];
-    if (place->count++ == 0) {
-        place->group = group;
-        place->index = index;
+    if (check->places[number].index == 0) {
+        check->places[number] = *place;
     }
-    place->is_done |= id == NULL;
-    if (id != NULL) {
+}
+
+static void note_effect(struct check_chain *check, const struct check_place *place, uint32_t number,
+                        const char *id)
+{
+    if (number >= check->sim->history.count) {
+        return;
+    }
+    if (id == NULL) {
+        note_done(check, place, number);
+    } else {
         struct prepared_value value = { .number = number };
         memcpy(value.id, id, sizeof(value.id));
         buffer_append(&check->prepared, &value, sizeof(value));
     }
 }
 
-static void note_finish(struct check_chain *check, const char *id, bool is_committed)
+static void note_finish(struct check_chain *check, const struct check_place *place, const char *id,
+                        bool is_committed)
 {
     struct prepared_value *values = (struct prepared_value *)(void *)check->prepared.data;
     size_t kept = 0;
     for (size_t i = 0; i < check->prepared.size / sizeof(*values); i++) {
-        if (memcmp(values[i].id, id, sizeof(values[i].id)) == 0) {
-            check->places[values[i].number].is_done |= is_committed;
-        } else {
+        if (memcmp(values[i].id, id, sizeof(values[i].id)) != 0) {
             values[kept++] = values[i];
+        } else if (is_committed) {
+            note_done(check, place, values[i].number);
         }
     }
     check->prepared.size = kept * sizeof(*values);
 }
 
 /* Every "#00000012".  id: of the transaction that prepares these bytes, or NULL. */
-static void note_values(struct check_chain *check, struct slice bytes, uint32_t group,
-                        uint64_t index, const char *id)
+static void note_values(struct check_chain *check, struct slice bytes,
+                        const struct check_place *place, const char *id)
 {
     for (size_t at = 0; at + 9 <= bytes.size; at++) {
         const char *mark = memchr(bytes.data + at, '#', bytes.size - at - 8);
@@ -315,17 +303,17 @@ static void note_values(struct check_chain *check, struct slice bytes, uint32_t 
             number = number * 10 + (uint32_t)(mark[++digits] - '0');
         }
         if (digits == 8) {
-            note_effect(check, group, index, number, id);
+            note_effect(check, place, number, id);
         }
         at = (size_t)(mark - bytes.data);
     }
 }
 
 /* The effects of transactions (command/prepared.h) are found by their head. */
-static void note_effects(struct check_chain *check, struct slice bytes, uint32_t group,
-                         uint64_t index)
+static void note_effects(struct check_chain *check, struct slice bytes,
+                         const struct check_place *place)
 {
-    enum { PREPARE = 1, COMMIT, ABORT };
+    enum { PREPARE = 1, COMMIT, ABORT, DECIDE };
     static const char head[] = { 30, sizeof(struct txn_id) };
     const char *plain = bytes.data;
     const char *end = bytes.data + bytes.size;
@@ -338,15 +326,15 @@ static void note_effects(struct check_chain *check, struct slice bytes, uint32_t
         struct slice change = wire_text(&wire);
         int kind = !wire.has_failed && change.size > 0 ? change.data[0] : 0;
         if (kind == PREPARE) {
-            note_values(check, slice_make(plain, (size_t)(at - plain)), group, index, NULL);
-            note_values(check, change, group, index, id);
+            note_values(check, slice_make(plain, (size_t)(at - plain)), place, NULL);
+            note_values(check, change, place, id);
             plain = change.data + change.size;
-        } else if (kind == COMMIT || kind == ABORT) {
-            note_finish(check, id, kind == COMMIT);
+        } else if (kind == COMMIT || kind == ABORT || kind == DECIDE) {
+            note_finish(check, place, id, kind != ABORT);
         }
         at = kind == PREPARE ? plain : at + 1;
     }
-    note_values(check, slice_make(plain, (size_t)(end - plain)), group, index, NULL);
+    note_values(check, slice_make(plain, (size_t)(end - plain)), place, NULL);
 }
 
 /* With links that are not known. */
@@ -370,7 +358,8 @@ static void chain_add(struct check_chain *check, uint32_t group, const struct pr
     check->entries += 1;
     struct slice bytes = created->bytes;
     if (bytes.size > 0) {
-        note_effects(check, bytes, group, chain->count);
+        struct check_place place = { check->sim->turns, chain->count, group, probe->width };
+        note_effects(check, bytes, &place);
         check_durable_commit(check->sim, probe, group, chain->count, bytes);
     }
     /* One that was compacted before anybody saw it may have been a configuration. */

@@ -9,6 +9,7 @@
  *   digests     I6       equal state at equal index
  *   durable     I10      committed: on the platters of a majority at that moment
  *   effects     I11-I13  refused: never there; no write twice; ANY shows only what is committed
+ *               I39      a connection's writes take effect in their order
  *   gossip      I23, I24 incarnations are monotone, the living are not called dead for long;
  *                        gossip changes no configuration
  *   hosting     I33      who drops a group was no voter of it, and is a suspect until it is whole
@@ -65,11 +66,14 @@ uint64_t check_chain_term(const struct check_chain *check, uint32_t group, uint6
 const struct raft_config *check_chain_config(const struct check_chain *check, uint32_t group);
 void check_chain_leave(const struct check_chain *check, const struct sim_machine *machine);
 uint64_t check_chain_entries(const struct check_chain *check);
-/* Where the chain holds what operation `number` wrote; 0: nowhere.  `out_count`: how often. */
-uint64_t check_chain_find(const struct check_chain *check, uint32_t number, uint32_t *out_group,
-                          uint32_t *out_count);
-/* Not if it was only prepared. */
-bool check_chain_has_done(const struct check_chain *check, uint32_t number);
+/* The entry whose commit has made a write take effect: its own, or its transaction's decision. */
+struct check_place {
+    uint64_t turn; /* of the world, in which it was committed */
+    uint64_t index;
+    uint32_t group, width;
+};
+/* Of what operation `number` wrote; NULL: it is in no committed entry, or only prepared. */
+const struct check_place *check_chain_find(const struct check_chain *check, uint32_t number);
 
 /* configs.c */
 struct check_configs;

@@ -9,14 +9,14 @@
 
 #include <inttypes.h>
 
-struct known {
+struct seen_digests {
     uint64_t *digests; /* digests[index]; 0: none seen */
     uint64_t capacity;
 };
 
 struct check_digests {
     struct sim *sim;
-    struct known groups[SIM_GROUPS];
+    struct seen_digests groups[SIM_GROUPS];
     uint64_t applied[SIM_MACHINES_MAX][SIM_GROUPS]; /* when last looked at */
     uint64_t compared;
 };
@@ -44,7 +44,7 @@ void check_digests_start(struct check_digests *check, const struct sim_machine *
     struct probe probe;
     bool may_forget = machine->sim->plan.sync != AOF_SYNC_ALWAYS && machine->lost_power;
     if (may_forget && probe_group(machine, group, &probe) && probe.raft == NULL) {
-        struct known *known = &check->groups[group];
+        struct seen_digests *known = &check->groups[group];
         for (uint64_t index = probe.applied + 1; index < known->capacity; index++) {
             known->digests[index] = 0;
         }
@@ -60,11 +60,12 @@ void check_digests_turn(struct check_digests *check, const struct sim_machine *m
                         uint32_t group, const struct probe *probe)
 {
     uint64_t *applied = &check->applied[machine->number][group];
-    if (*applied == probe->touched || probe->touched == UINT64_MAX || check->sim->is_memory_bad) {
+    if (*applied == probe->touched || probe->touched == UINT64_MAX ||
+        (machine->bad_memory >> group & 1) != 0) {
         return;
     }
     *applied = probe->touched;
-    struct known *known = &check->groups[group];
+    struct seen_digests *known = &check->groups[group];
     if (probe->touched >= known->capacity) {
         uint64_t capacity = (probe->touched + 64) * 2;
         known->digests = mem_realloc(known->digests, capacity * sizeof(*known->digests));

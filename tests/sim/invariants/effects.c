@@ -1,15 +1,14 @@
 /*
  * effects.c — I11 and I13, by the numbers that values carry: an acknowledged write is in the
  * committed chain; a write that was refused is in it never; every value that a read shows, at any
- * level, is committed; ANY reads of one connection see what it wrote, and do not go back.
+ * level, is committed; ANY reads of one connection see what it wrote, and do not go back.  I39: the
+ * writes of a connection take effect in their order, wherever docs/CONSISTENCY.md promises that.
  *
  * (That an unanswered write takes effect at most once, and a repeated one of a session exactly
  * once, is for the linearizability of appends and counters to show: I9, I12.)
  */
-#include "base/assert.h"
 #include "checks.h"
-
-#include <inttypes.h>
+#include "known.h"
 
 static bool is_replicated(const struct sim *sim)
 {
@@ -41,78 +40,153 @@ static bool is_in_order(const struct sim *sim, const struct sim_op *op)
     return op->level == CONSISTENCY_ANY || sim->clients[op->client].is_mixed;
 }
 
-/* `newest`: the highest index of what the operation wrote or was shown of its key. */
-static void check_any(struct sim *sim, const struct sim_op *op, uint64_t newest)
+/* Within one turn, only entries of one group have an order. */
+static bool is_before(const struct check_chain *chain, uint32_t number, uint32_t other_number)
 {
-    struct sim_connected *client = &sim->clients[op->client];
-    uint32_t place = sim->history.keys[op->key].number;
-    bool is_known = client->any_seen[place].key == op->key;
-    uint64_t seen = is_known ? client->any_seen[place].index : 0;
-    if (op->kind == LIN_GET && newest < seen) {
-        sim_fail(sim, "I13 ANY does not go back",
-                 "#%08u shows index %" PRIu64 ", this connection wrote or saw %" PRIu64, op->number,
-                 newest, seen);
-    }
-    client->any_seen[place].key = op->key;
-    client->any_seen[place].index = newest > seen ? newest : seen;
+    const struct check_place *one = check_chain_find(chain, number);
+    const struct check_place *other = check_chain_find(chain, other_number);
+    return one->turn != other->turn ? one->turn < other->turn
+                                    : one->group == other->group && one->index < other->index;
 }
 
-/* I39: writes of a connection take effect in their order within a partition, or the only group. */
-static void check_order(struct sim *sim, const struct sim_op *op, uint64_t index)
+/* Transactions over several partitions of one group share an overlay, of which only a key's last
+ * value is logged.  So the chain may lack a write, but only if another one of its key was under way
+ * at the same time. */
+static bool may_be_overwritten(const struct sim *sim, const struct sim_op *op)
 {
-    uint32_t slot = hash_slot(slice_from(sim->history.keys[op->key].name));
-    uint32_t group = sim_plan_is_one_group(&sim->plan) ? 0 : slot / (16384 / SIM_PARTITIONS);
-    struct sim_connected *client = &sim->clients[op->client];
-    ASSERT(group < ARRAY_COUNT(client->written));
-    if (index < client->written[group]) {
-        sim_fail(sim, "I39 writes keep their order",
-                 "#%08u has index %" PRIu64 ", a write before it %" PRIu64, op->number, index,
-                 client->written[group]);
+    const struct sim_key *key = &sim->history.keys[op->key];
+    for (uint32_t i = key->first_op; key->is_spread && i != UINT32_MAX;
+         i = sim->history.ops[i].next_of_key) {
+        const struct sim_op *other = &sim->history.ops[i];
+        if (other != op && sim_op_is_write(other) && other->fate != OP_REFUSED &&
+            other->invoked < op->returned && op->invoked < other->returned) {
+            return true;
+        }
     }
-    client->written[group] = index;
+    return false;
+}
+
+/* `newest`: the latest write that the operation has made, or was shown, of its key. */
+static void check_any(struct sim *sim, const struct check_chain *chain, const struct sim_op *op,
+                      uint32_t newest)
+{
+    uint32_t *seen = &sim->clients[op->client].any_seen[sim->history.keys[op->key].number];
+    if (*seen == 0 || sim->history.ops[*seen - 1].key != op->key ||
+        !is_before(chain, newest, *seen - 1)) {
+        *seen = newest + 1;
+    } else if (op->kind == LIN_GET) {
+        sim_fail(sim, "I13 ANY does not go back",
+                 "#%08u shows #%08u, this connection wrote or saw the later #%08u", op->number,
+                 newest, *seen - 1);
+    }
+}
+
+static uint32_t partition_of(const char *name)
+{
+    return hash_slot(slice_from(name)) / (16384 / SIM_PARTITIONS);
+}
+
+static uint32_t key_partition(const struct sim *sim, const struct sim_op *op)
+{
+    return partition_of(sim->history.keys[op->key].name);
+}
+
+/* Its keys lay in two groups when it was sent, and still when it took effect. */
+static bool is_across(const struct sim *sim, const struct check_chain *chain,
+                      const struct sim_op *op)
+{
+    const struct sim_key *key = &sim->history.keys[op->key];
+    uint32_t width = check_chain_find(chain, op->number)->width;
+    width = op->group_width > width ? op->group_width : width;
+    return key->is_spread &&
+           key_partition(sim, op) / width != partition_of(sim_twin_of(key).name) / width;
+}
+
+/* Their keys lay in one group when each was sent, and still when the later one took effect. */
+static bool share_group(const struct sim *sim, const struct check_chain *chain,
+                        const struct sim_op *earlier, const struct sim_op *op)
+{
+    uint32_t width = check_chain_find(chain, op->number)->width;
+    width = op->group_width < width ? op->group_width : width;
+    width = earlier->group_width < width ? earlier->group_width : width;
+    return key_partition(sim, earlier) / width == key_partition(sim, op) / width;
+}
+
+/* written: the number of an earlier write of its connection plus one, or 0. */
+static void check_after(struct sim *sim, const struct check_chain *chain, const struct sim_op *op,
+                        uint32_t written)
+{
+    if (written == 0 || !is_before(chain, op->number, written - 1)) {
+        return;
+    }
+    const struct sim_op *earlier = &sim->history.ops[written - 1];
+    bool is_split = check_chain_find(chain, earlier->number)->width < earlier->group_width ||
+                    check_chain_find(chain, op->number)->width < earlier->group_width;
+    const char *why = NULL;
+    if (share_group(sim, chain, earlier, op)) {
+        why = "they are of one group";
+    } else if (is_across(sim, chain, earlier) || is_across(sim, chain, op)) {
+        why = "one of them is across groups";
+    } else if (earlier->is_ordered && op->is_ordered &&
+               !(is_split && known_excuses(sim->known, KNOWN_CLUSTER_ORDER_AT_SPLIT))) {
+        why = "pipelines are ordered";
+    }
+    if (why != NULL) {
+        sim_fail(sim, "I39 writes keep their order", "#%08u took effect before #%08u, though %s",
+                 op->number, earlier->number, why);
+    }
+}
+
+static void check_order(struct sim *sim, const struct check_chain *chain, const struct sim_op *op)
+{
+    struct sim_connected *client = &sim->clients[op->client];
+    for (uint32_t partition = 0; partition < SIM_PARTITIONS; partition++) {
+        check_after(sim, chain, op, client->written[partition]);
+    }
+    check_after(sim, chain, op, client->written_across);
+    client->written[key_partition(sim, op)] = op->number + 1;
+    if (is_across(sim, chain, op)) {
+        client->written_across = op->number + 1;
+    }
 }
 
 static void check_shown(struct sim *sim, const struct check_chain *chain, const struct sim_op *op)
 {
-    uint64_t newest = 0;
+    uint32_t newest = UINT32_MAX;
     for (size_t at = 0; at < op->text.size; at++) {
-        uint32_t group = 0;
-        uint32_t count = 0;
         uint32_t number = op->text.data[at] == '#' ? number_at(op->text, at) : UINT32_MAX;
         if (number == UINT32_MAX) {
             continue;
         }
-        uint64_t index = check_chain_find(chain, number, &group, &count);
-        if (index == 0) {
+        if (check_chain_find(chain, number) != NULL) {
+            newest = newest == UINT32_MAX || is_before(chain, newest, number) ? number : newest;
+        } else if (number >= sim->history.count ||
+                   !may_be_overwritten(sim, &sim->history.ops[number])) {
             sim_fail(sim, "I13 reads show what is committed", "#%08u shows #%08u, not committed",
                      op->number, number);
         }
-        newest = index > newest ? index : newest;
     }
-    if (is_in_order(sim, op) && op->kind == LIN_GET && newest > 0) {
-        check_any(sim, op, newest);
+    if (is_in_order(sim, op) && op->kind == LIN_GET && newest != UINT32_MAX) {
+        check_any(sim, chain, op, newest);
     }
 }
 
 void check_effects_answer(struct sim *sim, const struct check_chain *chain, const struct sim_op *op)
 {
-    /* Of transactions that share an overlay only the last value is logged. */
-    if (!is_replicated(sim) || op->fate != OP_ANSWERED || sim->history.keys[op->key].is_spread) {
+    if (!is_replicated(sim) || op->fate != OP_ANSWERED) {
         return;
     }
-    uint32_t group = 0;
-    uint32_t count = 0;
     bool has_effect = writes_value(op) && !(op->kind == LIN_SETNX && op->answer == LIN_NIL);
-    uint64_t index = has_effect ? check_chain_find(chain, op->number, &group, &count) : 0;
-    if (has_effect && index == 0) {
+    bool is_logged = has_effect && check_chain_find(chain, op->number) != NULL;
+    if (has_effect && !is_logged && !may_be_overwritten(sim, op)) {
         sim_fail(sim, "I10 acknowledged is committed", "#%08u was acknowledged, not committed",
                  op->number);
     }
-    if (index > 0 && op->attempts == 1) {
-        check_order(sim, op, index);
+    if (is_logged && op->attempts == 1) { /* else it began on another connection */
+        check_order(sim, chain, op);
     }
-    if (index > 0 && is_in_order(sim, op)) {
-        check_any(sim, op, index);
+    if (is_logged && is_in_order(sim, op)) {
+        check_any(sim, chain, op, op->number);
     }
     if (op->answer == LIN_TEXT) {
         check_shown(sim, chain, op);
@@ -123,7 +197,7 @@ void check_effects_end(struct sim *sim, const struct check_chain *chain)
 {
     for (uint32_t i = 0; i < sim->history.count && is_replicated(sim); i++) {
         const struct sim_op *op = &sim->history.ops[i];
-        if (op->fate == OP_REFUSED && check_chain_has_done(chain, i)) {
+        if (op->fate == OP_REFUSED && check_chain_find(chain, i) != NULL) {
             sim_fail(sim, "I11 refused is never done", "#%08u was refused, and is committed", i);
         }
     }
