@@ -224,6 +224,7 @@ TEST(only_the_leader_ends_a_dispute)
                                .number = verify_self(verify_on(nodes.second)),
                                .body = slice_make(bytes, sizeof(bytes)) };
     CHECK(verify_on_frame(verify_on(nodes.leader), &late));
+    CHECK(group_is_disputed(&nodes.leader->minidb->shard.groups[nodes.partition]));
     check_refused(nodes.leader);
     several_free(&nodes);
 }
@@ -312,6 +313,9 @@ TEST(a_key_is_mended_while_it_is_written)
 {
     struct several nodes = filled(9, 3);
     struct slice request = slice_from("INCR {k}n\r\n");
+    struct sim_options *options = sim_world_options(nodes.world);
+    options->disk_min_ns = SECOND / 1000; /* the leader's log is always ahead of its keys */
+    options->disk_mean_ns = 2 * options->disk_min_ns;
     for (uint32_t i = 0; i < 5000; i++) {
         CHECK_EQ(sim_client_send(nodes.leader->client, request), request.size);
         pass(nodes.leader, SECOND / 10000, /* until_answer= */ false);

@@ -56,7 +56,7 @@ TEST(a_write_proves_nothing_for_a_read_that_came_behind_it)
 }
 
 /* It changes nothing, so nothing is logged that would show that its node leads no more. */
-TEST(a_deposed_leader_does_not_say_that_a_list_is_empty)
+static void ask_deposed_leader(const char *request)
 {
     struct several nodes =
         several_with(2, 3, (const char *const[]){ "strong-reads", "readindex", NULL });
@@ -68,8 +68,17 @@ TEST(a_deposed_leader_does_not_say_that_a_list_is_empty)
     wait_ms(&nodes, 2000);
     CHECK(begins(ASK(nodes.first, "RPUSH", "a", "x"), ":1"));
     CHECK(replica_is_leader(replica_on(&nodes, old)));
-    CHECK(strcmp(ASK(old, "LMOVE", "a", "b", "LEFT", "LEFT"), "$-1\r\n") != 0);
+    CHECK(replica_is_drained(replica_on(&nodes, old))); /* else the request would wait for that */
+    send_text(old, request);
+    const char *answer = answers(old, 1000);
+    CHECK(answer[0] == '\0' || answer[0] == '-');
     several_free(&nodes);
+}
+
+TEST(a_deposed_leader_does_not_say_that_a_list_is_empty)
+{
+    ask_deposed_leader("LMOVE a b LEFT LEFT\r\n");
+    ask_deposed_leader("COPY a b\r\n"); /* no pop, whose answer is logged in any case */
 }
 
 TEST(a_transaction_of_watched_keys_alone_stays_in_their_group)
@@ -92,6 +101,18 @@ TEST(what_is_abandoned_leaves_the_others_of_its_overlay_whole)
               "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k\r\n");
     const char *all = answers(nodes.leader, 1000);
     CHECK(begins(all, ":1\r\n$-1\r\n:3\r\n"));
+    several_free(&nodes);
+}
+
+TEST(a_script_that_is_sent_again_under_its_number_runs_once)
+{
+    struct several nodes = several_new(3, 3);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        CHECK(begins(ASK(nodes.machines[i], "ONCE", "me", "1", "EVAL",
+                         "redis.call('INCR', 'other') return redis.call('INCR', 'k')", "0"),
+                     ":1\r\n"));
+    }
+    CHECK(begins(ASK(nodes.leader, "MGET", "k", "other"), "*2\r\n$1\r\n1\r\n$1\r\n1\r\n"));
     several_free(&nodes);
 }
 

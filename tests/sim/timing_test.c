@@ -197,4 +197,19 @@ TEST(a_leader_that_is_cut_off_steps_down_however_busy)
     several_free(&nodes);
 }
 
+/* That member may vote for another leader so soon after a heartbeat. */
+TEST(a_lease_ends_within_the_shortest_election_timeout_of_all_members)
+{
+    struct several nodes = three(1);
+    stop(nodes.second);
+    option(nodes.second, "heartbeat-ms", "20");
+    option(nodes.second, "election-timeout-ms", "100");
+    start(nodes.second);
+    wait_ms(&nodes, 1000);
+    uint64_t until_ms = raft_lease_until_ms(replica_on(&nodes, nodes.leader)->raft);
+    uint64_t now_ms = consensus_on(nodes.leader)->now_ms;
+    CHECK(until_ms > now_ms && until_ms <= now_ms + 100);
+    several_free(&nodes);
+}
+
 TEST_MAIN

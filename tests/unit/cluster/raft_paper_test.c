@@ -455,6 +455,20 @@ TEST(s5_4_2_only_the_current_term_commits_by_counting)
     solo_end(&solo);
 }
 
+/* §5.1: a message of an earlier term is not taken.  It tells of a log that may be gone by now. */
+TEST(s5_1_an_acknowledgement_of_an_earlier_term_commits_nothing)
+{
+    struct solo solo = solo_with_log(3, 2, TERMS(1, 2), 2);
+    solo_lead(&solo);
+    struct raft_message late = solo_message(&solo, 2, RAFT_MESSAGE_APPEND_RESPONSE, 2);
+    late.index = 3;
+    (void)solo_feed(&solo, &late);
+    CHECK_EQ(raft_commit_index(solo.raft), 0);
+    solo_ack(&solo, 2, 3);
+    CHECK_EQ(raft_commit_index(solo.raft), 3);
+    solo_end(&solo);
+}
+
 /* §5.5: "Raft RPCs are idempotent": everything twice is everything once. */
 TEST(s5_5_requests_are_idempotent)
 {

@@ -6,6 +6,8 @@
  */
 #include "consensus_world.h"
 
+#include "replication/regroup.h"
+
 static struct world *world_ready(uint32_t count, uint64_t seed)
 {
     struct world *world = world_new(count, seed);
@@ -265,6 +267,27 @@ static void append_from_host_1(struct machine *host, const uint64_t *terms, uint
     CHECK(consensus_on_frame(host->node.cluster.consensus, 12345,
                              slice_make(bytes, (size_t)(end - bytes))));
     consensus_on_down(host->node.cluster.consensus, 12345);
+}
+
+/* Groups that have split and merged again have the old group's number, in later terms. */
+TEST(a_group_that_has_ended_does_not_hear_its_successor)
+{
+    struct world *world = world_new(3, 12);
+    world_start(world);
+    world_run(world, 2000);
+    make_leader(world, 0, 1);
+    struct machine *host = &world->hosts[0];
+    struct replica *replica = replica_at(host, 0);
+    struct log_end end = { .attempt = LAYOUT_FOUNDED + 1, .term = 2 * (uint64_t)LAYOUT_GAP };
+    regroup_note_end(host->node.cluster.consensus, replica, &end);
+    uint64_t last = replica->window_last;
+    append_from_host_1(host, &end.term, 1, 0);
+    CHECK(raft_term(replica->raft) < end.term);
+    CHECK_EQ(replica->window_last, last);
+    regroup_thaw(host->node.cluster.consensus, end.attempt); /* aborted: the term is its own */
+    append_from_host_1(host, &end.term, 1, 0);
+    CHECK_EQ(raft_term(replica->raft), end.term);
+    world_free(world);
 }
 
 /* From cluster version 0.3 on a leader logs no write before its no-op is applied. */

@@ -395,7 +395,7 @@ TEST(the_floor_is_the_oldest_unsettled_write)
     for (unsigned i = 0; i < 3; i++) {
         (void)ask(world, 0, 0, true);
         settle(world);
-        CHECK_EQ(world->last.origin.node, 1);
+        CHECK_EQ(world->last.origin.node, 1001);
         CHECK_EQ(world->last.origin.boot, 70);
         CHECK_EQ(world->last.origin.seq, i + 2);
         CHECK_EQ(world->last.origin.floor, 1);

@@ -429,7 +429,8 @@ static uint64_t apply(struct world *world, unsigned group, const struct asked *a
     if (group + 1 == GROUPS) {
         return apply_meta(world, asked->op);
     }
-    CHECK(op->is_write && op->group == group && op->node + 1 == origin->node);
+    /* The origin names the process: a node that is wiped would use its numbers again. */
+    CHECK(op->is_write && op->group == group && op->node + 1001 == origin->node);
     if (op->place == 0 && origin->seq >= truth->floors[op->node]) {
         /* Never overtaken.  (One that got an error may be, when the error is lost on its way.) */
         CHECK(asked->op >= truth->last_op[op->node] || op->was_away);
@@ -639,7 +640,7 @@ static struct world *world_new(uint64_t seed)
         node->consensus.count = GROUPS;
         node->consensus.partitions = GROUPS - 1;
         node->consensus.members = &node->members;
-        node->consensus.options.start = n + 1;
+        node->consensus.options.start = n + 1001;
         node->forward = forward_new((struct peers *)(void *)&node->peers, &node->consensus,
                                     &node->answers, NULL, n + 1, 70 + n, TIMEOUT_MS);
         forward_set_pipeline(node->forward, (struct pipeline *)(void *)node);

@@ -203,6 +203,23 @@ TEST(the_first_write_makes_both_copies)
     }
 }
 
+/* Else a power loss may leave the name to a file without its bytes. */
+TEST(a_copy_gets_its_name_only_when_it_is_synced)
+{
+    struct disk *disk = prepared(1);
+    struct data_dir_meta meta;
+    struct data_dir *dir = NULL;
+    CHECK_EQ(open_dir(disk, false, &meta, &dir), DATA_DIR_EXISTING);
+    uint64_t renames = disk->counts[IO_FILE_RENAME];
+    disk->fail_kind = IO_FILE_SYNC;
+    disk->fail_result = -EIO;
+    meta = meta_make(2);
+    CHECK(data_dir_write(dir, &meta) < 0);
+    CHECK_EQ(disk->counts[IO_FILE_RENAME], renames);
+    data_dir_close(dir);
+    disk_free(disk);
+}
+
 TEST(one_process_at_a_time)
 {
     struct disk *disk = prepared(2);
