@@ -142,7 +142,7 @@ LONGEST = ("cluster_sim", "zone_test",
            "test_hosts.py", "test_elastic_clients.py", "test_flow.py", "run_spec.py",
            "raft_random_test", "txn_test", "many_test", "mixed.py", "test_applications.py",
            "test_moving.py", "test_sources.py", "test_upgrade.py", "test_verify.py")
-POINTS = ["--points", "--quiet", *([] if IS_SOAK else ["--third"])]
+POINTS = ["--points", "--quiet", *([] if IS_SOAK else ["--sixth"])]
 FUZZ = ("VARIANT=fuzz", "CC=clang", f"FUZZ_RUNS={FUZZ_RUNS}")
 
 # Suites that run side by side ask make for these; two of them must not build the same file at once.

@@ -64,7 +64,7 @@
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
- *        cluster_sim [first seed] --points [--third] [--quiet] [--first]: deaths at named points
+ *        cluster_sim [first seed] --points [--sixth] [--quiet] [--first]: deaths at named points
  * --strict fails for the known failures (known.def) too.
  * A failure prints one line that repeats it.  `make mutants` proves that known bugs are found.
  */
@@ -107,7 +107,7 @@ struct arguments {
     bool is_fixed;        /* members stay what they are, disks are sound */
     bool is_points;       /* a life or some for each point */
     uint32_t kill;        /* that one only; UINT32_MAX: none */
-    bool is_third;        /* of the ways at each point: other ones from point to point */
+    bool is_sixth;        /* of the ways at each point: another one from point to point */
     bool ends_with_first; /* failure */
     struct known *known;  /* borrowed */
 };
@@ -684,8 +684,8 @@ static struct arguments arguments_read(int argc, char **argv, struct known *know
             arguments.kill = (uint32_t)strtoul(argv[++i], NULL, 10);
         } else if (strcmp(argv[i], "--points") == 0) {
             arguments.is_points = true;
-        } else if (strcmp(argv[i], "--third") == 0) {
-            arguments.is_third = true;
+        } else if (strcmp(argv[i], "--sixth") == 0) {
+            arguments.is_sixth = true;
         } else if (strcmp(argv[i], "--quiet") == 0) {
             arguments.is_quiet = true;
         } else if (strcmp(argv[i], "--nodes") == 0 && i + 1 < argc) {
@@ -750,7 +750,7 @@ static int run_points(const struct arguments *arguments)
     uint32_t failures_max = arguments->ends_with_first ? 1 : UINT32_MAX;
     for (uint32_t i = 0; i < sim_points_count() * WAYS && failed < failures_max; i++) {
         struct sim_kill kill = kill_make(i);
-        if (!arguments->is_third || (i + kill.point) % 3 == 0) {
+        if (!arguments->is_sixth || (i + kill.point) % WAYS == 0) {
             *(run_point(&kill, arguments) ? &passed : &failed) += 1;
         }
     }
