@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 
 #include <errno.h>
 
@@ -209,7 +210,8 @@ void server_hold(struct server *server, bool hold)
 
 static uint64_t buffered_bytes(const struct server *server)
 {
-    return server->stats.input_buffer_bytes + server->stats.output_buffer_bytes;
+    uint64_t input_bytes = MUTANT(MUT_INPUT_UNCOUNTED) ? 0 : server->stats.input_buffer_bytes;
+    return input_bytes + server->stats.output_buffer_bytes;
 }
 
 /* While the connections together hold more than they may, the largest of them has to go. */
@@ -219,8 +221,9 @@ static void evict(struct server *server)
     while (UNLIKELY(limit > 0 && buffered_bytes(server) > limit && server->open.first != NULL)) {
         struct conn *largest = server->open.first;
         for (struct conn *conn = largest; conn != NULL; conn = life_next(conn)) {
-            if (conn->counted_input + conn->counted_output >
-                largest->counted_input + largest->counted_output) {
+            bool is_larger = conn->counted_input + conn->counted_output >
+                             largest->counted_input + largest->counted_output;
+            if (MUTANT(MUT_SMALLEST_CLIENT_CLOSED) ? !is_larger : is_larger) {
                 largest = conn;
             }
         }

@@ -1,0 +1,222 @@
+/*
+ * iso_verdict.c — what a finding means: a known failure (known.def), or the failure of the life.
+ */
+#include "base/limits.h"
+#include "isolation/iso.h"
+
+#include <stdarg.h>
+
+static const char *const symptom_texts[ISO_SYMPTOMS] = {
+    [ISO_SLOW] = "I45 a bystander waits",
+    [ISO_ERROR] = "I45 a bystander gets an error",
+    [ISO_OOM] = "I45 a bystander's write is refused",
+    [ISO_EVICTED] = "I45 a bystander's key is evicted",
+    [ISO_WRONG] = "I45 a bystander gets a wrong reply",
+    [ISO_CLOSED] = "I45 a bystander is closed",
+    [ISO_MEMORY] = "I46 a node exceeds its memory",
+    [ISO_DEADLOCK] = "I29 a request does not end",
+    [ISO_UNLOGGED] = "I46 a culprit is closed silently",
+    [ISO_NOT_CLOSED] = "I46 a subscriber outlives its limit",
+    [ISO_SETUP] = "the cluster does not work",
+};
+
+/* ── memory that is charged to no client ─────────────────────────────────────────────────────── */
+
+static enum known_case known_pressure(const struct iso *iso, enum iso_symptom symptom)
+{
+    const struct iso_plan *plan = &iso->plan;
+    bool is_at_leader = iso->tags[iso->near_tag].leader == iso->culprit_node;
+    enum iso_kind kind = plan->trouble->kind;
+    if (kind == ISO_LARGE_READS && !is_at_leader) {
+        return KNOWN_ISOLATION_FORWARDED_READS;
+    }
+    bool spans_groups = plan->groups > 1 && plan->trouble->spans_groups;
+    if (kind == ISO_LARGE_READS && plan->nodes > 1 && (!plan->has_leases || spans_groups)) {
+        return KNOWN_ISOLATION_WAITING_READS;
+    }
+    if (kind == ISO_LARGE_ANSWERS) {
+        return is_at_leader ? KNOWN_ISOLATION_WAITING_ANSWERS : KNOWN_ISOLATION_FORWARDED_ANSWERS;
+    }
+    if (kind == ISO_HELD && plan->volume_bytes > 0) {
+        return KNOWN_ISOLATION_WAITING_REQUESTS;
+    }
+    if (kind == ISO_FLOOD && plan->nodes > 1 && plan->volume_bytes > 0) {
+        return KNOWN_ISOLATION_WRITES_UNDER_WAY;
+    }
+    /* In a container a node sets itself a maxmemory, which a subscriber's buffer can pass. */
+    bool fills_container =
+        plan->limits == ISO_CONTAINER && kind == ISO_SUBSCRIBER && symptom != ISO_MEMORY;
+    if ((plan->limits == ISO_MAXMEMORY_ALONE && plan->connections > 0) || fills_container) {
+        return KNOWN_ISOLATION_MAXMEMORY_ALONE;
+    }
+    return plan->limits == ISO_PUBSUB_LIMIT ? KNOWN_ISOLATION_PUBSUB_LIMIT : KNOWN_NONE;
+}
+
+/* ── waiting for what one does not need ──────────────────────────────────────────────────────── */
+
+/* True if the batch needs a leader at the other end of the cut link.  Scripts need that of
+ * partition 0. */
+static bool crosses_cut(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    uint32_t node = bystander->conn.node;
+    uint32_t tags = bystander->used | ((bystander->steps & ISO_SCRIPTS) != 0 ? 1u << 0 : 0);
+    for (uint32_t tag = 0; tag < ISO_TAGS && iso_has(iso->faulty, node); tag++) {
+        uint32_t leader = iso->tags[tag].leader;
+        if (iso_has(tags, tag) && leader != node && iso_has(iso->faulty, leader)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if the leaders of its two groups are the two ends of the cut link. */
+static bool straddles_cut(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    uint32_t first = iso->tags[bystander->tags[0]].leader;
+    uint32_t second = iso->tags[bystander->tags[1]].leader;
+    return (1u << first | 1u << second) == iso->faulty;
+}
+
+/* True if another connection to the bystander's node was stalled during its batch. */
+static bool has_stalled_neighbour(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    uint32_t node = bystander->conn.node;
+    for (uint32_t i = 0; i < iso->bystander_count; i++) {
+        const struct iso_bystander *other = &iso->bystanders[i];
+        bool still_waits = other->replies_due > 0 && other->sent_ns <= bystander->sent_ns;
+        if (other != bystander && other->conn.node == node &&
+            (still_waits || other->stalled_until_ns > bystander->sent_ns)) {
+            return true;
+        }
+    }
+    return iso->plan.connections > 0 && node == iso->culprit_node;
+}
+
+/* True if the batch is a pipeline or a transaction, and uses the group of the near tag. */
+static bool queues_in_near_group(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    if (bystander->step_count == 1 &&
+        (bystander->steps & (1u << ISO_MULTI | 1u << ISO_MGET)) == 0) {
+        return false;
+    }
+    for (uint32_t tag = 0; tag < ISO_TAGS; tag++) {
+        if (iso_has(bystander->used, tag) &&
+            iso->tags[tag].group == iso->tags[iso->near_tag].group) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum known_case known_wait(const struct iso *iso, struct iso_finding finding)
+{
+    const struct iso_plan *plan = &iso->plan;
+    const struct iso_bystander *bystander = finding.bystander;
+    enum iso_fault fault = plan->trouble->fault;
+    bool has_scripts = (plan->steps & ISO_SCRIPTS) != 0;
+    bool uses_shared_key = iso_has(bystander->steps, ISO_SHARED_KEY);
+    if (fault == ISO_LINK_CUT && crosses_cut(iso, bystander)) {
+        return KNOWN_ISOLATION_CUT_LINK;
+    }
+    if (fault == ISO_LINK_CUT && straddles_cut(iso, bystander)) {
+        return KNOWN_ISOLATION_CUT_BETWEEN_LEADERS;
+    }
+    /* An ordered pipeline keeps its keys locked while one of its scripts waits. */
+    if (has_scripts && !iso_spares_tag(iso, 0) &&
+        ((bystander->steps & ISO_SCRIPTS) != 0 || (plan->is_ordered && uses_shared_key))) {
+        return KNOWN_ISOLATION_PARTITION_ZERO;
+    }
+    if (fault == ISO_LINK_CUT && plan->groups > 1 && (has_scripts || uses_shared_key)) {
+        return KNOWN_ISOLATION_UNPREPARED_LOCKS;
+    }
+    if (fault == ISO_NO_MAJORITY && plan->trouble->spans_groups && has_scripts) {
+        return KNOWN_ISOLATION_SCRIPT_BEHIND_LOCK;
+    }
+    bool has_locked_writer =
+        plan->trouble->rival != NULL ||
+        (fault == ISO_LINK_CUT && plan->groups > 1 && iso_has(plan->steps, ISO_SHARED_KEY));
+    /* A flood that is held up so fills the forwarding window, and the commit that would free the
+     * key waits behind it. */
+    bool fills_window = plan->groups > 1 && plan->trouble->kind == ISO_FLOOD &&
+                        !plan->is_at_leader && plan->trouble->times > SESSION_RESULTS_MAX;
+    if ((has_locked_writer || fills_window) && queues_in_near_group(iso, bystander)) {
+        return KNOWN_ISOLATION_BEHIND_LOCKED_WRITE;
+    }
+    bool holds_long =
+        fault != ISO_NO_FAULT || (plan->is_ordered && plan->trouble->kind == ISO_FLOOD);
+    if (holds_long && finding.symptom == ISO_SLOW && bystander->step_count > 1 &&
+        has_stalled_neighbour(iso, bystander)) {
+        return KNOWN_ISOLATION_HELD_PIPELINE;
+    }
+    return KNOWN_NONE;
+}
+
+static enum known_case known_case_of(const struct iso *iso, struct iso_finding finding)
+{
+    enum iso_symptom symptom = finding.symptom;
+    if (symptom == ISO_OOM || symptom == ISO_EVICTED || symptom == ISO_MEMORY) {
+        return known_pressure(iso, symptom);
+    }
+    if (symptom == ISO_SLOW || symptom == ISO_ERROR) {
+        return known_wait(iso, finding);
+    }
+    return symptom == ISO_NOT_CLOSED && iso->plan.limits == ISO_PUBSUB_LIMIT
+               ? KNOWN_ISOLATION_PUBSUB_LIMIT
+               : KNOWN_NONE;
+}
+
+/* ── reports ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void batch_print(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    static const char *const steps[ISO_STEPS] = { "stored",  "SET",   "INCR",  "GET",
+                                                  "TIME",    "MGET",  "MULTI", "EVAL",
+                                                  "EVALSHA", "FCALL", "shared" };
+    printf("; %u steps:", bystander->step_count);
+    for (uint32_t step = 0; step < ISO_STEPS; step++) {
+        if (iso_has(bystander->steps, step)) {
+            printf(" %s", steps[step]);
+        }
+    }
+    for (uint32_t tag = 0; tag < ISO_TAGS; tag++) {
+        if (iso_has(bystander->used, tag)) {
+            printf("; partition %u led by node%u", tag, iso->tags[tag].leader + 1);
+        }
+    }
+}
+
+void iso_report(struct iso *iso, struct iso_finding finding, const char *format, ...)
+{
+    enum known_case which = known_case_of(iso, finding);
+    bool is_excused = which != KNOWN_NONE && !iso->known->is_strict;
+    if (!iso->has_met[which]) { /* a case counts once in a life */
+        iso->has_met[which] = true;
+        is_excused = known_excuses(iso->known, which);
+    }
+    if (!iso->is_traced && (is_excused || iso_has(iso->failed, finding.symptom))) {
+        return;
+    }
+    if (!is_excused && iso->failed == 0) {
+        printf("FAIL ");
+        iso_plan_print(iso);
+    }
+    iso->failed |= is_excused ? 0 : 1u << finding.symptom;
+
+    char detail[256];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(detail, sizeof(detail), format, arguments);
+    va_end(arguments);
+    for (char *at = detail; (at = strpbrk(at, "\r\n")) != NULL;) {
+        *at = ' ';
+    }
+    printf("%8" PRIu64 " ms node%u %s: %s", iso_now_ns(iso) / ISO_MS, finding.node + 1,
+           symptom_texts[finding.symptom], detail);
+    if (finding.bystander != NULL) {
+        batch_print(iso, finding.bystander);
+    }
+    if (which != KNOWN_NONE) {
+        printf(" (known: %s)", known_rows[which].name);
+    }
+    printf("\n");
+}
