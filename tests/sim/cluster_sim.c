@@ -61,6 +61,7 @@
  *   I40  the meta file names a cluster version before the log holds anything of it
  *   I41  transfers between any accounts: the sum never changes, each is in both ledgers once or in
  *        none, and all ledgers and answers agree on one order
+ *   I45 and I46 are those of isolation_sim.c
  *   starts, runs: a node starts after any crash, reports no damage, and does not end by itself
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
