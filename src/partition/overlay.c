@@ -367,12 +367,10 @@ static bool run_all(struct shard *shard, const struct replica *replica,
         if (i >= fetched) {
             fetched = i + fetch_keys(&shard->effects, request, *count - i);
         }
-        if (request->origin.node != 0) {
-            request->home = overlay_home(shard, request->command, request->argc, request->argv);
-            if (i > 0 && shard->sessions[request->home].clients.count + i >= SESSION_CLIENTS_MAX) {
-                *count = i; /* those before it may take the last places */
-                return true;
-            }
+        if (request->origin.node != 0 && i > 0 &&
+            shard->sessions[request->home].clients.count + i >= SESSION_CLIENTS_MAX) {
+            *count = i; /* those before it may take the last places */
+            return true;
         }
         request->is_answered = was_done_before(shard, request);
         bool is_clean = request->is_answered || run_one(shard, request, &clock_ns);

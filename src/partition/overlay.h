@@ -28,12 +28,12 @@ struct overlay_request {
     const struct slice *argv;
     struct asker asker;
     struct request_origin origin; /* node 0: none */
+    uint32_t home;                /* with one: the partition that remembers it */
     struct spool *spool;          /* where large arguments lie; may be NULL */
     uint32_t voided;              /* how often its pieces have been void */
     bool is_beside_pieces;        /* another request's are under way in the group */
 
     struct buffer answer; /* RESP3 */
-    uint32_t home;        /* the partition that remembers it */
     bool is_remembered;   /* with its effects */
     bool is_abandoned;    /* `answer` stays, and it does not run again */
     bool is_answered;     /* it had been carried out before */
@@ -44,7 +44,8 @@ struct overlay_request {
 extern const char overlay_outside[];
 
 /* The partition that remembers a command over several: the first key's.  A watched one's only if
- * there is no other: a repetition may come without the WATCH of its connection. */
+ * there is no other: a repetition may come without the WATCH of its connection.  It goes by the
+ * arguments as they were sent, since a prepared EXEC has lost the keys of calls that are wrong. */
 uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
                       const struct slice *argv);
 

@@ -439,6 +439,14 @@ static bool request_make(struct pipeline *pipeline, struct queued *item,
         out->argc = ctx->argc;
         out->argv = ctx->argv;
     }
+    if (out->origin.node != 0) {
+        const struct shard *shard = pipeline->shard;
+        /* Older nodes look for it where its first key lies after it was prepared. */
+        out->home = feature_is_on(shard->keyspace.cluster_version, FEATURE_HOME_AS_SENT) ||
+                            command_first_key(out->command, out->argc, out->argv) == NULL
+                        ? overlay_home(shard, staged->command, staged->argc, staged->argv)
+                        : overlay_home(shard, out->command, out->argc, out->argv);
+    }
     return true;
 }
 

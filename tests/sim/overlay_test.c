@@ -162,4 +162,29 @@ TEST(a_replica_without_the_end_is_not_carried_over)
     several_free(&nodes);
 }
 
+/* Once it is prepared it names no key, and its answer still belongs into the log of k's group. */
+TEST(a_transaction_whose_only_key_is_in_a_wrong_call_is_answered)
+{
+    struct several nodes = several_new(21, 4);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        send_text(nodes.machines[i], "EXEC 3 PUBLISH news x 5 SET k v EX 0\r\n");
+        CHECK(begins(answers(nodes.machines[i], 200), "*2\r\n:0\r\n-ERR invalid expire time"));
+    }
+    several_free(&nodes);
+}
+
+TEST(a_numbered_transaction_with_a_wrong_first_call_counts_once_after_a_split)
+{
+    static const char request[] = "ONCE me 1 EXEC 5 SET a v EX 0 2 INCR b 2 INCR c\r\n";
+    struct several nodes = several_new(22, 3);
+    send_text(nodes.first, request);
+    CHECK(begins(answers(nodes.first, 200), "*3\r\n-ERR invalid expire time"));
+    CHECK(begins(ASK(nodes.first, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
+    wait_ms(&nodes, 3000);
+    send_text(nodes.first, request);
+    CHECK(begins(answers(nodes.first, 200), "*3\r\n-ERR invalid expire time"));
+    CHECK(begins(ASK(nodes.first, "GET", "b"), "$1\r\n1\r\n"));
+    several_free(&nodes);
+}
+
 TEST_MAIN
