@@ -363,8 +363,23 @@ uint32_t command_effect(const struct command *command, uint32_t argc, const stru
     return command->flags | (leaves ? (uint32_t)COMMAND_OTHER_KEYS : 0);
 }
 
+static bool calls_name_their_keys(uint32_t argc, const struct slice *argv)
+{
+    bool do_all = true;
+    struct call call;
+    for (uint32_t at = 1; do_all && calls_next(argc, argv, &at, &call);) {
+        do_all = call.command == NULL ||
+                 call.command->id == COMMAND_ID_exec /* it does not run */ ||
+                 command_names_its_keys(call.command, call.argc, call.argv);
+    }
+    return do_all;
+}
+
 bool command_names_its_keys(const struct command *command, uint32_t argc, const struct slice *argv)
 {
+    if (command->id == COMMAND_ID_exec) {
+        return calls_name_their_keys(argc, argv);
+    }
     return (command_effect(command, argc, argv) & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) == 0 &&
            (sort_reach(command, argc, argv) == SORT_NAMED_KEYS || MUTANT(MUT_PATTERNS_UNSEEN));
 }

@@ -209,6 +209,15 @@ uint64_t batch_begin(struct pipeline *pipeline, const struct staged *batch, uint
     return start_ns;
 }
 
+/* A request that may block.  So may a ONCE that was not unwrapped: the transaction that seemed open
+ * may be one whose EXEC is held. */
+static ALWAYS_INLINE bool runs_alone(const struct pipeline *pipeline, const struct staged *staged)
+{
+    return block_is_for(staged->command)
+               ? block_may_wait(pipeline->block, staged)
+               : staged->command != NULL && UNLIKELY(staged->command->id == COMMAND_ID_once);
+}
+
 uint32_t batch_run(struct pipeline *pipeline, struct staged *batch, uint32_t count,
                    uint64_t start_ns)
 {
@@ -217,8 +226,7 @@ uint32_t batch_run(struct pipeline *pipeline, struct staged *batch, uint32_t cou
     uint32_t traced = trace_pick(tracer, &tracer->clients, count);
     for (uint32_t i = 0; i < count; i++) {
         /* Large answers, or reads that must not find it: the rest when they are through. */
-        bool is_alone =
-            block_is_for(batch[i].command) && block_may_wait(pipeline->block, &batch[i]);
+        bool is_alone = runs_alone(pipeline, &batch[i]);
         if (UNLIKELY(conn_is_full(conn) || route_must_wait(pipeline, &batch[i]) ||
                      push_must_wait(pipeline, &batch[i]) || (is_alone && block_must_follow(conn)) ||
                      (pipeline->rates.is_on && awaits_held(conn)))) {
@@ -826,6 +834,7 @@ static bool held_may_run(const struct pipeline *pipeline)
     struct conn *conn = late->asker.client.conn;
     /* What it has to wait for may have been held as well, and have begun only now. */
     bool must_wait = conn_is_selecting(conn) || conn_is_heavy(conn) ||
+                     flush_holds(pipeline, conn) ||
                      multi_must_wait(&(struct staged){ .conn = conn, .command = late->command });
     return (route_may_follow(late) && !must_wait) || conn_is_next(conn, late->asker.client.ticket);
 }
