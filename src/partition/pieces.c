@@ -45,7 +45,7 @@ bool pieces_are_needed(const struct effects *effects, size_t answers_bytes)
         bytes += effects->parts[i].body.size;
     }
     return effects->drafts != NULL ||
-           (bytes > thresholds.append_bytes &&
+           (bytes > thresholds.append_bytes && effects->count > 0 &&
             feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS));
 }
 
