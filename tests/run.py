@@ -136,7 +136,7 @@ SPECS = ["tests/spec/*.py"]
 SPECS_ONLY_SANITIZED = ("differential.py", "differential_groups.py", "differential_scripts.py",
                         "mixed.py", "notifications.py", "overlay.py")
 # A lane that begins one of these last would leave the others idle meanwhile.
-LONGEST = ("cluster_sim", "zone_test",
+LONGEST = ("cluster_sim", "workload_sim", "zone_test",
            "transfer_test", "placement_test", "test_copies.py", "test_slot_port.py",
            "test_cluster.py", "test_keyspace.py", "test_cache.py", "test_membership.py",
            "test_hosts.py", "test_elastic_clients.py", "test_flow.py", "run_spec.py",
@@ -159,6 +159,7 @@ STAGES = [
           at_once=CPUS, words={
               "cluster_sim": [["1", lives(100)], POINTS],
               "crash_sim": [["1", lives(60)]],
+              "workload_sim": [["1", lives(100)]],
           }),
     Stage("sim asan", "programs", make(*ASAN, "sim-list"), 900, build=ASAN_BUILD, env=ROUNDS,
           at_once=CPUS, words={

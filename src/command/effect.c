@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/database.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/varint.h"
 #include "command/command.h"
 #include "command/prepared.h"
@@ -547,7 +548,9 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
     case EFFECT_PLACE:
         return run_place(kv, effect, hash, version, taken);
     case EFFECT_MESSAGES:
-        kv_report_messages(kv, effect->value);
+        if (!MUTANT(MUT_MESSAGES_DROPPED)) {
+            kv_report_messages(kv, effect->value);
+        }
         break;
     case EFFECT_ANSWER:
         break; /* the session's */

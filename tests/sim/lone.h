@@ -8,6 +8,7 @@
 #include "chaos/faults.h"
 #include "config/config.h"
 #include "io/io_chaos.h"
+#include "io/log.h"
 #include "machine/io_sim.h"
 #include "network/protocol/reply_check.h"
 #include "node/node.h"
@@ -24,6 +25,7 @@ struct machine {
     struct io *io;
     struct node *minidb;
     struct config config;
+    struct log *log; /* owned; NULL unless SIM_LOG is set */
     struct sim_client *client;
     struct buffer answer;
 };
@@ -35,7 +37,8 @@ static inline void start(struct machine *machine)
     char error[512] = "";
     machine->io = sim_node_boot(machine->node);
     machine->io = machine->config.chaos ? io_chaos_new(machine->io) : machine->io;
-    CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, NULL, error, sizeof(error)),
+    CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, machine->log, error,
+                        sizeof(error)),
              0);
     io_wake(machine->io);
     machine->client = sim_client_connect(machine->world, machine->node, PORT, NULL);
@@ -64,6 +67,21 @@ static inline void option(struct machine *machine, const char *name, const char 
                         &error));
 }
 
+static inline void log_line(void *owner, const char *event, const struct log_field *fields)
+{
+    const struct machine *machine = owner;
+    printf("%12.3f ms  %s %s", (double)sim_world_now_ns(machine->world) / 1e6,
+           sim_node_name(machine->node), event);
+    for (; fields->kind != LOG_FIELD_END; fields++) {
+        if (fields->kind == LOG_FIELD_STR) {
+            printf(" %s=%.*s", fields->key, (int)fields->text.size, fields->text.data);
+        } else if (fields->kind != LOG_FIELD_SKIP) {
+            printf(" %s=%" PRIu64, fields->key, fields->number);
+        }
+    }
+    printf("\n");
+}
+
 /* Its node has not been started yet. */
 static inline struct machine *machine_add(struct sim_world *world, const char *name)
 {
@@ -74,12 +92,17 @@ static inline struct machine *machine_add(struct sim_world *world, const char *n
     sim_node_owner_set(machine->node, machine);
     config_defaults(&machine->config);
     option(machine, "data-dir", "/data");
+    if (getenv("SIM_LOG") != NULL) {
+        struct log_options options = { .fd = -1, .tap = log_line, .tap_owner = machine };
+        CHECK_EQ(log_open(&options, &machine->log), 0);
+    }
     return machine;
 }
 
 /* One that is stopped. */
 static inline void machine_forget(struct machine *machine)
 {
+    log_close(machine->log);
     buffer_free(&machine->answer);
     config_deinit(&machine->config);
     mem_free(machine->minidb);

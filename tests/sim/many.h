@@ -46,7 +46,8 @@ static inline void many_boot(struct many *many, uint32_t at)
     struct machine *machine = many->machines[at];
     char error[512] = "";
     machine->io = sim_node_boot(machine->node);
-    CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, NULL, error, sizeof(error)),
+    CHECK_EQ(node_start(machine->minidb, &machine->config, machine->io, machine->log, error,
+                        sizeof(error)),
              0);
     io_wake(machine->io);
     machine->client = sim_client_connect(machine->world, machine->node, PORT, NULL);

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/text.h"
 #include "base/varint.h"
 #include "command/push/key_messages.h"
@@ -466,7 +467,8 @@ static void on_change(void *context, const struct key_change *change)
         if (push->router != NULL) {
             push->router->on_skipped(push->router, change->partition);
         }
-    } else if (push->topics.counts[TOPIC_TRACKING].topics == 0) {
+    } else if (push->topics.counts[TOPIC_TRACKING].topics == 0 ||
+               (MUTANT(MUT_EXPIRY_UNTOLD) && change->kind == CHANGE_EXPIRED)) {
         return;
     } else if (change->kind == CHANGE_FLUSHED) {
         event_append(&push->events, &(struct event){ .kind = EVENT_FLUSH });

@@ -157,7 +157,7 @@ bool forward_may_unpark(const struct forward *forward)
     const struct list *parked = &forward->parked.requests;
     for (struct list *at = parked->next; at != parked; at = at->next) {
         if (asker_has_its_turn(&OWNER_OF(at, struct kept, in_group)->asker)) {
-            return true;
+            return !MUTANT(MUT_PARKED_FOR_EVER);
         }
     }
     return false;

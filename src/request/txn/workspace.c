@@ -679,7 +679,8 @@ bool workspace_run(struct workspace *workspace, struct txn_request *request)
     if (workspace->error == room_lacking) { /* results may have been dropped */
         return false;
     }
-    if (workspace->first_shipment == workspace->shipments_count) { /* else calls have gone by it */
+    /* The time may move on until calls have gone by it. */
+    if (workspace->first_shipment == workspace->shipments_count || MUTANT(MUT_TIME_MOVES_ON)) {
         uint64_t now_ms = workspace->txns->shard->now_ms;
         workspace->newest_ms = now_ms > workspace->newest_ms ? now_ms : workspace->newest_ms;
         workspace->now_ms = workspace->newest_ms;

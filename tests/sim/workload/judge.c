@@ -1,0 +1,402 @@
+/*
+ * judge.c — the search for an order of a round's requests in which the model gives the cluster's
+ * replies, and ends in its state.
+ *
+ * The order has to respect real time, and each connection's order where the manual promises it.  A
+ * request runs at one time of the wall clock between its sending and its reply.  One in doubt runs
+ * once or never.  The search goes depth first, in the order of the replies, and remembers the
+ * states that led nowhere (Wing and Gong's algorithm, with Lowe's cache).
+ */
+#include "workload/workload.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+
+#include <stdlib.h>
+
+enum {
+    TRIES_MAX = 30000,
+    SEEN_SLOTS = 1 << 16,
+    STEPS_BOUND = 1000 /* more than a request has steps */
+};
+
+/* Promises that a search leaves out, to tell which one a round has broken. */
+enum waiver {
+    WAIVES_NOTHING,
+    WAIVES_TIME_OF_WATCH,
+    WAIVES_TIME_OF_SCRIPTS,
+    WAIVES_TIME,
+    WAIVES_ORDER_ACROSS_GROUPS,
+    WAIVES_ORDER
+};
+
+struct search {
+    struct round *round;
+    struct model *model;
+    enum waiver waiver;
+    uint32_t count;
+    struct query **queries; /* that may have run, in the order of their replies */
+    bool *is_placed;
+    uint64_t placed_hash;
+    uint64_t *seen; /* owned: a set of hashes */
+    uint32_t tries;
+    uint32_t deepest; /* the longest order that was found, and what kept it from going on */
+    struct buffer obstacle;
+};
+
+/* ── order ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* The set of groups that a request has certainly used, if there are so many. */
+static uint32_t groups_of(const struct plan *plan, const struct query *query, uint32_t groups)
+{
+    uint32_t set = 0;
+    for (uint32_t i = query->form == FORM_WATCHED; i < query->count; i++) {
+        const struct step *step = &query->steps[i];
+        if (step_is_among(step, " flushall flushdb swapdb ")) {
+            return UINT32_MAX >> (32 - groups);
+        }
+        bool has_run = step->reply.type != '-' || value_is_error(&step->reply, "WRONGTYPE");
+        for (uint32_t name = 0; has_run && name < plan->names_count; name++) {
+            if ((step->names >> name & 1) != 0) {
+                set |= 1u << hash_slot(slice_from(plan->names[name])) * groups / SLOTS_COUNT;
+            }
+        }
+    }
+    return set;
+}
+
+static bool spans(uint32_t groups)
+{
+    return (groups & (groups - 1)) != 0;
+}
+
+static bool has_level(const struct query *query)
+{
+    const struct step *step = &query->steps[0];
+    return query->form < FORM_MULTI && step_is_among(step, " get getv ") && step->argc > 2;
+}
+
+static bool is_promised_among(const struct round *round, bool orders_pipelines,
+                              const struct query *earlier, const struct query *later,
+                              uint32_t groups)
+{
+    const struct plan *plan = &round->life->plan;
+    uint32_t first = groups_of(plan, earlier, groups);
+    uint32_t second = groups_of(plan, later, groups);
+    /* A script that has often stayed in the group of its declared keys is expected to. */
+    bool may_be_overtaken = query_is_script(earlier) && !orders_pipelines;
+    return groups == 1 || (first & second) != 0 || (spans(first) && !may_be_overtaken) ||
+           spans(second) ||
+           (orders_pipelines && first != 0 && second != 0 && !has_level(earlier) &&
+            !has_level(later));
+}
+
+bool order_is_promised(const struct round *round, bool orders_pipelines,
+                       const struct query *earlier, const struct query *later)
+{
+    /* A read that meets a change of leader is sent again. */
+    if (earlier->client != later->client || earlier >= later || earlier->fate != FATE_DONE ||
+        (!round_keeps_leaders(round) && !query_writes(earlier))) {
+        return false;
+    }
+    return is_promised_among(round, orders_pipelines, earlier, later, round->groups_before) &&
+           is_promised_among(round, orders_pipelines, earlier, later, round->life->groups);
+}
+
+static bool may_go_next(const struct search *search, const struct query *query)
+{
+    bool orders_pipelines =
+        search->round->life->plan.orders_pipelines && search->waiver != WAIVES_ORDER_ACROSS_GROUPS;
+    for (uint32_t i = 0; i < search->count; i++) {
+        const struct query *other = search->queries[i];
+        if (!search->is_placed[i] &&
+            (other->answered < query->sent ||
+             (search->waiver != WAIVES_ORDER &&
+              order_is_promised(search->round, orders_pipelines, other, query)))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ── the search ──────────────────────────────────────────────────────────────────────────────── */
+
+static bool agrees(struct search *search, const struct query *query, uint32_t late, uint32_t depth)
+{
+    uint32_t done = model_run(search->model, search->round, query, late);
+    if (done < query->count &&
+        (depth * STEPS_BOUND + done > search->deepest || search->obstacle.size == 0)) {
+        const struct step *step = &query->steps[done];
+        struct buffer *out = &search->obstacle;
+        search->deepest = depth * STEPS_BOUND + done;
+        out->size = 0;
+        buffer_printf(out, "after %u of %u requests, in the one sent %" PRIu64 ",", depth,
+                      search->count, query->sent);
+        step_print(step, out);
+        buffer_append_text(out, ", but the model answers ");
+        value_print(model_reply(search->model), out);
+    }
+    search->tries++;
+    return done == query->count;
+}
+
+/* Whether some steps of the request may run before a tick, and the others after it. */
+static bool may_straddle(const struct search *search, const struct query *query, bool is_first_only)
+{
+    return search->waiver == WAIVES_TIME ||
+           (search->waiver == WAIVES_TIME_OF_SCRIPTS && query_is_script(query)) ||
+           ((search->waiver == WAIVES_TIME_OF_SCRIPTS || search->waiver == WAIVES_TIME_OF_WATCH) &&
+            query->form == FORM_WATCHED && is_first_only);
+}
+
+/* False: it was there already. */
+static bool remember(struct search *search, uint64_t state)
+{
+    uint64_t hash = hash_bytes(&state, sizeof(state), search->placed_hash) | 1;
+    uint32_t at = (uint32_t)(hash >> 1) % SEEN_SLOTS;
+    while (search->seen[at] != 0 && search->seen[at] != hash) {
+        at = (at + 1) % SEEN_SLOTS;
+    }
+    bool is_new = search->seen[at] == 0;
+    search->seen[at] = hash;
+    return is_new;
+}
+
+static bool extend(struct search *search, uint32_t depth);
+
+static bool place(struct search *search, uint32_t at, uint32_t depth)
+{
+    uint64_t hash = hash_bytes(&at, sizeof(at), 0);
+    search->is_placed[at] = true;
+    search->placed_hash ^= hash;
+    bool is_found = extend(search, depth + 1);
+    search->placed_hash ^= hash;
+    search->is_placed[at] = false;
+    return is_found;
+}
+
+/* True: the order so far can be completed, and the model is in its last state. */
+static bool extend(struct search *search, uint32_t depth)
+{
+    struct model *model = search->model;
+    uint64_t state = model_hash(model);
+    if (search->tries >= TRIES_MAX || !remember(search, state)) {
+        return false;
+    }
+    bool is_complete = true;
+    for (uint32_t i = 0; i < search->count; i++) {
+        is_complete &= search->is_placed[i] || search->queries[i]->fate != FATE_DONE;
+    }
+    if (is_complete && agrees(search, &search->round->audit, /* late= */ 0, depth)) {
+        return true;
+    }
+    model_save(model, depth);
+    for (uint32_t i = 0; i < search->count; i++) {
+        const struct query *query = search->queries[i];
+        if (search->is_placed[i] || !may_go_next(search, query)) {
+            continue;
+        }
+        uint32_t all = query->sent_ms < query->answered_ms ? (1u << query->count) - 1 : 0;
+        for (uint32_t late = 0; late <= all; late++) {
+            if (late != 0 && late != all && !may_straddle(search, query, late == all - 1)) {
+                continue;
+            }
+            bool does_agree = agrees(search, query, late, depth);
+            bool is_same = model_hash(model) == state;
+            if (does_agree && (!is_same || query->fate == FATE_DONE) && place(search, i, depth)) {
+                return true;
+            }
+            /* A read that agrees now would gain nothing from a later place. */
+            if (does_agree && !query_writes(query) && query->fate == FATE_DONE) {
+                return false;
+            }
+            if (model_hash(model) != state) {
+                model_restore(model, depth);
+            }
+        }
+    }
+    return false;
+}
+
+static int reply_compare(const void *one, const void *other)
+{
+    const struct query *a = *(struct query *const *)one;
+    const struct query *b = *(struct query *const *)other;
+    return a->answered != b->answered ? (a->answered > b->answered) - (a->answered < b->answered)
+                                      : (a > b) - (a < b);
+}
+
+static bool search_run(struct search *search, enum waiver waiver)
+{
+    search->waiver = waiver;
+    search->tries = 0;
+    memset(search->seen, 0, SEEN_SLOTS * sizeof(search->seen[0]));
+    return extend(search, 0);
+}
+
+/* A single client of a healthy cluster has one order: what it may swap touches other keys. */
+static bool replay(struct search *search)
+{
+    for (uint32_t i = 0; i < search->count; i++) {
+        if (!agrees(search, search->queries[i], /* late= */ 0, i)) {
+            return false;
+        }
+    }
+    return agrees(search, &search->round->audit, /* late= */ 0, search->count);
+}
+
+/* ── a round ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool round_has(const struct round *round, const char *commands, uint32_t names,
+                      const struct query *except)
+{
+    bool has = false;
+    for (const struct query *query = round->queries; query < round->queries + round->count;
+         query++) {
+        for (uint32_t i = 0; query != except && i < query->count; i++) {
+            const struct step *step = &query->steps[i];
+            has |= step_is_among(step, commands) ||
+                   ((step->names & names) != 0 && (step->command->flags & COMMAND_WRITE) != 0);
+        }
+    }
+    return has;
+}
+
+/* A request that did not run has a reason that the manual names. */
+static bool has_reason(const struct round *round, const struct query *query)
+{
+    if (query->error.type != 0 || query->reply.type == 0) {
+        bool is_at_all = has_level(query) && step_has_word(&query->steps[0], "ALL");
+        return !round_is_healthy(round) ||
+               (round->event == EVENT_REGROUP &&
+                (is_at_all || step_is_among(&query->steps[0], " flushall flushdb ")));
+    }
+    if (query->form == FORM_WATCHED && query->reply.type == '_') {
+        return round->event >= EVENT_TICK ||
+               round_has(round, " flushall flushdb swapdb ", query->steps[0].names, query);
+    }
+    if (query_is_script(query) && (value_is_error(&query->reply, "NOSCRIPT") ||
+                                   value_is_error(&query->reply, "Function not found"))) {
+        return round_has(round, " script|flush function|flush function|restore ", 0, NULL);
+    }
+    return query->fate == FATE_DONE;
+}
+
+static bool all_have_reasons(struct round *round)
+{
+    for (const struct query *query = round->queries; query < round->queries + round->count;
+         query++) {
+        if (has_reason(round, query)) {
+            continue;
+        }
+        bool has_timed_out =
+            round_is_long(round) && query->error.type != 0 &&
+            query->answered_ns - query->sent_ns >= REQUEST_TIMEOUT_MS * NS_PER_MILLISECOND;
+        if (!has_timed_out ||
+            !known_excuses(&round->life->totals->known, KNOWN_WORKLOAD_PIPELINE_TIMES_OUT)) {
+            struct buffer text = { 0 };
+            value_print(query->error.type != 0 ? &query->error : &query->reply, &text);
+            life_fail(round->life, "I43 a healthy cluster serves", "%.*s", (int)text.size,
+                      text.data);
+            query_print(query);
+            buffer_free(&text);
+        }
+        return false;
+    }
+    return true;
+}
+
+static bool is_found_without(struct search *search, enum waiver waiver)
+{
+    model_restore(search->model, 0);
+    return !round_is_long(search->round) && search_run(search, waiver);
+}
+
+/* Says which promise a round without an order has broken, unless that is a known failure. */
+static void blame(struct search *search)
+{
+    struct round *round = search->round;
+    struct life *life = round->life;
+    struct buffer obstacle = search->obstacle;
+    search->obstacle = (struct buffer){ 0 };
+    static const char time[] = "I47 time stands still within a request";
+    static const char order[] = "I44 a connection keeps its order";
+    bool has_tick = round->event == EVENT_TICK;
+    bool has_groups = !round_has_one_group(round);
+    const struct {
+        bool is_possible;
+        enum waiver waiver;
+        const char *invariant;
+        enum known_case known;
+    } causes[] = {
+        { has_tick && has_groups, WAIVES_TIME_OF_WATCH, time, KNOWN_WORKLOAD_WATCH_MISSES_EXPIRY },
+        { has_tick && has_groups, WAIVES_TIME_OF_SCRIPTS, time, KNOWN_WORKLOAD_EXPIRY_IN_A_SCRIPT },
+        { has_tick, WAIVES_TIME, time, KNOWN_NONE },
+        { round->event == EVENT_REGROUP, WAIVES_ORDER_ACROSS_GROUPS, order,
+          KNOWN_WORKLOAD_ORDER_AT_A_SPLIT },
+        { true, WAIVES_ORDER, order, KNOWN_NONE },
+    };
+    const char *invariant = "I42 replies are those of one keyspace";
+    enum known_case known = KNOWN_NONE;
+    for (uint32_t i = 0; i < ARRAY_COUNT(causes); i++) {
+        if (causes[i].is_possible && is_found_without(search, causes[i].waiver)) {
+            invariant = causes[i].invariant;
+            known = causes[i].known;
+            break;
+        }
+    }
+    if (!known_excuses(&life->totals->known, known)) {
+        life_fail(life, invariant, "%.*s", (int)obstacle.size, obstacle.data);
+    }
+    buffer_free(&obstacle);
+}
+
+/* For each stream of a waiting XREADGROUP, a request in doubt that creates the consumer. */
+static void joins_add(struct search *search, const struct query *query)
+{
+    const struct step *step = &query->steps[0];
+    struct round *round = search->round;
+    for (uint32_t names = step->names; names != 0; names &= names - 1) {
+        struct query *join = arena_alloc(&round->arena, sizeof(*join));
+        *join = *query;
+        join->client = CLIENTS_MAX;
+        join->fate = FATE_IN_DOUBT;
+        join->answered = UINT64_MAX;
+        join->steps = arena_alloc(&round->arena, sizeof(*step));
+        step_make(round, join->steps, "xgroup createconsumer %s %.*s %.*s",
+                  round->life->plan.names[__builtin_ctz(names)], (int)step->argv[2].size,
+                  step->argv[2].data, (int)step->argv[3].size, step->argv[3].data);
+        search->queries[search->count++] = join;
+    }
+}
+
+bool judge_round(struct round *round)
+{
+    if (!all_have_reasons(round)) {
+        return false;
+    }
+    size_t most = 4 * (size_t)round->count;
+    struct search search = {
+        .round = round,
+        .model = round->life->model,
+        .queries = arena_alloc(&round->arena, most * sizeof(struct query *)),
+        .is_placed = memset(arena_alloc(&round->arena, most), 0, most),
+        .seen = mem_alloc(SEEN_SLOTS * sizeof(uint64_t)),
+    };
+    for (uint32_t i = 0; i < round->count; i++) {
+        if (round->queries[i].fate != FATE_REFUSED) {
+            search.queries[search.count++] = &round->queries[i];
+        }
+        if (round->queries[i].sent != 0 && query_may_join(&round->queries[i])) {
+            joins_add(&search, &round->queries[i]);
+        }
+    }
+    qsort(search.queries, search.count, sizeof(struct query *), reply_compare);
+    bool is_found = round_is_long(round) ? replay(&search) : search_run(&search, WAIVES_NOTHING);
+    if (!is_found && search.tries < TRIES_MAX) {
+        blame(&search);
+    }
+    buffer_free(&search.obstacle);
+    mem_free(search.seen);
+    return is_found;
+}

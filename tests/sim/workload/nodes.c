@@ -1,0 +1,321 @@
+/*
+ * nodes.c — the cluster of a life, what happens to it, and connections to it.
+ */
+#include "workload/workload.h"
+
+#include "many.h"
+
+enum { NODES_MAX = 5, PATIENCE_MS = 10000 };
+
+struct nodes {
+    struct life *life;
+    struct many *many;
+    char groups[12], timeout_ms[12];
+    const char *options[16];
+    uint32_t crashes[NODES_MAX];
+    struct connection operator; /* while its command is under way */
+};
+
+uint32_t nodes_count(const struct nodes *nodes)
+{
+    return nodes->many->count;
+}
+
+uint64_t nodes_now_ns(const struct nodes *nodes)
+{
+    return sim_world_now_ns(nodes->many->world);
+}
+
+bool nodes_step(struct nodes *nodes, uint64_t until_ns)
+{
+    for (struct sim_turn turn; sim_world_step(nodes->many->world, until_ns, &turn);) {
+        if (turn.node != NULL) {
+            const struct machine *machine = sim_node_owner(turn.node);
+            bool goes_on = node_run_once(machine->minidb) > 0;
+            ASSERT(goes_on);
+        } else if (sim_client_owner(turn.client) != NULL) {
+            struct connection *connection = sim_client_owner(turn.client);
+            (void)sim_client_recv(connection->socket, &connection->in);
+            connection_flush(connection);
+            return true;
+        }
+    }
+    return false;
+}
+
+void nodes_wait(struct nodes *nodes, uint64_t ms)
+{
+    for (uint64_t until_ns = nodes_now_ns(nodes) + ms * MS; nodes_step(nodes, until_ns);) {
+    }
+}
+
+void nodes_tick(struct nodes *nodes)
+{
+    nodes->life->wall_ms += TICK_MS;
+    sim_world_wall_hold(nodes->many->world, nodes->life->wall_ms);
+}
+
+/* ── connections ─────────────────────────────────────────────────────────────────────────────── */
+
+void connection_open(struct nodes *nodes, struct connection *connection, uint32_t node)
+{
+    *connection = (struct connection){ .crashes = &nodes->crashes[node],
+                                       .crashes_before = nodes->crashes[node] };
+    connection->socket =
+        sim_client_connect(nodes->many->world, nodes->many->machines[node]->node, PORT, connection);
+}
+
+void connection_close(struct connection *connection)
+{
+    if (connection->socket != NULL) {
+        sim_client_close(connection->socket);
+    }
+    buffer_free(&connection->in);
+    buffer_free(&connection->out);
+    *connection = (struct connection){ 0 };
+}
+
+bool connection_is_broken(const struct connection *connection)
+{
+    return connection->socket == NULL || sim_client_state(connection->socket) > SIM_CLIENT_OPEN ||
+           *connection->crashes != connection->crashes_before; /* without power it says nothing */
+}
+
+void connection_flush(struct connection *connection)
+{
+    struct buffer *out = &connection->out;
+    if (connection->sent < out->size) {
+        connection->sent +=
+            sim_client_send(connection->socket,
+                            slice_make(out->data + connection->sent, out->size - connection->sent));
+    }
+}
+
+bool connection_take(struct connection *connection, struct arena *arena, struct value *out)
+{
+    struct buffer *in = &connection->in;
+    (void)sim_client_recv(connection->socket, in); /* many.h's waits pass over its turns */
+    if (connection->taken == in->size) {
+        in->size = connection->taken = 0;
+        return false;
+    }
+    size_t size = value_parse(
+        slice_make(in->data + connection->taken, in->size - connection->taken), arena, out);
+    connection->taken += size;
+    return size > 0;
+}
+
+bool connection_await(struct nodes *nodes, struct connection *connection, struct arena *arena,
+                      struct value *out)
+{
+    uint64_t until_ns = nodes_now_ns(nodes) + PATIENCE_MS * MS;
+    connection_flush(connection);
+    while (!connection_take(connection, arena, out)) {
+        if (connection_is_broken(connection) || !nodes_step(nodes, until_ns)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ── the operator ────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t node_draw(struct nodes *nodes)
+{
+    return (uint32_t)prng_below(&nodes->life->prng, nodes->many->count);
+}
+
+static void operator_send(struct nodes *nodes, const char *const *words)
+{
+    struct slice argv[8];
+    uint32_t argc = 0;
+    for (; words[argc] != NULL; argc++) {
+        argv[argc] = slice_from(words[argc]);
+    }
+    connection_open(nodes, &nodes->operator, node_draw(nodes));
+    words_encode(argc, argv, &nodes->operator.out);
+    connection_flush(&nodes->operator);
+}
+
+/* Returns whether the reply was no error. */
+static bool operator_await(struct nodes *nodes, struct buffer *out_text)
+{
+    struct arena arena = { 0 };
+    struct value reply = { .type = '-', .text = slice_from("no reply") };
+    (void)connection_await(nodes, &nodes->operator, & arena, &reply);
+    out_text->size = 0;
+    buffer_append_slice(out_text, reply.text);
+    connection_close(&nodes->operator);
+    arena_free(&arena);
+    return reply.type != '-';
+}
+
+void nodes_ask(struct nodes *nodes, const char *const *words, struct buffer *out_text)
+{
+    struct buffer unused = { 0 };
+    struct buffer *text = out_text != NULL ? out_text : &unused;
+    operator_send(nodes, words);
+    if (!operator_await(nodes, text)) {
+        life_fail(nodes->life, "I43 a healthy cluster serves", "%s: %.*s", words[0],
+                  (int)text->size, text->data);
+    }
+    buffer_free(&unused);
+}
+
+/* ── events ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_settled(const struct nodes *nodes)
+{
+    const struct many *many = nodes->many;
+    bool is = true;
+    for (uint32_t i = 0; is && many->count > 1 && i < many->count; i++) {
+        const struct machine *machine = many->machines[i];
+        is = is_settled_on(machine, many->count) &&
+             keyspace_group_width(&machine->minidb->shard.keyspace) * nodes->life->groups ==
+                 PARTITIONS;
+    }
+    return is && (many->count == 1 || all_know_who_is_down(many));
+}
+
+static void settle(struct nodes *nodes)
+{
+    for (uint32_t waits = 0; !is_settled(nodes) && !nodes->life->has_failed; waits++) {
+        nodes_wait(nodes, 50);
+        if (waits == 1200) {
+            life_fail(nodes->life, "I27 convergence", "the cluster has not settled in a minute");
+        }
+    }
+}
+
+static void crash(struct nodes *nodes, uint32_t node, bool power_loss)
+{
+    many_crash(nodes->many, node, power_loss);
+    nodes->crashes[node]++;
+}
+
+static uint64_t attempts_seen(const struct many *many)
+{
+    uint64_t most = 0;
+    for (uint32_t i = 0; i < many->count; i++) {
+        uint64_t number = cluster_on(many->machines[i])->members.attempt.number;
+        most = number > most ? number : most;
+    }
+    return most;
+}
+
+/* Returns when the attempt has begun: from then on it takes a few rounds between the nodes. */
+static void regroup(struct nodes *nodes)
+{
+    struct life *life = nodes->life;
+    for (uint32_t before = life->groups; life->groups == before;) {
+        life->groups = prng_chance(&life->prng, 1, 2) ? 1 : 2u << prng_below(&life->prng, 4);
+    }
+    (void)snprintf(nodes->groups, sizeof(nodes->groups), "%u", life->groups);
+    operator_send(nodes,
+                  (const char *[]){ "CONFIG", "SET", "CLUSTER", "groups", nodes->groups, NULL });
+    uint64_t before = attempts_seen(nodes->many);
+    uint64_t end_ns = nodes_now_ns(nodes) + PATIENCE_MS * MS;
+    while (attempts_seen(nodes->many) == before && nodes_now_ns(nodes) < end_ns) {
+        (void)nodes_step(nodes, nodes_now_ns(nodes) + MS / 10);
+    }
+}
+
+void nodes_begin(struct nodes *nodes, enum event event)
+{
+    struct many *many = nodes->many;
+    struct life *life = nodes->life;
+    if (event == EVENT_SNAPSHOT) {
+        operator_send(nodes, (const char *[]){ "BGSAVE", NULL });
+    } else if (event == EVENT_FAILOVER) {
+        operator_send(nodes, (const char *[]){ "FAILOVER", NULL });
+    } else if (event == EVENT_REGROUP) {
+        regroup(nodes);
+    } else if (event == EVENT_JOIN && many->count < NODES_MAX) {
+        (void)many_add(many);
+        nodes_wait(nodes, prng_below(&life->prng, 1000)); /* replicas and leaders move so long */
+    } else if (event == EVENT_CRASH) {
+        uint32_t node = node_draw(nodes);
+        crash(nodes, node, prng_chance(&life->prng, 1, 2));
+    } else if (event == EVENT_BLACKOUT) {
+        for (uint32_t i = 0; i < many->count; i++) {
+            crash(nodes, i, /* power_loss= */ true);
+        }
+    } else if (event == EVENT_CUT) {
+        struct sim_node *node = many->machines[node_draw(nodes)]->node;
+        for (uint32_t i = 0; i < many->count; i++) {
+            sim_net_block(many->world, node, many->machines[i]->node, true);
+            sim_net_block(many->world, many->machines[i]->node, node, true);
+        }
+    }
+}
+
+void nodes_heal(struct nodes *nodes)
+{
+    sim_net_heal(nodes->many->world);
+    for (uint32_t i = 0; i < nodes->many->count; i++) {
+        if (nodes->many->is_down[i]) {
+            many_boot(nodes->many, i);
+        }
+    }
+}
+
+void nodes_end(struct nodes *nodes, enum event event)
+{
+    if (nodes->operator.socket != NULL) {
+        struct buffer unused = { 0 };
+        (void)operator_await(nodes, &unused); /* FAILOVER may find nothing to do */
+        buffer_free(&unused);
+    }
+    if (event == EVENT_TICK) { /* a key that was locked when it was due is looked at again */
+        nodes_wait(nodes, 50);
+        nodes_tick(nodes);
+        nodes_wait(nodes, 250); /* an idle node reads its clock seldom */
+    }
+    nodes_heal(nodes);
+    /* Until requests in doubt are done or dropped, and all links are up again. */
+    nodes_wait(nodes, event >= EVENT_CRASH ? 2 * REQUEST_TIMEOUT_MS : 0);
+    settle(nodes);
+}
+
+struct nodes *nodes_new(struct life *life)
+{
+    const struct plan *plan = &life->plan;
+    struct nodes *nodes = mem_zalloc(sizeof(*nodes));
+    nodes->life = life;
+    test_name = "workload_sim"; /* for the checks of many.h */
+    (void)snprintf(nodes->groups, sizeof(nodes->groups), "%u", plan->groups);
+    (void)snprintf(nodes->timeout_ms, sizeof(nodes->timeout_ms), "%u", REQUEST_TIMEOUT_MS);
+    const char *options[] = { "partitions",
+                              "16",
+                              "appendfsync",
+                              "always",
+                              "groups",
+                              nodes->groups,
+                              "request-timeout",
+                              nodes->timeout_ms,
+                              "ordered-pipelines",
+                              plan->orders_pipelines ? "yes" : "no",
+                              "strong-reads",
+                              plan->has_leases ? "lease" : "readindex",
+                              "notify-keyspace-events",
+                              plan->has_events ? "KEAnoc" : "" };
+    memcpy(nodes->options, options, sizeof(options));
+    nodes->many = many_start(life->seed, plan->nodes, nodes->options);
+    sim_world_options(nodes->many->world)->latency_mean_ns = plan->latency_us * UINT64_C(1000);
+    life->groups = plan->groups;
+    life->wall_ms = (io_wall_ms(nodes->many->machines[0]->io) / TICK_MS + 1) * TICK_MS;
+    nodes_tick(nodes);
+    nodes_wait(nodes, 100);
+    settle(nodes);
+    return nodes;
+}
+
+void nodes_free(struct nodes *nodes)
+{
+    if (test_failures > 0) {
+        life_fail(nodes->life, "starts", "see above");
+        test_failures = 0;
+    }
+    many_free(nodes->many);
+    mem_free(nodes);
+}

@@ -1,0 +1,306 @@
+/*
+ * workload.h — the parts of workload_sim.c, in reading order:
+ *
+ *   plan.c      what a seed decides for a whole life: cluster, keys, thresholds
+ *   draw.c      a call of any row of the command table, from its syntax line
+ *   query.c     calls as a request: alone, numbered, in MULTI or in a script
+ *   nodes.c     the cluster, and connections to it
+ *   round.c     clients send their pipelines at the same time, while an event happens
+ *   observer.c  a client that subscribes and caches, and reads all keys after each round
+ *   model.c     one keyspace that runs one call after the other
+ *   judge.c     the search for an order of a round in which the model gives the same replies
+ *
+ * Only nodes.c looks into a node.  All else goes by the bytes that clients get.
+ */
+#pragma once
+
+#include "base/prng.h"
+#include "base/thresholds.h"
+#include "command/command.h"
+#include "known.h"
+#include "workload/value.h"
+
+enum {
+    NAMES_MAX = 32, /* of keys: two for each type */
+    NAME_BYTES = 32,
+    DATABASES_USED = 3,
+    PARTITIONS = 16,
+    CLIENTS_MAX = 4,
+    CHANNELS = 2,
+    BURST_KEYS = 5,
+    ROWS_MAX = 1024,
+    TICK_MS = 1000, /* the wall clock moves by this, and all expiries are multiples of it */
+    REQUEST_TIMEOUT_MS = 1000,
+};
+
+static const uint64_t NS_PER_MILLISECOND = 1000000;
+
+/* ── a life ──────────────────────────────────────────────────────────────────────────────────── */
+
+struct plan {
+    uint32_t nodes, groups;
+    bool orders_pipelines, has_leases, has_events;
+    uint32_t padding_bytes; /* of some values and members */
+    uint32_t latency_us;
+    struct thresholds thresholds;
+    uint32_t names_count;
+    char names[NAMES_MAX][NAME_BYTES];
+    const char *types[NAMES_MAX]; /* the group of commands that a name is meant for */
+};
+
+/* What a run adds up over its lives. */
+struct totals {
+    struct known known;
+    uint64_t rounds, rounds_unjudged, queries, calls;
+    uint64_t succeeded[ROWS_MAX]; /* by row: replies that were no error */
+};
+
+struct life {
+    uint64_t seed;
+    bool is_traced;
+    struct prng prng;
+    struct plan plan;
+    struct totals *totals;
+    struct nodes *nodes;
+    struct observer *observer;
+    struct model *model;
+    uint32_t groups;      /* now */
+    uint64_t wall_ms;     /* likewise */
+    uint64_t clock;       /* counts sends and replies, so that any two have an order */
+    uint32_t serial;      /* of calls */
+    const char *focus[2]; /* of the last round */
+    bool has_code;        /* the cluster has query_library and query_script */
+    char script_sha[48];
+    struct buffer libraries; /* a reply of FUNCTION DUMP */
+    bool has_failed;
+};
+
+void plan_draw(struct plan *plan, struct prng *prng);
+/* What TYPE answers for a key that holds what its name is meant for. */
+const char *plan_type(const struct plan *plan, uint32_t name);
+void plan_print(const struct plan *plan);
+
+/* Prints the first failure of a life, which then ends. */
+void life_fail(struct life *life, const char *invariant, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* ── requests ────────────────────────────────────────────────────────────────────────────────── */
+
+struct step { /* one call of a command */
+    const struct command *command;
+    uint32_t argc;
+    struct slice *argv;
+    uint32_t serial;
+    uint32_t names; /* a set: its keys */
+    struct value reply;
+};
+
+enum form {
+    FORM_ALONE,
+    FORM_NUMBERED, /* ONCE */
+    FORM_MULTI,
+    FORM_WATCHED, /* WATCH and a read of the key, which is the first step; then MULTI */
+    FORM_EVAL,    /* with a body of its own */
+    FORM_EVALSHA, /* these two share one body, which runs the calls in its arguments */
+    FORM_FCALL,
+    FORMS,
+};
+
+enum fate {
+    FATE_IN_DOUBT, /* no reply, or UNKNOWN */
+    FATE_DONE,
+    FATE_REFUSED,
+};
+
+struct query {
+    enum form form;
+    uint32_t client, database;
+    bool is_resp3;
+    uint32_t count;
+    struct step *steps;
+    uint32_t declared; /* of a script, a set of names */
+    uint32_t replies;  /* that it gets on the wire; the last one is `reply` */
+    struct value reply;
+    struct value error; /* the first of them that only a cluster gives */
+    enum fate fate;
+    uint64_t sent, answered;       /* by life->clock */
+    uint64_t sent_ns, answered_ns; /* by the world's */
+    uint64_t sent_ms, answered_ms; /* by the wall clock */
+};
+
+static inline bool query_is_script(const struct query *query)
+{
+    return query->form >= FORM_EVAL;
+}
+
+static inline const char *row_group(const struct command *command)
+{
+    return command_container(command)->group;
+}
+
+static inline bool step_is(const struct step *step, const char *name)
+{
+    return strcmp(step->command->full_name, name) == 0;
+}
+
+/* `names` has a space before and after each. */
+bool step_is_among(const struct step *step, const char *names);
+bool step_has_word(const struct step *step, const char *word);
+bool step_is_of_catalog(const struct step *step);
+
+/* ── a round ─────────────────────────────────────────────────────────────────────────────────── */
+
+enum event {
+    EVENT_NONE,
+    EVENT_TICK, /* of the wall clock */
+    EVENT_SNAPSHOT,
+    EVENT_REGROUP,
+    EVENT_JOIN,
+    EVENT_FAILOVER,
+    EVENT_CRASH,
+    EVENT_CUT,
+    EVENT_BLACKOUT, /* all nodes lose their power */
+    EVENTS,
+};
+
+/* What the clients of a round send. */
+enum mix {
+    MIX_RANDOM,
+    MIX_LONG,      /* the same, in one long pipeline of a single client */
+    MIX_TURNS,     /* likewise, but scripts and plain commands take turns, each on one key */
+    MIX_BURSTS,    /* one writes a few keys in turn, and the others read them all at once */
+    MIX_DEADLINES, /* one lets all keys expire at the next tick ... */
+    MIX_PROBES,    /* ... and all look at several keys in each request */
+};
+
+struct round {
+    struct life *life;
+    struct arena arena; /* holds all that follows */
+    enum event event;
+    enum mix mix;
+    uint32_t clients;
+    uint32_t groups_before;
+    const char *focus[2]; /* most calls are of these groups of commands */
+    uint32_t count;
+    struct query *queries; /* client by client, in their order */
+    struct query audit;    /* the observer's reads, when all is at rest */
+};
+
+/* No node fails and no link is cut. */
+static inline bool round_is_healthy(const struct round *round)
+{
+    return round->event < EVENT_CRASH;
+}
+
+static inline bool round_is_long(const struct round *round)
+{
+    return round->mix == MIX_LONG || round->mix == MIX_TURNS;
+}
+
+static inline bool round_keeps_leaders(const struct round *round)
+{
+    return round->event < EVENT_REGROUP;
+}
+
+static inline bool round_has_one_group(const struct round *round)
+{
+    return round->groups_before == 1 && round->life->groups == 1;
+}
+
+void round_run(struct life *life, enum event event, enum mix mix);
+
+/* draw.c */
+bool row_is_drawn(const struct command *command);
+void step_draw(struct round *round, enum form form, struct step *out);
+/* From words with spaces between them. */
+void step_make(struct round *round, struct step *out, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Pads its last words as long elements are. */
+void step_pad(struct round *round, struct step *step, uint32_t count);
+/* The read that returns all elements of a key with this TYPE. */
+void step_make_read(struct round *round, struct step *out, struct slice type, const char *key);
+
+/* query.c */
+extern const char query_library[], query_script[];
+void query_draw(struct round *round, struct query *out);
+/* Appends what is sent; `database` is the connection's, before and after. */
+void query_encode(struct round *round, struct query *query, uint32_t *database, struct buffer *out);
+void words_encode(uint32_t argc, const struct slice *argv, struct buffer *out);
+/* Takes the nth of its replies on the wire. */
+void query_answer(struct query *query, uint32_t nth, const struct value *reply);
+/* An XREADGROUP that waits may create its consumer long before it reads, as in Redis. */
+bool query_may_join(const struct query *query);
+bool query_writes(const struct query *query);
+/* UNKNOWN, NOQUORUM and their like; NULL: it is no such error. */
+const char *value_cluster_error(const struct value *value);
+void step_print(const struct step *step, struct buffer *out);
+void query_print(const struct query *query);
+
+/* ── the cluster ─────────────────────────────────────────────────────────────────────────────── */
+
+struct connection {
+    struct sim_client *socket;
+    struct buffer in, out;
+    size_t taken, sent;      /* of those */
+    const uint32_t *crashes; /* of its node, and how many there had been when it was opened */
+    uint32_t crashes_before;
+};
+
+struct nodes *nodes_new(struct life *life);
+void nodes_free(struct nodes *nodes);
+uint32_t nodes_count(const struct nodes *nodes);
+uint64_t nodes_now_ns(const struct nodes *nodes);
+/* Lets the world go on.  True: a connection has received something, before that time. */
+bool nodes_step(struct nodes *nodes, uint64_t until_ns);
+void nodes_wait(struct nodes *nodes, uint64_t ms);
+void nodes_tick(struct nodes *nodes);
+void nodes_begin(struct nodes *nodes, enum event event);
+void nodes_heal(struct nodes *nodes);
+/* Heals, and waits until all that it has begun is over. */
+void nodes_end(struct nodes *nodes, enum event event);
+
+void connection_open(struct nodes *nodes, struct connection *connection, uint32_t node);
+void connection_close(struct connection *connection);
+bool connection_is_broken(const struct connection *connection);
+void connection_flush(struct connection *connection);
+/* The next value that has arrived whole. */
+bool connection_take(struct connection *connection, struct arena *arena, struct value *out);
+/* The same, but it waits; false: none has come in ten seconds. */
+bool connection_await(struct nodes *nodes, struct connection *connection, struct arena *arena,
+                      struct value *out);
+/* A command of an operator, which has to succeed.  Its words end with NULL. */
+void nodes_ask(struct nodes *nodes, const char *const *words, struct buffer *out_text);
+
+/* ── judgement ───────────────────────────────────────────────────────────────────────────────── */
+
+struct observer *observer_new(void);
+void observer_free(struct observer *observer);
+/* Before a round: connects if it has to, and changes its subscriptions. */
+void observer_prepare(struct round *round);
+/* The subscriptions that a call of PUBLISH or SPUBLISH reaches. */
+uint32_t observer_subscriptions(const struct observer *observer, const struct step *step);
+/* After it: fills round->audit, and checks messages and invalidations. */
+void observer_audit(struct round *round);
+
+struct model *model_new(struct life *life);
+void model_free(struct model *model);
+void model_flush(struct model *model);
+/* Runs the set of steps `late` at the time of the request's reply, and the others at the time of
+ * its sending.  Returns how many got the cluster's reply; it stops at the first that does not. */
+uint32_t model_run(struct model *model, const struct round *round, const struct query *query,
+                   uint32_t late);
+/* Its own reply to the last step that it ran. */
+const struct value *model_reply(const struct model *model);
+/* It changes with each write, and is the same whichever way writes to different keys are mixed. */
+uint64_t model_hash(const struct model *model);
+void model_save(struct model *model, uint32_t slot);
+void model_restore(struct model *model, uint32_t slot);
+/* The reply of DUMP for a key of the model; empty if there is no such key. */
+struct slice model_dump(struct model *model, const char *key, struct arena *arena);
+
+/* Whether the manual promises that a connection's request takes effect before a later one. */
+bool order_is_promised(const struct round *round, bool orders_pipelines,
+                       const struct query *earlier, const struct query *later);
+/* Leaves the model in the cluster's state, or fails the life.  False: the round was not judged,
+ * and the model's state means nothing. */
+bool judge_round(struct round *round);

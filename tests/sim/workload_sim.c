@@ -1,0 +1,201 @@
+/*
+ * workload_sim.c — whole nodes under every command of the table: a cluster answers as one keyspace.
+ *
+ * A seed decides a life: a lone node or a cluster, its groups and options, and the thresholds from
+ * which a value takes the paths of large ones.  The life is a series of rounds.  In each, up to
+ * four clients send pipelines of random requests while one event happens: the clock ticks, groups
+ * split or merge, a node joins, hands over, crashes or is cut off.  The last round is a blackout.
+ * Then all keys are read, and a judge looks for an order in which one keyspace gives the same
+ * replies and ends in the same state.  The wall clock stands still between ticks, so that expiries
+ * and the ids of streams are compared exactly.
+ *
+ * Invariants (those up to I41 are cluster_sim's, I45 and I46 are isolation_sim's)
+ *   I42  replies and the final state are those of one keyspace that runs the requests one by one
+ *   I43  a healthy cluster answers no UNKNOWN, NOQUORUM or TRYAGAIN, also while it changes
+ *   I44  a connection's requests take effect in their order, wherever the manual promises it
+ *   I47  time stands still within a request
+ *   I48  a subscriber gets each message once, in its publisher's order
+ *   I49  a caching client is told of each key that changes
+ *
+ * A round is not judged if it meets a known failure (known.def), or if the search gives up.  A run
+ * of a hundred lives or more fails if that happens too often, or if a command has never succeeded.
+ *
+ * usage: workload_sim [first seed] [count] [--trace] [--strict] [--first]
+ * --trace prints all requests and replies, and SIM_LOG=1 the events of the nodes.
+ */
+#include "workload/workload.h"
+
+#include <signal.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum {
+    ROUNDS = 24,
+    STANDARD_LIVES = 100,
+    UNJUDGED_PERCENT_MAX = 5,
+    FOCUS_SEEDS = 1000000,
+    FOCUS_LIVES_MAX = 300
+};
+
+/* The lives from seed n * FOCUS_SEEDS on have only rounds of the nth kind.  A long run goes on with
+ * them until it has met the known failure that is rare in other lives. */
+static const struct {
+    enum event event;
+    enum mix mix;
+    enum known_case known;
+} focuses[] = {
+    { EVENT_NONE, MIX_TURNS, KNOWN_WORKLOAD_PIPELINE_TIMES_OUT },
+    { EVENT_TICK, MIX_PROBES, KNOWN_WORKLOAD_EXPIRY_IN_A_SCRIPT },
+    { EVENT_TICK, MIX_PROBES, KNOWN_WORKLOAD_WATCH_MISSES_EXPIRY },
+    { EVENT_REGROUP, MIX_BURSTS, KNOWN_WORKLOAD_ORDER_AT_A_SPLIT },
+};
+
+/* For the handler of SIGABRT and the like alone: which life it was. */
+static volatile uint64_t running_seed;
+
+static void on_crash(int number)
+{
+    char line[96];
+    int size = snprintf(line, sizeof(line), "FAIL seed %" PRIu64 " at ?: crashed: signal %d\n",
+                        running_seed, number);
+    ssize_t written = write(STDOUT_FILENO, line, (size_t)size);
+    (void)written;
+    (void)signal(number, SIG_DFL);
+    (void)raise(number);
+}
+
+void life_fail(struct life *life, const char *invariant, const char *format, ...)
+{
+    if (life->has_failed) {
+        return;
+    }
+    life->has_failed = true;
+    printf("FAIL seed %" PRIu64 ": %s: ", life->seed, invariant);
+    va_list args;
+    va_start(args, format);
+    (void)vprintf(format, args);
+    va_end(args);
+    printf("\n  repeat: build/release/sim/workload_sim %" PRIu64 " 1 --trace\n", life->seed);
+    plan_print(&life->plan);
+}
+
+static enum event event_draw(struct life *life)
+{
+    static const uint32_t weights[EVENTS] = {
+        [EVENT_NONE] = 48, [EVENT_TICK] = 24,    [EVENT_SNAPSHOT] = 2, [EVENT_REGROUP] = 12,
+        [EVENT_JOIN] = 1,  [EVENT_FAILOVER] = 4, [EVENT_CRASH] = 4,    [EVENT_CUT] = 4,
+    };
+    for (;;) {
+        enum event event = (enum event)prng_below(&life->prng, EVENTS);
+        bool is_possible = life->plan.nodes > 1 || event < EVENT_REGROUP || event == EVENT_CRASH;
+        if (is_possible && prng_chance(&life->prng, weights[event], weights[EVENT_NONE])) {
+            return event;
+        }
+    }
+}
+
+static enum mix mix_draw(struct prng *prng, enum event event)
+{
+    if (event == EVENT_TICK && prng_chance(prng, 1, 5)) {
+        return MIX_PROBES;
+    }
+    if (event == EVENT_NONE && prng_chance(prng, 1, 50)) {
+        return prng_chance(prng, 1, 2) ? MIX_LONG : MIX_TURNS;
+    }
+    return prng_chance(prng, 1, event == EVENT_REGROUP ? 3 : 30) ? MIX_BURSTS : MIX_RANDOM;
+}
+
+static void rounds_run(struct life *life, bool is_last)
+{
+    uint64_t focus = life->seed / FOCUS_SEEDS;
+    enum event event = is_last ? EVENT_BLACKOUT : event_draw(life);
+    enum mix mix = mix_draw(&life->prng, event);
+    if (focus > 0 && focus <= ARRAY_COUNT(focuses) && life->plan.nodes > 1) {
+        event = focuses[focus - 1].event;
+        mix = focuses[focus - 1].mix;
+    }
+    if (mix == MIX_PROBES) {
+        round_run(life, EVENT_NONE, MIX_DEADLINES);
+    }
+    if (!life->has_failed) {
+        round_run(life, event, mix);
+    }
+}
+
+static bool live(uint64_t seed, bool is_traced, struct totals *totals)
+{
+    struct life life = { .seed = seed, .is_traced = is_traced, .totals = totals };
+    running_seed = seed;
+    prng_init(&life.prng, seed);
+    plan_draw(&life.plan, &life.prng);
+    life.model = model_new(&life);
+    life.observer = observer_new();
+    thresholds = life.plan.thresholds;
+    life.nodes = nodes_new(&life);
+    for (uint32_t i = 0; i < ROUNDS && !life.has_failed; i++) {
+        rounds_run(&life, /* is_last= */ i + 1 == ROUNDS);
+    }
+    observer_free(life.observer);
+    nodes_free(life.nodes);
+    model_free(life.model);
+    buffer_free(&life.libraries);
+    return !life.has_failed;
+}
+
+/* What a long run has to show beside its lives; returns the number of failures. */
+static uint32_t coverage_check(const struct totals *totals)
+{
+    uint32_t failed = 0;
+    for (uint32_t id = 0; id < command_rows(); id++) {
+        const struct command *command = command_at(id);
+        /* OBJECT FREQ needs a policy that evicts. */
+        if (row_is_drawn(command) && totals->succeeded[id] == 0 &&
+            strcmp(command->full_name, "object|freq") != 0) {
+            printf("FAIL %s has never succeeded: see tests/sim/workload/draw.c\n",
+                   command->full_name);
+            failed++;
+        }
+    }
+    if (totals->rounds_unjudged * 100 > totals->rounds * UNJUDGED_PERCENT_MAX) {
+        printf("FAIL too many rounds were not judged\n");
+        failed++;
+    }
+    return failed;
+}
+
+int main(int argc, char **argv)
+{
+    static struct totals totals;
+    uint64_t numbers[2] = { 1, STANDARD_LIVES };
+    bool is_traced = false;
+    bool ends_with_first = false;
+    for (int i = 1, count = 0; i < argc; i++) {
+        is_traced |= strcmp(argv[i], "--trace") == 0;
+        ends_with_first |= strcmp(argv[i], "--first") == 0;
+        totals.known.is_strict |= strcmp(argv[i], "--strict") == 0;
+        if (argv[i][0] != '-' && count < 2) {
+            numbers[count++] = strtoull(argv[i], NULL, 10);
+        }
+    }
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    (void)signal(SIGABRT, on_crash);
+    (void)signal(SIGSEGV, on_crash);
+    uint32_t passed = 0;
+    uint32_t failed = 0;
+    for (uint64_t i = 0; i < numbers[1] && !(ends_with_first && failed > 0); i++) {
+        *(live(numbers[0] + i, is_traced, &totals) ? &passed : &failed) += 1;
+    }
+    bool is_standard = passed >= STANDARD_LIVES;
+    failed += is_standard ? coverage_check(&totals) : 0;
+    for (uint32_t i = 0; is_standard && i < ARRAY_COUNT(focuses); i++) {
+        for (uint64_t n = 0; n < FOCUS_LIVES_MAX && totals.known.met[focuses[i].known] == 0; n++) {
+            failed += !live((i + 1) * (uint64_t)FOCUS_SEEDS + n, is_traced, &totals);
+        }
+    }
+    failed += known_report(&totals.known, "WORKLOAD_", is_standard);
+    printf("%" PRIu64 " calls in %" PRIu64 " requests and %" PRIu64 " rounds, of which %" PRIu64
+           " were not judged\nworkload_sim: %u passed, %u failed\n",
+           totals.calls, totals.queries, totals.rounds, totals.rounds_unjudged, passed, failed);
+    return failed > 0;
+}
