@@ -159,6 +159,7 @@ STAGES = [
           at_once=CPUS, words={
               "cluster_sim": [["1", lives(100)], POINTS],
               "crash_sim": [["1", lives(60)]],
+              "isolation_sim": [["1", lives(78)]],
               "workload_sim": [["1", lives(100)]],
           }),
     Stage("sim asan", "programs", make(*ASAN, "sim-list"), 900, build=ASAN_BUILD, env=ROUNDS,
