@@ -71,16 +71,15 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "crash_report.h"
 #include "invariants/checks.h"
 #include "known.h"
 #include "sim.h"
 
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
-#include <unistd.h>
 
 enum {
     FORM_WITHIN_S = 60,
@@ -112,9 +111,6 @@ struct arguments {
     bool ends_with_first; /* failure */
     struct known *known;  /* borrowed */
 };
-
-/* For the handler of SIGABRT and the like alone: which life it was. */
-static volatile uint64_t running_seed;
 
 /* ── time goes on ────────────────────────────────────────────────────────────────────────────── */
 
@@ -604,7 +600,7 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     struct sim *sim = mem_zalloc(sizeof(*sim));
     struct sim_options calm = sim_options_calm();
     sim->seed = seed;
-    running_seed = seed;
+    crash_report_seed(seed);
     sim->is_traced = arguments->is_traced;
     sim->is_fixed = is_fixed;
     sim->known = arguments->known;
@@ -698,18 +694,6 @@ static struct arguments arguments_read(int argc, char **argv, struct known *know
     return arguments;
 }
 
-/* A broken assertion of a node ends the program: say which seed it was. */
-static void on_crash(int number)
-{
-    char line[96];
-    int size = snprintf(line, sizeof(line), "FAIL seed %" PRIu64 " at ?: crashed: signal %d\n",
-                        running_seed, number);
-    ssize_t written = write(STDOUT_FILENO, line, (size_t)size);
-    (void)written;
-    (void)signal(number, SIG_DFL);
-    (void)raise(number);
-}
-
 /* One way to die at a point: lives until somebody has, with seeds of its own.  False: nobody does,
  * or a life ended badly. */
 static bool run_point(const struct sim_kill *kill, const struct arguments *arguments)
@@ -763,8 +747,6 @@ int main(int argc, char **argv)
 {
     struct known known = { 0 };
     struct arguments arguments = arguments_read(argc, argv, &known);
-    (void)signal(SIGABRT, on_crash);
-    (void)signal(SIGSEGV, on_crash);
     if (arguments.is_points) {
         return run_points(&arguments);
     }

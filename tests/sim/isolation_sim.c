@@ -25,6 +25,7 @@
  */
 #include "base/assert.h"
 #include "base/mem.h"
+#include "crash_report.h"
 #include "io/linux/io_usage.h"
 #include "isolation/iso.h"
 
@@ -227,6 +228,7 @@ static void live(struct iso *iso)
 /* *out_hash is the fingerprint of everything that happened. */
 static bool life_passes(uint64_t seed, bool is_traced, struct known *known, uint64_t *out_hash)
 {
+    crash_report_seed(seed);
     struct iso *iso = mem_zalloc(sizeof(*iso));
     struct sim_options options = sim_options_calm();
     options.bandwidth_bytes_per_s = 100000000;
