@@ -144,6 +144,55 @@ TEST(a_wrong_leader_hands_over_though_nobody_reads)
     end_all_right(&nodes);
 }
 
+static struct sessions *sessions_on(const struct several *nodes, const struct machine *machine)
+{
+    return &machine->minidb->shard.sessions[nodes->partition];
+}
+
+/* The leader remembers an answer that no other replica does. */
+static void invent_answer(const struct several *nodes)
+{
+    sessions_note(sessions_on(nodes, nodes->leader), replica_on(nodes, nodes->leader)->applied,
+                  /* node= */ 99, /* boot= */ 1, /* seq= */ 1, /* floor= */ 1,
+                  slice_from(":1\r\n"));
+}
+
+/* Leadership returns to its home node within moments, maybe before the successor has compared
+ * anything.  Here the successor never does. */
+static void check_mended_after_return(uint64_t seed, const char *groups, bool is_of_answers)
+{
+    struct several nodes = several_with(seed, 3, (const char *const[]){ "groups", groups, NULL });
+    CHECK(begins(ASK(nodes.first, "SET", "k", "right"), "+OK"));
+    wait_ms(&nodes, 2000);
+    uint64_t right = sessions_digest(sessions_on(&nodes, nodes.first));
+    struct machine *followers[] = { nodes.first, nodes.second };
+    for (uint32_t i = 0; i < 2; i++) {
+        verify_on(followers[i])->groups[nodes.partition].is_busy = true;
+    }
+    if (is_of_answers) {
+        invent_answer(&nodes);
+    } else {
+        drop(&nodes, nodes.leader, "k");
+    }
+    wait_ms(&nodes, 8000);
+    CHECK(replica_is_leader(replica_on(&nodes, nodes.leader)));
+    CHECK_EQ(sessions_digest(sessions_on(&nodes, nodes.leader)), right);
+    CHECK(holds(&nodes, nodes.leader, "k"));
+    CHECK_EQ(verify_stats(verify_on(nodes.leader)).handed_over, 1);
+    end_all_right(&nodes);
+}
+
+TEST(a_leader_that_is_back_fetches_the_right_answers)
+{
+    check_mended_after_return(22, "4", /* is_of_answers= */ true);
+}
+
+TEST(a_leader_that_is_back_keeps_a_group_of_one_partition)
+{
+    check_mended_after_return(23, "16", /* is_of_answers= */ false);
+    check_mended_after_return(24, "16", /* is_of_answers= */ true);
+}
+
 /* Also of a key on which the two agree. */
 static void check_refused(struct machine *machine)
 {

@@ -361,7 +361,7 @@ static void on_mend(struct verify *verify, const struct peer_event *event)
     struct verify_piece piece;
     if (event->number == 0 || !verify_piece_read(event->body, &piece)) {
         peers_close(verify->peers, event->link);
-    } else if (piece.part == VERIFY_PART_WANTED) {
+    } else if (verify_piece_is_request(&piece)) {
         verify_mend_on_wanted(verify, event->number, &piece);
     } else {
         reader_on_mend(&verify->reader, event->number, &piece);

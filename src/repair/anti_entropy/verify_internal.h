@@ -29,6 +29,7 @@ struct verify_group {
     uint64_t retry_ms;       /* not before */
     uint64_t read_ms;        /* its keys are read again, not before */
     uint64_t compared_index; /* its sums were the same there */
+    uint64_t stays_until_ms; /* of a group's first partition: no handover of it before */
     uint8_t next_leaf;       /* to be read; 0: all were */
     bool is_busy;            /* has a round */
     uint64_t keys_wrong, keys_mended; /* ever */
@@ -86,8 +87,7 @@ struct verify {
     uint64_t next_ms;
     uint32_t next_group, next_read; /* to have its sums compared, and its keys read */
     uint64_t last_id;
-    uint64_t stays_until_ms; /* it hands over no wide group */
-    uint64_t seals_broken;   /* when the partitions were last asked for spoiled keys */
+    uint64_t seals_broken; /* when the partitions were last asked for spoiled keys */
     struct verify_stats stats;
     struct verify_finding findings[VERIFY_FINDINGS_MAX]; /* a ring, for people */
     uint64_t findings_count;                             /* ever */
@@ -122,7 +122,7 @@ bool verify_mend_step(struct verify *verify, struct verify_round *round);
 /* More can be sent right now. */
 bool verify_mend_has_work(const struct verify_round *round);
 void verify_mend_free(struct verify_mending *mending);
-/* A leader wants entries of this node's replica. */
+/* A leader wants entries or answers of this node's replica. */
 void verify_mend_on_wanted(struct verify *verify, uint64_t node, const struct verify_piece *wanted);
 void verify_mend_send_gifts(struct verify *verify);
 

@@ -34,7 +34,7 @@ enum {
     PATIENCE_MS = 1000,  /* for answers; who is silent for longer is left out */
     RETRY_MS = 250,      /* when something did not work */
     DISPUTED_MS = 1000,  /* where nobody could say what is right */
-    HANDED_MS = 10000,   /* so long after it has handed a wide group over, a leader stays */
+    HANDED_MS = 10000,   /* so long after it has handed a group over, a leader stays */
     NAMES_MAX = 16,      /* keys of one replica that are told by name */
     FINDINGS_MAX = 4096, /* keys mended at a time; the others follow */
 };
@@ -349,7 +349,8 @@ static void end_dispute_alone(struct verify *verify, uint32_t group)
 }
 
 /* Leadership goes to a voter that is right about everything.  False: there is none; or the group
- * has come back, since the next leader was wrong in another of its partitions. */
+ * has come back, because the next leader was wrong in another of its partitions, or returned the
+ * group to its home node before it had mended that.  Another handover could end the same way. */
 static bool hand_over(struct verify *verify, const struct verify_round *round, uint32_t wrong)
 {
     struct consensus *consensus = verify->shard->consensus;
@@ -357,7 +358,8 @@ static bool hand_over(struct verify *verify, const struct verify_round *round, u
     uint32_t fit = good_of(round) & round->voters & ~wrong;
     uint64_t best = 0;
     uint64_t best_match = 0;
-    if (replica->width > 1 && verify->shard->timer_ms < verify->stays_until_ms) {
+    uint64_t *stays_until_ms = &verify->groups[group_first(replica->group)].stays_until_ms;
+    if (verify->shard->timer_ms < *stays_until_ms) {
         fit = 0;
     }
     for (uint32_t i = 0; i < round->members_count; i++) {
@@ -371,7 +373,7 @@ static bool hand_over(struct verify *verify, const struct verify_round *round, u
     enum raft_result result = best != 0 ? consensus_transfer(consensus, replica, best) : RAFT_FULL;
     if (result == RAFT_OK) {
         verify->stats.handed_over++;
-        verify->stays_until_ms = verify->shard->timer_ms + HANDED_MS;
+        *stays_until_ms = verify->shard->timer_ms + HANDED_MS;
     }
     log_event(verify->log, LOG_WARN, "wrong_leader", LOG_U64("partition", round->look.group),
               LOG_BOOL("hands_over", result == RAFT_OK));

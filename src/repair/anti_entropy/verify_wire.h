@@ -10,7 +10,8 @@
  *   MEND     u64 id, u16 group, u8 part (0 hashes, 1 entries, 2 answers, 3 end), u8 0, then: u64
  *            hashes; bytes of a block (snapshot_block.h); those of the remembered answers
  *            (sessions.h); u32 hashes, u32 entries in all, or nothing: it has failed.
- *            Part 4 goes the other way, from a leader that is to be mended: the hashes it wants
+ *            Part 4 goes the other way, from a leader that is to be mended: the hashes it wants.
+ *            So does part 2 with nothing behind it: the leader wants the remembered answers
  *   ASK      see verify_ask.c
  *   TOLD     likewise
  *   SUSPECT  u16 group, u64 leaves: to its leader
@@ -90,6 +91,14 @@ struct verify_piece {
     enum verify_part part;
     struct slice body; /* borrowed */
 };
+
+/* A leader asks for entries with WANTED, and for the remembered answers with an empty ANSWERS.
+ * A piece that carries answers is never empty. */
+static inline bool verify_piece_is_request(const struct verify_piece *piece)
+{
+    return piece->part == VERIFY_PART_WANTED ||
+           (piece->part == VERIFY_PART_ANSWERS && piece->body.size == 0);
+}
 
 void verify_look_write(const struct verify_look *look, char to[VERIFY_LOOK_BYTES]);
 MUST_USE bool verify_look_read(struct slice body, struct verify_look *out);
