@@ -5,24 +5,35 @@
 
 #include "base/text.h"
 #include "command/calls.h"
+#include "command/command_store.h"
+#include "command/room.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
 #include "storage/kv/kv_block.h"
+#include "storage/kv/kv_seal.h"
 
-enum {
-    /* A computed result needs scratch space, and a sorted set is larger than a set. */
-    COMPUTED_TIMES = 3,
-    /* A payload up to this size is not read: it is taken to unpack to so many times its size. */
-    UNREAD_PAYLOAD_BYTES = 1024,
-    UNREAD_PAYLOAD_TIMES = 256,
-};
+/* A computed result needs scratch space, and a sorted set is larger than a set. */
+enum { COMPUTED_TIMES = 3 };
 
 /* An estimate ends here, so that its sums cannot overflow. */
 static const uint64_t BEYOND_ANY_ROOM = UINT64_C(1) << 48;
 
+/* A damaged entry counts as missing: its pointers must not be followed. */
 static const struct kv_entry *stored(const struct kv *kv, struct slice key)
 {
-    return kv_peek(kv, key, kv_hash(kv, key));
+    const struct kv_entry *entry = kv_peek(kv, key, kv_hash(kv, key));
+    return entry != NULL && kv_entry_flaw(entry) == 0 ? entry : NULL;
+}
+
+static uint64_t stored_bytes(const struct kv *kv, struct slice key)
+{
+    const struct kv_entry *entry = stored(kv, key);
+    return entry != NULL ? kv_entry_data_bytes(entry) : 0;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
 }
 
 static uint64_t own_bytes(const struct call *call)
@@ -62,10 +73,18 @@ static uint64_t offset_of(const struct call *call)
 /* A string gets a new block beside its old one when it outgrows that, or shares it. */
 static struct growth of_padding(const struct kv *kv, struct growth earlier, const struct call *call)
 {
-    const struct kv_entry *entry = earlier.has_moves ? NULL : stored(kv, call->argv[1]);
+    const struct kv_entry *entry = stored(kv, call->argv[1]);
     const struct kv_block *block = entry != NULL ? kv_entry_block(entry) : NULL;
     uint64_t size = block != NULL ? block->size : 0;
-    uint64_t offset = call->command->id == COMMAND_ID_append ? size : offset_of(call);
+    bool is_append = call->command->id == COMMAND_ID_append;
+    if (earlier.has_moves) { /* the key may hold its own string, a moved one, or none */
+        uint64_t all = kv_stats(kv)->data_bytes + earlier.fresh_bytes;
+        uint64_t moved = earlier.moved_bytes < all ? earlier.moved_bytes : all;
+        uint64_t offset = is_append ? 0 : offset_of(call);
+        return (struct growth){ .bytes = larger(larger(size, moved), offset),
+                                .fresh_bytes = offset };
+    }
+    uint64_t offset = is_append ? size : offset_of(call);
     uint64_t end = offset + call->argv[call->argc - 1].size;
     uint64_t padding = offset > size ? offset - size : 0;
     bool is_in_place = block != NULL && block->shared.refs == 1 && kv_entry_has_room(entry, end);
@@ -75,13 +94,22 @@ static struct growth of_padding(const struct kv *kv, struct growth earlier, cons
 
 /* ── copies and payloads ─────────────────────────────────────────────────────────────────────── */
 
+/* Whether a SORT stores the values of keys that it does not name. */
+static bool stores_fetched(const struct call *call)
+{
+    uint32_t keys = 0; /* the second is that of STORE */
+    for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
+        keys += 1;
+    }
+    return keys > 1 && sort_reach(call->command, call->argc, call->argv) != SORT_NAMED_KEYS;
+}
+
 /* A copy adds no element that its sources lack, so copies of copies do not compound. */
 static struct growth of_copying(const struct kv *kv, struct growth earlier, const struct call *call)
 {
     uint64_t sources = earlier.has_moves ? kv_stats(kv)->data_bytes : 0;
     for (struct key_walk walk = { 0 }; !earlier.has_moves && call_key_next(call, &walk);) {
-        const struct kv_entry *entry = stored(kv, call->argv[walk.at]);
-        sources += entry != NULL ? kv_entry_data_bytes(entry) : 0;
+        sources += stored_bytes(kv, call->argv[walk.at]);
     }
     uint64_t repeats = 1; /* SORT stores each element once for each GET */
     for (uint32_t at = 2; call->command->id == COMMAND_ID_sort && at < call->argc; at++) {
@@ -90,7 +118,7 @@ static struct growth of_copying(const struct kv *kv, struct growth earlier, cons
     uint64_t result = sources + earlier.fresh_bytes;
     uint64_t repeated = 0;
     if (__builtin_mul_overflow(result, repeats - 1, &repeated) ||
-        repeated > REPLY_VALUES_BYTES_MAX) {
+        repeated > REPLY_VALUES_BYTES_MAX || (repeats > 1 && stores_fetched(call))) {
         repeated = REPLY_VALUES_BYTES_MAX; /* SORT refuses more */
     }
     uint64_t times = call->command->id == COMMAND_ID_copy ? 1 : COMPUTED_TIMES;
@@ -98,14 +126,20 @@ static struct growth of_copying(const struct kv *kv, struct growth earlier, cons
                             .fresh_bytes = sources + repeated };
 }
 
-/* A payload that cannot be read this far counts as the largest that RESTORE takes. */
-static uint64_t unpacked_bytes(struct slice payload)
+/* The moved value may come from an earlier move, or from a write that is not applied yet. */
+static struct growth of_moving(const struct kv *kv, struct growth earlier, const struct call *call)
 {
-    if (payload.size <= UNREAD_PAYLOAD_BYTES) {
-        return payload.size * UNREAD_PAYLOAD_TIMES;
+    uint64_t bytes = stored_bytes(kv, call->argv[1]) + earlier.fresh_bytes;
+    return (struct growth){ .has_moves = true, .moved_bytes = larger(bytes, earlier.moved_bytes) };
+}
+
+uint64_t growth_of_payload(struct slice payload)
+{
+    if (payload.size < RDB_FOOTER_BYTES) {
+        return 0;
     }
     struct rdb_reader reader = { .rest = rdb_payload_value(payload),
-                                 .bytes_left = RESTORE_BYTES_MAX };
+                                 .bytes_left = ROOM_UNASKED_BYTES };
     struct rdb_form form;
     struct buffer room = { 0 };
     struct slice text = { 0 };
@@ -115,7 +149,10 @@ static uint64_t unpacked_bytes(struct slice payload)
                                         : rdb_take_items(&reader, form, NULL);
     }
     buffer_free(&room);
-    return result == RDB_OK ? RESTORE_BYTES_MAX - reader.bytes_left + text.size : RESTORE_BYTES_MAX;
+    if (result == RDB_TOO_LARGE) {
+        return larger(RESTORE_BYTES_MAX, (uint64_t)RESTORE_GROWTH_MAX * payload.size);
+    }
+    return result == RDB_OK ? ROOM_UNASKED_BYTES - reader.bytes_left + text.size : 0;
 }
 
 /* ── requests ────────────────────────────────────────────────────────────────────────────────── */
@@ -133,10 +170,10 @@ static struct growth of_call(const struct kv *kv, struct growth earlier, const s
         growth = of_copying(kv, earlier, call);
         break;
     case GROWTH_UNPACKS:
-        growth.bytes = growth.fresh_bytes = unpacked_bytes(call->argv[3]);
+        growth.bytes = growth.fresh_bytes = growth_of_payload(call->argv[3]);
         break;
     case GROWTH_MOVES:
-        growth.has_moves = true;
+        growth = of_moving(kv, earlier, call);
         break;
     }
     growth.fresh_bytes += own_bytes(call);

@@ -19,6 +19,7 @@ enum { GROWTH_IGNORED_BYTES = 4 << 10 };
 struct growth {
     uint64_t bytes;       /* the memory that they may need */
     uint64_t fresh_bytes; /* how much larger than it is stored any value may be after them */
+    uint64_t moved_bytes; /* no string that they move is larger */
     bool has_moves;       /* a value may have left its key, or be under any other */
 };
 
@@ -65,9 +66,14 @@ bool growth_is_possible(const struct command *command, uint32_t argc, const stru
 struct growth growth_of(const struct kv *kv, struct growth earlier, const struct command *command,
                         uint32_t argc, const struct slice *argv);
 
+/* What a payload of RESTORE unpacks to, or 0 if it is malformed.  One that unpacks to more than
+ * ROOM_UNASKED_BYTES is not read to its end, and counts as the most that RESTORE accepts. */
+uint64_t growth_of_payload(struct slice payload);
+
 static inline void growth_add(struct growth *sum, struct growth more)
 {
     sum->bytes += more.bytes;
     sum->fresh_bytes += more.fresh_bytes;
+    sum->moved_bytes = more.moved_bytes > sum->moved_bytes ? more.moved_bytes : sum->moved_bytes;
     sum->has_moves |= more.has_moves;
 }

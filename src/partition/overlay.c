@@ -456,6 +456,7 @@ uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overla
     }
     struct growth growth = { .bytes = shard->effects.growth_bytes,
                              .fresh_bytes = shard->effects.growth_bytes,
+                             .moved_bytes = shard->effects.has_moves ? STRING_BYTES_MAX : 0,
                              .has_moves = shard->effects.has_moves };
     *out_rest = logged.pieces != NULL ? rest_new(shard, logged.pieces, requests, growth) : NULL;
     effects_reset(&shard->effects, &shard->keyspace);

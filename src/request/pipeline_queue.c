@@ -27,6 +27,8 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/thresholds.h"
+#include "command/growth.h"
+#include "command/room.h"
 #include "partition/locks.h"
 #include "partition/overlay.h"
 #include "request/txn/txn.h"
@@ -459,6 +461,7 @@ static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
     struct queued **items = arena_alloc(&pipeline->arena, most * sizeof(struct queued *));
     struct sources waiting;
     uint32_t count = 0;
+    uint64_t unpacked_bytes = 0;
     waiting.count = waiting.has_unknown = 0;
     for (struct queued *item = queue->first; item != NULL && count < most; item = item->next) {
         if (!takes_turn(&waiting, item, /* needs_overlay= */ true) ||
@@ -483,6 +486,9 @@ static void run_overlaid(struct pipeline *pipeline, struct replica *replica,
         count += !item->is_done;
         /* RESTORE unpacks its payload when it is prepared: again in each round that it waits. */
         if (!item->is_done && item->routed.staged.command->id == COMMAND_ID_restore) {
+            unpacked_bytes += growth_of_payload(item->routed.staged.argv[3]);
+        }
+        if (unpacked_bytes > ROOM_UNASKED_BYTES) {
             break;
         }
     }

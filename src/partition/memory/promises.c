@@ -74,8 +74,12 @@ bool promises_are_safe(struct shard *shard, const struct replica *replica, uint6
 {
     struct group_promises *group = settle(shard, replica->first);
     uint64_t ever_bytes = shard->promises.ever_bytes;
-    if (bytes > ROOM_UNASKED_BYTES || shard->timer_ms >= group->safe_until_ms ||
-        ever_bytes + bytes > group->safe_ever_bytes) {
+    /* One measurement serves a millisecond: later promises count against it, and a write that is
+     * not safe is not refused for that. */
+    bool is_just_measured = group->safe_until_ms == shard->timer_ms + MEASURED_MS;
+    if (!is_just_measured &&
+        (bytes > ROOM_UNASKED_BYTES || shard->timer_ms >= group->safe_until_ms ||
+         ever_bytes + bytes > group->safe_ever_bytes)) {
         struct room room = room_measure(&shard->keyspace, replica->first);
         uint64_t memory = room.memory_bytes / leaders_of(shard, replica);
         uint64_t data = room.data_bytes + ROOM_OVERDRAFT_BYTES;

@@ -1,0 +1,106 @@
+/*
+ * growth_test.c — the estimate of a write covers what it needs, and stays small for a small write.
+ */
+#include "test.h"
+
+#include "command/growth.h"
+#include "rdb/rdb_payload.h"
+#include "rdb/rdb_value.h"
+#include "storage/kv/kv_seal.h"
+#include "test_lines.h"
+
+enum { LARGE = 1 << 20 };
+
+static const struct growth nothing;
+
+static struct kv *partition_of(struct test_db *db)
+{
+    return db->keyspace.partitions[keyspace_partition(&db->keyspace, slice_from("{t}"))];
+}
+
+static struct growth estimate(struct test_db *db, struct growth earlier, const char *line)
+{
+    struct slice argv[8];
+    uint32_t argc = 0;
+    for (; *line != '\0' && argc < ARRAY_COUNT(argv); line += strspn(line, " ")) {
+        argv[argc] = slice_make(line, strcspn(line, " "));
+        line += argv[argc++].size;
+    }
+    return growth_of(partition_of(db), earlier, command_resolve(argc, argv), argc, argv);
+}
+
+static uint64_t estimate_restore(struct test_db *db, struct slice payload)
+{
+    struct slice argv[] = { slice_from("RESTORE"), slice_from("{t}"), slice_from("0"), payload };
+    return growth_of(partition_of(db), nothing, command_resolve(4, argv), 4, argv).bytes;
+}
+
+TEST(sort_counts_the_values_that_it_fetches)
+{
+    struct test_db db;
+    test_db_init(&db);
+    say(&db, "SETRANGE {t}v1 %d x", LARGE);
+    say(&db, "RPUSH {t}l 1 1 1");
+    CHECK(estimate(&db, nothing, "SORT {t}l GET {t}v* STORE {t}d").bytes > UINT64_C(3) * LARGE);
+    CHECK(estimate(&db, nothing, "SORT {t}l GET {t}v*").bytes < GROWTH_IGNORED_BYTES);
+    CHECK(estimate(&db, nothing, "SORT {t}l BY {t}v* STORE {t}d").bytes < GROWTH_IGNORED_BYTES);
+    CHECK(estimate(&db, nothing, "SORT {t}l GET # STORE {t}d").bytes < GROWTH_IGNORED_BYTES);
+    test_db_deinit(&db);
+}
+
+TEST(a_move_does_not_hide_the_size_of_a_string)
+{
+    struct test_db db;
+    test_db_init(&db);
+    say(&db, "SETRANGE {t}big %d x", LARGE);
+    say(&db, "SET {t}x 1");
+    struct growth moved = estimate(&db, nothing, "RENAME {t}x {t}y");
+    CHECK(estimate(&db, moved, "APPEND {t}big z").bytes > LARGE);
+    CHECK(estimate(&db, moved, "APPEND {t}y z").bytes < GROWTH_IGNORED_BYTES);
+
+    moved = estimate(&db, nothing, "RENAME {t}big {t}y");
+    CHECK(estimate(&db, moved, "APPEND {t}y z").bytes > LARGE);
+    moved = estimate(&db, moved, "RENAME {t}y {t}z");
+    CHECK(estimate(&db, moved, "SETBIT {t}z 0 1").bytes > LARGE);
+
+    moved = estimate(&db, estimate(&db, nothing, "COPY {t}big {t}new"), "RENAME {t}new {t}y");
+    CHECK(estimate(&db, moved, "APPEND {t}y z").bytes > LARGE);
+    test_db_deinit(&db);
+}
+
+TEST(a_damaged_entry_is_not_read)
+{
+    struct test_db db;
+    test_db_init(&db);
+    say(&db, "SETRANGE {t} %d x", LARGE);
+    struct kv *kv = partition_of(&db);
+    kv_entry_spoil(kv_peek(kv, slice_from("{t}"), kv_hash(kv, slice_from("{t}"))));
+    CHECK_EQ(estimate(&db, nothing, "COPY {t} {t}to").bytes, 0);
+    test_db_deinit(&db);
+}
+
+TEST(small_payloads_are_read_exactly_and_large_ones_in_part)
+{
+    static const char text[1000];
+    struct test_db db;
+    struct buffer payload = { 0 };
+    test_db_init(&db);
+    rdb_put_text(&payload, slice_make(text, sizeof(text)));
+    rdb_payload_end(&payload, 0);
+    CHECK_EQ(estimate_restore(&db, buffer_slice(&payload)), sizeof(text));
+    CHECK_EQ(estimate_restore(&db, slice_from("short")), 0);
+    CHECK_EQ(estimate_restore(&db, slice_from("this is no payload")), 0);
+
+    payload.size = 0;
+    rdb_put_form(&payload, KV_LIST);
+    rdb_put_length(&payload, 100000);
+    for (unsigned i = 0; i < 100000; i++) {
+        rdb_put_string(&payload, slice_from("e"));
+    }
+    rdb_payload_end(&payload, 0);
+    CHECK_EQ(estimate_restore(&db, buffer_slice(&payload)), RESTORE_BYTES_MAX);
+    buffer_free(&payload);
+    test_db_deinit(&db);
+}
+
+TEST_MAIN
