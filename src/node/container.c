@@ -91,6 +91,7 @@ void container_lend_room(struct node *node)
 {
     node->shard.keyspace.room.measure = room_of;
     node->shard.keyspace.room.context = node;
+    node->shard.promises.evict = &node->evict;
 }
 
 /* A start reads the log a whole segment at a time, beside all the data. */

@@ -377,6 +377,7 @@ void node_sample_memory(struct node *node)
     }
     (void)configure_eviction(node);
     budget_sample(&node->evict.budget, node->memory_used);
+    promises_sample(&node->shard);
     container_sample(node);
     node->defrag.is_allowed = node->config->activedefrag;
     defrag_look(&node->defrag, node->memory_used, mem_active_bytes());

@@ -276,8 +276,8 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
         return is_whole ? damaged : effects_refusal(effects);
     }
     if (effects->growth_bytes > GROWTH_IGNORED_BYTES &&
-        !promises_can_be_kept(shard, replica, effects->growth_bytes,
-                              brought_bytes(requests, count))) {
+        !promises_can_be_kept(shard, replica, effects->growth_bytes, brought_bytes(requests, count),
+                              /* is_single= */ count == 1)) {
         return room_lacking;
     }
     if (UNLIKELY(effects->has_gap) && count > 1) { /* the events of fewer requests may fit */

@@ -246,6 +246,22 @@ class PlainWrites(Confined):
                 self.assert_some_refused(client, ["SETRANGE", "KEY", 10 * MIB, "x"], 50)
                 self.assertEqual([node.command("PING") for node in nodes.nodes], ["PONG"] * 3)
 
+    def test_leaders_share_the_address_space(self):
+        with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", is_sharded=True) as nodes:
+            for node in nodes.nodes:
+                confine(self, node, 600 * MIB)
+            client = self.enterContext(wire.Client(nodes[0].port))
+            self.assert_some_refused(client, ["SETRANGE", "KEY", 50 * MIB, "x"], 30)
+            self.assertEqual([node.command("PING") for node in nodes.nodes], ["PONG"] * 3)
+
+    def test_leaders_share_maxmemory(self):
+        with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "64mb",
+                          is_sharded=True) as nodes:
+            client = self.enterContext(wire.Client(nodes[0].port))
+            keys = self.assert_some_refused(client, ["SETRANGE", "KEY", 5 * MIB, "x"], 80)
+            # Each takes 6 MiB.  The overdraft is 16 MiB, and more may be under way elsewhere.
+            self.assertLessEqual(len(keys) * 6, 64 + 2 * 16)
+
 
 if __name__ == "__main__":
     harness.main()

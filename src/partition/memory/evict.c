@@ -326,6 +326,12 @@ uint64_t evict_deadline_ns(const struct evict *evict)
 
 /* ── being full ──────────────────────────────────────────────────────────────────────────────── */
 
+static uint64_t allowance_of(const struct budget *budget)
+{
+    uint64_t share = budget->limit / ALLOWANCE_SHARE;
+    return share > ALLOWANCE_MIN ? share : ALLOWANCE_MIN;
+}
+
 bool evict_is_full(struct evict *evict)
 {
     struct budget *budget = &evict->budget;
@@ -338,10 +344,8 @@ bool evict_is_full(struct evict *evict)
     if (excess == 0 || !evict->is_on) {
         return excess > 0;
     }
-    uint64_t share = budget->limit / ALLOWANCE_SHARE;
-    uint64_t allowance = share > ALLOWANCE_MIN ? share : ALLOWANCE_MIN;
     uint64_t keys = evict->how.only_volatile ? budget->held.volatile_keys : budget->held.keys;
-    return keys == 0 || excess > evict->inherited_bytes + allowance;
+    return keys == 0 || excess > evict->inherited_bytes + allowance_of(budget);
 }
 
 uint64_t evict_room(struct evict *evict, uint32_t partition)
@@ -353,4 +357,15 @@ uint64_t evict_room(struct evict *evict, uint32_t partition)
     budget_update(budget);
     bool may_evict = evict->is_on && (!evict->how.only_volatile || budget->held.volatile_keys > 0);
     return budget_room(budget, partition, may_evict);
+}
+
+uint64_t evict_spare(struct evict *evict, uint32_t partition)
+{
+    struct budget *budget = &evict->budget;
+    budget_update(budget);
+    uint64_t excess = budget_excess(budget);
+    uint64_t used = excess > evict->inherited_bytes ? excess - evict->inherited_bytes : 0;
+    uint64_t allowance = allowance_of(budget);
+    return budget_room(budget, partition, /* may_evict= */ false) +
+           (allowance > used ? allowance - used : 0);
 }

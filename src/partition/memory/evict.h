@@ -54,3 +54,6 @@ bool evict_is_full(struct evict *evict);
 /* By how many bytes one request may let a partition grow: what this node and the other replicas
  * have left, and in a cache what may go.  For ROOM_NO_PARTITION only this node's limit is known. */
 uint64_t evict_room(struct evict *evict, uint32_t partition);
+/* How much data may be added to a partition, while nothing is evicted, before a cache refuses
+ * writes. */
+uint64_t evict_spare(struct evict *evict, uint32_t partition);

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "command/growth.h"
 #include "command/room.h"
+#include "partition/memory/evict.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 
@@ -13,6 +14,7 @@ enum {
     SAFE_SHARE = 4,          /* of the room: estimates are rough, and the measurement may be old */
     MEASURED_MS = 250,       /* how long a measurement is used for estimates of a few MiB */
     SMALL_BYTES = 256 << 10, /* of growth: it fits into the gaps that deletions have left */
+    RECENT_MS = 1000,        /* growth is recent for one to two such periods */
 };
 
 struct promise {
@@ -24,13 +26,29 @@ struct promise {
 struct group_promises {
     struct promise older, newer;
     uint64_t safe_ever_bytes, safe_until_ms; /* up to both the room need not be measured again */
+    uint64_t older_bytes, newer_bytes;       /* the partition's data at the last two samples */
+    uint64_t sampled_ms;
 };
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t data_bytes_of(const struct shard *shard, uint32_t partition)
+{
+    return kv_stats(shard->keyspace.partitions[partition])->data_bytes;
+}
 
 static struct group_promises *settle(struct shard *shard, uint32_t partition)
 {
     struct promises *promises = &shard->promises;
     if (UNLIKELY(promises->groups == NULL)) {
         promises->groups = mem_zalloc(shard->keyspace.count * sizeof(*promises->groups));
+        for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+            struct group_promises *group = &promises->groups[i];
+            group->older_bytes = group->newer_bytes = data_bytes_of(shard, i);
+        }
     }
     struct group_promises *group = &promises->groups[partition];
     const struct replica *replica = consensus_replica(shard->consensus, partition);
@@ -62,6 +80,48 @@ static uint64_t leaders_of(const struct shard *shard, const struct replica *repl
                : raft_config(replica->raft, &at)->members_count;
 }
 
+void promises_sample(struct shard *shard)
+{
+    for (uint32_t i = 0; shard->promises.groups != NULL && i < shard->keyspace.count; i++) {
+        struct group_promises *group = &shard->promises.groups[i];
+        if (shard->timer_ms >= group->sampled_ms + RECENT_MS) {
+            group->older_bytes = group->newer_bytes;
+            group->newer_bytes = data_bytes_of(shard, i);
+            group->sampled_ms = shard->timer_ms;
+        }
+    }
+}
+
+/* How much the partitions that this node leads have grown recently. */
+static uint64_t recent_bytes(const struct shard *shard)
+{
+    uint64_t now = 0, before = 0;
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        const struct group_promises *group = &shard->promises.groups[i];
+        if (replica_is_leader(consensus_replica(shard->consensus, i))) {
+            now += data_bytes_of(shard, i);
+            before += least(group->older_bytes, group->newer_bytes);
+        }
+    }
+    return now > before ? now - before : 0;
+}
+
+/* The part of the room that this node may promise. */
+static uint64_t share_of(const struct shard *shard, uint64_t leaders, uint64_t room_bytes)
+{
+    uint64_t kept = leaders > 1 ? (leaders - 1) * recent_bytes(shard) : 0;
+    return room_bytes > kept ? (room_bytes - kept) / leaders : 0;
+}
+
+/* Under an evicting policy all data counts as room, but several leaders can add data much faster
+ * than they evict it. */
+static uint64_t spare_bytes(const struct shard *shard, const struct replica *replica)
+{
+    return shard->promises.evict != NULL && leaders_of(shard, replica) > 1
+               ? evict_spare(shard->promises.evict, replica->first)
+               : ROOM_UNLIMITED;
+}
+
 struct growth promises_open(struct shard *shard, const struct replica *replica)
 {
     const struct group_promises *group = settle(shard, replica->first);
@@ -81,9 +141,10 @@ bool promises_are_safe(struct shard *shard, const struct replica *replica, uint6
         (bytes > ROOM_UNASKED_BYTES || shard->timer_ms >= group->safe_until_ms ||
          ever_bytes + bytes > group->safe_ever_bytes)) {
         struct room room = room_measure(&shard->keyspace, replica->first);
-        uint64_t memory = room.memory_bytes / leaders_of(shard, replica);
-        uint64_t data = room.data_bytes + ROOM_OVERDRAFT_BYTES;
-        uint64_t safe = (memory < data ? memory : data) / SAFE_SHARE;
+        uint64_t data = least(room.data_bytes + ROOM_OVERDRAFT_BYTES, spare_bytes(shard, replica));
+        uint64_t safe =
+            share_of(shard, leaders_of(shard, replica), least(room.memory_bytes, data)) /
+            SAFE_SHARE;
         uint64_t open = open_bytes(shard);
         group->safe_ever_bytes = ever_bytes + (safe > open ? safe - open : 0);
         group->safe_until_ms = shard->timer_ms + MEASURED_MS;
@@ -92,7 +153,7 @@ bool promises_are_safe(struct shard *shard, const struct replica *replica, uint6
 }
 
 bool promises_can_be_kept(struct shard *shard, const struct replica *replica, uint64_t bytes,
-                          uint64_t brought_bytes)
+                          uint64_t brought_bytes, bool is_single)
 {
     bool is_multiplied = brought_bytes > 0 && bytes > brought_bytes + GROWTH_IGNORED_BYTES;
     if (LIKELY(!is_multiplied && bytes <= ROOM_UNASKED_BYTES) ||
@@ -105,9 +166,15 @@ bool promises_can_be_kept(struct shard *shard, const struct replica *replica, ui
     if (!is_multiplied) {
         return open * leaders + bytes <= room.memory_bytes;
     }
-    return (open + bytes) * leaders <=
-               (bytes <= SMALL_BYTES ? room.small_bytes : room.memory_bytes) &&
-           open + bytes <= room.data_bytes + ROOM_OVERDRAFT_BYTES + brought_bytes;
+    uint64_t memory = bytes <= SMALL_BYTES ? room.small_bytes : room.memory_bytes;
+    uint64_t data = room.data_bytes + ROOM_OVERDRAFT_BYTES;
+    uint64_t spare = spare_bytes(shard, replica);
+    /* One result at a time may exceed what is spare, or a full cache would never take it. */
+    if (!is_single || open > GROWTH_IGNORED_BYTES || spare < ROOM_OVERDRAFT_BYTES) {
+        data = least(data, spare);
+    }
+    return open + bytes <= share_of(shard, leaders, memory) &&
+           open + bytes <= share_of(shard, leaders, data) + brought_bytes;
 }
 
 void promises_make(struct shard *shard, const struct replica *replica, const struct growth *growth)

@@ -10,8 +10,9 @@
  *                    gets OOM
  *
  * Replicas only apply what the leader has logged, so they need no decision of their own.  With
- * several groups, each replica's node may lead others and promise the same memory there; so a
- * leader counts its promises once for each replica.
+ * several groups, each replica's node may lead others and promise the same room there; so a leader
+ * counts its promises once for each replica.  Its own writes may be applied before those of the
+ * other leaders arrive, so it also keeps room for each of them to match its recent growth.
  *
  * Read next: request/pipeline_here.c, partition/overlay.c.
  */
@@ -20,11 +21,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct evict;
 struct growth;
 struct replica;
 struct shard;
 
 struct promises {
+    struct evict *evict;           /* borrowed; NULL: the shard belongs to no node */
     struct group_promises *groups; /* owned, by first partition; NULL until there is a promise */
     uint64_t ever_bytes;           /* the sum of all that were made */
     uint64_t pieces_bytes;         /* the growth of changes whose pieces are being logged */
@@ -35,8 +38,11 @@ struct growth promises_open(struct shard *shard, const struct replica *replica);
 /* Whether a write with this estimate may be logged as it is. */
 bool promises_are_safe(struct shard *shard, const struct replica *replica, uint64_t bytes);
 /* Whether effects that make the data grow by `bytes` may be logged.  `brought_bytes` is the size of
- * their requests if one of those pads, copies or unpacks, and else 0. */
+ * their requests if one of those pads, copies or unpacks, and else 0.  `is_single`: they are those
+ * of one request. */
 bool promises_can_be_kept(struct shard *shard, const struct replica *replica, uint64_t bytes,
-                          uint64_t brought_bytes);
+                          uint64_t brought_bytes, bool is_single);
+/* To be called a few times a second: notes the sizes from which recent growth is measured. */
+void promises_sample(struct shard *shard);
 /* To be called after the write was logged. */
 void promises_make(struct shard *shard, const struct replica *replica, const struct growth *growth);
