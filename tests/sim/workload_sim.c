@@ -71,7 +71,7 @@ void life_fail(struct life *life, const char *invariant, const char *format, ...
         return;
     }
     life->has_failed = true;
-    printf("FAIL seed %" PRIu64 ": %s: ", life->seed, invariant);
+    printf("FAIL seed %" PRIu64 " in round %u: %s: ", life->seed, life->rounds, invariant);
     va_list args;
     va_start(args, format);
     (void)vprintf(format, args);

@@ -232,6 +232,7 @@ void round_run(struct life *life, enum event event, enum mix mix)
         .life = life, .event = event, .mix = mix, .groups_before = life->groups
     };
     struct client clients[CLIENTS_MAX];
+    life->rounds++;
     if (!life->has_code) {
         code_load(life);
     }

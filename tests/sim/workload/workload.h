@@ -67,6 +67,7 @@ struct life {
     uint32_t groups;      /* now */
     uint64_t wall_ms;     /* likewise */
     uint64_t clock;       /* counts sends and replies, so that any two have an order */
+    uint32_t rounds;      /* that have begun */
     uint32_t serial;      /* of calls */
     const char *focus[2]; /* of the last round */
     bool has_code;        /* the cluster has query_library and query_script */
