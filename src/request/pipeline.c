@@ -209,8 +209,8 @@ uint64_t batch_begin(struct pipeline *pipeline, const struct staged *batch, uint
     return start_ns;
 }
 
-/* A request that may block.  So may a ONCE that was not unwrapped: the transaction that seemed open
- * may be one whose EXEC is held. */
+/* A request that may block.  So may a ONCE that was not unwrapped: whether it stands in a
+ * transaction depends on the requests that are held. */
 static ALWAYS_INLINE bool runs_alone(const struct pipeline *pipeline, const struct staged *staged)
 {
     return block_is_for(staged->command)

@@ -31,6 +31,7 @@ struct lookup {
     struct pipeline *pipeline;
     struct conn *conn;
     struct late_request *late; /* owned */
+    uint32_t shift;            /* of the groups when it began */
     bool by_slots, is_far;
     bool needs_code; /* else it runs whatever the answer is */
     struct buffer answer;
@@ -251,16 +252,31 @@ static void lookup_finish(struct pipeline *pipeline, struct lookup *lookup)
     arena_reset(&pipeline->arena);
 }
 
+/* After a split, what its connection sent before it may be parked, and must not be overtaken. */
+static bool may_finish(const struct lookup *lookup)
+{
+    return lookup->shift == lookup->pipeline->shard->consensus->shift ||
+           asker_has_its_turn(&lookup->late->asker);
+}
+
 bool catalog_has_work(const struct pipeline *pipeline)
 {
-    return pipeline->lookups != NULL && (pipeline->holds & ~(uint32_t)HOLD_KEPT) == 0;
+    const struct lookup *lookup = pipeline->lookups;
+    while (lookup != NULL && !may_finish(lookup)) {
+        lookup = lookup->next;
+    }
+    return lookup != NULL && (pipeline->holds & ~(uint32_t)HOLD_KEPT) == 0;
 }
 
 void catalog_resume(struct pipeline *pipeline)
 {
     while (catalog_has_work(pipeline)) {
-        struct lookup *lookup = pipeline->lookups;
-        pipeline->lookups = lookup->next;
+        struct lookup **at = &pipeline->lookups;
+        while (!may_finish(*at)) {
+            at = &(*at)->next;
+        }
+        struct lookup *lookup = *at;
+        *at = lookup->next;
         lookup_finish(pipeline, lookup);
         lookup_free(lookup);
     }
@@ -305,6 +321,7 @@ static struct lookup *lookup_new(struct pipeline *pipeline, struct staged *stage
         .pipeline = pipeline,
         .conn = staged->conn,
         .late = pipeline_late(pipeline, staged),
+        .shift = pipeline->shard->consensus->shift,
         .by_slots = staged->by_slots,
     };
     lookup->late->consistency = (uint8_t)staged->consistency;
@@ -443,7 +460,8 @@ bool catalog_takes_any(struct pipeline *pipeline, struct staged *staged)
         if (call.command != NULL && call.command->run == script_flush_command) {
             recent_forget(pipeline);
             (void)pipeline_asker(staged);
-            conn_await_answers(staged->conn); /* or they would find what it is to remove */
+            /* Or the next ones would find what it is to remove. */
+            pipeline_await_answers(pipeline, staged->conn);
         }
     }
     if (!has_scripts ||

@@ -9,7 +9,9 @@
 void once_unwrap(struct staged *staged)
 {
     struct once once;
-    if (!transaction_is_open(conn_info(staged->conn)) &&
+    /* A MULTI may be among the requests that are held; then this one is read again behind them. */
+    bool is_early = !staged->has_asker && conn_info(staged->conn)->held > 0;
+    if (!is_early && !transaction_is_open(conn_info(staged->conn)) &&
         once_parse(staged->argc, staged->argv, &once) == ONCE_FITS) {
         staged->argv += ONCE_WORDS;
         staged->argc -= ONCE_WORDS;

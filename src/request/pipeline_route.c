@@ -515,10 +515,12 @@ bool pipeline_may_stray(const struct pipeline *pipeline, const struct forward_re
     struct staged staged = { .command = request->command,
                              .argc = request->argc,
                              .argv = request->argv };
+    /* SWAPDB has no parts: it is whole even when it goes to the partition that remembers it. */
+    bool is_whole = request->group >= GROUP_WIDE || request->command->id == COMMAND_ID_swapdb;
     return pipeline_may_span(pipeline, request) && !is_one_group(pipeline->shard) &&
            (may_leave_group(pipeline->shard, &staged) ||
             ((request->command->flags & COMMAND_KEYSPACE) != 0
-                 ? request->is_write && request->group >= GROUP_WIDE
+                 ? request->is_write && is_whole
                  : scope_of(pipeline->shard, &staged) == SCOPE_NONE));
 }
 

@@ -55,9 +55,7 @@ static bool goes_in_parts(const struct routed *routed)
             routed->level != CONSISTENCY_STRONG);
 }
 
-/* What follows on the connection waits for this request, also if it has been read and is held:
- * this one may have waited for the catalog. */
-static void await_answer(const struct pipeline *pipeline, struct conn *conn)
+void pipeline_await_answers(const struct pipeline *pipeline, struct conn *conn)
 {
     struct late_request *next = pipeline->held_first;
     while (next != NULL && next->asker.client.conn != conn) {
@@ -87,7 +85,7 @@ static bool strays(struct pipeline *pipeline, const struct staged *staged)
         : command_names_its_keys(command, staged->argc, staged->argv) ? SCRIPT_STAYS
                                                                       : SCRIPT_IS_NEW;
     if (habit == SCRIPT_IS_NEW) {
-        await_answer(pipeline, staged->conn);
+        pipeline_await_answers(pipeline, staged->conn);
     }
     return habit == SCRIPT_STRAYS;
 }

@@ -20,6 +20,14 @@ TEST(a_numbered_pop_behind_a_held_exec_is_not_overtaken)
     several_free(&nodes);
 }
 
+TEST(once_behind_a_held_multi_is_refused_as_in_any_transaction)
+{
+    struct several nodes = several_new(4, 3);
+    send_text(nodes.first, "SET a 1\r\nCOMMAND COUNT\r\nMULTI\r\nONCE me 1 INCR k\r\nEXEC\r\n");
+    CHECK(ends(answers(nodes.first, 200), "because of previous errors.\r\n"));
+    several_free(&nodes);
+}
+
 TEST(a_held_flush_that_goes_in_steps_is_not_overtaken)
 {
     struct several nodes = several_new(2, 3);

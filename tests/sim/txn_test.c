@@ -653,6 +653,35 @@ TEST(of_two_that_wait_for_each_other_the_older_goes_on)
     several_free(&scene.nodes);
 }
 
+/* More writes wait for the key than the node that has to send the commit may have under way. */
+TEST(a_commit_passes_the_writes_that_wait_for_it)
+{
+    struct scene scene = scene_new(71);
+    struct sim_client *writer = sim_client_connect(scene.nodes.world, scene.home->node, PORT, NULL);
+    struct buffer writes = { 0 };
+    for (uint32_t i = 0; i < 2 * SESSION_RESULTS_MAX; i++) {
+        buffer_printf(&writes, "INCR %s\r\n", scene.p);
+    }
+    (void)request(&scene, scene.home, transfer, 0);
+    await_holder(&scene, scene.part, HOLDER_PREPARED);
+    CHECK_EQ(sim_client_send(writer, buffer_slice(&writes)), writes.size);
+    CHECK(begins(heard(scene.home, 100), "*2\r\n:1\r\n:1\r\n"));
+    CHECK(begins(request(&scene, scene.witness, "GET %p", 20), "$4\r\n2049\r\n"));
+    sim_client_close(writer);
+    buffer_free(&writes);
+    several_free(&scene.nodes);
+}
+
+/* Its message goes to partition 0, which it has locked for a key that it never uses. */
+TEST(a_script_that_only_publishes_commits)
+{
+    struct scene scene = scene_new(72);
+    CHECK(begins(request(&scene, scene.coordinator,
+                         "EVAL \"return redis.call('PUBLISH', 'c', 'm')\" 3 {06S} %h %p", 200),
+                 ":0\r\n"));
+    several_free(&scene.nodes);
+}
+
 TEST(a_plain_write_gets_its_turn_among_transactions)
 {
     struct scene scene = scene_new(41);
@@ -792,16 +821,55 @@ TEST(a_transaction_waits_for_its_connections_earlier_write)
     several_free(&scene.nodes);
 }
 
+static void await_freeze(const struct several *nodes)
+{
+    for (uint32_t i = 0; i < 100000 && !replica_on(nodes, nodes->leader)->is_frozen; i++) {
+        pass(nodes->leader, MS / 20, /* until_answer= */ false);
+    }
+}
+
 TEST(a_pipeline_keeps_its_order_while_its_group_is_split)
 {
     struct several nodes = several_new(52, 3);
     CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
-    for (uint32_t i = 0; i < 100000 && !replica_on(&nodes, nodes.leader)->is_frozen; i++) {
-        pass(nodes.leader, MS / 20, /* until_answer= */ false);
-    }
+    await_freeze(&nodes);
     send_text(nodes.leader, "MSET a 1 b 1\r\nAPPEND b 2\r\nRENAME b c\r\nGET c\r\n");
     CHECK(begins(answers(nodes.leader, 3000), "+OK\r\n:2\r\n+OK\r\n$2\r\n12\r\n"));
     several_free(&nodes);
+}
+
+/* Through each node, at the moment at which the only group ends.  A number stands between
+ * head and tail. */
+static void send_at_splits(const char *head, const char *tail, const char *wanted)
+{
+    struct several nodes = several_new(54, 3);
+    for (uint32_t i = 0; i < 2 * nodes.count; i++) {
+        struct machine *machine = nodes.machines[i % nodes.count];
+        char line[256];
+        (void)snprintf(line, sizeof(line), "%s%u%s\r\n", head, i, tail);
+        CHECK(begins(ASK(machine, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
+        await_freeze(&nodes);
+        send_text(machine, line);
+        CHECK(begins(answers(machine, 500), wanted));
+        CHECK(begins(ASK(machine, "CONFIG", "SET", "CLUSTER", "groups", "1"), "+OK"));
+        wait_ms(&nodes, 1000);
+        CHECK(begins(ASK(machine, "FLUSHALL"), "+OK"));
+    }
+    several_free(&nodes);
+}
+
+TEST(nor_is_a_swapdb_overtaken_then)
+{
+    send_at_splits("SET a 1\r\nSET b 1\r\nSWAPDB 0 1\r\nGET a\r\nGET b\r\nECHO ", "",
+                   "+OK\r\n+OK\r\n+OK\r\n$-1\r\n$-1\r\n");
+}
+
+/* Its body is new, so it is cached first. */
+TEST(nor_does_a_new_script_overtake_a_copy_then)
+{
+    send_at_splits("MSET a 1 b 1\r\nRENAME a c\r\nCOPY c d\r\n"
+                   "EVAL_RO \"return redis.call('GET', KEYS[1]) -- ",
+                   "\" 1 d", "+OK\r\n+OK\r\n:1\r\n$1\r\n1\r\n");
 }
 
 TEST(a_request_for_one_group_may_lose_it_while_it_waits_behind_a_transaction)
@@ -816,9 +884,7 @@ TEST(a_request_for_one_group_may_lose_it_while_it_waits_behind_a_transaction)
     CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "2"), "+OK"));
     wait_ms(&nodes, 20000);
     CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
-    for (uint32_t i = 0; i < 100000 && !replica_on(&nodes, nodes.leader)->is_frozen; i++) {
-        pass(nodes.leader, MS / 20, /* until_answer= */ false);
-    }
+    await_freeze(&nodes);
     CHECK_EQ(nodes.leader->minidb->shard.consensus->count - 1, 2);
     /* With a number it is a batch by itself. */
     (void)snprintf(line, sizeof(line), "ONCE me 1 MSET %s 1 %s 1\r\nMGET %s %s\r\n", keys[0],

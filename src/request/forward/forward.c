@@ -216,6 +216,14 @@ void forward_keep(struct forward *forward, struct kept *kept)
     (forward->whole != NULL ? forward_enqueue_or_park : forward_enqueue)(forward, kept);
 }
 
+/* A partition keeps the results of so many writes: one that is sent again is surely recognised only
+ * while no more than that were sent behind it. */
+static bool is_in_window(const struct kept_group *group, const struct kept *kept)
+{
+    const struct kept *oldest = OWNER_OF(group->requests.next, struct kept, in_group);
+    return kept->writes_before - oldest->writes_before < SESSION_RESULTS_MAX;
+}
+
 void forward_enqueue(struct forward *forward, struct kept *kept)
 {
     struct kept_group *group = forward_group(forward, kept->scope);
@@ -225,8 +233,15 @@ void forward_enqueue(struct forward *forward, struct kept *kept)
     kept->writes_before = group->writes;
     group->writes += kept->is_write;
     group->reads += !kept->is_write;
-    list_push(&group->requests, &kept->in_group);
-    if (group->cursor == &group->requests) {
+    struct list *successor = &group->requests;
+    /* The oldest write may wait for the very lock, and then the window would never move. */
+    if (UNLIKELY(kept->frees_locks) && group->cursor != &group->requests &&
+        !is_in_window(group, kept)) {
+        successor = group->cursor;
+        kept->writes_before = OWNER_OF(successor, struct kept, in_group)->writes_before;
+    }
+    list_push(successor, &kept->in_group);
+    if (group->cursor == successor) {
         group->cursor = &kept->in_group;
     }
     forward->has_news = true;
@@ -357,13 +372,10 @@ static struct route *own_route(const struct forward *forward)
     return forward->routes[0];
 }
 
-/* A partition keeps the results of so many writes: one that is sent again is surely recognised only
- * while no more than that were sent behind it. */
 static bool group_window_is_open(const struct kept_group *group)
 {
-    const struct kept *oldest = OWNER_OF(group->requests.next, struct kept, in_group);
     const struct kept *next = OWNER_OF(group->cursor, struct kept, in_group);
-    return next->writes_before - oldest->writes_before < SESSION_RESULTS_MAX;
+    return is_in_window(group, next) || next->frees_locks;
 }
 
 /* Puts the group into the list where it belongs now. */

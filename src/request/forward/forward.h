@@ -66,11 +66,12 @@ struct forward_request {
     struct spool *spool;      /* ... unless they lie here; may be NULL */
     uint32_t home;            /* the partition that remembers a write; if it is none, any may */
     bool is_write;
-    bool is_pop;                  /* a write whose answer must not be given up */
-    bool follows_writes;          /* its connection has requests under way: a read must see their
+    bool is_pop;         /* a write whose answer must not be given up */
+    bool follows_writes; /* its connection has requests under way: a read must see their
                                      writes, a write must not be seen by their reads */
-    uint16_t source;              /* tells most connections apart; 0: it may be any */
-    bool is_step;                 /* no command: argv[1] is a step (request/txn/step.h) */
+    uint16_t source;     /* tells most connections apart; 0: it may be any */
+    bool is_step;        /* no command: argv[1] is a step (request/txn/step.h) */
+    bool frees_locks;    /* a step that requests before it may be waiting for: it may pass them */
     struct request_origin origin; /* node 0: forward numbers it (writes), or none is needed */
     struct asker asker;
 };
@@ -175,6 +176,8 @@ void pipeline_split_again(struct pipeline *pipeline, const struct forward_reques
  * to turn it away for that (overlay_outside); and when it has. */
 bool pipeline_may_span(const struct pipeline *pipeline, const struct forward_request *request);
 bool pipeline_may_stray(const struct pipeline *pipeline, const struct forward_request *request);
+/* As conn_await_answers, but its requests that have been read and are held wait too. */
+void pipeline_await_answers(const struct pipeline *pipeline, struct conn *conn);
 void pipeline_span(struct pipeline *pipeline, const struct forward_request *request);
 
 /* Before that: the keys of up to PIPELINE_BATCH reads, which wait for memory together. */

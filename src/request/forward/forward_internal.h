@@ -29,7 +29,7 @@ struct kept {
     uint32_t scope;  /* forward_request.group */
     uint32_t doubts; /* sendings that were not refused */
     bool is_write, follows_writes, is_numbered, is_step;
-    bool is_pop;
+    bool is_pop, frees_locks;
     bool is_overdue; /* a pop in doubt after `request-timeout`; in_writes is in its group's list */
     bool is_poison;  /* it is not sent again */
     uint16_t source;

@@ -59,6 +59,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct forward_requ
         .is_write = request->is_write,
         .follows_writes = request->follows_writes,
         .is_step = request->is_step,
+        .frees_locks = request->frees_locks,
         .is_pop = request->is_pop && !is_long,
         .source = request->source,
         .asker = request->asker,

@@ -86,7 +86,7 @@ static void park_behind(struct forward *forward, struct conn *conn)
     if (conn != NULL && !MUTANT(MUT_STRAY_OVERTAKEN)) {
         forward->has_parked = true;
         conn_info(conn)->parking = CONN_PARKS;
-        conn_await_answers(conn);
+        pipeline_await_answers(forward->pipeline, conn);
     }
 }
 

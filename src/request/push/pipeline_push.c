@@ -152,7 +152,8 @@ static bool confirm_first(struct pipeline *pipeline, struct staged *staged,
                           struct subscriber *subscriber)
 {
     (void)answer_first(staged);
-    conn_await_answers(staged->conn); /* further confirmations stand right behind its answer */
+    /* Further confirmations stand right behind its answer. */
+    pipeline_await_answers(pipeline, staged->conn);
     subscriber->tentative->is_announced = true;
     if (!has_conditions(staged)) {
         tentative_hasten(subscriber);

@@ -593,8 +593,11 @@ static void commit(struct batch *batch)
 {
     struct workspace *workspace = batch->workspace;
     struct part *home = home_of(batch);
-    if (home != NULL && home->grant == 0) { /* it has only published */
-        home->is_wanted = home->is_used = true;
+    if (home != NULL) { /* a run that has only published has not used it */
+        home->is_used = true;
+    }
+    if (home != NULL && home->grant == 0) {
+        home->is_wanted = true;
         (void)fetch(batch);
         return;
     }

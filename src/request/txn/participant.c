@@ -104,6 +104,8 @@ void step_send(struct participant *participant, uint32_t partition, const struct
         .argv = argv,
         .is_write = step->kind == STEP_DECIDE, /* so its answer outlives its leader */
         .is_step = true,
+        .frees_locks =
+            step->kind == STEP_COMMIT || step->kind == STEP_ABORT || step->kind == STEP_ASK,
         .is_pop = step->is_pop,
         .home = partition,
         .origin = origin != NULL ? *origin : (struct request_origin){ 0 },

@@ -135,11 +135,7 @@ static enum known_case known_wait(const struct iso *iso, struct iso_finding find
     bool has_locked_writer =
         plan->trouble->rival != NULL ||
         (fault == ISO_LINK_CUT && plan->groups > 1 && iso_has(plan->steps, ISO_SHARED_KEY));
-    /* A flood that is held up so fills the forwarding window, and the commit that would free the
-     * key waits behind it. */
-    bool fills_window = plan->groups > 1 && plan->trouble->kind == ISO_FLOOD &&
-                        !plan->is_at_leader && plan->trouble->times > SESSION_RESULTS_MAX;
-    if ((has_locked_writer || fills_window) && queues_in_near_group(iso, bystander)) {
+    if (has_locked_writer && queues_in_near_group(iso, bystander)) {
         return KNOWN_ISOLATION_BEHIND_LOCKED_WRITE;
     }
     bool holds_long =
