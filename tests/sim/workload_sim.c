@@ -4,7 +4,7 @@
  * A seed decides a life: a lone node or a cluster, its groups and options, and the thresholds from
  * which a value takes the paths of large ones.  The life is a series of rounds.  In each, up to
  * four clients send pipelines of random requests while one event happens: the clock ticks, groups
- * split or merge, a node joins, hands over, crashes or is cut off.  The last round is a blackout.
+ * split or merge, a node joins, hands over, crashes or is cut off.  Most lives end in a blackout.
  * Then all keys are read, and a judge looks for an order in which one keyspace gives the same
  * replies and ends in the same state.  The wall clock stands still between ticks, so that expiries
  * and the ids of streams are compared exactly.
@@ -18,22 +18,22 @@
  *   I49  a caching client is told of each key that changes
  *
  * A round is not judged if it meets a known failure (known.def), or if the search gives up.  A run
- * of a hundred lives or more fails if that happens too often, or if a command has never succeeded.
+ * of a hundred lives or more fails if it gives up often, or if a command has never succeeded.
  *
  * usage: workload_sim [first seed] [count] [--trace] [--strict] [--first]
  * --trace prints all requests and replies, and SIM_LOG=1 the events of the nodes.
  */
 #include "workload/workload.h"
 
-#include <signal.h>
+#include "crash_report.h"
+
 #include <stdarg.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 enum {
     ROUNDS = 24,
     STANDARD_LIVES = 100,
-    UNJUDGED_PERCENT_MAX = 5,
+    GIVEN_UP_PER_1000_MAX = 2,
     FOCUS_SEEDS = 1000000,
     FOCUS_LIVES_MAX = 300
 };
@@ -50,20 +50,6 @@ static const struct {
     { EVENT_TICK, MIX_PROBES, KNOWN_WORKLOAD_WATCH_MISSES_EXPIRY },
     { EVENT_REGROUP, MIX_BURSTS, KNOWN_WORKLOAD_ORDER_AT_A_SPLIT },
 };
-
-/* For the handler of SIGABRT and the like alone: which life it was. */
-static volatile uint64_t running_seed;
-
-static void on_crash(int number)
-{
-    char line[96];
-    int size = snprintf(line, sizeof(line), "FAIL seed %" PRIu64 " at ?: crashed: signal %d\n",
-                        running_seed, number);
-    ssize_t written = write(STDOUT_FILENO, line, (size_t)size);
-    (void)written;
-    (void)signal(number, SIG_DFL);
-    (void)raise(number);
-}
 
 void life_fail(struct life *life, const char *invariant, const char *format, ...)
 {
@@ -126,7 +112,7 @@ static void rounds_run(struct life *life, bool is_last)
 static bool live(uint64_t seed, bool is_traced, struct totals *totals)
 {
     struct life life = { .seed = seed, .is_traced = is_traced, .totals = totals };
-    running_seed = seed;
+    crash_report_seed(seed);
     prng_init(&life.prng, seed);
     plan_draw(&life.plan, &life.prng);
     life.model = model_new(&life);
@@ -157,8 +143,8 @@ static uint32_t coverage_check(const struct totals *totals)
             failed++;
         }
     }
-    if (totals->rounds_unjudged * 100 > totals->rounds * UNJUDGED_PERCENT_MAX) {
-        printf("FAIL too many rounds were not judged\n");
+    if (totals->rounds_given_up * 1000 > totals->rounds * GIVEN_UP_PER_1000_MAX) {
+        printf("FAIL the search has given up too often\n");
         failed++;
     }
     return failed;
@@ -176,11 +162,12 @@ int main(int argc, char **argv)
         totals.known.is_strict |= strcmp(argv[i], "--strict") == 0;
         if (argv[i][0] != '-' && count < 2) {
             numbers[count++] = strtoull(argv[i], NULL, 10);
+        } else if (strstr("--trace --first --strict", argv[i]) == NULL || strlen(argv[i]) < 7) {
+            printf("usage: workload_sim [first seed] [count] [--trace] [--strict] [--first]\n");
+            return 2;
         }
     }
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    (void)signal(SIGABRT, on_crash);
-    (void)signal(SIGSEGV, on_crash);
     uint32_t passed = 0;
     uint32_t failed = 0;
     for (uint64_t i = 0; i < numbers[1] && !(ends_with_first && failed > 0); i++) {
@@ -195,7 +182,7 @@ int main(int argc, char **argv)
     }
     failed += known_report(&totals.known, "WORKLOAD_", is_standard);
     printf("%" PRIu64 " calls in %" PRIu64 " requests and %" PRIu64 " rounds, of which %" PRIu64
-           " were not judged\nworkload_sim: %u passed, %u failed\n",
-           totals.calls, totals.queries, totals.rounds, totals.rounds_unjudged, passed, failed);
+           " were given up\nworkload_sim: %u passed, %u failed\n",
+           totals.calls, totals.queries, totals.rounds, totals.rounds_given_up, passed, failed);
     return failed > 0;
 }

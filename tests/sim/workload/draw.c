@@ -177,6 +177,8 @@ static void say_bound(struct drawing *drawing, bool is_lower)
         say_id(drawing);
     } else if (is_of(drawing, "stream")) {
         say(drawing, is_lower ? "-" : "+");
+    } else if (drawing->is_by_name && drawing->life->plan.thresholds.packed_items < NAMES_MAX) {
+        say(drawing, is_lower ? "-" : "+"); /* among different scores a tree finds other members */
     } else if (drawing->is_by_name) {
         say_one_of(drawing, is_lower ? "- - [1 (2" : "+ + [a (b");
     } else {
@@ -281,7 +283,7 @@ static const struct argument {
     { " bit ", .choices = "0 1" },
     { " cursor ", .choices = "0" },
     { " type ", .choices = "string hash zset" },
-    { " version ", .choices = "0 1" }, /* the model knows no other: a missing key's, and none's */
+    { " version ", .choices = "0 999999999" }, /* a missing key's, and no key's */
     { " ifdeq-digest ifdne-digest ", .choices = "0123456789abcdef" },
     { " index increment decrement score ", .choices = "0 1 2 3 -1" },
 };

@@ -15,8 +15,8 @@
 #include <stdlib.h>
 
 enum {
-    TRIES_MAX = 30000,
-    SEEN_SLOTS = 1 << 16,
+    TRIES_MAX = 200000,
+    SEEN_SLOTS = 1 << 18,
     STEPS_BOUND = 1000 /* more than a request has steps */
 };
 
@@ -84,7 +84,7 @@ static bool is_promised_among(const struct round *round, bool orders_pipelines,
     uint32_t first = groups_of(plan, earlier, groups);
     uint32_t second = groups_of(plan, later, groups);
     /* A script that has often stayed in the group of its declared keys is expected to. */
-    bool may_be_overtaken = query_is_script(earlier) && !orders_pipelines;
+    bool may_be_overtaken = earlier->form > FORM_EVAL && !orders_pipelines;
     return groups == 1 || (first & second) != 0 || (spans(first) && !may_be_overtaken) ||
            spans(second) ||
            (orders_pipelines && first != 0 && second != 0 && !has_level(earlier) &&
@@ -143,8 +143,10 @@ static bool agrees(struct search *search, const struct query *query, uint32_t la
 /* Whether some steps of the request may run before a tick, and the others after it. */
 static bool may_straddle(const struct search *search, const struct query *query, bool is_first_only)
 {
+    const struct life *life = search->round->life;
+    bool is_across = spans(groups_of(&life->plan, query, life->groups));
     return search->waiver == WAIVES_TIME ||
-           (search->waiver == WAIVES_TIME_OF_SCRIPTS && query_is_script(query)) ||
+           (search->waiver == WAIVES_TIME_OF_SCRIPTS && query_is_script(query) && is_across) ||
            ((search->waiver == WAIVES_TIME_OF_SCRIPTS || search->waiver == WAIVES_TIME_OF_WATCH) &&
             query->form == FORM_WATCHED && is_first_only);
 }
@@ -230,7 +232,8 @@ static bool search_run(struct search *search, enum waiver waiver)
 {
     search->waiver = waiver;
     search->tries = 0;
-    memset(search->seen, 0, SEEN_SLOTS * sizeof(search->seen[0]));
+    mem_free(search->seen);
+    search->seen = mem_zalloc(SEEN_SLOTS * sizeof(search->seen[0]));
     return extend(search, 0);
 }
 
@@ -272,7 +275,11 @@ static bool has_reason(const struct round *round, const struct query *query)
                 (is_at_all || step_is_among(&query->steps[0], " flushall flushdb ")));
     }
     if (query->form == FORM_WATCHED && query->reply.type == '_') {
-        return round->event >= EVENT_TICK ||
+        /* Of a missing key or a stream, a new leader does not know what has happened to it. */
+        const struct step *read = &query->steps[0];
+        bool needs_history =
+            step_is(read, "xrange") || (read->reply.type != '$' && read->reply.count == 0);
+        return round->event == EVENT_TICK || (needs_history && round->life->has_new_leaders) ||
                round_has(round, " flushall flushdb swapdb ", query->steps[0].names, query);
     }
     if (query_is_script(query) && (value_is_error(&query->reply, "NOSCRIPT") ||
@@ -282,28 +289,41 @@ static bool has_reason(const struct round *round, const struct query *query)
     return query->fate == FATE_DONE;
 }
 
+/* It has failed after request-timeout, although its connection got results meanwhile. */
+static bool has_timed_out_in_progress(const struct round *round, const struct query *query)
+{
+    uint64_t timeout_ns = REQUEST_TIMEOUT_MS * NS_PER_MILLISECOND;
+    const struct query *done = query;
+    while (done > round->queries && done->fate != FATE_DONE) {
+        done--;
+    }
+    return round_is_long(round) && query->error.type != 0 && done->fate == FATE_DONE &&
+           query->answered_ns - query->sent_ns >= timeout_ns &&
+           query->answered_ns - done->answered_ns < timeout_ns;
+}
+
 static bool all_have_reasons(struct round *round)
 {
+    bool has_timeouts = false;
     for (const struct query *query = round->queries; query < round->queries + round->count;
          query++) {
         if (has_reason(round, query)) {
             continue;
         }
-        bool has_timed_out =
-            round_is_long(round) && query->error.type != 0 &&
-            query->answered_ns - query->sent_ns >= REQUEST_TIMEOUT_MS * NS_PER_MILLISECOND;
-        if (!has_timed_out ||
-            !known_excuses(&round->life->totals->known, KNOWN_WORKLOAD_PIPELINE_TIMES_OUT)) {
+        has_timeouts = has_timed_out_in_progress(round, query) &&
+                       (has_timeouts || known_excuses(&round->life->totals->known,
+                                                      KNOWN_WORKLOAD_PIPELINE_TIMES_OUT));
+        if (!has_timeouts) {
             struct buffer text = { 0 };
             value_print(query->error.type != 0 ? &query->error : &query->reply, &text);
             life_fail(round->life, "I43 a healthy cluster serves", "%.*s", (int)text.size,
                       text.data);
             query_print(query);
             buffer_free(&text);
+            return false;
         }
-        return false;
     }
-    return true;
+    return !has_timeouts;
 }
 
 static bool is_found_without(struct search *search, enum waiver waiver)
@@ -332,7 +352,7 @@ static void blame(struct search *search)
         { has_tick && has_groups, WAIVES_TIME_OF_WATCH, time, KNOWN_WORKLOAD_WATCH_MISSES_EXPIRY },
         { has_tick && has_groups, WAIVES_TIME_OF_SCRIPTS, time, KNOWN_WORKLOAD_EXPIRY_IN_A_SCRIPT },
         { has_tick, WAIVES_TIME, time, KNOWN_NONE },
-        { round->event == EVENT_REGROUP, WAIVES_ORDER_ACROSS_GROUPS, order,
+        { life->groups > round->groups_before, WAIVES_ORDER_ACROSS_GROUPS, order,
           KNOWN_WORKLOAD_ORDER_AT_A_SPLIT },
         { true, WAIVES_ORDER, order, KNOWN_NONE },
     };
@@ -381,10 +401,10 @@ bool judge_round(struct round *round)
         .model = round->life->model,
         .queries = arena_alloc(&round->arena, most * sizeof(struct query *)),
         .is_placed = memset(arena_alloc(&round->arena, most), 0, most),
-        .seen = mem_alloc(SEEN_SLOTS * sizeof(uint64_t)),
     };
     for (uint32_t i = 0; i < round->count; i++) {
-        if (round->queries[i].fate != FATE_REFUSED) {
+        if (round->queries[i].fate == FATE_DONE ||
+            (round->queries[i].fate == FATE_IN_DOUBT && query_writes(&round->queries[i]))) {
             search.queries[search.count++] = &round->queries[i];
         }
         if (round->queries[i].sent != 0 && query_may_join(&round->queries[i])) {
@@ -395,6 +415,10 @@ bool judge_round(struct round *round)
     bool is_found = round_is_long(round) ? replay(&search) : search_run(&search, WAIVES_NOTHING);
     if (!is_found && search.tries < TRIES_MAX) {
         blame(&search);
+    } else if (!is_found) {
+        round->life->totals->rounds_given_up++;
+        printf("seed %" PRIu64 ": the search gives up in round %u\n", round->life->seed,
+               round->life->rounds);
     }
     buffer_free(&search.obstacle);
     mem_free(search.seen);

@@ -321,21 +321,34 @@ static bool run_spop(struct model *model, const struct step *step)
 }
 
 /* A pop that waits for several keys looks at them at different moments (docs/QUEUES.md).  So it is
- * judged by one key: that of its reply, or else the first. */
+ * judged by one key: that of its reply, for an error one of another type, or else the first. */
+static struct slice key_waited_for(const struct model *model, const struct step *step)
+{
+    enum kv_type type = step_is_among(step, " bzpopmin bzpopmax bzmpop ") ? KV_ZSET : KV_LIST;
+    for (uint32_t names = step->names; step->reply.type == '-' && names != 0; names &= names - 1) {
+        uint32_t name = (uint32_t)__builtin_ctz(names);
+        if (is_there(model, model->selected, name) &&
+            kv_entry_type(entry_of(model, model->selected, name)) != type) {
+            return slice_from(model->life->plan.names[name]);
+        }
+    }
+    const struct slice *first = command_first_key(step->command, step->argc, step->argv);
+    return step->reply.count > 0 ? step->reply.items[0].text : *first;
+}
+
 static void run_waiting(struct model *model, const struct step *step, enum protocol protocol)
 {
     struct slice *argv = arena_alloc(&model->arena, step->argc * sizeof(argv[0]));
     memcpy(argv, step->argv, step->argc * sizeof(argv[0]));
     for (struct key_walk walk = { 0 };
          command_key_next(step->command, step->argc, step->argv, &walk);) {
-        struct key_walk first = { 0 };
-        (void)command_key_next(step->command, step->argc, step->argv, &first);
-        argv[walk.at] = step->reply.count > 0 ? step->reply.items[0].text : step->argv[first.at];
+        argv[walk.at] = key_waited_for(model, step);
     }
     run(model, step, protocol, step->argc, argv);
 }
 
-/* An XREADGROUP that times out changes nothing but what query_may_join says. */
+/* An XREADGROUP that times out changes nothing but what query_may_join says, unless it is
+ * numbered. */
 static void run_timed_out(struct model *model, const struct step *step, enum protocol protocol)
 {
     area_copy(model, AREA_SPARE, model->selected);
@@ -396,7 +409,8 @@ static bool is_open(const struct round *round, const struct query *query, const 
                 (query->form == FORM_WATCHED && step == query->steps && step_is(step, "hgetall"));
     return query->fate != FATE_DONE || step_is_of_catalog(step) ||
            (lags && round->event == EVENT_TICK) || value_cluster_error(&step->reply) != NULL ||
-           (step_is_among(step, " get getv ") && step_has_word(step, "ANY")) ||
+           (step_is_among(step, " get getv ") && step_has_word(step, "ANY") &&
+            nodes_count(round->life->nodes) > 1) ||
            (step_is_among(step, " keys scan dbsize randomkey ") && sees_moments) ||
            (step_is_among(step, " publish spublish ") && !round_is_healthy(round));
 }
@@ -410,9 +424,9 @@ static bool step_run(struct model *model, const struct round *round, const struc
     if (step_is(step, "spop") && (step->reply.type == '$' || step->reply.count > 0)) {
         return run_spop(model, step);
     }
-    if (query_may_join(query) && step->reply.type == '_') {
+    if (query_may_join(query) && query->form == FORM_ALONE && step->reply.type == '_') {
         run_timed_out(model, step, protocol);
-    } else if (query->form < FORM_MULTI && query->fate == FATE_DONE && step->reply.type != '-' &&
+    } else if (query->form < FORM_MULTI && query->fate == FATE_DONE &&
                step_is_among(step, " blpop brpop blmpop bzpopmin bzpopmax bzmpop ")) {
         run_waiting(model, step, protocol);
     } else if (!run_own(model, step)) {

@@ -78,6 +78,7 @@ static void random_draw(struct round *round, struct query *out)
     out->count = out->form < FORM_MULTI || round->mix == MIX_TURNS
                      ? 1
                      : 1 + (uint32_t)prng_below(prng, STEPS_MAX - 1);
+    out->is_queued = query_is_script(out) && round->mix != MIX_TURNS && prng_chance(prng, 1, 5);
     uint32_t first = out->form == FORM_WATCHED;
     out->count += first;
     for (uint32_t i = first; i < out->count; i++) {
@@ -249,7 +250,10 @@ void query_encode(struct round *round, struct query *query, uint32_t *database, 
     } else {
         put_all(&text, query->steps[0].argc, query->steps[0].argv);
     }
+    buffer_append_text(out, query->is_queued ? "MULTI\r\n" : "");
     finish(&text, out);
+    buffer_append_text(out, query->is_queued ? "EXEC\r\n" : "");
+    query->replies += query->is_queued ? 2 : 0;
 }
 
 /* ── replies ─────────────────────────────────────────────────────────────────────────────────── */
@@ -268,8 +272,10 @@ const char *value_cluster_error(const struct value *value)
 void query_answer(struct query *query, uint32_t nth, const struct value *reply)
 {
     uint32_t first = query->form == FORM_WATCHED;
-    if (value_cluster_error(reply) != NULL && query->error.type == 0) {
-        query->error = *reply;
+    reply = query->is_queued && reply->count == 1 ? &reply->items[0] : reply;
+    for (uint32_t i = 0; i <= reply->count && query->error.type == 0; i++) {
+        const struct value *part = i < reply->count ? &reply->items[i] : reply;
+        query->error = value_cluster_error(part) != NULL ? *part : query->error;
     }
     if (nth + 1 < query->replies) {
         if (first == 1 && nth + query->count + 2 == query->replies) {

@@ -7,6 +7,7 @@
 
 enum {
     PATIENCE_S = 120,
+    DOUBTS_MAX = 6,
 };
 
 struct client {
@@ -199,7 +200,10 @@ static void round_draw(struct round *round, struct client *clients)
     for (uint32_t i = 0; i < round->clients; i++) {
         uint32_t count =
             between(prng, sizes[round->mix].queries_min, sizes[round->mix].queries_max);
-        client_draw(round, &clients[i], i, round->mix == MIX_BURSTS && i == 0 ? most : count);
+        count = round->mix == MIX_BURSTS && i == 0 ? most : count;
+        /* Each request in doubt doubles what the judge has to try. */
+        client_draw(round, &clients[i], i,
+                    round_is_healthy(round) || count < DOUBTS_MAX ? count : DOUBTS_MAX);
     }
 }
 
@@ -233,6 +237,7 @@ void round_run(struct life *life, enum event event, enum mix mix)
     };
     struct client clients[CLIENTS_MAX];
     life->rounds++;
+    life->has_new_leaders |= !round_keeps_leaders(&round);
     if (!life->has_code) {
         code_load(life);
     }
@@ -259,7 +264,6 @@ void round_run(struct life *life, enum event event, enum mix mix)
         }
     }
     if (!is_judged && !life->has_failed) {
-        life->totals->rounds_unjudged++;
         nodes_ask(life->nodes, (const char *[]){ "FLUSHALL", NULL }, NULL);
         model_flush(life->model);
     }

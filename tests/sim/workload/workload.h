@@ -51,7 +51,7 @@ struct plan {
 /* What a run adds up over its lives. */
 struct totals {
     struct known known;
-    uint64_t rounds, rounds_unjudged, queries, calls;
+    uint64_t rounds, rounds_given_up, queries, calls;
     uint64_t succeeded[ROWS_MAX]; /* by row: replies that were no error */
 };
 
@@ -73,6 +73,7 @@ struct life {
     bool has_code;        /* the cluster has query_library and query_script */
     char script_sha[48];
     struct buffer libraries; /* a reply of FUNCTION DUMP */
+    bool has_new_leaders;    /* since the cluster has formed */
     bool has_failed;
 };
 
@@ -117,6 +118,7 @@ struct query {
     enum form form;
     uint32_t client, database;
     bool is_resp3;
+    bool is_queued; /* a script, as the only call between MULTI and EXEC */
     uint32_t count;
     struct step *steps;
     uint32_t declared; /* of a script, a set of names */
