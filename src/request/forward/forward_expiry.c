@@ -105,8 +105,22 @@ static void overdue_check(struct forward *forward)
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
 
+/* The newest request, if the oldest one is for another group and that has no leader; else NULL. */
+static struct kept *newest_behind_leaderless(const struct forward *forward)
+{
+    if (list_is_empty(&forward->ages)) {
+        return NULL;
+    }
+    const struct kept_group *stuck = OWNER_OF(forward->ages.next, struct kept, in_age)->group;
+    struct kept *newest = OWNER_OF(forward->ages.previous, struct kept, in_age);
+    return stuck->route == NULL && newest->group != stuck ? newest : NULL;
+}
+
 void kept_expire_due(struct forward *forward)
 {
+    while (MUTANT(MUT_LEADERLESS_FAILS_OTHERS) && newest_behind_leaderless(forward) != NULL) {
+        kept_expire(forward, newest_behind_leaderless(forward));
+    }
     uint64_t later_ms = 0;
     for (struct kept *due = NULL; (due = forward_first_due(forward, &later_ms)) != NULL;) {
         (may_ask_on(forward, due) ? make_overdue : kept_expire)(forward, due);
