@@ -21,7 +21,7 @@
  *
  * usage: isolation_sim [first seed] [count] [--trace] [--strict]
  * --strict fails for the known failures (known.def) too.  A run of STANDARD_LIVES or more from seed
- * 1 has to meet each of them.
+ * 1 has to meet each of them.  Any run of that length fails if its bystanders did too little.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -31,7 +31,11 @@
 
 #include <stdlib.h>
 
-enum { STANDARD_LIVES = 78, FAILURES_MAX = 5 };
+enum {
+    STANDARD_LIVES = 78,
+    FAILURES_MAX = 5,
+    BATCHES_PER_LIFE_MIN = 250, /* on average over a long run; about 400 are usual */
+};
 
 /* A standard run also has these lives, whose troubles and places are rare among its own. */
 static const uint64_t kept_seeds[] = { 111, 127, 132, 138, 179, 190, 236, 260, 276, 277, 433, 459 };
@@ -225,8 +229,14 @@ static void live(struct iso *iso)
     }
 }
 
+/* The counts of one run, over all its lives. */
+struct totals {
+    struct known known;
+    uint64_t batches;
+};
+
 /* *out_hash is the fingerprint of everything that happened. */
-static bool life_passes(uint64_t seed, bool is_traced, struct known *known, uint64_t *out_hash)
+static bool life_passes(uint64_t seed, bool is_traced, struct totals *totals, uint64_t *out_hash)
 {
     crash_report_seed(seed);
     struct iso *iso = mem_zalloc(sizeof(*iso));
@@ -235,11 +245,12 @@ static bool life_passes(uint64_t seed, bool is_traced, struct known *known, uint
     options.segment_bytes_max = 64 << 10;
     iso->seed = seed;
     iso->is_traced = is_traced;
-    iso->known = known;
+    iso->known = &totals->known;
     iso->world = sim_world_new(seed, &options);
     prng_init(&iso->prng, seed);
     iso_plan_draw(iso);
     live(iso);
+    totals->batches += iso->batches;
 
     bool has_passed = iso->failed == 0;
     if (!has_passed) {
@@ -257,13 +268,13 @@ static bool life_passes(uint64_t seed, bool is_traced, struct known *known, uint
 int main(int argc, char **argv)
 {
     uint64_t numbers[2] = { 1, STANDARD_LIVES };
-    struct known known = { 0 };
+    struct totals totals = { 0 };
     bool is_traced = false;
     for (int i = 1, given = 0; i < argc; i++) {
         if (strcmp(argv[i], "--trace") == 0) {
             is_traced = true;
         } else if (strcmp(argv[i], "--strict") == 0) {
-            known.is_strict = true;
+            totals.known.is_strict = true;
         } else if (given < 2 && argv[i][0] >= '0' && argv[i][0] <= '9') {
             numbers[given++] = strtoull(argv[i], NULL, 10);
         } else {
@@ -273,24 +284,30 @@ int main(int argc, char **argv)
     }
     uint64_t first = numbers[0], count = numbers[1];
     uint64_t passed = 0, failed = 0, hash = 0, again = 0;
-    while (passed + failed < count && (failed < FAILURES_MAX || known.is_strict)) {
-        bool has_passed = life_passes(first + passed + failed, is_traced, &known, &hash);
+    while (passed + failed < count && (failed < FAILURES_MAX || totals.known.is_strict)) {
+        bool has_passed = life_passes(first + passed + failed, is_traced, &totals, &hash);
         *(has_passed ? &passed : &failed) += 1;
     }
     bool is_standard = first == 1 && passed + failed >= STANDARD_LIVES;
     for (size_t i = 0; is_standard && i < ARRAY_COUNT(kept_seeds); i++) {
         if (kept_seeds[i] > count) {
-            *(life_passes(kept_seeds[i], is_traced, &known, &again) ? &passed : &failed) += 1;
+            *(life_passes(kept_seeds[i], is_traced, &totals, &again) ? &passed : &failed) += 1;
         }
     }
-    struct known uncounted = { 0 };
+    uint64_t lives = passed + failed;
+    if (lives >= STANDARD_LIVES && totals.batches < lives * BATCHES_PER_LIFE_MIN) {
+        printf("FAIL the bystanders finished only %" PRIu64 " batches in %" PRIu64 " lives\n",
+               totals.batches, lives);
+        failed += 1;
+    }
+    struct totals uncounted = { 0 };
     if (failed == 0 && count > 1 &&
         (!life_passes(first + count - 1, /* is_traced= */ false, &uncounted, &again) ||
          again != hash)) {
         printf("FAIL seed %" PRIu64 " gave two different runs\n", first + count - 1);
         failed += 1;
     }
-    failed += known_report(&known, "ISOLATION_", is_standard);
+    failed += known_report(&totals.known, "ISOLATION_", is_standard);
     printf("isolation_sim: %" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);
     return failed > 0;
 }

@@ -29,6 +29,7 @@ enum {
     ISO_CULPRITS_MAX = 12,
     ISO_REPLIES_MAX = 32, /* of a bystander's batch */
     ISO_ANSWER_WITHIN_MS = 1000,
+    ISO_STALLED_MS = 500, /* a script that takes so long can make others miss that time */
     ISO_MIB = 1 << 20,
 };
 
@@ -128,6 +129,7 @@ struct iso_node {
     struct iso_account account;
     uint64_t rest_bytes;  /* allocated before the trouble began */
     uint64_t bound_bytes; /* 0: not known yet */
+    bool has_exceeded;    /* its first bound, so it has the wider one now */
     uint32_t overruns;    /* client_overrun events */
 };
 
@@ -173,8 +175,9 @@ struct iso_bystander {
     /* The batch that is under way. */
     uint64_t sent_ns;
     uint32_t step_count;
-    uint32_t steps; /* a set */
-    uint32_t used;  /* a set of tags */
+    uint32_t steps;    /* a set */
+    uint32_t used;     /* a set of tags */
+    uint32_t scripted; /* those of them that its scripts use */
     uint32_t replies_due, replies_seen;
     struct buffer expected[ISO_REPLIES_MAX]; /* how each reply begins */
     bool is_in_doubt;                        /* a reply was wrong, so the counters are unknown */
@@ -189,17 +192,19 @@ struct iso_culprit {
 };
 
 enum iso_symptom {
-    ISO_SLOW,       /* a bystander waited too long */
-    ISO_ERROR,      /* it got an error other than OOM */
-    ISO_OOM,        /* its write was refused */
-    ISO_EVICTED,    /* a key of its is gone from a cache */
-    ISO_WRONG,      /* it got another wrong reply */
-    ISO_CLOSED,     /* its connection was closed */
-    ISO_MEMORY,     /* a node exceeded its bound */
-    ISO_DEADLOCK,   /* a culprit that reads was neither answered nor closed */
-    ISO_UNLOGGED,   /* a culprit was closed without a line in the log */
-    ISO_NOT_CLOSED, /* a subscriber outlived its limit */
-    ISO_SETUP,      /* the cluster did not form, or a node ended */
+    ISO_SLOW,        /* a bystander waited too long */
+    ISO_UNAVAILABLE, /* it got UNKNOWN, NOQUORUM or TRYAGAIN */
+    ISO_ERROR,       /* it got another error, but not OOM */
+    ISO_OOM,         /* its write was refused */
+    ISO_EVICTED,     /* a key of its is gone from a cache */
+    ISO_WRONG,       /* it got another wrong reply */
+    ISO_CLOSED,      /* its connection was closed */
+    ISO_MEMORY,      /* a node exceeded its bound */
+    ISO_RUNAWAY,     /* it exceeded that by more than the trouble's volume explains */
+    ISO_DEADLOCK,    /* a culprit that reads was neither answered nor closed */
+    ISO_UNLOGGED,    /* a culprit was closed without a line in the log */
+    ISO_NOT_CLOSED,  /* a subscriber outlived its limit */
+    ISO_SETUP,       /* the cluster did not form, or a node ended */
     ISO_SYMPTOMS,
 };
 
@@ -221,15 +226,19 @@ struct iso {
     char script_sha[41];
 
     uint32_t culprit_node, near_tag, far_tag;
-    uint32_t faulty; /* the set of nodes that have the fault; of a cut link, both ends */
+    uint32_t faulty;           /* the set of nodes that have the fault; of a cut link, both ends */
+    uint64_t trouble_began_ns; /* 0: not yet */
+    uint64_t trouble_ended_ns; /* 0: not yet, or never, because nodes were killed */
 
     struct iso_bystander bystanders[ISO_NODES_MAX * ISO_BYSTANDERS_PER_NODE];
     uint32_t bystander_count, names_used;
     bool is_ending; /* bystanders begin no further batch */
     bool has_seen_oom;
+    uint64_t script_stalled_until_ns[ISO_TAGS]; /* when the last stalled script for a tag ended */
     uint64_t batches, longest_wait_ns;
     struct iso_culprit culprits[ISO_CULPRITS_MAX];
     uint32_t culprit_count;
+    uint64_t culprit_bytes; /* of all the requests that they repeat */
 
     bool has_met[KNOWN_CASES];
     uint32_t failed; /* the set of symptoms that nothing excuses */

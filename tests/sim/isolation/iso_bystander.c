@@ -105,6 +105,7 @@ static void one_key_add(struct iso *iso, struct iso_bystander *bystander, enum i
     char key[32];
     (void)snprintf(key, sizeof(key), "@1c%u.%u", bystander->name, which);
     bystander->used |= 1u << tag;
+    bystander->scripted |= iso_has(ISO_SCRIPTS, step) ? 1u << tag : 0;
     if (step == ISO_GET_STORED) {
         iso_encode(out, name, NULL, "GET @1stored%u", iso_draw(iso, ISO_STORED_KEYS));
         stored_reply(expect(bystander));
@@ -136,7 +137,7 @@ static void batch_begin(struct iso *iso, struct iso_bystander *bystander, uint32
 {
     bystander->sent_ns = iso_now_ns(iso);
     bystander->step_count = step_count;
-    bystander->steps = bystander->used = 0;
+    bystander->steps = bystander->used = bystander->scripted = 0;
     bystander->replies_due = bystander->replies_seen = 0;
     bystander->conn.wake_ns = UINT64_MAX;
 }
@@ -172,16 +173,65 @@ static bool contains(struct slice reply, const char *text)
     return memmem(reply.data, reply.size, text, strlen(text)) != NULL;
 }
 
-static enum iso_symptom symptom_of(struct iso *iso, struct slice reply)
+static bool begins(struct slice reply, const char *text)
+{
+    return reply.size >= strlen(text) && memcmp(reply.data, text, strlen(text)) == 0;
+}
+
+/* Takes the next line off the reply, and with the length of a string also the string.  No value of
+ * a bystander has a line break. */
+static struct slice element_take(struct slice *reply)
+{
+    size_t size = 0;
+    uint32_t lines = begins(*reply, "$") && !begins(*reply, "$-1\r\n") ? 2 : 1;
+    while (lines > 0 && size < reply->size) {
+        lines -= reply->data[size++] == '\n';
+    }
+    struct slice element = slice_make(reply->data, size);
+    *reply = slice_make(reply->data + size, reply->size - size);
+    return element;
+}
+
+/* True if every error in the reply is one by which a cluster says that it could not serve. */
+static bool is_unavailable(struct slice reply)
+{
+    while (reply.size > 0) {
+        struct slice element = element_take(&reply);
+        if (begins(element, "-") && !begins(element, "-UNKNOWN ") &&
+            !begins(element, "-NOQUORUM ") && !begins(element, "-TRYAGAIN ")) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* True if the reply differs only as lost keys make it: a value is nil, or a counter begins anew. */
+static bool shows_lost_keys(struct slice reply, struct slice expected)
+{
+    while (reply.size > 0 || expected.size > 0) {
+        struct slice got = element_take(&reply), due = element_take(&expected);
+        bool is_nil = begins(got, "$-1\r\n") && begins(due, "$");
+        bool is_anew = begins(got, ":1\r\n") && begins(due, ":") && !begins(due, ":0\r\n");
+        if (!is_nil && !is_anew && !slice_equal(got, due)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static enum iso_symptom symptom_of(struct iso *iso, struct slice reply, struct slice expected)
 {
     if (reply.data[0] == '-' || contains(reply, "\n-")) {
         /* A write that meets OOM when it is repeated at a new leader is answered UNKNOWN. */
         iso->has_seen_oom = iso->has_seen_oom || contains(reply, "OOM");
         bool is_oom =
             contains(reply, "OOM") || (iso->has_seen_oom && contains(reply, "turned away"));
-        return is_oom ? ISO_OOM : ISO_ERROR;
+        return is_oom ? ISO_OOM : is_unavailable(reply) ? ISO_UNAVAILABLE : ISO_ERROR;
     }
-    return strcmp(iso->plan.policy, "noeviction") != 0 ? ISO_EVICTED : ISO_WRONG;
+    /* In a container a node sets itself a maxmemory. */
+    bool evicts =
+        iso->plan.limits != ISO_CLIENT_LIMITS && strcmp(iso->plan.policy, "noeviction") != 0;
+    return evicts && shows_lost_keys(reply, expected) ? ISO_EVICTED : ISO_WRONG;
 }
 
 static bool reply_is(struct slice reply, const struct buffer *expected)
@@ -196,7 +246,7 @@ static void reply_judge(struct iso *iso, struct iso_bystander *bystander, struct
     if (reply_is(reply, expected)) {
         return;
     }
-    enum iso_symptom symptom = symptom_of(iso, reply);
+    enum iso_symptom symptom = symptom_of(iso, reply, buffer_slice(expected));
     bool follows_error =
         bystander->is_in_doubt &&
         (symptom == ISO_EVICTED || symptom == ISO_WRONG || contains(reply, "-EXECABORT"));
@@ -229,6 +279,11 @@ static void batch_end(struct iso *iso, struct iso_bystander *bystander)
     }
     if (waited_ns > ISO_ANSWER_WITHIN_MS * ISO_MS) {
         bystander->stalled_until_ns = iso_now_ns(iso);
+    }
+    for (uint32_t tag = 0; tag < ISO_TAGS && waited_ns > ISO_STALLED_MS * ISO_MS; tag++) {
+        if (iso_has(bystander->scripted, tag)) {
+            iso->script_stalled_until_ns[tag] = iso_now_ns(iso);
+        }
     }
     iso->batches += 1;
     iso->longest_wait_ns = waited_ns > iso->longest_wait_ns ? waited_ns : iso->longest_wait_ns;

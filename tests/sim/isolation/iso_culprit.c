@@ -145,6 +145,7 @@ static void culprit_add(struct iso *iso)
         *mark = (char)('a' + number - is_rival);
     }
     culprit->times_left = times_of(&iso->plan, culprit);
+    iso->culprit_bytes += (uint64_t)culprit->times_left * repeated->size;
 }
 
 void iso_culprits_start(struct iso *iso)

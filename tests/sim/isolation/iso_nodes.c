@@ -14,10 +14,28 @@
 enum {
     ASK_WITHIN_MS = 20000,
     FORM_WITHIN_S = 90,
-    AT_REST_AFTER_S = 4, /* in which no replica and no leader has moved */
+    AT_REST_AFTER_S = 4,   /* in which no replica or leader has moved */
+    VOLUME_COPIES_MAX = 4, /* that a known failure keeps on one node */
 };
 
 /* ── turns ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* A known failure excuses an overrun only as far as the trouble's volume explains it. */
+static void memory_check(struct iso *iso, struct iso_node *node)
+{
+    if (node->bound_bytes == 0 || node->account.peak_bytes <= node->bound_bytes) {
+        return;
+    }
+    enum iso_symptom symptom = node->has_exceeded ? ISO_RUNAWAY : ISO_MEMORY;
+    iso_report(iso, (struct iso_finding){ symptom, (uint32_t)(node - iso->nodes), NULL },
+               "%" PRIu64 " KiB, of which %" PRIu64 " before the trouble; the bound is %" PRIu64,
+               node->account.peak_bytes >> 10, node->rest_bytes >> 10, node->bound_bytes >> 10);
+    uint64_t volume_bytes =
+        iso->culprit_bytes > iso->plan.volume_bytes ? iso->culprit_bytes : iso->plan.volume_bytes;
+    node->bound_bytes =
+        node->has_exceeded ? UINT64_MAX : node->bound_bytes + VOLUME_COPIES_MAX * volume_bytes;
+    node->has_exceeded = true;
+}
 
 static void node_turn(struct iso *iso, struct iso_node *node)
 {
@@ -29,12 +47,7 @@ static void node_turn(struct iso *iso, struct iso_node *node)
         iso_report(iso, (struct iso_finding){ ISO_SETUP, number, NULL }, "it ended");
         sim_node_crash(node->machine, /* power_loss= */ false);
     }
-    if (node->bound_bytes != 0 && node->account.peak_bytes > node->bound_bytes) {
-        iso_report(iso, (struct iso_finding){ ISO_MEMORY, number, NULL },
-                   "%" PRIu64 " KiB, of which %" PRIu64 " before the trouble",
-                   node->account.peak_bytes >> 10, node->rest_bytes >> 10);
-        node->bound_bytes = 0;
-    }
+    memory_check(iso, node);
 }
 
 /* The client that wants a turn first without news; NULL if none does before `until_ns`. */
@@ -371,6 +384,11 @@ static void disk_delay_set(struct iso *iso, uint32_t node, bool is_on)
 void iso_fault_set(struct iso *iso, bool is_on)
 {
     enum iso_fault fault = iso->plan.trouble->fault;
+    if (is_on) {
+        iso->trouble_began_ns = iso_now_ns(iso);
+    } else if (fault != ISO_NO_MAJORITY || !iso->plan.kills) {
+        iso->trouble_ended_ns = iso_now_ns(iso);
+    }
     for (uint32_t i = 0; i < iso->plan.nodes; i++) {
         if (!iso_has(iso->faulty, i)) {
             continue;

@@ -8,12 +8,14 @@
 
 static const char *const symptom_texts[ISO_SYMPTOMS] = {
     [ISO_SLOW] = "I45 a bystander waits",
+    [ISO_UNAVAILABLE] = "I45 a bystander is not served",
     [ISO_ERROR] = "I45 a bystander gets an error",
     [ISO_OOM] = "I45 a bystander's write is refused",
     [ISO_EVICTED] = "I45 a bystander's key is evicted",
     [ISO_WRONG] = "I45 a bystander gets a wrong reply",
     [ISO_CLOSED] = "I45 a bystander is closed",
     [ISO_MEMORY] = "I46 a node exceeds its memory",
+    [ISO_RUNAWAY] = "I46 a node exceeds its memory by more than the trouble explains",
     [ISO_DEADLOCK] = "I29 a request does not end",
     [ISO_UNLOGGED] = "I46 a culprit is closed silently",
     [ISO_NOT_CLOSED] = "I46 a subscriber outlives its limit",
@@ -22,7 +24,7 @@ static const char *const symptom_texts[ISO_SYMPTOMS] = {
 
 /* ── memory that is charged to no client ─────────────────────────────────────────────────────── */
 
-static enum known_case known_pressure(const struct iso *iso, enum iso_symptom symptom)
+static enum known_case known_pressure(const struct iso *iso, struct iso_finding finding)
 {
     const struct iso_plan *plan = &iso->plan;
     bool is_at_leader = iso->tags[iso->near_tag].leader == iso->culprit_node;
@@ -43,9 +45,13 @@ static enum known_case known_pressure(const struct iso *iso, enum iso_symptom sy
     if (kind == ISO_FLOOD && plan->nodes > 1 && plan->volume_bytes > 0) {
         return KNOWN_ISOLATION_WRITES_UNDER_WAY;
     }
+    /* The remaining cases are about a client's own buffers, which lie on its node. */
+    if (finding.symptom == ISO_MEMORY && finding.node != iso->culprit_node) {
+        return KNOWN_NONE;
+    }
     /* In a container a node sets itself a maxmemory, which a subscriber's buffer can pass. */
     bool fills_container =
-        plan->limits == ISO_CONTAINER && kind == ISO_SUBSCRIBER && symptom != ISO_MEMORY;
+        plan->limits == ISO_CONTAINER && kind == ISO_SUBSCRIBER && finding.symptom != ISO_MEMORY;
     if ((plan->limits == ISO_MAXMEMORY_ALONE && plan->connections > 0) || fills_container) {
         return KNOWN_ISOLATION_MAXMEMORY_ALONE;
     }
@@ -108,12 +114,47 @@ static bool queues_in_near_group(const struct iso *iso, const struct iso_bystand
     return false;
 }
 
+/* The tags for which a bystander's script was stalled during this batch. */
+static uint32_t stalled_scripts(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    uint32_t tags = 0;
+    for (uint32_t tag = 0; tag < ISO_TAGS; tag++) {
+        tags |= iso->script_stalled_until_ns[tag] > bystander->sent_ns ? 1u << tag : 0;
+    }
+    for (uint32_t i = 0; i < iso->bystander_count; i++) {
+        const struct iso_bystander *other = &iso->bystanders[i];
+        if (other->replies_due > 0 && iso_now_ns(iso) - other->sent_ns > ISO_STALLED_MS * ISO_MS) {
+            tags |= other->scripted;
+        }
+    }
+    return tags;
+}
+
+static uint32_t groups_of(const struct iso *iso, uint32_t tags)
+{
+    uint32_t groups = 0;
+    for (uint32_t tag = 0; tag < ISO_TAGS; tag++) {
+        groups |= iso_has(tags, tag) ? 1u << iso->tags[tag].group : 0;
+    }
+    return groups;
+}
+
+/* True if the batch overlaps the trouble, or the time in which the trouble's requests expire. */
+static bool overlaps_trouble(const struct iso *iso, const struct iso_bystander *bystander)
+{
+    return iso->trouble_began_ns != 0 &&
+           (iso->trouble_ended_ns == 0 ||
+            bystander->sent_ns < iso->trouble_ended_ns + ISO_REQUEST_TIMEOUT_MS * ISO_MS);
+}
+
 static enum known_case known_wait(const struct iso *iso, struct iso_finding finding)
 {
     const struct iso_plan *plan = &iso->plan;
     const struct iso_bystander *bystander = finding.bystander;
     enum iso_fault fault = plan->trouble->fault;
-    bool has_scripts = (plan->steps & ISO_SCRIPTS) != 0;
+    uint32_t stalled = stalled_scripts(iso, bystander);
+    bool has_scripts = bystander->scripted != 0;
+    bool follows_script = (groups_of(iso, stalled) & groups_of(iso, bystander->used)) != 0;
     bool uses_shared_key = iso_has(bystander->steps, ISO_SHARED_KEY);
     if (fault == ISO_LINK_CUT && crosses_cut(iso, bystander)) {
         return KNOWN_ISOLATION_CUT_LINK;
@@ -122,14 +163,16 @@ static enum known_case known_wait(const struct iso *iso, struct iso_finding find
         return KNOWN_ISOLATION_CUT_BETWEEN_LEADERS;
     }
     /* An ordered pipeline keeps its keys locked while one of its scripts waits. */
-    if (has_scripts && !iso_spares_tag(iso, 0) &&
-        ((bystander->steps & ISO_SCRIPTS) != 0 || (plan->is_ordered && uses_shared_key))) {
+    if (!iso_spares_tag(iso, 0) && (fault == ISO_NO_MAJORITY || finding.symptom == ISO_SLOW) &&
+        (has_scripts || (plan->is_ordered && uses_shared_key && stalled != 0))) {
         return KNOWN_ISOLATION_PARTITION_ZERO;
     }
-    if (fault == ISO_LINK_CUT && plan->groups > 1 && (has_scripts || uses_shared_key)) {
+    if (fault == ISO_LINK_CUT && plan->groups > 1 &&
+        (has_scripts || follows_script || uses_shared_key)) {
         return KNOWN_ISOLATION_UNPREPARED_LOCKS;
     }
-    if (fault == ISO_NO_MAJORITY && plan->trouble->spans_groups && has_scripts) {
+    if (fault == ISO_NO_MAJORITY && plan->trouble->spans_groups &&
+        (has_scripts || follows_script)) {
         return KNOWN_ISOLATION_SCRIPT_BEHIND_LOCK;
     }
     bool has_locked_writer =
@@ -151,10 +194,10 @@ static enum known_case known_case_of(const struct iso *iso, struct iso_finding f
 {
     enum iso_symptom symptom = finding.symptom;
     if (symptom == ISO_OOM || symptom == ISO_EVICTED || symptom == ISO_MEMORY) {
-        return known_pressure(iso, symptom);
+        return known_pressure(iso, finding);
     }
-    if (symptom == ISO_SLOW || symptom == ISO_ERROR) {
-        return known_wait(iso, finding);
+    if (symptom == ISO_SLOW || symptom == ISO_UNAVAILABLE) {
+        return overlaps_trouble(iso, finding.bystander) ? known_wait(iso, finding) : KNOWN_NONE;
     }
     return symptom == ISO_NOT_CLOSED && iso->plan.limits == ISO_PUBSUB_LIMIT
                ? KNOWN_ISOLATION_PUBSUB_LIMIT
