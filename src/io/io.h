@@ -11,7 +11,7 @@
  * One io belongs to one thread.  Others may call io_wake (as signal handlers may), io_file_run and
  * the clocks.  Errors are negative errno values everywhere.
  *
- * Read next: io_epoll.c, io_sim.h.
+ * Read next: io_epoll.c, tests/machine/io_sim.h.
  */
 #pragma once
 

@@ -4,7 +4,7 @@
  * A backend's own struct begins with `struct io`, so that io.c can find the table.  What a
  * `struct io_socket` holds is each backend's own affair.  Private to src/io.
  *
- * Read next: io.c, io_epoll.c, io_sim.c.
+ * Read next: io.c, io_epoll.c, tests/machine/io_sim.c.
  */
 #pragma once
 
