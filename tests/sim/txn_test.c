@@ -864,6 +864,12 @@ TEST(nor_is_a_swapdb_overtaken_then)
                    "+OK\r\n+OK\r\n+OK\r\n$-1\r\n$-1\r\n");
 }
 
+TEST(nor_is_a_flush_overtaken_then)
+{
+    send_at_splits("RENAME a b\r\nDEL c\r\nFLUSHALL\r\nSET d 1\r\nRENAMENX d e\r\nECHO ", "",
+                   "-ERR no such key\r\n:0\r\n+OK\r\n+OK\r\n:1\r\n");
+}
+
 /* Its body is new, so it is cached first. */
 TEST(nor_does_a_new_script_overtake_a_copy_then)
 {

@@ -99,7 +99,8 @@ struct forward {
     struct kept_group *groups; /* owned: by the slot of the replica; the last: the meta group */
     uint32_t groups_count;
     struct kept_group parked; /* forward_regroup.c: none of these is sent */
-    bool has_parked;          /* ever: else no connection has to be looked at */
+    bool unparks_singly; /* a flush stands between parked requests, and is in no list of ours */
+    bool has_parked;     /* ever: else no connection has to be looked at */
     struct list ages, writes; /* requests by arrival; our numbered writes by number */
     struct list refused;      /* groups, by retry_ms */
     struct list *overdue_end; /* in `ages`: all requests up to this one are overdue pops */

@@ -133,6 +133,7 @@ static void sort_anew(struct forward *forward, struct kept *kept)
     forward->whole = kept;
     pipeline_split_again(forward->pipeline, &request, kept->doubts > 0);
     forward->whole = NULL;
+    forward->unparks_singly |= spans;
     park_behind(forward, spans ? asker_conn(&kept->asker) : NULL);
     drop(forward, kept);
 }
@@ -173,7 +174,8 @@ void forward_unpark(struct forward *forward)
         struct kept *kept = OWNER_OF(at, struct kept, in_group);
         struct conn *conn = asker_conn(&kept->asker);
         next = at->next;
-        if (conn_info(conn)->parking == CONN_UNPARKS || asker_has_its_turn(&kept->asker)) {
+        if ((conn_info(conn)->parking == CONN_UNPARKS && !forward->unparks_singly) ||
+            asker_has_its_turn(&kept->asker)) {
             list_remove(at);
             forward_enqueue(forward, kept);
             conn_info(conn)->parking = may_stray(forward, kept, conn) ? CONN_PARKS : CONN_UNPARKS;
@@ -194,6 +196,7 @@ void forward_regroup(struct forward *forward)
     }
     groups_begin_anew(forward);
     list_init(&forward->parked.requests);
+    forward->unparks_singly = false;
     while (!list_is_empty(&before)) {
         struct kept *kept = OWNER_OF(before.next, struct kept, in_age);
         list_remove(&kept->in_age);

@@ -154,8 +154,7 @@ struct batch {
     uint32_t fetches;
     bool is_confirmed; /* all that was read was so when the attempt began */
     struct part *home;
-    bool
-        may_be_decided; /* the home was sent the DECIDE, and has not said that it did not take it */
+    bool may_be_decided; /* the home was sent the DECIDE, and has not refused it */
     uint64_t attempt_ms, round_ms, touch_ms;
     struct buffer failure; /* RESP3: the answer of all; empty: PHASE_ABORT ends in a new attempt */
 };
