@@ -72,6 +72,10 @@ static void random_draw(struct round *round, struct query *out)
     out->form = round->mix != MIX_PROBES && prng_chance(prng, 3, 5)
                     ? FORM_ALONE
                     : forms[prng_below(prng, ARRAY_COUNT(forms))];
+    if (round->mix == MIX_LONG && query_is_script(out) && !plan->orders_pipelines &&
+        round->life->groups > 1) {
+        out->form = FORM_EVAL; /* a shared body might be overtaken, and there is no search */
+    }
     if (round->mix == MIX_TURNS) {
         out->form = round->count % 2 == 0 ? FORM_EVALSHA : FORM_ALONE;
     }
@@ -164,7 +168,7 @@ static void put_body(struct command_text *text, const struct query *query)
         }
         buffer_append_text(&body, "), ");
     }
-    buffer_append_text(&body, "}");
+    buffer_printf(&body, "} -- %u", query->steps[0].serial);
     put(text, buffer_slice(&body));
     buffer_free(&body);
 }
