@@ -264,6 +264,7 @@ void round_run(struct life *life, enum event event, enum mix mix)
         }
     }
     if (!is_judged && !life->has_failed) {
+        nodes_wait(life->nodes, 5 * (uint64_t)REQUEST_TIMEOUT_MS); /* for requests in doubt */
         nodes_ask(life->nodes, (const char *[]){ "FLUSHALL", NULL }, NULL);
         model_flush(life->model);
     }
