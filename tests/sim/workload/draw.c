@@ -173,12 +173,12 @@ static void say_id(struct drawing *drawing)
 
 static void say_bound(struct drawing *drawing, bool is_lower)
 {
+    /* Among different scores, a tree and a packed set find different members by name. */
+    bool is_tree = drawing->life->plan.thresholds.packed_items < NAMES_MAX;
     if (is_of(drawing, "stream") && below(drawing, 4) == 0) {
         say_id(drawing);
-    } else if (is_of(drawing, "stream")) {
+    } else if (is_of(drawing, "stream") || (drawing->is_by_name && is_tree)) {
         say(drawing, is_lower ? "-" : "+");
-    } else if (drawing->is_by_name && drawing->life->plan.thresholds.packed_items < NAMES_MAX) {
-        say(drawing, is_lower ? "-" : "+"); /* among different scores a tree finds other members */
     } else if (drawing->is_by_name) {
         say_one_of(drawing, is_lower ? "- - [1 (2" : "+ + [a (b");
     } else {

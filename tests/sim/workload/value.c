@@ -70,6 +70,10 @@ static uint64_t hash_items(const struct value *items, uint32_t count, uint64_t h
 
 static uint64_t hash_head(const struct value *value)
 {
+    /* The largest integer, which XNACK FATAL stores, comes out of Lua's doubles as the smallest. */
+    if (value_is(value, "9223372036854775807") || value_is(value, "-9223372036854775808")) {
+        return (uint64_t)value->type;
+    }
     return hash_bytes(value->text.size > 0 ? value->text.data : "", value->text.size,
                       (uint64_t)value->type);
 }
