@@ -659,14 +659,15 @@ TEST(a_commit_passes_the_writes_that_wait_for_it)
     struct scene scene = scene_new(71);
     struct sim_client *writer = sim_client_connect(scene.nodes.world, scene.home->node, PORT, NULL);
     struct buffer writes = { 0 };
-    for (uint32_t i = 0; i < 2 * SESSION_RESULTS_MAX; i++) {
+    buffer_printf(&writes, "WATCH %s\r\n", scene.p); /* a read that waits before the commit, too */
+    for (uint32_t i = 0; i < 3 * SESSION_RESULTS_MAX; i++) {
         buffer_printf(&writes, "INCR %s\r\n", scene.p);
     }
     (void)request(&scene, scene.home, transfer, 0);
     await_holder(&scene, scene.part, HOLDER_PREPARED);
     CHECK_EQ(sim_client_send(writer, buffer_slice(&writes)), writes.size);
     CHECK(begins(heard(scene.home, 100), "*2\r\n:1\r\n:1\r\n"));
-    CHECK(begins(request(&scene, scene.witness, "GET %p", 20), "$4\r\n2049\r\n"));
+    CHECK(begins(request(&scene, scene.witness, "GET %p", 20), "$4\r\n3073\r\n"));
     sim_client_close(writer);
     buffer_free(&writes);
     several_free(&scene.nodes);

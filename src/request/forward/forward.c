@@ -238,6 +238,7 @@ void forward_enqueue(struct forward *forward, struct kept *kept)
     if (UNLIKELY(kept->frees_locks) && group->cursor != &group->requests &&
         !is_in_window(group, kept)) {
         successor = group->cursor;
+        kept->order = OWNER_OF(successor, struct kept, in_group)->order;
         kept->writes_before = OWNER_OF(successor, struct kept, in_group)->writes_before;
     }
     list_push(successor, &kept->in_group);

@@ -153,8 +153,19 @@ void kept_group_route(struct forward *forward, struct kept_group *group);
 static inline bool forward_is_under_way(const struct kept *kept)
 {
     const struct kept_group *group = kept->group;
-    return group->cursor == &group->requests ||
-           kept->order < OWNER_OF(group->cursor, struct kept, in_group)->order;
+    if (group->cursor == &group->requests) {
+        return true;
+    }
+    uint64_t order = OWNER_OF(group->cursor, struct kept, in_group)->order;
+    /* Steps that have passed others share the order of the request that they stand before. */
+    for (struct list *at = kept->in_group.next; kept->order == order && at != &group->requests &&
+                                                OWNER_OF(at, struct kept, in_group)->order == order;
+         at = at->next) {
+        if (at == group->cursor) {
+            return true;
+        }
+    }
+    return kept->order < order;
 }
 
 /*  forward_answers.c ─────────────────────────────────────────────────────────────────────────── */
