@@ -173,6 +173,8 @@ bool promises_can_be_kept(struct shard *shard, const struct replica *replica, ui
     if (!is_single || open > GROWTH_IGNORED_BYTES || spare < ROOM_OVERDRAFT_BYTES) {
         data = least(data, spare);
     }
+    /* Plain writes count as recent growth too, and must not keep out a small result. */
+    leaders = open + bytes <= SMALL_BYTES ? 1 : leaders;
     return open + bytes <= share_of(shard, leaders, memory) &&
            open + bytes <= share_of(shard, leaders, data) + brought_bytes;
 }
