@@ -219,10 +219,11 @@ class End(harness.TestCase):
     @unittest.skipIf("asan" in harness.MINIDB, SANITIZER)
     def test_no_memory(self):
         server = self.server("--log-format", "json").start()
-        resource.prlimit(server.process.pid, resource.RLIMIT_AS, (1 << 30, 1 << 30))
+        # A write that does not fit is refused. Here no allocation succeeds any more, so the node
+        # cannot even read the request.
+        resource.prlimit(server.process.pid, resource.RLIMIT_AS, (1 << 20, 1 << 20))
         try:
-            for i in range(1000):
-                server.command("SETRANGE", f"key:{i}", 8000000, "x")
+            server.command("ECHO", "x" * (8 << 20))
         except (OSError, ValueError):
             pass
         self.assertEqual(server.process.wait(30), 1)

@@ -160,6 +160,12 @@ void pipeline_run_asked(struct pipeline *pipeline, const struct asker *asker, ui
     (void)argv;
 }
 
+void pipeline_await_answers(const struct pipeline *pipeline, struct conn *conn)
+{
+    (void)pipeline;
+    (void)conn;
+}
+
 const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link)
 {
     (void)peers;
