@@ -61,6 +61,13 @@ enum {
     TLS_HANDSHAKE_CROWDED_MS = 1000,  /* ... who keeps us waiting has only this long */
     TLS_HANDSHAKE_STEPS_PER_TURN = 4, /* of clients: some milliseconds with RSA keys */
 
+    /* Replies that are not produced yet (network/server/conn_window.c). */
+    WINDOW_GUESS_BYTES = 256 << 10,   /* expected of a connection's first reply of unknown size */
+    WINDOW_FIRST_DEPTH = 32,          /* requests under way before a connection's first probe */
+    WINDOW_SMALLEST_BYTES = 64 << 10, /* of one connection, while the pool is used up */
+    WINDOW_POOL_BYTES_MIN = 2 << 20,  /* of all connections: half of maxmemory-clients, ... */
+    WINDOW_POOL_BYTES_MAX = 32 << 20, /* ... within these bounds */
+
     /* Long replies (network/protocol/gap.h, request/forward/loans.h). */
     GAP_ITEMS_MIN = 4096,       /* fewer are written at once: mostly within a millisecond */
     GAP_BYTES_MIN = 1 << 20,    /* likewise */

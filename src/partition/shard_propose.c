@@ -345,3 +345,20 @@ bool shard_propose_entry(struct shard *shard, uint32_t group, enum entry_kind ki
     struct entry entry = entry_new(shard, kind, group);
     return append_body(&append, &entry, body, /* more= */ false);
 }
+
+void shard_propose_floor(struct shard *shard, uint32_t partition,
+                         const struct request_origin *origin)
+{
+    struct slice answer;
+    if (!shard_may_remove(shard, partition) ||
+        sessions_look(&shard->sessions[partition], origin->node, origin->boot, origin->seq,
+                      &answer) != SESSION_NEW) {
+        return;
+    }
+    shard->captured.size = 0;
+    effect_append_answer(&shard->captured, slice_from("+OK\r\n"));
+    struct append append = append_to(shard, partition);
+    struct entry entry = entry_new(shard, ENTRY_EFFECT, partition);
+    set_origin(shard, &entry, origin);
+    (void)append_body(&append, &entry, buffer_slice(&shard->captured), /* more= */ false);
+}

@@ -39,6 +39,7 @@ void conn_open(struct server *server, struct io_socket *socket, bool by_slots)
     conn->info.active_ms = server->now_ms;
     conn->info.descriptor = io_socket_descriptor(server->io, socket);
     conn->output_room = CONN_OUTPUT_PAUSE_BYTES;
+    conn->probe_depth = WINDOW_FIRST_DEPTH;
     io_socket_name(server->io, socket, /* remote= */ true, conn->info.address,
                    sizeof(conn->info.address));
     io_socket_name(server->io, socket, /* remote= */ false, conn->info.local_address,
@@ -269,7 +270,7 @@ static bool is_over(const struct conn *conn, uint32_t part)
     return conn->slots_tail - conn->slots_head + conn->in_hand >= CONN_SLOTS_MAX / part ||
            conn->owed_bytes >= CONN_OWED_BYTES_MAX / part ||
            conn_awaits(conn, conn->answers_first) ||
-           conn_queued_weight(conn) >= conn->output_room / part;
+           conn_queued_weight(conn) + conn->reserved_bytes >= conn->output_room / part;
 }
 
 void conn_unblock(struct conn *conn)
@@ -573,7 +574,8 @@ bool conn_may_wait(const struct conn *conn)
 
 bool conn_is_full(const struct conn *conn)
 {
-    return conn_queued_weight(conn) >= conn->output_room || conn->owed_bytes >= CONN_OWED_BYTES_MAX;
+    return conn_queued_weight(conn) + conn->reserved_bytes >= conn->output_room ||
+           conn->owed_bytes >= CONN_OWED_BYTES_MAX;
 }
 
 void conn_rest(struct conn *conn, uint32_t ms)

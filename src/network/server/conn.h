@@ -32,10 +32,11 @@
  * to the first of those, then its slices, one at a time.  One is enough to block a connection.
  *
  * Backpressure.  Whoever is owed CONN_SLOTS_MAX answers, or has CONN_OUTPUT_PAUSE_BYTES of them
- * unsent, is blocked: its requests wait, in the end in the kernel and at the client.  But a client
- * that sends everything before it reads would wait for ever.  It is known by taking nothing at all
- * (`sends_first`): what it sends is then received all the same, and answered as long as the answers
- * take less room than the requests that wait.  As soon as it takes something the usual bounds hold.
+ * unsent or expected (conn_window.c), is blocked: its requests wait, in the end in the kernel and
+ * at the client.  But a client that sends everything before it reads would wait for ever.  It is
+ * known by taking nothing at all (`sends_first`): what it sends is then received all the same, and
+ * answered as long as the answers take less room than the requests that wait.  As soon as it takes
+ * something the usual bounds hold.
  *
  * Read next: server.c (accept, events), conn.c (requests), conn_reply.c (answers).
  */
@@ -63,9 +64,11 @@ struct slot {
     struct gap *gaps;    /* owned: of the answer, then of those after it */
     char *id;            /* owned: JSON id to echo */
     size_t id_size;
-    size_t after;           /* bytes of `later` that follow this answer */
-    size_t request_bytes;   /* of a large request */
-    enum protocol protocol; /* of the time of the request: HELLO may have come behind it */
+    size_t after;            /* bytes of `later` that follow this answer */
+    size_t request_bytes;    /* of a large request */
+    uint32_t reserved_bytes; /* of the connection's window (conn_window.c) */
+    uint32_t pooled_bytes;   /* of the server's pool */
+    enum protocol protocol;  /* of the time of the request: HELLO may have come behind it */
     bool is_answered;
     bool is_silent; /* CLIENT REPLY OFF: the answer is dropped */
 };
@@ -149,6 +152,11 @@ struct conn {
     size_t early_bytes;              /* in the slots' own buffers */
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 
+    /* the window (conn_window.c) */
+    size_t reserved_bytes;               /* by the slots */
+    uint32_t recent_bytes, recent_count; /* of its latest replies that had a reservation */
+    uint32_t probe_depth;                /* with more requests under way, the next one is a probe */
+
     /* gaps */
     uint32_t gaps_count; /* with those of the slots */
     bool is_filling;     /* in server->filling */
@@ -188,6 +196,7 @@ struct server {
     struct conn_list clogged;   /* so much output waits that they may be blocked for it */
     struct conn_list filling;   /* want the next slice of a gap */
     uint64_t gaps_count;        /* of all connections */
+    uint64_t pooled_bytes;      /* of all slots */
     struct conn *ticked;        /* where server_tick goes on; NULL: at the first */
     struct conn **buckets;      /* hash table of the open connections by address */
     uint32_t buckets_count;     /* a power of two */
@@ -269,6 +278,11 @@ void conn_reply_trim(struct conn *conn);
 void conn_reply_free(struct conn *conn);
 /* Frees the answers of a connection that has just been closed; those owed keep their places. */
 void conn_reply_forget(struct conn *conn);
+
+/* ── conn_window.c ───────────────────────────────────────────────────────────────────────────── */
+
+/* Ends the slot's reservation, and learns from the size of its reply, which is still open. */
+void conn_window_release(struct conn *conn, const struct slot *slot, const struct reply *reply);
 
 /* ── conn_gap.c ──────────────────────────────────────────────────────────────────────────────── */
 

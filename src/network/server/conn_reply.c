@@ -292,6 +292,9 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket)
     ASSERT(conn->owed > 0);
     ASSERT(!slot->is_answered);
     const struct buffer *out = conn->server->reply.out;
+    if (slot->reserved_bytes > 0) {
+        conn_window_release(conn, slot, &conn->server->reply);
+    }
     size_t size = answer_end(conn, /* is_silent= */ false);
     if (UNLIKELY(conn->server->reply.gaps != NULL)) {
         answer_place_gaps(conn, ticket);

@@ -153,6 +153,12 @@ uint64_t conn_defer(struct conn *conn, struct slice id);
 /* The request behind the ticket was this large: while CONN_OWED_BYTES_MAX of such requests are
  * owed, no further ones of the connection are read. */
 void conn_weigh(struct conn *conn, uint64_t ticket, size_t request_bytes);
+/* Reserves room for the answer that was deferred last, which may be long: the connection is full
+ * while too much is reserved.  `bytes` is the expected size as far as it is known; with `is_guess`
+ * nothing is known of some part of it. */
+void conn_reserve(struct conn *conn, uint64_t bytes, bool is_guess);
+/* What all connections together may reserve before their windows shrink. */
+uint64_t server_pool_bytes(const struct server *server);
 /* Answers it. */
 struct reply *conn_deferred_begin(struct conn *conn, uint64_t ticket);
 void conn_deferred_end(struct conn *conn, uint64_t ticket);

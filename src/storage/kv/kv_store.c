@@ -333,6 +333,8 @@ static void table_give_up(struct kv *kv)
     kv->stats.key_bytes = 0;
     kv->stats.value_bytes = 0;
     kv->stats.data_bytes = 0;
+    kv->stats.long_strings = 0;
+    kv->stats.large_collections = 0;
     memset(kv->digests, 0, sizeof(kv->digests));
     kv_databases_clear(kv);
 }
@@ -465,10 +467,17 @@ const struct kv_entry *kv_successor(const struct kv *kv, uint64_t hash, uint32_t
 
 /* ── statistics ──────────────────────────────────────────────────────────────────────────────── */
 
-static uint64_t data_bytes_of(const struct kv_entry *entry, uint64_t own_bytes)
+/* Counts an entry's value in (`sign` 1) or out (-1). */
+static inline void stats_count_value(struct kv *kv, const struct kv_entry *entry,
+                                     uint64_t own_bytes, uint64_t sign)
 {
-    return LIKELY((kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0) ? own_bytes
-                                                                  : kv_entry_data_bytes(entry);
+    if (LIKELY((kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0)) {
+        kv->stats.data_bytes += sign * own_bytes;
+        return;
+    }
+    kv->stats.data_bytes += sign * kv_entry_data_bytes(entry);
+    bool is_string = kv_entry_type(entry) == KV_STRING;
+    *(is_string ? &kv->stats.long_strings : &kv->stats.large_collections) += sign;
 }
 
 static void stats_add(struct kv *kv, const struct kv_entry *entry)
@@ -481,7 +490,7 @@ static void stats_add(struct kv *kv, const struct kv_entry *entry)
     kv->stats.value_bytes += kv_entry_value_size(entry);
     uint64_t bytes = kv_entry_memory(entry);
     kv_count_entry(kv, bytes);
-    kv->stats.data_bytes += data_bytes_of(entry, bytes);
+    stats_count_value(kv, entry, bytes, 1);
     if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
         kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), 1);
     }
@@ -498,7 +507,7 @@ static void stats_drop(struct kv *kv, const struct kv_entry *entry)
     kv->stats.value_bytes -= kv_entry_value_size(entry);
     uint64_t bytes = kv_entry_memory(entry);
     kv_count_entry(kv, -bytes);
-    kv->stats.data_bytes -= data_bytes_of(entry, bytes);
+    stats_count_value(kv, entry, bytes, (uint64_t)-1);
     if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
         kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), -1);
     }

@@ -1,0 +1,89 @@
+/*
+ * conn_window.c — bounds the replies that a connection's requests have yet to produce.
+ *
+ * A request of ten bytes can have a reply of a megabyte.  Once it is under way, in the log or at
+ * another node, its reply cannot be held back.  So a deferred request reserves the expected size of
+ * its reply, and reservations count like unsent output: a connection with too much of both is not
+ * read.  That keeps its order, and a request that has not been read cannot time out.
+ *
+ * The expected size is the caller's forecast or the mean of the connection's recent replies,
+ * whichever is larger.  Three rules limit the harm when both are too low:
+ *
+ *   slow start   If the caller knows nothing, the mean includes one imagined reply of
+ *                WINDOW_GUESS_BYTES, whose weight falls with each real one.
+ *   probes       A pipeline that gets deeper than any before it stops until its last request is
+ *                answered.  It may then get four times as deep.
+ *   the pool     While all connections together have reserved more than server_pool_bytes, each
+ *                stops at WINDOW_SMALLEST_BYTES.  A connection may always have one request under
+ *                way, so that one does not count for the pool.
+ *
+ * Read next: partition/forecast.h.
+ */
+#include "network/server/conn.h"
+
+#include "base/assert.h"
+
+enum {
+    PROBE_GROWTH = 4,
+    /* The mean is halved in weight at either of these, so that it follows a change. */
+    RECENT_BYTES_MAX = 2 * CONN_OUTPUT_PAUSE_BYTES,
+    RECENT_COUNT_MAX = 2 * CONN_SLOTS_MAX,
+};
+
+uint64_t server_pool_bytes(const struct server *server)
+{
+    uint64_t half = server->options.buffers_limit_bytes / 2;
+    if (half == 0 || half > WINDOW_POOL_BYTES_MAX) {
+        return WINDOW_POOL_BYTES_MAX;
+    }
+    return half > WINDOW_POOL_BYTES_MIN ? half : WINDOW_POOL_BYTES_MIN;
+}
+
+/* A reply that fills the window by itself counts as just that. */
+static uint32_t at_most_a_window(uint64_t bytes)
+{
+    return bytes < CONN_OUTPUT_PAUSE_BYTES ? (uint32_t)bytes : CONN_OUTPUT_PAUSE_BYTES;
+}
+
+/* Reserves the whole window, which stops the connection until the slot is answered. */
+COLD static uint32_t window_close(struct conn *conn)
+{
+    if (conn->owed > conn->probe_depth) {
+        conn->probe_depth *= PROBE_GROWTH;
+    }
+    return conn->output_room < UINT32_MAX ? (uint32_t)conn->output_room : UINT32_MAX;
+}
+
+void conn_reserve(struct conn *conn, uint64_t bytes, bool is_guess)
+{
+    struct server *server = conn->server;
+    struct slot *slot = &conn->slots[(conn->slots_tail - 1) & (conn->slots_capacity - 1)];
+    ASSERT(slot->reserved_bytes == 0);
+    uint32_t imagined = is_guess ? WINDOW_GUESS_BYTES : 0;
+    uint32_t mean = (conn->recent_bytes + imagined) / (conn->recent_count + 1) + 1;
+    uint32_t expected = bytes > mean ? at_most_a_window(bytes) : mean;
+    if (conn->owed > 1) {
+        slot->pooled_bytes = expected;
+        server->pooled_bytes += expected;
+    }
+    if (UNLIKELY(conn->owed > conn->probe_depth) ||
+        (UNLIKELY(conn->reserved_bytes + expected >= WINDOW_SMALLEST_BYTES) &&
+         server->pooled_bytes >= server_pool_bytes(server))) {
+        expected = window_close(conn);
+    }
+    slot->reserved_bytes = expected;
+    conn->reserved_bytes += expected;
+}
+
+void conn_window_release(struct conn *conn, const struct slot *slot, const struct reply *reply)
+{
+    conn->reserved_bytes -= slot->reserved_bytes;
+    conn->server->pooled_bytes -= slot->pooled_bytes;
+    conn->recent_bytes +=
+        at_most_a_window(LIKELY(reply->gaps == NULL) ? reply_size(reply) : UINT64_MAX);
+    conn->recent_count += 1;
+    if (UNLIKELY(conn->recent_bytes > RECENT_BYTES_MAX || conn->recent_count > RECENT_COUNT_MAX)) {
+        conn->recent_bytes /= 2;
+        conn->recent_count /= 2;
+    }
+}

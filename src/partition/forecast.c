@@ -1,0 +1,221 @@
+/*
+ * forecast.c — see forecast.h.
+ */
+#include "partition/forecast.h"
+
+#include "base/text.h"
+#include "command/calls.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+#include "storage/collections/items_large.h"
+#include "storage/kv/kv_seal.h"
+
+enum { ITEM_FRAMING_BYTES = 8 }; /* that a protocol puts around an item, about */
+
+/* Blocking pops have no row, because a connection runs them one at a time. */
+/* clang-format off */
+const uint8_t forecast_shapes[COMMANDS_COUNT + SUBCOMMANDS_COUNT] = {
+    [COMMAND_ID_get] = SHAPE_STRINGS, [COMMAND_ID_getv] = SHAPE_STRINGS,
+    [COMMAND_ID_mget] = SHAPE_STRINGS, [COMMAND_ID_getex] = SHAPE_STRINGS,
+    [COMMAND_ID_getdel] = SHAPE_STRINGS, [COMMAND_ID_getset] = SHAPE_STRINGS,
+
+    [COMMAND_ID_set] = SHAPE_SET,
+
+    [COMMAND_ID_dump] = SHAPE_WHOLE, [COMMAND_ID_hgetall] = SHAPE_WHOLE,
+    [COMMAND_ID_hvals] = SHAPE_WHOLE, [COMMAND_ID_smembers] = SHAPE_WHOLE,
+    [COMMAND_ID_sunion] = SHAPE_WHOLE, [COMMAND_ID_zunion] = SHAPE_WHOLE,
+
+    [COMMAND_ID_hget] = SHAPE_NAMED, [COMMAND_ID_hmget] = SHAPE_NAMED,
+
+    [COMMAND_ID_lindex] = SHAPE_ONE, [COMMAND_ID_lmove] = SHAPE_ONE,
+    [COMMAND_ID_rpoplpush] = SHAPE_ONE,
+
+    [COMMAND_ID_lpop] = SHAPE_COUNTED, [COMMAND_ID_rpop] = SHAPE_COUNTED,
+    [COMMAND_ID_spop] = SHAPE_COUNTED, [COMMAND_ID_srandmember] = SHAPE_COUNTED,
+    [COMMAND_ID_hrandfield] = SHAPE_COUNTED, [COMMAND_ID_zpopmin] = SHAPE_COUNTED,
+    [COMMAND_ID_zpopmax] = SHAPE_COUNTED, [COMMAND_ID_zrandmember] = SHAPE_COUNTED,
+
+    [COMMAND_ID_getrange] = SHAPE_RANKS, [COMMAND_ID_substr] = SHAPE_RANKS,
+    [COMMAND_ID_lrange] = SHAPE_RANKS, [COMMAND_ID_zrange] = SHAPE_RANKS,
+    [COMMAND_ID_zrevrange] = SHAPE_RANKS,
+
+    [COMMAND_ID_lcs] = SHAPE_SOME, [COMMAND_ID_keys] = SHAPE_SOME, [COMMAND_ID_sort] = SHAPE_SOME,
+    [COMMAND_ID_sort_ro] = SHAPE_SOME, [COMMAND_ID_hkeys] = SHAPE_SOME,
+    [COMMAND_ID_hgetex] = SHAPE_SOME, [COMMAND_ID_hgetdel] = SHAPE_SOME,
+    [COMMAND_ID_hscan] = SHAPE_SOME, [COMMAND_ID_sinter] = SHAPE_SOME,
+    [COMMAND_ID_sdiff] = SHAPE_SOME, [COMMAND_ID_sscan] = SHAPE_SOME,
+    [COMMAND_ID_lmpop] = SHAPE_SOME, [COMMAND_ID_lpos] = SHAPE_SOME,
+    [COMMAND_ID_zrangebyscore] = SHAPE_SOME, [COMMAND_ID_zrevrangebyscore] = SHAPE_SOME,
+    [COMMAND_ID_zrangebylex] = SHAPE_SOME, [COMMAND_ID_zrevrangebylex] = SHAPE_SOME,
+    [COMMAND_ID_zinter] = SHAPE_SOME, [COMMAND_ID_zdiff] = SHAPE_SOME,
+    [COMMAND_ID_zscan] = SHAPE_SOME, [COMMAND_ID_zmpop] = SHAPE_SOME,
+    [COMMAND_ID_geosearch] = SHAPE_SOME, [COMMAND_ID_georadius] = SHAPE_SOME,
+    [COMMAND_ID_georadius_ro] = SHAPE_SOME, [COMMAND_ID_georadiusbymember] = SHAPE_SOME,
+    [COMMAND_ID_georadiusbymember_ro] = SHAPE_SOME, [COMMAND_ID_xrange] = SHAPE_SOME,
+    [COMMAND_ID_xrevrange] = SHAPE_SOME, [COMMAND_ID_xread] = SHAPE_SOME,
+    [COMMAND_ID_xreadgroup] = SHAPE_SOME, [COMMAND_ID_xpending] = SHAPE_SOME,
+    [COMMAND_ID_xclaim] = SHAPE_SOME, [COMMAND_ID_xautoclaim] = SHAPE_SOME,
+    [COMMAND_ID_eval] = SHAPE_SOME, [COMMAND_ID_evalsha] = SHAPE_SOME,
+    [COMMAND_ID_fcall] = SHAPE_SOME, [COMMAND_ID_eval_ro] = SHAPE_SOME,
+    [COMMAND_ID_evalsha_ro] = SHAPE_SOME, [COMMAND_ID_fcall_ro] = SHAPE_SOME,
+
+    [COMMAND_ID_exec] = SHAPE_CALLS,
+};
+/* clang-format on */
+
+/* A long string, whose items are its bytes, or a large collection. */
+struct extent {
+    uint64_t items;      /* 0: the value is small or missing */
+    uint64_t item_bytes; /* on average */
+};
+
+static bool is_held(const struct shard *shard, uint32_t partition)
+{
+    return !consensus_replica(shard->consensus, partition)->is_vacant;
+}
+
+static struct extent extent_of(const struct kv *kv, struct slice key)
+{
+    const struct kv_entry *entry = kv_peek(kv, key, kv_hash(kv, key));
+    /* The pointers of a damaged entry must not be followed. */
+    if (entry == NULL || (kv_entry_flags(entry) & KV_ENTRY_SHARED) == 0 ||
+        kv_entry_flaw(entry) != 0) {
+        return (struct extent){ 0 };
+    }
+    const struct items_large *large = kv_entry_large(entry);
+    if (large == NULL) {
+        return (struct extent){ kv_entry_value_size(entry), 1 };
+    }
+    uint64_t items = items_large_count(large);
+    return (struct extent){ items,
+                            items > 0 ? items_large_bytes(large) / items + ITEM_FRAMING_BYTES : 0 };
+}
+
+/* A rank counts from the end if it is negative.  The result may lie outside of the items. */
+static bool rank_read(struct slice word, uint64_t items, int64_t *out_rank)
+{
+    bool is_rank = text_to_i64(word, out_rank);
+    *out_rank += is_rank && *out_rank < 0 ? (int64_t)items : 0;
+    return is_rank;
+}
+
+/* False if the call gives no ranks, as ZRANGE with BYSCORE. */
+static bool ranks_count(const struct call *call, uint64_t items, uint64_t *out_count)
+{
+    int64_t first = 0, last = 0;
+    for (uint32_t at = 4; at < call->argc; at++) {
+        if (slice_equal_nocase(call->argv[at], "byscore")) {
+            return false;
+        }
+    }
+    if (!rank_read(call->argv[2], items, &first) || !rank_read(call->argv[3], items, &last)) {
+        return false;
+    }
+    first = first > 0 ? first : 0;
+    last = last < (int64_t)items ? last : (int64_t)items - 1;
+    *out_count = last >= first ? (uint64_t)(last - first) + 1 : 0;
+    return true;
+}
+
+/* A negative count asks for so many items, with repetitions. */
+static uint64_t counted(const struct call *call, uint64_t items)
+{
+    int64_t count = 1;
+    if (call->argc > 2 && !text_to_i64(call->argv[2], &count)) {
+        return 0;
+    }
+    if (count < 0) {
+        return count > -RANDOM_ITEMS_MAX ? (uint64_t)-count : RANDOM_ITEMS_MAX;
+    }
+    return (uint64_t)count < items ? (uint64_t)count : items;
+}
+
+/* How many of a key's items the reply has.  False: that is not known. */
+static bool items_in_reply(const struct call *call, uint64_t items, uint64_t *out_count)
+{
+    switch ((enum reply_shape)forecast_shapes[call->command->id]) {
+    case SHAPE_STRINGS:
+    case SHAPE_SET:
+    case SHAPE_WHOLE:
+        *out_count = items;
+        return true;
+    case SHAPE_NAMED:
+        *out_count = call->argc - 2;
+        return true;
+    case SHAPE_ONE:
+        *out_count = 1;
+        return true;
+    case SHAPE_COUNTED:
+        *out_count = counted(call, items);
+        return true;
+    case SHAPE_RANKS:
+        return ranks_count(call, items, out_count);
+    case SHAPE_SHORT:
+    case SHAPE_SOME:
+    case SHAPE_CALLS:
+        break;
+    }
+    return false;
+}
+
+static bool has_option_get(const struct call *call)
+{
+    for (uint32_t at = 3; at < call->argc; at++) {
+        if (slice_equal_nocase(call->argv[at], "get")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_call(const struct shard *shard, const struct call *call, struct forecast *sum)
+{
+    if (call->command == NULL || !command_arity_ok(call->command, call->argc)) {
+        return;
+    }
+    uint8_t shape = forecast_shapes[call->command->id];
+    if (shape == SHAPE_SHORT || (shape == SHAPE_SET && !has_option_get(call))) {
+        return;
+    }
+    sum->is_guess |= (call->command->flags & COMMAND_KEYSPACE) != 0;
+    for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
+        uint32_t partition = keyspace_partition(&shard->keyspace, call->argv[walk.at]);
+        const struct kv *kv = shard->keyspace.partitions[partition];
+        const struct kv_stats *stats = kv_stats(kv);
+        sum->is_guess |= !is_held(shard, partition);
+        if (stats->long_strings == 0 && (shape == SHAPE_STRINGS || stats->large_collections == 0)) {
+            continue;
+        }
+        struct extent extent = extent_of(kv, call->argv[walk.at]);
+        uint64_t count = 0;
+        sum->is_guess |= extent.items > 0 && !items_in_reply(call, extent.items, &count);
+        sum->bytes += count * extent.item_bytes;
+        if (shape == SHAPE_ONE) {
+            return;
+        }
+    }
+}
+
+struct forecast forecast_reply(const struct shard *shard, const struct command *command,
+                               uint32_t argc, const struct slice *argv)
+{
+    struct forecast sum = { 0 };
+    struct call call = { .command = command, .argc = argc, .argv = argv };
+    if (command->id != COMMAND_ID_exec) {
+        add_call(shard, &call, &sum);
+        return sum;
+    }
+    sum.is_guess = argc == 1; /* its calls are still with the connection */
+    for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
+        add_call(shard, &call, &sum);
+    }
+    return sum;
+}
+
+bool forecast_is_zero(const struct shard *shard, const struct command *command, uint32_t partition)
+{
+    const struct kv_stats *stats = kv_stats(shard->keyspace.partitions[partition]);
+    return stats->long_strings == 0 &&
+           (forecast_shapes[command->id] == SHAPE_STRINGS || stats->large_collections == 0) &&
+           is_held(shard, partition);
+}

@@ -1,0 +1,54 @@
+/*
+ * forecast.h — the size that a request's reply will have, estimated before the request runs.
+ *
+ * The estimate comes from the arguments and from this node's replica of the keys.  That replica may
+ * be behind, so a forecast can be wrong in either direction.  It only decides how many requests are
+ * under way at once, and never what a request does.
+ *
+ * Only long strings and large collections are looked up, and only in partitions that have some.
+ * All other values have at most KV_INLINE_VALUE_MAX bytes, and count as nothing.
+ *
+ * Read next: network/server/conn_window.c.
+ */
+#pragma once
+
+#include "command/command_table.h"
+
+struct shard;
+
+/* What a command's reply consists of. */
+enum reply_shape {
+    SHAPE_SHORT,   /* no stored data, or no more than its arguments take */
+    SHAPE_STRINGS, /* the string of each key */
+    SHAPE_SET,     /* the string of its key, if the option GET is given */
+    SHAPE_WHOLE,   /* all of each key, whatever its type */
+    SHAPE_NAMED,   /* an item for each argument after the key */
+    SHAPE_ONE,     /* one item of its first key */
+    SHAPE_COUNTED, /* as many items as the argument after the key says, or one */
+    SHAPE_RANKS,   /* the items or bytes between two ranks */
+    SHAPE_SOME,    /* a part of its keys that is only known when it runs */
+    SHAPE_CALLS,   /* the replies of a transaction's calls */
+};
+
+/* An enum reply_shape for each command->id. */
+extern const uint8_t forecast_shapes[COMMANDS_COUNT + SUBCOMMANDS_COUNT];
+
+struct forecast {
+    uint64_t bytes;
+    bool is_guess; /* some part of the reply is of unknown size, and is not in `bytes` */
+};
+
+/* False if the reply is short whatever the keys hold. */
+static inline bool forecast_is_needed(const struct command *command, uint32_t argc)
+{
+    uint8_t shape = forecast_shapes[command->id];
+    return shape != SHAPE_SHORT && (shape != SHAPE_SET || argc > 3);
+}
+
+/* The arguments need not have been checked. */
+struct forecast forecast_reply(const struct shard *shard, const struct command *command,
+                               uint32_t argc, const struct slice *argv);
+
+/* True if the forecast of a command whose only key lies in this partition is surely zero.  That
+ * saves the call of forecast_reply for most GETs. */
+bool forecast_is_zero(const struct shard *shard, const struct command *command, uint32_t partition);
