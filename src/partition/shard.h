@@ -203,7 +203,7 @@ bool shard_answer_again(struct shard *shard, const struct entry *entry, const st
 bool shard_propose_entry(struct shard *shard, uint32_t group, enum entry_kind kind,
                          struct slice body);
 /* Logs an empty write of another node or this one, so that the partition frees the answers below
- * its floor.  It does nothing if this node may not log now, or a later write has raised the floor. */
+ * its floor.  Does nothing if this node may not log now, or a later write has raised the floor. */
 void shard_propose_floor(struct shard *shard, uint32_t partition,
                          const struct request_origin *origin);
 /* Whether this node decides which keys of a partition go (expired ones, the least used of a
