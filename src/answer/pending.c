@@ -22,13 +22,37 @@ struct late_request *late_request_new(const struct asker *asker, const struct co
     return late_request_share(asker, command, argc, argv, /* spool= */ NULL);
 }
 
-static size_t late_bytes(uint32_t argc, const struct slice *argv, const struct spool *spool)
+size_t argv_copy_size(uint32_t argc, const struct slice *argv, const struct spool *spool)
 {
-    size_t bytes = sizeof(struct late_request) + argc * sizeof(struct slice);
+    size_t bytes = argc * sizeof(struct slice);
     for (uint32_t i = 0; i < argc; i++) {
         bytes += spool_holds(spool, argv[i]) ? 0 : argv[i].size;
     }
     return bytes;
+}
+
+struct slice *argv_copy(void *room, uint32_t argc, const struct slice *argv,
+                        const struct spool *spool)
+{
+    struct slice *copy = room;
+    char *to = (char *)(copy + argc);
+    for (uint32_t i = 0; i < argc; i++) {
+        if (spool_holds(spool, argv[i])) {
+            copy[i] = argv[i];
+            continue;
+        }
+        copy[i] = slice_make(to, argv[i].size);
+        if (argv[i].size > 0) {
+            memcpy(to, argv[i].data, argv[i].size);
+        }
+        to += argv[i].size;
+    }
+    return copy;
+}
+
+static size_t late_bytes(uint32_t argc, const struct slice *argv, const struct spool *spool)
+{
+    return sizeof(struct late_request) + argv_copy_size(argc, argv, spool);
 }
 
 static struct late_request *late_fill(struct late_request *late, const struct asker *asker,
@@ -36,20 +60,8 @@ static struct late_request *late_fill(struct late_request *late, const struct as
                                       const struct slice *argv, struct spool *spool)
 {
     *late = (struct late_request){ .asker = *asker, .command = command, .argc = argc };
-    late->argv = (struct slice *)(void *)(late + 1);
+    late->argv = argv_copy(late + 1, argc, argv, spool);
     late->spool = spool_share(spool);
-    char *to = (char *)(late->argv + argc);
-    for (uint32_t i = 0; i < argc; i++) {
-        if (spool_holds(spool, argv[i])) {
-            late->argv[i] = argv[i];
-            continue;
-        }
-        late->argv[i] = slice_make(to, argv[i].size);
-        if (argv[i].size > 0) {
-            memcpy(to, argv[i].data, argv[i].size);
-        }
-        to += argv[i].size;
-    }
     return late;
 }
 

@@ -17,7 +17,13 @@
 struct command;
 struct slowlog_args;
 
-/* A request whose arguments were copied because it runs later. */
+/* Copies arguments into `room`, which has argv_copy_size bytes. Those that lie in the spool, which
+ * may be NULL, stay there. */
+size_t argv_copy_size(uint32_t argc, const struct slice *argv, const struct spool *spool);
+struct slice *argv_copy(void *room, uint32_t argc, const struct slice *argv,
+                        const struct spool *spool);
+
+/* A call whose arguments were copied because it runs later. */
 struct late_request {
     struct asker asker;
     const struct command *command;
@@ -28,11 +34,6 @@ struct late_request {
     bool is_spare;       /* of the size that struct late_spares keeps */
     uint32_t partition;
     uint64_t since_ms; /* shard time at which it came */
-    /* Of requests that the pipeline keeps: */
-    uint64_t origin_node, origin_seq; /* JSON client and seq; node 0: none */
-    uint8_t consistency;              /* enum consistency */
-    uint32_t in_database;             /* JSON db; see struct request */
-    bool waits_turn;                  /* until all before it on its connection are answered */
     struct late_request *next;
 };
 

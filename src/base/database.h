@@ -12,7 +12,7 @@
  * So each key of each database has one form, and each form is one key.  The slot is that of what
  * the client wrote, whatever the database.
  *
- * Requests get this form where they enter (request/pipeline_database.c), and answers that name keys
+ * Requests get this form where they enter (request/front/database.c), and answers that name keys
  * show database_bare of them.
  *
  * One more database, which no client can select, holds the cluster's scripts and functions

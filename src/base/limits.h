@@ -68,7 +68,7 @@ enum {
     WINDOW_POOL_BYTES_MIN = 2 << 20,  /* of all connections: half of maxmemory-clients, ... */
     WINDOW_POOL_BYTES_MAX = 32 << 20, /* ... within these bounds */
 
-    /* Long replies (network/protocol/gap.h, request/forward/loans.h). */
+    /* Long replies (network/protocol/gap.h, request/exec/forward/loans.h). */
     GAP_ITEMS_MIN = 4096,       /* fewer are written at once: mostly within a millisecond */
     GAP_BYTES_MIN = 1 << 20,    /* likewise */
     GAP_SLICE_BYTES = 64 << 10, /* a slice ends with the item that reaches this */
@@ -80,7 +80,7 @@ enum {
     LOAN_SLICES_MAX = 8,        /* of one gap, on their way from another node */
     LOAN_SILENT_MS = 30000,
 
-    /* Clients that wait (request/block/block.h). */
+    /* Clients that wait (request/exec/block/block.h). */
     BLOCKED_BYTES_MAX = 256 << 20, /* their requests, on one node */
     BLOCKED_KEY_BYTES = 256,       /* what each of their keys counts beside its name */
     BLOCKED_KEYS_MAX = BLOCKED_BYTES_MAX / BLOCKED_KEY_BYTES,
@@ -127,7 +127,7 @@ enum {
     SESSIONS_LONG_BYTES_MAX = 4 << 20, /* long answers beside that: the oldest make way */
     SESSION_SPILLED_MS = 60000,        /* they are kept as keys then (storage/sessions/spill.h) */
     POP_DOUBT_MS = SESSION_SPILLED_MS, /* so long a node asks what became of a pop */
-    POISON_REQUESTS_MAX = 1024,        /* remembered (request/poison.h); the oldest make way */
+    POISON_REQUESTS_MAX = 1024,        /* remembered (request/exec/poison.h); the oldest make way */
     /* Clients that number their writes (storage/sessions/clients.h). */
     SESSION_KEPT_MS = 15 * 60000,             /* ten minutes are promised; leaders' clocks differ */
     SESSION_CLIENTS_KEPT = 1024,              /* remembered for ever */
@@ -218,23 +218,23 @@ enum {
         REPLY_VALUES_BYTES_MAX + (64 << 20), /* for one node that does not take them: the largest
                                                 reply must pass; then its link is closed */
 
-    /* STRONG reads that wait for a read index (request/read/local_reads.h); what is more goes to
+    /* STRONG reads that wait for a read index (request/exec/read/local_reads.h); what is more goes to
      * the leader. */
     LOCAL_READS_MAX = 1 << 15,
     LOCAL_READ_BYTES_MAX = 4 << 10, /* one request */
 
-    /* Reads at QUORUM and ALL (request/read/quorum.h); what is more goes to the leader. */
+    /* Reads at QUORUM and ALL (request/exec/read/quorum.h); what is more goes to the leader. */
     QUORUM_INQUIRIES_MAX = 1 << 16,   /* under way */
     QUORUM_BYTES_MAX = 64 << 20,      /* of their requests */
     QUORUM_CALL_BYTES_MAX = 64 << 10, /* one request: each replica is sent a copy */
     QUORUM_REPLY_BYTES_MAX = 1 << 20, /* a reply that another replica gives in full */
 
-    /* Admin commands that nodes run for each other (request/forward/ask.h). */
+    /* Admin commands that nodes run for each other (request/exec/forward/ask.h). */
     ASKS_MAX = 2 * MEMBERS_MAX, /* under way at a time: people ask, not programs */
     ASK_BYTES_MAX = KEY_BYTES_MAX + 4096,
     ASK_REPLY_BYTES_MAX = 4 << 20, /* one frame, which others wait behind */
 
-    /* Messages, invalidations and MONITOR (command/push, request/push). */
+    /* Messages, invalidations and MONITOR (command/push, request/exec/push). */
     SUBSCRIPTIONS_BYTES_MAX = 256 << 20, /* of one kind on a node: a million with short names */
     TRACKING_PREFIXES_MAX = 256,         /* of a client: each is compared with all others */
     MONITOR_LINE_BYTES_MAX = 1 << 20,    /* of the arguments that a line shows */
@@ -277,7 +277,6 @@ enum {
     PIPELINE_BATCH = 32,           /* requests staged together for prefetching */
     RANGE_AT_ONCE_MAX = 256,       /* members of a sorted set; a longer range is swept later */
     RECLAIM_BATCH = 128,           /* entries of a flushed partition freed in one iteration */
-    PIPELINE_HELD_MAX = 4096,      /* requests kept while paused; then nobody is read any more */
     TEXT_GLOB_SURE_BYTES = 256,    /* a longer pattern may cost no more than one of this size */
     TEXT_GLOB_STEPS_MIN = 1 << 16, /* but so much always: microseconds */
 };

@@ -15,7 +15,7 @@
  * exist; watch.h has other tokens).  All conditions are looked at first, wherever they stand; they
  * have no answer.
  *
- * Read next: cmd_transaction.c (running them), request/pipeline_multi.c (MULTI ... EXEC).
+ * Read next: cmd_transaction.c (running them), request/front/multi.c (MULTI ... EXEC).
  */
 #pragma once
 

@@ -20,7 +20,7 @@
  *   4 DECIDE    the list
  *   5 FORGET    removes a decided record
  *
- * Read next: request/txn/txn.h, partition/locks.h.
+ * Read next: request/exec/txn/txn.h, partition/locks.h.
  */
 #pragma once
 

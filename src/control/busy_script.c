@@ -7,7 +7,7 @@
 #include "control/cluster.h"
 #include "io/io.h"
 #include "network/peer/peers.h"
-#include "request/pipeline.h"
+#include "request/front/front.h"
 
 enum {
     SAY_EVERY_NS = 50 * 1000000,
@@ -54,7 +54,7 @@ void busy_script_ended(struct cluster *cluster)
 
 bool busy_script_on_frame(struct cluster *cluster, const struct peer_event *event)
 {
-    struct busy_elsewhere *busy = &cluster->pipeline->busy;
+    struct busy_elsewhere *busy = &cluster->dispatch->front->busy;
     if (event->frame_kind != PEER_FRAME_SCRIPT_BUSY || event->body.size != BUSY_BYTES) {
         return false;
     }

@@ -2,7 +2,7 @@
  * busy_script.h — a script that runs long is the whole cluster's business.
  *
  * Its node says so on the RAFT links, twenty times a second and once more when it is over.  The
- * others then answer BUSY instead of passing requests on to it (request/pipeline_busy.c), and a
+ * others then answer BUSY instead of passing requests on to it (request/front/busy.c), and a
  * SCRIPT KILL that one of them takes goes back over the same link.  Each run has a number, so that
  * a late kill stops no other script.
  */

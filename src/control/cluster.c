@@ -39,14 +39,14 @@
 #include "partition/snapshot/snapshots.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
-#include "request/forward/ask.h"
-#include "request/forward/forward.h"
-#include "request/forward/leader_hints.h"
-#include "request/pipeline.h"
-#include "request/push/relay.h"
-#include "request/read/quorum.h"
-#include "request/txn/txn.h"
-#include "request/wait_replicas.h"
+#include "request/exec/dispatch.h"
+#include "request/exec/forward/ask.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/forward/leader_hints.h"
+#include "request/exec/push/relay.h"
+#include "request/exec/read/quorum.h"
+#include "request/exec/txn/txn.h"
+#include "request/exec/wait_replicas.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -283,13 +283,13 @@ static void stand_by(struct cluster *cluster)
 
 static void lend_to_pipeline(const struct cluster *cluster)
 {
-    cluster->pipeline->quorum = cluster->quorum;
-    cluster->pipeline->forward = cluster->forward;
-    cluster->pipeline->txns = cluster->txns;
-    cluster->pipeline->acks = cluster->acks;
-    cluster->pipeline->asks = cluster->asks;
-    cluster->pipeline->relay = cluster->relay;
-    cluster->pipeline->hints = cluster->hints;
+    cluster->dispatch->quorum = cluster->quorum;
+    cluster->dispatch->forward = cluster->forward;
+    cluster->dispatch->txns = cluster->txns;
+    cluster->dispatch->acks = cluster->acks;
+    cluster->dispatch->asks = cluster->asks;
+    cluster->dispatch->relay = cluster->relay;
+    cluster->dispatch->hints = cluster->hints;
 }
 
 static struct consensus_options options_of(const struct cluster *cluster)
@@ -336,8 +336,8 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     cluster->forward =
         forward_new(cluster->peers, consensus, &cluster->shard->answers, cluster->log, options.node,
                     options.boot, config->request_timeout);
-    forward_set_pipeline(cluster->forward, cluster->pipeline);
-    cluster->txns = txns_new(cluster->pipeline, cluster->shard);
+    forward_set_dispatch(cluster->forward, cluster->dispatch);
+    cluster->txns = txns_new(cluster->dispatch, cluster->shard);
     cluster->asks = asks_new(cluster->peers, &cluster->shard->answers, cluster->log);
     forward_set_asks(cluster->forward, cluster->asks);
     cluster->relay = relay_new(cluster->shard, cluster->peers, &cluster->members, cluster->log);
@@ -519,7 +519,7 @@ int cluster_begin(struct cluster *cluster)
 {
     ASSERT(cluster->peers != NULL);
     ASSERT(cluster->data_dir != NULL);
-    ASSERT(!pipeline_is_busy(cluster->pipeline));
+    ASSERT(!dispatch_is_busy(cluster->dispatch));
     struct member self;
     cluster_self(cluster, &self);
     members_found(&cluster->members, &self);

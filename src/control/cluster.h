@@ -52,7 +52,7 @@ struct join_welcome;
 struct log;
 struct rebalance;
 struct peers;
-struct pipeline;
+struct dispatch;
 struct replica_log;
 struct server;
 struct shard;
@@ -70,7 +70,7 @@ struct cluster {
     struct io *io;
     struct log *log;
     struct shard *shard;
-    struct pipeline *pipeline;
+    struct dispatch *dispatch;
     struct server *server;       /* NULL until the node listens for clients */
     struct snapshots *snapshots; /* NULL until it serves them */
     struct verify *verify;       /* likewise */
@@ -145,7 +145,7 @@ void cluster_say_hello(struct cluster *cluster);
 void cluster_change_secret(struct cluster *cluster);
 /* Links to all members, at the addresses they gave last; else at those of the list. */
 void cluster_dial(struct cluster *cluster);
-/* A lone node becomes the first member of a cluster; needs !pipeline_is_busy and a data directory.
+/* A lone node becomes the first member of a cluster; needs !dispatch_is_busy and a data directory.
  * < 0: the disk failed, nothing has changed. */
 MUST_USE int cluster_begin(struct cluster *cluster);
 /* Changes of the cluster are decided here and now: this node leads the meta group and has applied

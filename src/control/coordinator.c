@@ -26,9 +26,9 @@
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
-#include "request/forward/leader_hints.h"
-#include "request/pipeline.h"
-#include "request/wait_replicas.h"
+#include "request/exec/dispatch.h"
+#include "request/exec/forward/leader_hints.h"
+#include "request/exec/wait_replicas.h"
 
 enum {
     STEP_MS = 250,
@@ -224,7 +224,7 @@ bool coordinator_on_peer_event(struct cluster *cluster, const struct peer_event 
                (event->kind == PEER_EVENT_FRAME &&
                 (wait_replicas_on_frame(cluster->acks, event) || removal_on_frame(cluster, event) ||
                  trouble_on_frame(cluster, event) || vitals_on_frame(cluster, event) ||
-                 budget_on_frame(&cluster->pipeline->evict->budget, event) ||
+                 budget_on_frame(&cluster->dispatch->evict->budget, event) ||
                  verify_on_frame(cluster->verify, event)));
     }
     if (event->body.size == STAY_BYTES && watch != NULL) {

@@ -23,7 +23,7 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
-#include "request/pipeline.h"
+#include "request/front/front.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -292,7 +292,7 @@ static void pause_end(struct cluster *cluster)
 {
     if (cluster->join->is_pausing) {
         cluster->join->is_pausing = false;
-        pipeline_pause(cluster->pipeline, 0, false);
+        front_pause(cluster->dispatch, 0, false);
     }
 }
 
@@ -511,15 +511,15 @@ static bool ask_found(struct cluster *cluster, const struct join_ask *ask)
     if (cluster->shard->timer_ms >= ask->until_ms) {
         return later(cluster, ask, "the node could not begin a cluster; see its log");
     }
-    if (!pipeline_is_busy(cluster->pipeline)) {
+    if (!dispatch_is_busy(cluster->dispatch)) {
         int status = cluster_begin(cluster);
         pause_end(cluster);
         return status < 0 ? later(cluster, ask, "the node's disk failed; see its log") : false;
     }
-    if (cluster->pipeline->pause_until_ms == 0) {
+    if (cluster->dispatch->pause_until_ms == 0) {
         join->is_pausing = true;
-        pipeline_pause(cluster->pipeline, cluster->shard->timer_ms + PAUSE_MS,
-                       /* writes_only= */ true);
+        front_pause(cluster->dispatch, cluster->shard->timer_ms + PAUSE_MS,
+                    /* writes_only= */ true);
     }
     return false;
 }

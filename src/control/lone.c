@@ -4,7 +4,7 @@
 #include "control/cluster.h"
 
 #include "network/peer/peers.h"
-#include "request/pipeline.h"
+#include "request/exec/dispatch.h"
 
 static void close_link(struct cluster *cluster, const struct peer_event *event)
 {
@@ -29,7 +29,7 @@ static uint64_t never(const struct cluster *cluster)
 
 static bool is_drained(struct cluster *cluster)
 {
-    return !pipeline_is_busy(cluster->pipeline);
+    return !dispatch_is_busy(cluster->dispatch);
 }
 
 const struct role lone_role = {

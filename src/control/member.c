@@ -25,13 +25,13 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
-#include "request/block/block.h"
-#include "request/forward/ask.h"
-#include "request/forward/forward.h"
-#include "request/pipeline.h"
-#include "request/push/relay.h"
-#include "request/read/quorum.h"
-#include "request/txn/txn.h"
+#include "request/exec/block/block.h"
+#include "request/exec/dispatch.h"
+#include "request/exec/forward/ask.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/push/relay.h"
+#include "request/exec/read/quorum.h"
+#include "request/exec/txn/txn.h"
 
 enum { NS_PER_MS = 1000000 };
 
@@ -84,7 +84,7 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
 
 static void on_client_event(struct cluster *cluster, const struct peer_event *event)
 {
-    if (block_on_peer_event(cluster->pipeline->block, event) ||
+    if (block_on_peer_event(cluster->dispatch->block, event) ||
         relay_on_event(cluster->relay, event)) {
         return;
     }
@@ -103,9 +103,9 @@ static void on_client_event(struct cluster *cluster, const struct peer_event *ev
     case PEER_EVENT_FRAME:
         /* A lease is looked up at a time after the request arrived. */
         consensus_set_clock(cluster->consensus, io_clock_ns(cluster->io));
-        if (!asks_on_frame(cluster->asks, cluster->pipeline, event) &&
+        if (!asks_on_frame(cluster->asks, cluster->dispatch, event) &&
             !quorum_on_frame(cluster->quorum, event, cluster_has_asked_around(cluster))) {
-            forward_on_frame(cluster->forward, cluster->pipeline, event,
+            forward_on_frame(cluster->forward, cluster->dispatch, event,
                              cluster->consensus->now_ms);
         }
         break;
@@ -121,7 +121,7 @@ static void on_peer_event(struct cluster *cluster, const struct peer_event *even
     if (event->channel == PEER_BULK && seek_on_event(cluster, event)) {
         return;
     }
-    if (poison_on_peer_event(cluster->pipeline, event)) {
+    if (poison_on_peer_event(cluster->dispatch, event)) {
         return;
     }
     if (event->channel == PEER_RAFT) {
@@ -224,9 +224,9 @@ static void send_all(struct cluster *cluster)
     while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
         forward_leader_changed(cluster->forward, changed->group);
     }
-    poison_step(cluster->pipeline);
+    poison_step(cluster->dispatch);
     relay_flush(cluster->relay); /* word of a commit goes before its answer */
-    local_reads_flush(cluster->pipeline);
+    local_reads_flush(cluster->dispatch);
     quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
     forward_flush(cluster->forward, cluster->consensus->now_ms);
     asks_step(cluster->asks, cluster->consensus->now_ms);
@@ -248,7 +248,7 @@ void member_stand_in(void *context)
     const struct cluster *cluster = context;
     timing_say_busy(cluster->consensus, cluster->shard->now_sampled_ns,
                     cluster->shard->keyspace.cluster_version);
-    poison_watch(cluster->pipeline);
+    poison_watch(cluster->dispatch);
 }
 
 static bool has_work(const struct cluster *cluster)
@@ -273,7 +273,7 @@ static uint64_t next_deadline_ns(const struct cluster *cluster)
         earlier(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
     forward_ms = earlier(forward_ms, regrouping_deadline_ms(cluster));
     forward_ms = earlier(forward_ms, reports_deadline_ms(cluster));
-    forward_ms = earlier(forward_ms, local_reads_deadline_ms(&cluster->pipeline->local_reads));
+    forward_ms = earlier(forward_ms, local_reads_deadline_ms(&cluster->dispatch->local_reads));
     forward_ms = earlier(forward_ms, quorum_deadline_ms(cluster->quorum));
     deadline_ns = earlier(deadline_ns, consensus_deadline_ns(cluster->consensus));
     deadline_ns = earlier(deadline_ns, snapshot_transfers_deadline_ns(cluster->transfers));
@@ -298,7 +298,7 @@ uint64_t member_deadline_ns(const struct cluster *cluster)
 
 static bool may_stop(struct cluster *cluster)
 {
-    return cluster->pipeline->queues.count == 0 && coordinator_may_stop(cluster) &&
+    return cluster->dispatch->queues.count == 0 && coordinator_may_stop(cluster) &&
            !forward_has_lent(cluster->forward);
 }
 

@@ -11,7 +11,7 @@
 #include "io/log.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
-#include "request/forward/leader_hints.h"
+#include "request/exec/forward/leader_hints.h"
 
 #include <stdio.h>
 

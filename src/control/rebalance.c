@@ -14,7 +14,7 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
-#include "request/forward/leader_hints.h"
+#include "request/exec/forward/leader_hints.h"
 
 enum {
     SAMPLE_MS = 1000,

@@ -19,12 +19,12 @@
 #include "partition/snapshot/snapshots.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/regroup.h"
-#include "request/forward/forward.h"
-#include "request/forward/leader_hints.h"
-#include "request/pipeline.h"
-#include "request/read/quorum.h"
-#include "request/txn/txn.h"
-#include "request/wait_replicas.h"
+#include "request/exec/dispatch.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/forward/leader_hints.h"
+#include "request/exec/read/quorum.h"
+#include "request/exec/txn/txn.h"
+#include "request/exec/wait_replicas.h"
 
 enum {
     READY_BYTES = 16,
@@ -127,9 +127,9 @@ static void take_layout(struct cluster *cluster)
 {
     struct consensus *consensus = cluster->consensus;
     uint32_t before = consensus->count - 1;
-    local_reads_leave_groups(cluster->pipeline);
+    local_reads_leave_groups(cluster->dispatch);
     txns_leave_groups(cluster->txns);
-    pipeline_leave_groups(cluster->pipeline);
+    queues_leave_groups(cluster->dispatch);
     quorum_leave_groups(cluster->quorum);
     verify_leave_groups(cluster->verify);
     regroup_replicas(consensus, &cluster->members.layout);

@@ -17,8 +17,8 @@
 #include "meta/user_list.h"
 #include "network/peer/peers.h"
 #include "replication/consensus.h"
-#include "request/forward/leader_hints.h"
-#include "request/push/relay.h"
+#include "request/exec/forward/leader_hints.h"
+#include "request/exec/push/relay.h"
 
 #include <stdio.h>
 

@@ -11,7 +11,7 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "replication/replica.h"
-#include "request/forward/leader_hints.h"
+#include "request/exec/forward/leader_hints.h"
 
 /* A group's configuration, as far as this node follows its log, names the member, or is not
  * committed yet, or the member still leads it.  Everybody follows the meta group: there only a vote

@@ -20,8 +20,8 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
-#include "request/forward/forward.h"
-#include "request/txn/txn.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/txn/txn.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -175,8 +175,8 @@ static void host_facts(struct host *host, struct host_facts *out)
         .clock_step_ms = node->shard.clock_step_ms,
         .port = node_port(node),
         .hz = node->config->hz,
-        .commands_processed = node->pipeline.commands_processed,
-        .rate_refused = node->pipeline.rates.refused,
+        .commands_processed = node->dispatch.commands_processed,
+        .rate_refused = node->front.rates.refused,
         .ops_per_second = rates->commands_per_second,
         .bytes_in_per_second = rates->bytes_in_per_second,
         .bytes_out_per_second = rates->bytes_out_per_second,
@@ -201,7 +201,7 @@ static void host_stats_reset(struct host *host)
 {
     struct node *node = node_of(host);
     node->shard.delta = (struct command_stats_delta){ 0 };
-    node->pipeline.commands_processed = 0;
+    node->dispatch.commands_processed = 0;
     node->rates.commands = 0;
     if (node->cluster.txns != NULL) {
         txns_reset_stats(node->cluster.txns);
@@ -273,8 +273,8 @@ static void apply_options(struct node *node)
     node->meter.latency.threshold_ms = config->latency_monitor_threshold;
     node->snapshots.log_bytes_max = config->snapshot_log_size;
     node_tell_scrub(config, &node->scrub);
-    rates_set(&node->pipeline.rates, config);
-    node->pipeline.push->tracked_keys_max = config->tracking_table_max_keys;
+    rates_set(&node->front.rates, config);
+    node->dispatch.push->tracked_keys_max = config->tracking_table_max_keys;
     node->host.password = config->requirepass;
     node->host.password_also = config->requirepass_also;
     node->acl->has_all_channels = config->acl_pubsub_default != 0;
@@ -394,7 +394,7 @@ static int host_shutdown(struct host *host, enum host_shutdown how, bool now)
 static void host_pause(struct host *host, uint64_t until_ms, bool writes_only)
 {
     const struct shard *shard = &node_of(host)->shard;
-    pipeline_pause(&node_of(host)->pipeline, shard_timer_of(shard, until_ms), writes_only);
+    front_pause(&node_of(host)->dispatch, shard_timer_of(shard, until_ms), writes_only);
 }
 
 static void host_sleep(struct host *host, uint64_t ms)

@@ -18,10 +18,10 @@
 #include "node/node.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
-#include "request/forward/forward.h"
-#include "request/forward/leader_hints.h"
-#include "request/read/quorum.h"
-#include "request/txn/txn.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/forward/leader_hints.h"
+#include "request/exec/read/quorum.h"
+#include "request/exec/txn/txn.h"
 
 #include <stdio.h>
 
@@ -338,8 +338,8 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
     out->forward_repeated = forward.repeated;
     out->forward_expired = forward.expired;
     out->forward_waiting = forward.waiting + forward.under_way;
-    out->local_reads = node->pipeline.local_reads.answered;
-    out->local_reads_to_leader = node->pipeline.local_reads.to_leader;
+    out->local_reads = node->dispatch.local_reads.answered;
+    out->local_reads_to_leader = node->dispatch.local_reads.to_leader;
     struct quorum_stats quorum = quorum_stats(node->cluster.quorum);
     out->quorum_reads = quorum.reads;
     out->quorum_to_leader = quorum.to_leader;

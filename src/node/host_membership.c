@@ -182,7 +182,7 @@ static enum host_change host_meet(struct host *host, const char *seed, struct bu
         return refused(error, "ERR this node has no cluster port (its log says why)");
     }
     struct command_ctx reader = { .keyspace = &node->shard.keyspace };
-    if (keys > 0 || catalog_counts(&reader).libraries > 0 || pipeline_is_busy(&node->pipeline)) {
+    if (keys > 0 || catalog_counts(&reader).libraries > 0 || dispatch_is_busy(&node->dispatch)) {
         return refused(error, "ERR this node has data of its own: only an empty one can join");
     }
     if (node->cluster.users.size > 0) {

@@ -31,7 +31,7 @@ void host_notify_follow(struct node *node)
 
 void host_notify_report(struct node *node)
 {
-    struct push *push = node->pipeline.push;
+    struct push *push = node->dispatch.push;
     if (UNLIKELY(push->gap_disconnects > 0)) {
         log_event(node->log, LOG_WARN, "subscribers_disconnected", LOG_SELDOM,
                   LOG_U64("clients", push->gap_disconnects),

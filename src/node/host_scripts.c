@@ -11,7 +11,7 @@
 #include "node/node.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
-#include "request/forward/leader_hints.h"
+#include "request/exec/forward/leader_hints.h"
 
 static uint64_t scripts_clock_ns(void *context)
 {
@@ -42,7 +42,7 @@ static void scripts_serve_busy(void *context, struct slice name, bool is_first)
         log_event(node->log, LOG_WARN, "script_busy", LOG_SELDOM, LOG_SLICE("script", name));
     }
     io_standby_take_back(&node->shard.standby);
-    pipeline_serve_busy(&node->pipeline);
+    front_serve_busy(&node->dispatch);
     if (busy_script_is_killed(&node->cluster, script_is_function(engine))) {
         script_kill(engine);
     } else if (node->cluster.is_stopping) {

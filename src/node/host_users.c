@@ -277,7 +277,7 @@ void host_users_init(struct node *node)
 {
     struct host *host = &node->host;
     host->acl = node->acl;
-    node->pipeline.push->acl = node->acl;
+    node->dispatch.push->acl = node->acl;
     host->users_get = host_users_get;
     host->users_set = host_users_set;
     host->users_load = host_users_load;

@@ -27,10 +27,10 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
-#include "request/block/block.h"
-#include "request/forward/forward.h"
-#include "request/forward/leader_hints.h"
-#include "request/wait_replicas.h"
+#include "request/exec/block/block.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/forward/leader_hints.h"
+#include "request/exec/wait_replicas.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -107,10 +107,10 @@ int node_run_once(struct node *node)
     if (UNLIKELY(node->cluster.has_left)) {
         node_stop(node);
     }
-    pipeline_resume(&node->pipeline);
+    front_resume(&node->dispatch);
     struct conn *conn = NULL;
     while ((conn = server_next_resumable(node->server)) != NULL) {
-        pipeline_read(&node->pipeline, conn);
+        front_read(&node->dispatch, conn);
     }
     uint64_t now_ns = io_clock_ns(node->io);
     if (now_ns >= node->next_tick_ns || node->has_more_due || shard->has_more_fields ||
@@ -134,8 +134,8 @@ int node_run_once(struct node *node)
         host_users_follow(node);
         host_notify_follow(node);
     }
-    pipeline_answer_waiting(&node->pipeline);
-    push_flush(node->pipeline.push);
+    admin_answer_waiting(&node->dispatch);
+    push_flush(node->dispatch.push);
     host_notify_report(node);
     server_flush(node->server);
     trace_sent(shard->answers.tracer, shard->now_ms);
@@ -194,7 +194,7 @@ static uint32_t handle_events(struct node *node)
             snapshot_writer_on_event(node->snapshots.writer, &event);
         } else if (event.kind != IO_EVENT_WAKE && node->cluster.peers != NULL &&
                    peers_owns(node->cluster.peers, &event)) {
-            pipeline_run_singles(&node->pipeline); /* it may bring a long script */
+            front_run_reads(&node->dispatch); /* it may bring a long script */
             peers_on_event(node->cluster.peers, &event);
             member_on_peer_events(&node->cluster);
         } else if (event.kind != IO_EVENT_WAKE && node->cluster.gossip != NULL &&
@@ -206,12 +206,12 @@ static uint32_t handle_events(struct node *node)
         } else if (removal_owns(node->cluster.removal, &event)) {
             removal_on_event(&node->cluster, &event);
         } else if (event.kind != IO_EVENT_WAKE && server_owns(node->server, &event)) {
-            pipeline_on_event(&node->pipeline, &event);
+            front_on_event(&node->dispatch, &event);
         } else if (event.kind != IO_EVENT_WAKE && monitor_owns(node, &event)) {
             monitor_on_event(node, &event);
         }
     }
-    pipeline_run_singles(&node->pipeline);
+    front_run_reads(&node->dispatch);
     return count;
 }
 
@@ -235,7 +235,7 @@ static uint64_t next_deadline_ns(const struct node *node)
     if (may_evict(node)) {
         deadline_ns = earlier(deadline_ns, evict_deadline_ns(&node->evict));
     }
-    uint64_t resume_ms = pipeline_deadline_ms(&node->pipeline);
+    uint64_t resume_ms = front_deadline_ms(&node->dispatch);
     if (resume_ms != UINT64_MAX) {
         uint64_t now_ms = node->shard.timer_ms;
         uint64_t left_ms = resume_ms > now_ms ? resume_ms - now_ms : 0;
@@ -264,7 +264,7 @@ static void sample_rates(struct node *node, uint64_t now_ns)
         return;
     }
     const struct server_stats *stats = server_stats(node->server);
-    uint64_t commands = node->pipeline.commands_processed;
+    uint64_t commands = node->dispatch.commands_processed;
     uint64_t expired = keyspace_stats(&node->shard.keyspace).expired;
     uint64_t passed_ms = passed_ns / NS_PER_MS;
     rates->commands_per_second = (commands - rates->commands) * 1000 / passed_ms;
@@ -323,8 +323,8 @@ static bool configure_eviction(struct node *node)
 static bool may_evict(const struct node *node)
 {
     return node->evict.is_on &&
-           (node->cluster.members.count > 1 ? pipeline_lets_evict
-                                            : pipeline_lets_log)(&node->pipeline);
+           (node->cluster.members.count > 1 ? dispatch_lets_evict
+                                            : dispatch_lets_log)(&node->dispatch);
 }
 
 /* Lets keys go if this is a cache.  It is one without a limit, too: other members may have one. */
@@ -473,7 +473,7 @@ static void tend_files(struct node *node)
 static void housekeeping(struct node *node, uint64_t now_ns)
 {
     struct shard *shard = &node->shard;
-    node->owes_expiry = !pipeline_lets_log(&node->pipeline);
+    node->owes_expiry = !dispatch_lets_log(&node->dispatch);
     bool may_expire = node->is_expiry_active && !node->cluster.is_stopping && !node->owes_expiry;
     shard->has_more_fields = false;
     node->has_more_due = may_expire && shard_propose_expiry(shard);
@@ -551,7 +551,7 @@ void node_stop(struct node *node)
     if (node->server != NULL) { /* none yet while joining */
         server_stop_accepting(node->server);
     }
-    block_stop(node->pipeline.block);
+    block_stop(node->dispatch.block);
     log_event(node->log, LOG_INFO, "stopping");
     if (node->meet_seed[0] == '\0') { /* else the process goes on, as one that joins */
         node_tell(node, "STOPPING=1\nSTATUS=stopping");
@@ -564,7 +564,7 @@ bool node_name_crash(struct node *node)
         return false;
     }
     io_standby_take_back(&node->shard.standby);
-    return poison_name_current(&node->pipeline);
+    return poison_name_current(&node->dispatch);
 }
 
 static bool stop_is_complete(struct node *node)
@@ -573,7 +573,7 @@ static bool stop_is_complete(struct node *node)
         return false;
     }
     bool is_idle = !server_has_work(node->server) && node->cluster.role->may_stop(&node->cluster) &&
-                   !server_has_gaps(node->server) && !block_has_waiters(node->pipeline.block);
+                   !server_has_gaps(node->server) && !block_has_waiters(node->dispatch.block);
     return is_idle || io_clock_ns(node->io) >= node->stop_deadline_ns;
 }
 
@@ -618,7 +618,7 @@ void node_deinit(struct node *node)
         scrub_deinit(&node->scrub);
         snapshots_deinit(&node->snapshots);
     }
-    pipeline_deinit(&node->pipeline);
+    front_deinit(&node->dispatch);
     snapshot_transfers_free(
         node->cluster.transfers); /* before the log: it waits for files of its own */
     if (node->shard.aof != NULL && aof_failure(node->shard.aof) == 0) {
@@ -637,12 +637,12 @@ void node_deinit(struct node *node)
                        node->cluster.is_stopping && recovery_is_settled(node->cluster.consensus);
         }
         node->cluster.role->end(&node->cluster);
-        push_free(node->pipeline.push);
+        push_free(node->dispatch.push);
         script_engine_free(node->shard.keyspace.scripts);
         shard_deinit(&node->shard);
         meter_deinit(&node->meter);
     }
-    block_free(node->pipeline.block);
+    block_free(node->dispatch.block);
     vitals_free(node->cluster.vitals);
     targets_deinit(&node->cluster.targets);
     join_free(node->cluster.join);

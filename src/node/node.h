@@ -12,7 +12,7 @@
  *   send       server_flush
  *   sleep      io_wait, until something happens or is due
  *
- * Read next: pipeline.h, shard.h, recovery.h.
+ * Read next: request/front/front.h, shard.h, recovery.h.
  */
 #pragma once
 
@@ -28,7 +28,7 @@
 #include "partition/shard.h"
 #include "partition/snapshot/snapshots.h"
 #include "repair/scrub/scrub.h"
-#include "request/pipeline.h"
+#include "request/front/front.h"
 
 struct http;
 struct io;
@@ -55,7 +55,8 @@ struct node {
     struct loading *loading; /* node_load.h; NULL: all is loaded, or nothing yet */
     struct meter meter;
     struct shard shard;
-    struct pipeline pipeline;
+    struct dispatch dispatch;
+    struct front front;
     struct sentinel sentinel;
     struct snapshots snapshots;
     struct scrub scrub;
@@ -117,7 +118,7 @@ uint16_t node_port(const struct node *node);
 uint16_t node_slot_port(const struct node *node); /* 0: none */
 
 /* From the crash handler, on the loop's thread: tells the other nodes which request was running
- * (request/poison.h).  False: none was, or nobody needs to know. */
+ * (request/exec/poison.h).  False: none was, or nobody needs to know. */
 bool node_name_crash(struct node *node);
 
 /* node.c, for node_start.c. */

@@ -86,7 +86,7 @@ int node_load_begin(struct node *node, char *error, size_t error_size)
     snapshots_init(&node->snapshots, &node->shard, node->log, /* dir= */ NULL, /* identity= */ 0,
                    /* log_bytes_max= */ 0);
     node_open_pipeline(node);
-    node->pipeline.is_loading = true;
+    node->front.is_loading = true;
     thread_begin(node);
     return 0;
 }
@@ -163,7 +163,7 @@ static void handle_events(struct node *node)
         if (server_owns(node->server, &event)) {
             struct conn *conn = server_on_event(node->server, &event);
             if (conn != NULL) {
-                pipeline_read(&node->pipeline, conn);
+                front_read(&node->dispatch, conn);
             }
         } else if (monitor_owns(node, &event)) {
             monitor_on_event(node, &event);
@@ -203,7 +203,7 @@ static int finish(struct node *node)
         (void)snprintf(node->error, sizeof(node->error), "%s", loading->error);
     }
     node->loading = NULL;
-    node->pipeline.is_loading = false;
+    node->front.is_loading = false;
     if (loading->is_patient) {
         server_hold(node->server, false);
     }
@@ -216,10 +216,10 @@ int node_load_run_once(struct node *node)
 {
     shard_tick(&node->shard);
     handle_events(node);
-    pipeline_resume(&node->pipeline);
+    front_resume(&node->dispatch);
     struct conn *conn = NULL;
     while ((conn = server_next_resumable(node->server)) != NULL) {
-        pipeline_read(&node->pipeline, conn);
+        front_read(&node->dispatch, conn);
     }
     tick(node);
     server_flush(node->server);

@@ -28,7 +28,7 @@
 #include "partition/recovery/recovery.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
-#include "request/block/block.h"
+#include "request/exec/block/block.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -312,9 +312,10 @@ static int load_members(struct node *node, const struct recovery_result *result,
 
 void node_open_pipeline(struct node *node)
 {
-    struct pipeline *pipeline = &node->pipeline;
-    if (pipeline->io == NULL) {
-        *pipeline = (struct pipeline){
+    struct dispatch *dispatch = &node->dispatch;
+    if (dispatch->io == NULL) {
+        *dispatch = (struct dispatch){
+            .front = &node->front,
             .io = node->io,
             .shard = &node->shard,
             .server = node->server,
@@ -327,23 +328,23 @@ void node_open_pipeline(struct node *node)
             .host = &node->host,
             .push = push_new(&node->shard.keyspace, node->server),
         };
-        pipeline->push->tracked_keys_max = node->config->tracking_table_max_keys;
-        pipeline->block = block_new(pipeline);
-        rates_set(&pipeline->rates, node->config);
+        dispatch->push->tracked_keys_max = node->config->tracking_table_max_keys;
+        dispatch->block = block_new(dispatch);
+        rates_set(&node->front.rates, node->config);
         host_init(node);
         host_users_init(node);
         host_scripts_init(node);
     }
     host_users_follow(node);
     host_notify_follow(node);
-    pipeline->forward = node->cluster.forward;
-    pipeline->txns = node->cluster.txns;
-    pipeline->acks = node->cluster.acks;
-    pipeline->asks = node->cluster.asks;
-    pipeline->relay = node->cluster.relay;
-    pipeline->quorum = node->cluster.quorum;
-    pipeline->hints = node->cluster.hints;
-    pipeline->verify = node->cluster.verify;
+    dispatch->forward = node->cluster.forward;
+    dispatch->txns = node->cluster.txns;
+    dispatch->acks = node->cluster.acks;
+    dispatch->asks = node->cluster.asks;
+    dispatch->relay = node->cluster.relay;
+    dispatch->quorum = node->cluster.quorum;
+    dispatch->hints = node->cluster.hints;
+    dispatch->verify = node->cluster.verify;
 }
 
 int node_loaded(struct node *node, int status, struct recovery_result *result, char *error,
@@ -509,7 +510,7 @@ int node_start(struct node *node, struct config *config, struct io *io, struct l
         .io = io,
         .log = log,
         .shard = &node->shard,
-        .pipeline = &node->pipeline,
+        .dispatch = &node->dispatch,
     };
     node->relief.shard = &node->shard;
     defrag_init(&node->defrag, &node->shard, &node->relief);

@@ -21,7 +21,7 @@ void sentinel_tick(struct node *node)
         buffer_printf(&text, "%s %s %u %s %u", node->config->sentinel_master_name, last->host,
                       last->port, leader->host, leader->port);
         struct event event = { EVENT_MESSAGE, slice_from("+switch-master"), buffer_slice(&text) };
-        push_announce(node->pipeline.push, &event);
+        push_announce(node->dispatch.push, &event);
         buffer_free(&text);
     }
     _Static_assert(sizeof(last->host) == sizeof(leader->host), "a host fits");

@@ -14,7 +14,7 @@
  * Keys are told by their hashes.  While no such transaction is about, each question costs three
  * comparisons.
  *
- * Read next: request/txn/txn.h.
+ * Read next: request/exec/txn/txn.h.
  */
 #pragma once
 

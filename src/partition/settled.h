@@ -3,7 +3,7 @@
  *
  * A replica's log may reach further than what it has applied.  Whether its end will be committed is
  * not for this node to know.  A read whose keys none of these entries names sees the same either
- * way, so it need not wait for that (request/read/quorum.h).
+ * way, so it need not wait for that (request/exec/read/quorum.h).
  */
 #pragma once
 

@@ -320,7 +320,7 @@ void consensus_confirm(struct consensus *consensus, struct replica *replica,
 void consensus_hint_applied(struct consensus *consensus, struct replica *replica);
 
 /* The answer to a write that surely did not and will not happen.
- * Other nodes know it by these very words, and send the write again (request/forward/forward.h). */
+ * Other nodes know it by these very words, and send the write again (forward.h). */
 static const char consensus_not_done[] =
     "NOQUORUM the partition's leader changed before the write was accepted; it was not carried out";
 /* The answer to a write in doubt.  Other nodes know these words too, and send a pop again. */

@@ -35,7 +35,7 @@ static void check_echo(struct slice value)
     buffer_append_text(&request_line, "]}\n");
     struct json_parser parser;
     struct arena arena = { 0 };
-    struct request request;
+    struct parsed_request request;
     size_t consumed = 0;
     json_parser_init(&parser);
     enum parse_result result = json_parse(&parser, buffer_slice(&request_line), &limits_table[0],
@@ -48,7 +48,7 @@ static void check_echo(struct slice value)
     buffer_free(&request_line);
 }
 
-static void describe(struct buffer *out, const struct request *request, bool echo)
+static void describe(struct buffer *out, const struct parsed_request *request, bool echo)
 {
     ASSERT(request->argc > 0);
     for (uint32_t i = 0; i < request->argc; i++) {
@@ -85,7 +85,7 @@ static void feed(struct slice input, const struct parse_limits *limits, size_t p
         if (end > begin) {
             memcpy(at, input.data + begin, end - begin);
         }
-        struct request request = { 0 };
+        struct parsed_request request = { 0 };
         size_t consumed = 0;
         result =
             json_parse(&parser, slice_make(at, end - begin), limits, &arena, &request, &consumed);

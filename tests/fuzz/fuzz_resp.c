@@ -18,7 +18,7 @@ static const struct parse_limits limits_table[] = {
     { 3, 250, PARSE_ARG_BYTES_LEAST, true },
 };
 
-static void describe(struct buffer *out, const struct request *request, size_t consumed)
+static void describe(struct buffer *out, const struct parsed_request *request, size_t consumed)
 {
     ASSERT(request->argc > 0);
     for (uint32_t i = 0; i < request->argc; i++) {
@@ -52,7 +52,7 @@ static void feed(struct slice input, const struct parse_limits *limits, size_t p
         if (end > begin) {
             memcpy(at, input.data + begin, end - begin);
         }
-        struct request request = { 0 };
+        struct parsed_request request = { 0 };
         size_t consumed = 0;
         result =
             resp_parse(&parser, slice_make(at, end - begin), limits, &arena, &request, &consumed);

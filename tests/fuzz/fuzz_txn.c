@@ -8,7 +8,7 @@
  *   3  pairs of a number and a text: changes of the transaction with that id.  Whatever they were,
  *      the records can be read, and nothing is left when all transactions have ended
  */
-#include "request/txn/step.h"
+#include "request/exec/txn/step.h"
 
 #include "base/assert.h"
 #include "partition/locks.h"

@@ -6,7 +6,7 @@
  */
 #include "several.h"
 
-#include "request/forward/forward.h"
+#include "request/exec/forward/forward.h"
 
 enum { LONG_CUT_MS = 12000, HEALING_MS = 5000 }; /* `request-timeout` is 5 s */
 enum { POPS_OF_ONE_GROUP = 5 };

@@ -3,7 +3,7 @@
  */
 #include "several.h"
 
-#include "request/forward/forward.h"
+#include "request/exec/forward/forward.h"
 
 /* The leader has taken writes again, which nobody else has yet. */
 TEST(clients_do_not_notice_a_late_successor)

@@ -9,7 +9,7 @@
 
 #include "command/command_table.h"
 #include "network/protocol/protocol_resp.h"
-#include "request/read/quorum.h"
+#include "request/exec/read/quorum.h"
 
 #include <glob.h>
 

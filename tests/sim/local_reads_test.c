@@ -11,7 +11,7 @@ enum { STEPS = 2000 };
 
 static const struct local_reads *reads_on(const struct machine *machine)
 {
-    return &machine->minidb->pipeline.local_reads;
+    return &machine->minidb->dispatch.local_reads;
 }
 
 /* k is "old", and the first follower has answered that itself. */

@@ -5,7 +5,7 @@
 #include "several.h"
 
 #include "base/database.h"
-#include "request/forward/forward_internal.h"
+#include "request/exec/forward/forward_internal.h"
 
 static const char script[] = "EVAL \"redis.call('BITOP', 'NOT', KEYS[1], '{k}zeros') "
                              "return redis.call('INCR', '{k}runs')\" 1 {k}ones\r\n";

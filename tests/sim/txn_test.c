@@ -6,7 +6,7 @@
  */
 #include "several.h"
 
-#include "request/txn/coordinator.h"
+#include "request/exec/txn/coordinator.h"
 
 enum { MS = 1000 * 1000, SETTLED_MS = 1200 }; /* an election, a patience and a round */
 
@@ -313,7 +313,7 @@ TEST(the_client_of_a_sync_may_leave_while_all_groups_are_being_locked)
         sim_client_connect(scene.nodes.world, scene.coordinator->node, PORT, NULL);
     wait_ms(&scene.nodes, 20);
     CHECK(!list_is_empty(batches));
-    CHECK(OWNER_OF(batches->next, struct batch, in_list)->running->routed.staged.conn == NULL);
+    CHECK(OWNER_OF(batches->next, struct batch, in_list)->running->record->conn == NULL);
     check_both(&scene, 0);
     several_free(&scene.nodes);
 }

@@ -20,7 +20,7 @@
  * Who does not count: learners, another incarnation of a member, and logs that may have lost what
  * they acknowledged (README.md, suspects).  The caller leaves them out.
  *
- * Read next: quorum.h, request/read/quorum.h (who asks).
+ * Read next: quorum.h, request/exec/read/quorum.h (who asks).
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /*
  * acl.h — a node's users at work: who a connection is, and whether it may send a request.
  *
- * Requests are checked on the node that their client talks to (request/pipeline_acl.c).  A
+ * Requests are checked on the node that their client talks to (request/front/acl.c).  A
  * connection of an almighty `default` is not checked at all.
  *
  * `requirepass` and its companion are passwords of `default` beside those that its rules give it,

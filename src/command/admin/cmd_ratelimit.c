@@ -1,5 +1,5 @@
 /*
- * cmd_ratelimit.c — RATELIMIT: how many requests a second clients may send (request/rates.h).
+ * cmd_ratelimit.c — RATELIMIT: how many requests a second clients may send (request/front/rates.h).
  *
  * The limits are options: to set one here is CONFIG SET, and CONFIG REWRITE keeps it.
  */

@@ -206,7 +206,7 @@ void replconf_command(struct command_ctx *ctx)
     reply_ok(ctx->reply);
 }
 
-/* Behind REPLCONF rdb-only it does not come here (request/pipeline_sync.c).  A replica would get
+/* Behind REPLCONF rdb-only it does not come here (request/front/sync.c).  A replica would get
  * the file, and then believe that nothing changes any more. */
 void sync_command(struct command_ctx *ctx)
 {

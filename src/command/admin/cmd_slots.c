@@ -14,7 +14,7 @@
  * clients to wait and passes the latter's requests on.  A node's id is made of its number, so that
  * all nodes name it alike.
  *
- * Read next: pipeline_slots.c (MOVED), host.h.
+ * Read next: front/slots.c (MOVED), host.h.
  */
 #include "base/assert.h"
 #include "base/limits.h"

@@ -7,7 +7,7 @@
  * eviction spare them.
  *
  * A group that does not own partition 0 cannot look there.  A call for it comes with its code
- * attached to the first argument (request/pipeline_catalog.c).
+ * attached to the first argument (request/front/catalog.c).
  *
  * The cache of EVAL evicts the script that has been unused for longest.  Its order is replicated,
  * and must not change with every call.  So the cache has a clock that only new scripts advance, and
@@ -30,7 +30,7 @@ MUST_USE bool catalog_script(struct command_ctx *ctx, struct slice argument,
 void catalog_note_script(struct command_ctx *ctx, const char sha[CATALOG_SHA_DIGITS],
                          struct slice body);
 /* The script is used.  True: it was moved.  Only a write in the group of partition 0 does that;
- * request/script_uses.h sees to other calls. */
+ * request/front/script_uses.h sees to other calls. */
 bool catalog_touch(struct command_ctx *ctx, struct slice sha);
 /* Whether that would move it, as far as this replica knows. */
 bool catalog_needs_touch(struct keyspace *keyspace, struct slice sha);

@@ -6,7 +6,7 @@
  * is looked at or changed.  When one is not there yet, the command goes on as if it were missing;
  * that run is only a guess, which finds out what else to fetch, and is repeated.
  *
- * Read next: request/txn/txn.h.
+ * Read next: request/exec/txn/txn.h.
  */
 #pragma once
 

@@ -5,7 +5,7 @@
  * subscriptions begin when EXEC arrives, and those that it ends stay.  Meanwhile what the
  * connection is told is kept twice, as it is to be told in either case.
  *
- * Read next: answer/selecting.h (who brings the answer), request/push/pipeline_push.c.
+ * Read next: answer/selecting.h (who brings the answer), request/front/pubsub.c.
  */
 #pragma once
 

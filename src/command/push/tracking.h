@@ -9,7 +9,7 @@
  * with the moment at which it was sent, and that node sends word of each key.  A key that has
  * changed since that moment is invalidated at once.
  *
- * Read next: cmd_tracking.c, request/push/pipeline_push.c.
+ * Read next: cmd_tracking.c, request/front/pubsub.c.
  */
 #pragma once
 

@@ -76,7 +76,7 @@ static bool arity_fits(const struct call *call)
                                                : command_arity_ok(call->command, call->argc);
 }
 
-/* As request/pipeline_database.c does for what clients send.  `argv` is the call's. */
+/* As request/front/database.c does for what clients send.  `argv` is the call's. */
 static void enter_database(struct arena *arena, uint32_t database, struct call *call,
                            struct slice *argv)
 {

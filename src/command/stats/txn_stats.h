@@ -1,5 +1,5 @@
 /*
- * txn_stats.h — what transactions across groups cost on this node (request/txn/txn.h).
+ * txn_stats.h — what transactions across groups cost on this node (request/exec/txn/txn.h).
  */
 #pragma once
 

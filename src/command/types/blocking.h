@@ -2,7 +2,7 @@
  * blocking.h — what a blocking command waits for, and whether a key has it.
  *
  * The commands themselves never wait: they run like their plain twins, and answer nil when there is
- * nothing.  That is all they do in a transaction or a script.  Otherwise request/block/block.h
+ * nothing.  That is all they do in a transaction or a script.  Otherwise request/exec/block/block.h
  * keeps the client, and runs the command when one of its keys has something to offer.
  */
 #pragma once

@@ -23,7 +23,7 @@ enum consistency {
     CONSISTENCY_STRONG,
 };
 
-struct request {
+struct parsed_request {
     struct slice *argv; /* argc >= 1 slices; borrowed from the parser and the input */
     uint32_t argc;
     size_t wire_bytes; /* what the request took on the wire */

@@ -26,7 +26,7 @@ struct json_decoding {
     struct json_parser *parser;
     const struct parse_limits *limits;
     struct arena *arena;
-    struct request *request;
+    struct parsed_request *request;
     struct slice line;
     json_t *root;
 };
@@ -51,7 +51,7 @@ PRINTF(2, 3) static bool json_fail(struct json_parser *parser, const char *forma
 
 enum parse_result json_parse(struct json_parser *parser, struct slice input,
                              const struct parse_limits *limits, struct arena *arena,
-                             struct request *out_request, size_t *out_consumed)
+                             struct parsed_request *out_request, size_t *out_consumed)
 {
     ASSERT(parser->scanned <= input.size);
     if (input.size == 0) {
@@ -73,7 +73,7 @@ enum parse_result json_parse(struct json_parser *parser, struct slice input,
     }
     parser->scanned = 0;
     *out_consumed = newline != NULL ? size + 1 : size;
-    *out_request = (struct request){ .wire_bytes = size + 1 };
+    *out_request = (struct parsed_request){ .wire_bytes = size + 1 };
     if (parser->is_skipping) {
         parser->is_skipping = newline == NULL;
         return newline == NULL ? PARSE_SKIP : PARSE_ERROR;
@@ -481,7 +481,7 @@ static bool decode_multi(struct json_decoding *decoding, const json_t *commands)
  * others would take the two for something else.  DEL of one key becomes DELEX. */
 static bool decode_if_version(struct json_decoding *decoding, const json_t *version)
 {
-    struct request *request = decoding->request;
+    struct parsed_request *request = decoding->request;
     int64_t number = 0;
     if (!json_is_real(version) || !text_to_i64(number_text(decoding, version), &number) ||
         number < 0) {

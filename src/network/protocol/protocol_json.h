@@ -29,4 +29,4 @@ void json_parser_init(struct json_parser *parser);
  * arena.  After PARSE_ERROR the request holds the "id" if that could be read. */
 enum parse_result json_parse(struct json_parser *parser, struct slice input,
                              const struct parse_limits *limits, struct arena *arena,
-                             struct request *out_request, size_t *out_consumed);
+                             struct parsed_request *out_request, size_t *out_consumed);

@@ -28,12 +28,12 @@ enum length_result { LENGTH_OK, LENGTH_MORE, LENGTH_BAD };
 
 static enum parse_result parse_multibulk(struct resp_parser *parser, struct slice input,
                                          const struct parse_limits *limits, struct arena *arena,
-                                         struct request *out_request, size_t *out_consumed);
+                                         struct parsed_request *out_request, size_t *out_consumed);
 static enum parse_result parse_inline(struct resp_parser *parser, struct slice input,
                                       const struct parse_limits *limits, struct arena *arena,
-                                      struct request *out_request, size_t *out_consumed);
+                                      struct parsed_request *out_request, size_t *out_consumed);
 static enum parse_result skip(struct resp_parser *parser, struct slice input,
-                              struct request *out_request, size_t *out_consumed);
+                              struct parsed_request *out_request, size_t *out_consumed);
 
 void resp_parser_init(struct resp_parser *parser)
 {
@@ -48,7 +48,7 @@ void resp_parser_deinit(struct resp_parser *parser)
 
 enum parse_result resp_parse(struct resp_parser *parser, struct slice input,
                              const struct parse_limits *limits, struct arena *arena,
-                             struct request *out_request, size_t *out_consumed)
+                             struct parsed_request *out_request, size_t *out_consumed)
 {
     ASSERT(parser->scanned <= input.size);
     if (input.size == 0) {
@@ -282,7 +282,7 @@ static inline enum parse_result parse_whole(struct resp_parser *parser, struct c
 
 /* Reads on in a request of which nothing is kept.  Uses up all but a length that is cut in two. */
 static enum parse_result skip(struct resp_parser *parser, struct slice input,
-                              struct request *out_request, size_t *out_consumed)
+                              struct parsed_request *out_request, size_t *out_consumed)
 {
     const char *p = input.data;
     const char *end = input.data + input.size;
@@ -294,7 +294,7 @@ static enum parse_result skip(struct resp_parser *parser, struct slice input,
         *out_consumed = (size_t)(p - input.data);
         if (parser->skip_bytes == 0 && parser->skip_args == 0) {
             parser->is_skipping = false;
-            *out_request = (struct request){ 0 };
+            *out_request = (struct parsed_request){ 0 };
             return PARSE_ERROR;
         }
         if (p == end) {
@@ -320,7 +320,7 @@ static enum parse_result skip(struct resp_parser *parser, struct slice input,
 
 /* The argument at the cursor is too large, or all together are: forgets what there is. */
 COLD static enum parse_result skip_begin(struct resp_parser *parser, const struct cursor *cursor,
-                                         struct slice input, struct request *out_request,
+                                         struct slice input, struct parsed_request *out_request,
                                          size_t *out_consumed)
 {
     uint32_t left = parser->args_count - parser->argc;
@@ -340,7 +340,7 @@ COLD static enum parse_result skip_begin(struct resp_parser *parser, const struc
 
 static enum parse_result parse_multibulk(struct resp_parser *parser, struct slice input,
                                          const struct parse_limits *limits, struct arena *arena,
-                                         struct request *out_request, size_t *out_consumed)
+                                         struct parsed_request *out_request, size_t *out_consumed)
 {
     size_t size = input.size < limits->bytes_max ? input.size : limits->bytes_max;
     if (UNLIKELY(parser->scanned > size)) { /* RESET came between: the limits are lower now */
@@ -376,7 +376,7 @@ static enum parse_result parse_multibulk(struct resp_parser *parser, struct slic
     }
     parser->args_count = 0;
     parser->scanned = 0;
-    *out_request = (struct request){ .argv = argv, .argc = count, .wire_bytes = used };
+    *out_request = (struct parsed_request){ .argv = argv, .argc = count, .wire_bytes = used };
     *out_consumed = used;
     return PARSE_REQUEST;
 }
@@ -385,7 +385,7 @@ static enum parse_result parse_multibulk(struct resp_parser *parser, struct slic
 
 static enum parse_result parse_inline(struct resp_parser *parser, struct slice input,
                                       const struct parse_limits *limits, struct arena *arena,
-                                      struct request *out_request, size_t *out_consumed)
+                                      struct parsed_request *out_request, size_t *out_consumed)
 {
     size_t limit = limits->bytes_max < INLINE_BYTES_MAX ? limits->bytes_max : INLINE_BYTES_MAX;
     const char *newline = memchr(input.data + parser->scanned, '\n', input.size - parser->scanned);
@@ -415,8 +415,9 @@ static enum parse_result parse_inline(struct resp_parser *parser, struct slice i
     if (slice_equal_nocase(argv[0], "post") || slice_equal_nocase(argv[0], "host:")) {
         return parse_fail(parser, "possible HTTP request");
     }
-    *out_request =
-        (struct request){ .argv = argv, .argc = (uint32_t)count, .wire_bytes = *out_consumed };
+    *out_request = (struct parsed_request){ .argv = argv,
+                                            .argc = (uint32_t)count,
+                                            .wire_bytes = *out_consumed };
     return PARSE_REQUEST;
 }
 

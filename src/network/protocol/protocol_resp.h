@@ -35,7 +35,7 @@ void resp_parser_deinit(struct resp_parser *parser);
  * `input` (of inline commands into the arena), and argv into the arena. */
 enum parse_result resp_parse(struct resp_parser *parser, struct slice input,
                              const struct parse_limits *limits, struct arena *arena,
-                             struct request *out_request, size_t *out_consumed);
+                             struct parsed_request *out_request, size_t *out_consumed);
 /* Splits a command line as redis-cli does: quotes, \n \r \t \b \a \xHH in double quotes, \' in
  * single quotes.  Returns the count and a mem_alloc'd array whose strings lie behind it in the
  * same allocation, or -1 for unbalanced quotes. */

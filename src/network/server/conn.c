@@ -138,6 +138,10 @@ static void leave_lists(struct conn *conn)
         conn_list_remove(&server->clogged, CONN_LIST_CLOGGED, conn);
         conn->is_clogged = false;
     }
+    if (conn->is_suspended) {
+        conn_list_remove(&server->suspended, CONN_LIST_SUSPENDED, conn);
+        conn->is_suspended = false;
+    }
     if (conn->is_filling) {
         conn_list_remove(&server->filling, CONN_LIST_FILLING, conn);
         conn->is_filling = false;
@@ -217,7 +221,8 @@ void conn_steer(struct conn *conn)
 {
     struct server *server = conn->server;
     bool is_read = !conn->is_blocked || (conn->sends_first && !server->is_held) ||
-                   (conn->info.waiter != NULL && input_waiting(conn) < COMMAND_BYTES_MAX);
+                   (conn->info.waiter != NULL && input_waiting(conn) < COMMAND_BYTES_MAX) ||
+                   (conn->info.stopped_ms != 0 && input_waiting(conn) < CONN_RECV_BYTES);
     bool is_paused = conn->is_ended || !is_read;
     if (is_paused == conn->is_paused) {
         return;
@@ -269,7 +274,7 @@ static bool is_over(const struct conn *conn, uint32_t part)
 {
     return conn->slots_tail - conn->slots_head + conn->in_hand >= CONN_SLOTS_MAX / part ||
            conn->owed_bytes >= CONN_OWED_BYTES_MAX / part ||
-           conn_awaits(conn, conn->answers_first) ||
+           conn_awaits(conn, conn->answers_first) || conn->is_suspended ||
            conn_queued_weight(conn) + conn->reserved_bytes >= conn->output_room / part;
 }
 
@@ -295,10 +300,6 @@ void conn_resume(struct conn *conn)
     conn->is_resumable = false;
     conn->is_blocked = false;
     server->stats.paused -= 1;
-    if (UNLIKELY(conn->has_skipped) && conn->info.held == 0) {
-        conn->has_skipped = false;
-        transaction_break(&conn->info);
-    }
     conn_steer(conn);
     conn->fresh = (struct slice){ 0 };
     conn->fresh_uncopied = NULL;
@@ -379,13 +380,13 @@ bool conn_receive(struct conn *conn, struct slice data)
 static bool may_parse(struct conn *conn);
 static struct slice unparsed(const struct conn *conn);
 static enum parse_result parse_next(struct conn *conn, struct slice input,
-                                    struct request *out_request, size_t *out_consumed);
+                                    struct parsed_request *out_request, size_t *out_consumed);
 static void consume(struct conn *conn, size_t count);
 static bool top_up(struct conn *conn);
 static void note_taken(const struct conn *conn, const char *begin);
 static void answer_malformed(struct conn *conn);
 
-bool conn_next_request(struct conn *conn, struct request *out_request)
+bool conn_next_request(struct conn *conn, struct parsed_request *out_request)
 {
     ASSERT(conn->is_in_pass);
     conn->may_have_more = false;
@@ -441,7 +442,7 @@ static bool may_parse(struct conn *conn)
         return false; /* their answers come first */
     }
     answer_malformed(conn);
-    return !conn->is_closing && !conn->has_skipped;
+    return !conn->is_closing;
 }
 
 static struct slice unparsed(const struct conn *conn)
@@ -484,7 +485,7 @@ static enum parse_result recognise(struct conn *conn, struct slice input, size_t
 }
 
 static enum parse_result parse_next(struct conn *conn, struct slice input,
-                                    struct request *out_request, size_t *out_consumed)
+                                    struct parsed_request *out_request, size_t *out_consumed)
 {
     if (input.size == 0) {
         return PARSE_MORE;
@@ -590,6 +591,23 @@ void conn_await_answers(struct conn *conn)
     conn->answers_first = conn->rest_until_ms != 0 ? UINT64_MAX : conn_tickets(conn);
 }
 
+void conn_suspend(struct conn *conn)
+{
+    if (!conn->is_suspended && conn->socket != NULL) {
+        conn->is_suspended = true;
+        conn_list_push(&conn->server->suspended, CONN_LIST_SUSPENDED, conn);
+    }
+}
+
+void conn_wake(struct conn *conn)
+{
+    if (conn->is_suspended) {
+        conn->is_suspended = false;
+        conn_list_remove(&conn->server->suspended, CONN_LIST_SUSPENDED, conn);
+        conn_unblock(conn);
+    }
+}
+
 static void fresh_rewind(struct conn *conn, const char *to)
 {
     if (conn->fresh.data != to) {
@@ -628,26 +646,13 @@ void conn_untake(struct conn *conn, uint32_t count)
 
 /* ── the end of a pass ───────────────────────────────────────────────────────────────────────── */
 
-/* The rest of a transaction must not run without it.  Whether it stands in one is known when the
- * requests before it have run, which may be held. */
-static void note_skipped(struct conn *conn)
-{
-    if (conn->info.held == 0) {
-        transaction_break(&conn->info);
-        return;
-    }
-    conn->has_skipped = true;
-    conn_await_answers(conn);
-    conn_block(conn);
-}
-
 static void answer_malformed(struct conn *conn)
 {
     bool is_fatal = conn->malformed == MALFORMED_STREAM;
     conn->malformed = MALFORMED_NOT;
     conn->server->stats.protocol_errors += 1;
     if (!is_fatal) {
-        note_skipped(conn);
+        transaction_break(&conn->info); /* its other requests must not run without this one */
     }
     conn->in_hand += 1;
     struct reply *reply = conn_reply_begin(conn, conn->malformed_id);

@@ -87,6 +87,7 @@ enum conn_list_kind {
     CONN_LIST_RESUMABLE, /* server->resumable */
     CONN_LIST_CLOGGED,   /* server->clogged */
     CONN_LIST_FILLING,   /* server->filling */
+    CONN_LIST_SUSPENDED, /* server->suspended */
     CONN_LISTS,
 };
 
@@ -111,6 +112,7 @@ struct conn {
     bool is_resumable; /* in server->resumable */
     bool is_blocked;   /* not read until it has drained or the hold ends */
     bool is_paused;    /* the io receives nothing for it */
+    bool is_suspended; /* in server->suspended */
     bool is_ended, is_closing;
     bool is_dropped;        /* conn_drop */
     bool is_send_blocked;   /* IO_EVENT_SEND_READY will come */
@@ -127,7 +129,6 @@ struct conn {
     size_t input_at;            /* bytes of `input` parsed in this pass */
     size_t input_copied;        /* of the last bytes of `input`: came from `fresh` */
     uint32_t in_hand;           /* requests handed out and not yet answered or deferred */
-    bool has_skipped;           /* a malformed request, behind some that are held */
     bool may_have_more;         /* the last conn_next_request found one */
     enum malformed malformed;   /* what the parser's error text is about */
     struct slice malformed_id;  /* JSON id to echo; lies in the arena */
@@ -195,6 +196,7 @@ struct server {
     struct conn_list resumable; /* have input that was held back and may be parsed now */
     struct conn_list clogged;   /* so much output waits that they may be blocked for it */
     struct conn_list filling;   /* want the next slice of a gap */
+    struct conn_list suspended; /* conn_suspend */
     uint64_t gaps_count;        /* of all connections */
     uint64_t pooled_bytes;      /* of all slots */
     struct conn *ticked;        /* where server_tick goes on; NULL: at the first */

@@ -208,6 +208,13 @@ void server_hold(struct server *server, bool hold)
     server->is_held = hold;
 }
 
+void server_wake_all(struct server *server)
+{
+    while (server->suspended.first != NULL) {
+        conn_wake(server->suspended.first);
+    }
+}
+
 static uint64_t buffered_bytes(const struct server *server)
 {
     uint64_t input_bytes = MUTANT(MUT_INPUT_UNCOUNTED) ? 0 : server->stats.input_buffer_bytes;
@@ -278,7 +285,7 @@ static void conn_tick(struct conn *conn)
     uint64_t idle_ms = server->now_ms - conn->info.active_ms;
     conn_reply_trim(conn);
     if (timeout_ms > 0 && server->now_ms > conn->info.active_ms && idle_ms > timeout_ms &&
-        conn->owed == 0 && !conn->is_in_pass && !conn->info.is_subscribed) {
+        conn->owed == 0 && !conn->is_in_pass && !conn->is_suspended && !conn->info.is_subscribed) {
         conn_kill(conn);
     }
 }

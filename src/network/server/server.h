@@ -1,7 +1,7 @@
 /*
  * server.h — client connections: accept, receive, parse, answer in order, send.
  *
- * The server knows nothing about data.  Its user (pipeline.c) pulls requests from it and answers
+ * The server knows nothing about data.  Its user (request/front) pulls requests from it and answers
  * each exactly once, in any order; the bytes leave in request order whatever was answered first.
  *
  *   server_on_event(server, &event)            something arrived; may return a connection to read
@@ -97,6 +97,8 @@ struct conn *server_next_resumable(struct server *server);
 /* While held, no connection is parsed (the log is over its bound, a barrier is up).  What arrived
  * stays in bounded buffers; receiving pauses. */
 void server_hold(struct server *server, bool hold);
+/* Wakes the suspended connections, in the order in which they were suspended. */
+void server_wake_all(struct server *server);
 /* Sends output of all connections that have any; closes those that asked to be closed. */
 void server_flush(struct server *server);
 /* For a command that runs long, wherever it was called: lets connections that wait for no answer
@@ -122,7 +124,7 @@ void server_stop_accepting(struct server *server);
  * arguments are valid until conn_input_end (requests of one pass stay valid together).  Several may
  * be taken before the first is answered; they must be answered or deferred in the order taken.
  * After false it may be called again: answers can make way for more. */
-bool conn_next_request(struct conn *conn, struct request *out_request);
+bool conn_next_request(struct conn *conn, struct parsed_request *out_request);
 /* True when nothing is left to take and what was taken stays where it is: the pass may stay open
  * while events are handled and other connections read. */
 bool conn_may_wait(const struct conn *conn);
@@ -134,6 +136,9 @@ bool conn_is_full(const struct conn *conn);
 void conn_untake(struct conn *conn, uint32_t count);
 /* No further request is handed out before all that is owed by now has been answered. */
 void conn_await_answers(struct conn *conn);
+/* No further request is handed out until the connection is woken. */
+void conn_suspend(struct conn *conn);
+void conn_wake(struct conn *conn);
 /* How long ago the last of its input arrived, at least. */
 uint32_t conn_input_waited_ms(const struct conn *conn);
 /* No further request is handed out for so long (server_tick). */
@@ -200,7 +205,7 @@ bool conn_drop(struct conn *conn);
 enum { CONN_SEEN = 16 };
 
 /* What the connection knows of the partitions whose numbers have the same remainder (kept by
- * request/read/seen.h). */
+ * request/exec/read/seen.h). */
 struct conn_seen {
     uint64_t asked;     /* conn_tickets when one of them was last asked something ... */
     uint64_t compared;  /* ... and when its replicas were, by a read (quorum.h) */
@@ -214,7 +219,7 @@ struct conn_seen {
 
 enum conn_interruption { CONN_UNINTERRUPTED, CONN_GONE, CONN_TIMED_OUT, CONN_UNBLOCKED };
 
-/* A blocking command whose answer is owed (request/block/block.h).  Meanwhile the connection is
+/* A blocking command whose answer is owed (exec/block/block.h).  Meanwhile the connection is
  * read on, so that its end is noticed. */
 struct conn_waiter {
     /* It only takes note.  True: the wait is going to end for this reason. */
@@ -241,7 +246,8 @@ struct conn_info {
     uint8_t parking;    /* enum conn_parking */
     bool wants_rdb;     /* REPLCONF rdb-only: SYNC is for a file, and no replica */
     uint8_t database;   /* SELECT */
-    uint32_t selecting; /* open EXECs that change the connection, and lookups of scripts */
+    uint32_t selecting; /* open EXECs that change the connection */
+    uint32_t lookups;   /* requests that wait for the code of a script */
     enum conn_reply_mode reply_mode; /* CLIENT REPLY; SKIP_NEXT becomes SKIP at the next request */
     enum consistency consistency;    /* CONSISTENCY command; DEFAULT: the node's */
     uint64_t created_ms, active_ms;
@@ -249,18 +255,19 @@ struct conn_info {
     char address[64], local_address[64];
     struct buffer name, lib_name, lib_version; /* owned by the connection */
     struct transaction *transaction;           /* owned; NULL: nothing queued, nothing watched */
-    struct txn_request *last_spanning;         /* borrowed: request/txn/txn.h; NULL: none waits */
-    struct conn_waiter *waiter;                /* borrowed; NULL: none */
-    const char *last_command;                  /* static; NULL at first */
+    struct txn_request *last_spanning; /* borrowed: request/exec/txn/txn.h; NULL: none waits */
+    struct conn_waiter *waiter;        /* borrowed; NULL: none */
+    const char *last_command;          /* static; NULL at first */
     uint32_t queued_input_bytes, queued_output_bytes, owed;
     int descriptor;
-    struct rate_limiter *rate; /* owned, of its requests (request/rates.h); NULL: no limit so far */
+    struct rate_limiter
+        *rate; /* owned, of its requests (request/front/rates.h); NULL: no limit so far */
     struct subscriber *subscriber; /* command/push/topics.h; NULL: it is told nothing */
     uint64_t pushes_behind;        /* conn_push */
     uint32_t publishing;           /* of `owed`: PUBLISHes that wait for other nodes */
     bool is_subscribed;            /* it is never idle */
-    uint16_t held;                 /* of `owed`: requests that have not begun to run */
-    struct conn_seen *seen;        /* owned; CONN_SEEN of them, or NULL: nothing yet */
+    uint64_t stopped_ms;    /* since when its next request waits (request/front/order.h); or 0 */
+    struct conn_seen *seen; /* owned; CONN_SEEN of them, or NULL: nothing yet */
 };
 
 struct conn_info *conn_info(struct conn *conn); /* refreshes the counted fields */

@@ -5,7 +5,7 @@
  * two events.  So sockets are polled one by one, its connection is left alone, and what all
  * connections share is put back afterwards.
  *
- * Read next: request/pipeline_busy.c.
+ * Read next: request/front/busy.c.
  */
 #include "network/server/conn.h"
 

@@ -5,7 +5,7 @@
  * bytes. Together they are bounded like a request (REQUEST_BYTES_MAX, REQUEST_ARGS_MAX).  A
  * connection that does neither has no struct transaction at all.
  *
- * Read next: request/pipeline_multi.c (who fills it), answer/watching.h (how versions arrive).
+ * Read next: request/front/multi.c (who fills it), answer/watching.h (how versions arrive).
  */
 #pragma once
 

@@ -4,7 +4,7 @@
  */
 #include "checks.h"
 
-#include "request/read/quorum.h"
+#include "request/exec/read/quorum.h"
 
 #include <inttypes.h>
 

@@ -39,7 +39,7 @@ static void transcript(struct slice input, const struct parse_limits *limits, si
         }
         char *copy = malloc(end - begin + 1);
         memcpy(copy, input.data + begin, end - begin);
-        struct request request = { 0 };
+        struct parsed_request request = { 0 };
         size_t consumed = 0;
         enum parse_result result =
             json_parse(&parser, slice_make(copy, end - begin), limits, &arena, &request, &consumed);
@@ -184,7 +184,8 @@ TEST(request_table)
     }
 }
 
-static enum parse_result parse_text(const char *text, struct arena *arena, struct request *request)
+static enum parse_result parse_text(const char *text, struct arena *arena,
+                                    struct parsed_request *request)
 {
     struct json_parser parser;
     json_parser_init(&parser);
@@ -219,12 +220,12 @@ TEST(binary_arguments)
         char text[200];
         (void)snprintf(text, sizeof(text), "{\"args\":[\"SET\",{\"base64\":\"%s\"}]}\n",
                        rows[i].text);
-        struct request request = { 0 };
+        struct parsed_request request = { 0 };
         enum parse_result result = parse_text(text, &arena, &request);
         CHECK_EQ(result == PARSE_REQUEST, rows[i].bytes.data != NULL);
         CHECK(result != PARSE_REQUEST || slice_equal(request.argv[1], rows[i].bytes));
     }
-    struct request request = { 0 };
+    struct parsed_request request = { 0 };
     CHECK(parse_text("{\"args\":[\"SET\",\"a\\u0000b\"]}\n", &arena, &request) == PARSE_REQUEST);
     CHECK(slice_equal(request.argv[1], slice_make("a\0b", 3)));
     arena_free(&arena);
@@ -298,7 +299,7 @@ TEST(agrees_with_jansson)
             continue; /* here numbers have no bounds */
         }
         struct json_parser parser;
-        struct request request = { 0 };
+        struct parsed_request request = { 0 };
         size_t consumed = 0;
         json_parser_init(&parser);
         enum parse_result result = json_parse(&parser, slice_make(text, sizeof(seed_text)),

@@ -19,7 +19,7 @@ static const struct parse_limits noauth_limits = { REQUEST_NOAUTH_ARGS_MAX,
 /* How input is handed to the parser: pieces of 1 byte, of everything, or of random sizes. */
 enum cut { CUT_WHOLE, CUT_BYTES, CUT_RANDOM, CUTS };
 
-static void describe(struct buffer *out, const struct request *request)
+static void describe(struct buffer *out, const struct parsed_request *request)
 {
     buffer_printf(out, "(");
     for (uint32_t i = 0; i < request->argc; i++) {
@@ -52,7 +52,7 @@ static void transcript(struct slice input, const struct parse_limits *limits, en
         }
         char *copy = malloc(end - begin + (end == begin));
         memcpy(copy, input.data + begin, end - begin);
-        struct request request = { 0 };
+        struct parsed_request request = { 0 };
         size_t consumed = 0;
         enum parse_result result =
             resp_parse(&parser, slice_make(copy, end - begin), limits, &arena, &request, &consumed);
@@ -256,7 +256,7 @@ TEST(largest_requests)
     struct resp_parser parser;
     struct arena arena = { 0 };
     resp_parser_init(&parser);
-    struct request request = { 0 };
+    struct parsed_request request = { 0 };
     size_t consumed = 0;
     enum parse_result result = PARSE_MORE;
     for (size_t end = 1; result == PARSE_MORE; end += 1000) {
@@ -316,7 +316,7 @@ TEST(announced_lengths_cost_nothing)
 {
     struct resp_parser parser;
     struct arena arena = { 0 };
-    struct request request;
+    struct parsed_request request;
     size_t consumed = 0;
     resp_parser_init(&parser);
     CHECK(resp_parse(&parser, slice_from("*1048576\r\n$8000000\r\nabc"), &open_limits, &arena,

@@ -255,7 +255,7 @@ TEST(hold_in_a_pass)
                               .data = text,
                               .result = sizeof(text) - 1 };
     struct conn *conn = server_on_event(world->server, &event);
-    struct request request;
+    struct parsed_request request;
     CHECK(conn_next_request(conn, &request));
     reply_bulk(conn_reply_begin(conn, request.id), request.argv[1]);
     conn_reply_end(conn);

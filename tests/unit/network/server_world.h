@@ -167,7 +167,7 @@ struct world {
     bool has_open_passes; /* batches are made of several connections' requests, and wait for run */
     struct {
         struct conn *conn;
-        struct request request;
+        struct parsed_request request;
     } taken[PIPELINE_BATCH]; /* the batch */
     unsigned taken_count;
     struct conn *open[PIPELINE_BATCH];
@@ -257,7 +257,7 @@ static void answer_all(struct world *world)
     }
 }
 
-static void serve_other(struct conn *conn, const struct request *request)
+static void serve_other(struct conn *conn, const struct parsed_request *request)
 {
     struct reply *reply = conn_reply_begin(conn, request->id);
     if (slice_equal(request->argv[0], slice_from("BIG"))) {
@@ -290,7 +290,7 @@ static void serve_other(struct conn *conn, const struct request *request)
     conn_reply_end(conn);
 }
 
-static void serve_one(struct world *world, struct conn *conn, const struct request *request)
+static void serve_one(struct world *world, struct conn *conn, const struct parsed_request *request)
 {
     world->requests++;
     if (slice_equal(request->argv[0], slice_from("NOW"))) {
@@ -303,7 +303,7 @@ static void serve_one(struct world *world, struct conn *conn, const struct reque
     }
 }
 
-static bool is_data(const struct request *request)
+static bool is_data(const struct parsed_request *request)
 {
     return slice_equal(request->argv[0], slice_from("NOW")) ||
            slice_equal(request->argv[0], slice_from("LATER")) ||
@@ -339,7 +339,7 @@ static void run(struct world *world)
 /* Takes requests; false when they must run before more is taken. */
 static bool take(struct world *world, struct conn *conn)
 {
-    struct request request;
+    struct parsed_request request;
     while (world->taken_count < world->batch && conn_next_request(conn, &request)) {
         world->taken[world->taken_count].conn = conn;
         world->taken[world->taken_count++].request = request;

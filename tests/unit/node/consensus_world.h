@@ -26,8 +26,8 @@
 #include "node/node.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
-#include "request/forward/forward_internal.h"
-#include "request/pipeline_internal.h"
+#include "request/exec/executors.h"
+#include "request/exec/forward/forward_internal.h"
 #include "storage/wal/aof_reader.h"
 #include "storage/wal/hard_state.h"
 #include "test.h"
@@ -231,14 +231,14 @@ static void host_start(struct machine *host)
     node->cluster.config = &host->config;
     node->cluster.io = host->io;
     node->cluster.shard = &node->shard;
-    node->cluster.pipeline = &node->pipeline;
+    node->cluster.dispatch = &node->dispatch;
     node->cluster.snapshots = &node->snapshots;
     meter_init(&node->meter, -1, 0, 0);
     shard_init(&node->shard, host->io, /* node= */ 1, GROUPS, HASH_SEED, &node->meter);
     host_log_open(host);
     host_peers_open(host);
     host_consensus_open(host);
-    node->pipeline = (struct pipeline){
+    node->dispatch = (struct dispatch){
         .io = host->io,
         .shard = &node->shard,
         .snapshots = &node->snapshots,
@@ -262,7 +262,7 @@ static void host_stop(struct machine *host)
     CHECK_EQ(aof_close(node->shard.aof), 0);
     forward_free(node->cluster.forward);
     consensus_free(node->cluster.consensus);
-    pipeline_deinit(&node->pipeline);
+    front_deinit(&node->dispatch);
     shard_deinit(&node->shard);
     meter_deinit(&node->meter);
     peers_free(node->cluster.peers);
@@ -382,7 +382,7 @@ static void host_turn(struct machine *host)
     consensus_tick(node->cluster.consensus);
     consensus_flush(node->cluster.consensus);
     shard_apply_committed(shard);
-    queues_resume(&node->pipeline);
+    queues_resume(&node->dispatch);
     snapshot_transfers_step(node->cluster.transfers);
     shard_reclaim(shard);
     if (host->world->on_turn != NULL) {
@@ -547,10 +547,10 @@ static void ask_for(struct machine *host, uint32_t request, uint32_t group, cons
     const struct command *command = command_lookup(slice_from(name));
     CHECK(command != NULL);
     argv[0] = slice_from(name);
-    struct remote_request remote = {
-        .link = 0,
-        .request = request,
-        .group = group,
+    struct request remote = {
+        .has_asker = true,
+        .asker = asker_remote(0, request, group),
+        .scope = group,
         .term = replica_at(host, group)->term,
         .command = command,
         .argc = argc,
@@ -562,7 +562,7 @@ static void ask_for(struct machine *host, uint32_t request, uint32_t group, cons
         remote.origin = *origin;
     }
     consensus_set_clock(node->cluster.consensus, io_clock_ns(host->io));
-    pipeline_run_remote(&node->pipeline, &remote);
+    route_remote(&node->dispatch, &remote);
 }
 
 /* Appends a token; with an origin it may be one that was sent before (op `again`). */

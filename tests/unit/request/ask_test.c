@@ -2,7 +2,7 @@
  * ask_test.c — two nodes that run admin commands for each other, over a link that loses, fills up
  * and breaks.  What a client is told is taken from its node's answers.
  */
-#include "request/forward/ask.h"
+#include "request/exec/forward/ask.h"
 
 #include "base/limits.h"
 #include "command/command.h"
@@ -20,7 +20,7 @@ struct peers {
     unsigned count;
 };
 
-struct pipeline {
+struct dispatch {
     struct answers *answers;
     const char *resp; /* NULL: it is answered later */
     struct asker asker;
@@ -31,7 +31,7 @@ struct node {
     struct peers peers;
     struct answers answers;
     struct asks *asks;
-    struct pipeline pipeline;
+    struct dispatch dispatch;
 };
 
 /* ── what is made up ─────────────────────────────────────────────────────────────────────────── */
@@ -78,23 +78,23 @@ void peers_close(struct peers *peers, uint64_t link)
     peers->closed++;
 }
 
-static void pipeline_answer(struct pipeline *pipeline, const char *resp)
+static void pipeline_answer(struct dispatch *dispatch, const char *resp)
 {
-    answer_replay(pipeline->answers, &pipeline->asker, NULL, slice_from(resp), 0);
+    answer_replay(dispatch->answers, &dispatch->asker, NULL, slice_from(resp), 0);
 }
 
-void pipeline_run_asked(struct pipeline *pipeline, const struct asker *asker, uint32_t argc,
-                        const struct slice *argv)
+void admin_run_asked(struct dispatch *dispatch, const struct asker *asker, uint32_t argc,
+                     const struct slice *argv)
 {
-    pipeline->asker = *asker;
-    pipeline->seen[0] = '\0';
+    dispatch->asker = *asker;
+    dispatch->seen[0] = '\0';
     for (uint32_t i = 0; i < argc; i++) {
-        size_t used = strlen(pipeline->seen);
-        (void)snprintf(pipeline->seen + used, sizeof(pipeline->seen) - used, "%s%.*s",
+        size_t used = strlen(dispatch->seen);
+        (void)snprintf(dispatch->seen + used, sizeof(dispatch->seen) - used, "%s%.*s",
                        i > 0 ? " " : "", (int)argv[i].size, argv[i].data);
     }
-    if (pipeline->resp != NULL) {
-        pipeline_answer(pipeline, pipeline->resp);
+    if (dispatch->resp != NULL) {
+        pipeline_answer(dispatch, dispatch->resp);
     }
 }
 
@@ -105,7 +105,7 @@ static void node_init(struct node *node, unsigned number)
     *node = (struct node){ .peers = { .number = number, .is_up = true } };
     answers_init(&node->answers, NULL);
     node->asks = asks_new(&node->peers, &node->answers, NULL);
-    node->pipeline = (struct pipeline){ .answers = &node->answers, .resp = "+OK\r\n" };
+    node->dispatch = (struct dispatch){ .answers = &node->answers, .resp = "+OK\r\n" };
 }
 
 static void node_deinit(struct node *node)
@@ -147,7 +147,7 @@ static void deliver(struct node *from, struct node *to)
             .frame_kind = from->peers.kinds[i],
             .body = buffer_slice(&from->peers.frames[i]),
         };
-        CHECK(asks_on_frame(to->asks, &to->pipeline, &event));
+        CHECK(asks_on_frame(to->asks, &to->dispatch, &event));
     }
     from->peers.count = 0;
 }
@@ -189,7 +189,7 @@ TEST(a_command_runs_there_and_its_reply_comes_back)
     WORLD;
     ask(&a, 1000);
     deliver(&a, &b);
-    CHECK(strcmp(b.pipeline.seen, "latency reset a b") == 0);
+    CHECK(strcmp(b.dispatch.seen, "latency reset a b") == 0);
     CHECK_EQ(answers_move(&b, told, sizeof(told)), 0);
     deliver(&b, &a);
     CHECK_EQ(answers_move(&a, told, sizeof(told)), 1);
@@ -201,7 +201,7 @@ TEST(a_command_runs_there_and_its_reply_comes_back)
 TEST(silence_is_unknown_and_a_late_answer_is_nobodys)
 {
     WORLD;
-    b.pipeline.resp = NULL;
+    b.dispatch.resp = NULL;
     ask(&a, 1000);
     deliver(&a, &b);
     CHECK_EQ(asks_deadline_ms(a.asks), 6000);
@@ -210,7 +210,7 @@ TEST(silence_is_unknown_and_a_late_answer_is_nobodys)
     asks_step(a.asks, 6000);
     CHECK_EQ(answers_move(&a, told, sizeof(told)), 1);
     CHECK(begins(told, "-UNKNOWN node n2 "));
-    pipeline_answer(&b.pipeline, ":1\r\n");
+    pipeline_answer(&b.dispatch, ":1\r\n");
     CHECK_EQ(answers_move(&b, told, sizeof(told)), 0);
     deliver(&b, &a);
     CHECK_EQ(answers_move(&a, told, sizeof(told)), 0);
@@ -244,7 +244,7 @@ TEST(what_was_not_sent_was_surely_not_done)
     a.peers.is_up = true;
     asks_step(a.asks, 3020);
     deliver(&a, &b);
-    CHECK(strcmp(b.pipeline.seen, "latency reset a b") == 0);
+    CHECK(strcmp(b.dispatch.seen, "latency reset a b") == 0);
     END;
 }
 
@@ -293,7 +293,7 @@ TEST(malformed_frames_close_the_link)
             .frame_kind = PEER_FRAME_ASKED,
             .body = slice_from(bodies[i]),
         };
-        CHECK(asks_on_frame(a.asks, &a.pipeline, &event));
+        CHECK(asks_on_frame(a.asks, &a.dispatch, &event));
         CHECK_EQ(a.peers.closed, i + 1);
     }
     struct peer_event question = {
@@ -304,12 +304,12 @@ TEST(malformed_frames_close_the_link)
         .frame_kind = PEER_FRAME_ASK,
         .body = slice_make("12345678\4ping\0", 14),
     };
-    CHECK(asks_on_frame(a.asks, &a.pipeline, &question));
+    CHECK(asks_on_frame(a.asks, &a.dispatch, &question));
     CHECK_EQ(a.peers.closed, 5);
     question.is_outgoing = false;
-    CHECK(asks_on_frame(a.asks, &a.pipeline, &question));
+    CHECK(asks_on_frame(a.asks, &a.dispatch, &question));
     CHECK_EQ(a.peers.closed, 5);
-    CHECK(strcmp(a.pipeline.seen, "ping") == 0);
+    CHECK(strcmp(a.dispatch.seen, "ping") == 0);
     CHECK_EQ(answers_move(&a, told, sizeof(told)), 0);
     END;
 }

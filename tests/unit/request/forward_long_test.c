@@ -66,7 +66,7 @@ TEST(more_requests_than_ids_have_slots_wait_for_one)
     world->ops_count = 1; /* all requests stand for this one */
     believe(world, 0, 0, 6, 0);
     struct slice argv[2] = { slice_from("get"), slice_from("k") };
-    struct forward_request request = {
+    struct request request = {
         .command = command_lookup(argv[0]),
         .argc = 2,
         .argv = argv,
@@ -78,7 +78,7 @@ TEST(more_requests_than_ids_have_slots_wait_for_one)
     flush(world, 0);
     CHECK_EQ(world->executed, SLOTS);
     CHECK_EQ(forward_stats(forward).waiting, MORE);
-    forward_answer(forward, 0, world->last.request, slice_from(":1\r\n"), 0, 0);
+    forward_answer(forward, 0, world->last.asker.remote.request, slice_from(":1\r\n"), 0, 0);
     flush(world, 0);
     CHECK_EQ(world->ops[0].fate, OP_DONE);
     CHECK_EQ(forward_deadline_ms(forward), 0);

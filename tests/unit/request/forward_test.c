@@ -268,7 +268,7 @@ TEST(errors_of_a_leader)
     believe(world, 0, 0, 6, 2);
     flush(world, 0);
     struct asked *asked = world->nodes[1].asked[0];
-    forward_answer(world->nodes[1].forward, 1, asked[1].request.request,
+    forward_answer(world->nodes[1].forward, 1, asked[1].request.asker.remote.request,
                    slice_from("-NOQUORUM not done\r\n"), 0, 0);
     world->busy = 1000;
     settle(world);
@@ -289,10 +289,10 @@ TEST(a_read_follows_its_writes_to_the_next_leader)
     believe(world, 0, 0, 6, 2);
     flush(world, 0);
     const struct asked *asked = world->nodes[1].asked[0];
-    forward_answer(world->nodes[1].forward, 1, asked[0].request.request,
+    forward_answer(world->nodes[1].forward, 1, asked[0].request.asker.remote.request,
                    slice_from("-NOQUORUM not done\r\n"), 0, 0);
-    forward_answer(world->nodes[1].forward, 1, asked[1].request.request, slice_from(":0\r\n"), 0,
-                   0);
+    forward_answer(world->nodes[1].forward, 1, asked[1].request.asker.remote.request,
+                   slice_from(":0\r\n"), 0, 0);
     settle(world);
     CHECK_EQ(world->ops[write].fate, OP_OPEN);
     CHECK_EQ(world->ops[read].fate, OP_OPEN);
@@ -311,12 +311,12 @@ TEST(a_write_that_was_overwritten_is_sent_again)
     unsigned read = ask(world, 0, 0, false);
     settle(world);
     const struct asked *asked = world->nodes[1].asked[0];
-    forward_answer(world->nodes[1].forward, 1, asked[0].request.request,
+    forward_answer(world->nodes[1].forward, 1, asked[0].request.asker.remote.request,
                    slice_from("-NOQUORUM the partition's leader changed before the write was "
                               "accepted; it was not carried out\r\n"),
                    0, 0);
-    forward_answer(world->nodes[1].forward, 1, asked[1].request.request, slice_from(":0\r\n"), 0,
-                   0);
+    forward_answer(world->nodes[1].forward, 1, asked[1].request.asker.remote.request,
+                   slice_from(":0\r\n"), 0, 0);
     settle(world);
     CHECK_EQ(world->ops[write].fate, OP_OPEN);
     CHECK_EQ(world->ops[read].fate, OP_OPEN);
@@ -337,7 +337,7 @@ TEST(a_late_answer_to_a_read_is_not_older_than_that_to_the_read_before)
     unsigned first = ask(world, 0, 0, false);
     unsigned second = ask(world, 0, 0, false);
     settle(world);
-    uint64_t late = world->nodes[1].asked[0][1].request.request;
+    uint64_t late = world->nodes[1].asked[0][1].request.asker.remote.request;
     believe(world, 0, 0, 6, -1);
     settle(world);
     forward_answer(world->nodes[1].forward, 1, late, slice_from(":0\r\n"), 0, 0);
@@ -415,8 +415,8 @@ TEST(a_client_may_number_its_writes)
     struct world *world = world_led();
     world->is_quiet = true;
     struct slice argv[3] = { slice_from("set"), slice_from("key"), slice_from("") };
-    struct forward_request request = {
-        .group = 0,
+    struct request request = {
+        .scope = 0,
         .command = command_lookup(slice_from("set")),
         .argc = 3,
         .argv = argv,
@@ -486,8 +486,8 @@ TEST(what_the_meta_group_refused_is_sent_again)
     enum { META = GROUPS - 1 };
     unsigned ops[2];
     struct world *world = world_asked_meta(ops);
-    const struct remote_request *first = &world->nodes[1].asked[META][0].request;
-    forward_refuse(world->nodes[1].forward, first->link, first->request);
+    const struct request *first = &world->nodes[1].asked[META][0].request;
+    forward_refuse(world->nodes[1].forward, first->asker.remote.link, first->asker.remote.request);
     memmove(world->nodes[1].asked[META], world->nodes[1].asked[META] + 1, sizeof(struct asked));
     world->nodes[1].asked_count[META] = 1;
     settle(world);
@@ -513,7 +513,7 @@ TEST(runs_here_when_we_become_the_leader)
     flush(world, 0);
     CHECK(!forward_holds(world->nodes[0].forward, 0));
     CHECK_EQ(world->executed, 3);
-    CHECK_EQ(world->last.link, 0);
+    CHECK_EQ(world->last.asker.remote.link, 0);
     CHECK_EQ(world->last.term, 6);
     CHECK_EQ(world->nodes[0].asked_count[0], 2);
     leader_apply(world, 0, 0, 2, true);
@@ -605,8 +605,8 @@ TEST(is_full)
     char *value = calloc(1, 8 << 20);
     struct slice argv[3] = { slice_from("set"), slice_from("0000"),
                              slice_make(value, (8 << 20) - 100) };
-    struct forward_request request = {
-        .group = 0,
+    struct request request = {
+        .scope = 0,
         .command = command_lookup(slice_from("set")),
         .argc = 3,
         .argv = argv,
@@ -725,7 +725,8 @@ TEST(answers_say_what_was_applied_to_who_knows_that)
         world->is_old = i == 0;
         (void)ask(world, 0, 0, false);
         settle(world);
-        forward_answer(world->nodes[1].forward, 1, world->last.request, slice_from(":1\r\n"), 3, 7);
+        forward_answer(world->nodes[1].forward, 1, world->last.asker.remote.request,
+                       slice_from(":1\r\n"), 3, 7);
         settle(world);
         CHECK_EQ(world->nodes[0].replicas[0]->any_floor, world->is_old ? 3 : 7);
     }
@@ -740,7 +741,7 @@ TEST(malformed_answers_end_the_link)
         struct world *world = world_led();
         unsigned op = ask(world, 0, 0, true);
         settle(world);
-        struct forward_wire_answer answer = { .id = world->last.request,
+        struct forward_wire_answer answer = { .id = world->last.asker.remote.request,
                                               .resp = slice_from(texts[i]) };
         char body[256];
         size_t size = forward_wire_answer_write(&answer, body);

@@ -21,10 +21,10 @@
 #include "network/protocol/reply_check.h"
 #include "partition/overlay.h"
 #include "replication/consensus.h"
-#include "request/forward/ask.h"
-#include "request/forward/forward.h"
-#include "request/forward/forward_wire.h"
-#include "request/pipeline.h"
+#include "request/exec/dispatch.h"
+#include "request/exec/forward/ask.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/forward/forward_wire.h"
 #include "test.h"
 
 enum {
@@ -67,7 +67,7 @@ struct op {
 
 /* What a leader has been asked, and has not answered. */
 struct asked {
-    struct remote_request request;
+    struct request request;
     unsigned op;
 };
 
@@ -123,7 +123,7 @@ struct world {
     unsigned closed;      /* links closed by peers_close */
     bool is_old;          /* who asks is of an older version */
     bool is_quiet;        /* the pipeline only notes what it is asked */
-    struct remote_request last;
+    struct request last;
     char last_text[256];
 };
 
@@ -151,19 +151,13 @@ static struct link *link_at(struct world *world, uint64_t id)
 }
 
 /* Admin commands for other nodes have a test of their own: ask_test.c. */
-void pipeline_run_asked(struct pipeline *pipeline, const struct asker *asker, uint32_t argc,
-                        const struct slice *argv)
+void admin_run_asked(struct dispatch *dispatch, const struct asker *asker, uint32_t argc,
+                     const struct slice *argv)
 {
-    (void)pipeline;
+    (void)dispatch;
     (void)asker;
     (void)argc;
     (void)argv;
-}
-
-void pipeline_await_answers(const struct pipeline *pipeline, struct conn *conn)
-{
-    (void)pipeline;
-    (void)conn;
 }
 
 const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link)
@@ -314,7 +308,7 @@ static void frame_hand(struct world *world, uint64_t id, unsigned way, uint8_t k
         .flags = way == 0 && !world->is_old ? FORWARD_TAKES_APPLIED : 0,
         .body = slice_make(copy + 1, body.size),
     };
-    forward_on_frame(to->forward, (struct pipeline *)(void *)to, &event, world->now_ms);
+    forward_on_frame(to->forward, (struct dispatch *)(void *)to, &event, world->now_ms);
     free(copy);
 }
 
@@ -350,7 +344,7 @@ static void believe(struct world *world, unsigned node, unsigned group, uint64_t
 /* ── the pipeline ────────────────────────────────────────────────────────────────────────────── */
 
 /* The one argument of a request is its op. */
-static unsigned op_of(const struct remote_request *request)
+static unsigned op_of(const struct request *request)
 {
     CHECK(request->argc >= 2 && request->argv[1].size == 4);
     uint32_t op = 0;
@@ -358,7 +352,7 @@ static unsigned op_of(const struct remote_request *request)
     return op;
 }
 
-static void answer_number(struct node *node, const struct remote_request *request, uint64_t number,
+static void answer_number(struct node *node, const struct request *request, uint64_t number,
                           bool is_large)
 {
     struct buffer resp = { 0 };
@@ -371,15 +365,16 @@ static void answer_number(struct node *node, const struct remote_request *reques
     } else {
         buffer_printf(&resp, ":%llu\r\n", (unsigned long long)number);
     }
-    forward_answer(node->forward, request->link, request->request, buffer_slice(&resp), 0, 0);
+    forward_answer(node->forward, request->asker.remote.link, request->asker.remote.request,
+                   buffer_slice(&resp), 0, 0);
     buffer_free(&resp);
 }
 
-void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request *request)
+void route_remote(struct dispatch *dispatch, struct request *request)
 {
-    struct node *node = (struct node *)(void *)pipeline;
+    struct node *node = (struct node *)(void *)dispatch;
     struct world *world = node->world;
-    unsigned group = group_place_of(request->group);
+    unsigned group = group_place_of(request->scope);
     world->executed++;
     world->last = *request;
     if (world->is_quiet) {
@@ -391,16 +386,16 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
     const struct replica *replica = node->replicas[group];
     if (replica->role != RAFT_LEADER || replica->term != request->term ||
         prng_chance(&world->prng, world->overload, 1000)) {
-        forward_refuse(node->forward, request->link, request->request);
+        forward_refuse(node->forward, request->asker.remote.link, request->asker.remote.request);
         return;
     }
     if (prng_chance(&world->prng, world->busy, 1000)) {
         world->ops[op_of(request)].was_away = true;
-        forward_answer(node->forward, request->link, request->request,
+        forward_answer(node->forward, request->asker.remote.link, request->asker.remote.request,
                        slice_from("-BUSY nothing was written\r\n"), 0, 0);
         return;
     }
-    CHECK((request->is_write && request->group != GROUP_META) == (request->origin.node != 0));
+    CHECK((request->is_write && request->scope != GROUP_META) == (request->origin.node != 0));
     CHECK(request->origin.floor <= request->origin.seq);
     unsigned count = node->asked_count[group]++;
     struct asked *asked = realloc(node->asked[group], (count + 1) * sizeof(*asked));
@@ -408,10 +403,10 @@ void pipeline_run_remote(struct pipeline *pipeline, const struct remote_request 
     asked[count] = (struct asked){ *request, op_of(request) };
 }
 
-void pipeline_fetch_remote(const struct pipeline *pipeline, const struct remote_key *keys,
-                           uint32_t count)
+void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key *keys,
+                        uint32_t count)
 {
-    (void)pipeline;
+    (void)dispatch;
     (void)keys;
     (void)count;
 }
@@ -465,12 +460,12 @@ static void leader_apply(struct world *world, unsigned at, unsigned group, unsig
     count = count < node->asked_count[group] ? count : node->asked_count[group];
     for (unsigned i = 0; i < count; i++) {
         const struct asked *asked = &node->asked[group][i];
-        const struct remote_request *request = &asked->request;
+        const struct request *request = &asked->request;
         uint64_t number =
             asked->request.is_write ? apply(world, group, asked) : world->groups[group].length;
         if (answers && request->is_write && number == 0) {
-            forward_answer(node->forward, request->link, request->request, slice_from("-STALE\r\n"),
-                           0, 0);
+            forward_answer(node->forward, request->asker.remote.link, request->asker.remote.request,
+                           slice_from("-STALE\r\n"), 0, 0);
         } else if (answers) {
             answer_number(node, request, number, world->ops[asked->op].is_large);
         }
@@ -488,12 +483,13 @@ static inline void leader_drop(struct world *world, unsigned at, unsigned group,
     struct node *node = &world->nodes[at];
     bool says_error = prng_chance(&world->prng, 1, 2);
     for (unsigned i = 0; refuses && i < node->asked_count[group]; i++) {
-        const struct remote_request *request = &node->asked[group][i].request;
+        const struct request *request = &node->asked[group][i].request;
         if (says_error) {
-            forward_answer(node->forward, request->link, request->request,
+            forward_answer(node->forward, request->asker.remote.link, request->asker.remote.request,
                            slice_from("-NOQUORUM not done\r\n"), 0, 0);
         } else {
-            forward_refuse(node->forward, request->link, request->request);
+            forward_refuse(node->forward, request->asker.remote.link,
+                           request->asker.remote.request);
         }
     }
     node->asked_count[group] = 0;
@@ -592,34 +588,32 @@ bool asker_has_its_turn(const struct asker *asker)
 /* Groups stay as they are here, and no request leaves its own (tests/sim/txn_test.c has that). */
 const char overlay_outside[] = "-outside\r\n";
 
-bool pipeline_may_span(const struct pipeline *pipeline, const struct forward_request *request)
+bool span_is_possible(const struct dispatch *dispatch, const struct request *request)
 {
-    (void)pipeline, (void)request;
+    (void)dispatch, (void)request;
     return false;
 }
 
-bool pipeline_may_stray(const struct pipeline *pipeline, const struct forward_request *request)
+bool route_may_stray(const struct dispatch *dispatch, const struct request *request)
 {
-    return pipeline_may_span(pipeline, request);
+    return span_is_possible(dispatch, request);
 }
 
-void pipeline_span(struct pipeline *pipeline, const struct forward_request *request)
+void span_strayed(struct dispatch *dispatch, const struct request *request)
 {
-    (void)pipeline, (void)request;
+    (void)dispatch, (void)request;
     UNREACHABLE();
 }
 
-uint32_t pipeline_scope_again(const struct pipeline *pipeline,
-                              const struct forward_request *request)
+uint32_t route_scope_again(const struct dispatch *dispatch, const struct request *request)
 {
-    (void)pipeline, (void)request;
+    (void)dispatch, (void)request;
     UNREACHABLE();
 }
 
-void pipeline_split_again(struct pipeline *pipeline, const struct forward_request *request,
-                          bool may_be_done)
+void route_split_again(struct dispatch *dispatch, const struct request *request, bool may_be_done)
 {
-    (void)pipeline, (void)request, (void)may_be_done;
+    (void)dispatch, (void)request, (void)may_be_done;
     UNREACHABLE();
 }
 
@@ -649,7 +643,7 @@ static struct world *world_new(uint64_t seed)
         node->consensus.options.start = n + 1001;
         node->forward = forward_new((struct peers *)(void *)&node->peers, &node->consensus,
                                     &node->answers, NULL, n + 1, 70 + n, TIMEOUT_MS);
-        forward_set_pipeline(node->forward, (struct pipeline *)(void *)node);
+        forward_set_dispatch(node->forward, (struct dispatch *)(void *)node);
     }
     for (unsigned g = 0; g < GROUPS; g++) {
         world->groups[g].leader = -1;
@@ -690,8 +684,8 @@ static unsigned ask_with(struct world *world, unsigned node, unsigned group, boo
     char number[4];
     memcpy(number, &at, sizeof(at));
     struct slice argv[3] = { slice_from("x"), slice_make(number, 4), value };
-    struct forward_request request = {
-        .group = group_at(group),
+    struct request request = {
+        .scope = group_at(group),
         .command = command_lookup(slice_from(is_write ? "set" : "get")),
         .argc = is_write ? 3 : 2,
         .argv = argv,

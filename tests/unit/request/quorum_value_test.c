@@ -2,7 +2,7 @@
  * quorum_value_test.c — which replicas contradict each other: against a history of a key that two
  * replicas have applied up to anywhere, one of which may have lost or changed something.
  */
-#include "request/read/quorum_value.h"
+#include "request/exec/read/quorum_value.h"
 
 #include "base/prng.h"
 #include "test.h"

@@ -2,7 +2,7 @@
  * seen_test.c — what a connection may read from a replica that is behind, against a model that
  * remembers everything each connection was told.
  */
-#include "request/read/seen.h"
+#include "request/exec/read/seen.h"
 
 #include "base/prng.h"
 #include "test.h"

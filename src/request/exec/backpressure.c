@@ -1,0 +1,151 @@
+/*
+ * backpressure.c — when the node as a whole takes no more: its log is behind or has no room, its
+ * memory is full, or too much waits for other nodes.
+ */
+#include "request/exec/executors.h"
+
+#include "partition/memory/evict.h"
+#include "request/exec/txn/txn.h"
+
+/* What an argument may take in the log beyond its bytes.  The records' own headers, at most one a
+ * partition, are within what the log keeps in reserve. */
+enum { WRITE_ARG_BYTES = 32 };
+
+const char error_disk_full[] =
+    "MISCONF the disk is full: writes are refused until there is space again (nothing was written)";
+const char error_client_gone[] = "ERR the client had gone before the write could be carried out";
+const char error_out_of_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
+
+/* ── room for a write ────────────────────────────────────────────────────────────────────────── */
+
+/* `queued_bytes`: what an EXEC logs beyond its own arguments. */
+static struct log_need need_of(const struct dispatch *dispatch, const struct request *request,
+                               uint64_t queued_bytes)
+{
+    const struct command *command = request->command;
+    uint64_t bytes = queued_bytes;
+    for (uint32_t i = 0; i < request->argc; i++) {
+        bytes += request->argv[i].size + WRITE_ARG_BYTES;
+    }
+    if (UNLIKELY(bytes > SIZES_PLAIN_BYTES) &&
+        (command->id == COMMAND_ID_exec
+             ? bytes > COMMAND_BYTES_MAX
+             : sizes_need_overlay(command, request->argc, request->argv,
+                                  dispatch->shard->keyspace.cluster_version))) {
+        bytes = COMMAND_BYTES_MAX; /* its chunks ask for room one by one */
+    }
+    return (struct log_need){ bytes, (command->flags & COMMAND_FREES) != 0 };
+}
+
+static enum aof_room room_for(const struct dispatch *dispatch, struct log_need need)
+{
+    struct aof *aof = dispatch->shard->aof;
+    return UNLIKELY(need.frees) ? aof_room_to_free(aof, need.bytes) : aof_room(aof, need.bytes);
+}
+
+bool request_needs_memory(const struct request *request)
+{
+    return (command_effect(request->command, request->argc, request->argv) & COMMAND_DENYOOM) != 0;
+}
+
+const char *write_refusal_here(const struct dispatch *dispatch, const struct request *request)
+{
+    if (UNLIKELY(room_for(dispatch, need_of(dispatch, request, 0)) == AOF_ROOM_NONE)) {
+        return error_disk_full;
+    }
+    if (UNLIKELY(evict_is_full(dispatch->evict)) && request_needs_memory(request)) {
+        return error_out_of_memory;
+    }
+    return NULL;
+}
+
+/* A member that leads nothing, as when its disk has stalled, passes all writes on. */
+COLD static bool logs_writes(const struct shard *shard)
+{
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        if (replica_is_leader(consensus_replica(shard->consensus, i))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The log's next segment is still being prepared. A write that was taken now could be neither
+ * refused nor answered, should the disk turn out to be full. */
+static bool must_await_room(const struct dispatch *dispatch, struct log_need need)
+{
+    return UNLIKELY(room_for(dispatch, need) == AOF_ROOM_SOON) && logs_writes(dispatch->shard);
+}
+
+bool request_may_begin(const struct dispatch *dispatch, const struct request *request)
+{
+    return dispatch->holds == 0 && ((request->command->flags & COMMAND_WRITE) == 0 ||
+                                    (dispatch->pause_until_ms == 0 &&
+                                     !must_await_room(dispatch, need_of(dispatch, request, 0))));
+}
+
+/* ── holds ───────────────────────────────────────────────────────────────────────────────────── */
+
+void backpressure_hold(struct dispatch *dispatch, enum dispatch_hold reason, bool on)
+{
+    uint32_t holds = on ? dispatch->holds | reason : dispatch->holds & ~(uint32_t)reason;
+    if ((holds != 0) != (dispatch->holds != 0)) {
+        server_hold(dispatch->server, holds != 0);
+    }
+    dispatch->holds = holds;
+}
+
+bool backpressure_awaits_room(struct dispatch *dispatch, const struct request *request,
+                              uint64_t queued_bytes)
+{
+    struct log_need need = need_of(dispatch, request, queued_bytes);
+    if (LIKELY(!must_await_room(dispatch, need))) {
+        return false;
+    }
+    dispatch->awaited = need;
+    backpressure_hold(dispatch, HOLD_LOG, true);
+    return true;
+}
+
+/* So many requests are with other nodes or with the coordinator that no further one may begin. */
+static bool is_backed_up(const struct dispatch *dispatch)
+{
+    return dispatch->forward != NULL &&
+           (forward_is_full(dispatch->forward) || txns_are_full(dispatch->txns));
+}
+
+void backpressure_check(struct dispatch *dispatch)
+{
+    if (aof_stats(dispatch->shard->aof).pending_bytes > AOF_PENDING_BYTES_MAX) {
+        backpressure_hold(dispatch, HOLD_LOG, true);
+    }
+    if (is_backed_up(dispatch)) {
+        backpressure_hold(dispatch, HOLD_FORWARD, true);
+    }
+}
+
+uint32_t backpressure_ended(const struct dispatch *dispatch)
+{
+    bool has_log = (dispatch->holds & HOLD_LOG) != 0 &&
+                   aof_stats(dispatch->shard->aof).pending_bytes < AOF_PENDING_BYTES_MAX / 2 &&
+                   (dispatch->awaited.bytes == 0 || !must_await_room(dispatch, dispatch->awaited));
+    bool has_links = (dispatch->holds & HOLD_FORWARD) != 0 && !is_backed_up(dispatch);
+    return (has_log ? HOLD_LOG : 0) | (has_links ? HOLD_FORWARD : 0);
+}
+
+void backpressure_lift(struct dispatch *dispatch)
+{
+    uint32_t ended = backpressure_ended(dispatch);
+    if ((ended & HOLD_LOG) != 0) {
+        dispatch->awaited.bytes = 0;
+        backpressure_hold(dispatch, HOLD_LOG, false);
+    }
+    if ((ended & HOLD_FORWARD) != 0) {
+        backpressure_hold(dispatch, HOLD_FORWARD, false);
+    }
+}
+
+bool dispatch_lets_log(const struct dispatch *dispatch)
+{
+    return dispatch->pause_until_ms == 0 && dispatch_lets_evict(dispatch);
+}

@@ -1,0 +1,738 @@
+/*
+ * block.c — see block.h.  Order: life, a waiter begins, its places, its attempts, the step.
+ */
+#include "request/exec/block/block.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "base/timers.h"
+#include "command/acl/acl.h"
+#include "command/admin/host.h"
+#include "config/config.h"
+#include "io/log.h"
+#include "request/exec/block/wait_queues.h"
+#include "request/exec/executors.h"
+
+enum {
+    SLOTS_FIRST = 64,
+    ID_TEXT_BYTES = 2 * TEXT_I64_BYTES_MAX,
+    FAR_MS = 60000, /* the loop has woken by then; a client's timeout may not fit its nanoseconds */
+};
+
+/* One key of a waiter: its place in the leader's queue. */
+struct place {
+    struct waiter *waiter;
+    uint64_t id;
+    uint64_t link, term; /* where it has entered; BLOCK_LINK_NONE: nowhere */
+    uint32_t partition;
+    bool is_answered; /* by any leader; then `after` is known */
+    bool is_ready;
+    bool was_empty; /* at some time during the wait */
+    struct stream_id after;
+};
+
+struct waiter {
+    struct conn_waiter of_conn;
+    struct answer_taker taker; /* of an attempt */
+    struct block *block;
+    struct list in_all, in_turn; /* in_turn: block->due or block->parked */
+    struct timer timer;
+    struct request *request; /* owned */
+    struct blocking blocking;
+    size_t bytes;
+    uint64_t since_ms, until_ms; /* the shard's timer_ms; until UINT64_MAX: for ever */
+    uint32_t unanswered;         /* places */
+    enum conn_interruption interruption;
+    bool has_slept, has_tried;
+    bool is_trying;
+    uint32_t tried; /* the place; with all keys at once: blocking.keys */
+    bool has_answer;
+    struct buffer answer;
+    struct place places[];
+};
+
+struct block {
+    struct dispatch *dispatch;
+    struct shard *shard;
+    struct block_links links;
+    struct block_link *self;
+    struct wait_queues queues;
+    struct list all;    /* waiters, in the order in which they came */
+    struct list due;    /* something has happened to them */
+    struct list parked; /* ready, while no write may begin */
+    struct timers timers;
+    struct place **slots; /* owned array; NULL: free */
+    uint32_t *free_slots; /* owned */
+    uint32_t slots_count, slots_capacity, free_count;
+    uint32_t entered;            /* the upper half of the last id */
+    size_t bytes;                /* of all waiters */
+    uint64_t leadership_changes; /* as of the last look at where places belong */
+    bool has_entered;            /* a waiter, since the last step */
+    bool have_links_changed;
+    bool is_stopping;
+};
+
+static void place_enter(struct block *block, struct place *place);
+static void waiter_free(struct waiter *waiter);
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct block *block_new(struct dispatch *dispatch)
+{
+    struct block *block = mem_zalloc(sizeof(*block));
+    block->dispatch = dispatch;
+    block->shard = dispatch->shard;
+    block->self = block_links_open(&block->links, BLOCK_LINK_SELF);
+    wait_queues_init(&block->queues, block->shard);
+    list_init(&block->all);
+    list_init(&block->due);
+    list_init(&block->parked);
+    return block;
+}
+
+static void link_close(struct block *block, struct block_link *link)
+{
+    wait_queues_drop(&block->queues, link);
+    block_links_close(&block->links, link);
+}
+
+void block_free(struct block *block)
+{
+    if (block == NULL) {
+        return;
+    }
+    for (struct list *at = block->all.next, *next = NULL; at != &block->all; at = next) {
+        next = at->next;
+        waiter_free(OWNER_OF(at, struct waiter, in_all));
+    }
+    while (block->links.first != NULL) {
+        link_close(block, block->links.first);
+    }
+    wait_queues_deinit(&block->queues);
+    timers_deinit(&block->timers);
+    mem_free(block->slots);
+    mem_free(block->free_slots);
+    mem_free(block);
+}
+
+static void make_due(struct waiter *waiter)
+{
+    list_remove(&waiter->in_turn);
+    list_push(&waiter->block->due, &waiter->in_turn);
+}
+
+void block_stop(struct block *block)
+{
+    if (block == NULL) {
+        return;
+    }
+    block->is_stopping = true;
+    for (struct list *at = block->all.next; at != &block->all; at = at->next) {
+        make_due(OWNER_OF(at, struct waiter, in_all));
+    }
+}
+
+bool block_has_waiters(const struct block *block)
+{
+    return block != NULL && !list_is_empty(&block->all);
+}
+
+/* ── a waiter begins ─────────────────────────────────────────────────────────────────────────── */
+
+static struct conn *conn_of(const struct waiter *waiter)
+{
+    return waiter->request->asker.client.conn;
+}
+
+static bool on_interruption(struct conn_waiter *of_conn, enum conn_interruption why)
+{
+    struct waiter *waiter = OWNER_OF(of_conn, struct waiter, of_conn);
+    make_due(waiter);
+    if (why == CONN_GONE || waiter->is_trying || waiter->interruption != CONN_UNINTERRUPTED) {
+        return false;
+    }
+    waiter->interruption = why;
+    return true;
+}
+
+static void on_answer(struct answer_taker *taker, struct slice resp)
+{
+    struct waiter *waiter = OWNER_OF(taker, struct waiter, taker);
+    waiter->has_answer = resp.size > 0; /* else the node ends */
+    buffer_append_slice(&waiter->answer, resp);
+    make_due(waiter);
+}
+
+static uint32_t slot_take(struct block *block, struct place *place)
+{
+    if (block->free_count == 0 && block->slots_count == block->slots_capacity) {
+        uint32_t capacity = block->slots_capacity == 0 ? SLOTS_FIRST : 2 * block->slots_capacity;
+        block->slots = mem_realloc(block->slots, capacity * sizeof(struct place *));
+        block->free_slots = mem_realloc(block->free_slots, capacity * sizeof(uint32_t));
+        block->slots_capacity = capacity;
+    }
+    uint32_t slot =
+        block->free_count > 0 ? block->free_slots[--block->free_count] : block->slots_count++;
+    block->slots[slot] = place;
+    return slot;
+}
+
+/* The next time at which something is to be decided without news. */
+static void timer_set(struct waiter *waiter)
+{
+    struct block *block = waiter->block;
+    uint64_t at_ms = waiter->unanswered == 0
+                         ? waiter->until_ms
+                         : waiter->since_ms + block->dispatch->config->request_timeout;
+    if (at_ms == UINT64_MAX) {
+        timers_cancel(&block->timers, &waiter->timer);
+    } else {
+        timers_set(&block->timers, &waiter->timer, at_ms);
+    }
+}
+
+static bool request_read(const struct block *block, const struct command *command, uint32_t argc,
+                         const struct slice *argv, struct blocking *out)
+{
+    struct reply sink; /* what is wrong the command says itself */
+    reply_begin_sink(&sink);
+    struct command_ctx ctx = {
+        .command = command,
+        .argc = argc,
+        .argv = argv,
+        .reply = &sink,
+        .keyspace = &block->shard->keyspace,
+        .now_ms = block->shard->now_ms,
+    };
+    return blocking_read(&ctx, out);
+}
+
+bool block_may_wait(const struct block *block, const struct request *request)
+{
+    struct blocking blocking;
+    return command_arity_ok(request->command, request->argc) &&
+           request_read(block, request->command, request->argc, request->argv, &blocking);
+}
+
+/* What a request makes this node and the leaders of its keys hold. */
+static size_t request_bytes(const struct request *request, const struct blocking *blocking)
+{
+    size_t names = blocking->condition.group.size + blocking->condition.consumer.size;
+    return sizeof(struct waiter) + command_encode_max(request->argc, request->argv) +
+           blocking->keys * (BLOCKED_KEY_BYTES + names);
+}
+
+static void waiter_begin(struct block *block, struct request *sent, const struct blocking *blocking)
+{
+    uint64_t now_ms = block->shard->timer_ms;
+    struct waiter *waiter = mem_zalloc(sizeof(*waiter) + blocking->keys * sizeof(struct place));
+    (void)request_asker(sent);
+    struct request *request = request_copy(sent);
+    request->origin_node = (request->command->flags & COMMAND_WRITE) != 0 ? sent->origin_node : 0;
+    bool is_read = request_read(block, request->command, request->argc, request->argv,
+                                &waiter->blocking); /* so that it borrows from the copy */
+    ASSERT(is_read);
+    waiter->of_conn = (struct conn_waiter){
+        .interrupt = on_interruption,
+        .keys = request->argv + blocking->first_key,
+        .keys_count = blocking->keys,
+        .has_timeout = blocking->timeout_ms != 0,
+        .needs_keys = blocking->condition.kind == WAIT_GROUP,
+    };
+    waiter->taker = (struct answer_taker){ .take = on_answer, .conn = request->conn };
+    waiter->block = block;
+    waiter->request = request;
+    waiter->bytes = request_bytes(request, blocking);
+    waiter->since_ms = now_ms;
+    /* A part of this millisecond has passed already. */
+    waiter->until_ms = blocking->timeout_ms == 0 ? UINT64_MAX : now_ms + blocking->timeout_ms + 1;
+    waiter->unanswered = blocking->keys;
+    block->bytes += waiter->bytes;
+    block->has_entered = true;
+    list_init(&waiter->in_turn);
+    list_push(&block->all, &waiter->in_all);
+    timer_set(waiter);
+    conn_set_waiter(request->conn, &waiter->of_conn);
+    for (uint32_t i = 0; i < blocking->keys; i++) {
+        struct place *place = &waiter->places[i];
+        place->waiter = waiter;
+        place->id = slot_take(block, place);
+        place->partition = keyspace_partition(&block->shard->keyspace, waiter->of_conn.keys[i]);
+        place_enter(block, place);
+    }
+}
+
+static bool is_in_one_group(const struct shard *shard, const struct request *request)
+{
+    const struct replica *first = NULL;
+    for (struct key_walk walk = { 0 };
+         command_key_next(request->command, request->argc, request->argv, &walk);) {
+        const struct replica *replica = consensus_replica(
+            shard->consensus, keyspace_partition(&shard->keyspace, request->argv[walk.at]));
+        if (first != NULL && replica != first) {
+            return false;
+        }
+        first = replica;
+    }
+    return true;
+}
+
+/* True when it runs with one key at a time.  The leaders of several groups do not say at the same
+ * moment which keys are ready, so there it runs whole. */
+static bool is_narrowed(const struct block *block, const struct request *request,
+                        uint64_t origin_node)
+{
+    return blocking_chooses_key(request->command) && origin_node == 0 &&
+           is_in_one_group(block->shard, request);
+}
+
+/* Why the request cannot wait, or NULL. */
+static const char *refusal(const struct block *block, const struct request *request,
+                           const struct blocking *blocking)
+{
+    if (blocking->condition.group.size > KEY_BYTES_MAX ||
+        blocking->condition.consumer.size > KEY_BYTES_MAX) {
+        return "ERR with BLOCK the names of a group and a consumer may be as long as a key";
+    }
+    if (block->bytes + request_bytes(request, blocking) > BLOCKED_BYTES_MAX) {
+        return "ERR the clients of this node wait for too many keys";
+    }
+    return NULL;
+}
+
+bool block_takes(struct block *block, struct request *request)
+{
+    struct blocking blocking;
+    if (!feature_is_on(block->shard->keyspace.cluster_version, FEATURE_BLOCK_FRAME) ||
+        !request_read(block, request->command, request->argc, request->argv, &blocking)) {
+        return false;
+    }
+    const char *refused = refusal(block, request, &blocking);
+    if (refused != NULL) {
+        request_reject(block->dispatch, request, refused);
+    } else {
+        waiter_begin(block, request, &blocking);
+    }
+    return true;
+}
+
+/* ── its places ──────────────────────────────────────────────────────────────────────────────── */
+
+static void place_send(struct block *block, const struct place *place, enum block_message_type type)
+{
+    struct block_link *link = block_links_find(&block->links, place->link);
+    if (link != NULL) { /* else it has broken, or there was none */
+        struct block_message message = { .type = type, .id = place->id };
+        block_message_write(&message, &link->outbox);
+    }
+}
+
+/* The way to the leader of a partition, and its term. */
+static uint64_t link_to_leader(const struct block *block, uint32_t partition, uint64_t *out_term)
+{
+    const struct consensus *consensus = block->shard->consensus;
+    const struct replica *replica = consensus_replica(consensus, partition);
+    *out_term = replica->term;
+    if (replica_is_leader(replica)) {
+        return BLOCK_LINK_SELF;
+    }
+    return replica->leader == 0 ? BLOCK_LINK_NONE
+                                : peers_link(consensus->peers, replica->leader, PEER_CLIENT);
+}
+
+/* Sees to it that the place is with whoever leads now. */
+static void place_enter(struct block *block, struct place *place)
+{
+    uint64_t term = 0;
+    uint64_t link = link_to_leader(block, place->partition, &term);
+    if (link == place->link && term == place->term) {
+        return;
+    }
+    place_send(block, place, BLOCK_LEAVE);
+    place->link = link;
+    place->term = term;
+    place->is_ready = false;
+    if (link == BLOCK_LINK_NONE) {
+        return;
+    }
+    const struct waiter *waiter = place->waiter;
+    uint32_t nth = (uint32_t)(place - waiter->places);
+    place->id = block_slot(place->id) | (uint64_t)++block->entered << 32;
+    struct block_message message = {
+        .type = BLOCK_ENTER,
+        .id = place->id,
+        .condition = blocking_condition(&waiter->blocking, waiter->request->argv, nth),
+        .is_first = !place->is_answered,
+        .client = nth == 0 ? waiter->request->origin_node : 0,
+        .seq = waiter->request->origin_seq,
+    };
+    if (place->is_answered) {
+        message.condition.is_after_last = false;
+        message.condition.after = place->after;
+    }
+    block_message_write(&message, &block_links_open(&block->links, link)->outbox);
+}
+
+/* In the order in which they came, so that a new leader has that order, too. */
+static void follow_leaders(struct block *block)
+{
+    for (struct list *at = block->all.next; at != &block->all; at = at->next) {
+        struct waiter *waiter = OWNER_OF(at, struct waiter, in_all);
+        for (uint32_t i = 0; i < waiter->blocking.keys; i++) {
+            place_enter(block, &waiter->places[i]);
+        }
+    }
+}
+
+static void place_told(struct block *block, uint64_t link, const struct block_message *message)
+{
+    uint32_t slot = block_slot(message->id);
+    struct place *place = slot < block->slots_count ? block->slots[slot] : NULL;
+    if (place == NULL || place->id != message->id || place->link != link) {
+        return; /* it has left meanwhile */
+    }
+    place->waiter->unanswered -= !place->is_answered;
+    place->is_answered = true;
+    place->after = message->after;
+    place->is_ready = message->type == BLOCK_READY;
+    place->was_empty |= message->type == BLOCK_EMPTY;
+    if (list_is_empty(&place->waiter->in_turn)) {
+        make_due(place->waiter);
+    }
+}
+
+static bool messages_take(struct block *block, uint64_t link, struct slice bytes)
+{
+    struct block_message message;
+    while (bytes.size > 0) {
+        if (!block_message_read(&bytes, &message)) {
+            return false;
+        }
+        if (!block_is_for_leader(&message)) {
+            place_told(block, link, &message);
+        } else if (!wait_queues_take(&block->queues, block_links_open(&block->links, link),
+                                     &message)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool block_on_peer_event(struct block *block, const struct peer_event *event)
+{
+    if (block == NULL) {
+        return false;
+    }
+    if (event->kind != PEER_EVENT_FRAME) {
+        struct block_link *link = block_links_find(&block->links, event->link);
+        if (event->kind == PEER_EVENT_DOWN && link != NULL) {
+            link_close(block, link);
+        }
+        block->have_links_changed = true;
+        return false;
+    }
+    if (event->frame_kind != PEER_FRAME_BLOCK) {
+        return false;
+    }
+    if (!messages_take(block, event->link, event->body)) {
+        const struct consensus *consensus = block->shard->consensus;
+        log_event(consensus->log, LOG_ERROR, "forward_frame_malformed", LOG_SELDOM,
+                  LOG_STR("node", members_id(consensus->members, event->number)),
+                  LOG_U64("kind", event->frame_kind), LOG_U64("bytes", event->body.size));
+        peers_close(consensus->peers, event->link);
+    }
+    return true;
+}
+
+/* ── a waiter ends ───────────────────────────────────────────────────────────────────────────── */
+
+static void waiter_free(struct waiter *waiter)
+{
+    struct block *block = waiter->block;
+    for (uint32_t i = 0; i < waiter->blocking.keys; i++) {
+        uint32_t slot = block_slot(waiter->places[i].id);
+        place_send(block, &waiter->places[i], BLOCK_LEAVE);
+        block->slots[slot] = NULL;
+        block->free_slots[block->free_count++] = slot;
+    }
+    conn_set_waiter(conn_of(waiter), NULL);
+    list_remove(&waiter->in_all);
+    list_remove(&waiter->in_turn);
+    timers_cancel(&block->timers, &waiter->timer);
+    block->bytes -= waiter->bytes;
+    request_free(waiter->request);
+    buffer_free(&waiter->answer);
+    mem_free(waiter);
+}
+
+/* `resp` may lie in waiter->answer. */
+static void waiter_end(struct waiter *waiter, struct slice resp)
+{
+    struct shard *shard = waiter->block->shard;
+    struct asker asker = waiter->request->asker;
+    const struct command *command = waiter->request->command;
+    struct buffer answer = waiter->answer;
+    if (!waiter->has_tried) {
+        meter_share(shard->meter, command, 0, 1);
+    }
+    waiter->answer = (struct buffer){ 0 };
+    waiter_free(waiter); /* first: the connection may go with its answer */
+    answer_replay(&shard->answers, &asker, command, resp, 0);
+    buffer_free(&answer);
+}
+
+static void waiter_time_out(struct waiter *waiter)
+{
+    waiter_end(waiter, slice_from("*-1\r\n"));
+}
+
+/* ── its attempts ────────────────────────────────────────────────────────────────────────────── */
+
+/* XREAD's arguments with an id for each "$". */
+static const struct slice *resolved_argv(const struct waiter *waiter, struct arena *arena)
+{
+    const struct request *request = waiter->request;
+    struct slice *argv = arena_alloc(arena, request->argc * sizeof(*argv));
+    struct slice *ids = argv + waiter->blocking.first_key + waiter->blocking.keys;
+    memcpy(argv, request->argv, request->argc * sizeof(*argv));
+    for (uint32_t i = 0; i < waiter->blocking.keys; i++) {
+        if (slice_equal(ids[i], slice_from("$"))) {
+            char *text = arena_alloc(arena, ID_TEXT_BYTES);
+            size_t size = text_from_u64(waiter->places[i].after.ms, text);
+            text[size++] = '-';
+            size += text_from_u64(waiter->places[i].after.seq, text + size);
+            ids[i] = slice_make(text, size);
+        }
+    }
+    return argv;
+}
+
+/* Its user's rules may have changed while it waited. False: it is answered. */
+static bool is_still_allowed(struct dispatch *dispatch, struct request *request)
+{
+    const struct acl *acl = dispatch->host->acl;
+    struct call call = { .command = request->command,
+                         .argc = request->argc,
+                         .argv = request->argv };
+    struct acl_denial denial;
+    if (conn_is_checked(request->conn) &&
+        !acl_allows(&acl->table, acl_user_of(acl, conn_info(request->conn)), &call,
+                    /* is_inner= */ false, &denial)) {
+        denial.is_in_transaction = false;
+        request_deny(dispatch, request, &denial);
+        return false;
+    }
+    return true;
+}
+
+/* Runs the command for the n-th key; false: no write may begin right now. */
+static bool attempt(struct waiter *waiter, uint32_t nth)
+{
+    struct dispatch *dispatch = waiter->block->dispatch;
+    struct slice narrowed[BLOCKING_NARROWED_MAX];
+    struct request request = *waiter->request;
+    request.consistency = CONSISTENCY_STRONG; /* no older than what the leader has seen */
+    request.by_slots = false;                 /* the wait goes on when another node leads */
+    request.asker = (struct asker){ .kind = ASKER_TAKER, .taker = &waiter->taker };
+    waiter->tried = waiter->blocking.keys;
+    if (is_narrowed(waiter->block, &request, request.origin_node)) {
+        waiter->tried = nth;
+        request.argc =
+            blocking_narrow(&waiter->blocking, nth, request.argc, request.argv, narrowed);
+        request.argv = narrowed;
+    }
+    if (!request_may_begin(dispatch, &request)) {
+        return false;
+    }
+    if (waiter->blocking.condition.kind == WAIT_STREAM) {
+        request.argv = resolved_argv(waiter, &dispatch->arena);
+    }
+    request.place =
+        (struct key_place){ .partition = waiter->places[waiter->tried == nth ? nth : 0].partition };
+    waiter->is_trying = waiter->has_tried = true;
+    conn_info(request.conn)->is_blocked = false;
+    if (is_still_allowed(dispatch, &request)) {
+        dispatch_run(dispatch, &request);
+    }
+    arena_reset(&dispatch->arena);
+    return true;
+}
+
+/* False: the attempt has found nothing, and the wait goes on. */
+static bool attempt_is_final(struct waiter *waiter)
+{
+    struct slice answer = buffer_slice(&waiter->answer);
+    if (!slice_equal(answer, slice_from("*-1\r\n")) && !slice_equal(answer, slice_from("_\r\n"))) {
+        return true;
+    }
+    waiter->is_trying = waiter->has_answer = false;
+    waiter->answer.size = 0;
+    for (uint32_t i = 0; i < waiter->blocking.keys; i++) {
+        struct place *place = &waiter->places[i];
+        if (waiter->tried != i && waiter->tried != waiter->blocking.keys) {
+            continue;
+        }
+        place->was_empty = true;
+        if (place->is_ready) {
+            place->is_ready = false;
+            place_send(waiter->block, place, BLOCK_AGAIN);
+        }
+    }
+    if (waiter->request->origin_node != 0) { /* its number is used up */
+        waiter->interruption = CONN_TIMED_OUT;
+    }
+    return false;
+}
+
+/* The key to run the command for; blocking.keys: none.  When the time is up, that is also a key
+ * whose elements were kept for others: they may have left some.  And a numbered request uses its
+ * number up, or an earlier sending of it that is still on its way could pop what nobody gets. */
+static uint32_t place_to_try(const struct waiter *waiter, bool is_late)
+{
+    if (is_late && waiter->request->origin_node != 0) {
+        return 0;
+    }
+    uint32_t nth = 0;
+    while (nth < waiter->blocking.keys && !waiter->places[nth].is_ready &&
+           (!is_late || waiter->places[nth].was_empty)) {
+        nth++;
+    }
+    return nth;
+}
+
+/* ── the step ────────────────────────────────────────────────────────────────────────────────── */
+
+/* Ends a wait that is not to go on, whatever its keys hold. */
+static bool waiter_gives_up(struct waiter *waiter)
+{
+    const struct block *block = waiter->block;
+    struct conn *conn = conn_of(waiter);
+    uint64_t waited_ms = block->shard->timer_ms - waiter->since_ms;
+    /* Who has only closed his side gets what is there, as from any other command. */
+    bool is_gone = waiter->has_slept ? conn_is_gone(conn) : conn_has_left(conn, waited_ms);
+    if (is_gone || block->is_stopping) {
+        conn_kill(conn);
+        waiter_time_out(waiter);
+    } else if (waiter->interruption == CONN_TIMED_OUT) {
+        waiter_time_out(waiter);
+    } else if (waiter->interruption == CONN_UNBLOCKED) {
+        waiter_end(waiter, slice_from("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"));
+    } else if (waiter->unanswered > 0 && waited_ms >= block->dispatch->config->request_timeout) {
+        waiter_end(waiter, slice_from("-NOQUORUM no leader for its keys could be reached in time; "
+                                      "the request was not carried out\r\n"));
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* Does what follows from the waiter's state.  False: it is parked. */
+static bool waiter_advance(struct waiter *waiter)
+{
+    struct block *block = waiter->block;
+    list_remove(&waiter->in_turn);
+    if (waiter->is_trying && !waiter->has_answer) {
+        return true;
+    }
+    if (waiter->is_trying && attempt_is_final(waiter)) {
+        waiter_end(waiter, buffer_slice(&waiter->answer));
+        return true;
+    }
+    if (waiter_gives_up(waiter)) {
+        return true;
+    }
+    if (waiter->unanswered > 0) {
+        timer_set(waiter);
+        return true;
+    }
+    bool is_late = block->shard->timer_ms >= waiter->until_ms;
+    uint32_t nth = place_to_try(waiter, is_late);
+    if (nth < waiter->blocking.keys && attempt(waiter, nth)) {
+        return true;
+    }
+    bool is_paused = waiter->has_slept && block->dispatch->pause_until_ms != 0;
+    if (is_late && (nth == waiter->blocking.keys || is_paused)) {
+        waiter_time_out(waiter);
+        return true;
+    }
+    if (!is_late) {
+        timer_set(waiter);
+    }
+    if (nth < waiter->blocking.keys) {
+        return false;
+    }
+    waiter->has_slept = true;
+    conn_info(conn_of(waiter))->is_blocked = true;
+    if (conn_is_gone(conn_of(waiter))) {
+        make_due(waiter);
+    }
+    return true;
+}
+
+static void advance_all(struct block *block)
+{
+    while (!list_is_empty(&block->parked)) {
+        struct waiter *waiter = OWNER_OF(block->parked.next, struct waiter, in_turn);
+        if (!waiter_advance(waiter)) {
+            list_push(block->parked.next, &waiter->in_turn); /* it stays the first */
+            break;
+        }
+    }
+    while (!list_is_empty(&block->due)) {
+        struct waiter *waiter = OWNER_OF(block->due.next, struct waiter, in_turn);
+        if (!waiter_advance(waiter)) {
+            list_push(&block->parked, &waiter->in_turn);
+        }
+    }
+}
+
+static void take_own_messages(struct block *block)
+{
+    if (block->self->outbox.size == 0) {
+        return;
+    }
+    /* Nothing that takes a message writes one. */
+    bool is_sound = messages_take(block, BLOCK_LINK_SELF, buffer_slice(&block->self->outbox));
+    ASSERT(is_sound);
+    block->self->outbox.size = 0;
+}
+
+static bool have_ways_changed(const struct block *block)
+{
+    return block->have_links_changed ||
+           block->leadership_changes != block->shard->consensus->leadership_changes;
+}
+
+void block_step(struct block *block)
+{
+    if (UNLIKELY(have_ways_changed(block))) {
+        block->have_links_changed = false;
+        block->leadership_changes = block->shard->consensus->leadership_changes;
+        follow_leaders(block);
+    }
+    block->has_entered = false;
+    struct timer *timer = NULL;
+    while ((timer = timers_take_due(&block->timers, block->shard->timer_ms)) != NULL) {
+        make_due(OWNER_OF(timer, struct waiter, timer));
+    }
+    take_own_messages(block);
+    wait_queues_step(&block->queues);
+    take_own_messages(block);
+    advance_all(block);
+    block_links_flush(&block->links, block->shard->consensus->peers);
+}
+
+uint64_t block_deadline_ms(const struct block *block)
+{
+    if (!list_is_empty(&block->due) || block->self->outbox.size > 0 || block->has_entered ||
+        (have_ways_changed(block) && !list_is_empty(&block->all))) {
+        return 0;
+    }
+    uint64_t timers_ms = timers_deadline_ms(&block->timers);
+    uint64_t queues_ms = wait_queues_deadline_ms(&block->queues);
+    if (timers_ms > block->shard->timer_ms + FAR_MS) {
+        timers_ms = UINT64_MAX;
+    }
+    return timers_ms < queues_ms ? timers_ms : queues_ms;
+}

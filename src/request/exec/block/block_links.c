@@ -1,0 +1,87 @@
+/*
+ * block_links.c — see block_links.h.
+ */
+#include "request/exec/block/block_links.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "network/peer/peers.h"
+
+enum { FRAME_BYTES = 256 << 10 }; /* a frame ends with the message that reaches this */
+
+struct block_link *block_links_find(const struct block_links *links, uint64_t id)
+{
+    struct block_link *link = links->first;
+    while (link != NULL && link->id != id) {
+        link = link->next;
+    }
+    return link;
+}
+
+struct block_link *block_links_open(struct block_links *links, uint64_t id)
+{
+    ASSERT(id != BLOCK_LINK_NONE);
+    struct block_link *link = block_links_find(links, id);
+    if (link == NULL) {
+        link = mem_zalloc(sizeof(*link));
+        link->id = id;
+        link->next = links->first;
+        links->first = link;
+    }
+    return link;
+}
+
+void block_links_close(struct block_links *links, struct block_link *link)
+{
+    struct block_link **at = &links->first;
+    while (*at != link) {
+        at = &(*at)->next;
+    }
+    *at = link->next;
+    buffer_free(&link->outbox);
+    mem_free(link->entries);
+    mem_free(link);
+}
+
+static size_t frame_size(struct slice messages)
+{
+    if (messages.size <= FRAME_BYTES) {
+        return messages.size;
+    }
+    struct slice rest = messages;
+    while (messages.size - rest.size < FRAME_BYTES) {
+        struct block_message message;
+        bool is_message = block_message_read(&rest, &message);
+        ASSERT(is_message); /* we wrote it */
+    }
+    return messages.size - rest.size;
+}
+
+static void link_flush(struct block_link *link, struct peers *peers)
+{
+    size_t sent = 0;
+    while (sent < link->outbox.size) {
+        const char *from = link->outbox.data + sent;
+        size_t size = frame_size(slice_make(from, link->outbox.size - sent));
+        char *body = peers_frame_begin(peers, link->id, PEER_FRAME_BLOCK, size);
+        if (body == NULL) {
+            break;
+        }
+        memcpy(body, from, size);
+        peers_frame_end(peers, link->id, size);
+        sent += size;
+    }
+    buffer_consume(&link->outbox, sent);
+    if (link->outbox.size == 0 && link->outbox.capacity > FRAME_BYTES) {
+        buffer_free(&link->outbox);
+    }
+}
+
+void block_links_flush(struct block_links *links, struct peers *peers)
+{
+    for (struct block_link *link = links->first; link != NULL; link = link->next) {
+        if (link->id != BLOCK_LINK_SELF && link->outbox.size > 0) {
+            link_flush(link, peers);
+        }
+    }
+}

@@ -1,0 +1,506 @@
+/*
+ * wait_queues.c — see wait_queues.h.  Order: the table of queues, entries, serving, the step.
+ */
+#include "request/exec/block/wait_queues.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "io/io.h"
+#include "partition/locks.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+enum {
+    BUCKETS_FIRST = 64,
+    ENTRIES_FIRST = 64,
+    POLL_MS = 10, /* for what no change of a key announces */
+};
+
+/* Those who wait for the same thing: of one key, kind, group and idle time. */
+struct wait_queue {
+    struct wait_queue *next_in_bucket;
+    struct list in_all, in_changed, in_polled;
+    struct list waiting; /* entries, by `arrival` */
+    uint64_t hash;
+    uint64_t reserved; /* elements that are kept for its granted entries */
+    uint32_t partition;
+    uint32_t entries;                /* in any state */
+    struct wait_condition condition; /* key and group lie in `names`; it has no consumer */
+    char names[];
+};
+
+enum entry_state { ENTRY_ARRIVING, ENTRY_WAITING, ENTRY_GRANTED, ENTRY_LAPSED };
+
+struct wait_entry {
+    struct list in_list; /* queues->arriving, its queue's `waiting`, or queues->granted */
+    struct list in_doubted;
+    struct wait_queue *queue;
+    struct block_link *link;
+    enum entry_state state;
+    uint64_t id, arrival;
+    uint64_t count; /* see struct wait_condition */
+    struct stream_id after;
+    uint64_t reserved; /* granted */
+    uint64_t lapse_ms; /* of its grant, or of the doubt */
+    /* arriving */
+    bool is_first, is_after_last;
+    uint64_t read_id, read_term; /* the read point that was asked for it; term 0: none */
+    uint64_t client, seq;
+    size_t consumer_size;
+    char consumer[];
+};
+
+static void on_change(void *context, const struct key_change *change);
+
+void wait_queues_init(struct wait_queues *queues, struct shard *shard)
+{
+    *queues = (struct wait_queues){
+        .shard = shard,
+        .listener = { .on_change = on_change, .context = queues },
+    };
+    list_init(&queues->all);
+    list_init(&queues->changed);
+    list_init(&queues->polled);
+    list_init(&queues->arriving);
+    list_init(&queues->granted);
+    list_init(&queues->doubted);
+}
+
+void wait_queues_deinit(struct wait_queues *queues)
+{
+    ASSERT(queues->count == 0);
+    mem_free(queues->buckets);
+}
+
+/* ── the table of queues ─────────────────────────────────────────────────────────────────────── */
+
+static struct wait_queue **bucket_of(const struct wait_queues *queues, uint64_t hash)
+{
+    return &queues->buckets[hash & (queues->buckets_count - 1)];
+}
+
+static void bucket_add(struct wait_queues *queues, struct wait_queue *queue)
+{
+    struct wait_queue **bucket = bucket_of(queues, queue->hash);
+    queue->next_in_bucket = *bucket;
+    *bucket = queue;
+}
+
+static void buckets_grow(struct wait_queues *queues)
+{
+    mem_free(queues->buckets);
+    queues->buckets_count = queues->buckets_count == 0 ? BUCKETS_FIRST : 2 * queues->buckets_count;
+    queues->buckets = mem_zalloc(queues->buckets_count * sizeof(struct wait_queue *));
+    for (struct list *at = queues->all.next; at != &queues->all; at = at->next) {
+        bucket_add(queues, OWNER_OF(at, struct wait_queue, in_all));
+    }
+}
+
+static bool is_same_wish(const struct wait_condition *a, const struct wait_condition *b)
+{
+    return a->kind == b->kind && a->claims == b->claims && a->min_idle_ms == b->min_idle_ms &&
+           slice_equal(a->key, b->key) && slice_equal(a->group, b->group);
+}
+
+static struct wait_queue *queue_new(const struct wait_condition *condition)
+{
+    struct slice key = condition->key;
+    struct slice group = condition->group;
+    struct wait_queue *queue = mem_zalloc(sizeof(*queue) + key.size + group.size);
+    queue->condition = *condition;
+    queue->condition.key.data = memcpy(queue->names, key.data, key.size);
+    queue->condition.group.data = memcpy(queue->names + key.size, group.data, group.size);
+    queue->condition.consumer = slice_from("");
+    list_init(&queue->in_changed);
+    list_init(&queue->in_polled);
+    list_init(&queue->waiting);
+    return queue;
+}
+
+static struct wait_queue *queue_open(struct wait_queues *queues,
+                                     const struct wait_condition *condition)
+{
+    struct keyspace *keyspace = &queues->shard->keyspace;
+    uint64_t hash = keyspace_hash(keyspace, condition->key);
+    if (queues->count == queues->buckets_count) {
+        buckets_grow(queues);
+    }
+    for (struct wait_queue *at = *bucket_of(queues, hash); at != NULL; at = at->next_in_bucket) {
+        if (at->hash == hash && is_same_wish(&at->condition, condition)) {
+            return at;
+        }
+    }
+    struct wait_queue *queue = queue_new(condition);
+    queue->hash = hash;
+    queue->partition = keyspace_partition(keyspace, condition->key);
+    bucket_add(queues, queue);
+    list_push(&queues->all, &queue->in_all);
+    if (queues->count++ == 0) {
+        changes_listen(&keyspace->changes, &queues->listener);
+    }
+    return queue;
+}
+
+static void queue_close(struct wait_queues *queues, struct wait_queue *queue)
+{
+    struct wait_queue **at = bucket_of(queues, queue->hash);
+    while (*at != queue) {
+        at = &(*at)->next_in_bucket;
+    }
+    *at = queue->next_in_bucket;
+    list_remove(&queue->in_all);
+    list_remove(&queue->in_changed);
+    list_remove(&queue->in_polled);
+    mem_free(queue);
+    if (--queues->count == 0) {
+        changes_unlisten(&queues->shard->keyspace.changes, &queues->listener);
+        queues->are_all_changed = false;
+    }
+}
+
+static void queue_touch(struct wait_queues *queues, struct wait_queue *queue)
+{
+    if (list_is_empty(&queue->in_changed) && !list_is_empty(&queue->waiting)) {
+        list_push(&queues->changed, &queue->in_changed);
+    }
+}
+
+static void on_change(void *context, const struct key_change *change)
+{
+    struct wait_queues *queues = context;
+    if (change->kind == CHANGE_FLUSHED || change->kind == CHANGE_REPLACED) {
+        queues->are_all_changed = true;
+        return;
+    }
+    for (struct wait_queue *at = *bucket_of(queues, change->hash); at != NULL;
+         at = at->next_in_bucket) {
+        if (at->hash == change->hash) {
+            queue_touch(queues, at);
+        }
+    }
+}
+
+/* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
+
+static struct wait_entry *entry_of(struct list *node)
+{
+    return OWNER_OF(node, struct wait_entry, in_list);
+}
+
+static void link_make_room(struct block_link *link, uint32_t slot)
+{
+    uint32_t capacity = link->entries_capacity == 0 ? ENTRIES_FIRST : link->entries_capacity;
+    while (capacity <= slot) {
+        capacity *= 2;
+    }
+    if (capacity > link->entries_capacity) {
+        size_t size = sizeof(struct wait_entry *);
+        link->entries = mem_realloc(link->entries, capacity * size);
+        memset(link->entries + link->entries_capacity, 0,
+               (capacity - link->entries_capacity) * size);
+        link->entries_capacity = capacity;
+    }
+}
+
+static struct wait_entry *entry_new(struct wait_queues *queues, struct block_link *link,
+                                    const struct block_message *message)
+{
+    const struct wait_condition *condition = &message->condition;
+    struct wait_entry *entry = mem_alloc(sizeof(*entry) + condition->consumer.size);
+    *entry = (struct wait_entry){
+        .queue = queue_open(queues, condition),
+        .link = link,
+        .state = ENTRY_ARRIVING,
+        .id = message->id,
+        .arrival = ++queues->arrivals,
+        .count = condition->count,
+        .after = condition->after,
+        .is_first = message->is_first,
+        .is_after_last = condition->is_after_last,
+        .client = message->client,
+        .seq = message->seq,
+        .consumer_size = condition->consumer.size,
+    };
+    memcpy(entry->consumer, condition->consumer.data, condition->consumer.size);
+    entry->queue->entries++;
+    list_init(&entry->in_doubted);
+    list_push(&queues->arriving, &entry->in_list);
+    return entry;
+}
+
+/* Takes it out of its list; what was kept for it is free for the next. */
+static void entry_release(struct wait_queues *queues, struct wait_entry *entry)
+{
+    list_remove(&entry->in_list);
+    list_remove(&entry->in_doubted);
+    if (entry->reserved > 0) {
+        entry->queue->reserved -= entry->reserved;
+        entry->reserved = 0;
+        queue_touch(queues, entry->queue);
+    }
+}
+
+static void entry_free(struct wait_queues *queues, struct wait_entry *entry)
+{
+    entry_release(queues, entry);
+    entry->link->entries[block_slot(entry->id)] = NULL;
+    if (--entry->queue->entries == 0) {
+        queue_close(queues, entry->queue);
+    }
+    mem_free(entry);
+}
+
+/* Puts it into its queue, in front of all who came later.  That is at the end, or near the head. */
+static void entry_wait(struct wait_entry *entry)
+{
+    struct list *waiting = &entry->queue->waiting;
+    struct list *before = waiting;
+    if (!list_is_empty(waiting) && entry_of(waiting->previous)->arrival > entry->arrival) {
+        for (before = waiting->next; entry_of(before)->arrival < entry->arrival;) {
+            before = before->next;
+        }
+    }
+    list_push(before, &entry->in_list);
+    entry->state = ENTRY_WAITING;
+}
+
+bool wait_queues_take(struct wait_queues *queues, struct block_link *link,
+                      const struct block_message *message)
+{
+    uint32_t slot = block_slot(message->id);
+    link_make_room(link, slot);
+    struct wait_entry *entry = link->entries[slot];
+    if (message->type == BLOCK_ENTER) {
+        if (entry == NULL) {
+            link->entries[slot] = entry_new(queues, link, message);
+        }
+        return entry == NULL;
+    }
+    if (entry == NULL || entry->id != message->id) {
+        return false;
+    }
+    if (message->type == BLOCK_LEAVE) {
+        entry_free(queues, entry);
+        return true;
+    }
+    if (entry->state != ENTRY_GRANTED && entry->state != ENTRY_LAPSED) {
+        return false;
+    }
+    entry_release(queues, entry);
+    entry_wait(entry);
+    queue_touch(queues, entry->queue);
+    return true;
+}
+
+void wait_queues_drop(struct wait_queues *queues, struct block_link *link)
+{
+    for (uint32_t slot = 0; slot < link->entries_capacity; slot++) {
+        if (link->entries[slot] != NULL) {
+            entry_free(queues, link->entries[slot]);
+        }
+    }
+}
+
+/* ── serving ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void tell(const struct wait_entry *entry, enum block_message_type type)
+{
+    struct block_message message = { .type = type, .id = entry->id, .after = entry->after };
+    block_message_write(&message, &entry->link->outbox);
+}
+
+static void grant(struct wait_queues *queues, struct wait_entry *entry, uint64_t reserved)
+{
+    list_remove(&entry->in_list);
+    list_remove(&entry->in_doubted);
+    list_push(&queues->granted, &entry->in_list);
+    entry->state = ENTRY_GRANTED;
+    entry->reserved = reserved;
+    entry->lapse_ms = queues->shard->timer_ms + BLOCK_GRANT_MS;
+    entry->queue->reserved += reserved;
+    tell(entry, BLOCK_READY);
+}
+
+static bool is_past(const struct wait_offer *offer, const struct wait_entry *entry)
+{
+    return stream_id_compare(offer->top, entry->after) > 0;
+}
+
+static void serve_offer(struct wait_queues *queues, struct wait_queue *queue,
+                        const struct wait_offer *offer)
+{
+    list_remove(&queue->in_polled);
+    if (offer->grows_with_time) {
+        list_push(&queues->polled, &queue->in_polled);
+    }
+    for (struct list *at = queue->waiting.next, *next = NULL; at != &queue->waiting; at = next) {
+        struct wait_entry *entry = entry_of(at);
+        next = at->next;
+        if (queue->condition.kind == WAIT_STREAM) {
+            if (is_past(offer, entry)) {
+                grant(queues, entry, 0);
+            }
+        } else if (offer->count == UINT64_MAX) {
+            grant(queues, entry, 0);
+        } else if (offer->count > queue->reserved) {
+            uint64_t left = offer->count - queue->reserved;
+            grant(queues, entry, entry->count != 0 && entry->count < left ? entry->count : left);
+        } else {
+            return;
+        }
+    }
+}
+
+static void serve(struct wait_queues *queues, struct wait_queue *queue)
+{
+    struct shard *shard = queues->shard;
+    list_remove(&queue->in_changed);
+    if (replica_is_leader(consensus_replica(shard->consensus, queue->partition))) {
+        struct wait_offer offer =
+            blocking_offer(&shard->keyspace, shard->now_ms, &queue->condition);
+        serve_offer(queues, queue, &offer);
+    }
+}
+
+/* ── arriving ────────────────────────────────────────────────────────────────────────────────── */
+
+/* True when a strong read that came with the entry could run now; else it is seen to. */
+static bool is_confirmed(const struct wait_queues *queues, struct wait_entry *entry)
+{
+    struct consensus *consensus = queues->shard->consensus;
+    struct replica *replica = consensus_replica(consensus, entry->queue->partition);
+    if (!replica_is_leader(replica)) {
+        return false; /* its node is going to hear of that */
+    }
+    uint64_t hash = keyspace_hash(&queues->shard->keyspace, entry->queue->condition.key);
+    if (locks_hold_key(queues->shard, entry->queue->partition, hash, /* is_write= */ false)) {
+        return false;
+    }
+    if (replica_may_read(replica, consensus->now_ms)) {
+        return true;
+    }
+    if (entry->read_term != replica->term) {
+        entry->read_term = replica->term;
+        entry->read_id = ++replica->next_read_id;
+        consensus_touch(consensus, replica);
+    }
+    return replica->confirmed_read_id >= entry->read_id && replica->applied >= replica->read_index;
+}
+
+/* The command has an answer whatever the key holds: its partition is not served, or its client
+ * repeats it. */
+static bool has_own_answer(const struct shard *shard, const struct wait_entry *entry)
+{
+    uint32_t partition = entry->queue->partition;
+    struct slice answer;
+    return shard->groups[partition].is_damaged || shard->groups[partition].disputed != 0 ||
+           (entry->client != 0 &&
+            clients_look_number(&shard->sessions[partition].clients, entry->client, entry->seq,
+                                &answer) != SESSION_NEW);
+}
+
+static void admit(struct wait_queues *queues, struct wait_entry *entry)
+{
+    struct shard *shard = queues->shard;
+    struct wait_queue *queue = entry->queue;
+    struct wait_condition condition = queue->condition;
+    condition.consumer = slice_make(entry->consumer, entry->consumer_size);
+    struct wait_offer offer = blocking_offer(&shard->keyspace, shard->now_ms, &condition);
+    if (entry->is_after_last) {
+        entry->after = offer.last;
+    }
+    list_remove(&entry->in_list);
+    if (condition.kind == WAIT_STREAM && is_past(&offer, entry)) {
+        grant(queues, entry, 0);
+        return;
+    }
+    entry_wait(entry);
+    if (condition.kind != WAIT_STREAM) {
+        serve_offer(queues, queue, &offer);
+    }
+    if (entry->state != ENTRY_WAITING) {
+        return;
+    }
+    if (entry->is_first && (offer.needs_run || has_own_answer(shard, entry))) {
+        grant(queues, entry, 0);
+        return;
+    }
+    tell(entry, offer.count > 0 ? BLOCK_BEHIND : BLOCK_EMPTY);
+    if (entry->client != 0 && offer.count > 0) { /* perhaps behind an earlier sending of itself */
+        entry->lapse_ms = shard->timer_ms + BLOCK_GRANT_MS;
+        list_push(&queues->doubted, &entry->in_doubted);
+    }
+}
+
+static void settle_doubts(struct wait_queues *queues)
+{
+    while (!list_is_empty(&queues->doubted)) {
+        struct wait_entry *entry = OWNER_OF(queues->doubted.next, struct wait_entry, in_doubted);
+        if (entry->lapse_ms > queues->shard->timer_ms) {
+            return;
+        }
+        list_remove(&entry->in_doubted);
+        if (has_own_answer(queues->shard, entry)) {
+            grant(queues, entry, 0);
+        }
+    }
+}
+
+static void admit_confirmed(struct wait_queues *queues)
+{
+    struct shard *shard = queues->shard;
+    /* A lease is looked up at a time after they arrived. */
+    consensus_set_clock(shard->consensus, io_clock_ns(shard->io));
+    struct list *arriving = &queues->arriving;
+    for (struct list *at = arriving->next, *next = NULL; at != arriving; at = next) {
+        next = at->next;
+        if (is_confirmed(queues, entry_of(at))) {
+            admit(queues, entry_of(at));
+        }
+    }
+}
+
+/* ── the step ────────────────────────────────────────────────────────────────────────────────── */
+
+void wait_queues_step(struct wait_queues *queues)
+{
+    uint64_t now_ms = queues->shard->timer_ms;
+    while (!list_is_empty(&queues->granted) && entry_of(queues->granted.next)->lapse_ms <= now_ms) {
+        struct wait_entry *entry = entry_of(queues->granted.next);
+        entry_release(queues, entry);
+        entry->state = ENTRY_LAPSED;
+    }
+    if (now_ms >= queues->poll_ms) {
+        queues->poll_ms = now_ms + POLL_MS;
+        settle_doubts(queues);
+        while (!list_is_empty(&queues->polled)) {
+            struct wait_queue *queue = OWNER_OF(queues->polled.next, struct wait_queue, in_polled);
+            list_remove(&queue->in_polled);
+            queue_touch(queues, queue);
+        }
+    }
+    if (queues->are_all_changed) {
+        queues->are_all_changed = false;
+        for (struct list *at = queues->all.next; at != &queues->all; at = at->next) {
+            queue_touch(queues, OWNER_OF(at, struct wait_queue, in_all));
+        }
+    }
+    while (!list_is_empty(&queues->changed)) {
+        serve(queues, OWNER_OF(queues->changed.next, struct wait_queue, in_changed));
+    }
+    if (!list_is_empty(&queues->arriving)) {
+        admit_confirmed(queues);
+    }
+}
+
+uint64_t wait_queues_deadline_ms(const struct wait_queues *queues)
+{
+    if (queues->are_all_changed || !list_is_empty(&queues->changed)) {
+        return 0;
+    }
+    uint64_t lapse_ms =
+        list_is_empty(&queues->granted) ? UINT64_MAX : entry_of(queues->granted.next)->lapse_ms;
+    bool polls = !list_is_empty(&queues->polled) || !list_is_empty(&queues->arriving) ||
+                 !list_is_empty(&queues->doubted);
+    return polls && queues->poll_ms < lapse_ms ? queues->poll_ms : lapse_ms;
+}

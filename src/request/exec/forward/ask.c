@@ -1,0 +1,332 @@
+/*
+ * ask.c — see ask.h.  Order: life, our questions, their answers, what others ask.
+ */
+#include "request/exec/forward/ask.h"
+
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "command/command.h"
+#include "io/log.h"
+#include "network/peer/peers.h"
+#include "network/protocol/reply_check.h"
+#include "request/exec/forward/forward_wire.h"
+
+#include <stdio.h>
+
+enum {
+    ID_BYTES = 8,
+    RETRY_MS = 20,   /* what waits for a link, or for room on it, tries again */
+    LINK_MS = 1000,  /* a link that is not there by then is not waited for */
+    NAME_BYTES = 64, /* of a node */
+};
+
+/* A question of ours that is not answered. */
+struct question {
+    uint64_t id; /* 0: free */
+    uint64_t node;
+    uint64_t link; /* it was sent there; 0: not yet */
+    uint64_t link_until_ms, until_ms;
+    char name[NAME_BYTES];
+    struct asker asker;
+    struct buffer call; /* until it is sent */
+};
+
+/* A reply of ours that found no room on its link. */
+struct late_reply {
+    struct late_reply *next;
+    uint64_t link, id;
+    struct buffer resp;
+};
+
+struct asks {
+    struct peers *peers; /* borrowed, as all up to log */
+    struct answers *answers;
+    struct log *log;
+    uint64_t now_ms, ids;
+    uint32_t count;
+    struct question questions[ASKS_MAX];
+    struct late_reply *late; /* owned, the oldest first */
+    uint32_t late_count;
+    struct command_args args; /* scratch */
+};
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct asks *asks_new(struct peers *peers, struct answers *answers, struct log *log)
+{
+    struct asks *asks = mem_zalloc(sizeof(*asks));
+    asks->peers = peers;
+    asks->answers = answers;
+    asks->log = log;
+    return asks;
+}
+
+static void late_free(struct late_reply *late)
+{
+    buffer_free(&late->resp);
+    mem_free(late);
+}
+
+void asks_free(struct asks *asks)
+{
+    if (asks == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < ASKS_MAX; i++) {
+        if (asks->questions[i].id != 0) {
+            answer_drop(&asks->questions[i].asker);
+            buffer_free(&asks->questions[i].call);
+        }
+    }
+    while (asks->late != NULL) {
+        struct late_reply *next = asks->late->next;
+        late_free(asks->late);
+        asks->late = next;
+    }
+    mem_free(asks->args.argv);
+    mem_free(asks);
+}
+
+/* ── our questions ───────────────────────────────────────────────────────────────────────────── */
+
+/* Frees its place.  The asker may ask again at once. */
+static struct asker question_end(struct asks *asks, struct question *question)
+{
+    struct asker asker = question->asker;
+    buffer_free(&question->call);
+    *question = (struct question){ .id = 0 };
+    asks->count--;
+    return asker;
+}
+
+/* "NOQUORUM node n2 cannot be reached" */
+static void question_fail(struct asks *asks, struct question *question, const char *code,
+                          const char *what)
+{
+    char message[256];
+    (void)snprintf(message, sizeof(message), "%s node %s %s", code, question->name, what);
+    struct asker asker = question_end(asks, question);
+    answer_error(asks->answers, &asker, NULL, message);
+}
+
+/* Sends it if that is possible now. */
+static void question_send(struct asks *asks, struct question *question)
+{
+    uint64_t link = peers_link(asks->peers, question->node, PEER_CLIENT);
+    size_t size = ID_BYTES + question->call.size;
+    char *to = link != 0 ? peers_frame_begin(asks->peers, link, PEER_FRAME_ASK, size) : NULL;
+    if (to == NULL) {
+        return;
+    }
+    store_u64(to, question->id);
+    memcpy(to + ID_BYTES, question->call.data, question->call.size);
+    peers_frame_end(asks->peers, link, size);
+    question->link = link;
+    buffer_free(&question->call);
+}
+
+void asks_put(struct asks *asks, const struct ask *ask, uint64_t now_ms)
+{
+    const struct command *command = command_resolve(ask->argc, ask->argv);
+    ASSERT(command != NULL);
+    size_t size = forward_wire_call_size(command, ask->argc, ask->argv);
+    if (asks->count == ASKS_MAX || size > ASK_BYTES_MAX) {
+        answer_error(
+            asks->answers, &ask->asker, NULL,
+            size > ASK_BYTES_MAX
+                ? "ERR this is too large to be passed on to another node"
+                : "BUSY too much is asked of other nodes already (nothing was done there)");
+        return;
+    }
+    struct question *question = asks->questions;
+    while (question->id != 0) {
+        question++;
+    }
+    asks->count++;
+    asks->now_ms = now_ms;
+    *question = (struct question){
+        .id = ++asks->ids,
+        .node = ask->node,
+        .link_until_ms = now_ms + (ask->timeout_ms < LINK_MS ? ask->timeout_ms : LINK_MS),
+        .until_ms = now_ms + ask->timeout_ms,
+        .asker = ask->asker,
+    };
+    (void)snprintf(question->name, sizeof(question->name), "%s", ask->name);
+    forward_wire_call_write(command, ask->argc, ask->argv, buffer_reserve(&question->call, size));
+    question->call.size = size;
+    question_send(asks, question);
+}
+
+static void question_step(struct asks *asks, struct question *question)
+{
+    if (question->link == 0) {
+        question_send(asks, question);
+    } else {
+        (void)peers_link(asks->peers, question->node, PEER_CLIENT); /* it is still needed */
+    }
+    if (question->id == 0) {
+        return;
+    }
+    if (question->link == 0 && asks->now_ms >= question->link_until_ms) {
+        question_fail(asks, question, "NOQUORUM",
+                      "cannot be reached from here (nothing was done there)");
+    } else if (asks->now_ms >= question->until_ms) {
+        question_fail(asks, question, "UNKNOWN",
+                      "has not answered in time: it may have done it, or still do it");
+    }
+}
+
+void asks_on_down(struct asks *asks, uint64_t link)
+{
+    for (uint32_t i = 0; i < ASKS_MAX; i++) {
+        if (asks->questions[i].id != 0 && asks->questions[i].link == link) {
+            question_fail(asks, &asks->questions[i], "UNKNOWN",
+                          "may have done it: the link broke before its answer came");
+        }
+    }
+}
+
+/* ── their answers ───────────────────────────────────────────────────────────────────────────── */
+
+/* False: malformed. */
+static bool answer_take(struct asks *asks, const struct peer_event *event)
+{
+    if (event->body.size <= ID_BYTES) {
+        return false;
+    }
+    struct slice resp = slice_make(event->body.data + ID_BYTES, event->body.size - ID_BYTES);
+    uint64_t id = load_u64(event->body.data);
+    if (id == 0 || reply_value_size(resp) != resp.size) {
+        return false;
+    }
+    for (uint32_t i = 0; i < ASKS_MAX; i++) {
+        struct question *question = &asks->questions[i];
+        if (question->id == id && question->link == event->link) {
+            struct asker asker = question_end(asks, question);
+            answer_replay(asks->answers, &asker, NULL, resp, 0);
+            break;
+        }
+    }
+    return true; /* or it came too late */
+}
+
+/* ── what others ask ─────────────────────────────────────────────────────────────────────────── */
+
+static bool question_take(struct asks *asks, struct dispatch *dispatch,
+                          const struct peer_event *event)
+{
+    struct slice left = event->body;
+    struct forward_wire_call call;
+    if (left.size <= ID_BYTES || left.size > ID_BYTES + ASK_BYTES_MAX) {
+        return false;
+    }
+    struct asker asker = {
+        .kind = ASKER_REMOTE,
+        .part = ASKED_PART,
+        .remote = { event->link, load_u64(left.data) },
+    };
+    left = slice_make(left.data + ID_BYTES, left.size - ID_BYTES);
+    if (!forward_wire_call_read(&left, &asks->args, &call) || left.size != 0) {
+        return false;
+    }
+    admin_run_asked(dispatch, &asker, call.argc, call.argv);
+    return true;
+}
+
+bool asks_on_frame(struct asks *asks, struct dispatch *dispatch, const struct peer_event *event)
+{
+    bool is_question = event->frame_kind == PEER_FRAME_ASK;
+    if (!is_question && event->frame_kind != PEER_FRAME_ASKED) {
+        return false;
+    }
+    /* Each link is for the questions of who dialed it. */
+    bool is_good = is_question != event->is_outgoing &&
+                   (is_question ? question_take(asks, dispatch, event) : answer_take(asks, event));
+    if (!is_good) {
+        log_event(asks->log, LOG_ERROR, "ask_frame_malformed", LOG_SELDOM,
+                  LOG_U64("node", event->number), LOG_U64("kind", event->frame_kind),
+                  LOG_U64("bytes", event->body.size));
+        peers_close(asks->peers, event->link);
+    }
+    return true;
+}
+
+/* False: there is no room on the link right now. */
+static bool reply_send(struct asks *asks, uint64_t link, uint64_t id, struct slice resp)
+{
+    char *to = peers_frame_begin(asks->peers, link, PEER_FRAME_ASKED, ID_BYTES + resp.size);
+    if (to == NULL) {
+        return peers_hello(asks->peers, link) == NULL; /* it is gone: nobody waits any more */
+    }
+    store_u64(to, id);
+    memcpy(to + ID_BYTES, resp.data, resp.size);
+    peers_frame_end(asks->peers, link, ID_BYTES + resp.size);
+    return true;
+}
+
+void asks_answered(struct asks *asks, const struct passed_answer *answer)
+{
+    struct slice resp = answer->resp;
+    if (resp.size > ASK_REPLY_BYTES_MAX) {
+        resp = slice_from("-ERR the reply is larger than one node may tell another: ask the node "
+                          "itself\r\n");
+    }
+    if (asks->late == NULL && reply_send(asks, answer->link, answer->request, resp)) {
+        return;
+    }
+    if (asks->late_count == ASKS_MAX) {
+        return; /* whoever asked gives up by itself */
+    }
+    struct late_reply *late = mem_zalloc(sizeof(*late));
+    late->link = answer->link;
+    late->id = answer->request;
+    buffer_append_slice(&late->resp, resp);
+    struct late_reply **last = &asks->late;
+    while (*last != NULL) {
+        last = &(*last)->next;
+    }
+    *last = late;
+    asks->late_count++;
+}
+
+static void late_send(struct asks *asks)
+{
+    for (struct late_reply **at = &asks->late; *at != NULL;) {
+        struct late_reply *late = *at;
+        if (!reply_send(asks, late->link, late->id, buffer_slice(&late->resp))) {
+            at = &late->next;
+            continue;
+        }
+        *at = late->next;
+        late_free(late);
+        asks->late_count--;
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+void asks_step(struct asks *asks, uint64_t now_ms)
+{
+    asks->now_ms = now_ms;
+    for (uint32_t i = 0; asks->count > 0 && i < ASKS_MAX; i++) {
+        if (asks->questions[i].id != 0) {
+            question_step(asks, &asks->questions[i]);
+        }
+    }
+    late_send(asks);
+}
+
+uint64_t asks_deadline_ms(const struct asks *asks)
+{
+    uint64_t deadline_ms = asks->late != NULL ? asks->now_ms + RETRY_MS : UINT64_MAX;
+    for (uint32_t i = 0; asks->count > 0 && i < ASKS_MAX; i++) {
+        const struct question *question = &asks->questions[i];
+        uint64_t due_ms = question->link == 0 ? asks->now_ms + RETRY_MS : question->until_ms;
+        if (question->id != 0 && due_ms < deadline_ms) {
+            deadline_ms = due_ms;
+        }
+    }
+    return deadline_ms;
+}

@@ -1,0 +1,810 @@
+/*
+ * forward.c — see forward.h.
+ *
+ * Each group has a queue of its requests in the order in which they came, and a cursor in it:
+ *
+ *   requests    r1 -- r2 -- r3 -- r4 -- r5        all of them unsettled
+ *               under way    ^ to be sent         under way: sent in this term over this link
+ *                            cursor
+ *
+ * What is answered leaves the queue, wherever it stands.  When leader, term or link change, the
+ * cursor goes back to the first: all is sent again, in the old order.  That is safe because a write
+ * that was taken twice is applied once.  A refusal puts the cursor back to the refused request; as
+ * the receiver refuses all behind it as well, until it sees one marked as renewed, order is kept
+ * here, too.
+ *
+ * In the meta group's queue the cursor never goes back over what may have been taken: a change
+ * answers that UNKNOWN, and a refusal puts the refused one, alone, to the queue's end.
+ *
+ * A group that has something to send is in one list: of the route to its leader (our own node is a
+ * route, too: there requests run through the pipeline), or of those that were refused and wait for
+ * a moment.  So nothing here looks at groups that have nothing to do.
+ *
+ * Each sending has an id of its own; `doubts` counts those of a request that were not refused.  A
+ * write with doubts may have been taken: when time is up its fate is unknown.  An id names the
+ * request's slot, which it takes when it is first sent.  While all slots are taken it waits.
+ *
+ * Order of this file: life, keeping, routes, sending, frames, the loop.
+ * Read next: forward_answers.c, forward_leader.c (the other end of the link), forward_wire.h.
+ */
+#include "request/exec/forward/forward_internal.h"
+
+#include "base/assert.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "io/log.h"
+#include "replication/consensus.h"
+#include "request/exec/poison.h"
+
+enum {
+    SLOT_BITS = 20,             /* of an id; the rest counts sendings */
+    SLOTS_MAX = 1 << SLOT_BITS, /* requests that have been sent, and are not settled */
+    KEPT_MANY = SLOTS_MAX / 4,  /* enough, whatever they weigh */
+    SLOT_NONE = SLOTS_MAX,      /* of a request that has never been sent */
+    ARGS_KEPT_MAX = 64 << 10,   /* a larger scratch array of arguments is given back */
+    SILENT_MS = 150,            /* several heartbeats: a node that answers nothing stands still */
+};
+
+static struct route *route_to(struct forward *forward, uint64_t number);
+static void group_place(struct forward *forward, struct kept_group *group);
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct forward *forward_new(struct peers *peers, struct consensus *consensus,
+                            struct answers *answers, struct log *log, uint64_t node, uint64_t boot,
+                            uint32_t timeout_ms)
+{
+    ASSERT(node != 0);
+    ASSERT(consensus->count > 0);
+    struct forward *forward = mem_zalloc(sizeof(*forward));
+    forward->peers = peers;
+    forward->consensus = consensus;
+    forward->answers = answers;
+    forward->log = log;
+    forward->loans = (struct loans){ .peers = peers, .log = log };
+    forward->node = node;
+    forward->boot = boot;
+    forward->timeout_ms = timeout_ms;
+    list_init(&forward->ages);
+    forward->overdue_end = &forward->ages;
+    list_init(&forward->writes);
+    list_init(&forward->refused);
+    list_init(&forward->long_calls);
+    forward->home_writes = mem_zalloc((consensus->partitions + 1) * sizeof(uint64_t));
+    list_init(&forward->parked.requests);
+    forward->parked.cursor = &forward->parked.requests;
+    forward->groups_count = consensus->partitions + 1;
+    forward->groups = mem_zalloc(forward->groups_count * sizeof(*forward->groups));
+    for (uint32_t i = 0; i < forward->groups_count; i++) {
+        struct kept_group *group = &forward->groups[i];
+        group->number = i + 1 < consensus->count ? consensus->replicas[i]->group : GROUP_META;
+        list_init(&group->requests);
+        list_init(&group->overdue);
+        list_init(&group->in_list);
+        group->cursor = &group->requests;
+    }
+    (void)route_to(forward, node);
+    (void)forward_link_add(forward, 0);
+    return forward;
+}
+
+void forward_set_relay(struct forward *forward, struct relay *relay,
+                       forward_numbered_fn *on_numbered)
+{
+    forward->relay = relay;
+    forward->on_numbered = on_numbered;
+}
+
+void forward_set_asks(struct forward *forward, struct asks *asks)
+{
+    forward->asks = asks;
+}
+
+void forward_free(struct forward *forward)
+{
+    if (forward == NULL) {
+        return;
+    }
+    while (!list_is_empty(&forward->ages)) {
+        struct kept *kept = OWNER_OF(forward->ages.next, struct kept, in_age);
+        list_remove(&kept->in_age);
+        answer_drop(&kept->asker);
+        forward_kept_free(kept);
+    }
+    for (uint32_t i = 0; i < forward->routes_count; i++) {
+        mem_free(forward->routes[i]);
+    }
+    for (uint32_t i = 0; i < forward->links_count; i++) {
+        forward_link_clear(forward->links[i]);
+        mem_free(forward->links[i]);
+    }
+    loans_deinit(&forward->loans);
+    forward_long_deinit(forward);
+    mem_free(forward->routes);
+    mem_free(forward->links);
+    mem_free(forward->slots);
+    mem_free(forward->free_slots);
+    mem_free(forward->groups);
+    mem_free(forward->args.argv);
+    mem_free(forward);
+}
+
+void forward_set_dispatch(struct forward *forward, struct dispatch *dispatch)
+{
+    forward->dispatch = dispatch;
+}
+
+void forward_set_timeout(struct forward *forward, uint32_t timeout_ms)
+{
+    forward->timeout_ms = timeout_ms;
+    forward->has_news = true;
+}
+
+struct kept_group *forward_group(const struct forward *forward, uint32_t number)
+{
+    const struct replica *replica = consensus_replica(forward->consensus, number);
+    return replica == NULL
+               ? NULL
+               : &forward->groups[number == GROUP_META ? forward->groups_count - 1 : replica->slot];
+}
+
+/* ── keeping ─────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t kept_bytes(const struct kept *kept)
+{
+    return sizeof(*kept) + kept->call_size + kept->partial.capacity;
+}
+
+static size_t kept_wire_bytes(const struct kept *kept)
+{
+    return FORWARD_WIRE_HEAD_BYTES_MAX + kept->call_size;
+}
+
+static bool slots_are_taken(const struct forward *forward)
+{
+    return forward->slots_count - forward->free_count == SLOTS_MAX;
+}
+
+static uint32_t slot_take(struct forward *forward, struct kept *kept)
+{
+    if (forward->free_count == 0 && forward->slots_count == forward->slots_capacity) {
+        uint32_t capacity = forward->slots_capacity == 0 ? 256 : forward->slots_capacity * 2;
+        ASSERT(capacity <= SLOTS_MAX); /* route_next has looked */
+        forward->slots = mem_realloc(forward->slots, capacity * sizeof(struct kept *));
+        forward->free_slots = mem_realloc(forward->free_slots, capacity * sizeof(uint32_t));
+        forward->slots_capacity = capacity;
+    }
+    uint32_t slot = forward->free_count > 0 ? forward->free_slots[--forward->free_count]
+                                            : forward->slots_count++;
+    forward->slots[slot] = kept;
+    return slot;
+}
+
+static struct kept *kept_new(struct forward *forward, const struct request *request)
+{
+    struct kept *kept = forward_kept_new(forward, request);
+    ASSERT(kept_wire_bytes(kept) <= PEER_FRAME_BYTES_MAX); /* a request is bounded, too */
+    bool has_session = request->scope != GROUP_META;       /* which would know it again */
+    ASSERT(has_session || request->is_write);
+    if (UNLIKELY(forward->whole != NULL)) {
+        kept->origin = forward->whole->origin;
+        kept->is_numbered = forward->whole->is_numbered;
+        kept->doubts = forward->whole->doubts;
+        kept->arrived_ms = forward->whole->arrived_ms;
+    } else if (has_session && request->is_write && request->origin.node != 0) {
+        kept->origin = request->origin;
+    } else if (has_session && request->is_write) {
+        uint64_t self =
+            MUTANT(MUT_ORIGIN_BY_NODE) ? forward->node : forward->consensus->options.start;
+        kept->origin = (struct request_origin){ self, forward->boot, ++forward->seq, 0, 0 };
+        kept->is_numbered = true;
+        if (forward->on_numbered != NULL) {
+            forward->on_numbered(forward->relay, &request->asker, &kept->origin);
+        }
+    }
+    return kept;
+}
+
+void forward_keep(struct forward *forward, struct kept *kept)
+{
+    list_push(&forward->ages, &kept->in_age);
+    list_init(&kept->in_writes);
+    if (kept->is_numbered) {
+        list_push(&forward->writes, &kept->in_writes);
+    }
+    (forward->whole != NULL ? forward_enqueue_or_park : forward_enqueue)(forward, kept);
+}
+
+/* A partition keeps the results of so many writes: one that is sent again is surely recognised only
+ * while no more than that were sent behind it. */
+static bool is_in_window(const struct kept_group *group, const struct kept *kept)
+{
+    const struct kept *oldest = OWNER_OF(group->requests.next, struct kept, in_group);
+    return kept->writes_before - oldest->writes_before < SESSION_RESULTS_MAX;
+}
+
+void forward_enqueue(struct forward *forward, struct kept *kept)
+{
+    struct kept_group *group = forward_group(forward, kept->scope);
+    ASSERT(group != NULL);
+    kept->group = group;
+    kept->order = ++forward->arrivals;
+    kept->writes_before = group->writes;
+    group->writes += kept->is_write;
+    group->reads += !kept->is_write;
+    struct list *successor = &group->requests;
+    /* The oldest write may wait for the very lock, and then the window would never move. */
+    if (UNLIKELY(kept->frees_locks) && group->cursor != &group->requests &&
+        !is_in_window(group, kept)) {
+        successor = group->cursor;
+        kept->order = OWNER_OF(successor, struct kept, in_group)->order;
+        kept->writes_before = OWNER_OF(successor, struct kept, in_group)->writes_before;
+    }
+    list_push(successor, &kept->in_group);
+    if (group->cursor == successor) {
+        group->cursor = &kept->in_group;
+    }
+    forward->has_news = true;
+    kept_group_route(forward, group);
+}
+
+void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms)
+{
+    forward->now_ms = now_ms;
+    struct kept *kept = kept_new(forward, request);
+    kept->slot = SLOT_NONE;
+    forward->kept_count++;
+    forward->pops[kept->source % POP_BUCKETS] += kept->is_pop;
+    if (UNLIKELY(request->asker.kind == ASKER_REMOTE)) {
+        kept->term = consensus_replica(forward->consensus, request->scope)->term;
+    }
+    forward->stats.bytes += kept_bytes(kept);
+    forward->wire_bytes += kept_wire_bytes(kept);
+    forward_keep(forward, kept);
+}
+
+bool forward_is_crowded(const struct forward *forward)
+{
+    return forward->kept_count >= KEPT_MANY;
+}
+
+bool forward_is_full(const struct forward *forward)
+{
+    return forward->stats.bytes >= FORWARD_BYTES_MAX || forward_is_crowded(forward);
+}
+
+/* Takes it out of everything and frees it. */
+void forward_settle(struct forward *forward, struct kept *kept)
+{
+    struct kept_group *group = kept->group;
+    if (group->cursor == &kept->in_group) {
+        group->cursor = kept->in_group.next;
+    }
+    group->reads -= !kept->is_write;
+    list_remove(&kept->in_group);
+    kept_leave_ages(forward, kept);
+    list_remove(&kept->in_writes);
+    if (kept->slot != SLOT_NONE) {
+        ASSERT(forward->slots[kept->slot] == kept);
+        forward->has_news |= slots_are_taken(forward);
+        forward->slots[kept->slot] = NULL;
+        forward->free_slots[forward->free_count++] = kept->slot;
+    }
+    forward->kept_count--;
+    forward->pops[kept->source % POP_BUCKETS] -= kept->is_pop;
+    forward->stats.bytes -= kept_bytes(kept);
+    forward->wire_bytes -= kept_wire_bytes(kept);
+    forward_kept_free(kept);
+    group_place(forward, group);
+}
+
+void kept_partial_free(struct forward *forward, struct kept *kept)
+{
+    forward->stats.bytes -= kept->partial.capacity;
+    buffer_free(&kept->partial);
+}
+
+struct kept *kept_find(const struct forward *forward, uint64_t id)
+{
+    uint64_t slot = id & (SLOTS_MAX - 1);
+    struct kept *kept = slot < forward->slots_count ? forward->slots[slot] : NULL;
+    bool is_one = kept != NULL && kept->id != 0 && id >= kept->first_id && id <= kept->id;
+    struct kept *other = MUTANT(MUT_REPLY_CROSSED) && slot > 0 ? forward->slots[slot - 1] : NULL;
+    if (is_one && other != NULL && other->id != 0) {
+        return other;
+    }
+    return is_one ? kept : NULL;
+}
+
+void forward_set_poison(struct forward *forward, uint64_t id, bool is_poison)
+{
+    struct kept *kept = kept_find(forward, id);
+    if (kept != NULL) {
+        kept->is_poison = is_poison;
+    }
+}
+
+bool forward_may_keep_pop(const struct forward *forward, uint16_t source)
+{
+    return forward->pops[source % POP_BUCKETS] > 0;
+}
+
+/* The request that runs here under this asker; NULL: it was not kept here. */
+static const struct kept *kept_of_asker(const struct forward *forward, const struct asker *asker)
+{
+    bool is_kept = asker->kind == ASKER_REMOTE && asker->remote.link == 0;
+    return is_kept ? kept_find(forward, asker->remote.request) : NULL;
+}
+
+const struct asker *forward_first_asker(const struct forward *forward, const struct asker *asker)
+{
+    const struct kept *kept = kept_of_asker(forward, asker);
+    return kept != NULL ? &kept->asker : asker;
+}
+
+bool forward_client_has_left(const struct forward *forward, const struct asker *asker)
+{
+    const struct kept *kept = kept_of_asker(forward, asker);
+    return kept != NULL && kept->doubts == 1 && kept->id == asker->remote.request &&
+           asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms);
+}
+
+/* ── routes ──────────────────────────────────────────────────────────────────────────────────── */
+
+static struct route *route_to(struct forward *forward, uint64_t number)
+{
+    for (uint32_t i = 0; i < forward->routes_count; i++) {
+        if (forward->routes[i]->number == number) {
+            return forward->routes[i];
+        }
+    }
+    struct route *route = mem_zalloc(sizeof(*route));
+    route->number = number;
+    list_init(&route->ready);
+    size_t size = (forward->routes_count + 1) * sizeof(struct route *);
+    forward->routes = mem_realloc(forward->routes, size);
+    forward->routes[forward->routes_count++] = route;
+    return route;
+}
+
+static struct route *own_route(const struct forward *forward)
+{
+    return forward->routes[0];
+}
+
+static bool group_window_is_open(const struct kept_group *group)
+{
+    const struct kept *next = OWNER_OF(group->cursor, struct kept, in_group);
+    return is_in_window(group, next) || next->frees_locks;
+}
+
+/* Puts the group into the list where it belongs now. */
+static void group_place(struct forward *forward, struct kept_group *group)
+{
+    struct list *list = NULL;
+    if (group->cursor != &group->requests &&
+        (group_window_is_open(group) || forward_may_overtake(forward, group))) {
+        list = group->is_refused      ? &forward->refused
+               : group->route != NULL ? &group->route->ready
+                                      : NULL;
+    }
+    if (list == group->list) {
+        return;
+    }
+    list_remove(&group->in_list);
+    if (list != NULL) {
+        list_push(list, &group->in_list);
+        forward->has_news = true;
+    }
+    group->list = list;
+}
+
+/* Answers what may have been taken, and must not be taken twice. */
+static void doubts_settle(struct forward *forward, struct kept_group *group)
+{
+    for (struct list *at = group->requests.next; at != &group->requests;) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        at = at->next;
+        if (kept->doubts > 0) {
+            kept_fail(forward, kept,
+                      "UNKNOWN the way to the cluster's leader was lost, or another node leads it "
+                      "now: see whether it has happened");
+        }
+    }
+}
+
+/* All is to be sent again. */
+static void group_restart(struct forward *forward, struct kept_group *group)
+{
+    if (group->number == GROUP_META) {
+        doubts_settle(forward, group);
+    }
+    group->cursor = group->requests.next;
+    group->is_refused = false;
+    group->is_renewed = true;
+    group_place(forward, group);
+}
+
+void kept_group_route(struct forward *forward, struct kept_group *group)
+{
+    const struct replica *replica = consensus_replica(forward->consensus, group->number);
+    bool is_ours = replica != NULL && replica_is_leader(replica);
+    uint64_t other = replica == NULL || replica->leader == forward->node ? 0 : replica->leader;
+    uint64_t leader = is_ours ? forward->node : other;
+    uint64_t term = replica == NULL ? 0 : replica->term;
+    uint64_t known = group->route == NULL ? 0 : group->route->number;
+    if (leader != known || term != group->term) {
+        group->route = leader == 0 ? NULL : route_to(forward, leader);
+        group->term = term;
+        group_restart(forward, group);
+    }
+    group_place(forward, group);
+}
+
+void forward_leader_changed(struct forward *forward, uint32_t group)
+{
+    struct kept_group *changed = forward_group(forward, group);
+    ASSERT(changed != NULL);
+    if (!list_is_empty(&changed->requests)) {
+        kept_group_route(forward, changed);
+    }
+}
+
+bool forward_holds(const struct forward *forward, uint32_t group)
+{
+    const struct kept_group *asked = forward_group(forward, group);
+    ASSERT(asked != NULL);
+    if (LIKELY(list_is_empty(&asked->requests))) {
+        return false;
+    }
+    const struct replica *replica = consensus_replica(forward->consensus, group);
+    bool have_all_run = asked->route == own_route(forward) && replica != NULL &&
+                        asked->term == replica->term && asked->cursor == &asked->requests &&
+                        asked->reads == 0;
+    return !have_all_run;
+}
+
+/* This is the link to the node now.  All that was under way over another one is sent again. */
+static void route_refresh(struct forward *forward, struct route *route, uint64_t link)
+{
+    if (route == own_route(forward) || link == route->link) {
+        return;
+    }
+    route->link = link;
+    route->asked_ms = 0;
+    for (uint32_t i = 0; i < forward->groups_count; i++) {
+        if (forward->groups[i].route == route) {
+            group_restart(forward, &forward->groups[i]);
+        }
+    }
+}
+
+static void number_refresh(struct forward *forward, uint64_t number)
+{
+    for (uint32_t i = 0; i < forward->routes_count; i++) {
+        if (forward->routes[i]->number == number) {
+            route_refresh(forward, forward->routes[i],
+                          peers_linked(forward->peers, number, PEER_CLIENT));
+        }
+    }
+}
+
+void forward_on_up(struct forward *forward, uint64_t number)
+{
+    number_refresh(forward, number);
+    forward->has_news = true;
+}
+
+void forward_on_down(struct forward *forward, uint64_t number)
+{
+    number_refresh(forward, number);
+}
+
+/* ── sending ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Counts a sending and moves the cursor behind it. */
+static void kept_begin(struct forward *forward, struct kept *kept)
+{
+    struct kept_group *group = kept->group;
+    ASSERT(group->cursor == &kept->in_group);
+    ASSERT(kept->doubts < UINT32_MAX);
+    if (kept->slot == SLOT_NONE) {
+        kept->slot = slot_take(forward, kept);
+    }
+    kept->id = ++forward->sendings << SLOT_BITS | kept->slot;
+    kept->id |= kept->asker.kind == ASKER_CLIENT ? REQUEST_TAKES_GAPS : 0;
+    forward->stats.sent++;
+    if (kept->first_id == 0) {
+        kept->first_id = kept->id;
+    } else {
+        forward->stats.repeated++;
+    }
+    kept->doubts++;
+    kept_partial_free(forward, kept);
+    group->cursor = kept->in_group.next;
+    group->is_renewed = false;
+}
+
+/* The lowest number in a list of writes; UINT64_MAX: it is empty. */
+static uint64_t lowest_seq(const struct list *writes)
+{
+    return list_is_empty(writes) ? UINT64_MAX
+                                 : OWNER_OF(writes->next, struct kept, in_writes)->origin.seq;
+}
+
+static struct request_origin kept_origin(const struct forward *forward, const struct kept *kept)
+{
+    struct request_origin origin = kept->origin;
+    if (kept->is_numbered) {
+        uint64_t timely = lowest_seq(&forward->writes);
+        uint64_t overdue = lowest_seq(&kept->group->overdue);
+        origin.floor = timely < overdue ? timely : overdue;
+        /* Never its own number: so it is told from a client's (shard_seal_origin). */
+        origin.floor -= origin.floor == origin.seq;
+        ASSERT(origin.floor <= origin.seq);
+    }
+    return origin;
+}
+
+/* Another node's request has waited here, and the term is over.  That node sends it again, behind
+ * what it sent before and may be overwritten here.  Passed on from here it would overtake that. */
+static bool kept_goes_back(struct forward *forward, struct kept *kept)
+{
+    bool is_ours = kept->group->route == own_route(forward) && kept->group->term == kept->term;
+    if (LIKELY(kept->asker.kind != ASKER_REMOTE) || is_ours || MUTANT(MUT_WAITING_PASSED_ON)) {
+        return false;
+    }
+    if (kept->doubts == 0) { /* else it may be in the log, and must not count as refused */
+        forward_refuse(forward, kept->asker.remote.link, kept->asker.remote.request);
+    }
+    forward_settle(forward, kept);
+    return true;
+}
+
+/* The next request to take this way; NULL: none. */
+static struct kept *route_next(struct forward *forward, struct route *route)
+{
+    for (struct list *skipped = &route->ready; skipped->next != &route->ready;) {
+        struct kept_group *group = OWNER_OF(skipped->next, struct kept_group, in_list);
+        kept_group_route(forward, group);
+        if (group->list == &route->ready) {
+            struct kept *kept = OWNER_OF(group->cursor, struct kept, in_group);
+            if (kept_goes_back(forward, kept)) {
+                continue;
+            }
+            if (UNLIKELY(slots_are_taken(forward)) && kept->slot == SLOT_NONE) {
+                skipped = skipped->next;
+                continue;
+            }
+            if (UNLIKELY(kept->is_poison)) {
+                kept_fail(forward, kept, poison_error);
+                continue;
+            }
+            if (LIKELY(!asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms))) {
+                return kept;
+            }
+            kept_abandon(forward, kept);
+        }
+    }
+    return NULL;
+}
+
+static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
+{
+    struct kept_group *group = kept->group;
+    bool is_renewed = group->is_renewed;
+    kept_begin(forward, kept);
+    struct forward_wire_request request = {
+        .id = kept->id,
+        .group = kept->scope,
+        .term = group->term,
+        .is_write = kept->is_write,
+        .follows_writes = kept->follows_writes,
+        .source = kept->source,
+        .is_step = kept->is_step,
+        .is_renewed = is_renewed,
+        .origin = kept_origin(forward, kept),
+    };
+    group_place(forward, group);
+    return forward_wire_request_write(&request, slice_make(kept->call, kept->call_size), to);
+}
+
+/* True when the node has been asked something, and nothing at all has been heard of it since. */
+static bool route_is_silent(const struct forward *forward, const struct route *route)
+{
+    if (LIKELY(route->asked_ms == 0 || forward->now_ms < route->asked_ms + SILENT_MS)) {
+        return false;
+    }
+    struct peer_link_info info;
+    for (uint32_t at = 0; peers_link_next(forward->peers, &at, &info);) {
+        if (info.number == route->number && info.is_up && info.heard_ms < SILENT_MS) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Sends a frame; false when there is nothing to send, or no room for it. */
+static bool route_send_frame(struct forward *forward, struct route *route)
+{
+    struct kept *kept = route_next(forward, route);
+    if (kept == NULL) {
+        return false;
+    }
+    size_t room =
+        forward->wire_bytes < FORWARD_FRAME_BYTES ? forward->wire_bytes : FORWARD_FRAME_BYTES;
+    room = room < kept_wire_bytes(kept) ? kept_wire_bytes(kept) : room;
+    char *body = peers_frame_begin(forward->peers, route->link, PEER_FRAME_REQUESTS, room);
+    if (body == NULL) {
+        return false;
+    }
+    size_t size = 0;
+    do {
+        size += kept_write(forward, kept, body + size);
+        kept = route_next(forward, route);
+    } while (kept != NULL && size + kept_wire_bytes(kept) <= room);
+    peers_frame_flags(forward->peers, route->link, FORWARD_TAKES_APPLIED);
+    peers_frame_end(forward->peers, route->link, size);
+    route->asked_ms = route->asked_ms != 0 ? route->asked_ms : forward->now_ms;
+    return true;
+}
+
+/* Runs what waited for a leader, now that we are it. */
+static void route_run(struct forward *forward, struct route *route)
+{
+    struct kept *kept = NULL;
+    while ((kept = route_next(forward, route)) != NULL) {
+        ASSERT(forward->dispatch != NULL);
+        struct forward_wire_call call = forward_kept_call(forward, kept);
+        kept_begin(forward, kept);
+        struct request request = {
+            .has_asker = true,
+            .asker = asker_remote(0, kept->id, kept->scope),
+            .scope = kept->scope,
+            .term = kept->group->term,
+            .command = kept->command,
+            .argc = call.argc,
+            .argv = call.argv,
+            .wire_bytes = call.bytes,
+            .spool = call.spool,
+            .is_write = kept->is_write,
+            .follows_writes = kept->follows_writes,
+            .is_step = kept->is_step,
+            .origin = kept_origin(forward, kept),
+        };
+        forward->running_link = 0;
+        forward->running_id = kept->id;
+        forward->running_is_refused = false;
+        route_remote(forward->dispatch, &request);
+        forward->running_id = 0;
+        if (forward->running_is_refused) {
+            kept_refused(forward, kept->id);
+        }
+        group_place(forward, kept->group);
+    }
+}
+
+/* Lets refused groups try again. */
+static void refused_retry(struct forward *forward)
+{
+    while (!list_is_empty(&forward->refused)) {
+        struct kept_group *group = OWNER_OF(forward->refused.next, struct kept_group, in_list);
+        if (group->retry_ms > forward->now_ms) {
+            break;
+        }
+        group->is_refused = false;
+        kept_group_route(forward, group);
+        ASSERT(group->list != &forward->refused);
+    }
+}
+
+/* What the pipeline answered to requests that ran here. */
+static void own_answers_take(struct forward *forward)
+{
+    struct asking_link *own = forward->links[0];
+    forward->answering_link = 0;
+    forward_answers_take(forward);
+    while (own->first != NULL) {
+        struct asking_link taken = *own;
+        own->first = NULL;
+        own->last = NULL;
+        own->bytes = 0;
+        for (struct answers_frame *at = taken.first; at != NULL; at = at->next) {
+            bool is_ours = kept_answers_take(forward, buffer_slice(&at->bytes));
+            ASSERT(is_ours);
+        }
+        taken.refused = NULL;
+        forward_link_clear(&taken);
+        forward_answers_take(forward);
+    }
+}
+
+void forward_flush(struct forward *forward, uint64_t now_ms)
+{
+    forward->now_ms = now_ms;
+    forward->has_news = false;
+    kept_expire_due(forward);
+    refused_retry(forward);
+    forward_unpark(forward);
+    route_run(forward, own_route(forward));
+    own_answers_take(forward);
+    for (uint32_t i = 1; i < forward->routes_count; i++) {
+        struct route *route = forward->routes[i];
+        if (!list_is_empty(&route->ready)) {
+            route_refresh(forward, route, peers_link(forward->peers, route->number, PEER_CLIENT));
+            while (route->link != 0 && !route_is_silent(forward, route) &&
+                   route_send_frame(forward, route)) {
+            }
+        }
+    }
+    forward_long_step(forward);
+    forward_answers_send(forward);
+    loans_step(&forward->loans, now_ms);
+}
+
+/*  frames ────────────────────────────────────────────────────────────────────────────────────── */
+
+void forward_on_frame(struct forward *forward, struct dispatch *dispatch,
+                      const struct peer_event *event, uint64_t now_ms)
+{
+    forward->now_ms = now_ms;
+    forward->dispatch = dispatch;
+    bool is_good = false;
+    if (event->frame_kind == PEER_FRAME_REQUESTS && !event->is_outgoing) {
+        is_good = forward_requests_take(forward, event->link, event->flags, event->body);
+    } else if (event->frame_kind == PEER_FRAME_ANSWERS && event->is_outgoing) {
+        route_to(forward, event->number)->asked_ms = 0;
+        forward->answering_link = event->link;
+        is_good = kept_answers_take(forward, event->body);
+    } else if (event->frame_kind ==
+               (event->is_outgoing ? PEER_FRAME_PROGRESS : PEER_FRAME_ARGUMENTS)) {
+        is_good = forward_long_on_frame(forward, event);
+    } else {
+        is_good = loans_on_frame(&forward->loans, event);
+    }
+    if (!is_good) {
+        log_event(forward->log, LOG_ERROR, "forward_frame_malformed", LOG_SELDOM,
+                  LOG_STR("node", members_id(forward->consensus->members, event->number)),
+                  LOG_U64("kind", event->frame_kind), LOG_U64("bytes", event->body.size));
+        peers_close(forward->peers, event->link);
+    }
+    if (forward->args.capacity > ARGS_KEPT_MAX) {
+        mem_free(forward->args.argv);
+        forward->args = (struct command_args){ 0 };
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+uint64_t forward_deadline_ms(const struct forward *forward)
+{
+    if (forward->has_news || forward->answers->passed.size > 0 || forward_long_has_work(forward) ||
+        forward_may_unpark(forward)) {
+        return 0;
+    }
+    uint64_t deadline_ms = UINT64_MAX;
+    (void)forward_first_due(forward, &deadline_ms);
+    if (!list_is_empty(&forward->refused)) {
+        uint64_t retry_ms = OWNER_OF(forward->refused.next, struct kept_group, in_list)->retry_ms;
+        deadline_ms = retry_ms < deadline_ms ? retry_ms : deadline_ms;
+    }
+    if (forward->overdue_count > 0 && forward->overdue_check_ms < deadline_ms) {
+        deadline_ms = forward->overdue_check_ms;
+    }
+    uint64_t loans_ms = loans_deadline_ms(&forward->loans);
+    return loans_ms < deadline_ms ? loans_ms : deadline_ms;
+}
+
+struct forward_stats forward_stats(const struct forward *forward)
+{
+    struct forward_stats stats = forward->stats;
+    for (uint32_t i = 0; i < forward->groups_count; i++) {
+        const struct kept_group *group = &forward->groups[i];
+        for (const struct list *at = group->cursor; at != &group->requests; at = at->next) {
+            stats.waiting++;
+        }
+    }
+    stats.under_way = forward->kept_count - stats.waiting;
+    return stats;
+}

@@ -1,0 +1,160 @@
+/*
+ * forward.h — requests whose leader is another node.
+ *
+ * Any node takes any command.  A request for a group that this node does not lead is kept here,
+ * sent to the leader over the CLIENT link, and answered when the answer comes back.  While no
+ * leader is known, or the leader says that it is none (definite: nothing was done), the request
+ * waits and is sent again; the requests of a group always leave in the order in which they came.
+ * A write whose entry a new leader has overwritten is sent again as well.
+ *
+ * Exactly once.  A write carries its origin (node, boot, seq), which apply looks up in the group's
+ * sessions (sessions.h): a request that is sent again because its link broke is applied
+ * once.  The node is named by a random number of this very process: whatever it counted would be
+ * counted again by one whose disk was wiped, or went back.  `floor` tells the leader which of ours
+ * are settled.
+ * A request of a client that numbers its own (JSON client/seq) carries that origin instead.
+ *
+ * At most once.  The meta group has no sessions.  What it is asked for (CLUSTER DRAIN, FORGET,
+ * CONFIG SET CLUSTER) is sent again only when it was refused; when leader, term or link change
+ * while it is under way, it is answered UNKNOWN.  These requests keep no order among each other.
+ *
+ * In order.  A request names the term in which we believe the receiver to lead; a node that does
+ * not lead in exactly that term refuses.  So of two requests sent in one term either both are
+ * taken, in order, or the later one is refused as well.
+ *
+ * A request that is not settled in `request-timeout` is answered: NOQUORUM when it was never sent
+ * or surely not done, UNKNOWN when it may still take effect.
+ *
+ * Pops in doubt.  The answer to a pop is the only copy of a job, so UNKNOWN would lose it.  A pop
+ * that may have taken effect is sent again after `request-timeout` as well: while its client is
+ * there, and for as long as the sessions keep an answer (POP_DOUBT_MS).
+ *
+ * Poison requests.  One that has ended its leader is not run by the next one (exec/poison.h).
+ *
+ * Waiting for room.  A write that its group does not take right now waits here as well, at the
+ * leader, whoever asked: it runs when there is room, in order with what its connection sends.  When
+ * the term ends first, another node's request goes back to that node.
+ *
+ * Clients that have gone.  A request whose client waits for no answer any more is not sent, nor
+ * run.  What was sent cannot be taken back, so that a node of which nothing is heard is sent no
+ * more: it may stand still, and would carry out all of it later.
+ *
+ * Read next: exec/route.c (route_remote: the leader's side).
+ */
+#pragma once
+
+#include "answer/answers.h"
+#include "network/peer/peers.h"
+#include "request/request.h"
+
+struct asks;
+struct command;
+struct consensus;
+struct entry;
+struct forward;
+struct dispatch;
+struct log;
+struct spool;
+
+enum { PEER_FRAME_REQUESTS = 10, PEER_FRAME_ANSWERS = 11 };     /* kinds 10-19: CLIENT channel */
+enum { PEER_FRAME_ARGUMENTS = 110, PEER_FRAME_PROGRESS = 111 }; /* likewise (forward_long.c) */
+
+struct forward_stats {
+    uint64_t sent, answered, repeated, refused, expired, abandoned;
+    uint64_t waiting, under_way, bytes;
+};
+
+struct forward *forward_new(struct peers *peers, struct consensus *consensus,
+                            struct answers *answers, struct log *log, uint64_t node, uint64_t boot,
+                            uint32_t timeout_ms);
+void forward_free(struct forward *forward); /* the askers get no answer */
+void forward_set_timeout(struct forward *forward, uint32_t timeout_ms);
+/* Runs requests whose leader we have become, in forward_flush.  To be called before the first. */
+void forward_set_dispatch(struct forward *forward, struct dispatch *dispatch);
+/* Who sends the answers to what other nodes ask of this one, and not of a group (ask.h). */
+void forward_set_asks(struct forward *forward, struct asks *asks);
+/* Who is told under which origin each write of this node's clients goes out. */
+struct relay;
+typedef void forward_numbered_fn(struct relay *relay, const struct asker *asker,
+                                 const struct request_origin *origin);
+void forward_set_relay(struct forward *forward, struct relay *relay,
+                       forward_numbered_fn *on_numbered);
+
+/* Keeps a copy, however many are kept; the asker is answered exactly once, not before this returns.
+ * Callers that begin new work look at forward_is_full first.  Those that end work do not. */
+void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms);
+/* True while so much is kept that no client should be read (FORWARD_BYTES_MAX). */
+bool forward_is_full(const struct forward *forward);
+/* True while it is full by the number of its requests, whatever their size. */
+bool forward_is_crowded(const struct forward *forward);
+
+/* True while requests of the group are kept that have not run here in this term.  A leader then
+ * sends further requests through forward_send as well: they must not overtake those. */
+bool forward_holds(const struct forward *forward, uint32_t group);
+
+/* False when no pop of the connection with this request.source is kept. */
+bool forward_may_keep_pop(const struct forward *forward, uint16_t source);
+/* True for a request that runs here after it was kept, for the first time, and whose client waits
+ * for no answer any more. */
+bool forward_client_has_left(const struct forward *forward, const struct asker *asker);
+
+/* The leader has named the request with this id, or withdraws the name.  Id 0 is no request. */
+void forward_set_poison(struct forward *forward, uint64_t id, bool is_poison);
+/* For a request that runs here after it was kept: who asked for it.  Any other asker is itself. */
+const struct asker *forward_first_asker(const struct forward *forward, const struct asker *asker);
+
+/* A group has another leader, or another term, or none. */
+void forward_leader_changed(struct forward *forward, uint32_t group);
+/* The groups are others now: what is kept is sorted anew, and sent again. */
+void forward_regroup(struct forward *forward);
+
+/* Events of the CLIENT links.  `pipeline` runs what other nodes ask. */
+void forward_on_up(struct forward *forward, uint64_t number);
+void forward_on_down(struct forward *forward, uint64_t number);
+void forward_on_frame(struct forward *forward, struct dispatch *dispatch,
+                      const struct peer_event *event, uint64_t now_ms);
+/* Once per iteration: deadlines, sends what waited, and puts requests and answers collected in this
+ * iteration into frames. */
+void forward_flush(struct forward *forward, uint64_t now_ms);
+uint64_t forward_deadline_ms(const struct forward *forward); /* UINT64_MAX: none */
+struct forward_stats forward_stats(const struct forward *forward);
+
+/* ── the leader's side ───────────────────────────────────────────────────────────────────────── */
+
+/* The answer of a request that came over `link`: a reply in RESP3.  `applied`: what this node has
+ * applied of the group that was asked; 0: not to be said. */
+void forward_answer(struct forward *forward, uint64_t link, uint64_t request, struct slice resp,
+                    uint64_t version, uint64_t applied);
+/* The group has taken a step of something long: requests that wait for it are not to time out. */
+void forward_progress(struct forward *forward, uint32_t number, uint64_t now_ms);
+/* True while clients of other nodes read long replies from this one (loans.h). */
+bool forward_has_lent(const struct forward *forward);
+/* Surely not done: we do not lead the group in that term. */
+void forward_refuse(struct forward *forward, uint64_t link, uint64_t request);
+
+/* The asker of a request that another node has sent, or that has waited here (link 0). */
+static inline struct asker asker_remote(uint64_t link, uint64_t id, uint32_t scope)
+{
+    return (struct asker){ .kind = ASKER_REMOTE, .part = scope, .remote = { link, id } };
+}
+/* Runs such a request (exec/route.c). Its arguments are borrowed for the call. */
+void route_remote(struct dispatch *dispatch, struct request *request);
+
+/* For forward_regroup.  The request's scope under the new layout; UINT32_MAX: it has to be split,
+ * which is what the second does, by forward_send. */
+uint32_t route_scope_again(const struct dispatch *dispatch, const struct request *request);
+void route_split_again(struct dispatch *dispatch, const struct request *request, bool may_be_done);
+
+/* Whether the request can become a transaction across groups; whether its group's leader may have
+ * to turn it away for that (overlay_outside); and when it has. */
+bool span_is_possible(const struct dispatch *dispatch, const struct request *request);
+bool route_may_stray(const struct dispatch *dispatch, const struct request *request);
+void span_strayed(struct dispatch *dispatch, const struct request *request);
+
+/* Before that: the keys of up to PIPELINE_BATCH reads, which wait for memory together. */
+struct remote_key {
+    uint32_t partition; /* or the number of its group */
+    struct slice key;
+};
+void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key *keys,
+                        uint32_t count);

@@ -1,0 +1,131 @@
+/*
+ * forward_expiry.c — requests that are given up, and what their clients are told (forward.h).
+ */
+#include "request/exec/forward/forward_internal.h"
+
+#include "base/mutant.h"
+#include "sharding/group_number.h"
+
+#include <stdio.h>
+
+enum { OVERDUE_CHECK_MS = 250 };
+
+void kept_fail(struct forward *forward, struct kept *kept, const char *message)
+{
+    struct asker asker = kept->asker;
+    const struct command *command = kept->command;
+    forward_settle(forward, kept);
+    answer_error(forward->answers, &asker, command, message);
+}
+
+void kept_abandon(struct forward *forward, struct kept *kept)
+{
+    bool is_doubtful = kept->is_write && kept->doubts > 0;
+    forward->stats.abandoned++;
+    kept_fail(forward, kept,
+              is_doubtful ? "UNKNOWN the client had gone before the write was acknowledged; it may "
+                            "or may not take effect"
+                          : "NOQUORUM the client had gone before the request could be carried out; "
+                            "it was not");
+}
+
+static void kept_expire(struct forward *forward, struct kept *kept)
+{
+    char where[40] = "the meta group";
+    if (kept->group->number != GROUP_META) {
+        (void)snprintf(where, sizeof(where), "partition %s", group_name(kept->scope).text);
+    }
+    char message[160];
+    if (kept->is_write && kept->doubts > 0 && !MUTANT(MUT_DOUBT_IS_DEFINITE)) {
+        (void)snprintf(message, sizeof(message),
+                       "UNKNOWN the leader of %s did not answer in time; the write may or may not "
+                       "take effect",
+                       where);
+    } else {
+        bool is_ours = kept->group->route == forward->routes[0];
+        (void)snprintf(message, sizeof(message),
+                       is_ours ? "NOQUORUM %s took no more writes in time; the request was not "
+                                 "carried out"
+                               : "NOQUORUM no leader for %s could be reached in time; the request "
+                                 "was not carried out",
+                       where);
+    }
+    forward->stats.expired++;
+    kept_fail(forward, kept, message);
+}
+
+/* ── pops in doubt ───────────────────────────────────────────────────────────────────────────── */
+
+static bool may_ask_on(const struct forward *forward, const struct kept *kept)
+{
+    return kept->is_pop && kept->is_numbered && kept->doubts > 0 &&
+           kept->group != &forward->parked && forward->now_ms - kept->arrived_ms < POP_DOUBT_MS;
+}
+
+static void make_overdue(struct forward *forward, struct kept *kept)
+{
+    kept->is_overdue = true;
+    forward->overdue_count++;
+    list_remove(&kept->in_writes);
+    list_push(&kept->group->overdue, &kept->in_writes);
+    while (forward->overdue_end->next != &forward->ages &&
+           OWNER_OF(forward->overdue_end->next, struct kept, in_age)->is_overdue) {
+        forward->overdue_end = forward->overdue_end->next;
+    }
+}
+
+void kept_leave_ages(struct forward *forward, struct kept *kept)
+{
+    if (UNLIKELY(kept->is_overdue)) {
+        kept->is_overdue = false;
+        forward->overdue_count--;
+        if (forward->overdue_end == &kept->in_age) {
+            forward->overdue_end = kept->in_age.previous;
+        }
+    }
+    list_remove(&kept->in_age);
+}
+
+static void overdue_check(struct forward *forward)
+{
+    forward->overdue_check_ms = forward->now_ms + OVERDUE_CHECK_MS;
+    for (uint32_t i = 0; i < forward->groups_count; i++) {
+        struct list *overdue = &forward->groups[i].overdue;
+        for (struct list *at = overdue->next, *next = NULL; at != overdue; at = next) {
+            struct kept *kept = OWNER_OF(at, struct kept, in_writes);
+            next = at->next;
+            if (asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms)) {
+                kept_abandon(forward, kept);
+            } else if (!may_ask_on(forward, kept)) {
+                kept_expire(forward, kept);
+            }
+        }
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+/* The newest request, if the oldest one is for another group and that has no leader; else NULL. */
+static struct kept *newest_behind_leaderless(const struct forward *forward)
+{
+    if (list_is_empty(&forward->ages)) {
+        return NULL;
+    }
+    const struct kept_group *stuck = OWNER_OF(forward->ages.next, struct kept, in_age)->group;
+    struct kept *newest = OWNER_OF(forward->ages.previous, struct kept, in_age);
+    return stuck->route == NULL && newest->group != stuck ? newest : NULL;
+}
+
+void kept_expire_due(struct forward *forward)
+{
+    while (MUTANT(MUT_LEADERLESS_FAILS_OTHERS) && newest_behind_leaderless(forward) != NULL) {
+        kept_expire(forward, newest_behind_leaderless(forward));
+    }
+    uint64_t later_ms = 0;
+    for (struct kept *due = NULL; (due = forward_first_due(forward, &later_ms)) != NULL;) {
+        (may_ask_on(forward, due) ? make_overdue : kept_expire)(forward, due);
+    }
+    if (UNLIKELY(forward->overdue_count > 0) && forward->now_ms >= forward->overdue_check_ms) {
+        overdue_check(forward);
+    }
+}

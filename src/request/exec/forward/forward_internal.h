@@ -1,0 +1,236 @@
+/*
+ * forward_internal.h — what forwarding is made of.  Internal to forward.c and forward_leader.c.
+ *
+ * Read next: forward.c (our requests, and answers to them), forward_leader.c (what others ask us).
+ */
+#pragma once
+
+#include "base/list.h"
+#include "command/command.h"
+#include "request/exec/forward/forward.h"
+#include "request/exec/forward/forward_wire.h"
+#include "request/exec/forward/loans.h"
+
+enum {
+    FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */
+    POP_BUCKETS = 1024,
+};
+
+/* A request that is not settled. */
+struct kept {
+    struct list in_group, in_age, in_writes; /* in_writes: when we numbered it */
+    struct kept_group *group;
+    uint64_t order; /* of arrival */
+    uint64_t arrived_ms;
+    uint64_t term;          /* ASKER_REMOTE: in which this node led when it came */
+    uint64_t writes_before; /* of its group */
+    uint64_t first_id, id;  /* of the first and the latest sending; 0: none */
+    uint32_t slot;
+    uint32_t scope;  /* request.group */
+    uint32_t doubts; /* sendings that were not refused */
+    bool is_write, follows_writes, is_numbered, is_step;
+    bool is_pop, frees_locks;
+    bool is_overdue; /* a pop in doubt after `request-timeout`; in_writes is in its group's list */
+    bool is_poison;  /* it is not sent again */
+    uint16_t source;
+    struct request_origin origin;
+    struct asker asker;
+    const struct command *command;
+    struct buffer partial;       /* of an answer that comes in parts */
+    uint32_t home;               /* request.home; the number of partitions: any */
+    uint64_t home_writes_before; /* see forward->home_writes */
+    struct long_call *long_call; /* owned; NULL: `call` is more than an outline */
+    size_t call_size;
+    char call[]; /* forward_wire_call_write */
+};
+
+struct kept_group {
+    uint32_t number;
+    bool is_refused; /* waits until retry_ms */
+    bool is_renewed; /* the next request is to be marked as such */
+    struct list requests;
+    struct list overdue; /* pops, by number: they hold back the floor of this group only */
+    struct list *cursor; /* the first to be sent; &requests: none */
+    struct route *route; /* NULL: no leader is known */
+    uint64_t term;
+    uint64_t writes; /* kept so far */
+    uint32_t reads;  /* among the requests */
+    uint64_t retry_ms;
+    uint64_t progress_ms, next_notice_ms; /* of something long (forward_long.c); 0: none */
+    struct list in_list;
+    struct list *list; /* where it is; NULL: nowhere */
+};
+
+/* The way to a node. */
+struct route {
+    uint64_t number;
+    uint64_t link;     /* 0: down, or our own node's */
+    uint64_t asked_ms; /* when it was first asked something since its last answer; 0: nothing */
+    struct list ready; /* groups with something to send */
+};
+
+/* Answers that leave together. */
+struct answers_frame {
+    struct answers_frame *next;
+    struct buffer bytes;
+};
+
+/* A link over which another node asks us; 0: ourselves. */
+struct asking_link {
+    uint64_t link;
+    bool takes_applied;                 /* the asker understands FORWARD_ANSWER_APPLIED */
+    struct answers_frame *first, *last; /* owned */
+    uint64_t bytes;
+    uint64_t *refused; /* owned bit set of groups: refuse all until one is marked as renewed */
+};
+
+struct forward {
+    struct peers *peers; /* borrowed, as all up to log */
+    struct consensus *consensus;
+    struct answers *answers;
+    struct dispatch *dispatch; /* NULL until it is known */
+    struct relay *relay;
+    forward_numbered_fn *on_numbered; /* may be NULL */
+    struct asks *asks;                /* likewise */
+    struct log *log;
+    uint64_t node, boot;
+    uint64_t timeout_ms, now_ms;
+
+    struct kept_group *groups; /* owned: by the slot of the replica; the last: the meta group */
+    uint32_t groups_count;
+    struct kept_group parked; /* forward_regroup.c: none of these is sent */
+    bool unparks_singly; /* a flush stands between parked requests, and is in no list of ours */
+    bool has_parked;     /* ever: else no connection has to be looked at */
+    struct list ages, writes; /* requests by arrival; our numbered writes by number */
+    struct list refused;      /* groups, by retry_ms */
+    struct list *overdue_end; /* in `ages`: all requests up to this one are overdue pops */
+    uint64_t overdue_count, overdue_check_ms;
+    uint32_t pops[POP_BUCKETS]; /* that are kept, by their source */
+    uint64_t arrivals, sendings, seq;
+    uint64_t kept_count;
+    uint64_t wire_bytes; /* all requests' together, as they would be sent */
+    struct forward_stats stats;
+
+    struct kept **slots;  /* owned */
+    uint32_t *free_slots; /* owned stack */
+    uint32_t slots_count, free_count, slots_capacity;
+
+    struct route **routes; /* owned, and each of them; the first is our own node's */
+    uint32_t routes_count;
+    struct asking_link **links; /* owned, and each of them; the first is our own */
+    uint32_t links_count;
+
+    const struct kept *whole; /* while forward_regroup has one split: its parts stand in for it */
+    struct list long_calls;
+    uint64_t *home_writes;    /* owned: kept so far, by kept->home */
+    struct arrival *arriving; /* owned: long calls of other nodes */
+    uint64_t arriving_bytes;
+    struct loans loans;
+    uint64_t answering_link; /* whose answers are being taken; 0: our own */
+
+    struct command_args args;          /* scratch of decoding */
+    uint64_t running_link, running_id; /* what the pipeline is doing */
+    bool running_is_refused;
+    bool has_news; /* forward_flush has something to do right now */
+};
+
+/* NULL: there is no such group. */
+struct kept_group *forward_group(const struct forward *forward, uint32_t number);
+
+/* For forward_regroup.c.  Puts it at the end of all lists; takes it out of all, and frees it. */
+void forward_keep(struct forward *forward, struct kept *kept);
+/* Only at the end of its group's. */
+void forward_enqueue(struct forward *forward, struct kept *kept);
+void forward_settle(struct forward *forward, struct kept *kept);
+
+/* The request one of whose sendings had this id; NULL: it is settled, or never was. */
+struct kept *kept_find(const struct forward *forward, uint64_t id);
+void kept_partial_free(struct forward *forward, struct kept *kept);
+/* Looks where the group's leader is. */
+void kept_group_route(struct forward *forward, struct kept_group *group);
+
+/* True when it was sent in this term over this link. */
+static inline bool forward_is_under_way(const struct kept *kept)
+{
+    const struct kept_group *group = kept->group;
+    if (group->cursor == &group->requests) {
+        return true;
+    }
+    uint64_t order = OWNER_OF(group->cursor, struct kept, in_group)->order;
+    /* Steps that have passed others share the order of the request that they stand before. */
+    for (struct list *at = kept->in_group.next; kept->order == order && at != &group->requests &&
+                                                OWNER_OF(at, struct kept, in_group)->order == order;
+         at = at->next) {
+        if (at == group->cursor) {
+            return true;
+        }
+    }
+    return kept->order < order;
+}
+
+/*  forward_answers.c ─────────────────────────────────────────────────────────────────────────── */
+
+/* The answers in a frame.  False: malformed. */
+MUST_USE bool kept_answers_take(struct forward *forward, struct slice body);
+/* The sending with this id was surely not carried out. */
+void kept_refused(struct forward *forward, uint64_t id);
+
+/* ── forward_long.c ──────────────────────────────────────────────────────────────────────────── */
+
+/* With its call or its outline, without an origin, and in no list of forward.c. */
+struct kept *forward_kept_new(struct forward *forward, const struct request *request);
+void forward_kept_free(struct kept *kept);
+/* Its argv may be forward->args. */
+struct forward_wire_call forward_kept_call(struct forward *forward, const struct kept *kept);
+/* A request whose time is up; or NULL, and *out_ms is when to ask again. */
+struct kept *forward_first_due(const struct forward *forward, uint64_t *out_ms);
+/* The group's oldest requests wait for something long, and each of them would still be recognised
+ * by its own partition behind the one at the cursor. */
+bool forward_may_overtake(const struct forward *forward, const struct kept_group *group);
+/* Another node's outline, of arguments with so many bytes.  False: it is refused. */
+bool forward_long_begin(struct forward *forward, uint64_t link,
+                        const struct forward_wire_request *request, struct slice outline,
+                        size_t bytes);
+/* PEER_FRAME_ARGUMENTS or PEER_FRAME_PROGRESS.  False: malformed. */
+MUST_USE bool forward_long_on_frame(struct forward *forward, const struct peer_event *event);
+bool forward_long_has_work(const struct forward *forward);
+void forward_long_step(struct forward *forward);
+void forward_long_deinit(struct forward *forward);
+
+/* ── forward_expiry.c ────────────────────────────────────────────────────────────────────────── */
+
+/* Gives up: the answer is this error. */
+void kept_fail(struct forward *forward, struct kept *kept, const char *message);
+/* Its client waits no more; if it reads after all, this is what became of the request. */
+void kept_abandon(struct forward *forward, struct kept *kept);
+void kept_expire_due(struct forward *forward);
+/* The request is about to leave `ages`; it counts as overdue no more. */
+void kept_leave_ages(struct forward *forward, struct kept *kept);
+
+/* ── forward_regroup.c ───────────────────────────────────────────────────────────────────────── */
+
+/* As it was given; the arguments are valid until the next one is read. */
+struct request forward_request_of(struct forward *forward, const struct kept *kept);
+/* True: its answer says that it needs other groups, and it is with the coordinator now. */
+bool forward_has_strayed(struct forward *forward, struct kept *kept, struct slice resp);
+/* While the groups change, in the place of forward_enqueue. */
+void forward_enqueue_or_park(struct forward *forward, struct kept *kept);
+/* Sends those on that are parked, if it is their turn. */
+void forward_unpark(struct forward *forward);
+bool forward_may_unpark(const struct forward *forward);
+
+/* ── forward_leader.c ────────────────────────────────────────────────────────────────────────── */
+
+/* The requests in a frame with these flags.  False: malformed. */
+MUST_USE bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags,
+                                    struct slice body);
+void forward_request_run(struct forward *forward, uint64_t link,
+                         const struct forward_wire_request *request,
+                         const struct forward_wire_call *call);
+/* Takes what has been answered to other nodes since the last call. */
+void forward_answers_take(struct forward *forward);
+/* Sends the answers that fit. */
+void forward_answers_send(struct forward *forward);
+struct asking_link *forward_link_add(struct forward *forward, uint64_t link);
+/* Frees what it holds. */
+void forward_link_clear(struct asking_link *link);

@@ -1,0 +1,405 @@
+/*
+ * forward_long.c — requests that are too large for a frame, and those that take long.
+ *
+ * A call that no frame takes is sent as its *outline*, in its turn like any other.  The bytes of
+ * its arguments follow in frames of their own, between other requests.  The leader runs it when it
+ * has them all.  Its connection has nothing else under way, so it overtakes nothing that matters.
+ *
+ * A request does not time out while its group gets on with something large: while the leader says
+ * that it takes such bytes, or logs pieces (partition/pieces.h).  Bytes that only leave do not
+ * count: a call that is refused each time would be sent for ever.
+ *
+ * Order of this file: asking, waiting, being asked.  Read next: forward_wire.h.
+ */
+#include "request/exec/forward/forward_internal.h"
+
+#include "answer/pending.h"
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/mem.h"
+#include "replication/consensus.h"
+
+enum {
+    PART_HEAD_BYTES = 8,                    /* the id */
+    QUEUED_BYTES_MAX = FORWARD_FRAME_BYTES, /* other requests wait behind so much, and a part */
+    NOTICES_PER_TIMEOUT = 16,
+    SENDINGS_MAX = 3,    /* of all its bytes; with more, progress no longer keeps a call alive */
+    OVERTAKEN_MAX = 256, /* requests that the window of a group may leave behind */
+};
+
+/* ── asking ──────────────────────────────────────────────────────────────────────────────────── */
+
+struct long_call {
+    struct list in_calls;
+    struct kept *kept;
+    struct late_request *request; /* owned */
+    uint64_t id;                  /* of the sending whose bytes these are: */
+    uint32_t arg;                 /* the next one's argument ... */
+    size_t offset;                /* ... and place */
+    uint32_t sendings;            /* that have come to their end */
+};
+
+/* Kept so far, and may be remembered by the partition that remembers this one. */
+static uint64_t home_writes(const struct forward *forward, const struct kept *kept)
+{
+    return forward->home_writes[kept->home] + forward->home_writes[forward->consensus->partitions];
+}
+
+struct kept *forward_kept_new(struct forward *forward, const struct request *request)
+{
+    size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
+    bool is_long = FORWARD_WIRE_HEAD_BYTES_MAX + size > PEER_FRAME_BYTES_MAX;
+    if (UNLIKELY(is_long)) {
+        size = forward_wire_outline_size(request->command, request->argc, request->argv);
+    }
+    struct kept *kept = mem_alloc(sizeof(*kept) + size);
+    *kept = (struct kept){
+        .arrived_ms = forward->now_ms,
+        .scope = request->scope,
+        .is_write = request->is_write,
+        .follows_writes = request->follows_writes,
+        .is_step = request->is_step,
+        .frees_locks = request->frees_locks,
+        .is_pop = request->is_pop && !is_long,
+        .source = request->source,
+        .asker = request->asker,
+        .command = request->command,
+        .call_size = size,
+        .home = request->home < forward->consensus->partitions ? request->home
+                                                               : forward->consensus->partitions,
+    };
+    kept->home_writes_before = home_writes(forward, kept);
+    forward->home_writes[kept->home] += request->is_write;
+    (is_long ? forward_wire_outline_write
+             : forward_wire_call_write)(request->command, request->argc, request->argv, kept->call);
+    if (UNLIKELY(is_long)) {
+        kept->long_call = mem_alloc(sizeof(struct long_call));
+        *kept->long_call = (struct long_call){
+            .kept = kept,
+            .request = late_request_share(&request->asker, request->command, request->argc,
+                                          request->argv, request->spool),
+        };
+        list_push(&forward->long_calls, &kept->long_call->in_calls);
+    }
+    return kept;
+}
+
+void forward_kept_free(struct kept *kept)
+{
+    if (UNLIKELY(kept->long_call != NULL)) {
+        list_remove(&kept->long_call->in_calls);
+        late_request_free(kept->long_call->request);
+        mem_free(kept->long_call);
+    }
+    buffer_free(&kept->partial);
+    mem_free(kept);
+}
+
+struct forward_wire_call forward_kept_call(struct forward *forward, const struct kept *kept)
+{
+    struct forward_wire_call call;
+    if (UNLIKELY(kept->long_call != NULL)) {
+        const struct late_request *request = kept->long_call->request;
+        return (struct forward_wire_call){ request->argc, request->argv,
+                                           command_encode_max(request->argc, request->argv),
+                                           request->spool };
+    }
+    struct slice left = slice_make(kept->call, kept->call_size);
+    bool is_call = forward_wire_call_read(&left, &forward->args, &call);
+    ASSERT(is_call && left.size == 0);
+    return call;
+}
+
+/* The link that would take more of its bytes now; 0: none. */
+static uint64_t link_for(const struct forward *forward, const struct long_call *call)
+{
+    const struct kept *kept = call->kept;
+    const struct route *route = kept->group->route;
+    bool has_more = call->id != kept->id || call->arg < call->request->argc;
+    return has_more && kept->id != 0 && route != NULL && route->link != 0 &&
+                   forward_is_under_way(kept) &&
+                   route->link == peers_link(forward->peers, route->number, PEER_CLIENT) &&
+                   peers_queued_bytes(forward->peers, route->link) < QUEUED_BYTES_MAX
+               ? route->link
+               : 0;
+}
+
+static void part_send(struct forward *forward, struct long_call *call, uint64_t link)
+{
+    char *body = peers_frame_begin(forward->peers, link, PEER_FRAME_ARGUMENTS, FORWARD_FRAME_BYTES);
+    if (body == NULL) {
+        return;
+    }
+    if (call->id != call->kept->id) {
+        call->id = call->kept->id;
+        call->arg = 1;
+        call->offset = 0;
+    }
+    store_u64(body, call->id);
+    size_t size = PART_HEAD_BYTES;
+    while (call->arg < call->request->argc) {
+        struct slice arg = call->request->argv[call->arg];
+        size_t left = arg.size - call->offset;
+        size_t taken = left < FORWARD_FRAME_BYTES - size ? left : FORWARD_FRAME_BYTES - size;
+        if (taken > 0) {
+            memcpy(body + size, arg.data + call->offset, taken);
+        }
+        size += taken;
+        if (taken < left) {
+            call->offset += taken;
+            break;
+        }
+        call->arg += 1;
+        call->offset = 0;
+    }
+    peers_frame_end(forward->peers, link, size);
+    call->sendings += call->arg == call->request->argc;
+    forward_leader_changed(forward, call->kept->group->number); /* its window may open */
+}
+
+/* Who has sent goes to the end: all get on. */
+static void parts_send(struct forward *forward)
+{
+    struct list sent;
+    list_init(&sent);
+    for (struct list *at = forward->long_calls.next; at != &forward->long_calls;) {
+        struct long_call *call = OWNER_OF(at, struct long_call, in_calls);
+        uint64_t link = link_for(forward, call);
+        at = at->next;
+        if (link != 0) {
+            part_send(forward, call, link);
+            list_remove(&call->in_calls);
+            list_push(&sent, &call->in_calls);
+        }
+    }
+    while (!list_is_empty(&sent)) {
+        struct list *first = sent.next;
+        list_remove(first);
+        list_push(&forward->long_calls, first);
+    }
+}
+
+bool forward_long_has_work(const struct forward *forward)
+{
+    for (struct list *at = forward->long_calls.next; at != &forward->long_calls; at = at->next) {
+        if (link_for(forward, OWNER_OF(at, struct long_call, in_calls)) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ── waiting ─────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t due_ms(const struct forward *forward, const struct kept *kept)
+{
+    bool is_patient = kept->long_call == NULL || kept->long_call->sendings <= SENDINGS_MAX;
+    uint64_t progress_ms = is_patient ? kept->group->progress_ms : 0;
+    return (kept->arrived_ms > progress_ms ? kept->arrived_ms : progress_ms) + forward->timeout_ms;
+}
+
+struct kept *forward_first_due(const struct forward *forward, uint64_t *out_ms)
+{
+    *out_ms = UINT64_MAX;
+    for (struct list *at = forward->overdue_end->next; at != &forward->ages; at = at->next) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_age);
+        if (UNLIKELY(kept->is_overdue)) {
+            continue;
+        }
+        uint64_t least_ms = kept->arrived_ms + forward->timeout_ms; /* also for those behind it */
+        uint64_t ms = least_ms > forward->now_ms ? least_ms : due_ms(forward, kept);
+        *out_ms = ms < *out_ms ? ms : *out_ms;
+        if (ms <= forward->now_ms || least_ms > forward->now_ms) {
+            return ms <= forward->now_ms ? kept : NULL;
+        }
+    }
+    return NULL;
+}
+
+bool forward_may_overtake(const struct forward *forward, const struct kept_group *group)
+{
+    if (group->progress_ms == 0 || group->progress_ms + forward->timeout_ms <= forward->now_ms) {
+        return false;
+    }
+    uint64_t next = OWNER_OF(group->cursor, struct kept, in_group)->writes_before;
+    struct list *at = group->requests.next;
+    for (uint32_t i = 0; i < OVERTAKEN_MAX; i++, at = at->next) {
+        const struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        if (next - kept->writes_before < SESSION_RESULTS_MAX) {
+            return true;
+        }
+        if (kept->is_write &&
+            (kept->home == forward->consensus->partitions ||
+             home_writes(forward, kept) - kept->home_writes_before > SESSION_RESULTS_MAX)) {
+            return false;
+        }
+    }
+    return false;
+}
+
+static void progress_send(struct forward *forward, uint64_t link, uint32_t number)
+{
+    char *body = peers_frame_begin(forward->peers, link, PEER_FRAME_PROGRESS, sizeof(number));
+    if (body != NULL) {
+        store_u32(body, number);
+        peers_frame_end(forward->peers, link, sizeof(number));
+    }
+}
+
+void forward_progress(struct forward *forward, uint32_t number, uint64_t now_ms)
+{
+    struct kept_group *group = forward_group(forward, number);
+    if (now_ms < group->next_notice_ms) {
+        return;
+    }
+    group->progress_ms = now_ms;
+    group->next_notice_ms = now_ms + forward->timeout_ms / NOTICES_PER_TIMEOUT;
+    forward_leader_changed(forward, number);
+    for (uint32_t i = 1; i < forward->links_count; i++) {
+        progress_send(forward, forward->links[i]->link, number);
+    }
+}
+
+static bool progress_take(struct forward *forward, const struct peer_event *event)
+{
+    if (event->body.size != sizeof(uint32_t) ||
+        !group_exists(load_u32(event->body.data), forward->consensus->partitions)) {
+        return false;
+    }
+    struct kept_group *group = forward_group(forward, load_u32(event->body.data));
+    if (group != NULL) {
+        group->progress_ms = forward->now_ms;
+        forward_leader_changed(forward, group->number);
+    }
+    return true;
+}
+
+/* ── being asked ─────────────────────────────────────────────────────────────────────────────── */
+
+/* A long call of another node, from its outline until nobody needs its bytes any more. */
+struct arrival {
+    struct arrival *next;
+    uint64_t link;
+    struct forward_wire_request request;
+    struct buffer outline; /* owned; empty once it has run */
+    struct spool *spool;   /* a share; its capacity is what will come */
+    uint64_t heard_ms, next_notice_ms;
+};
+
+static void arrival_remove(struct forward *forward, struct arrival **at)
+{
+    struct arrival *arrival = *at;
+    *at = arrival->next;
+    forward->arriving_bytes -= arrival->spool->bytes.capacity;
+    spool_drop(arrival->spool);
+    buffer_free(&arrival->outline);
+    mem_free(arrival);
+}
+
+/* Forgets what has ended or stands still, and earlier sendings of `again` (may be NULL). */
+static void arrivals_sweep(struct forward *forward, const struct request_origin *again)
+{
+    for (struct arrival **at = &forward->arriving; *at != NULL;) {
+        const struct arrival *arrival = *at;
+        const struct request_origin *origin = &arrival->request.origin;
+        bool is_given_up = arrival->outline.size > 0 &&
+                           (arrival->heard_ms + forward->timeout_ms <= forward->now_ms ||
+                            (again != NULL && again->node != 0 && again->node == origin->node &&
+                             again->boot == origin->boot && again->seq == origin->seq));
+        if (is_given_up) {
+            forward_refuse(forward, arrival->link, arrival->request.id);
+        }
+        if (is_given_up || (arrival->outline.size == 0 && arrival->spool->refs == 1)) {
+            arrival_remove(forward, at);
+        } else {
+            at = &(*at)->next;
+        }
+    }
+}
+
+bool forward_long_begin(struct forward *forward, uint64_t link,
+                        const struct forward_wire_request *request, struct slice outline,
+                        size_t bytes)
+{
+    const struct replica *replica = consensus_replica(forward->consensus, request->group);
+    arrivals_sweep(forward, &request->origin);
+    if (!replica_is_leader(replica) || replica->term != request->term) {
+        forward_refuse(forward, link, request->id);
+        return false;
+    }
+    if (forward->arriving_bytes + bytes > FORWARD_ARRIVING_BYTES_MAX) {
+        forward_answer(forward, link, request->id,
+                       slice_from("-BUSY too many very large requests are on their way to the "
+                                  "leader; nothing was done\r\n"),
+                       0, 0);
+        return true;
+    }
+    struct arrival *arrival = mem_alloc(sizeof(*arrival));
+    *arrival = (struct arrival){
+        .next = forward->arriving,
+        .link = link,
+        .request = *request,
+        .spool = spool_new(&(struct buffer){ .data = mem_alloc(bytes), .capacity = bytes }),
+        .heard_ms = forward->now_ms,
+    };
+    buffer_append_slice(&arrival->outline, outline);
+    forward->arriving = arrival;
+    forward->arriving_bytes += bytes;
+    return true;
+}
+
+static bool part_take(struct forward *forward, const struct peer_event *event)
+{
+    if (event->body.size < PART_HEAD_BYTES) {
+        return false;
+    }
+    struct arrival *arrival = forward->arriving;
+    while (arrival != NULL && (arrival->link != event->link || arrival->outline.size == 0 ||
+                               arrival->request.id != load_u64(event->body.data))) {
+        arrival = arrival->next;
+    }
+    if (arrival == NULL) {
+        return true; /* it was refused */
+    }
+    struct buffer *bytes = &arrival->spool->bytes;
+    size_t size = event->body.size - PART_HEAD_BYTES;
+    if (size > bytes->capacity - bytes->size) {
+        return false;
+    }
+    memcpy(bytes->data + bytes->size, event->body.data + PART_HEAD_BYTES, size);
+    bytes->size += size;
+    arrival->heard_ms = forward->now_ms;
+    if (forward->now_ms >= arrival->next_notice_ms) {
+        arrival->next_notice_ms = forward->now_ms + forward->timeout_ms / NOTICES_PER_TIMEOUT;
+        progress_send(forward, arrival->link, arrival->request.group);
+    }
+    if (bytes->size == bytes->capacity) {
+        struct forward_wire_call call = forward_wire_outline_fill(buffer_slice(&arrival->outline),
+                                                                  arrival->spool, &forward->args);
+        forward_request_run(forward, arrival->link, &arrival->request, &call);
+        buffer_free(&arrival->outline);
+    }
+    return true;
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+bool forward_long_on_frame(struct forward *forward, const struct peer_event *event)
+{
+    return event->frame_kind == PEER_FRAME_PROGRESS ? progress_take(forward, event)
+                                                    : part_take(forward, event);
+}
+
+void forward_long_step(struct forward *forward)
+{
+    parts_send(forward);
+    arrivals_sweep(forward, /* again= */ NULL);
+}
+
+void forward_long_deinit(struct forward *forward)
+{
+    while (forward->arriving != NULL) {
+        arrival_remove(forward, &forward->arriving);
+    }
+    mem_free(forward->home_writes);
+}

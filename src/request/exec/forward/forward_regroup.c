@@ -1,0 +1,213 @@
+/*
+ * forward_regroup.c — requests that are kept while the groups are split or merged.
+ *
+ * Each goes to the queue of the group that owns its keys now, in the order in which they came.  One
+ * whose keys have come apart goes to the partition that would remember it.  If it was not carried
+ * out, it comes back from there, and becomes a transaction across groups.  What its connection has
+ * sent behind it is parked meanwhile.
+ */
+#include "request/exec/forward/forward_internal.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "partition/overlay.h"
+#include "request/exec/read/seen.h"
+
+/* A request may become one for each partition.  With so many kept, no further read is split. */
+enum { SPLIT_KEPT_MAX = 1 << 21 };
+
+static void groups_begin_anew(struct forward *forward)
+{
+    const struct consensus *consensus = forward->consensus;
+    for (uint32_t i = 0; i + 1 < forward->groups_count; i++) {
+        struct kept_group *group = &forward->groups[i];
+        list_remove(&group->in_list);
+        *group = (struct kept_group){
+            .number = i + 1 < consensus->count ? consensus->replicas[i]->group : GROUP_META,
+        };
+        list_init(&group->requests);
+        list_init(&group->overdue);
+        list_init(&group->in_list);
+        group->cursor = &group->requests;
+    }
+}
+
+/* It is in no group's list. */
+static void drop(struct forward *forward, struct kept *kept)
+{
+    kept->scope = 0;
+    forward_enqueue(forward, kept);
+    forward_settle(forward, kept);
+}
+
+struct request forward_request_of(struct forward *forward, const struct kept *kept)
+{
+    struct forward_wire_call call = forward_kept_call(forward, kept);
+    return (struct request){
+        .conn = asker_conn(&kept->asker),
+        .scope = kept->scope,
+        .command = kept->command,
+        .argc = call.argc,
+        .argv = call.argv,
+        .wire_bytes = call.bytes,
+        .spool = call.spool,
+        .is_write = kept->is_write,
+        .origin = kept->is_numbered ? (struct request_origin){ 0 } : kept->origin,
+        .has_asker = true,
+        .asker = kept->asker,
+    };
+}
+
+bool forward_has_strayed(struct forward *forward, struct kept *kept, struct slice resp)
+{
+    if (kept->is_step || !slice_equal(resp, slice_from(overlay_outside))) {
+        return false;
+    }
+    struct request request = forward_request_of(forward, kept);
+    if (!span_is_possible(forward->dispatch, &request)) {
+        return false;
+    }
+    span_strayed(forward->dispatch, &request);
+    forward_settle(forward, kept);
+    return true;
+}
+
+/* True: what its connection has sent behind it has to be parked. */
+static bool may_stray(struct forward *forward, const struct kept *kept, struct conn *conn)
+{
+    struct command_args args = forward->args; /* they may be in use */
+    forward->args = (struct command_args){ 0 };
+    struct request request = forward_request_of(forward, kept);
+    bool may = conn != NULL && route_may_stray(forward->dispatch, &request);
+    mem_free(forward->args.argv);
+    forward->args = args;
+    return may;
+}
+
+static void park_behind(struct forward *forward, struct conn *conn)
+{
+    if (conn != NULL && !MUTANT(MUT_STRAY_OVERTAKEN)) {
+        forward->has_parked = true;
+        conn_info(conn)->parking = CONN_PARKS;
+        conn_await_answers(conn);
+    }
+}
+
+void forward_enqueue_or_park(struct forward *forward, struct kept *kept)
+{
+    struct conn *conn = asker_conn(&kept->asker);
+    if (forward->has_parked && conn != NULL && conn_info(conn)->parking == CONN_PARKS) {
+        kept->group = &forward->parked;
+        list_push(&forward->parked.requests, &kept->in_group);
+        return;
+    }
+    forward_enqueue(forward, kept);
+    if (may_stray(forward, kept, conn)) {
+        park_behind(forward, conn);
+    }
+}
+
+static void sort_anew(struct forward *forward, struct kept *kept)
+{
+    struct request request = forward_request_of(forward, kept);
+    list_push(&forward->ages, &kept->in_age);
+    if (kept->is_numbered) {
+        list_push(&forward->writes, &kept->in_writes);
+    }
+    if (kept->asker.kind == ASKER_REMOTE) { /* its own node sends it again */
+        if (kept->doubts == 0) {
+            forward_refuse(forward, kept->asker.remote.link, kept->asker.remote.request);
+        }
+        drop(forward, kept);
+        return;
+    }
+    kept->scope = kept->is_step ? kept->scope : route_scope_again(forward->dispatch, &request);
+    if (kept->scope != UINT32_MAX) {
+        forward_enqueue_or_park(forward, kept);
+        return;
+    }
+    if (!kept->is_write && forward->kept_count >= SPLIT_KEPT_MAX) {
+        kept->scope = 0;
+        forward_enqueue(forward, kept);
+        kept_fail(forward, kept, "TRYAGAIN the group was split while too many requests waited");
+        return;
+    }
+    bool spans = kept->doubts == 0 && kept->command->spread == SPREAD_EVERYWHERE;
+    forward->whole = kept;
+    route_split_again(forward->dispatch, &request, kept->doubts > 0);
+    forward->whole = NULL;
+    forward->unparks_singly |= spans;
+    park_behind(forward, spans ? asker_conn(&kept->asker) : NULL);
+    drop(forward, kept);
+}
+
+/* What a connection sends next stays behind them, under their new groups. */
+static void note_asked(struct forward *forward)
+{
+    for (struct list *at = forward->ages.next; at != &forward->ages; at = at->next) {
+        const struct kept *kept = OWNER_OF(at, struct kept, in_age);
+        struct conn *conn = asker_conn(&kept->asker);
+        if (conn != NULL) {
+            conn_info(conn)->parking = CONN_PARKS_NOTHING;
+        }
+        if (conn != NULL && kept->scope != GROUP_META && kept->group != &forward->parked) {
+            seen_ask(conn, group_first(kept->group->number));
+        }
+    }
+}
+
+bool forward_may_unpark(const struct forward *forward)
+{
+    const struct list *parked = &forward->parked.requests;
+    for (struct list *at = parked->next; at != parked; at = at->next) {
+        if (asker_has_its_turn(&OWNER_OF(at, struct kept, in_group)->asker)) {
+            return !MUTANT(MUT_PARKED_FOR_EVER);
+        }
+    }
+    return false;
+}
+
+void forward_unpark(struct forward *forward)
+{
+    struct list *parked = &forward->parked.requests;
+    if (LIKELY(!forward_may_unpark(forward))) {
+        return;
+    }
+    for (struct list *at = parked->next, *next = NULL; at != parked; at = next) {
+        struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        struct conn *conn = asker_conn(&kept->asker);
+        next = at->next;
+        if ((conn_info(conn)->parking == CONN_UNPARKS && !forward->unparks_singly) ||
+            asker_has_its_turn(&kept->asker)) {
+            list_remove(at);
+            forward_enqueue(forward, kept);
+            conn_info(conn)->parking = may_stray(forward, kept, conn) ? CONN_PARKS : CONN_UNPARKS;
+        }
+    }
+    note_asked(forward);
+}
+
+void forward_regroup(struct forward *forward)
+{
+    struct list before;
+    list_init(&before);
+    while (!list_is_empty(&forward->ages)) {
+        struct kept *kept = OWNER_OF(forward->ages.next, struct kept, in_age);
+        kept_leave_ages(forward, kept);
+        list_remove(&kept->in_writes);
+        list_push(&before, &kept->in_age);
+    }
+    groups_begin_anew(forward);
+    list_init(&forward->parked.requests);
+    forward->unparks_singly = false;
+    while (!list_is_empty(&before)) {
+        struct kept *kept = OWNER_OF(before.next, struct kept, in_age);
+        list_remove(&kept->in_age);
+        if (kept->scope == GROUP_META) {
+            list_push(&forward->ages, &kept->in_age);
+        } else {
+            sort_anew(forward, kept);
+        }
+    }
+    note_asked(forward);
+}

@@ -1,0 +1,74 @@
+/*
+ * positions.c — see positions.h.  The root is node 1, and the children of n are 2n and 2n + 1.
+ */
+#include "request/exec/push/positions.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "sharding/group_number.h"
+
+/* Leaves out what the nodes above it were raised to. */
+struct position_node {
+    uint64_t raised; /* as a whole */
+    uint64_t lowest, highest;
+};
+
+static uint64_t higher(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+void positions_init(struct positions *positions, uint32_t partitions)
+{
+    ASSERT(partitions > 0 && (partitions & (partitions - 1)) == 0);
+    positions->nodes = mem_zalloc(2 * (size_t)partitions * sizeof(positions->nodes[0]));
+    positions->partitions = partitions;
+}
+
+void positions_deinit(struct positions *positions)
+{
+    mem_free(positions->nodes);
+    positions->nodes = NULL;
+}
+
+static size_t node_of(const struct positions *positions, uint32_t group)
+{
+    ASSERT(group_exists(group, positions->partitions));
+    return (positions->partitions + group_first(group)) >> __builtin_ctz(group_width(group));
+}
+
+void positions_raise(struct positions *positions, uint32_t group, uint64_t position)
+{
+    struct position_node *nodes = positions->nodes;
+    size_t at = node_of(positions, group);
+    nodes[at].raised = higher(nodes[at].raised, position);
+    nodes[at].lowest = higher(nodes[at].lowest, position);
+    nodes[at].highest = higher(nodes[at].highest, position);
+    for (at /= 2; at > 0; at /= 2) {
+        uint64_t left = nodes[2 * at].lowest;
+        uint64_t right = nodes[2 * at + 1].lowest;
+        nodes[at].lowest = higher(nodes[at].raised, left < right ? left : right);
+        nodes[at].highest = higher(nodes[at].highest, position);
+    }
+}
+
+static uint64_t raised_above(const struct positions *positions, size_t at)
+{
+    uint64_t raised = 0;
+    for (at /= 2; at > 0; at /= 2) {
+        raised = higher(raised, positions->nodes[at].raised);
+    }
+    return raised;
+}
+
+uint64_t positions_lowest(const struct positions *positions, uint32_t group)
+{
+    size_t at = node_of(positions, group);
+    return higher(positions->nodes[at].lowest, raised_above(positions, at));
+}
+
+uint64_t positions_highest(const struct positions *positions, uint32_t group)
+{
+    size_t at = node_of(positions, group);
+    return higher(positions->nodes[at].highest, raised_above(positions, at));
+}

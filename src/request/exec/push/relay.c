@@ -1,0 +1,685 @@
+/*
+ * relay.c — see relay.h.  Order: life, waiters, links, what comes in, the loop.
+ */
+#include "request/exec/push/relay_internal.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "io/log.h"
+#include "meta/members.h"
+#include "network/peer/peers.h"
+#include "network/server/server.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+enum {
+    FRAME_BYTES = 256 << 10,
+    QUEUED_BYTES_MAX = 1 << 20, /* of a link, which forwarded requests need as well */
+    KEPT_BYTES_MAX = 64 << 10,  /* a larger buffer is freed when it is empty */
+    CLIENT_RANGE_BITS = 30,
+    CLIENT_RANGES = (1 << (53 - CLIENT_RANGE_BITS)) - 1,
+};
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* So ids differ between nodes, and stay exact as doubles. */
+static uint64_t first_client_id(uint64_t id)
+{
+    return (id % CLIENT_RANGES + 1) << CLIENT_RANGE_BITS;
+}
+
+static uint64_t node_of_client(struct push_router *router, uint64_t client)
+{
+    const struct relay *relay = OWNER_OF(router, struct relay, router);
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        const struct relay_node *node = &relay->nodes[i];
+        if (node->to.is_open && (client ^ first_client_id(node->id)) >> CLIENT_RANGE_BITS == 0) {
+            return node->id;
+        }
+    }
+    return 0;
+}
+
+struct relay *relay_new(struct shard *shard, struct peers *peers, const struct members *members,
+                        struct log *log)
+{
+    struct relay *relay = mem_zalloc(sizeof(*relay));
+    relay->router = (struct push_router){ relay_on_applied, relay_on_soon, relay_on_skipped,
+                                          relay_send_to, node_of_client };
+    relay->shard = shard;
+    relay->peers = peers;
+    relay->members = members;
+    relay->log = log;
+    commits_init(&relay->commits, shard->keyspace.count);
+    relay->nodes_count = RELAY_SELF + 1;
+    relay->round = 1;
+    relay->state = RELAY_LINKING;
+    return relay;
+}
+
+/* False: it is too early. */
+static bool relay_begin(struct relay *relay)
+{
+    struct keyspace *keyspace = &relay->shard->keyspace;
+    if (LIKELY(relay->push != NULL) || keyspace->push == NULL ||
+        !feature_is_on(keyspace->cluster_version, FEATURE_PUSH_FRAME)) {
+        return relay->push != NULL;
+    }
+    relay->push = keyspace->push;
+    relay->push->router = &relay->router;
+    relay->push->topics.is_shared = true;
+    relay->push->id = relay->shard->consensus->options.start;
+    server_number_from(relay->push->server, first_client_id(relay->push->id));
+    relay->nodes[RELAY_SELF].number = relay->shard->consensus->options.node;
+    relay->nodes[RELAY_SELF].to.is_open = true;
+    relay->is_starting = true;
+    relay->linking_until_ms = relay_now_ms(relay) + RELAY_LINKS_MS;
+    relay->is_due = true;
+    for (uint32_t p = 0; p < keyspace->count; p++) {
+        relay_on_skipped(&relay->router, p);
+    }
+    return true;
+}
+
+static void stream_reset(struct relay_stream *stream)
+{
+    buffer_free(&stream->in);
+    buffer_free(&stream->out);
+    *stream = (struct relay_stream){ .link = 0 };
+}
+
+static struct relay_waiter *waiters_of(const struct relay *relay, size_t *out_count)
+{
+    *out_count = relay->waiters.size / sizeof(struct relay_waiter);
+    return (struct relay_waiter *)(void *)relay->waiters.data;
+}
+
+void relay_free(struct relay *relay)
+{
+    if (relay == NULL) {
+        return;
+    }
+    if (relay->push != NULL) {
+        relay->push->router = NULL;
+    }
+    for (uint32_t i = 0; i < relay->nodes_count; i++) {
+        stream_reset(&relay->nodes[i].to);
+        stream_reset(&relay->nodes[i].from);
+        buffer_free(&relay->nodes[i].held);
+    }
+    size_t count = 0;
+    const struct relay_waiter *waiters = waiters_of(relay, &count);
+    for (size_t i = 0; i < count; i++) {
+        answer_drop(&waiters[i].asker);
+    }
+    buffer_free(&relay->waiters);
+    buffer_free(&relay->scratch);
+    buffer_free(&relay->selected);
+    commits_deinit(&relay->commits);
+    mem_free(relay);
+}
+
+uint64_t relay_now_ms(const struct relay *relay)
+{
+    return relay->shard->timer_ms;
+}
+
+struct buffer *relay_scratch(struct buffer *scratch)
+{
+    if (scratch->capacity > KEPT_BYTES_MAX) {
+        buffer_free(scratch);
+    }
+    scratch->size = 0;
+    return scratch;
+}
+
+bool relay_is_group(const struct relay *relay, uint64_t number)
+{
+    return number < GROUP_META && group_exists((uint32_t)number, relay->shard->keyspace.count);
+}
+
+enum relay_state relay_state(const struct relay *relay)
+{
+    return relay->state;
+}
+
+void relay_disconnect(struct relay *relay, const char *reason)
+{
+    uint32_t count = push_disconnect_all(relay->push);
+    if (count > 0) {
+        log_event(relay->log, LOG_WARN, "subscribers_disconnected", LOG_SELDOM,
+                  LOG_U64("clients", count), LOG_STR("reason", reason));
+    }
+}
+
+/* ── waiters ─────────────────────────────────────────────────────────────────────────────────── */
+
+static struct relay_stream *stream_awaited(struct relay *relay, const struct relay_waiter *waiter,
+                                           uint32_t node)
+{
+    return waiter->answer == NULL ? &relay->nodes[node].to : &relay->nodes[node].from;
+}
+
+void relay_add_listeners(const struct relay *relay, struct node_set *nodes)
+{
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        if (relay->nodes[i].to.is_open) {
+            node_set_add(nodes, i);
+        }
+    }
+}
+
+static void waiter_ask(struct relay *relay, const struct relay_waiter *waiter)
+{
+    NODE_SET_EACH (node, &waiter->nodes) {
+        stream_awaited(relay, waiter, node)->wants_sync = true;
+    }
+}
+
+void relay_await(struct relay *relay, const struct relay_waiter *waiter)
+{
+    waiter_ask(relay, waiter);
+    buffer_append(&relay->waiters, waiter, sizeof(*waiter));
+    relay->is_due = true;
+}
+
+void relay_confirm(struct relay *relay, const struct asker *asker, relay_answer_fn *answer)
+{
+    relay_follow_listening(relay);
+    struct relay_waiter waiter = { .asker = *asker, .answer = answer, .round = relay->round };
+    for (uint32_t i = 0; relay->push != NULL && i < relay->nodes_count; i++) {
+        if (relay->nodes[i].from.link != 0) {
+            node_set_add(&waiter.nodes, i);
+        }
+    }
+    relay_await(relay, &waiter);
+}
+
+static void waiter_answer(struct relay *relay, const struct relay_waiter *waiter)
+{
+    struct reply *reply = answer_begin(&relay->shard->answers, &waiter->asker);
+    if (waiter->answer != NULL) {
+        waiter->answer(reply);
+    } else if (waiter->has_lost_node && relay->state != RELAY_READY) {
+        reply_error(reply, "UNKNOWN this node has lost its links to most others: the message may "
+                           "have reached some subscribers");
+    } else {
+        reply_integer(reply, waiter->count);
+    }
+    if (waiter->answer == NULL) {
+        ASSERT(relay->push != NULL);
+        conn_info(waiter->asker.client.conn)->publishing--;
+        relay->push->publishing--;
+    }
+    answer_end(&relay->shard->answers, &waiter->asker, NULL);
+}
+
+static void waiters_answer(struct relay *relay)
+{
+    size_t count = 0;
+    size_t kept = 0;
+    struct relay_waiter *waiters = waiters_of(relay, &count);
+    for (size_t i = 0; i < count; i++) {
+        struct relay_waiter *waiter = &waiters[i];
+        NODE_SET_EACH (node, &waiter->nodes) {
+            if (stream_awaited(relay, waiter, node)->synced >= waiter->round) {
+                node_set_remove(&waiter->nodes, node);
+            }
+        }
+        if (node_set_is_empty(&waiter->nodes) &&
+            (waiter->answer == NULL || relay->waking_until_ms == 0)) {
+            waiter_answer(relay, waiter);
+        } else {
+            waiters[kept++] = *waiter;
+        }
+    }
+    relay->waiters.size = kept * sizeof(*waiters);
+}
+
+/* A PUBLISH that the node may have missed now waits for those that tell it so. */
+static void waiters_give_up(struct relay *relay, uint32_t node, const struct relay_stream *stream,
+                            bool is_missed)
+{
+    size_t count = 0;
+    struct relay_waiter *waiters = waiters_of(relay, &count);
+    for (struct relay_waiter *waiter = waiters; waiter != NULL && waiter < waiters + count;
+         waiter++) {
+        if (!node_set_has(&waiter->nodes, node) || stream_awaited(relay, waiter, node) != stream) {
+            continue;
+        }
+        if (stream->synced < waiter->round && is_missed) {
+            relay_add_listeners(relay, &waiter->nodes);
+            waiter->round = relay->round;
+            waiter_ask(relay, waiter);
+        }
+        waiter->has_lost_node |= stream->synced < waiter->round;
+        node_set_remove(&waiter->nodes, node);
+    }
+}
+
+/* ── links ───────────────────────────────────────────────────────────────────────────────────── */
+
+struct relay_node *relay_node_of(struct relay *relay, uint64_t number, bool may_add)
+{
+    uint32_t place = node_index_find(&relay->index, number);
+    if (place != NODE_INDEX_NONE || !may_add || number == 0) {
+        return place != NODE_INDEX_NONE ? &relay->nodes[place] : NULL;
+    }
+    for (place = RELAY_SELF + 1; place < PUSH_NODES_MAX && relay->nodes[place].number != 0;) {
+        place++;
+    }
+    if (place == PUSH_NODES_MAX) {
+        return NULL;
+    }
+    relay->nodes_count += place == relay->nodes_count;
+    relay->nodes[place] = (struct relay_node){ .number = number };
+    node_index_put(&relay->index, number, place);
+    return &relay->nodes[place];
+}
+
+void relay_send(struct relay *relay, struct relay_stream *stream, const struct relay_item *item)
+{
+    if (stream->link != 0 || stream->is_open) {
+        relay_item_append(&stream->out, item);
+        relay->is_due = true;
+    }
+}
+
+static void send_missed(struct relay *relay, struct relay_node *to, const struct relay_node *about,
+                        uint64_t teller, uint64_t round)
+{
+    relay_send(relay, &to->to,
+               &(struct relay_item){ RELAY_MISSED, .numbers = { about->number, teller, round } });
+}
+
+void relay_keep_missed(struct relay *relay, struct relay_node *node, uint64_t teller,
+                       uint64_t round)
+{
+    bool is_only = node->missed.teller == 0 || node->missed.teller == teller;
+    node->missed.teller = is_only ? teller : relay->nodes[RELAY_SELF].number;
+    node->missed.round = round;
+}
+
+void relay_note_missed(struct relay *relay, struct relay_node *node)
+{
+    if (node->is_quiet) {
+        return;
+    }
+    uint64_t self = relay->nodes[RELAY_SELF].number;
+    relay_keep_missed(relay, node, self, relay->round);
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        struct relay_node *other = &relay->nodes[i];
+        bool is_told = node->told_round == relay->round && other->to.opened != relay->round;
+        if (other != node && other->to.is_open && !is_told) {
+            send_missed(relay, other, node, self, relay->round);
+        }
+    }
+    node->told_round = relay->round;
+}
+
+static void stream_end(struct relay *relay, struct relay_node *node, struct relay_stream *stream)
+{
+    uint32_t position = (uint32_t)(node - relay->nodes);
+    bool is_missed = false;
+    if (stream == &node->from) {
+        buffer_free(&node->held); /* it was not answered: if its sender lives, it tells */
+        if (relay->push != NULL && stream->is_open) { /* word of what they have read is lost */
+            relay->push->is_flushed |= relay->push->has_sent_scripts;
+        }
+    } else if (relay->push != NULL) {
+        topics_forget_node(&relay->push->topics, position);
+        push_keep_listening(relay->push, true);
+        is_missed = stream->wants_sync || stream->synced < stream->asked;
+        if (is_missed) {
+            relay_note_missed(relay, node);
+        }
+    }
+    waiters_give_up(relay, position, stream, is_missed);
+    stream_reset(stream);
+    relay->is_due = true;
+}
+
+static void stream_close(struct relay *relay, struct relay_node *node, struct relay_stream *stream,
+                         const char *reason)
+{
+    log_event(relay->log, LOG_ERROR, "relay_link_closed", LOG_SELDOM,
+              LOG_STR("node", members_id(relay->members, node->number)), LOG_STR("reason", reason));
+    peers_close(relay->peers, stream->link);
+    stream_end(relay, node, stream);
+}
+
+/* Whether it has room for more. */
+static bool stream_may_send(const struct relay *relay, const struct relay_stream *stream)
+{
+    return stream->sent < stream->out.size && peers_hello(relay->peers, stream->link) != NULL &&
+           peers_queued_bytes(relay->peers, stream->link) < QUEUED_BYTES_MAX;
+}
+
+static void stream_ask(struct relay *relay, struct relay_stream *stream)
+{
+    if (stream->wants_sync) {
+        relay_send(
+            relay, stream,
+            &(struct relay_item){ RELAY_SYNC, .numbers = { relay->round, relay->push->id } });
+        stream->asked = relay->round;
+        stream->wants_sync = false;
+    }
+}
+
+/* Drops the first `used` bytes. */
+static void stream_buffer_drop(struct buffer *buffer, size_t used)
+{
+    if (used == buffer->size && buffer->capacity > KEPT_BYTES_MAX) {
+        buffer_free(buffer);
+    } else if (used > 0) {
+        buffer_consume(buffer, used);
+    }
+}
+
+static void stream_send(struct relay *relay, struct relay_node *node, struct relay_stream *stream)
+{
+    stream_ask(relay, stream);
+    while (stream_may_send(relay, stream)) {
+        size_t left = stream->out.size - stream->sent;
+        size_t size = left < FRAME_BYTES ? left : FRAME_BYTES;
+        char *to = peers_frame_begin(relay->peers, stream->link, PEER_FRAME_PUSH, size);
+        if (to == NULL) {
+            break;
+        }
+        memcpy(to, stream->out.data + stream->sent, size);
+        peers_frame_end(relay->peers, stream->link, size);
+        stream->sent += size;
+    }
+    if (stream->out.size - stream->sent > RELAY_BYTES_MAX && stream == &node->to) {
+        stream->wants_sync = true; /* it has missed them */
+        stream_close(relay, node, stream, "the node does not take its messages");
+    } else if (stream->sent > stream->out.size / 2) {
+        stream_buffer_drop(&stream->out, stream->sent);
+        stream->sent = 0;
+    }
+}
+
+/* ── what comes in ───────────────────────────────────────────────────────────────────────────── */
+
+/* Word from before the teller's present link has come over that link as well. */
+static void on_missed(struct relay *relay, const struct relay_node *from, uint64_t teller,
+                      uint64_t round)
+{
+    if (relay->waking_until_ms != 0) {
+        return; /* nobody has been promised anything yet */
+    }
+    const struct relay_node *source = relay_node_of(relay, teller, /* may_add= */ false);
+    if (source == from || source == NULL || !source->from.is_open || round > source->from.opened) {
+        relay_disconnect(relay, "a node has published while its link to this one was down");
+    }
+}
+
+/* Of the node that listens to us; false: it is malformed. */
+static bool listener_item(struct relay *relay, struct relay_node *node,
+                          const struct relay_item *item)
+{
+    const uint64_t *numbers = item->numbers;
+    if (item->type == RELAY_COUNT && numbers[0] < TOPIC_SHARED_KINDS && numbers[1] <= INT32_MAX &&
+        item->bytes.size <= KEY_BYTES_MAX) {
+        topics_set_count(&relay->push->topics, (uint32_t)(node - relay->nodes),
+                         (enum topic_kind)numbers[0], item->bytes, (uint32_t)numbers[1]);
+        push_refresh(relay->push);
+        node->is_quiet &= numbers[1] == 0; /* its report may be on its way */
+        return true;
+    }
+    if (item->type == RELAY_ASK && node->to.is_open && relay_is_group(relay, numbers[0])) {
+        commits_answer(relay, node, (uint32_t)numbers[0], numbers[1]);
+        return true;
+    }
+    if (item->type != RELAY_SYNC) {
+        return false;
+    }
+    if (!node->to.is_open) {
+        node->to.is_open = true;
+        node->to.opened = relay->round;
+        node->id = numbers[1];
+        node->told_heard = relay->commits.heard_count;
+        if (node->missed.teller != 0) {
+            send_missed(relay, node, node, node->missed.teller, node->missed.round);
+            node->missed.teller = 0;
+            node->to.wants_sync = true; /* should this link break first, the next one says it */
+        }
+        commits_say_reached(relay, node);
+    }
+    relay_send(relay, &node->to,
+               &(struct relay_item){ RELAY_SYNCED, .numbers = { numbers[0], relay->round } });
+    return true;
+}
+
+/* Changes of keys that it does not hold may have passed this node by. */
+static void on_opened(struct relay *relay)
+{
+    const struct consensus *consensus = relay->shard->consensus;
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        relay->push->is_flushed |= consensus->replicas[i]->is_vacant && relay->push->is_in_use;
+    }
+}
+
+static bool on_item(struct relay *relay, struct relay_node *node, struct relay_stream *stream,
+                    const struct relay_item *item)
+{
+    if (item->type == RELAY_SYNCED) {
+        stream->synced = item->numbers[0];
+        if (stream == &node->from && !stream->is_open) {
+            stream->is_open = true;
+            stream->opened = item->numbers[1];
+            on_opened(relay);
+        }
+        return stream->synced <= stream->asked;
+    }
+    if (stream == &node->to) {
+        return listener_item(relay, node, item);
+    }
+    if (item->type == RELAY_MISSED && item->numbers[0] == relay->nodes[RELAY_SELF].number) {
+        on_missed(relay, node, item->numbers[1], item->numbers[2]);
+        return true;
+    }
+    return relay_receive(relay, node, item);
+}
+
+static void on_frame(struct relay *relay, struct relay_node *node, struct relay_stream *stream,
+                     struct slice body)
+{
+    buffer_append_slice(&stream->in, body);
+    struct slice left = buffer_slice(&stream->in);
+    struct relay_item item;
+    enum relay_read read = relay_item_next(&left, &item);
+    while (read == RELAY_READ_ITEM && on_item(relay, node, stream, &item)) {
+        read = relay_item_next(&left, &item);
+    }
+    if (read == RELAY_READ_MORE) {
+        stream_buffer_drop(&stream->in, stream->in.size - left.size);
+    } else {
+        stream_close(relay, node, stream, "an item is malformed");
+    }
+}
+
+bool relay_on_event(struct relay *relay, const struct peer_event *event)
+{
+    bool is_frame = event->kind == PEER_EVENT_FRAME;
+    if (LIKELY(is_frame && event->frame_kind != PEER_FRAME_PUSH)) {
+        return false;
+    }
+    struct relay_node *node = relay_node_of(relay, event->number, event->kind == PEER_EVENT_UP);
+    if (node == NULL) {
+        return is_frame;
+    }
+    struct relay_stream *stream = event->is_outgoing ? &node->from : &node->to;
+    relay->is_due = true;
+    if (event->kind == PEER_EVENT_UP) {
+        stream_end(relay, node, stream); /* its DOWN may be still to come */
+        stream->link = event->link;
+    } else if (stream->link != event->link) {
+        return is_frame;
+    } else if (!is_frame) {
+        stream_end(relay, node, stream);
+    } else if (relay_begin(relay)) {
+        on_frame(relay, node, stream, event->body);
+    } else {
+        peers_close(relay->peers, event->link); /* it begins anew on the next one */
+    }
+    return is_frame;
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+static void follow_members(struct relay *relay)
+{
+    const struct members *members = relay->members;
+    memset(&relay->index, 0, sizeof(relay->index));
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        struct relay_node *node = &relay->nodes[i];
+        if (node->to.link == 0 && node->from.link == 0 &&
+            members_find(members, node->number) == NULL) {
+            *node = (struct relay_node){ .number = 0 };
+        } else {
+            node->is_quiet &= members_are_many(members);
+            node_index_put(&relay->index, node->number, i);
+        }
+    }
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->items[i].number != relay->nodes[RELAY_SELF].number) {
+            (void)relay_node_of(relay, members->items[i].number, /* may_add= */ true);
+        }
+    }
+    relay->epoch = members->epoch;
+}
+
+/* A node that begins waits for all members, since they may have subscribers. */
+static void follow_links(struct relay *relay)
+{
+    uint32_t expected = 1;
+    uint32_t linked = 1;
+    bool are_all_known = true;
+    bool are_many = members_are_many(relay->members);
+    bool lacks_listener = false;
+    bool lacks_speaker = false;
+    for (uint32_t i = 0; i < relay->members->count; i++) {
+        const struct member *member = &relay->members->items[i];
+        const struct relay_node *node = relay_node_of(relay, member->number, /* may_add= */ false);
+        bool is_linked = node != NULL && node->to.is_open && node->from.is_open;
+        bool is_there = member->state == MEMBER_ACTIVE || member->state == MEMBER_DRAINING;
+        if (are_many && node != NULL) {
+            is_linked = peers_is_there(relay->peers, member->number);
+            lacks_listener |= is_there && relay_lacks_listener(node);
+            lacks_speaker |= is_linked && !node->from.is_open;
+        }
+        linked += is_linked;
+        expected += node != NULL && (is_linked || is_there);
+        are_all_known &= node == NULL || !relay_lacks_listener(node);
+    }
+    push_keep_listening(relay->push, !are_all_known); /* the others may have subscribers */
+    uint64_t now_ms = relay_now_ms(relay);
+    if (!lacks_speaker || now_ms >= relay->waking_until_ms) {
+        relay->waking_until_ms = 0;
+    }
+    relay->is_starting &=
+        (are_many ? lacks_listener : linked < expected) && now_ms < relay->linking_until_ms;
+    if (!relay->is_starting && 2 * linked >= expected) {
+        relay->state = RELAY_READY;
+        relay->linking_until_ms = 0;
+        return;
+    }
+    if (relay->linking_until_ms == 0) {
+        relay->linking_until_ms = now_ms + RELAY_LINKS_MS;
+    }
+    relay->state = now_ms < relay->linking_until_ms ? RELAY_LINKING : RELAY_CUT_OFF;
+    if (relay->state == RELAY_CUT_OFF) {
+        relay_disconnect(relay, "this node reaches less than half of the cluster");
+    }
+}
+
+static void send_count(struct relay *relay, struct relay_node *node, const struct topic *topic)
+{
+    struct relay_item item = { RELAY_COUNT, { topic->kind, topic->here }, topic_name(topic) };
+    relay_send(relay, &node->from, &item);
+}
+
+/* A new link gets all counts, the others those that have changed. */
+static void send_counts(struct relay *relay)
+{
+    struct topics *topics = &relay->push->topics;
+    for (struct topic *topic = NULL; (topic = topics_take_changed(topics)) != NULL;) {
+        for (uint32_t i = 0; i < relay->nodes_count; i++) {
+            if (relay->nodes[i].from.asked != 0) {
+                send_count(relay, &relay->nodes[i], topic);
+            }
+        }
+        topics_trim(topics, topic);
+    }
+    for (struct relay_node *node = relay->nodes; node < relay->nodes + relay->nodes_count; node++) {
+        if (node->from.link == 0 || node->from.asked != 0) {
+            continue;
+        }
+        node->from.wants_sync = true;
+        for (enum topic_kind kind = 0; kind < TOPIC_SHARED_KINDS; kind++) {
+            for (const struct topic *at = NULL; (at = topics_next(topics, kind, at)) != NULL;) {
+                if (at->here > 0) {
+                    send_count(relay, node, at);
+                }
+            }
+        }
+    }
+}
+
+/* What this node has sent to itself. */
+static void loop_back(struct relay *relay)
+{
+    struct relay_node *self = &relay->nodes[RELAY_SELF];
+    stream_ask(relay, &self->to);
+    struct slice left = buffer_slice(&self->to.out);
+    for (struct relay_item item; relay_item_next(&left, &item) == RELAY_READ_ITEM;) {
+        bool is_good = relay_receive(relay, self, &item);
+        ASSERT(is_good);
+    }
+    stream_buffer_drop(&self->to.out, self->to.out.size);
+}
+
+void relay_flush(struct relay *relay)
+{
+    if (!relay_begin(relay)) {
+        waiters_answer(relay); /* UNSUBSCRIBE */
+        relay->is_due = false;
+        return;
+    }
+    if (LIKELY(!relay->is_due && !relay->is_waiting && relay->epoch == relay->members->epoch &&
+               list_is_empty(&relay->push->topics.changed))) {
+        return;
+    }
+    if (relay->epoch != relay->members->epoch) {
+        follow_members(relay);
+    }
+    follow_links(relay);
+    send_counts(relay);
+    loop_back(relay);
+    relay_release(relay); /* first: what is only held is not missing */
+    bool is_behind = commits_step(relay);
+    relay_release(relay);
+    relay->is_waiting = is_behind || relay->waking_until_ms != 0 || relay->commits.is_behind ||
+                        relay->state != RELAY_READY || relay->nodes[RELAY_SELF].held.size > 0;
+    for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+        struct relay_node *node = &relay->nodes[i];
+        stream_send(relay, node, &node->to);
+        stream_send(relay, node, &node->from);
+        relay->is_waiting |= node->held.size + node->to.out.size + node->from.out.size > 0;
+    }
+    relay->round++;
+    relay->is_due = false;
+    waiters_answer(relay);
+}
+
+bool relay_has_work(const struct relay *relay)
+{
+    for (uint32_t i = RELAY_SELF + 1; UNLIKELY(relay->is_waiting) && i < relay->nodes_count; i++) {
+        if (stream_may_send(relay, &relay->nodes[i].to) ||
+            stream_may_send(relay, &relay->nodes[i].from)) {
+            return true;
+        }
+    }
+    return relay->is_due || (relay->push != NULL && !list_is_empty(&relay->push->topics.changed));
+}

@@ -1,0 +1,450 @@
+/*
+ * relay_commits.c — the messages of commits reach every node once and in order, wherever groups
+ * move.
+ *
+ * They form a chain: each ENTRY names the position of the one before it in its partitions, and a
+ * QUIET says that there is none up to some position.  A node delivers a link of the chain only if
+ * it has delivered the one before, no matter whether it has applied the entry itself or was sent
+ * it.  A holder that skips entries (it takes a snapshot, or starts) names the end of what it has
+ * skipped instead.
+ *
+ * A node whose chain is broken, or that hears of a position which does not come, asks all others.
+ * They answer from the backlog of what they have applied.  Only if none can are its subscribers
+ * disconnected.
+ *
+ * Chains of several groups have no order by themselves.  So there a node takes a link from the
+ * leader, who first names the commits that it has heard of (AFTER).  Every leader hears of a commit
+ * when its writer does: a whole commit before it applies a write that follows.  The other holders
+ * step in only when the leader's link does not come.
+ *
+ * Order: taking, saying, the backlog, what is applied here, what is missing.
+ */
+#include "request/exec/push/relay_internal.h"
+
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+enum {
+    LOOK_EVERY_MS = 25,
+    PAUSE_MS_MAX = 250, /* of a longer time between two looks this node is the cause itself */
+    ANSWERS_BYTES_MAX = 1 << 20, /* wait for a link: the node has asked before */
+    SIZE_BYTES = 4,              /* behind each item of the backlog */
+};
+
+void commits_init(struct relay_commits *commits, uint32_t partitions)
+{
+    *commits = (struct relay_commits){ 0 };
+    positions_init(&commits->delivered, partitions);
+    positions_init(&commits->wanted, partitions);
+    positions_init(&commits->last, partitions);
+    commits->groups = mem_zalloc(2 * (size_t)partitions * sizeof(commits->groups[0]));
+    list_init(&commits->heard);
+}
+
+void commits_deinit(struct relay_commits *commits)
+{
+    positions_deinit(&commits->delivered);
+    positions_deinit(&commits->wanted);
+    positions_deinit(&commits->last);
+    buffer_free(&commits->backlog);
+    mem_free(commits->groups);
+}
+
+struct relay_group *commits_group(const struct relay *relay, uint32_t group)
+{
+    return &relay->commits.groups[group_row(group, relay->shard->keyspace.count)];
+}
+
+/* ── taking ──────────────────────────────────────────────────────────────────────────────────── */
+
+bool commits_have_come(struct relay *relay, uint32_t group, uint64_t position)
+{
+    struct relay_commits *commits = &relay->commits;
+    if (!push_has_subscribers(relay->push) || relay->waking_until_ms != 0) {
+        positions_raise(&commits->delivered, group, position);
+    }
+    if (positions_lowest(&commits->delivered, group) >= position) {
+        return true;
+    }
+    positions_raise(&commits->wanted, group, position);
+    commits->is_behind = true;
+    return false;
+}
+
+static void note_committed(struct relay *relay, uint32_t group, uint64_t position)
+{
+    struct relay_group *of = commits_group(relay, group);
+    if (position <= of->committed) {
+        return;
+    }
+    if (of->heard != 0) {
+        list_remove(&of->in_heard);
+    }
+    list_push(&relay->commits.heard, &of->in_heard);
+    of->heard = ++relay->commits.heard_count;
+    of->number = group;
+    of->committed = position;
+}
+
+void commits_take(struct relay *relay, const struct relay_item *item)
+{
+    struct positions *delivered = &relay->commits.delivered;
+    uint32_t group = (uint32_t)item->numbers[0];
+    uint64_t position = item->numbers[1];
+    if (item->type != RELAY_QUIET) {
+        note_committed(relay, group, position);
+    }
+    uint64_t lowest = positions_lowest(delivered, group);
+    if (item->type == RELAY_COMMITTED || item->numbers[2] > lowest) {
+        (void)commits_have_come(relay, group, position);
+    } else if (position > lowest) {
+        positions_raise(delivered, group, position);
+        push_deliver_all(relay->push, item->bytes);
+    }
+}
+
+/* As with one group, caching clients know of a change before its messages come. */
+bool commits_take_led(struct relay *relay, const struct relay_item *item)
+{
+    uint32_t group = (uint32_t)item->numbers[0];
+    struct relay_group *of = commits_group(relay, group);
+    uint64_t lowest = positions_lowest(&relay->commits.delivered, group);
+    bool is_early = item->bytes.size > 0 && of->applied < item->numbers[1] &&
+                    relay->push->topics.counts[TOPIC_TRACKING].subscriptions > 0 &&
+                    relay_will_apply(relay, group);
+    if (is_early && !of->is_unled && lowest < item->numbers[1]) {
+        return false;
+    }
+    of->is_unled = item->numbers[2] > lowest || (is_early && of->is_unled);
+    commits_take(relay, item);
+    return true;
+}
+
+/* ── saying ──────────────────────────────────────────────────────────────────────────────────── */
+
+void commits_send_afters(struct relay *relay, struct relay_node *node, uint32_t except)
+{
+    struct list *head = &relay->commits.heard;
+    for (struct list *at = head->previous; at != head; at = at->previous) {
+        const struct relay_group *of = OWNER_OF(at, struct relay_group, in_heard);
+        if (of->heard <= node->told_heard) {
+            break;
+        }
+        if (of->number != except) {
+            relay_send(
+                relay, &node->to,
+                &(struct relay_item){ RELAY_AFTER, .numbers = { of->number, of->committed } });
+        }
+    }
+    node->told_heard = relay->commits.heard_count;
+}
+
+/* Those that the node has subscribers for. */
+static struct slice messages_for(struct relay *relay, const struct relay_node *node,
+                                 struct slice messages)
+{
+    uint32_t place = (uint32_t)(node - relay->nodes);
+    struct buffer *wanted = relay_scratch(&relay->scratch);
+    for (struct event event; event_next(&messages, &event);) {
+        struct audience audience = push_audience(relay->push, &event);
+        if (place == RELAY_SELF ? audience.is_here : node_set_has(&audience.nodes, place)) {
+            event_append(wanted, &event);
+        }
+    }
+    return buffer_slice(wanted);
+}
+
+static void say(struct relay *relay, struct relay_node *node, struct relay_item item)
+{
+    if (node == &relay->nodes[RELAY_SELF]) {
+        commits_take(relay, &item);
+    } else {
+        item.bytes = messages_for(relay, node, item.bytes);
+        relay_send(relay, &node->to, &item);
+    }
+}
+
+static void say_as_leader(struct relay *relay, struct relay_node *node, struct relay_item entry)
+{
+    entry.type = RELAY_LED;
+    entry.bytes = messages_for(relay, node, entry.bytes);
+    if (entry.bytes.size > 0) {
+        commits_send_afters(relay, node, /* except= */ (uint32_t)entry.numbers[0]);
+    }
+    relay_send(relay, &node->to, &entry);
+}
+
+static uint64_t end_of(uint64_t index)
+{
+    return ((index + 1) << RELAY_RECORD_BITS) - 1;
+}
+
+/* The widest group that begins at `first`, lies within `group`, and whose partitions have the same
+ * link last.  They differ behind a merge. */
+static uint32_t even_part(const struct positions *last, uint32_t group, uint32_t first)
+{
+    uint32_t width = first == group_first(group) ? group_width(group) : first & -first;
+    while (positions_lowest(last, group_number(first, width)) !=
+           positions_highest(last, group_number(first, width))) {
+        width /= 2;
+    }
+    return group_number(first, width);
+}
+
+/* How far this node knows the chain in these partitions, by their groups. */
+static void say_reached(struct relay *relay, struct relay_node *node, uint32_t first, uint32_t end)
+{
+    const struct positions *last = &relay->commits.last;
+    for (uint32_t at = consensus_replica(relay->shard->consensus, first)->first; at < end;) {
+        const struct replica *replica = consensus_replica(relay->shard->consensus, at);
+        uint32_t part = even_part(last, replica->group, at);
+        uint64_t before = positions_lowest(last, part);
+        bool has_all = replica->applied > 0 && !shard_lacks_partition(relay->shard, replica);
+        uint64_t reached = has_all ? end_of(replica->applied) : 0;
+        if (before > 0 || reached > 0) {
+            uint64_t position = reached > before ? reached : before;
+            say(relay, node,
+                (struct relay_item){ RELAY_QUIET, .numbers = { part, position, before } });
+        }
+        at += group_width(part);
+    }
+}
+
+void commits_say_reached(struct relay *relay, struct relay_node *node)
+{
+    say_reached(relay, node, 0, relay->shard->keyspace.count);
+}
+
+/* ── the backlog ─────────────────────────────────────────────────────────────────────────────── */
+
+/* Takes the last item off the backlog's bytes. */
+static struct relay_item backlog_previous(struct slice *left)
+{
+    size_t size = load_u32(left->data + left->size - SIZE_BYTES);
+    left->size -= size + SIZE_BYTES;
+    struct slice bytes = slice_make(left->data + left->size, size);
+    struct relay_item item;
+    enum relay_read read = relay_item_next(&bytes, &item);
+    ASSERT(read == RELAY_READ_ITEM);
+    return item;
+}
+
+static struct relay_item backlog_next(struct slice *left)
+{
+    struct relay_item item;
+    enum relay_read read = relay_item_next(left, &item);
+    ASSERT(read == RELAY_READ_ITEM);
+    *left = slice_make(left->data + SIZE_BYTES, left->size - SIZE_BYTES);
+    return item;
+}
+
+/* What has not come from its leader is delivered before it is forgotten. */
+static void backlog_add(struct relay *relay, const struct relay_item *item)
+{
+    struct buffer *backlog = &relay->commits.backlog;
+    if (item->bytes.size > RELAY_BACKLOG_BYTES) {
+        return; /* the chain shows that it is missing */
+    }
+    if (backlog->size > RELAY_BACKLOG_BYTES + RELAY_BACKLOG_BYTES / 2) {
+        struct slice left = buffer_slice(backlog);
+        while (left.size > RELAY_BACKLOG_BYTES) {
+            struct relay_item oldest = backlog_next(&left);
+            commits_take(relay, &oldest);
+        }
+        buffer_consume(backlog, backlog->size - left.size);
+    }
+    size_t before = backlog->size;
+    relay_item_append(backlog, item);
+    store_u32(buffer_reserve(backlog, SIZE_BYTES), (uint32_t)(backlog->size - before));
+    backlog->size += SIZE_BYTES;
+}
+
+static bool group_contains(uint32_t group, uint32_t part)
+{
+    return group_width(group) >= group_width(part) && group_owns(group, group_first(part));
+}
+
+/* The end of the backlog that has all links of the group behind `from`. */
+static struct slice backlog_behind(const struct relay_commits *commits, uint32_t group,
+                                   uint64_t from)
+{
+    struct slice older = buffer_slice(&commits->backlog);
+    bool is_found = positions_highest(&commits->last, group) <= from;
+    while (!is_found && older.size > 0) {
+        struct relay_item item = backlog_previous(&older);
+        is_found = group_contains((uint32_t)item.numbers[0], group) && item.numbers[2] <= from;
+    }
+    size_t size = commits->backlog.size - older.size;
+    return slice_make(size > 0 ? older.data + older.size : NULL, size);
+}
+
+void commits_answer(struct relay *relay, struct relay_node *node, uint32_t group, uint64_t from)
+{
+    if (node != &relay->nodes[RELAY_SELF] &&
+        node->to.out.size - node->to.sent > ANSWERS_BYTES_MAX) {
+        return;
+    }
+    for (struct slice left = backlog_behind(&relay->commits, group, from); left.size > 0;) {
+        struct relay_item item = backlog_next(&left);
+        uint32_t its = (uint32_t)item.numbers[0];
+        if (item.numbers[1] > from && (group_contains(its, group) || group_contains(group, its))) {
+            say(relay, node, item);
+        }
+    }
+    say_reached(relay, node, group_first(group), group_first(group) + group_width(group));
+}
+
+/* ── what is applied here ────────────────────────────────────────────────────────────────────── */
+
+static bool has_several_groups(const struct relay *relay)
+{
+    return consensus_whole(relay->shard->consensus) == NULL;
+}
+
+/* Every node gets the link or word of it, before the writer is answered. */
+static void chain_add(struct relay *relay, const struct replica *replica,
+                      const struct relay_item *item)
+{
+    uint32_t group = (uint32_t)item->numbers[0];
+    struct relay_item word = { RELAY_COMMITTED, .numbers = { group, item->numbers[1] } };
+    bool is_led = item->type == RELAY_ENTRY && has_several_groups(relay);
+    bool leads = item->type == RELAY_ENTRY && replica_is_leader(replica);
+    positions_raise(&relay->commits.last, group, item->numbers[1]);
+    backlog_add(relay, item);
+    for (uint32_t i = 0; i < relay->nodes_count; i++) {
+        struct relay_node *node = &relay->nodes[i];
+        bool is_fed = i != RELAY_SELF && relay_feeds(relay, replica, node);
+        if (is_led && leads && node->to.is_open) {
+            say_as_leader(relay, node, *item);
+        } else if (is_fed && !is_led) {
+            say(relay, node, *item);
+        } else if (is_fed || (leads && i != RELAY_SELF && node->to.is_open)) {
+            relay_send(relay, &node->to, &word);
+        }
+    }
+    commits_take(relay, is_led && (leads || !commits_group(relay, group)->is_unled) ? &word : item);
+    relay->is_due |= is_led;
+    if (leads && !MUTANT(MUT_THRIFT_DELAYS_MESSAGES)) {
+        consensus_hurry(relay->shard->consensus); /* followers deliver when they apply */
+    }
+}
+
+void commits_applied(struct relay *relay, const struct replica *replica, uint64_t position,
+                     struct slice messages)
+{
+    const struct positions *last = &relay->commits.last;
+    uint64_t before = positions_highest(last, replica->group);
+    if (position <= before) {
+        return;
+    }
+    for (uint32_t at = replica->first; positions_lowest(last, replica->group) < before;) {
+        uint32_t part = even_part(last, replica->group, at);
+        struct relay_item quiet = { RELAY_QUIET,
+                                    .numbers = { part, before, positions_lowest(last, part) } };
+        if (quiet.numbers[2] < before) {
+            chain_add(relay, replica, &quiet);
+        }
+        at += group_width(part);
+    }
+    chain_add(relay, replica,
+              &(struct relay_item){ RELAY_ENTRY, { replica->group, position, before }, messages });
+}
+
+void commits_skipped(struct relay *relay, const struct replica *replica, uint64_t index)
+{
+    if (index > 0) {
+        positions_raise(&relay->commits.last, replica->group, end_of(index));
+        commits_group(relay, replica->group)->skipped = end_of(index);
+        relay->commits.has_skipped = true;
+        relay->is_due = true;
+    }
+}
+
+/* ── what is missing ─────────────────────────────────────────────────────────────────────────── */
+
+/* Where the group's first partition stands that is behind; UINT64_MAX: none is. */
+static uint64_t missing_from(const struct relay_commits *commits, const struct replica *replica)
+{
+    uint64_t from = UINT64_MAX;
+    if (positions_lowest(&commits->delivered, replica->group) >=
+        positions_highest(&commits->wanted, replica->group)) {
+        return from;
+    }
+    for (uint32_t p = replica->first; p < replica->first + replica->width; p++) {
+        uint64_t delivered = positions_lowest(&commits->delivered, p);
+        if (delivered < from && delivered < positions_lowest(&commits->wanted, p)) {
+            from = delivered;
+        }
+    }
+    return from;
+}
+
+static void give_up(struct relay *relay, const struct replica *replica)
+{
+    if (push_has_subscribers(relay->push)) {
+        relay_disconnect(relay, "this node lacks messages that no other one has kept");
+    }
+    for (uint32_t p = replica->first; p < replica->first + replica->width; p++) {
+        positions_raise(&relay->commits.delivered, p, positions_lowest(&relay->commits.wanted, p));
+    }
+}
+
+/* Others are asked only when it does not get on by itself.  True: it is still behind. */
+static bool catch_up(struct relay *relay, const struct replica *replica, uint64_t passed_ms)
+{
+    struct relay_group *of = commits_group(relay, replica->group);
+    uint64_t from = missing_from(&relay->commits, replica);
+    if (has_several_groups(relay) && !of->is_unled && from != UINT64_MAX) {
+        of->stuck_ms = from + 1 == of->stuck_before ? of->stuck_ms + passed_ms : 0;
+        of->stuck_before = from + 1;
+        of->is_unled = of->stuck_ms >= RELAY_LEADER_MS;
+        return true;
+    }
+    if (from != UINT64_MAX) {
+        commits_answer(relay, &relay->nodes[RELAY_SELF], replica->group, from);
+        from = missing_from(&relay->commits, replica);
+    }
+    bool is_stuck = from != UINT64_MAX && from + 1 == of->stuck_before;
+    of->stuck_before = from + 1;
+    of->stuck_ms = is_stuck ? of->stuck_ms + passed_ms : 0;
+    if (is_stuck && (of->stuck_ms >= RELAY_BEHIND_MS || !push_has_subscribers(relay->push))) {
+        give_up(relay, replica);
+    } else if (is_stuck) {
+        struct relay_item ask = { RELAY_ASK, .numbers = { replica->group, from } };
+        for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
+            if (relay->nodes[i].from.is_open) {
+                relay_send(relay, &relay->nodes[i].from, &ask);
+            }
+        }
+    }
+    return from != UINT64_MAX;
+}
+
+bool commits_step(struct relay *relay)
+{
+    struct relay_commits *commits = &relay->commits;
+    const struct consensus *consensus = relay->shard->consensus;
+    uint64_t passed_ms = relay_now_ms(relay) - commits->looked_ms;
+    if (!(commits->is_behind || commits->has_skipped) || passed_ms < LOOK_EVERY_MS) {
+        return commits->is_behind || commits->has_skipped;
+    }
+    commits->looked_ms = relay_now_ms(relay);
+    /* So that all close the gap in this node's chain while the older holders are there. */
+    for (uint32_t i = 0; commits->has_skipped && i < relay->nodes_count; i++) {
+        if (relay->nodes[i].to.is_open) {
+            commits_say_reached(relay, &relay->nodes[i]);
+        }
+    }
+    commits->has_skipped = false;
+    bool is_behind = false;
+    for (uint32_t i = 0; i + 1 < consensus->count; i++) {
+        is_behind |= catch_up(relay, consensus->replicas[i],
+                              passed_ms < PAUSE_MS_MAX ? passed_ms : PAUSE_MS_MAX);
+    }
+    commits->is_behind = is_behind;
+    return is_behind;
+}

@@ -1,0 +1,339 @@
+/*
+ * relay_events.c — see relay.h.  Order: PUBLISH, entries, what comes in, what is held.
+ */
+#include "request/exec/push/relay_internal.h"
+
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+static bool is_message(const struct event *event)
+{
+    return event->kind == EVENT_MESSAGE || event->kind == EVENT_SHARD_MESSAGE ||
+           event->kind == EVENT_GAP;
+}
+
+/* ── PUBLISH ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Returns the audience, whose `nodes` are those that it was sent to. */
+static struct audience send_event(struct relay *relay, const struct event *event,
+                                  bool follows_commits)
+{
+    struct audience audience = push_audience(relay->push, event);
+    if (audience.is_here) {
+        node_set_add(&audience.nodes, RELAY_SELF);
+    }
+    if (node_set_is_empty(&audience.nodes)) {
+        return audience;
+    }
+    event_append(relay_scratch(&relay->scratch), event);
+    struct relay_item item = { RELAY_EVENTS, .bytes = buffer_slice(&relay->scratch) };
+    NODE_SET_EACH (i, &audience.nodes) {
+        if (!relay->nodes[i].to.is_open) {
+            node_set_remove(&audience.nodes, i);
+            continue;
+        }
+        if (follows_commits) {
+            commits_send_afters(relay, &relay->nodes[i], /* except= */ UINT32_MAX);
+        }
+        relay_send(relay, &relay->nodes[i].to, &item);
+    }
+    return audience;
+}
+
+void relay_publish(struct relay *relay, const struct event *event, const struct asker *asker)
+{
+    bool is_missed = false;
+    for (uint32_t i = 0; i < relay->nodes_count; i++) {
+        if (relay_lacks_listener(&relay->nodes[i])) {
+            relay_note_missed(relay, &relay->nodes[i]);
+            is_missed = true;
+        }
+    }
+    struct audience audience = send_event(relay, event, /* follows_commits= */ true);
+    struct relay_waiter waiter = {
+        .asker = *asker, .round = relay->round, .nodes = audience.nodes, .count = audience.count
+    };
+    if (is_missed) {
+        relay_add_listeners(relay, &waiter.nodes);
+    }
+    relay_await(relay, &waiter);
+    conn_info(asker->client.conn)->publishing++;
+    relay->push->publishing++;
+    push_refresh(relay->push);
+}
+
+void relay_on_soon(struct push_router *router, const struct event *event)
+{
+    (void)send_event(OWNER_OF(router, struct relay, router), event, /* follows_commits= */ false);
+}
+
+bool relay_send_to(struct push_router *router, uint64_t id, const struct event *event)
+{
+    struct relay *relay = OWNER_OF(router, struct relay, router);
+    struct relay_node *node = &relay->nodes[RELAY_SELF + 1];
+    while (node < relay->nodes + relay->nodes_count && (node->id != id || id == 0)) {
+        node++;
+    }
+    if (node == relay->nodes + relay->nodes_count) {
+        return false;
+    }
+    bool must_arrive = event->kind == EVENT_INVALIDATION;
+    if (node->to.is_open) {
+        event_append(relay_scratch(&relay->scratch), event);
+        relay_send(relay, &node->to,
+                   &(struct relay_item){ RELAY_EVENTS, .bytes = buffer_slice(&relay->scratch) });
+        node->to.wants_sync |= must_arrive;
+    } else if (must_arrive) {
+        relay_note_missed(relay, node);
+    }
+    return node->to.is_open;
+}
+
+/* ── entries ─────────────────────────────────────────────────────────────────────────────────── */
+
+void relay_on_numbered(struct relay *relay, const struct asker *asker,
+                       const struct request_origin *origin)
+{
+    if (relay->push != NULL && UNLIKELY(relay->push->is_in_use)) {
+        push_note_forwarded(relay->push, asker_conn(asker), origin->node, origin->seq);
+    }
+}
+
+/* Its roles in the group as of what this node has applied; 0: it has none. */
+static uint32_t roles_of(const struct replica *replica, const struct relay_node *node)
+{
+    int place = raft_config_find(&replica->applied_config, node->number);
+    return place < 0 ? 0 : replica->applied_config.members[place].roles;
+}
+
+bool relay_feeds(struct relay *relay, const struct replica *replica, struct relay_node *node)
+{
+    uint32_t roles = node->number != 0 ? roles_of(replica, node) : RAFT_VOTER;
+    if (roles == 0 && replica_is_leader(replica) && node->to.is_open) {
+        node->to.wants_sync = true;
+    } else if (roles == 0 && replica_is_leader(replica)) {
+        relay_note_missed(relay, node);
+    }
+    return node->to.is_open && (roles & RAFT_VOTER) == 0;
+}
+
+/* Those of the events that are messages, or the others. */
+static struct slice events_select(struct relay *relay, struct slice events, bool are_messages)
+{
+    struct buffer *selected = relay_scratch(&relay->selected);
+    for (struct event event; event_next(&events, &event);) {
+        if (is_message(&event) == are_messages) {
+            event_append(selected, &event);
+        }
+    }
+    return buffer_slice(selected);
+}
+
+static void pass_changes(struct relay *relay, const struct replica *replica, uint64_t position,
+                         struct slice changes)
+{
+    uint64_t since = commits_group(relay, replica->group)->skipped;
+    struct relay_item item = { RELAY_CHANGES, { replica->group, position, since }, changes };
+    struct audience audience = push_audience(relay->push, &(struct event){ .kind = EVENT_FLUSH });
+    NODE_SET_EACH (i, &audience.nodes) {
+        struct relay_node *node = &relay->nodes[i];
+        if (relay_feeds(relay, replica, node)) {
+            relay_send(relay, &node->to, &item);
+        }
+    }
+}
+
+void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t index,
+                      struct slice events)
+{
+    struct relay *relay = OWNER_OF(router, struct relay, router);
+    const struct replica *replica = consensus_replica(relay->shard->consensus, partition);
+    struct relay_group *of = commits_group(relay, replica->group);
+    uint64_t position =
+        of->applied >> RELAY_RECORD_BITS == index ? of->applied + 1 : index << RELAY_RECORD_BITS;
+    of->applied = position;
+    if (LIKELY(events.size == 0)) {
+        return;
+    }
+    /* A newcomer may apply entries from before its time, and parts of others. */
+    bool is_holder = roles_of(replica, &relay->nodes[RELAY_SELF]) != 0 &&
+                     replica_is_whole(replica) && !shard_lacks_partition(relay->shard, replica);
+    struct slice changes = events_select(relay, events, /* are_messages= */ false);
+    push_deliver_all(relay->push, changes);
+    if (!is_holder) {
+        commits_skipped(relay, replica, index);
+        return;
+    }
+    if (changes.size > 0) {
+        pass_changes(relay, replica, position, changes);
+    }
+    if (changes.size < events.size) {
+        commits_applied(relay, replica, position,
+                        changes.size == 0 ? events
+                                          : events_select(relay, events, /* are_messages= */ true));
+    }
+}
+
+void relay_on_skipped(struct push_router *router, uint32_t partition)
+{
+    struct relay *relay = OWNER_OF(router, struct relay, router);
+    commits_skipped(relay, consensus_replica(relay->shard->consensus, partition),
+                    shard_applied(relay->shard, partition));
+}
+
+/* ── what comes in ───────────────────────────────────────────────────────────────────────────── */
+
+bool relay_will_apply(const struct relay *relay, uint32_t group)
+{
+    const struct replica *replica = consensus_group(relay->shard->consensus, group);
+    return replica != NULL && !replica->is_fetching && replica_is_whole(replica) &&
+           (roles_of(replica, &relay->nodes[RELAY_SELF]) & (RAFT_VOTER | RAFT_LEARNER)) != 0;
+}
+
+/* The first copy counts, unless this node is going to apply the entry. */
+static void receive_changes(struct relay *relay, const struct relay_item *item)
+{
+    uint32_t group = (uint32_t)item->numbers[0];
+    uint64_t position = item->numbers[1];
+    struct relay_group *of = commits_group(relay, group);
+    if (relay_will_apply(relay, group)) {
+        return;
+    }
+    if (item->numbers[2] > of->changed) {
+        of->doubtful = item->numbers[2];
+    }
+    if (position > of->changed || position <= of->doubtful) {
+        push_deliver_all(relay->push, item->bytes);
+    }
+    of->changed = position > of->changed ? position : of->changed;
+}
+
+/* Word that a third node has missed a message of `from`, which is on its way to subscribers. */
+static void pass_missed(struct relay *relay, struct relay_node *from, const struct relay_item *item)
+{
+    struct relay_node *node = relay_node_of(relay, item->numbers[0], /* may_add= */ false);
+    if (node != NULL && node->to.is_open) {
+        relay_send(relay, &node->to, item);
+        node->to.wants_sync = true;
+        node_set_add(&from->passed_to, (uint32_t)(node - relay->nodes));
+        from->passed_round = relay->round;
+    } else if (node != NULL) {
+        relay_keep_missed(relay, node, item->numbers[1], item->numbers[2]);
+    }
+}
+
+static bool missed_has_arrived(const struct relay *relay, const struct relay_node *from)
+{
+    NODE_SET_EACH (i, &from->passed_to) {
+        const struct relay_stream *to = &relay->nodes[i].to;
+        if (to->is_open && to->synced < from->passed_round && to->opened < from->passed_round) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* An EVENTS, LED, AFTER, MISSED or SYNC whose turn has come; false: it has to wait. */
+static bool take_in_order(struct relay *relay, struct relay_node *node,
+                          const struct relay_item *item)
+{
+    const uint64_t *numbers = item->numbers;
+    if (item->type == RELAY_AFTER) {
+        return commits_have_come(relay, (uint32_t)numbers[0], numbers[1]);
+    }
+    if (item->type == RELAY_LED) {
+        return commits_take_led(relay, item);
+    }
+    if (item->type == RELAY_EVENTS) {
+        push_deliver_all(relay->push, item->bytes);
+    } else if (item->type == RELAY_MISSED) {
+        pass_missed(relay, node, item);
+    } else if (node == &relay->nodes[RELAY_SELF]) {
+        node->to.synced = numbers[0];
+    } else if (missed_has_arrived(relay, node)) {
+        node->passed_to = (struct node_set){ 0 };
+        relay_send(relay, &node->from,
+                   &(struct relay_item){ RELAY_SYNCED, .numbers = { numbers[0] } });
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static bool are_events(struct slice events)
+{
+    for (struct event event; event_next(&events, &event);) {
+    }
+    return events.size == 0;
+}
+
+bool relay_receive(struct relay *relay, struct relay_node *node, const struct relay_item *item)
+{
+    enum relay_type type = item->type;
+    bool has_group = type != RELAY_SYNC && type != RELAY_EVENTS && type != RELAY_MISSED;
+    if (type == RELAY_COUNT || type == RELAY_ASK || !are_events(item->bytes) ||
+        (has_group && !relay_is_group(relay, item->numbers[0]))) {
+        return false;
+    }
+    if (type == RELAY_ENTRY || type == RELAY_QUIET || type == RELAY_COMMITTED) {
+        commits_take(relay, item);
+    } else if (type == RELAY_CHANGES) {
+        receive_changes(relay, item);
+    } else if (node->held.size > 0 || !take_in_order(relay, node, item)) {
+        node->held_ms = node->held.size > 0 ? node->held_ms : relay_now_ms(relay);
+        relay_item_append(&node->held, item);
+        if (type == RELAY_LED) { /* word of it counts at once */
+            commits_take(relay,
+                         &(struct relay_item){ RELAY_COMMITTED,
+                                               .numbers = { item->numbers[0], item->numbers[1] } });
+        }
+    }
+    return true;
+}
+
+/* ── what is held ────────────────────────────────────────────────────────────────────────────── */
+
+/* True: it has got on. */
+static bool release_node(struct relay *relay, struct relay_node *node)
+{
+    bool is_over =
+        node->held.size > RELAY_BYTES_MAX || relay_now_ms(relay) >= node->held_ms + RELAY_BEHIND_MS;
+    struct slice left = buffer_slice(&node->held);
+    struct slice behind = left;
+    for (struct relay_item item; relay_item_next(&behind, &item) == RELAY_READ_ITEM;
+         left = behind) {
+        if (take_in_order(relay, node, &item)) {
+            continue;
+        }
+        if (!is_over) {
+            break;
+        }
+        if (item.type == RELAY_AFTER) {
+            relay_disconnect(relay, "this node has fallen behind");
+        } else if (item.type == RELAY_LED) {
+            commits_take(relay, &item);
+        } else {
+            node->passed_to = (struct node_set){ 0 };
+            (void)take_in_order(relay, node, &item);
+        }
+    }
+    bool has_got_on = left.size < node->held.size;
+    if (left.size == 0) {
+        buffer_free(&node->held);
+    } else if (has_got_on) {
+        buffer_consume(&node->held, node->held.size - left.size);
+        node->held_ms = relay_now_ms(relay);
+    }
+    return has_got_on;
+}
+
+/* One node's messages may be what another's wait for. */
+void relay_release(struct relay *relay)
+{
+    for (bool has_got_on = true; has_got_on;) {
+        has_got_on = false;
+        for (uint32_t i = 0; i < relay->nodes_count; i++) {
+            has_got_on |= relay->nodes[i].held.size > 0 && release_node(relay, &relay->nodes[i]);
+        }
+    }
+}

@@ -1,0 +1,178 @@
+/*
+ * relay_internal.h — what a relay is made of.
+ *
+ *   relay.c          nodes and their links, sending, who waits for an answer
+ *   relay_events.c   events on their way out and in, and their order
+ *   relay_commits.c  the messages of commits
+ */
+#pragma once
+
+#include "base/node_index.h"
+#include "request/exec/push/positions.h"
+#include "request/exec/push/relay.h"
+#include "request/exec/push/relay_wire.h"
+
+struct replica;
+
+/* One link, in both directions. */
+struct relay_stream {
+    uint64_t link;          /* 0: it is down */
+    struct buffer in, out;  /* the beginning of an item; what the link has not taken */
+    size_t sent;            /* of `out` */
+    uint64_t asked, synced; /* rounds */
+    uint64_t opened;        /* in this round of the node that is listened to */
+    bool wants_sync;
+    bool is_open; /* the listener's first SYNC has been answered: all its counts are known */
+};
+
+struct relay_node {
+    uint64_t number;           /* 0: the place is free */
+    uint64_t id;               /* its push->id; 0: not known */
+    struct relay_stream to;    /* it listens to us */
+    struct relay_stream from;  /* we listen to it */
+    struct buffer held;        /* items of `from` that wait behind an AFTER or SYNC, with it */
+    uint64_t held_ms;          /* since when that one is the first */
+    struct node_set passed_to; /* that a MISSED of this one is on its way to */
+    uint64_t passed_round;
+    struct {
+        uint64_t teller, round; /* teller 0: there is none */
+    } missed;                   /* the MISSED that its next link begins with */
+    bool is_quiet;              /* in a large cluster: it reports that it has no subscribers */
+    uint64_t told_heard;        /* commits.heard_count, as of the last AFTERs that it got */
+    uint64_t told_round;        /* in which the others were last told that it misses something */
+};
+
+/* Positions (relay_wire.h), for each group of any layout. */
+struct relay_group {
+    uint64_t applied;   /* of the last record that was applied while somebody subscribed */
+    uint64_t skipped;   /* this node has applied all behind this */
+    uint64_t committed; /* the last with messages that this node has heard of */
+    uint64_t changed;   /* the last whose CHANGES have come */
+    uint64_t doubtful;  /* up to here CHANGES may have been left out by who sent the next */
+    uint64_t stuck_before, stuck_ms; /* the position that is waited for, and how long */
+    struct list in_heard;
+    uint64_t heard;  /* commits.heard_count when `committed` last rose; 0: never */
+    uint32_t number; /* set then */
+    bool is_unled;   /* its leader's messages do not all come: any holder's will do */
+};
+
+struct relay_commits {
+    struct positions delivered; /* messages up to here have had their turn on this node */
+    struct positions wanted;    /* there may be some up to here */
+    struct positions last;      /* link of the chain that this node makes by applying */
+    struct buffer backlog;      /* of that chain: ENTRYs and QUIETs, each followed by u32 size */
+    struct relay_group *groups; /* owned, by group_row */
+    struct list heard;          /* groups, by their `heard` */
+    uint64_t heard_count;
+    uint64_t looked_ms;
+    bool is_behind, has_skipped;
+};
+
+struct relay_waiter {
+    struct asker asker;
+    relay_answer_fn *answer; /* NULL: a PUBLISH */
+    uint64_t round;
+    struct node_set nodes; /* whose answers are missing */
+    uint32_t count;        /* of a PUBLISH */
+    bool has_lost_node;
+};
+
+/* This node has a place, too: what it publishes comes back to it in the order of all others. */
+enum { RELAY_SELF = 0 };
+
+struct relay {
+    struct push_router router;
+    struct shard *shard; /* borrowed, as all up to log */
+    struct peers *peers;
+    const struct members *members;
+    struct push *push; /* NULL: it has not begun */
+    struct log *log;
+    struct relay_node nodes[PUSH_NODES_MAX];
+    uint32_t nodes_count; /* places at and behind this one are free */
+    uint64_t epoch;       /* of the members that they follow */
+    struct relay_commits commits;
+    uint64_t round;
+    struct buffer waiters; /* struct relay_waiter, the oldest first */
+    enum relay_state state;
+    uint64_t linking_until_ms; /* 0: nothing is waited for */
+    bool is_starting;
+    bool was_listening;
+    uint64_t waking_until_ms; /* its first subscribers wait for links; 0: they do not */
+    struct node_index index;  /* of `nodes` */
+    bool is_due;              /* relay_flush has something to do */
+    bool is_waiting;          /* it may have: for the time, an entry, or room on a link */
+    struct buffer scratch, selected;
+};
+
+/* ── relay.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* It may have subscribers, and this node has no link to tell them anything. */
+static inline bool relay_lacks_listener(const struct relay_node *node)
+{
+    return node->number != 0 && !node->to.is_open && !node->is_quiet;
+}
+
+/* relay_many.c: the first subscribers of a node of a large cluster have it dial all others. */
+void relay_follow_listening(struct relay *relay);
+
+uint64_t relay_now_ms(const struct relay *relay);
+/* Nothing happens on a link that is down. */
+void relay_send(struct relay *relay, struct relay_stream *stream, const struct relay_item *item);
+/* Empties a buffer for its next use. */
+struct buffer *relay_scratch(struct buffer *scratch);
+/* Of a number that another node has sent. */
+bool relay_is_group(const struct relay *relay, uint64_t number);
+/* NULL: it has no place, or there is none left for it. */
+struct relay_node *relay_node_of(struct relay *relay, uint64_t number, bool may_add);
+/* Something is published that the node does not get, and whether it wanted to is not known.
+ * All that listen to this one pass word of it on. */
+void relay_note_missed(struct relay *relay, struct relay_node *node);
+void relay_add_listeners(const struct relay *relay, struct node_set *nodes);
+/* For its next link. */
+void relay_keep_missed(struct relay *relay, struct relay_node *node, uint64_t teller,
+                       uint64_t round);
+/* Waits for a round on `to` of these nodes if `answer` is NULL, else on `from`. */
+void relay_await(struct relay *relay, const struct relay_waiter *waiter);
+void relay_disconnect(struct relay *relay, const char *reason);
+
+/* ── relay_events.c ──────────────────────────────────────────────────────────────────────────── */
+
+void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t index,
+                      struct slice events);
+void relay_on_soon(struct push_router *router, const struct event *event);
+void relay_on_skipped(struct push_router *router, uint32_t partition);
+bool relay_send_to(struct push_router *router, uint64_t id, const struct event *event);
+/* Whether the node is to be sent what this one applies of the group.  The leader answers for all
+ * holders: whom it does not reach has missed something. */
+bool relay_feeds(struct relay *relay, const struct replica *replica, struct relay_node *node);
+/* An item of `from` other than SYNCED; false: it is malformed. */
+MUST_USE bool relay_receive(struct relay *relay, struct relay_node *node,
+                            const struct relay_item *item);
+/* Goes on with what is held, as far as entries have been delivered. */
+void relay_release(struct relay *relay);
+/* Whether this node gets the group's entries by its log. */
+bool relay_will_apply(const struct relay *relay, uint32_t group);
+
+/* ── relay_commits.c ─────────────────────────────────────────────────────────────────────────── */
+
+void commits_init(struct relay_commits *commits, uint32_t partitions);
+void commits_deinit(struct relay_commits *commits);
+struct relay_group *commits_group(const struct relay *relay, uint32_t group);
+/* This node has applied a record with these messages; will never apply those up to this index. */
+void commits_applied(struct relay *relay, const struct replica *replica, uint64_t position,
+                     struct slice messages);
+void commits_skipped(struct relay *relay, const struct replica *replica, uint64_t index);
+/* An ENTRY, QUIET or COMMITTED. */
+void commits_take(struct relay *relay, const struct relay_item *item);
+/* A LED whose turn has come; false: it has to wait. */
+bool commits_take_led(struct relay *relay, const struct relay_item *item);
+/* What the node is sent from now on follows the commits that this one has heard of.  `except`: a
+ * group that is left out, or UINT32_MAX. */
+void commits_send_afters(struct relay *relay, struct relay_node *node, uint32_t except);
+/* Whether all up to the position have been delivered.  If not, they are seen to. */
+bool commits_have_come(struct relay *relay, uint32_t group, uint64_t position);
+/* The first items for a node that begins to listen; those for one that asks. */
+void commits_say_reached(struct relay *relay, struct relay_node *node);
+void commits_answer(struct relay *relay, struct relay_node *node, uint32_t group, uint64_t from);
+/* Asks for what is missing.  True: it has to be called again soon. */
+bool commits_step(struct relay *relay);

@@ -1,0 +1,47 @@
+/*
+ * relay_many.c — in a large cluster only nodes that have subscribers are linked to all (relay.h).
+ */
+#include "request/exec/push/relay_internal.h"
+
+#include "meta/members.h"
+#include "network/peer/peers.h"
+
+bool relay_is_listening(const struct relay *relay)
+{
+    return relay->push != NULL && !list_is_empty(&relay->push->subscribers);
+}
+
+static void links_need(const struct relay *relay)
+{
+    for (uint32_t i = 0; i < relay->members->count; i++) {
+        (void)peers_link(relay->peers, relay->members->items[i].number, PEER_CLIENT);
+    }
+}
+
+void relay_follow_listening(struct relay *relay)
+{
+    bool was_listening = relay->was_listening;
+    relay->was_listening = relay_is_listening(relay);
+    if (relay->was_listening && !was_listening && members_are_many(relay->members)) {
+        relay->waking_until_ms = relay_now_ms(relay) + RELAY_LINKS_MS;
+        relay->is_due = true;
+        links_need(relay);
+    }
+}
+
+void relay_keep_links(struct relay *relay)
+{
+    relay_follow_listening(relay);
+    if (relay->was_listening) {
+        links_need(relay);
+    }
+}
+
+void relay_note_listener(struct relay *relay, uint64_t number, bool is_listening)
+{
+    struct relay_node *node = relay_node_of(relay, number, /* may_add= */ true);
+    if (node != NULL) {
+        node->is_quiet = !is_listening;
+    }
+    relay->is_due = true;
+}

@@ -1,0 +1,665 @@
+/*
+ * queue.c — requests that wait until their group's log has drained.
+ *
+ * What runs over an overlay (partition/overlay.h) must find every earlier write applied.  So it
+ * waits here, and while one does, so do all later writes of the group, or the log would never
+ * drain.  Then, in one turn of the loop:
+ *
+ *   first    all that need the overlay run over one, and share an append
+ *   then     the plain writes are logged behind it, and the reads that waited for them wait there
+ *
+ * So under load one commit follows the other, and each carries all that came during the last.
+ * Requests of different connections may change places; those of one keep their order, so the second
+ * transaction of a pipeline that has a plain write between the two waits for the next commit.  Of
+ * another node's requests the link is known, a number for the connection, and whether they follow
+ * others.
+ *
+ * A request whose effects go in pieces stays here until the last step.  It holds back the writes to
+ * its keys, other large changes, and what follows any of those on a connection.  All others go on.
+ *
+ * A request whose keys a transaction across groups has locked waits here too (partition/locks.h).
+ *
+ * Order: life, order, running, the loop.
+ */
+#include "request/exec/executors.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/thresholds.h"
+#include "command/growth.h"
+#include "command/room.h"
+#include "partition/locks.h"
+#include "partition/overlay.h"
+#include "request/exec/txn/txn.h"
+
+enum {
+    SOURCES_MAX = 64,               /* told apart; beyond that all count as one */
+    RETRY_MS = 2,                   /* when the group has no room */
+    STARVED_NS = 100 * 1000 * 1000, /* a queue that stands still does not keep keys from expiring */
+};
+
+struct queued {
+    struct queued *next;
+    struct request *request; /* owned */
+    uint64_t since_ms;
+    bool needs_overlay;
+    bool has_run;   /* over the overlay of which the queue has the rest */
+    bool is_held;   /* until that has ended */
+    bool is_locked; /* when it was last looked at */
+    bool is_done;
+    uint32_t voided; /* how often its pieces were */
+};
+
+/* Where requests have come from that go on waiting: what follows them must wait as well. */
+struct sources {
+    uint32_t count;
+    struct {
+        const struct conn *conn;
+        uint64_t link;
+        uint16_t source; /* 0: any connection behind that link */
+    } items[SOURCES_MAX];
+    bool has_unknown; /* one came by way of this node's forward.c: from any of them */
+};
+
+struct request_queue {
+    struct queued *first, *last; /* owned */
+    uint32_t unheld;             /* of them: are not held */
+    uint32_t overlaid;           /* of those: need the overlay */
+    uint32_t direct;             /* came from their clients, not by way of forward.c */
+    uint64_t term;               /* in which this node led when they came */
+    uint64_t retry_ms;
+    uint64_t stamp;  /* queue_stamp; 0: it was not asked since the first request was served */
+    bool has_locked; /* that is why it is tried again */
+    struct overlay_rest *rest; /* owned; NULL: there is none */
+    struct sources *held;      /* owned, with `rest` */
+    uint64_t progress_ms;      /* its last step */
+};
+
+static void judge(struct request_queue *queue, struct queued *item);
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+static struct replica *replica_in(const struct dispatch *dispatch, uint32_t slot)
+{
+    return dispatch->shard->consensus->replicas[slot];
+}
+
+static bool is_direct(const struct queued *item)
+{
+    return item->request->asker.kind != ASKER_REMOTE;
+}
+
+bool queue_holds(const struct dispatch *dispatch, const struct replica *replica)
+{
+    const struct request_queues *queues = &dispatch->queues;
+    return queues->count > 0 && queues->of[replica->slot].first != NULL;
+}
+
+void queue_add(struct dispatch *dispatch, const struct replica *replica,
+               const struct request *request, bool needs_overlay)
+{
+    struct request_queues *queues = &dispatch->queues;
+    uint32_t slot = replica->slot;
+    if (queues->of == NULL) {
+        queues->of = mem_zalloc(dispatch->shard->keyspace.count * sizeof(*queues->of));
+        queues->busy = mem_alloc(dispatch->shard->keyspace.count * sizeof(*queues->busy));
+    }
+    struct request_queue *queue = &queues->of[slot];
+    struct queued *item = mem_alloc(sizeof(*item));
+    *item = (struct queued){
+        .request = request_copy(request),
+        .since_ms = dispatch->shard->timer_ms,
+        .needs_overlay = needs_overlay,
+    };
+    if (queue->first == NULL) {
+        *queue = (struct request_queue){ .first = item, .term = replica->term };
+        if (queues->count == 0) {
+            queues->ran_ns = dispatch->shard->now_sampled_ns - 1;
+            queues->patience_ns = STARVED_NS;
+        }
+        queues->busy[queues->count++] = slot;
+    } else {
+        queue->last->next = item;
+    }
+    queue->last = item;
+    queue->retry_ms = queue->has_locked ? 0 : queue->retry_ms;
+    queue->unheld += 1;
+    queue->overlaid += needs_overlay;
+    queue->direct += is_direct(item);
+    if (UNLIKELY(queue->rest != NULL)) {
+        judge(queue, item);
+    }
+}
+
+uint64_t queue_stamp(struct dispatch *dispatch, const struct replica *replica)
+{
+    if (!queue_holds(dispatch, replica)) {
+        return 0;
+    }
+    struct request_queue *queue = &dispatch->queues.of[replica->slot];
+    queue->stamp = queue->stamp != 0 ? queue->stamp : txns_stamp(dispatch->txns);
+    return queue->stamp;
+}
+
+void queue_unblock(struct dispatch *dispatch, uint32_t partition)
+{
+    const struct replica *replica = dispatch->queues.count > 0
+                                        ? consensus_replica(dispatch->shard->consensus, partition)
+                                        : NULL;
+    if (replica != NULL && queue_holds(dispatch, replica)) {
+        dispatch->queues.of[replica->slot].retry_ms = 0;
+    }
+}
+
+static void set_held(struct request_queue *queue, struct queued *item, bool is_held)
+{
+    uint32_t change = (uint32_t)item->is_held - (uint32_t)is_held;
+    queue->unheld += change;
+    queue->overlaid += item->needs_overlay ? change : 0;
+    item->is_held = is_held;
+}
+
+/* The one that has run is done, or else is to run again. */
+static void rest_end(struct request_queue *queue, bool is_done)
+{
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        item->is_done |= item->has_run && is_done;
+        item->voided += item->has_run;
+        item->has_run = false;
+        set_held(queue, item, /* is_held= */ false);
+    }
+    overlay_rest_free(queue->rest);
+    mem_free(queue->held);
+    queue->rest = NULL;
+}
+
+/* Frees what is done; a queue that is empty then leaves its place in `busy` to the last one. */
+static void queue_sweep(struct request_queues *queues, uint32_t place)
+{
+    struct request_queue *queue = &queues->of[queues->busy[place]];
+    queue->last = NULL;
+    if (UNLIKELY(queue->stamp != 0) && queue->first->is_done) {
+        queue->stamp = 0;
+        queues->has_moved = true;
+    }
+    for (struct queued **at = &queue->first; *at != NULL;) {
+        struct queued *item = *at;
+        if (UNLIKELY(item->is_done && item->has_run)) { /* it was given up */
+            rest_end(queue, /* is_done= */ false);
+        }
+        if (item->is_done) {
+            *at = item->next;
+            set_held(queue, item, /* is_held= */ true); /* it counts no more */
+            queue->direct -= is_direct(item);
+            request_free(item->request);
+            mem_free(item);
+        } else {
+            queue->last = item;
+            at = &item->next;
+        }
+    }
+    if (queue->first == NULL) {
+        queues->busy[place] = queues->busy[--queues->count];
+    }
+}
+
+void queues_free(struct dispatch *dispatch)
+{
+    struct request_queues *queues = &dispatch->queues;
+    while (queues->count > 0) {
+        for (struct queued *item = queues->of[queues->busy[0]].first; item != NULL;
+             item = item->next) {
+            answer_drop(&item->request->asker);
+            item->is_done = true;
+        }
+        queue_sweep(queues, 0);
+    }
+    mem_free(queues->of);
+    mem_free(queues->busy);
+}
+
+/* Nothing of them was done.  They leave the queues first: where they go, these are looked at. */
+static void queue_give_back(struct dispatch *dispatch, uint32_t place)
+{
+    struct request_queues *queues = &dispatch->queues;
+    if (queues->of[queues->busy[place]].rest != NULL) {
+        rest_end(&queues->of[queues->busy[place]], /* is_done= */ false);
+    }
+    struct request_queue queue = queues->of[queues->busy[place]];
+    queues->of[queues->busy[place]].first = NULL;
+    queues->busy[place] = queues->busy[--queues->count];
+    while (queue.first != NULL) {
+        struct queued *item = queue.first;
+        queue.first = item->next;
+        route_not_now(dispatch, item->request);
+        request_free(item->request);
+        mem_free(item);
+    }
+}
+
+void queue_pass_on(struct dispatch *dispatch, const struct replica *replica)
+{
+    struct request_queues *queues = &dispatch->queues;
+    if (!queue_holds(dispatch, replica) || queues->of[replica->slot].direct == 0 ||
+        MUTANT(MUT_QUEUE_LEFT_BEHIND)) {
+        return;
+    }
+    for (struct queued *item = queues->of[replica->slot].first; item != NULL; item = item->next) {
+        if (is_direct(item)) {
+            item->is_done = true;
+            route_not_now(dispatch, item->request);
+        }
+    }
+    uint32_t place = 0;
+    while (queues->busy[place] != replica->slot) {
+        place++;
+    }
+    queue_sweep(queues, place);
+}
+
+static bool is_stale(const struct dispatch *dispatch, uint32_t slot)
+{
+    const struct replica *replica = replica_in(dispatch, slot);
+    return !replica_is_leader(replica) || replica->term != dispatch->queues.of[slot].term;
+}
+
+void queues_give_back(struct dispatch *dispatch)
+{
+    for (uint32_t i = dispatch->queues.count; i-- > 0;) {
+        if (UNLIKELY(is_stale(dispatch, dispatch->queues.busy[i]))) {
+            queue_give_back(dispatch, i);
+        }
+    }
+}
+
+void queues_leave_groups(struct dispatch *dispatch)
+{
+    for (uint32_t i = dispatch->queues.count; i-- > 0;) {
+        queue_give_back(dispatch, i);
+    }
+}
+
+/* ── order ───────────────────────────────────────────────────────────────────────────────────── */
+
+static uint64_t link_of(const struct queued *item)
+{
+    const struct asker *asker = &item->request->asker;
+    return asker->kind == ASKER_REMOTE ? asker->remote.link : 0;
+}
+
+static bool sources_have(const struct sources *sources, const struct queued *item)
+{
+    const struct conn *conn = item->request->conn;
+    uint64_t link = link_of(item);
+    if (sources->count == SOURCES_MAX || sources->has_unknown ||
+        (link == 0 && conn == NULL && sources->count > 0)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < sources->count; i++) {
+        uint16_t source = sources->items[i].source;
+        if (sources->items[i].conn == conn && sources->items[i].link == link &&
+            (source == item->request->source || source == 0 || item->request->source == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void sources_add(struct sources *sources, const struct queued *item)
+{
+    const struct conn *conn = item->request->conn;
+    uint64_t link = link_of(item);
+    for (uint32_t i = 0; link != 0 && item->request->source == 0 && i < sources->count; i++) {
+        sources->items[i].source = sources->items[i].link == link ? 0 : sources->items[i].source;
+    }
+    if (!sources_have(sources, item)) {
+        sources->items[sources->count].source = item->request->source;
+        sources->items[sources->count].conn = conn;
+        sources->items[sources->count++].link = link;
+    }
+    sources->has_unknown |= link == 0 && conn == NULL;
+}
+
+/* True when it is one of those that run now.  Else it goes on waiting, and so do those behind
+ * it. */
+static bool takes_turn(struct sources *waiting, const struct queued *item, bool needs_overlay)
+{
+    if (item->needs_overlay == needs_overlay && !item->is_held &&
+        (!item->request->follows_writes || !sources_have(waiting, item) ||
+         MUTANT(MUT_QUEUE_OVERTAKEN))) {
+        return true;
+    }
+    sources_add(waiting, item);
+    return false;
+}
+
+/* Of one whose turn it is.  True: it goes on waiting, and so do those behind it. */
+static bool stays_locked(struct dispatch *dispatch, const struct replica *replica,
+                         struct sources *waiting, struct queued *item)
+{
+    const struct request *request = item->request;
+    bool was_locked = item->is_locked;
+    item->is_locked = leader_is_locked(dispatch, replica, item->request);
+    if (LIKELY(!item->is_locked)) {
+        return false;
+    }
+    if (!was_locked && locks_are_known(dispatch->shard, replica)) {
+        const struct slice *key = command_first_key(request->command, request->argc, request->argv);
+        txns_note_wait(dispatch->txns, key != NULL ? *key : slice_from(""));
+    }
+    sources_add(waiting, item);
+    dispatch->queues.of[replica->slot].has_locked = true;
+    dispatch->queues.of[replica->slot].retry_ms = dispatch->shard->timer_ms + RETRY_MS;
+    return true;
+}
+
+/* While there is a rest, for each request in order. */
+static void judge(struct request_queue *queue, struct queued *item)
+{
+    const struct request *request = item->request;
+    if (item->is_held || (request->follows_writes && sources_have(queue->held, item)) ||
+        (request->is_write && pieces_hold(overlay_pieces(queue->rest), request->command,
+                                          request->argc, request->argv))) {
+        set_held(queue, item, /* is_held= */ true);
+        sources_add(queue->held, item);
+    }
+}
+
+/* One of them has turned out to be large. */
+static void judge_all(struct request_queue *queue, struct queued *large)
+{
+    set_held(queue, large, /* is_held= */ true);
+    *queue->held = (struct sources){ 0 };
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        if (!item->is_done) {
+            judge(queue, item);
+        }
+    }
+}
+
+/* ── running ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool has_left(struct dispatch *dispatch, struct queued *item)
+{
+    struct request *request = item->request;
+    bool is_gone = is_direct(item)
+                       ? asker_has_left(&request->asker, dispatch->shard->timer_ms - item->since_ms)
+                       : forward_client_has_left(dispatch->forward, &request->asker);
+    if (LIKELY(!item->request->is_write || !is_gone)) {
+        return false;
+    }
+    request_reject(dispatch, request, error_client_gone);
+    return true;
+}
+
+/* Sessions know only what is applied: a sender's request may stand beside its earlier ones, but not
+ * beside itself or a later one. */
+static bool may_be_repeated(const struct overlay_request *requests, uint32_t count,
+                            const struct request_origin *origin)
+{
+    for (uint32_t i = count; origin->node != 0 && i-- > 0;) {
+        if (requests[i].origin.node == origin->node) {
+            return requests[i].origin.seq >= origin->seq ||
+                   requests[i].origin.floor > origin->floor;
+        }
+    }
+    return false;
+}
+
+/* False: that was its answer. */
+static bool request_make(struct dispatch *dispatch, struct queued *item,
+                         struct overlay_request *out)
+{
+    struct request *request = item->request;
+    *out = (struct overlay_request){ .command = request->command,
+                                     .argc = request->argc,
+                                     .argv = request->argv,
+                                     .asker = request->asker,
+                                     .origin = item->request->origin,
+                                     .spool = request->spool,
+                                     .voided = item->voided };
+    shard_seal_origin(&out->origin, request->command, request->argc, request->argv);
+    if (command_needs_prepare(request->command, request->argc)) {
+        struct command_ctx *ctx = arena_alloc(&dispatch->arena, sizeof(*ctx)); /* holds arguments */
+        current_begin(&dispatch->shard->current, &request->asker, &out->origin, /* argc= */ 0,
+                      NULL);
+        bool is_prepared = request_prepare(dispatch, request, ctx);
+        current_end(&dispatch->shard->current);
+        if (!is_prepared) {
+            return false;
+        }
+        out->command = ctx->command;
+        out->argc = ctx->argc;
+        out->argv = ctx->argv;
+    }
+    if (out->origin.node != 0) {
+        const struct shard *shard = dispatch->shard;
+        /* Older nodes look for it where its first key lies after it was prepared. */
+        out->home = feature_is_on(shard->keyspace.cluster_version, FEATURE_HOME_AS_SENT) ||
+                            command_first_key(out->command, out->argc, out->argv) == NULL
+                        ? overlay_home(shard, request->command, request->argc, request->argv)
+                        : overlay_home(shard, out->command, out->argc, out->argv);
+    }
+    return true;
+}
+
+static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
+                         struct request_queue *queue)
+{
+    uint32_t most = queue->overlaid < thresholds.overlay_requests ? queue->overlaid
+                                                                  : thresholds.overlay_requests;
+    struct overlay_request *requests = arena_alloc(&dispatch->arena, most * sizeof(*requests));
+    struct queued **items = arena_alloc(&dispatch->arena, most * sizeof(struct queued *));
+    struct sources waiting;
+    uint32_t count = 0;
+    uint64_t unpacked_bytes = 0;
+    waiting.count = waiting.has_unknown = 0;
+    for (struct queued *item = queue->first; item != NULL && count < most; item = item->next) {
+        if (!takes_turn(&waiting, item, /* needs_overlay= */ true) ||
+            stays_locked(dispatch, replica, &waiting, item)) {
+            continue;
+        }
+        if (may_be_repeated(requests, count, &item->request->origin)) {
+            break;
+        }
+        enum admission admission = has_left(dispatch, item)
+                                       ? ADMISSION_ANSWERED
+                                       : leader_admits(dispatch, replica, item->request);
+        if (UNLIKELY(admission == ADMISSION_WAITS)) {
+            sources_add(&waiting, item);
+            queue->retry_ms = dispatch->shard->timer_ms + RETRY_MS;
+            continue;
+        }
+        item->is_done =
+            admission == ADMISSION_ANSWERED || !request_make(dispatch, item, &requests[count]);
+        requests[count].is_beside_pieces = queue->rest != NULL;
+        items[count] = item;
+        count += !item->is_done;
+        /* RESTORE unpacks its payload when it is prepared: again in each round that it waits. */
+        if (!item->is_done && item->request->command->id == COMMAND_ID_restore) {
+            unpacked_bytes += growth_of_payload(item->request->argv[3]);
+        }
+        if (unpacked_bytes > ROOM_UNASKED_BYTES) {
+            break;
+        }
+    }
+    struct overlay_rest *rest = NULL;
+    uint32_t ran = count > 0 ? overlay_run(dispatch->shard, replica, requests, count, &rest) : 0;
+    bool is_large = rest != NULL || (ran > 0 && requests[0].is_postponed);
+    for (uint32_t i = 0; i < count; i++) {
+        items[i]->is_done = (i < ran && !is_large) || requests[i].is_answered;
+        buffer_free(&requests[i].answer);
+    }
+    if (UNLIKELY(rest != NULL)) {
+        queue->rest = rest;
+        queue->held = mem_alloc(sizeof(*queue->held));
+        items[0]->has_run = true;
+    }
+    if (UNLIKELY(is_large)) {
+        judge_all(queue, items[0]);
+    }
+}
+
+static void run_rest(struct dispatch *dispatch, struct replica *replica,
+                     struct request_queue *queue)
+{
+    enum pieces_state state = overlay_go_on(queue->rest, replica);
+    if (state != PIECES_GO_ON) {
+        rest_end(queue, state == PIECES_APPLIED);
+    }
+    queue->progress_ms = dispatch->shard->timer_ms;
+    if (dispatch->forward != NULL) {
+        forward_progress(dispatch->forward, replica->group, dispatch->shard->consensus->now_ms);
+    }
+}
+
+static void run_plain(struct dispatch *dispatch, struct replica *replica,
+                      struct request_queue *queue)
+{
+    struct sources waiting;
+    waiting.count = waiting.has_unknown = 0;
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        if (item->is_done || !takes_turn(&waiting, item, /* needs_overlay= */ false) ||
+            stays_locked(dispatch, replica, &waiting, item)) {
+            continue;
+        }
+        item->is_done =
+            has_left(dispatch, item) || leader_try(dispatch, replica, item->request) == PROPOSE_OK;
+        if (item->is_done) {
+            continue;
+        }
+        sources_add(&waiting, item);
+        if (item->request->may_not_fit) {
+            item->needs_overlay = true;
+            queue->overlaid += 1;
+        } else {
+            queue->retry_ms = dispatch->shard->timer_ms + RETRY_MS;
+        }
+    }
+}
+
+static bool rest_needs_drain(const struct request_queue *queue)
+{
+    return queue->rest != NULL && pieces_need_drain(overlay_pieces(queue->rest));
+}
+
+static bool rest_is_ready(const struct request_queue *queue, const struct replica *replica)
+{
+    return queue->rest != NULL && pieces_are_ready(overlay_pieces(queue->rest), replica);
+}
+
+static void run(struct dispatch *dispatch, struct replica *replica, struct request_queue *queue)
+{
+    bool is_rest_first = UNLIKELY(rest_needs_drain(queue));
+    queue->has_locked = false;
+    if (is_rest_first) {
+        run_rest(dispatch, replica, queue);
+    } else if (queue->overlaid > 0) {
+        run_overlaid(dispatch, replica, queue);
+    }
+    run_plain(dispatch, replica, queue);
+    if (!is_rest_first && UNLIKELY(rest_is_ready(queue, replica))) {
+        run_rest(dispatch, replica, queue);
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+/* When a request has waited as long as it may. */
+static uint64_t expiry_ms(const struct dispatch *dispatch, const struct request_queue *queue,
+                          const struct queued *item)
+{
+    uint64_t since_ms = item->since_ms > queue->progress_ms ? item->since_ms : queue->progress_ms;
+    return since_ms + dispatch->shard->consensus->options.request_timeout_ms;
+}
+
+static bool expire(struct dispatch *dispatch, struct request_queue *queue)
+{
+    for (struct queued *item = queue->first;
+         item != NULL && expiry_ms(dispatch, queue, item) <= dispatch->shard->timer_ms;
+         item = item->next) {
+        if (!item->is_done && !leader_answer_again(dispatch, item->request)) {
+            request_fail(dispatch, item->request,
+                         item->is_locked && locks_may_be(dispatch->shard)
+                             ? "NOQUORUM a transaction across groups has kept one of its "
+                               "keys locked; the request was not carried out"
+                             : "NOQUORUM the writes before it were not acknowledged in "
+                               "time; the request was not carried out");
+        }
+        item->is_done = true;
+    }
+    return queue->first != NULL && queue->first->is_done;
+}
+
+static bool is_ready(const struct dispatch *dispatch, uint32_t slot)
+{
+    const struct replica *replica = replica_in(dispatch, slot);
+    const struct request_queue *queue = &dispatch->queues.of[slot];
+    if (replica->has_transfer) {
+        return false;
+    }
+    if ((queue->overlaid > 0 && !MUTANT(MUT_OVERLAY_UNDRAINED)) || rest_needs_drain(queue)) {
+        return replica_is_drained(replica);
+    }
+    return queue->unheld > 0 || rest_is_ready(queue, replica);
+}
+
+void queues_resume(struct dispatch *dispatch)
+{
+    struct request_queues *queues = &dispatch->queues;
+    if (LIKELY(queues->count == 0)) {
+        return;
+    }
+    queues_give_back(dispatch);
+    for (uint32_t i = queues->count; i-- > 0;) {
+        uint32_t slot = queues->busy[i];
+        struct request_queue *queue = &queues->of[slot];
+        if (is_ready(dispatch, slot) && dispatch->shard->timer_ms >= queue->retry_ms) {
+            run(dispatch, replica_in(dispatch, slot), queue);
+            if (UNLIKELY(queue->has_locked)) {
+                (void)expire(dispatch, queue);
+            }
+            arena_reset(&dispatch->arena);
+            queues->ran_ns = dispatch->shard->now_sampled_ns;
+            queues->patience_ns = STARVED_NS;
+        } else if (LIKELY(!expire(dispatch, queue))) {
+            continue;
+        }
+        queue_sweep(queues, i);
+    }
+    /* Ever more seldom, for what expires may be what keeps the log from draining. */
+    if (dispatch->shard->now_sampled_ns - queues->ran_ns > queues->patience_ns) {
+        queues->ran_ns = dispatch->shard->now_sampled_ns;
+        queues->patience_ns *= queues->patience_ns < 32 * (uint64_t)STARVED_NS ? 2 : 1;
+    }
+}
+
+uint64_t queues_deadline_ms(const struct dispatch *dispatch)
+{
+    uint64_t deadline_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < dispatch->queues.count; i++) {
+        uint32_t slot = dispatch->queues.busy[i];
+        const struct request_queue *queue = &dispatch->queues.of[slot];
+        uint64_t due_ms = is_stale(dispatch, slot)   ? 0
+                          : is_ready(dispatch, slot) ? queue->retry_ms
+                                                     : expiry_ms(dispatch, queue, queue->first);
+        deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
+    }
+    return deadline_ms;
+}
+
+bool dispatch_is_busy(const struct dispatch *dispatch)
+{
+    bool is_busy = dispatch->queues.count > 0;
+    for (uint32_t slot = 0; !is_busy && slot < dispatch->shard->consensus->count; slot++) {
+        is_busy = !replica_is_drained(replica_in(dispatch, slot));
+    }
+    return is_busy;
+}
+
+bool dispatch_lets_evict(const struct dispatch *dispatch)
+{
+    return LIKELY(dispatch->queues.count == 0) ||
+           dispatch->queues.ran_ns == dispatch->shard->now_sampled_ns;
+}

@@ -1,0 +1,348 @@
+/*
+ * local_reads.c — see local_reads.h.  Order: to the leader, taking, answering, the loop.
+ */
+#include "request/exec/read/local_reads.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/seal.h"
+#include "command/fetch.h"
+#include "io/io.h"
+#include "partition/locks.h"
+#include "partition/memory/evict.h"
+#include "partition/settled.h"
+#include "request/exec/executors.h"
+#include "request/exec/read/quorum_internal.h"
+#include "request/exec/read/seen.h"
+
+enum {
+    FIRST_CAPACITY = 64,
+    KEPT_CAPACITY = 4096, /* a larger array that is empty is given back */
+    REST_MS = 1000,       /* a replica that could not answer is not tried again for so long */
+};
+
+struct local_read {
+    struct late_request *late; /* owned; NULL: it has left */
+    struct replica *replica;
+    struct conn_seen *seen; /* of its connection, which lives until it is answered */
+    struct key_place place;
+    uint64_t read_id, until_ms;
+    uint32_t scope;
+    bool follows_others;
+};
+
+void local_reads_free(struct local_reads *reads)
+{
+    for (uint32_t i = 0; i < reads->count; i++) {
+        late_request_free(reads->items[i].late);
+    }
+    late_spares_free(&reads->spares);
+    mem_free(reads->items);
+    *reads = (struct local_reads){ 0 };
+}
+
+/* ── to the leader ───────────────────────────────────────────────────────────────────────────── */
+
+static void pass_on(struct dispatch *dispatch, struct local_read *read)
+{
+    struct late_request *late = read->late;
+    struct request request = {
+        .conn = late->asker.client.conn,
+        .command = late->command,
+        .argc = late->argc,
+        .argv = late->argv,
+        .has_asker = true,
+        .asker = late->asker,
+        .scope = read->scope,
+        .follows_writes = read->follows_others,
+    };
+    read->late = NULL;
+    read->seen->local--;
+    dispatch->local_reads.to_leader++;
+    seen_ask(request.conn, read->replica->first);
+    route_not_now(dispatch, &request);
+    late_request_free(late);
+}
+
+/* Those of one connection.  As a rule they are the last that came. */
+static void pass_on_own(struct dispatch *dispatch, const struct conn_seen *seen)
+{
+    struct local_reads *reads = &dispatch->local_reads;
+    uint32_t at = reads->count;
+    for (uint32_t left = seen->local; left > 0;) {
+        at--;
+        left -= reads->items[at].late != NULL && reads->items[at].seen == seen;
+    }
+    for (; seen->local > 0; at++) {
+        if (reads->items[at].late != NULL && reads->items[at].seen == seen) {
+            pass_on(dispatch, &reads->items[at]);
+        }
+    }
+    while (reads->count > 0 && reads->items[reads->count - 1].late == NULL) {
+        reads->count--;
+    }
+}
+
+void local_reads_leave_groups(struct dispatch *dispatch)
+{
+    struct local_reads *reads = &dispatch->local_reads;
+    for (uint32_t i = 0; i < reads->count; i++) {
+        if (reads->items[i].late != NULL) {
+            pass_on(dispatch, &reads->items[i]);
+        }
+    }
+    reads->count = 0;
+}
+
+/* ── taking ──────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_in_trouble(const struct shard *shard)
+{
+    return UNLIKELY(shard->damaged_count + shard->disputed_count > 0);
+}
+
+static bool is_fit(const struct dispatch *dispatch, const struct replica *replica)
+{
+    return (replica->role == RAFT_FOLLOWER || replica_is_leader(replica)) && replica->leader != 0 &&
+           !replica->has_transfer && replica->halt_index == 0 && !is_in_trouble(dispatch->shard) &&
+           dispatch->shard->consensus->now_ms >= replica->reads_rest_ms &&
+           quorum_holds_here(dispatch->quorum, replica);
+}
+
+static bool is_plain(const struct request *request)
+{
+    uint32_t others = COMMAND_TRANSACTION | COMMAND_KEYSPACE | COMMAND_SCRIPT | COMMAND_BLOCKING |
+                      COMMAND_MOVABLE_KEYS | COMMAND_WRITE;
+    return (request->level == CONSISTENCY_STRONG || request->level == CONSISTENCY_ANY) &&
+           request->asker.kind == ASKER_CLIENT && (request->command->flags & others) == 0 &&
+           request->command->id != COMMAND_ID_readout && /* its views are the leader's */
+           request->wire_bytes <= LOCAL_READ_BYTES_MAX;
+}
+
+static bool follows_none(const struct conn *conn, const struct conn_seen *seen)
+{
+    return !conn_awaits(conn, seen->asked > seen->compared ? seen->asked : seen->compared);
+}
+
+/* A leader that holds its lease has nothing to wait for. */
+static bool needs_index(const struct dispatch *dispatch, struct replica *replica)
+{
+    const struct shard *shard = dispatch->shard;
+    return replica_is_leader(replica)
+               ? shard->consensus->now_ms >= replica_lease_until_ms(replica)
+               : feature_is_on(shard->keyspace.cluster_version, FEATURE_FOLLOWER_READS);
+}
+
+static void keep(struct dispatch *dispatch, struct replica *replica, const struct request *request,
+                 struct conn_seen *seen)
+{
+    struct local_reads *reads = &dispatch->local_reads;
+    struct consensus *consensus = dispatch->shard->consensus;
+    if (UNLIKELY(reads->count == reads->capacity)) {
+        reads->capacity = reads->capacity == 0 ? FIRST_CAPACITY : 2 * reads->capacity;
+        reads->items = mem_realloc(reads->items, reads->capacity * sizeof(*reads->items));
+    }
+    uint64_t until_ms =
+        consensus->now_ms + consensus->options.heartbeat_ms + consensus->timing.slack_ms;
+    uint64_t before_ms = reads->count > 0 ? reads->items[reads->count - 1].until_ms : 0;
+    bool joins = MUTANT(MUT_LOCAL_READ_JOINS) && replica->next_read_id > replica->confirmed_read_id;
+    replica->next_read_id += !joins;
+    consensus_touch(consensus, replica);
+    reads->items[reads->count++] = (struct local_read){
+        .late = late_spares_take(&reads->spares, &request->asker, request->command, request->argc,
+                                 request->argv),
+        .replica = replica,
+        .seen = seen,
+        .place = request->place,
+        .read_id = replica->next_read_id,
+        .until_ms = until_ms > before_ms ? until_ms : before_ms, /* none is late out of turn */
+        .scope = request->scope,
+        .follows_others = request->follows_writes,
+    };
+    seen->local++;
+    trace_enter(dispatch->shard->answers.tracer, &request->asker, PART_MAJORITY);
+}
+
+bool local_reads_take(struct dispatch *dispatch, struct replica *replica,
+                      const struct request *request)
+{
+    if (request->is_write && dispatch->local_reads.count == 0) {
+        return false;
+    }
+    struct conn_seen *seen = conn_seen(request->conn, replica->first);
+    if (!request->is_write && is_plain(request) &&
+        (follows_none(request->conn, seen) || MUTANT(MUT_LOCAL_READ_OVERTAKES)) &&
+        needs_index(dispatch, replica) && is_fit(dispatch, replica) &&
+        dispatch->local_reads.count < LOCAL_READS_MAX) {
+        keep(dispatch, replica, request, seen);
+        return true;
+    }
+    if (seen->local > 0 && !MUTANT(MUT_LOCAL_READ_OVERTAKEN)) {
+        pass_on_own(dispatch, seen);
+    }
+    return false;
+}
+
+/* ── answering ───────────────────────────────────────────────────────────────────────────────── */
+
+/* By the leader's clock: when it confirmed the index, or logged what has been applied since. */
+static uint64_t time_of(const struct shard *shard, const struct replica *replica)
+{
+    if (MUTANT(MUT_LOCAL_READ_OWN_CLOCK)) {
+        return shard->now_ms;
+    }
+    bool is_later =
+        replica->applied > replica->read_index && replica->applied_ms > replica->read_ms;
+    return is_later ? replica->applied_ms : replica->read_ms;
+}
+
+/* False: nothing was answered, the leader has to. */
+static bool answer(struct dispatch *dispatch, struct local_read *read, bool is_timed)
+{
+    struct shard *shard = dispatch->shard;
+    struct late_request *late = read->late;
+    struct conn *conn = late->asker.client.conn;
+    uint64_t now_ms = time_of(shard, read->replica);
+    if ((conn_awaits(conn, read->seen->asked) && !MUTANT(MUT_LOCAL_READ_STAYS)) ||
+        locks_hide(shard, read->scope, late->command, late->argc, late->argv) ||
+        (shard_meets_due(shard, late->command, late->argc, late->argv, read->place, now_ms) &&
+         !MUTANT(MUT_LOCAL_READ_UNSETTLED))) {
+        return false;
+    }
+    uint64_t broken = seals_broken;
+    uint64_t start_ns = is_timed ? io_clock_ns(shard->io) : 0;
+    struct read_moment moment = { now_ms, prng_next(&shard->prng) };
+    shard_run_read_as_of(shard, late->command, late->argc, late->argv, read->place, moment,
+                         &shard->delta, answer_begin(&shard->answers, &late->asker));
+    if (UNLIKELY(seals_broken != broken)) {
+        answer_cancel(&shard->answers, &late->asker);
+        return false;
+    }
+    if (is_timed) {
+        meter_one(shard->meter, late->command, late->argv, late->argc, conn, shard->now_ms,
+                  io_clock_ns(shard->io) - start_ns);
+    }
+    read->seen->local--;
+    read->late = NULL;
+    dispatch->local_reads.answered++;
+    answer_end(&shard->answers, &late->asker, late->command);
+    late_spares_give(&dispatch->local_reads.spares, late);
+    return true;
+}
+
+/* Their keys wait for memory together, and they share the time that they take. */
+static void answer_batch(struct dispatch *dispatch, struct local_read **batch, uint32_t count)
+{
+    if (count == 0) {
+        return;
+    }
+    struct shard *shard = dispatch->shard;
+    uint64_t start_ns = io_clock_ns(shard->io);
+    struct fetch fetch;
+    fetch_begin(&fetch);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct local_read *read = batch[i];
+        if (read->place.is_known) {
+            fetch_add(&fetch, shard->keyspace.partitions[read->place.partition], read->place.hash,
+                      read->late->command, read->late->argc, read->late->argv);
+            kv_prefetch_due(shard->keyspace.partitions[read->place.partition]);
+        }
+    }
+    fetch_run(&fetch);
+    const struct command *sharing[PIPELINE_BATCH];
+    uint32_t sharing_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct command *command = batch[i]->late->command;
+        bool is_timed = meter_times_alone(shard->meter, command);
+        if (!answer(dispatch, batch[i], is_timed)) {
+            pass_on(dispatch, batch[i]);
+        } else if (!is_timed) {
+            sharing[sharing_count++] = command;
+        }
+    }
+    uint64_t took_ns = io_clock_ns(shard->io) - start_ns;
+    for (uint32_t i = 0; i < sharing_count; i++) {
+        meter_share(shard->meter, sharing[i], took_ns, count);
+    }
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+enum fate { FATE_WAITS, FATE_RUNS, FATE_LEAVES };
+
+/* Of one group's reads, none runs or leaves behind one that waits. */
+static enum fate fate_of(const struct dispatch *dispatch, const struct local_read *read)
+{
+    struct replica *replica = read->replica;
+    uint64_t now_ms = dispatch->shard->consensus->now_ms;
+    bool is_confirmed =
+        replica->confirmed_read_id >= read->read_id || MUTANT(MUT_LOCAL_READ_UNCONFIRMED);
+    if (is_confirmed && replica->read_ms != 0 &&
+        (replica->applied >= replica->read_index || MUTANT(MUT_LOCAL_READ_UNAPPLIED))) {
+        return FATE_RUNS;
+    }
+    if ((is_confirmed && replica->read_ms == 0) || now_ms >= read->until_ms) {
+        replica->reads_rest_ms = now_ms + REST_MS;
+        return FATE_LEAVES;
+    }
+    return FATE_WAITS;
+}
+
+static void sweep(struct local_reads *reads)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < reads->count; i++) {
+        if (reads->items[i].late != NULL) {
+            reads->items[kept++] = reads->items[i];
+        }
+    }
+    reads->count = kept;
+    if (kept == 0 && reads->capacity > KEPT_CAPACITY) {
+        mem_free(reads->items);
+        reads->items = NULL;
+        reads->capacity = 0;
+    }
+}
+
+void local_reads_flush(struct dispatch *dispatch)
+{
+    struct local_reads *reads = &dispatch->local_reads;
+    struct shard *shard = dispatch->shard;
+    bool evicts_by_use = dispatch->evict->is_on && dispatch->evict->how.order == KV_EVICT_UNUSED;
+    shard->consensus->keeps_reads =
+        is_in_trouble(shard) || evicts_by_use ||
+        !feature_is_on(shard->keyspace.cluster_version, FEATURE_FOLLOWER_READS);
+    if (reads->count == 0) {
+        return;
+    }
+    struct local_read *batch[PIPELINE_BATCH];
+    uint32_t count = 0;
+    uint32_t fit = UINT32_MAX; /* the slot of the last replica that was found to be */
+    for (uint32_t i = 0; i < reads->count; i++) {
+        struct local_read *read = &reads->items[i];
+        if (read->late == NULL) {
+            continue;
+        }
+        uint32_t slot = read->replica->slot;
+        fit = slot == fit || is_fit(dispatch, read->replica) ? slot : UINT32_MAX;
+        enum fate fate = fit == slot ? fate_of(dispatch, read) : FATE_LEAVES;
+        if (fate == FATE_RUNS) {
+            batch[count++] = read;
+        }
+        if (fate == FATE_LEAVES || count == PIPELINE_BATCH) {
+            answer_batch(dispatch, batch, count);
+            count = 0;
+        }
+        if (fate == FATE_LEAVES) {
+            pass_on(dispatch, read);
+            fit = UINT32_MAX;
+        }
+    }
+    answer_batch(dispatch, batch, count);
+    sweep(reads);
+}
+
+uint64_t local_reads_deadline_ms(const struct local_reads *reads)
+{
+    return reads->count > 0 ? reads->items[0].until_ms : UINT64_MAX;
+}

@@ -1,0 +1,877 @@
+/*
+ * quorum.c — see quorum.h.  Order: life, keeping reads, whom to ask, asking, hearing, giving up.
+ */
+#include "request/exec/read/quorum_internal.h"
+
+#include "base/assert.h"
+#include "base/endian.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "io/log.h"
+#include "network/protocol/reply_check.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+#include "request/exec/forward/leader_hints.h"
+#include "request/exec/read/seen.h"
+
+#include <stdio.h>
+
+enum {
+    SLOT_BITS = 16,          /* of an id; the rest counts askings */
+    FRAME_BYTES = 128 << 10, /* a frame with so much is full, and so is an inquiry */
+    SCRATCH_BYTES = 1 << 20,
+    LOOK_MS = 5,       /* all inquiries are looked at that often */
+    RETRY_MS = 25,     /* a silent voter is asked again; then twice as late ... */
+    RETRIES_MAX = 4,   /* ... so often */
+    ELSEWHERE_MS = 10, /* our replica is behind: somebody else may answer */
+    RATE_MS = 1,
+};
+
+_Static_assert(QUORUM_INQUIRIES_MAX <= 1 << SLOT_BITS, "an id has room for the slot");
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct quorum *quorum_new(const struct quorum_ground *ground)
+{
+    struct quorum *quorum = mem_zalloc(sizeof(*quorum));
+    quorum->ground = *ground;
+    quorum->partitions = ground->shard->keyspace.count;
+    quorum->groups = mem_zalloc(4 * quorum->partitions * sizeof(*quorum->groups));
+    quorum->touched = mem_alloc(4 * quorum->partitions * sizeof(*quorum->touched));
+    quorum->doubted = mem_zalloc(quorum->partitions * sizeof(*quorum->doubted));
+    quorum->look_ms = UINT64_MAX;
+    return quorum;
+}
+
+void read_free(struct quorum *quorum, struct inquiry *inquiry, struct level_read *read)
+{
+    size_t bytes = sizeof(*read) + read->call_size;
+    inquiry->count--;
+    inquiry->bytes -= bytes;
+    quorum->bytes -= bytes;
+    mem_free(read);
+}
+
+void inquiry_free(struct quorum *quorum, struct inquiry *inquiry)
+{
+    ASSERT(inquiry->first == NULL && inquiry->state != INQUIRY_OPEN);
+    quorum->slots[inquiry->slot] = NULL;
+    quorum->free_slots[quorum->free_count++] = inquiry->slot;
+    buffer_free(&inquiry->replies);
+    mem_free(inquiry->said);
+    mem_free(inquiry);
+}
+
+void quorum_free(struct quorum *quorum)
+{
+    if (quorum == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < quorum->slots_count; i++) {
+        struct inquiry *inquiry = quorum->slots[i];
+        while (inquiry != NULL && inquiry->first != NULL) {
+            struct level_read *read = inquiry->first;
+            inquiry->first = read->next;
+            answer_drop(&read->asker);
+            read_free(quorum, inquiry, read);
+        }
+        if (inquiry != NULL) {
+            inquiry->state = INQUIRY_RESTING;
+            inquiry_free(quorum, inquiry);
+        }
+    }
+    for (uint32_t i = 0; i < quorum->peers_count; i++) {
+        buffer_free(&quorum->peers[i].out);
+    }
+    buffer_free(&quorum->captured);
+    buffer_free(&quorum->answers);
+    mem_free(quorum->args.argv);
+    mem_free(quorum->slots);
+    mem_free(quorum->free_slots);
+    mem_free(quorum->groups);
+    mem_free(quorum->touched);
+    mem_free(quorum->doubted);
+    mem_free(quorum);
+}
+
+/* ── keeping reads ───────────────────────────────────────────────────────────────────────────── */
+
+static void group_touch(struct quorum *quorum, struct asked_group *group)
+{
+    if (!group->is_touched) {
+        group->is_touched = true;
+        quorum->touched[quorum->touched_count++] = (uint32_t)(group - quorum->groups);
+    }
+}
+
+static bool slots_are_full(const struct quorum *quorum)
+{
+    return quorum->free_count == 0 && quorum->slots_count == QUORUM_INQUIRIES_MAX;
+}
+
+static uint32_t slot_take(struct quorum *quorum)
+{
+    if (quorum->free_count == 0 && quorum->slots_count == quorum->slots_capacity) {
+        uint32_t capacity = quorum->slots_capacity == 0 ? 64 : quorum->slots_capacity * 2;
+        quorum->slots = mem_realloc(quorum->slots, capacity * sizeof(struct inquiry *));
+        quorum->free_slots = mem_realloc(quorum->free_slots, capacity * sizeof(uint32_t));
+        quorum->slots_capacity = capacity;
+    }
+    return quorum->free_count > 0 ? quorum->free_slots[--quorum->free_count]
+                                  : quorum->slots_count++;
+}
+
+static void inquiry_open(struct quorum *quorum, struct inquiry *inquiry)
+{
+    inquiry->state = INQUIRY_OPEN;
+    inquiry->next_open = quorum->open;
+    quorum->open = inquiry;
+}
+
+static struct inquiry *inquiry_new(struct quorum *quorum, struct asked_group *group,
+                                   uint32_t partition, bool is_all)
+{
+    struct inquiry *inquiry = mem_zalloc(sizeof(*inquiry));
+    inquiry->slot = slot_take(quorum);
+    inquiry->group = partition;
+    inquiry->partition = group_first(partition);
+    inquiry->is_all = is_all;
+    inquiry->began_ms = quorum->ground.consensus->now_ms;
+    quorum->slots[inquiry->slot] = inquiry;
+    if (group->first == NULL) {
+        group->first = inquiry;
+    } else {
+        group->last->next = inquiry;
+    }
+    group->last = inquiry;
+    inquiry_open(quorum, inquiry);
+    return inquiry;
+}
+
+/* Reads of one turn share a question; one at ALL may have to wait for its turn. */
+static bool may_join(const struct asked_group *group, bool is_all)
+{
+    const struct inquiry *last = group->last;
+    return group->first != NULL && !is_all && last->state == INQUIRY_OPEN && last->tries == 0 &&
+           last->bytes < FRAME_BYTES;
+}
+
+static void read_keep(struct quorum *quorum, const struct quorum_request *request, size_t call_size)
+{
+    struct asked_group *group = asked_group_of(quorum, request->group, request->is_all);
+    struct inquiry *inquiry = may_join(group, request->is_all)
+                                  ? group->last
+                                  : inquiry_new(quorum, group, request->group, request->is_all);
+    const struct slice *key = command_first_key(request->command, request->argc, request->argv);
+    struct level_read *read = mem_alloc(sizeof(*read) + call_size);
+    *read = (struct level_read){
+        .asker = request->asker,
+        .command = request->command,
+        .partition = key != NULL ? keyspace_partition(&quorum->ground.shard->keyspace, *key)
+                                 : group_first(request->group),
+        .call_size = call_size,
+    };
+    forward_wire_call_write(request->command, request->argc, request->argv, read->call);
+    if (inquiry->first == NULL) {
+        inquiry->first = read;
+        inquiry->partition = read->partition;
+    } else {
+        inquiry->last->next = read;
+    }
+    inquiry->last = read;
+    inquiry->count++;
+    inquiry->bytes += sizeof(*read) + call_size;
+    quorum->bytes += sizeof(*read) + call_size;
+    quorum->stats.reads++;
+    if (quorum->look_ms == UINT64_MAX) {
+        quorum->look_ms = quorum->ground.consensus->now_ms + LOOK_MS;
+    }
+}
+
+/* There are voters to ask, and they know the question. */
+static bool has_voters(struct quorum *quorum, uint32_t partition)
+{
+    const struct replica *replica = consensus_replica(quorum->ground.consensus, partition);
+    quorum_peers_refresh(quorum);
+    return !replica->is_vacant || leader_hints_of(quorum->ground.hints, partition) != NULL;
+}
+
+bool quorum_ask(struct quorum *quorum, const struct quorum_request *request)
+{
+    struct conn *conn = asker_conn(&request->asker);
+    if (quorum == NULL || conn == NULL || (request->command->flags & COMMAND_TRANSACTION) != 0) {
+        return false;
+    }
+    uint32_t first = consensus_replica(quorum->ground.consensus, request->group)->first;
+    struct conn_seen *seen = conn_seen(conn, first);
+    bool follows = !request->is_all && conn_awaits(conn, seen->asked);
+    size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
+    if (follows || size > QUORUM_CALL_BYTES_MAX || quorum->bytes > QUORUM_BYTES_MAX ||
+        slots_are_full(quorum) || !has_voters(quorum, request->group)) {
+        if (conn_awaits(conn, seen->compared) &&
+            !MUTANT(MUT_QUORUM_OVERTAKEN)) { /* they go first */
+            group_to_leader(quorum, asked_group_of(quorum, request->group, /* is_all= */ false));
+        }
+        return false;
+    }
+    seen->compared = conn_tickets(conn);
+    if (request->is_all) {
+        conn_seen(conn, 0)->alone = conn_tickets(conn);
+    }
+    read_keep(quorum, request, size);
+    return true;
+}
+
+bool quorum_holds(const struct conn *conn, uint32_t partition, bool is_write)
+{
+    const struct conn_seen *seen = conn_seen_of(conn, 0);
+    if (LIKELY(seen == NULL)) {
+        return false;
+    }
+    if (!is_write || conn_awaits(conn, seen->alone)) {
+        return conn_awaits(conn, seen->alone);
+    }
+    if (partition != UINT32_MAX) {
+        return conn_awaits(conn, conn_seen_of(conn, partition)->compared);
+    }
+    for (uint32_t i = 0; i < CONN_SEEN; i++) {
+        if (conn_awaits(conn, seen[i].compared)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ── whom to ask ─────────────────────────────────────────────────────────────────────────────── */
+
+static void peer_refresh(struct quorum *quorum, struct level_peer *peer, uint64_t node)
+{
+    uint64_t link = peers_linked(quorum->ground.peers, node, PEER_CLIENT);
+    if (peer->node == node && peer->link == link) {
+        return;
+    }
+    const struct peer_hello *hello = link != 0 ? peers_hello(quorum->ground.peers, link) : NULL;
+    peer->node = node;
+    peer->link = link;
+    peer->incarnation = hello != NULL ? hello->incarnation : 0;
+    peer->out.size = 0;
+}
+
+void quorum_peers_refresh(struct quorum *quorum)
+{
+    uint64_t now_ms = quorum->ground.consensus->now_ms;
+    const struct members *members = quorum->ground.members;
+    if (LIKELY(now_ms < quorum->peers_ms + RATE_MS) && quorum->peers_ms != 0) {
+        return;
+    }
+    quorum->peers_ms = now_ms;
+    while (quorum->peers_count < members->count) {
+        quorum->peers[quorum->peers_count++] = (struct level_peer){ 0 };
+    }
+    for (uint32_t i = 0; i < quorum->peers_count; i++) {
+        peer_refresh(quorum, &quorum->peers[i], i < members->count ? members->items[i].number : 0);
+    }
+}
+
+const struct level_peer *quorum_peer(const struct quorum *quorum, uint64_t node)
+{
+    (void)peers_link(quorum->ground.peers, node, PEER_CLIENT); /* it is needed */
+    for (uint32_t i = 0; i < quorum->peers_count; i++) {
+        if (quorum->peers[i].node == node && quorum->peers[i].link != 0) {
+            return &quorum->peers[i];
+        }
+    }
+    return NULL;
+}
+
+bool quorum_holds_here(const struct quorum *quorum, const struct replica *replica)
+{
+    return !replica->is_vacant && !replica->is_fetching && !replica->is_contradicted &&
+           !raft_is_suspect(replica->raft) && replica_is_whole(replica) &&
+           !shard_lacks_partition(quorum->ground.shard, replica);
+}
+
+struct raft_log_end quorum_own_end(const struct quorum *quorum, const struct replica *replica)
+{
+    return (struct raft_log_end){
+        .is_said = quorum->may_count && !raft_is_suspect(replica->raft),
+        .term = raft_last_term(replica->raft),
+        .index = raft_last_index(replica->raft),
+        .commit = raft_commit_index(replica->raft),
+    };
+}
+
+static bool is_counted(const struct raft_member *member)
+{
+    return raft_member_votes(member) || MUTANT(MUT_WATERMARK_LEARNER);
+}
+
+bool inquiry_awaits(const struct quorum *quorum, const struct inquiry *inquiry, uint32_t member)
+{
+    const struct raft_member *asked = &inquiry->config.members[member];
+    if (raft_member_votes(asked)) {
+        return !inquiry->ends[member].is_said;
+    }
+    return inquiry->is_all && !inquiry->voters[member].has_answered &&
+           asked->node != quorum->ground.consensus->options.node && !MUTANT(MUT_ALL_OF_VOTERS);
+}
+
+/* Somebody who is there gives the answer when we cannot: the leader, or any other voter. */
+static uint64_t provider_for(const struct quorum *quorum, const struct inquiry *inquiry,
+                             const struct replica *replica)
+{
+    if (inquiry->provider != 0 || quorum_holds_here(quorum, replica)) {
+        return inquiry->provider;
+    }
+    uint64_t provider = 0;
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        const struct raft_member *member = &inquiry->config.members[i];
+        bool is_there = is_counted(member) && quorum_peer(quorum, member->node) != NULL;
+        if (is_there && (provider == 0 || member->node == replica->leader)) {
+            provider = member->node;
+        }
+    }
+    return provider;
+}
+
+/* ── asking ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void peer_send(struct quorum *quorum, struct level_peer *peer)
+{
+    struct slice bytes = buffer_slice(&peer->out);
+    if (bytes.size == 0) {
+        return;
+    }
+    char *body =
+        peers_frame_begin(quorum->ground.peers, peer->link, PEER_FRAME_LEVEL_ASK, bytes.size);
+    if (body != NULL) { /* else it is asked again */
+        memcpy(body, bytes.data, bytes.size);
+        peers_frame_end(quorum->ground.peers, peer->link, bytes.size);
+    }
+    peer->out.size = 0;
+}
+
+static void question_put(struct quorum *quorum, struct level_peer *peer,
+                         const struct inquiry *inquiry, uint32_t config_digest)
+{
+    struct quorum_question question = {
+        .id = inquiry->id,
+        .group = inquiry->group,
+        .config_digest = config_digest,
+        .wants_replies = peer->node == inquiry->provider,
+        .count = inquiry->count,
+    };
+    if (peer->out.size > FRAME_BYTES) {
+        peer_send(quorum, peer);
+    }
+    if (peer->out.size == 0) {
+        char *head = buffer_reserve(&peer->out, QUORUM_ASK_HEAD_BYTES);
+        store_u64(head, inquiry->moment.now_ms);
+        store_u64(head + 8, inquiry->moment.seed);
+        peer->out.size = QUORUM_ASK_HEAD_BYTES;
+    }
+    peer->out.size +=
+        quorum_question_write(&question, buffer_reserve(&peer->out, QUORUM_QUESTION_BYTES_MAX));
+    for (const struct level_read *read = inquiry->first; read != NULL; read = read->next) {
+        buffer_append(&peer->out, read->call, read->call_size);
+    }
+}
+
+/* Forgets what was said, and notes what is to be asked. */
+static void inquiry_begin(struct quorum *quorum, struct inquiry *inquiry, struct read_moment moment)
+{
+    const struct replica *replica = consensus_replica(quorum->ground.consensus, inquiry->group);
+    struct raft_log_end own = quorum_own_end(quorum, replica);
+    uint64_t index = 0;
+    if (!replica->is_vacant && !raft_log_is_behind(&own, &inquiry->config_end)) {
+        raft_config_copy(&inquiry->config, raft_config(replica->raft, &index));
+        inquiry->config_end = own;
+    } else if (!inquiry->has_config) {
+        const struct leader_hint *hint = leader_hints_of(quorum->ground.hints, inquiry->group);
+        raft_config_copy(&inquiry->config,
+                         hint != NULL ? &hint->members : raft_config(replica->raft, &index));
+    }
+    uint32_t members = inquiry->config.members_count;
+    inquiry->state = INQUIRY_ASKED;
+    inquiry->asking = ++quorum->askings;
+    inquiry->id = inquiry->asking << SLOT_BITS | inquiry->slot;
+    inquiry->asked_ms = quorum->ground.consensus->now_ms;
+    inquiry->moment = moment;
+    inquiry->provider = provider_for(quorum, inquiry, replica);
+    inquiry->replies.size = 0;
+    inquiry->is_withheld = false;
+    memset(inquiry->ends, 0, members * sizeof(*inquiry->ends));
+    memset(inquiry->voters, 0, members * sizeof(*inquiry->voters));
+    size_t said = (size_t)inquiry->count * members * sizeof(*inquiry->said);
+    inquiry->said = mem_realloc(inquiry->said, said);
+    inquiry->count_asked = 0;
+    for (struct level_read *read = inquiry->first; read != NULL; read = read->next) {
+        read->at = inquiry->count_asked++;
+        read->reply_size = 0;
+    }
+}
+
+static void inquiry_ask(struct quorum *quorum, struct inquiry *inquiry, struct read_moment moment)
+{
+    const struct replica *replica = consensus_replica(quorum->ground.consensus, inquiry->group);
+    inquiry_begin(quorum, inquiry, moment);
+    uint32_t digest = quorum_config_digest(&inquiry->config);
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        const struct raft_member *member = &inquiry->config.members[i];
+        if (member->node == quorum->ground.consensus->options.node) {
+            if (raft_self_is_voter(replica->raft, &inquiry->config)) {
+                inquiry->ends[i] = quorum_own_end(quorum, replica);
+            }
+            continue;
+        }
+        bool is_asked = is_counted(member) || inquiry_awaits(quorum, inquiry, i);
+        for (uint32_t p = 0; p < quorum->peers_count && is_asked; p++) {
+            struct level_peer *peer = &quorum->peers[p];
+            if (peer->node == member->node && peer->link != 0) {
+                question_put(quorum, peer, inquiry, digest);
+            }
+        }
+    }
+    group_touch(quorum, asked_group_of(quorum, inquiry->group, inquiry->is_all));
+}
+
+static void ask_open(struct quorum *quorum)
+{
+    struct shard *shard = quorum->ground.shard;
+    struct read_moment moment = { shard->now_ms, prng_next(&shard->prng) };
+    struct inquiry *left = quorum->open;
+    quorum->open = NULL;
+    while (left != NULL) {
+        struct inquiry *inquiry = left;
+        left = inquiry->next_open;
+        if (inquiry->first == NULL || (inquiry->is_all && !asker_is_next(&inquiry->first->asker))) {
+            inquiry_open(quorum, inquiry); /* its connection waits for something before it */
+        } else {
+            inquiry_ask(quorum, inquiry, moment);
+        }
+    }
+    for (uint32_t i = 0; i < quorum->peers_count; i++) {
+        peer_send(quorum, &quorum->peers[i]);
+    }
+}
+
+void inquiry_rest(struct quorum *quorum, struct inquiry *inquiry, uint32_t for_ms)
+{
+    ASSERT(inquiry->state == INQUIRY_ASKED);
+    inquiry->state = INQUIRY_RESTING;
+    inquiry->id = 0;
+    inquiry->tries = (uint8_t)(inquiry->tries + (inquiry->tries < RETRIES_MAX));
+    inquiry->asked_ms = quorum->ground.consensus->now_ms + for_ms;
+    if (inquiry->asked_ms < quorum->look_ms) {
+        quorum->look_ms = inquiry->asked_ms;
+    }
+}
+
+/* ── hearing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static struct inquiry *inquiry_asked(const struct quorum *quorum, uint64_t id)
+{
+    uint64_t slot = id & ((1 << SLOT_BITS) - 1);
+    struct inquiry *inquiry = slot < quorum->slots_count ? quorum->slots[slot] : NULL;
+    return inquiry != NULL && inquiry->id == id && id != 0 ? inquiry : NULL;
+}
+
+static void value_note(struct inquiry *inquiry, struct level_read *read, uint32_t member,
+                       const struct quorum_word *word, const struct quorum_value *value)
+{
+    *inquiry_said(inquiry, read, member) = (struct quorum_said){
+        .version = value->version,
+        .digest = value->digest,
+        .applied = word->applied,
+        .last_term = word->term,
+        .last_index = word->index,
+        .is_settled = (value->flags & QUORUM_VALUE_SETTLED) != 0,
+    };
+    if (inquiry->config.members[member].node != inquiry->provider) {
+        return;
+    }
+    inquiry->is_withheld |= (value->flags & QUORUM_VALUE_WITHHELD) != 0;
+    if ((value->flags & QUORUM_VALUE_REPLY) != 0 && reply_value_size(value->reply) > 0 &&
+        reply_value_size(value->reply) == value->reply.size) {
+        read->reply_at = inquiry->replies.size;
+        read->reply_size = value->reply.size;
+        read->reply_shown = value->shown;
+        buffer_append_slice(&inquiry->replies, value->reply);
+    }
+}
+
+/* The values of a word, for those reads that still wait.  False: malformed. */
+static bool values_take(struct inquiry *inquiry, int member, const struct quorum_word *word,
+                        struct slice *left)
+{
+    struct level_read *read = inquiry == NULL ? NULL : inquiry->first;
+    for (uint32_t i = 0; i < word->count; i++) {
+        struct quorum_value value;
+        if (!quorum_value_read(left, &value)) {
+            return false;
+        }
+        while (read != NULL && read->at < i) {
+            read = read->next;
+        }
+        if (read != NULL && read->at == i && member >= 0) {
+            value_note(inquiry, read, (uint32_t)member, word, &value);
+        }
+    }
+    return true;
+}
+
+/* True when this is the most up-to-date log so far, also of those heard when others were asked, and
+ * its configuration is not the one that the inquiry goes by: then that one counts, and its members
+ * are asked. */
+static bool is_of_others(const struct inquiry *inquiry, const struct quorum_word *word)
+{
+    struct raft_log_end end = { true, word->term, word->index, word->commit };
+    return (word->flags & QUORUM_WORD_CONFIG) != 0 && (word->flags & QUORUM_WORD_COUNTS) != 0 &&
+           !raft_log_is_behind(&end, &inquiry->config_end) &&
+           raft_log_leads(&inquiry->config, inquiry->ends, &end);
+}
+
+static void word_note(struct quorum *quorum, struct inquiry *inquiry, uint32_t member,
+                      const struct quorum_word *word)
+{
+    bool counts = is_counted(&inquiry->config.members[member]);
+    if (counts && is_of_others(inquiry, word)) {
+        raft_config_copy(&inquiry->config, &word->config);
+        inquiry->config_end = (struct raft_log_end){ true, word->term, word->index, word->commit };
+        inquiry->has_config = true;
+        inquiry_rest(quorum, inquiry, /* for_ms= */ 0);
+        return;
+    }
+    inquiry->voters[member] = (struct level_voter){
+        .has_answered = true,
+        .holds = (word->flags & QUORUM_WORD_HOLDS) != 0,
+        .applied = word->applied,
+    };
+    inquiry->ends[member] = (struct raft_log_end){
+        .is_said = counts && (word->flags & QUORUM_WORD_COUNTS) != 0,
+        .term = word->term,
+        .index = word->index,
+        .commit = word->commit,
+    };
+    if (inquiry->provider == 0) {
+        quorum_fetch_inquiry(quorum, inquiry);
+    }
+    group_touch(quorum, asked_group_of(quorum, inquiry->group, inquiry->is_all));
+}
+
+/* False: malformed. */
+static bool words_take(struct quorum *quorum, const struct level_peer *peer, struct slice left)
+{
+    while (left.size > 0) {
+        struct quorum_word word;
+        if (!quorum_word_read(&left, &word)) {
+            return false;
+        }
+        struct inquiry *inquiry = inquiry_asked(quorum, word.id);
+        int member = inquiry == NULL || peer == NULL ? -1 : inquiry_find(inquiry, peer->node);
+        /* A node whose disk was wiped, or went back, is another member. */
+        bool is_member = member >= 0 &&
+                         inquiry->config.members[member].incarnation == peer->incarnation &&
+                         word.count == inquiry->count_asked;
+        if (!values_take(inquiry, is_member ? member : -1, &word, &left)) {
+            return false;
+        }
+        if (is_member) {
+            word_note(quorum, inquiry, (uint32_t)member, &word);
+        }
+    }
+    return true;
+}
+
+/* Scratch that one large reply has needed is given back. */
+static void scratch_trim(struct quorum *quorum)
+{
+    if (quorum->captured.capacity > SCRATCH_BYTES) {
+        buffer_free(&quorum->captured);
+    }
+    if (quorum->answers.capacity > SCRATCH_BYTES) {
+        buffer_free(&quorum->answers);
+    }
+}
+
+static void settle_touched(struct quorum *quorum)
+{
+    while (quorum->touched_count > 0) {
+        struct asked_group *group = &quorum->groups[quorum->touched[--quorum->touched_count]];
+        group->is_touched = false;
+        group_settle(quorum, group);
+    }
+    scratch_trim(quorum);
+}
+
+bool quorum_on_frame(struct quorum *quorum, const struct peer_event *event, bool may_count)
+{
+    bool is_question = event->frame_kind == PEER_FRAME_LEVEL_ASK && !event->is_outgoing;
+    bool is_answer = event->frame_kind == PEER_FRAME_LEVEL_TELL && event->is_outgoing;
+    if (quorum == NULL || (!is_question && !is_answer)) {
+        return false;
+    }
+    quorum->may_count = may_count;
+    consensus_hurry(quorum->ground.consensus); /* the reader waits until replicas have applied */
+    bool is_good = is_question
+                       ? quorum_answer(quorum, event->link, event->body)
+                       : words_take(quorum, quorum_peer(quorum, event->number), event->body);
+    if (!is_good) {
+        log_event(quorum->ground.log, LOG_ERROR, "quorum_frame_malformed", LOG_SELDOM,
+                  LOG_U64("node", event->number), LOG_U64("kind", event->frame_kind));
+        peers_close(quorum->ground.peers, event->link);
+    }
+    quorum_fetch_run(quorum);
+    settle_touched(quorum);
+    return true;
+}
+
+/* ── giving up ───────────────────────────────────────────────────────────────────────────────── */
+
+bool quorum_leader_is_there(const struct quorum *quorum, const struct replica *replica)
+{
+    return replica_is_leader(replica) ||
+           (replica->leader != 0 && quorum_peer(quorum, replica->leader) != NULL);
+}
+
+static void read_to_leader(struct quorum *quorum, uint32_t partition, struct level_read *read)
+{
+    struct slice left = slice_make(read->call, read->call_size);
+    struct forward_wire_call call;
+    bool is_call = forward_wire_call_read(&left, &quorum->args, &call);
+    ASSERT(is_call);
+    struct request request = {
+        .scope = partition,
+        .command = read->command,
+        .argc = call.argc,
+        .argv = call.argv,
+        .follows_writes = true,
+        .asker = read->asker,
+    };
+    quorum->stats.to_leader++;
+    seen_ask(asker_conn(&read->asker),
+             consensus_replica(quorum->ground.consensus, partition)->first);
+    forward_send(quorum->ground.forward, &request, quorum->ground.consensus->now_ms);
+}
+
+static void open_leave(struct quorum *quorum, struct inquiry *inquiry)
+{
+    struct inquiry **at = &quorum->open;
+    while (*at != inquiry) {
+        at = &(*at)->next_open;
+    }
+    *at = inquiry->next_open;
+    inquiry->state = INQUIRY_RESTING;
+}
+
+static void inquiry_fail(struct quorum *quorum, struct inquiry *inquiry)
+{
+    char text[256];
+    inquiry_reason(quorum, inquiry, text, sizeof(text));
+    while (inquiry->first != NULL) {
+        struct level_read *read = inquiry->first;
+        inquiry->first = read->next;
+        quorum->stats.failed++;
+        answer_error(&quorum->ground.shard->answers, &read->asker, read->command, text);
+        read_free(quorum, inquiry, read);
+    }
+    group_touch(quorum, asked_group_of(quorum, inquiry->group, inquiry->is_all));
+}
+
+void inquiry_to_leader(struct quorum *quorum, struct inquiry *inquiry)
+{
+    if (UNLIKELY(inquiry_doubts_leader(quorum, inquiry))) {
+        inquiry_fail(quorum, inquiry);
+    }
+    while (inquiry->first != NULL) {
+        struct level_read *read = inquiry->first;
+        inquiry->first = read->next;
+        read_to_leader(quorum, inquiry->group, read);
+        read_free(quorum, inquiry, read);
+    }
+}
+
+void group_to_leader(struct quorum *quorum, struct asked_group *group)
+{
+    const struct inquiry *doubter = group->first;
+    while (doubter != NULL && !inquiry_doubts_leader(quorum, doubter)) {
+        doubter = doubter->next;
+    }
+    for (struct inquiry *at = group->first; doubter != NULL && at != NULL; at = at->next) {
+        at->is_doubted = true; /* those that waited behind it have compared nothing yet */
+        at->outvoted = doubter->outvoted;
+    }
+    while (group->first != NULL) {
+        struct inquiry *inquiry = group->first;
+        group->first = inquiry->next;
+        if (inquiry->state == INQUIRY_OPEN) {
+            open_leave(quorum, inquiry);
+        }
+        inquiry_to_leader(quorum, inquiry);
+        inquiry_free(quorum, inquiry);
+    }
+}
+
+void quorum_leave_groups(struct quorum *quorum)
+{
+    for (uint32_t i = 0; i < 4 * quorum->partitions; i++) {
+        struct asked_group *group = &quorum->groups[i];
+        bool is_all = i % 2 != 0;
+        for (struct inquiry *at = group->first; is_all && at != NULL; at = at->next) {
+            inquiry_fail(quorum, at); /* a leader's answer is not what was asked for */
+        }
+        group_to_leader(quorum, group);
+        group->answered_index = 0;
+    }
+}
+
+/* A replica that cannot be reached: a read at ALL need not wait for it. */
+static bool misses_somebody(const struct quorum *quorum, const struct inquiry *inquiry)
+{
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        const struct raft_member *member = &inquiry->config.members[i];
+        if (inquiry_awaits(quorum, inquiry, i) &&
+            member->node != quorum->ground.consensus->options.node &&
+            quorum_peer(quorum, member->node) == NULL &&
+            !peers_is_dialing(quorum->ground.peers, member->node, PEER_CLIENT)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A replica that has applied what ours has not yet. */
+static uint64_t who_is_ahead(const struct quorum *quorum, const struct inquiry *inquiry,
+                             const struct raft_log_end *mark)
+{
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        uint64_t node = inquiry->config.members[i].node;
+        if (inquiry->voters[i].holds && inquiry->voters[i].applied >= mark->index &&
+            node != quorum->ground.consensus->options.node) {
+            return node;
+        }
+    }
+    return 0;
+}
+
+static void look_at_asked(struct quorum *quorum, struct inquiry *inquiry, uint64_t now_ms)
+{
+    struct raft_log_end mark;
+    uint32_t retry_ms =
+        ((uint32_t)RETRY_MS << inquiry->tries) + quorum->ground.consensus->timing.slack_ms;
+    bool is_decided = raft_watermark(&inquiry->config, inquiry->ends, &mark);
+    if (is_decided && !inquiry->is_all && inquiry->provider == 0 &&
+        now_ms >= inquiry->asked_ms + ELSEWHERE_MS && who_is_ahead(quorum, inquiry, &mark) != 0) {
+        inquiry->provider = who_is_ahead(quorum, inquiry, &mark);
+        inquiry_rest(quorum, inquiry, /* for_ms= */ 0);
+    } else if ((!is_decided || inquiry->is_all || inquiry->provider != 0) &&
+               now_ms >= inquiry->asked_ms + retry_ms) {
+        inquiry->provider = 0; /* perhaps that is the one that does not answer */
+        inquiry_rest(quorum, inquiry, /* for_ms= */ 0);
+    }
+}
+
+/* Nothing will come of it any more. */
+static bool is_hopeless(const struct quorum *quorum, const struct inquiry *inquiry, uint64_t age_ms)
+{
+    const struct consensus_options *options = &quorum->ground.consensus->options;
+    return age_ms >= options->request_timeout_ms ||
+           (inquiry_doubts_leader(quorum, inquiry) && age_ms >= options->heartbeat_ms) ||
+           (inquiry->is_all && age_ms >= 2 * (uint64_t)options->heartbeat_ms &&
+            misses_somebody(quorum, inquiry));
+}
+
+static void look_at(struct quorum *quorum, struct inquiry *inquiry, uint64_t now_ms)
+{
+    const struct replica *replica = consensus_replica(quorum->ground.consensus, inquiry->group);
+    uint64_t age_ms = now_ms - inquiry->began_ms;
+    bool is_open = inquiry->state == INQUIRY_OPEN;
+    if (!is_open && is_hopeless(quorum, inquiry, age_ms)) {
+        inquiry->state = INQUIRY_RESTING;
+        inquiry->id = 0; /* what still comes is for nobody */
+        inquiry_fail(quorum, inquiry);
+    } else if (!is_open && !inquiry->is_all &&
+               age_ms >= quorum->ground.consensus->options.heartbeat_ms &&
+               quorum_leader_is_there(quorum, replica)) {
+        group_to_leader(quorum, asked_group_of(quorum, inquiry->group, false));
+    } else if (inquiry->state == INQUIRY_RESTING && now_ms >= inquiry->asked_ms) {
+        inquiry_open(quorum, inquiry);
+    } else if (inquiry->state == INQUIRY_ASKED) {
+        look_at_asked(quorum, inquiry, now_ms);
+    }
+}
+
+static void look_at_all(struct quorum *quorum, uint64_t now_ms)
+{
+    bool is_any = false;
+    quorum->look_ms = now_ms + LOOK_MS;
+    for (uint32_t i = 0; i < quorum->slots_count; i++) {
+        if (quorum->slots[i] != NULL && quorum->slots[i]->first != NULL) {
+            is_any = true;
+            look_at(quorum, quorum->slots[i], now_ms);
+        }
+    }
+    quorum->look_ms = is_any ? quorum->look_ms : UINT64_MAX;
+}
+
+/* Something may have been applied since. */
+static void touch_all(struct quorum *quorum)
+{
+    quorum->is_waiting = false;
+    for (uint32_t i = 0; i < quorum->slots_count; i++) {
+        const struct inquiry *inquiry = quorum->slots[i];
+        if (inquiry != NULL && inquiry->state == INQUIRY_ASKED) {
+            group_touch(quorum, asked_group_of(quorum, inquiry->group, inquiry->is_all));
+        }
+    }
+}
+
+void quorum_flush(struct quorum *quorum, bool may_count)
+{
+    if (LIKELY(quorum->slots_count == quorum->free_count)) {
+        return;
+    }
+    uint64_t now_ms = quorum->ground.consensus->now_ms;
+    quorum->may_count = may_count;
+    quorum_peers_refresh(quorum);
+    if (quorum->is_waiting) {
+        touch_all(quorum);
+    }
+    if (now_ms >= quorum->look_ms) {
+        look_at_all(quorum, now_ms);
+    }
+    if (quorum->open != NULL) {
+        ask_open(quorum);
+    }
+    settle_touched(quorum);
+}
+
+uint64_t quorum_deadline_ms(const struct quorum *quorum)
+{
+    return quorum->slots_count == quorum->free_count ? UINT64_MAX : quorum->look_ms;
+}
+
+/* ── for people, and for the repair ──────────────────────────────────────────────────────────── */
+
+struct quorum_stats quorum_stats(const struct quorum *quorum)
+{
+    struct quorum_stats stats = quorum->stats;
+    for (uint32_t i = 0; i < quorum->slots_count; i++) {
+        stats.under_way += quorum->slots[i] != NULL ? quorum->slots[i]->count : 0;
+    }
+    return stats;
+}
+
+bool quorum_next_doubt(struct quorum *quorum, struct quorum_doubt *out)
+{
+    for (uint32_t i = 0; quorum->doubts > 0 && i < quorum->partitions; i++) {
+        if (quorum->doubted[i] != 0) {
+            *out = (struct quorum_doubt){ i, quorum->doubted[i] - 1 };
+            quorum->doubted[i] = 0;
+            quorum->doubts--;
+            return true;
+        }
+    }
+    return false;
+}

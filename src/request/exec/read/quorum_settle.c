@@ -1,0 +1,556 @@
+/*
+ * quorum_settle.c — see quorum_internal.h.
+ *
+ * A read is answered when the replica whose reply it is has applied as much as the watermark says,
+ * and a majority gives the same reply, or stands somewhere else in the same history.  Once a
+ * replica contradicts it, only the same reply counts.
+ */
+#include "request/exec/read/quorum_internal.h"
+
+#include "base/assert.h"
+#include "base/mutant.h"
+#include "io/io.h"
+#include "io/log.h"
+#include "partition/settled.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+#include "request/exec/read/seen.h"
+
+#include <stdio.h>
+
+enum {
+    AGAIN_MS = 1,  /* replicas have gone on meanwhile, or are about to */
+    LOG_MS = 1000, /* a contradiction is logged so often */
+};
+
+/* What comes of a look at a read. */
+enum outcome {
+    OUTCOME_DONE,   /* answered */
+    OUTCOME_WAITS,  /* for somebody's word, or for something to be applied */
+    OUTCOME_AGAIN,  /* everybody is to be asked anew */
+    OUTCOME_LEADER, /* too much for this way */
+};
+
+/* A reply, and who gave it. */
+struct candidate {
+    int member; /* place in the configuration; -1: our replica, which does not vote */
+    struct quorum_said said;
+    struct slice reply; /* empty: the leader is to give it */
+    uint64_t shown;
+    struct gap *gaps; /* of our own reply; owned until it is given */
+};
+
+/* ── who is right ────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_compared(const struct inquiry *inquiry, uint32_t member)
+{
+    return inquiry->ends[member].is_said && inquiry->voters[member].holds;
+}
+
+static enum quorum_verdict verdict_of(const struct inquiry *inquiry, const struct level_read *read,
+                                      const struct candidate *candidate, uint32_t member)
+{
+    if (!inquiry->ends[member].is_said) {
+        return QUORUM_OPEN;
+    }
+    if ((int)member == candidate->member) {
+        return QUORUM_SAME;
+    }
+    enum quorum_verdict verdict =
+        is_compared(inquiry, member)
+            ? quorum_compare(&candidate->said, inquiry_said(inquiry, read, member))
+            : QUORUM_EXCUSED;
+    /* A replica that stays behind must not keep the others from answering. */
+    bool is_excused = !inquiry->is_patient && !MUTANT(MUT_LAGGARD_BLOCKS);
+    return verdict == QUORUM_OPEN && is_excused ? QUORUM_EXCUSED : verdict;
+}
+
+/* Which of the members agree.  is_contested: a contradiction is known already. */
+static enum raft_tally agreement(const struct inquiry *inquiry, const struct level_read *read,
+                                 const struct candidate *candidate, bool is_contested,
+                                 enum raft_vote votes[RAFT_PEERS_MAX])
+{
+    enum quorum_verdict verdicts[RAFT_PEERS_MAX];
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        verdicts[i] = verdict_of(inquiry, read, candidate, i);
+        is_contested |= verdicts[i] == QUORUM_CONTRADICTS;
+    }
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        bool agrees =
+            verdicts[i] == QUORUM_SAME || (verdicts[i] == QUORUM_EXCUSED && !is_contested);
+        votes[i] = agrees                              ? RAFT_VOTE_GRANTED
+                   : verdicts[i] == QUORUM_CONTRADICTS ? RAFT_VOTE_REJECTED
+                                                       : RAFT_VOTE_MISSING;
+    }
+    return raft_read_tally(&inquiry->config, votes);
+}
+
+static int first_rejected(const struct inquiry *inquiry, const enum raft_vote *votes)
+{
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        if (votes[i] == RAFT_VOTE_REJECTED) {
+            return (int)i;
+        }
+    }
+    return -1;
+}
+
+static const char *name_of(const struct quorum *quorum, uint64_t node)
+{
+    const struct member *member = members_find(quorum->ground.members, node);
+    return member != NULL ? member->id : "nobody";
+}
+
+/* Whose reply a candidate's is. */
+static uint64_t node_of(const struct quorum *quorum, const struct inquiry *inquiry, int member)
+{
+    return member >= 0 ? inquiry->config.members[member].node
+                       : quorum->ground.consensus->options.node;
+}
+
+/* node 0: nobody knows who is wrong. */
+static void doubt(struct quorum *quorum, struct inquiry *inquiry, uint64_t node)
+{
+    uint64_t now_ms = quorum->ground.consensus->now_ms;
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) { /* one voter is no majority */
+        node = raft_config_is_alone(&inquiry->config, inquiry->config.members[i].node) ? 0 : node;
+    }
+    bool is_another = inquiry->outvoted != 0 && inquiry->outvoted != node;
+    inquiry->is_doubted = true;
+    inquiry->outvoted = is_another ? 0 : node;
+    quorum->stats.contradictions++;
+    quorum->doubts += quorum->doubted[inquiry->partition] == 0;
+    quorum->doubted[inquiry->partition] = node + 1;
+    if (quorum->logged_ms == 0 || now_ms >= quorum->logged_ms + LOG_MS) {
+        quorum->logged_ms = now_ms;
+        log_event(quorum->ground.log, LOG_ERROR, "replicas_contradict", LOG_SELDOM,
+                  LOG_U64("partition", inquiry->partition), LOG_STR("wrong", name_of(quorum, node)),
+                  LOG_U64("reads", quorum->stats.contradictions),
+                  LOG_STR("meaning", "replicas have different values of a key; what a majority has "
+                                     "is served"));
+    }
+}
+
+bool inquiry_doubts_leader(const struct quorum *quorum, const struct inquiry *inquiry)
+{
+    uint64_t leader = consensus_replica(quorum->ground.consensus, inquiry->group)->leader;
+    return inquiry->is_doubted && (inquiry->outvoted == 0 || inquiry->outvoted == leader) &&
+           !MUTANT(MUT_OUTVOTED_LEADER_ANSWERS);
+}
+
+/* For a better answer.  After a whole heartbeat the leader is asked. */
+static uint32_t patience_ms(const struct consensus *consensus)
+{
+    return consensus->options.heartbeat_ms / 2;
+}
+
+/* A voter that can be reached has not answered, and is not late yet. */
+static bool may_hear_more(const struct quorum *quorum, const struct inquiry *inquiry)
+{
+    const struct consensus *consensus = quorum->ground.consensus;
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        const struct raft_member *member = &inquiry->config.members[i];
+        if (raft_member_votes(member) && !inquiry->voters[i].has_answered &&
+            quorum_peer(quorum, member->node) != NULL) {
+            return consensus->now_ms < inquiry->asked_ms + patience_ms(consensus);
+        }
+    }
+    return false;
+}
+
+/* Everybody who may say something has. */
+static bool all_have_answered(const struct quorum *quorum, const struct inquiry *inquiry)
+{
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        if (inquiry_awaits(quorum, inquiry, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A member that contradicts the candidate, and with whose reply a majority agrees; 0: none. */
+static uint64_t who_is_trusted(const struct inquiry *inquiry, const struct level_read *read,
+                               const struct candidate *candidate)
+{
+    enum raft_vote votes[RAFT_PEERS_MAX];
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        if (verdict_of(inquiry, read, candidate, i) != QUORUM_CONTRADICTS) {
+            continue;
+        }
+        struct candidate rival = { .member = (int)i, .said = *inquiry_said(inquiry, read, i) };
+        if (agreement(inquiry, read, &rival, /* is_contested= */ true, votes) == RAFT_TALLY_WON) {
+            return inquiry->config.members[i].node;
+        }
+    }
+    return 0;
+}
+
+/* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
+
+static enum outcome answer(struct quorum *quorum, const struct inquiry *inquiry,
+                           const struct level_read *read, struct candidate *candidate)
+{
+    if (UNLIKELY(candidate->reply.size == 0 ||
+                 (candidate->gaps != NULL && read->asker.kind != ASKER_CLIENT))) {
+        return may_hear_more(quorum, inquiry) ? OUTCOME_WAITS : OUTCOME_LEADER; /* is it right? */
+    }
+    struct asked_group *group = asked_group_of(quorum, inquiry->group, inquiry->is_all);
+    if (candidate->said.applied > group->answered_index) {
+        group->answered_index = candidate->said.applied;
+        group->answered_asking = quorum->askings;
+    } else if (candidate->said.applied < group->answered_index &&
+               inquiry->asking <= group->answered_asking && !MUTANT(MUT_QUORUM_GOES_BACK)) {
+        return OUTCOME_AGAIN; /* a read before it may have got something newer */
+    }
+    if (inquiry->provider != 0) {
+        seen_note(quorum->ground.consensus, &read->asker, inquiry->group, candidate->said.applied);
+    }
+    answer_replay_gaps(&quorum->ground.shard->answers, &read->asker, read->command,
+                       candidate->reply, candidate->shown, candidate->gaps);
+    candidate->gaps = NULL;
+    return OUTCOME_DONE;
+}
+
+static void contradiction_write(const struct quorum *quorum, const struct inquiry *inquiry,
+                                uint64_t node, char *text, size_t size)
+{
+    (void)snprintf(text, size,
+                   "CLUSTERDOWN replicas of partition %u contradict each other: %s%s. Nothing is "
+                   "answered before that is repaired",
+                   inquiry->partition, node != 0 ? "the others have another value than " : "",
+                   node != 0 ? name_of(quorum, node) : "no majority has the same value");
+}
+
+static void answer_contradiction(struct quorum *quorum, const struct inquiry *inquiry,
+                                 const struct level_read *read, uint64_t node)
+{
+    char text[256];
+    contradiction_write(quorum, inquiry, node, text, sizeof(text));
+    quorum->stats.failed++;
+    answer_error(&quorum->ground.shard->answers, &read->asker, read->command, text);
+}
+
+/* ── QUORUM ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* A majority is not behind this reply: perhaps it is behind another one. */
+static enum outcome look_for_truth(struct quorum *quorum, struct inquiry *inquiry,
+                                   const struct level_read *read, const struct candidate *candidate)
+{
+    inquiry->is_doubted = true;
+    if (may_hear_more(quorum, inquiry)) {
+        return OUTCOME_WAITS;
+    }
+    uint64_t trusted = who_is_trusted(inquiry, read, candidate);
+    if (raft_config_is_alone(&inquiry->config, trusted)) {
+        trusted = 0; /* the only voter, against our own replica */
+    }
+    if (trusted == 0 && inquiry->is_patient) {
+        return OUTCOME_AGAIN; /* one that could decide may have been elsewhere in the log */
+    }
+    if (trusted == 0) {
+        doubt(quorum, inquiry, 0);
+        answer_contradiction(quorum, inquiry, read, 0);
+        return OUTCOME_DONE;
+    }
+    doubt(quorum, inquiry, node_of(quorum, inquiry, candidate->member));
+    inquiry->provider = trusted;
+    return OUTCOME_AGAIN;
+}
+
+static enum outcome settle_quorum(struct quorum *quorum, struct inquiry *inquiry,
+                                  const struct level_read *read, struct candidate *candidate)
+{
+    enum raft_vote votes[RAFT_PEERS_MAX];
+    bool is_confirmed =
+        agreement(inquiry, read, candidate, /* is_contested= */ false, votes) == RAFT_TALLY_WON ||
+        MUTANT(MUT_QUORUM_UNCOMPARED);
+    int wrong = first_rejected(inquiry, votes);
+    if (!is_confirmed && wrong >= 0) {
+        return look_for_truth(quorum, inquiry, read, candidate);
+    }
+    if (!is_confirmed) {
+        return may_hear_more(quorum, inquiry) ? OUTCOME_WAITS : OUTCOME_AGAIN;
+    }
+    if (UNLIKELY(wrong >= 0)) {
+        doubt(quorum, inquiry, inquiry->config.members[wrong].node);
+    }
+    return answer(quorum, inquiry, read, candidate);
+}
+
+/* ── ALL ─────────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_level(const struct inquiry *inquiry, const struct level_read *read,
+                     const struct candidate *candidate, const struct raft_log_end *mark,
+                     uint32_t member)
+{
+    return inquiry->voters[member].applied >= mark->index &&
+           inquiry_said(inquiry, read, member)->version == candidate->said.version;
+}
+
+/* The voters have all given the candidate's reply. */
+static enum outcome settle_learners(struct quorum *quorum, struct inquiry *inquiry,
+                                    const struct level_read *read, struct candidate *candidate,
+                                    const struct raft_log_end *mark)
+{
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        const struct raft_member *member = &inquiry->config.members[i];
+        if (raft_member_votes(member) || !inquiry->voters[i].has_answered ||
+            (!inquiry->voters[i].holds && !MUTANT(MUT_ALL_AWAITS_COPY))) {
+            continue;
+        }
+        if (quorum_compare(&candidate->said, inquiry_said(inquiry, read, i)) ==
+            QUORUM_CONTRADICTS) {
+            doubt(quorum, inquiry, member->node);
+            answer_contradiction(quorum, inquiry, read, member->node);
+            return OUTCOME_DONE;
+        }
+        if (!is_level(inquiry, read, candidate, mark, i)) {
+            return OUTCOME_AGAIN;
+        }
+    }
+    return answer(quorum, inquiry, read, candidate);
+}
+
+static enum outcome settle_all(struct quorum *quorum, struct inquiry *inquiry,
+                               const struct level_read *read, struct candidate *candidate,
+                               const struct raft_log_end *mark)
+{
+    enum raft_vote votes[RAFT_PEERS_MAX];
+    if (!all_have_answered(quorum, inquiry)) {
+        return MUTANT(MUT_ALL_BY_MAJORITY) ? settle_quorum(quorum, inquiry, read, candidate)
+                                           : OUTCOME_WAITS;
+    }
+    bool are_equal = true;
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        if (raft_member_votes(&inquiry->config.members[i]) && (int)i != candidate->member) {
+            are_equal &= is_compared(inquiry, i) && is_level(inquiry, read, candidate, mark, i);
+        }
+    }
+    enum raft_tally tally = agreement(inquiry, read, candidate, /* is_contested= */ false, votes);
+    int wrong = first_rejected(inquiry, votes);
+    if (wrong >= 0 && !MUTANT(MUT_ALL_UNCOMPARED)) {
+        uint64_t trusted = who_is_trusted(inquiry, read, candidate);
+        uint64_t node = tally == RAFT_TALLY_WON ? inquiry->config.members[wrong].node
+                        : trusted != 0          ? node_of(quorum, inquiry, candidate->member)
+                                                : 0;
+        doubt(quorum, inquiry, node);
+        answer_contradiction(quorum, inquiry, read, node);
+        return OUTCOME_DONE;
+    }
+    return are_equal ? settle_learners(quorum, inquiry, read, candidate, mark) : OUTCOME_AGAIN;
+}
+
+/* ── one read ────────────────────────────────────────────────────────────────────────────────── */
+
+/* Our replica's reply; false: it has not applied enough. */
+static bool run_here(struct quorum *quorum, struct inquiry *inquiry, struct level_read *read,
+                     const struct raft_log_end *mark, struct candidate *out)
+{
+    struct shard *shard = quorum->ground.shard;
+    const struct replica *replica = consensus_replica(quorum->ground.consensus, inquiry->group);
+    struct slice left = slice_make(read->call, read->call_size);
+    struct forward_wire_call call;
+    bool is_call = forward_wire_call_read(&left, &quorum->args, &call);
+    ASSERT(is_call);
+    if (!quorum_holds_here(quorum, replica) ||
+        (replica->applied < mark->index && !MUTANT(MUT_QUORUM_BEFORE_APPLY) &&
+         (!raft_has_entry(replica->raft, mark->index, mark->term) ||
+          !shard_is_settled(shard, replica, read->command, call.argc, call.argv)))) {
+        return false;
+    }
+    uint64_t start_ns = io_clock_ns(shard->io);
+    struct command_stats_delta ignored = { 0 };
+    struct quorum_value value =
+        quorum_value_of(shard, inquiry->group, read->command, call.argc, call.argv, inquiry->moment,
+                        read->has_run ? &ignored : &shard->delta, &quorum->captured);
+    if ((read->command->flags & COMMAND_KEYSPACE) == 0 && !read->has_run) {
+        meter_one(shard->meter, read->command, call.argv, call.argc, asker_conn(&read->asker),
+                  shard->now_ms, io_clock_ns(shard->io) - start_ns);
+    }
+    read->has_run = true;
+    bool is_withheld =
+        quorum_withholds(quorum, inquiry->group, read->command, &call, inquiry->moment.now_ms);
+    *out = (struct candidate){
+        .member = raft_self_is_voter(replica->raft, &inquiry->config)
+                      ? inquiry_find(inquiry, quorum->ground.consensus->options.node)
+                      : -1,
+        .said = { value.version, value.digest, replica->applied, raft_last_term(replica->raft),
+                  raft_last_index(replica->raft), (value.flags & QUORUM_VALUE_SETTLED) != 0 },
+        .reply = is_withheld ? (struct slice){ 0 } : value.reply,
+        .shown = value.shown,
+        .gaps = value.gaps,
+    };
+    if (out->member >= 0) {
+        inquiry->voters[out->member] = (struct level_voter){ true, true, replica->applied };
+        *inquiry_said(inquiry, read, (uint32_t)out->member) = out->said;
+    }
+    return true;
+}
+
+/* The reply that somebody was asked for. */
+static enum outcome take_from(const struct inquiry *inquiry, const struct level_read *read,
+                              const struct raft_log_end *mark, struct candidate *out)
+{
+    int member = inquiry_find(inquiry, inquiry->provider);
+    if (member < 0) {
+        return OUTCOME_LEADER;
+    }
+    const struct level_voter *voter = &inquiry->voters[member];
+    if (!voter->has_answered) {
+        return OUTCOME_WAITS;
+    }
+    const struct quorum_said *said = inquiry_said(inquiry, read, (uint32_t)member);
+    bool is_there = voter->applied >= mark->index ||
+                    (said->is_settled && !raft_log_is_behind(&inquiry->ends[member], mark));
+    if (!voter->holds || !is_there || (read->reply_size == 0 && !inquiry->is_withheld)) {
+        return OUTCOME_AGAIN;
+    }
+    *out = (struct candidate){
+        .member = member,
+        .said = *said,
+        .reply = slice_make(inquiry->replies.data + read->reply_at, read->reply_size),
+        .shown = read->reply_shown,
+    };
+    return OUTCOME_DONE;
+}
+
+static enum outcome read_settle(struct quorum *quorum, struct inquiry *inquiry,
+                                struct level_read *read, const struct raft_log_end *mark)
+{
+    struct candidate candidate;
+    inquiry->partition = inquiry->is_doubted ? inquiry->partition : read->partition;
+    if (inquiry->provider != 0 && inquiry->provider != quorum->ground.consensus->options.node) {
+        enum outcome taken = take_from(inquiry, read, mark, &candidate);
+        if (taken != OUTCOME_DONE) {
+            return taken;
+        }
+    } else if (!run_here(quorum, inquiry, read, mark, &candidate)) {
+        return OUTCOME_WAITS;
+    }
+    enum outcome outcome = inquiry->is_all ? settle_all(quorum, inquiry, read, &candidate, mark)
+                                           : settle_quorum(quorum, inquiry, read, &candidate);
+    gaps_release(candidate.gaps);
+    return outcome;
+}
+
+/* ── a group ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* In order: behind a read that waits, those of its connection do as well. */
+static enum outcome inquiry_settle(struct quorum *quorum, struct inquiry *inquiry,
+                                   const struct raft_log_end *mark)
+{
+    uint32_t first = consensus_replica(quorum->ground.consensus, inquiry->group)->first;
+    struct level_read **at = &inquiry->first;
+    struct level_read *last = NULL;
+    enum outcome outcome = OUTCOME_DONE;
+    while (*at != NULL && outcome != OUTCOME_AGAIN && outcome != OUTCOME_LEADER) {
+        struct level_read *read = *at;
+        struct conn_seen *seen = conn_seen(asker_conn(&read->asker), first);
+        outcome =
+            seen->pass == quorum->passes ? OUTCOME_WAITS : read_settle(quorum, inquiry, read, mark);
+        if (outcome == OUTCOME_DONE) {
+            *at = read->next;
+            read_free(quorum, inquiry, read);
+            continue;
+        }
+        seen->pass = quorum->passes;
+        quorum->is_waiting = true;
+        last = read;
+        at = &read->next;
+    }
+    while (*at != NULL) {
+        last = *at;
+        at = &last->next;
+    }
+    inquiry->last = last;
+    return outcome;
+}
+
+/* False: those behind it have to wait, too. */
+static bool may_pass(struct quorum *quorum, struct inquiry *inquiry)
+{
+    struct raft_log_end mark;
+    if (inquiry->state != INQUIRY_ASKED ||
+        !raft_watermark(&inquiry->config, inquiry->ends, &mark)) {
+        return inquiry->is_all;
+    }
+    const struct consensus *consensus = quorum->ground.consensus;
+    inquiry->is_patient = consensus->now_ms < inquiry->began_ms + patience_ms(consensus);
+    enum outcome outcome = inquiry_settle(quorum, inquiry, &mark);
+    if (outcome == OUTCOME_AGAIN) {
+        inquiry_rest(quorum, inquiry, AGAIN_MS);
+    }
+    if (outcome == OUTCOME_LEADER && !inquiry->is_all) {
+        group_to_leader(quorum, asked_group_of(quorum, inquiry->group, /* is_all= */ false));
+        return false; /* the inquiry is gone */
+    }
+    if (outcome == OUTCOME_LEADER) {
+        inquiry_to_leader(quorum, inquiry);
+    }
+    return inquiry->is_all || outcome != OUTCOME_AGAIN;
+}
+
+void group_settle(struct quorum *quorum, struct asked_group *group)
+{
+    struct inquiry *before = NULL;
+    struct inquiry *at = group->first;
+    quorum->passes++;
+    while (at != NULL) {
+        struct inquiry *next = at->next;
+        bool goes_on = at->first == NULL || may_pass(quorum, at);
+        if (group->first == NULL) {
+            return; /* the leader has them */
+        }
+        if (at->first == NULL) {
+            *(before == NULL ? &group->first : &before->next) = next;
+            group->last = next == NULL ? before : group->last;
+            inquiry_free(quorum, at);
+        } else {
+            before = at;
+        }
+        at = goes_on ? next : NULL;
+    }
+}
+
+/* ── why not ─────────────────────────────────────────────────────────────────────────────────── */
+
+static size_t add_names(const struct quorum *quorum, const struct inquiry *inquiry, char *text,
+                        size_t size)
+{
+    size_t used = 0;
+    for (uint32_t i = 0; i < inquiry->config.members_count; i++) {
+        const struct raft_member *member = &inquiry->config.members[i];
+        if (inquiry_awaits(quorum, inquiry, i) && used < size) {
+            int more = snprintf(text + used, size - used, "%s%s", used > 0 ? ", " : "",
+                                name_of(quorum, member->node));
+            used += more > 0 ? (size_t)more : 0;
+        }
+    }
+    return used;
+}
+
+void inquiry_reason(const struct quorum *quorum, const struct inquiry *inquiry, char *text,
+                    size_t size)
+{
+    char names[160] = "";
+    bool is_missing = add_names(quorum, inquiry, names, sizeof(names)) > 0;
+    if (inquiry_doubts_leader(quorum, inquiry)) {
+        contradiction_write(quorum, inquiry, inquiry->outvoted, text, size);
+    } else if (!inquiry->is_all) {
+        (void)snprintf(text, size,
+                       "NOQUORUM no majority of the replicas of partition %u answered the read in "
+                       "time, and no leader could be reached",
+                       inquiry->partition);
+    } else if (is_missing) {
+        (void)snprintf(text, size,
+                       "NOQUORUM consistency ALL: partition %u has replicas that do not answer, or "
+                       "may have lost something: %s",
+                       inquiry->partition, names);
+    } else {
+        (void)snprintf(text, size,
+                       "NOQUORUM consistency ALL: the replicas of partition %u did not come to the "
+                       "same value in time",
+                       inquiry->partition);
+    }
+}

@@ -1,0 +1,102 @@
+/*
+ * quorum_value.c — see quorum_value.h.
+ */
+#include "request/exec/read/quorum_value.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "command/command_table.h"
+#include "partition/settled.h"
+#include "replication/consensus.h"
+
+/* Log indexes have 48 bits: a digest of several versions is told from one. */
+static const uint64_t OF_SEVERAL = 1ull << 63;
+
+/* Replicas that hold the same may answer differently: by how a table has grown, by what was used
+ * lately, by how the allocator rounds. */
+static bool may_differ(const struct command *command)
+{
+    return command->parent != NULL || command->id == COMMAND_ID_scan ||
+           command->id == COMMAND_ID_hscan || command->id == COMMAND_ID_sscan ||
+           command->id == COMMAND_ID_zscan || command->id == COMMAND_ID_dump;
+}
+
+static uint64_t version_of(const struct keyspace *keyspace, struct slice key)
+{
+    const struct kv *kv = keyspace->partitions[keyspace_partition(keyspace, key)];
+    const struct kv_entry *entry = kv_peek(kv, key, kv_hash(kv, key));
+    return entry == NULL ? 0 : kv_entry_version(entry);
+}
+
+/* Expired keys count as well: they go by an entry of the log, everywhere. */
+static uint64_t versions_of(const struct shard *shard, const struct replica *replica,
+                            const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    uint32_t count = 0;
+    uint64_t versions = 0;
+    if (!command_names_its_keys(command, argc, argv)) {
+        return replica->applied;
+    }
+    for (struct key_walk walk = { 0 }; command_key_next(command, argc, argv, &walk); count++) {
+        uint64_t version = version_of(&shard->keyspace, argv[walk.at]);
+        versions = count == 0 ? version : hash_bytes(&version, sizeof(version), versions);
+    }
+    return count > 1 ? versions | OF_SEVERAL : versions;
+}
+
+struct quorum_value quorum_value_of(struct shard *shard, uint32_t group,
+                                    const struct command *command, uint32_t argc,
+                                    const struct slice *argv, struct read_moment moment,
+                                    struct command_stats_delta *stats, struct buffer *captured)
+{
+    struct reply reply;
+    const struct replica *replica = consensus_replica(shard->consensus, group);
+    bool is_part = (command->flags & COMMAND_KEYSPACE) != 0 && group < GROUP_WIDE;
+    struct key_place place = { .is_known = is_part, .partition = group_first(group) };
+    captured->size = 0;
+    reply_begin_kept(&reply, captured);
+    reply.gaps_left = REPLY_GAPS_MAX;
+    shard_run_read_as_of(shard, command, argc, argv, place, moment, stats, &reply);
+    reply_end(&reply);
+    struct quorum_value value = {
+        .version = versions_of(shard, replica, command, argc, argv),
+        .shown = reply.version,
+        .reply = buffer_slice(captured),
+        .gaps = reply.gaps,
+    };
+    if (!may_differ(command)) {
+        value.digest = hash_bytes(captured->data, captured->size, 0) | 1;
+    }
+    if (shard_is_settled(shard, replica, command, argc, argv)) {
+        value.flags |= QUORUM_VALUE_SETTLED;
+    }
+    return value;
+}
+
+/* The last index of the other's log at which its keys are what it says.  Logs that end in the same
+ * term are the same as far as both reach. */
+static uint64_t holds_until(const struct quorum_said *said, const struct quorum_said *other)
+{
+    bool sees_ahead = said->is_settled && said->last_term == other->last_term;
+    return sees_ahead && !MUTANT(MUT_AHEAD_IS_RIGHT) ? said->last_index : said->applied;
+}
+
+enum quorum_verdict quorum_compare(const struct quorum_said *a, const struct quorum_said *b)
+{
+    if (a->version == QUORUM_NOT_READ || b->version == QUORUM_NOT_READ) {
+        return QUORUM_EXCUSED;
+    }
+    if (a->version == b->version) {
+        return a->digest == b->digest ? QUORUM_SAME : QUORUM_CONTRADICTS;
+    }
+    const struct quorum_said *ahead = a->applied > b->applied ? a : b;
+    const struct quorum_said *behind = ahead == a ? b : a;
+    uint64_t until = holds_until(behind, ahead);
+    if (ahead->applied <= until) {
+        return QUORUM_CONTRADICTS;
+    }
+    if (ahead->version != 0 && ahead->version < OF_SEVERAL) { /* the index of its last write */
+        return ahead->version <= until ? QUORUM_CONTRADICTS : QUORUM_EXCUSED;
+    }
+    return behind->is_settled && !MUTANT(MUT_AHEAD_IS_RIGHT) ? QUORUM_OPEN : QUORUM_EXCUSED;
+}

@@ -1,0 +1,153 @@
+/*
+ * quorum_voter.c — what this node says of its replicas when others read by quorum.
+ *
+ * Whoever asks may be of another version, or wrong: what is no read of that very partition gets no
+ * value (QUORUM_NOT_READ).
+ */
+#include "request/exec/read/quorum_internal.h"
+
+#include "base/endian.h"
+#include "base/limits.h"
+#include "base/mutant.h"
+#include "command/command_table.h"
+#include "partition/locks.h"
+#include "partition/settled.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+#include "request/exec/executors.h"
+
+enum { FRAME_BYTES = 128 << 10 }; /* a frame with so much is full */
+
+bool quorum_withholds(const struct quorum *quorum, uint32_t group, const struct command *command,
+                      const struct forward_wire_call *call, uint64_t now_ms)
+{
+    const struct shard *shard = quorum->ground.shard;
+    const struct replica *replica = consensus_replica(shard->consensus, group);
+    if (UNLIKELY(shard->disputed_count > 0) &&
+        shard_unfit_partition(shard, group, command, call->argc, call->argv, group_is_disputed) !=
+            UINT32_MAX &&
+        !MUTANT(MUT_DISPUTE_SERVED_BY_QUORUM)) {
+        return true; /* a successor of the leader may be able to answer */
+    }
+    if (locks_hide(shard, group, command, call->argc, call->argv)) {
+        return true;
+    }
+    /* Only the leader knows whether it has logged a renewal in time. */
+    return (replica->width > 1 || kv_has_expiries(shard->keyspace.partitions[group])) &&
+           shard_meets_due(shard, command, call->argc, call->argv, (struct key_place){ 0 },
+                           now_ms) &&
+           quorum_leader_is_there(quorum, replica);
+}
+
+static bool is_read_of(const struct shard *shard, const struct command *command,
+                       const struct forward_wire_call *call, uint32_t group)
+{
+    uint32_t others = group_width(group) < shard->keyspace.count ? COMMAND_OTHER_KEYS : 0;
+    return command != NULL && command->id != COMMAND_ID_exec &&
+           command_check(command, call->argc, call->argv) == COMMAND_FITS &&
+           (command_effect(command, call->argc, call->argv) &
+            (COMMAND_READ | COMMAND_WRITE | others)) == COMMAND_READ &&
+           route_keys_belong(shard, command, call->argc, call->argv, group);
+}
+
+static void value_put(struct quorum *quorum, const struct quorum_question *question,
+                      const struct replica *replica, const struct forward_wire_call *call,
+                      struct read_moment moment, struct buffer *out)
+{
+    struct shard *shard = quorum->ground.shard;
+    const struct command *command = command_resolve(call->argc, call->argv);
+    struct command_stats_delta ignored = { 0 };
+    struct quorum_value value = { .version = QUORUM_NOT_READ };
+    if (replica != NULL && is_read_of(shard, command, call, question->group)) {
+        value = quorum_value_of(shard, question->group, command, call->argc, call->argv, moment,
+                                &ignored, &quorum->captured);
+    }
+    size_t reply = 0;
+    if (question->wants_replies && value.reply.size > 0) {
+        bool is_withheld = value.gaps != NULL || value.reply.size > QUORUM_REPLY_BYTES_MAX ||
+                           out->size + value.reply.size > PEER_FRAME_BYTES_MAX / 2 ||
+                           quorum_withholds(quorum, question->group, command, call, moment.now_ms);
+        value.flags |= is_withheld ? QUORUM_VALUE_WITHHELD : QUORUM_VALUE_REPLY;
+        reply = is_withheld ? 0 : value.reply.size;
+    }
+    gaps_release(value.gaps);
+    out->size += quorum_value_write(&value, buffer_reserve(out, QUORUM_VALUE_BYTES_MAX + reply));
+}
+
+static void word_put(const struct quorum *quorum, const struct quorum_question *question,
+                     const struct replica *replica, bool holds, struct buffer *out)
+{
+    if (replica == NULL) { /* of another layout than ours */
+        struct quorum_word none = { .id = question->id, .count = question->count };
+        out->size += quorum_word_write(&none, buffer_reserve(out, QUORUM_WORD_BYTES_MAX));
+        return;
+    }
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    struct raft_log_end end = quorum_own_end(quorum, replica);
+    struct quorum_word word = {
+        .id = question->id,
+        .flags =
+            (uint8_t)((end.is_said ? QUORUM_WORD_COUNTS : 0) | (holds ? QUORUM_WORD_HOLDS : 0)),
+        .term = end.term,
+        .index = end.index,
+        .commit = end.commit,
+        .applied = replica->applied,
+        .count = question->count,
+    };
+    if (quorum_config_digest(config) != question->config_digest) {
+        word.flags |= QUORUM_WORD_CONFIG;
+        raft_config_copy(&word.config, config);
+    }
+    out->size += quorum_word_write(&word, buffer_reserve(out, QUORUM_WORD_BYTES_MAX));
+}
+
+static void answers_send(const struct quorum *quorum, uint64_t link, struct buffer *out)
+{
+    char *body = out->size == 0 ? NULL
+                                : peers_frame_begin(quorum->ground.peers, link,
+                                                    PEER_FRAME_LEVEL_TELL, out->size);
+    if (body != NULL) {
+        memcpy(body, out->data, out->size);
+        peers_frame_end(quorum->ground.peers, link, out->size);
+    }
+    out->size = 0;
+}
+
+bool quorum_answer(struct quorum *quorum, uint64_t link, struct slice body)
+{
+    struct buffer *out = &quorum->answers;
+    if (body.size < QUORUM_ASK_HEAD_BYTES) {
+        return false;
+    }
+    struct read_moment moment = { load_u64(body.data), load_u64(body.data + 8) };
+    body = slice_make(body.data + QUORUM_ASK_HEAD_BYTES, body.size - QUORUM_ASK_HEAD_BYTES);
+    quorum_peers_refresh(quorum);
+    out->size = 0;
+    size_t unfetched = body.size;
+    while (body.size > 0) {
+        struct quorum_question question;
+        if (body.size <= unfetched) {
+            unfetched = quorum_fetch_questions(quorum, body);
+        }
+        if (!quorum_question_read(&body, &question) ||
+            !group_exists(question.group, quorum->partitions)) {
+            return false;
+        }
+        const struct replica *replica = consensus_replica(quorum->ground.consensus, question.group);
+        bool holds = replica != NULL && quorum_holds_here(quorum, replica);
+        word_put(quorum, &question, replica, holds, out);
+        for (uint32_t i = 0; i < question.count; i++) {
+            struct forward_wire_call call;
+            if (!forward_wire_call_read(&body, &quorum->args, &call)) {
+                return false;
+            }
+            value_put(quorum, &question, holds ? replica : NULL, &call, moment, out);
+        }
+        if (out->size > FRAME_BYTES) {
+            answers_send(quorum, link, out);
+        }
+    }
+    answers_send(quorum, link, out);
+    return true;
+}

@@ -1,0 +1,144 @@
+/*
+ * request.c — what every executor does with a request: reply to it, prepare it, or keep it.
+ */
+#include "request/exec/executors.h"
+
+#include "base/mem.h"
+#include "command/acl/acl.h"
+#include "command/admin/host.h"
+#include "io/io.h"
+
+enum { LARGE_REQUEST_BYTES = 16 << 10 }; /* only few of them may be under way for a connection */
+
+/* ── replying ────────────────────────────────────────────────────────────────────────────────── */
+
+struct reply *request_reply_begin(struct dispatch *dispatch, const struct request *request)
+{
+    return request->has_asker ? answer_begin(&dispatch->shard->answers, &request->asker)
+                              : conn_reply_begin(request->conn, request->id);
+}
+
+void request_reply_end(struct dispatch *dispatch, const struct request *request,
+                       const struct reply *reply)
+{
+    const struct command *command = request->is_rejected ? NULL : request->command;
+    if (request->has_asker) {
+        answer_end(&dispatch->shard->answers, &request->asker, command);
+        return;
+    }
+    if (UNLIKELY(reply->is_error)) {
+        meter_error(dispatch->shard->meter, command, reply);
+    }
+    conn_reply_end(request->conn);
+}
+
+void request_fail(struct dispatch *dispatch, const struct request *request, const char *message)
+{
+    struct reply *reply = request_reply_begin(dispatch, request);
+    reply_error(reply, message);
+    request_reply_end(dispatch, request, reply);
+}
+
+void request_reject(struct dispatch *dispatch, struct request *request, const char *message)
+{
+    request_note_rejected(dispatch, request);
+    request_fail(dispatch, request, message);
+}
+
+void request_replay(struct dispatch *dispatch, const struct request *request, struct slice resp)
+{
+    struct reply *reply = request_reply_begin(dispatch, request);
+    reply_replay(reply, resp);
+    request_reply_end(dispatch, request, reply);
+}
+
+void capture_begin(struct dispatch *dispatch, struct reply *capture)
+{
+    dispatch->captured.size = 0;
+    reply_begin_kept(capture, &dispatch->captured);
+}
+
+const struct asker *request_asker(struct request *request)
+{
+    if (!request->has_asker) {
+        /* Field by field: a copy of the whole would wait for these stores. */
+        request->asker.kind = ASKER_CLIENT;
+        request->asker.part = 0;
+        request->asker.client.conn = request->conn;
+        request->asker.client.ticket = conn_defer(request->conn, request->id);
+        request->has_asker = true;
+        if (UNLIKELY(request->wire_bytes >= LARGE_REQUEST_BYTES)) {
+            conn_weigh(request->conn, request->asker.client.ticket, request->wire_bytes);
+        }
+    }
+    return &request->asker;
+}
+
+void request_note_rejected(struct dispatch *dispatch, struct request *request)
+{
+    request->is_rejected = true;
+    if (request->command != NULL) {
+        dispatch->shard->meter->commands[request->command->id].rejected++;
+    }
+}
+
+COLD void request_deny(struct dispatch *dispatch, struct request *request,
+                       const struct acl_denial *denial)
+{
+    struct acl *acl = dispatch->host->acl;
+    const struct acl_user *user = acl_user_of(acl, conn_info(request->conn));
+    struct buffer text = { 0 };
+    acl_denials_note(&acl->denials, denial, slice_from(user->name), request->conn,
+                     dispatch->shard->now_ms);
+    acl_denial_write(denial, user, /* names_key= */ false, &text);
+    request_note_rejected(dispatch, request);
+    struct reply *reply = request_reply_begin(dispatch, request);
+    reply_errorf(reply, "NOPERM %.*s", (int)text.size, text.data);
+    request_reply_end(dispatch, request, reply);
+    buffer_free(&text);
+}
+
+/* ── preparing ───────────────────────────────────────────────────────────────────────────────── */
+
+bool request_prepare(struct dispatch *dispatch, struct request *request, struct command_ctx *ctx)
+{
+    struct reply capture;
+    capture_begin(dispatch, &capture);
+    *ctx = (struct command_ctx){
+        .command = request->command,
+        .argv = request->argv,
+        .argc = request->argc,
+        .reply = &capture,
+        .keyspace = &dispatch->shard->keyspace,
+        .consistency = request->consistency,
+        .now_ms = dispatch->shard->now_ms,
+        .arena = &dispatch->arena,
+    };
+    io_standby_lend(&dispatch->shard->standby); /* RESTORE reads all of its payload */
+    int status = command_prepare(ctx);
+    io_standby_take_back(&dispatch->shard->standby);
+    if (status == 0) {
+        return true;
+    }
+    meter_share(dispatch->shard->meter, request->command, 0, 1);
+    request_replay(dispatch, request, buffer_slice(&dispatch->captured));
+    return false;
+}
+
+/* ── keeping ─────────────────────────────────────────────────────────────────────────────────── */
+
+struct request *request_copy(const struct request *request)
+{
+    struct request *copy =
+        mem_alloc(sizeof(*copy) + argv_copy_size(request->argc, request->argv, request->spool));
+    *copy = *request;
+    copy->argv = argv_copy(copy + 1, request->argc, request->argv, request->spool);
+    copy->spool = spool_share(request->spool);
+    return copy;
+}
+
+void request_free(struct request *copy)
+{
+    spool_drop(copy->spool);
+    mem_free(copy);
+}

@@ -1,0 +1,926 @@
+/*
+ * coordinator.c — the phases of a batch (coordinator.h).
+ *
+ *   BY_KEY    instead of all others, for MGET and its like (by_key.c)
+ *   RUN       rounds of LOCK or READ, with runs between them, until all requests have run
+ *   CHECK     nothing is to be logged: the leaders confirm what was read, unless they have
+ *   PREPARE   all partitions but the home
+ *   DECIDE    the home
+ *   COMMIT    only when the answer names versions: the others say which their keys have got
+ *   ABORT     the replies that are still due come in; then the next attempt, or the error
+ *
+ * Order: sending, ends, phases, replies.
+ */
+#include "request/exec/txn/coordinator.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/thresholds.h"
+#include "command/effect_internal.h"
+#include "io/io.h"
+#include "network/protocol/reply_check.h"
+#include "request/exec/read/seen.h"
+
+enum {
+    TOUCHES_IN_PATIENCE = 3,
+    ATTEMPTS_LEAST = 3,     /* however long they take */
+    ATTEMPTS_BY_KEY = 2,    /* the first may only have lacked the newest indexes */
+    ATTEMPT_MS_MAX = 60000, /* of fetching and running */
+    PATIENCE_DOUBLINGS = 3, /* when attempts fail, the nodes may only be slow */
+};
+
+static const char locked[] = "TRYAGAIN its keys stayed locked by other transactions, or their "
+                             "leaders kept changing; nothing was written";
+static const char too_slow[] = "ERR it needs too many rounds between groups; nothing was written. "
+                               "Declare its keys, or give them one {tag}";
+
+static void run_on(struct batch *batch);
+
+/* ── sending ─────────────────────────────────────────────────────────────────────────────────── */
+
+static uint32_t patience_ms(const struct batch *batch)
+{
+    uint32_t doublings = (batch->attempts - 1) / ATTEMPTS_LEAST;
+    doublings = doublings < PATIENCE_DOUBLINGS ? doublings : PATIENCE_DOUBLINGS;
+    return (step_patience_ms(batch->txns->shard) << doublings) + 2 * batch->longest_run_ms;
+}
+
+static bool has_pop(const struct batch *batch)
+{
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        if (request_is_pop(OWNER_OF(at, struct txn_request, in_list)->record)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct step step_of(const struct part *part, enum step_kind kind, struct slice body)
+{
+    const struct batch *batch = part->batch;
+    bool has_number = kind == STEP_CHECK && part == batch->home;
+    return (struct step){
+        .kind = kind,
+        .id = batch->id,
+        .stamp = batch->stamp,
+        .grant = part->grant,
+        .count = part->count,
+        .index = part->read_index,
+        .patience_ms = patience_ms(batch),
+        .now_ms = batch->workspace->now_ms,
+        .flags =
+            (batch->workspace->needs_more ? 0 : STEP_ONLY_FREES) |
+            (has_number ? STEP_HAS_NUMBER : 0) |
+            (kind == STEP_READ && batch->is_confirmed ? STEP_CONFIRMS : 0) |
+            (kind == STEP_DECIDE && batch->workspace->versions.size > 0 ? STEP_TELLS_OTHERS : 0),
+        .body = body,
+        .is_pop = kind == STEP_DECIDE && has_pop(batch),
+    };
+}
+
+/* Nobody waits for the reply. */
+static void tell(const struct part *part, enum step_kind kind)
+{
+    struct step step = step_of(part, kind, slice_from(""));
+    step_send(&part->batch->txns->participant, part->partition, &step, NULL, NULL);
+}
+
+void batch_touch(struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
+     * requests that wait for the batch's keys time out. */
+    uint64_t timeout_ms = shard->consensus->options.request_timeout_ms;
+    bool is_overdue =
+        batch->phase == PHASE_DECIDE && shard->timer_ms - batch->round_ms > timeout_ms;
+    if (UNLIKELY(is_overdue)) {
+        lanes_expire(batch->txns, locked);
+    }
+    /* Each touch would add to a backlog.  Without it the locks may lapse, which is safe. */
+    bool touches = batch->phase != PHASE_ABORT && !is_overdue &&
+                   !forward_is_crowded(batch->txns->dispatch->forward);
+    for (uint32_t i = 0; touches && i < batch->workspace->parts_count; i++) {
+        const struct part *part = batch->workspace->parts[i];
+        if (part->is_asked && part->grant != 0) {
+            tell(part, STEP_TOUCH);
+        }
+    }
+    batch->touch_ms = shard->timer_ms + step_patience_ms(shard) / TOUCHES_IN_PATIENCE;
+}
+
+static void ask(struct part *part, enum step_kind kind, struct slice body,
+                const struct request_origin *origin)
+{
+    struct step step = step_of(part, kind, body);
+    part->step = kind;
+    part->is_asked = true;
+    part->batch->may_be_decided |= kind == STEP_DECIDE;
+    part->batch->awaited++;
+    step_send(&part->batch->txns->participant, part->partition, &step,
+              &(struct asker){ .kind = ASKER_TAKER, .taker = &part->taker }, origin);
+}
+
+static struct txn_request *first_of(const struct batch *batch)
+{
+    return OWNER_OF(batch->requests.next, struct txn_request, in_list);
+}
+
+static struct request_origin origin_of(const struct batch *batch)
+{
+    const struct request *record = first_of(batch)->record;
+    struct request_origin origin = record->origin;
+    shard_seal_origin(&origin, record->command, record->argc, record->argv);
+    return origin;
+}
+
+static uint64_t version_of(const void *context, uint32_t partition)
+{
+    const struct workspace *workspace = context;
+    return workspace->parts[workspace->part_of[partition] - 1]->version;
+}
+
+static void fill_versions(const struct workspace *workspace, struct buffer *answer)
+{
+    effects_fill_versions(answer, buffer_slice(&workspace->versions), version_of, workspace);
+}
+
+/* What a DECIDE has before the effects; returns the origin that it goes under. */
+static struct request_origin put_decision(const struct batch *batch, struct buffer *body)
+{
+    const struct txn_request *request = first_of(batch);
+    struct request_origin origin = origin_of(batch);
+    struct buffer partitions = { 0 };
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        const struct part *part = batch->workspace->parts[i];
+        if (part->is_used && part != batch->home) {
+            buffer_append_varint(&partitions, part->partition);
+        }
+    }
+    struct buffer filled = { 0 };
+    if (origin.node != 0) {
+        buffer_append_slice(&filled, buffer_slice(&request->answer));
+        fill_versions(batch->workspace, &filled);
+    }
+    struct slice answer = filled.size <= TXN_ANSWER_BYTES_MAX ? buffer_slice(&filled)
+                                                              : slice_from(SESSION_REPLY_TOO_LARGE);
+    buffer_append_varint(body, origin.digest);
+    buffer_append_sized(body, buffer_slice(&partitions));
+    buffer_append_sized(
+        body, origin.node != 0
+                  ? sessions_answer_to_log(answer, batch->txns->shard->keyspace.cluster_version)
+                  : slice_from(""));
+    buffer_free(&filled);
+    buffer_free(&partitions);
+    return origin;
+}
+
+/* The part's next effects: with the last of them it prepares, or decides. */
+static void ask_to_log(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct buffer body = { 0 };
+    struct request_origin origin = { 0 };
+    size_t left = part->effects.size - part->sent;
+    enum step_kind kind = left > thresholds.txn_step_bytes ? STEP_WRITE
+                          : part == batch->home            ? STEP_DECIDE
+                                                           : STEP_PREPARE;
+    if (kind == STEP_DECIDE) {
+        origin = put_decision(batch, &body);
+    } else if (kind == STEP_PREPARE) {
+        buffer_append_varint(&body, batch->home->partition);
+    }
+    part->sending = kind == STEP_WRITE ? thresholds.txn_step_bytes : left;
+    if (part->sending > 0) {
+        buffer_append(&body, part->effects.data + part->sent, part->sending);
+    }
+    ask(part, kind, buffer_slice(&body), &origin);
+    buffer_free(&body);
+}
+
+static void round_begin(struct batch *batch)
+{
+    batch->round_ms = batch->txns->shard->timer_ms;
+    batch->txns->stats.rounds++;
+}
+
+/* ── ends ────────────────────────────────────────────────────────────────────────────────────── */
+
+static void attempt_end(struct batch *batch)
+{
+    ASSERT(batch->awaited == 0);
+    workspace_free(batch->workspace);
+    batch->workspace = NULL;
+    batch->home = NULL;
+    batch->may_be_decided = false;
+}
+
+/* A read at ANY that follows is answered by no replica that lacks what the request has seen. */
+static void note_seen(const struct batch *batch, const struct txn_request *request)
+{
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        const struct part *part = batch->workspace->parts[i];
+        seen_note(batch->txns->shard->consensus, &request->record->asker, part->partition,
+                  part->applied);
+    }
+}
+
+static void succeed(struct batch *batch)
+{
+    ASSERT(batch->phase <= PHASE_CHECK || batch->may_be_decided); /* writes need their decision */
+    fill_versions(batch->workspace, &first_of(batch)->answer);
+    while (!list_is_empty(&batch->requests)) {
+        struct txn_request *request = first_of(batch);
+        if (batch->phase != PHASE_BY_KEY &&
+            (request->next == NULL || request->next->batch != batch)) {
+            note_seen(batch, request);
+        }
+        request_end(batch->txns, request, /* is_done= */ !request->has_failed);
+    }
+    attempt_end(batch);
+    batch_free(batch);
+}
+
+static void fail_with(struct txns *txns, struct txn_request *request, struct slice resp)
+{
+    if (!request->is_stopped) {
+        request->answer.size = 0;
+        buffer_append_slice(&request->answer, resp);
+    }
+    request_end(txns, request, /* is_done= */ false);
+}
+
+static void abort_end(struct batch *batch)
+{
+    ASSERT(!batch->may_be_decided || batch->failure.size > 0); /* or it might be done twice */
+    bool must_dissolve = batch->workspace->must_widen || batch->must_part || batch->must_wait;
+    attempt_end(batch);
+    if (batch->failure.size == 0) {
+        batch->txns->stats.repeats++;
+        (must_dissolve ? lanes_dissolve : batch_attempt)(batch);
+        return;
+    }
+    while (!list_is_empty(&batch->requests)) {
+        fail_with(batch->txns, first_of(batch), buffer_slice(&batch->failure));
+    }
+    batch_free(batch);
+}
+
+/* Nothing was decided, and nothing will be.  There is a next attempt, unless batch->failure says
+ * otherwise. */
+static void abort_attempt(struct batch *batch)
+{
+    ASSERT(!batch->may_be_decided);
+    for (uint32_t i = 0; batch->has_locks && i < batch->workspace->parts_count; i++) {
+        if (batch->workspace->parts[i]->is_asked) {
+            tell(batch->workspace->parts[i], STEP_ABORT);
+        }
+    }
+    batch->phase = PHASE_ABORT;
+    if (batch->awaited == 0) {
+        abort_end(batch);
+    }
+}
+
+static bool declares_key_in(const struct txn_request *request, const struct part *part)
+{
+    const struct request *record = request->record;
+    for (struct key_walk walk = { 0 };
+         part != NULL && command_key_next(record->command, record->argc, record->argv, &walk);) {
+        if (keyspace_partition(&part->batch->txns->shard->keyspace, record->argv[walk.at]) ==
+            part->partition) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void stop_with(struct txn_request *request, struct slice resp)
+{
+    request->is_stopped = request->has_failed = true;
+    request->answer.size = 0;
+    buffer_append_slice(&request->answer, resp);
+}
+
+/* Returns how many requests it has stopped. */
+static uint32_t stop_those_of(struct batch *batch, const struct part *part, struct slice resp)
+{
+    uint32_t stopped = 0;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (!request->is_stopped && declares_key_in(request, part)) {
+            stop_with(request, resp);
+            stopped++;
+        }
+    }
+    return stopped;
+}
+
+/* batch->failure goes to the requests that it is about, and the others get another attempt.  part
+ * NULL: it is about the one that runs. */
+static void abort_some(struct batch *batch, const struct part *part)
+{
+    struct txn_request *guessed =
+        batch->running != NULL || part == NULL ? batch->running : part->user;
+    uint32_t stopped = stop_those_of(batch, part, buffer_slice(&batch->failure));
+    if (stopped == 0 && guessed != NULL && !guessed->is_stopped) {
+        stop_with(guessed, buffer_slice(&batch->failure));
+        stopped++;
+    }
+    if (stopped > 0 && stopped < batch->count && !MUTANT(MUT_ONE_FAILS_ALL)) {
+        batch->failure.size = 0;
+    }
+    abort_attempt(batch);
+}
+
+static void abort_with(struct batch *batch, const struct part *part, const char *error)
+{
+    buffer_printf(&batch->failure, "-%s\r\n", error);
+    abort_some(batch, part);
+}
+
+/* ── phases ──────────────────────────────────────────────────────────────────────────────────── */
+
+static void drop_late_requests(struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    bool is_patient = batch->attempts > 0 && batch->attempts < ATTEMPTS_LEAST;
+    for (struct list *at = batch->requests.next, *next = NULL; at != &batch->requests; at = next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        uint64_t waited_ms = shard->timer_ms - request->since_ms;
+        bool has_left = asker_has_left(&request->record->asker, waited_ms);
+        next = at->next;
+        if (has_left || (!is_patient && waited_ms >= shard->consensus->options.request_timeout_ms +
+                                                         batch->longest_run_ms)) {
+            struct buffer error = { 0 };
+            buffer_printf(&error, "-%s\r\n",
+                          has_left ? "NOQUORUM the client had gone before the request could be "
+                                     "carried out; it was not"
+                                   : locked);
+            fail_with(batch->txns, request, buffer_slice(&error));
+            buffer_free(&error);
+        }
+    }
+}
+
+static void ask_by_key(struct batch *batch)
+{
+    by_key_plan(batch->workspace);
+    round_begin(batch);
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        struct part *part = batch->workspace->parts[i];
+        ask(part, STEP_BY_KEY, buffer_slice(&part->operations), NULL);
+    }
+}
+
+void batch_attempt(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    drop_late_requests(batch);
+    if (list_is_empty(&batch->requests)) {
+        batch_free(batch);
+        return;
+    }
+    batch->attempts++;
+    batch->has_locks = batch->needs_locks;
+    batch->is_confirmed = !batch->has_locks;
+    batch->fetches = 0;
+    batch->id = (struct txn_id){ txns->shard->consensus->options.start, ++txns->numbers };
+    batch->phase = !batch->has_locks && batch->attempts <= ATTEMPTS_BY_KEY && by_key_fits(batch)
+                       ? PHASE_BY_KEY
+                       : PHASE_RUN;
+    batch->running = first_of(batch);
+    batch->attempt_ms = txns->shard->timer_ms;
+    batch->touch_ms = batch->attempt_ms + step_patience_ms(txns->shard) / TOUCHES_IN_PATIENCE;
+    txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
+    batch->workspace = workspace_new(batch);
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        request->groups = 0;
+        if (batch->phase == PHASE_RUN) {
+            workspace_want_declared(batch->workspace, request);
+        }
+    }
+    (batch->phase == PHASE_RUN ? run_on : ask_by_key)(batch);
+}
+
+/* Only RECOVER takes back what was committed, and that begins a term. */
+uint64_t known_index(const struct txns *txns, uint32_t partition)
+{
+    const struct replica *replica = consensus_replica(txns->shard->consensus, partition);
+    const struct known *known = &txns->known[partition];
+    uint64_t told = known->term == replica->term ? known->index : 0;
+    return !replica->is_vacant && replica->applied > told ? replica->applied : told;
+}
+
+void known_note(struct txns *txns, uint32_t partition, uint64_t applied)
+{
+    txns->known[partition].term = consensus_replica(txns->shard->consensus, partition)->term;
+    txns->known[partition].index = applied;
+}
+
+static void take_reply(struct part *part, const struct step_reply *reply)
+{
+    struct batch *batch = part->batch;
+    struct workspace *workspace = batch->workspace;
+    struct txns *txns = batch->txns;
+    struct participant *participant = &txns->participant;
+    participant->clock = reply->stamp > participant->clock ? reply->stamp : participant->clock;
+    part->applied = reply->applied > part->applied ? reply->applied : part->applied;
+    batch->is_confirmed &= (reply->flags & STEP_IS_CONFIRMED) != 0;
+    known_note(txns, part->partition, reply->applied);
+    if (reply->status == STEP_DONE && reply->logged != 0 &&
+        (part->step == STEP_DECIDE || part->step == STEP_COMMIT)) {
+        part->version = reply->logged;
+    }
+    if (reply->status == STEP_DONE || reply->status == STEP_GO_ON) {
+        bool is_oldest = part->count++ == 0 || reply->applied < part->read_index ||
+                         MUTANT(MUT_CHECKED_FROM_LAST);
+        part->read_index = is_oldest ? reply->applied : part->read_index;
+        part->grant = reply->grant != 0 ? reply->grant : part->grant;
+        workspace->remote.is_full |= (reply->flags & STEP_IS_FULL) != 0;
+        workspace->newest_ms =
+            reply->now_ms > workspace->newest_ms ? reply->now_ms : workspace->newest_ms;
+    }
+}
+
+static bool read_here(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct step step = step_of(part, STEP_READ, buffer_slice(&part->operations));
+    struct step_reply reply;
+    if (!participant_read(&batch->txns->participant, part->partition, &step, &reply)) {
+        return false;
+    }
+    take_reply(part, &reply);
+    bool is_good = workspace_take(batch->workspace, part, reply.body);
+    ASSERT(is_good);
+    return true;
+}
+
+/* Asks the parts that are wanted.  False: none has to be waited for.
+ *
+ * The first round without locks names, for each partition, an index that was committed when the
+ * round began.  If each leader confirms that its keys have not changed since that index, all had
+ * these values at that moment. */
+static bool fetch(struct batch *batch)
+{
+    bool is_first = batch->fetches++ == 0;
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        struct part *part = batch->workspace->parts[i];
+        if (!part->is_wanted) {
+            continue;
+        }
+        part->is_wanted = false;
+        batch->is_confirmed &= is_first || MUTANT(MUT_LATER_CONFIRMED);
+        if (batch->is_confirmed) {
+            part->read_index = known_index(batch->txns, part->partition);
+        }
+        if (batch->has_locks || !read_here(part)) {
+            ask(part, batch->has_locks ? STEP_LOCK : STEP_READ, buffer_slice(&part->operations),
+                NULL);
+        }
+    }
+    if (batch->awaited > 0) {
+        round_begin(batch);
+    }
+    return batch->awaited > 0;
+}
+
+static void check_all(struct batch *batch)
+{
+    struct workspace *workspace = batch->workspace;
+    if (batch->is_confirmed &&
+        (!workspace_has_expired(workspace) || MUTANT(MUT_EXPIRED_CONFIRMED))) {
+        succeed(batch);
+        return;
+    }
+    batch->phase = PHASE_CHECK;
+    if (batch->home != NULL) { /* it may have failed only because it was carried out before */
+        struct request_origin origin = origin_of(batch);
+        const uint64_t numbers[] = { origin.node, origin.boot, origin.seq, origin.floor,
+                                     origin.digest };
+        for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
+            buffer_append_varint(&batch->home->operations, numbers[i]);
+        }
+    }
+    for (uint32_t i = 0; !batch->has_locks && i < workspace->copies_capacity; i++) {
+        const struct copy *copy = workspace->copies[i];
+        if (copy != NULL) {
+            buffer_append_sized(&copy->part->operations, copy->key);
+            buffer_append_varint(&copy->part->operations, copy->was_there);
+        }
+    }
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (workspace->parts[i]->operations.size > 2 * (size_t)TXN_STEP_BYTES) {
+            batch->needs_locks = true;
+            abort_attempt(batch);
+            return;
+        }
+    }
+    round_begin(batch);
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (workspace->parts[i]->is_used) {
+            ask(workspace->parts[i], STEP_CHECK, buffer_slice(&workspace->parts[i]->operations),
+                NULL);
+        }
+    }
+    if (batch->awaited == 0) {
+        succeed(batch);
+    }
+}
+
+static bool are_others_prepared(const struct batch *batch)
+{
+    bool are = batch->awaited == 0;
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        const struct part *part = batch->workspace->parts[i];
+        are &= !part->is_used || part == batch->home ||
+               (part->step == STEP_PREPARE && part->sent == part->effects.size);
+    }
+    return are;
+}
+
+static void decide(struct batch *batch)
+{
+    ASSERT(batch->phase == PHASE_PREPARE && are_others_prepared(batch));
+    TXN_NOTE(batch->txns->shard, "txn_all_prepared", batch->home->partition);
+    batch->phase = PHASE_DECIDE;
+    round_begin(batch);
+    ask_to_log(batch->home);
+}
+
+static void commit_others(struct batch *batch)
+{
+    const struct workspace *workspace = batch->workspace;
+    ASSERT(batch->may_be_decided);
+    batch->phase = PHASE_COMMIT;
+    round_begin(batch);
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (workspace->parts[i]->is_used && workspace->parts[i] != batch->home) {
+            ask(workspace->parts[i], STEP_COMMIT, slice_from(""), NULL);
+        }
+    }
+    if (batch->awaited == 0) {
+        succeed(batch);
+    }
+}
+
+/* NULL: nothing is to be logged. */
+static struct part *home_of(struct batch *batch)
+{
+    struct workspace *workspace = batch->workspace;
+    struct part *used = NULL;
+    if (batch->home != NULL) { /* its client's number is used up, unless it has failed */
+        const struct buffer *answer = &first_of(batch)->answer;
+        if (answer->data[0] != '-' || batch->home->is_written) {
+            return batch->home;
+        }
+    }
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (workspace->parts[i]->is_written) {
+            return batch->home != NULL ? batch->home : workspace->parts[i];
+        }
+        used = used == NULL && workspace->parts[i]->is_used ? workspace->parts[i] : used;
+    }
+    if (workspace->messages.size == 0) {
+        return NULL;
+    }
+    return batch->home != NULL ? batch->home : used != NULL ? used : workspace_part(workspace, 0);
+}
+
+static void commit(struct batch *batch)
+{
+    struct workspace *workspace = batch->workspace;
+    struct part *home = home_of(batch);
+    if (home != NULL) { /* a run that has only published has not used it */
+        home->is_used = true;
+    }
+    if (home != NULL && home->grant == 0) {
+        home->is_wanted = true;
+        (void)fetch(batch);
+        return;
+    }
+    for (uint32_t i = 0; batch->has_locks && i < workspace->parts_count; i++) {
+        if (!workspace->parts[i]->is_used && workspace->parts[i]->is_asked) {
+            workspace->parts[i]->is_asked = false;
+            tell(workspace->parts[i], STEP_ABORT);
+        }
+    }
+    if (home == NULL) {
+        check_all(batch);
+        return;
+    }
+    if (workspace->messages.size > 0) {
+        effect_append_messages(&home->effects, buffer_slice(&workspace->messages));
+    }
+    batch->home = home;
+    TXN_NOTE(batch->txns->shard, "txn_has_run", home->partition);
+    batch->phase = PHASE_PREPARE;
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        workspace->parts[i]->version = workspace->parts[i]->applied + 1;
+        if (workspace->parts[i]->is_used && workspace->parts[i] != home) {
+            ask_to_log(workspace->parts[i]);
+        }
+    }
+    if (batch->awaited == 0) {
+        decide(batch);
+    } else {
+        round_begin(batch);
+    }
+}
+
+/* True: the attempt is over. */
+static bool gives_up(struct batch *batch)
+{
+    const struct workspace *workspace = batch->workspace;
+    bool is_slow = batch->txns->shard->timer_ms - batch->attempt_ms > ATTEMPT_MS_MAX;
+    bool needs_locks = !batch->has_locks && workspace->messages.size > 0;
+    bool is_crowded =
+        workspace->remote.is_full || workspace->messages.size > KEY_MESSAGES_BYTES_MAX;
+    batch->must_part = is_crowded && batch->count > 1;
+    batch->must_wait = !lanes_grow(batch);
+    if (workspace->error == NULL && !is_slow && !needs_locks && !batch->must_part &&
+        !batch->must_wait && !workspace->must_widen && !workspace->must_fetch &&
+        !workspace->must_repeat) {
+        return false;
+    }
+    if (workspace->must_widen) {
+        batch->running->is_wide = batch->running->is_alone = true;
+    }
+    batch->fetches_all |= workspace->must_fetch;
+    batch->needs_locks |= needs_locks;
+    if (workspace->error != NULL || is_slow) {
+        abort_with(batch, NULL, workspace->error != NULL ? workspace->error : too_slow);
+    } else {
+        abort_attempt(batch);
+    }
+    return true;
+}
+
+/* False: it has to run again.  A poison request fails without running, and the home then says
+ * whether its number was used before. */
+static bool run_request(struct batch *batch, struct txn_request *request)
+{
+    struct current_request *current = &batch->txns->shard->current;
+    const struct request *record = request->record;
+    if (poison_has(&batch->txns->dispatch->poison, &record->origin)) {
+        request->answer.size = 0;
+        buffer_printf(&request->answer, "-%s\r\n", poison_error);
+        return true;
+    }
+    current_begin(current, &record->asker, &record->origin, record->argc, record->argv);
+    bool has_run = workspace_run(batch->workspace, request);
+    current_end(current);
+    return has_run;
+}
+
+static void run_next(struct batch *batch)
+{
+    struct txn_request *request = batch->running;
+    struct io *io = batch->txns->shard->io;
+    uint64_t began_ns = io_clock_ns(io);
+    if (request->is_stopped || run_request(batch, request)) {
+        struct list *next = request->in_list.next;
+        batch->running =
+            next != &batch->requests ? OWNER_OF(next, struct txn_request, in_list) : NULL;
+    }
+    uint32_t took_ms = (uint32_t)((io_clock_ns(io) - began_ns) / 1000000);
+    batch->longest_run_ms = took_ms > batch->longest_run_ms ? took_ms : batch->longest_run_ms;
+}
+
+static void run_on(struct batch *batch)
+{
+    while (!gives_up(batch) && !fetch(batch)) {
+        if (batch->running == NULL) {
+            commit(batch);
+            return;
+        }
+        run_next(batch);
+    }
+}
+
+/* ── replies ─────────────────────────────────────────────────────────────────────────────────── */
+
+void part_take(struct answer_taker *taker, struct slice resp)
+{
+    struct part *part = (struct part *)taker;
+    part->resp.size = 0;
+    buffer_append_slice(&part->resp, resp);
+    list_push(&part->batch->txns->replied, &part->in_replied);
+}
+
+/* Its locks are gone, or what it has read has changed. */
+static void lose(struct batch *batch)
+{
+    batch->needs_locks = true;
+    abort_attempt(batch);
+}
+
+static bool says(struct slice resp, const char *error)
+{
+    return resp.size == strlen(error) + 3 && resp.data[0] == '-' &&
+           memcmp(resp.data + 1, error, resp.size - 3) == 0;
+}
+
+/* When several partitions have no majority, they all say so at about the same time. */
+static void on_late_reply(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct slice resp = buffer_slice(&part->resp);
+    if (resp.size > 0 && resp.data[0] == '-' && !says(resp, consensus_not_done) &&
+        !says(resp, error_disk_full) && batch->failure.size == 0) {
+        (void)stop_those_of(batch, part, resp);
+    }
+    if (batch->awaited == 0) {
+        abort_end(batch);
+    }
+}
+
+static void on_error(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct slice resp = buffer_slice(&part->resp);
+    bool is_error = resp.size > 0 && resp.data[0] == '-';
+    bool is_doubt = is_error && resp.size > 8 && memcmp(resp.data, "-UNKNOWN", 8) == 0;
+    batch->may_be_decided &= is_doubt || !is_error;
+    batch->must_part = says(resp, error_disk_full) && batch->count > 1;
+    if (says(resp, consensus_not_done) || batch->must_part) {
+        lose(batch);
+        return;
+    }
+    if (is_error) {
+        buffer_append_slice(&batch->failure, resp);
+    }
+    if (part->step == STEP_DECIDE && (is_doubt || !is_error) && !MUTANT(MUT_DOUBT_ABORTS)) {
+        buffer_append_text(&batch->failure,
+                           is_error ? "" : "-UNKNOWN the decision was not understood\r\n");
+        abort_end(batch); /* the others ask the home */
+    } else if (is_error) {
+        abort_some(batch, part);
+    } else {
+        abort_with(batch, part, step_malformed);
+    }
+}
+
+/* The step has ended its leader.  If it carried calls, they were those of the request that runs.
+ * Otherwise any request of the batch may be the cause. */
+static void stop_poison(struct part *part)
+{
+    struct batch *batch = part->batch;
+    const struct txn_request *cause = part->shipped.size > 0 ? batch->running : NULL;
+    bool are_all_stopped = true;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (cause == NULL || cause == request) {
+            stop_with(request, buffer_slice(&part->resp));
+        }
+        are_all_stopped &= request->is_stopped;
+    }
+    if (first_of(batch)->record->origin.node != 0) { /* it is alone in its batch */
+        poison_add(batch->txns->dispatch, &first_of(batch)->record->origin);
+    }
+    if (are_all_stopped && batch->failure.size == 0) {
+        buffer_append_slice(&batch->failure, buffer_slice(&part->resp));
+    }
+}
+
+static void on_poison(struct part *part)
+{
+    struct batch *batch = part->batch;
+    stop_poison(part);
+    if (batch->phase != PHASE_ABORT && part->step != STEP_DECIDE) {
+        abort_attempt(batch);
+    } else if (batch->awaited == 0) {
+        abort_end(batch); /* after a DECIDE the others ask the home */
+    }
+}
+
+/* False: the attempt is over. */
+static bool on_results(struct part *part, const struct step_reply *reply)
+{
+    if (reply->status == STEP_GO_ON || part->results.size > 0) {
+        buffer_append_slice(&part->results, reply->body);
+    }
+    if (reply->status == STEP_GO_ON) {
+        ask(part, STEP_MORE, slice_from(""), NULL);
+        return true;
+    }
+    bool is_good =
+        workspace_take(part->batch->workspace, part,
+                       part->results.size > 0 ? buffer_slice(&part->results) : reply->body);
+    buffer_free(&part->results);
+    if (!is_good) {
+        abort_with(part->batch, part, step_malformed);
+    }
+    return is_good;
+}
+
+static void on_again(struct part *part)
+{
+    struct batch *batch = part->batch;
+    const struct shard *shard = batch->txns->shard;
+    if (shard->timer_ms - batch->round_ms >= shard->consensus->options.request_timeout_ms) {
+        abort_with(batch, part, locked);
+    } else if (part->step == STEP_LOCK) {
+        ask(part, STEP_LOCK, buffer_slice(&part->operations), NULL);
+    } else if (part->step == STEP_PREPARE || part->step == STEP_WRITE) {
+        ask_to_log(part);
+    } else {
+        lose(batch);
+    }
+}
+
+/* The answer that its client's number got before counts. */
+static void on_repeated(struct part *part, const struct step_reply *reply)
+{
+    struct batch *batch = part->batch;
+    if (reply->body.size == 0 || reply_value_size(reply->body) != reply->body.size) {
+        lose(batch);
+        return;
+    }
+    buffer_append_slice(&batch->failure, reply->body);
+    if (reply->status == STEP_REPEATED || part->step == STEP_CHECK) {
+        abort_attempt(batch);
+    } else {
+        note_seen(batch, first_of(batch));
+        abort_end(batch);
+    }
+}
+
+static void on_done(struct part *part, const struct step_reply *reply)
+{
+    struct batch *batch = part->batch;
+    if (batch->phase == PHASE_RUN && !on_results(part, reply)) {
+        return;
+    }
+    if (batch->phase == PHASE_PREPARE || batch->phase == PHASE_DECIDE) {
+        part->sent += part->sending;
+        batch->round_ms = batch->txns->shard->timer_ms;
+        if (part->step == STEP_WRITE || reply->status == STEP_GO_ON) {
+            ask_to_log(part);
+        }
+    }
+    part->said = wire_of(reply->body);
+    if (batch->awaited > 0) {
+        return;
+    }
+    if (batch->phase == PHASE_BY_KEY && !by_key_answer(batch)) {
+        abort_attempt(batch);
+    } else if (batch->phase == PHASE_RUN) {
+        run_on(batch);
+    } else if (batch->phase == PHASE_PREPARE) {
+        decide(batch);
+    } else if (batch->phase == PHASE_DECIDE && batch->workspace->versions.size > 0) {
+        commit_others(batch);
+    } else {
+        succeed(batch);
+    }
+}
+
+/* Whatever it says, the transaction is decided; the home sees to one that has not heard. */
+static void on_committed(struct part *part)
+{
+    struct step_reply reply;
+    if (step_reply_of(buffer_slice(&part->resp), &reply) && reply.status == STEP_DONE) {
+        take_reply(part, &reply);
+    }
+    if (part->batch->awaited == 0) {
+        succeed(part->batch);
+    }
+}
+
+void part_on_reply(struct part *part)
+{
+    struct batch *batch = part->batch;
+    struct step_reply reply;
+    batch->awaited--;
+    if (UNLIKELY(says(buffer_slice(&part->resp), poison_error)) && batch->phase != PHASE_COMMIT) {
+        on_poison(part);
+        return;
+    }
+    if (batch->phase == PHASE_ABORT) {
+        on_late_reply(part);
+        return;
+    }
+    if (batch->phase == PHASE_COMMIT) {
+        on_committed(part);
+        return;
+    }
+    if (!step_reply_of(buffer_slice(&part->resp), &reply)) {
+        on_error(part);
+        return;
+    }
+    take_reply(part, &reply);
+    batch->may_be_decided &= reply.status == STEP_DONE && reply.body.size == 0;
+    if ((part->step == STEP_DECIDE || part->step == STEP_CHECK) &&
+        (reply.status == STEP_REPEATED || reply.body.size > 0)) {
+        on_repeated(part, &reply);
+    } else if (reply.status == STEP_DONE || reply.status == STEP_GO_ON) {
+        on_done(part, &reply);
+    } else if (reply.status == STEP_AGAIN) {
+        on_again(part);
+    } else {
+        lose(batch);
+    }
+}

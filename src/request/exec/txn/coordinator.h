@@ -1,0 +1,270 @@
+/*
+ * coordinator.h — the client's node's side of transactions across groups.  Internal to txn/.
+ *
+ * A *batch* is one transaction: requests that run one after the other and commit together.  Each of
+ * its attempts has an id of its own, and a *workspace* with what it knows of keys and partitions.
+ */
+#pragma once
+
+#include "command/overlay/remote.h"
+#include "request/exec/txn/participant.h"
+
+struct batch;
+
+/* Where a key of a request was asked for (by_key.c). */
+struct key_asked {
+    struct part *part;
+    uint32_t partition;
+};
+
+struct txn_request {
+    struct list in_list;                 /* of those that wait, or of its batch */
+    struct request *record;              /* owned */
+    struct txn_request *previous, *next; /* of its connection, while they are not answered */
+    struct batch *batch;
+    uint64_t since_ms, arrived_ns;
+    bool spans, keeps_order; /* enum txn_flag */
+    bool is_first;           /* of its batch: it needs the versions that keys have in the log */
+    bool answers_versions;   /* perhaps, of keys that it writes: it is alone */
+    bool is_alone;           /* in its batch */
+    bool is_wide;            /* a script that has turned out to look at partitions as a whole */
+    bool awaits_answers;     /* of its connection */
+    bool awaits_room;        /* among the batches that run */
+    bool takes_all_room;     /* a script that has turned out to use more partitions than it names */
+    bool has_failed;         /* it is stopped, and `answer` is an error of the transaction */
+    bool is_stopped;         /* `answer` stands whatever the keys hold, and it does not run again */
+    struct buffer answer;    /* RESP3 */
+    struct command_stats_delta delta;
+    uint64_t seed, calls_told;
+    struct key_asked *places; /* in the workspace's arena: by argument */
+    uint32_t groups;          /* that it has used */
+};
+
+/* A key of the workspace. */
+struct copy {
+    struct slice key; /* in the arena */
+    uint64_t hash;
+    struct part *part;
+    enum { COPY_WANTED, COPY_HERE, COPY_THERE } state;
+    bool was_there;     /* in its partition, when it was read */
+    bool is_asked_for;  /* whole, in this round */
+    uint32_t here_from; /* calls before this one went to where it lay */
+    uint64_t cost;      /* of fetching it whole */
+    uint64_t rent;      /* what the calls on it have cost so far */
+};
+
+/* A call that was sent to where its keys lie. */
+struct shipment {
+    struct slice call, reply, messages; /* in the arena; reply.size 0: it is under way */
+};
+
+/* A partition of the workspace. */
+struct part {
+    struct answer_taker taker;
+    struct list in_replied;
+    struct batch *batch;
+    uint32_t partition;
+    uint64_t grant, count; /* step.h */
+    uint64_t read_index;   /* the lowest of its replies; before them, one known as committed */
+    uint64_t applied;      /* at its last one */
+    /* That its keys have got.  Until that is known the lowest that it can be, which lies between
+     * their earlier and their later ones all the same. */
+    uint64_t version;
+    enum step_kind step; /* the last one that was sent */
+    bool is_asked;       /* anything at all */
+    bool is_wanted;      /* in the next round */
+    bool is_used, is_written;
+    bool wants_counts, has_counts, wants_names, has_names, has_readout;
+    struct txn_request *user; /* the last one */
+    struct buffer operations; /* of this round */
+    struct buffer shipped;    /* u32 numbers of the shipments among them */
+    struct buffer resp;       /* the reply as it came */
+    struct buffer results;    /* of one that comes in parts */
+    struct buffer effects;
+    size_t sent, sending; /* of those */
+    uint64_t leader;      /* by_key.c: it stands for all partitions of this node; or 0 */
+    struct wire said;     /* by_key.c: in `resp` */
+    uint64_t *counts;     /* in the arena: keys by database */
+};
+
+struct workspace {
+    struct remote remote;
+    struct txns *txns;
+    struct batch *batch;
+    struct workspace *next_spare;
+    struct kv *kv;   /* owned: the copies of all partitions ... */
+    struct kv **kvs; /* ... or, owned, one for each: batch->is_wide */
+    uint32_t uses;   /* of `kv` */
+    struct arena arena;
+    struct part **parts; /* owned, and each of them: `parts_count` in use, then spare ones */
+    uint32_t parts_count, parts_made;
+    uint16_t *part_of;    /* owned: place in `parts` plus one, by partition */
+    struct copy **copies; /* owned: a hash table of what lies in the arena */
+    uint32_t copies_count, copies_capacity;
+    struct shipment *shipments; /* owned */
+    uint32_t shipments_count, shipments_capacity;
+    uint32_t first_shipment, next_shipment; /* of the request that runs; in this run */
+    struct buffer messages;
+    struct buffer versions;     /* that the answer has left open: struct effects_version */
+    uint64_t now_ms, newest_ms; /* of the request that runs; that a leader has told */
+    uint64_t flushes;
+    uint32_t names_allowed, names_wanted; /* partitions, in this run */
+    bool is_incomplete;                   /* this run lacks the reply of a shipment */
+    bool has_shipped_write;               /* the request that runs */
+    bool needs_more;                      /* room on the disks: it does more than remove */
+    uint32_t depth;                       /* a command is running in parts */
+    uint64_t unanswered;                  /* shipments that a run has gone on without */
+    /* The attempt has to begin again: as it is, with batch->fetches_all, with batch->is_wide. */
+    bool must_repeat, must_fetch, must_widen;
+    uint64_t furthest, stalls; /* calls that a run was sure of; runs since that got no further */
+    const char *error;         /* it cannot go on */
+};
+
+struct batch {
+    struct list in_list;
+    struct txns *txns;
+    struct list requests;
+    struct txn_request *running; /* NULL: all have run */
+    uint32_t count;
+    size_t bytes;
+    uint64_t pass;               /* in which it was formed (lanes.c) */
+    uint32_t room;               /* partitions that it counts for in its lane */
+    bool must_wait;              /* it needs more of those than there are */
+    bool has_locks, needs_locks; /* this attempt; the next */
+    bool is_wide;                /* it looks at partitions as a whole */
+    bool must_part;              /* there is no room for what some of its requests write */
+    bool fetches_all;            /* no call is sent away */
+    uint64_t stamp;
+    uint32_t attempts;
+    uint32_t longest_run_ms;
+
+    struct txn_id id;
+    struct workspace *workspace;
+    enum {
+        PHASE_BY_KEY,
+        PHASE_RUN,
+        PHASE_CHECK,
+        PHASE_PREPARE,
+        PHASE_DECIDE,
+        PHASE_COMMIT,
+        PHASE_ABORT
+    } phase;
+    uint32_t awaited; /* parts */
+    uint32_t fetches;
+    bool is_confirmed; /* all that was read was so when the attempt began */
+    struct part *home;
+    bool may_be_decided; /* the home was sent the DECIDE, and has not refused it */
+    uint64_t attempt_ms, round_ms, touch_ms;
+    struct buffer failure; /* RESP3: the answer of all; empty: PHASE_ABORT ends in a new attempt */
+};
+
+struct claim {
+    struct batch *batch;
+    uint64_t pass; /* in which a request has had to wait that wants it */
+};
+
+/* Batches that share a bound on their partitions.  Wide ones have a lane of their own. */
+struct lane {
+    uint32_t room_used;
+    uint64_t moved_ms; /* when one of them last succeeded */
+    uint64_t pass;     /* in which a request has had to wait for room */
+};
+
+/* What a partition's leader has said that it has applied. */
+struct known {
+    uint64_t term, index;
+};
+
+struct txns {
+    struct dispatch *dispatch;
+    struct shard *shard;
+    struct txn_stats stats;
+    struct participant participant;
+
+    struct list waiting; /* requests, in the order in which they came */
+    bool may_launch;
+    bool awaits_answers;    /* one of them waits for those of its connection */
+    bool awaits_forward;    /* all wait until forward.c has room */
+    struct lane lanes[2];   /* by batch->is_wide */
+    uint64_t request_bytes; /* of all that wait or run */
+    uint64_t passes;
+    struct claim *claims; /* owned: by hashes of keys; NULL until the first */
+    struct habit *habits; /* owned; likewise */
+    struct known *known;  /* owned: by partition */
+    struct list batches;
+    struct list replied; /* parts */
+    uint64_t numbers;
+    uint64_t touch_ms;                                 /* no batch's is earlier */
+    uint64_t writes_before, report_ms, quiet_until_ms; /* when the cost was last looked at */
+
+    struct keyspace *keyspace; /* owned: what a run sees; NULL until the first */
+    struct effects effects;
+    struct arena arena;
+    struct buffer scratch;
+    struct workspace *spare; /* owned list */
+    uint32_t spare_count;
+};
+
+/* ── lanes.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool lanes_may_launch(const struct txns *txns);
+void lanes_launch(struct txns *txns);
+/* Fails the requests that have waited for keys longer than `request-timeout`. */
+void lanes_expire(struct txns *txns, const char *error);
+/* Counts the partitions that its run has come upon.  False: there is no room for them. */
+bool lanes_grow(struct batch *batch);
+/* Its requests wait again, before all others.  Frees it. */
+void lanes_dissolve(struct batch *batch);
+/* Gives request->answer, and frees the request. */
+void request_end(struct txns *txns, struct txn_request *request, bool is_done);
+/* When it has no requests left. */
+void batch_free(struct batch *batch);
+void lanes_deinit(struct txns *txns);
+
+/* ── coordinator.c ───────────────────────────────────────────────────────────────────────────── */
+
+void batch_attempt(struct batch *batch);
+/* The leaders keep the locks of a coordinator that they hear. */
+void batch_touch(struct batch *batch);
+/* Keeps a reply, and puts the part among txns->replied; the second acts on it. */
+void part_take(struct answer_taker *taker, struct slice resp);
+void part_on_reply(struct part *part);
+/* An index of the partition's log that was committed before now. */
+uint64_t known_index(const struct txns *txns, uint32_t partition);
+void known_note(struct txns *txns, uint32_t partition, uint64_t applied);
+
+/* ── by_key.c ────────────────────────────────────────────────────────────────────────────────── */
+
+bool by_key_fits(const struct batch *batch);
+/* Makes the parts, whose operations are the bodies of their steps. */
+void by_key_plan(struct workspace *workspace);
+/* When all have said theirs.  False: some key has changed, or has to be fetched. */
+bool by_key_answer(struct batch *batch);
+
+/* ── workspace.c ─────────────────────────────────────────────────────────────────────────────── */
+
+struct workspace *workspace_new(struct batch *batch);
+void workspace_want_declared(struct workspace *workspace, const struct txn_request *request);
+void workspace_free(struct workspace *workspace);
+void workspaces_deinit(struct txns *txns);
+struct part *workspace_part(struct workspace *workspace, uint32_t partition);
+/* False: there is no room for it in this round. */
+bool part_ask(struct part *part, const struct operation *operation);
+/* The key's copy, which is asked for if it is new; NULL: not in this round. */
+struct copy *workspace_need(struct workspace *workspace, struct slice key);
+static inline bool copy_is_there(const struct workspace *workspace, const struct copy *copy)
+{
+    return copy->state == COPY_THERE || workspace->next_shipment < copy->here_from;
+}
+void workspace_fetch_whole(struct workspace *workspace, struct copy *copy);
+/* Those of part->operations.  False: malformed. */
+MUST_USE bool workspace_take(struct workspace *workspace, struct part *part, struct slice results);
+/* Of its copies, or their fields, by the time of its runs. */
+bool workspace_has_expired(const struct workspace *workspace);
+/* True: the request has run, and its effects are with the parts.  Else some parts are wanted, or
+ * the workspace says what is to happen. */
+bool workspace_run(struct workspace *workspace, struct txn_request *request);
+
+/* ── shipping.c ──────────────────────────────────────────────────────────────────────────────── */
+
+void shipping_run(struct remote *remote, struct command_ctx *ctx);

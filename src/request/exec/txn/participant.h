@@ -1,0 +1,200 @@
+/*
+ * participant.h — a leader's side of transactions across groups.  Internal to request/exec/txn.
+ *
+ * Each step becomes a job, which has two halves: `begin` acts, or says that it has to wait, and
+ * `end` replies once the log is applied up to the job's index.  All that is here belongs to one
+ * term of its group, and goes with it.
+ */
+#pragma once
+
+#include "io/log.h"
+#include "partition/locks.h"
+#include "request/exec/executors.h"
+#include "request/exec/txn/step.h"
+#include "request/exec/txn/txn.h"
+
+enum holder_state {
+    HOLDER_ACTIVE,    /* nothing of it is in the log */
+    HOLDER_PREPARED,  /* its locks are, and some or all of its effects */
+    HOLDER_FINISHING, /* so is its COMMIT or ABORT */
+    HOLDER_DECIDING,  /* at its home: so is the decision */
+    HOLDER_DECIDED,   /* that is applied, and the keys are free; the others are being told */
+    HOLDER_TOLD,      /* its record is to be forgotten */
+};
+
+/* A transaction in one partition. */
+struct holder {
+    struct lock lock;
+    struct list in_all;
+    struct txn_id id;
+    enum holder_state state;
+    uint32_t partition, home;
+    uint64_t term;
+    uint64_t logged_before; /* the end of the log when it took its first locks */
+    uint64_t stamp;
+    uint64_t grant;  /* 0: its coordinator cannot go on with it */
+    uint64_t count;  /* of steps */
+    uint64_t taken;  /* of those whose effects are in `body` */
+    uint64_t due_ms; /* then it is dropped, or asked about, or told again */
+    uint32_t patience_ms;
+    uint32_t errands; /* under way for it */
+    bool has_errand_failed;
+    struct effects *effects; /* owned; NULL: no call has written */
+    struct buffer body;      /* its effects; a long reply; the partitions to be told */
+    size_t done;             /* of those bytes: logged, or sent */
+    uint32_t chunks;
+};
+
+struct job {
+    struct list in_jobs, in_partition;
+    struct step step; /* borrows from `bytes` */
+    struct asker asker;
+    struct request_origin origin;
+    struct replica *replica;
+    uint32_t partition;
+    uint64_t term, since_ms;
+    uint64_t index;
+    bool is_begun;
+    bool is_cancelled; /* its transaction was aborted */
+    bool has_waited;
+    struct hash_set wanted;
+    char bytes[];
+};
+
+enum job_outcome { JOB_WAITS, JOB_BEGUN, JOB_ANSWERED };
+
+enum { EFFECTS_SPARE = 16 };
+
+struct participant {
+    struct dispatch *dispatch;
+    struct shard *shard;
+    struct txn_stats *stats;
+    uint64_t clock; /* Lamport's: the highest stamp that this node has seen */
+    uint64_t grants;
+    struct list holders;
+    struct list jobs;     /* the oldest transaction's first */
+    struct list *jobs_of; /* owned: the same by partition, in no order */
+    struct list errands;  /* that have come back (resolver.c) */
+    uint64_t *scanned;    /* owned, by partition: the term in which its records were looked at */
+    uint64_t tick_ms, ticks;
+    bool has_news;                                              /* for the jobs that wait */
+    uint64_t entries_applied, leadership_changes, replacements; /* as last seen */
+    struct effects *spare[EFFECTS_SPARE];                       /* owned */
+    uint32_t spare_count;
+    struct buffer results, scratch;
+    bool are_results_newer; /* than the index of their step, or may be */
+    struct command_args args;
+};
+
+/* ── participant.c ───────────────────────────────────────────────────────────────────────────── */
+
+extern const char step_malformed[], txn_too_large[];
+
+void participant_init(struct participant *participant, struct dispatch *dispatch,
+                      struct shard *shard, struct txn_stats *stats);
+void participant_deinit(struct participant *participant);
+void participant_take(struct participant *participant, uint32_t partition, struct slice step,
+                      const struct asker *asker, const struct request_origin *origin);
+/* is_leaving: of all groups. */
+void participant_follow(struct participant *participant, bool is_leaving);
+void participant_step(struct participant *participant);
+uint64_t participant_deadline_ms(const struct participant *participant);
+/* A READ that need not wait, of a partition that this node leads.  False: it has to be sent. */
+bool participant_read(struct participant *participant, uint32_t partition, const struct step *step,
+                      struct step_reply *out);
+
+/* Of one that this node leads: nothing about it as a whole keeps a step from reading. */
+bool partition_is_readable(const struct shard *shard, uint32_t partition);
+
+/* Any step that this node sends; a DECIDE may have an origin. */
+void step_send(struct participant *participant, uint32_t partition, const struct step *step,
+               const struct asker *asker, const struct request_origin *origin);
+/* False: it is an error, or nothing. */
+bool step_reply_of(struct slice resp, struct step_reply *out);
+/* How long a transaction may be silent, unless it asks for more. */
+uint32_t step_patience_ms(const struct shard *shard);
+
+/* A step of the protocol, for the log at level debug: the simulator crashes nodes there. */
+#define TXN_NOTE(shard, event, partition)                                                          \
+    log_event((shard)->consensus->log, LOG_DEBUG, event, LOG_U64("partition", partition))
+
+/* These return JOB_ANSWERED.  holder may be NULL. */
+enum job_outcome job_reply(struct participant *participant, const struct job *job,
+                           const struct holder *holder, enum step_status status, struct slice body);
+/* The reply waits until it is sure that this node still leads. */
+enum job_outcome job_confirm(struct participant *participant, const struct job *job,
+                             enum step_status status, struct slice body);
+enum job_outcome job_fail(struct participant *participant, const struct job *job,
+                          const char *error);
+
+static inline enum job_outcome job_say(struct participant *participant, const struct job *job,
+                                       enum step_status status)
+{
+    return job_reply(participant, job, NULL, status, slice_from(""));
+}
+
+/* ── holders.c ───────────────────────────────────────────────────────────────────────────────── */
+
+struct holder *holder_new(struct participant *participant, uint32_t partition, struct txn_id id);
+void holder_free(struct participant *participant, struct holder *holder);
+struct holder *holder_find(struct participant *participant, uint32_t partition, struct txn_id id);
+/* The one whose next step this is; NULL: there is none. */
+struct holder *holder_of(struct participant *participant, const struct job *job);
+void holder_hear(struct participant *participant, struct holder *holder, const struct step *step);
+struct effects *holder_effects(struct participant *participant, struct holder *holder);
+void holder_drop_effects(struct participant *participant, struct holder *holder);
+
+enum job_outcome lock_begin(struct participant *participant, struct job *job);
+void lock_end(struct participant *participant, struct job *job);
+enum job_outcome more_begin(struct participant *participant, struct job *job);
+enum job_outcome touch_begin(struct participant *participant, struct job *job);
+
+/* ── operations.c ────────────────────────────────────────────────────────────────────────────── */
+
+/* The keys that they need, sorted. */
+void operations_keys(const struct keyspace *keyspace, struct slice operations,
+                     struct hash_set *out);
+/* Into participant->results; holder NULL: without locks.  Returns the error, or NULL. */
+const char *operations_run(struct participant *participant, uint32_t partition,
+                           const struct step *step, struct holder *holder);
+/* A prepared write stands in the way of reading them. */
+bool operations_are_hidden(const struct shard *shard, uint32_t partition, struct slice operations);
+
+/* It may have been written or removed behind the index.  entry NULL: it is not there. */
+bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry *entry,
+                  uint64_t index);
+
+enum job_outcome read_begin(struct participant *participant, struct job *job);
+void read_end(struct participant *participant, struct job *job);
+enum job_outcome check_begin(struct participant *participant, struct job *job);
+void check_end(struct participant *participant, struct job *job);
+
+/* ── by_key.c ────────────────────────────────────────────────────────────────────────────────── */
+
+void by_key_end(struct participant *participant, struct job *job);
+
+/* ── two_phase.c ─────────────────────────────────────────────────────────────────────────────── */
+
+enum job_outcome write_begin(struct participant *participant, struct job *job);
+enum job_outcome prepare_begin(struct participant *participant, struct job *job);
+void prepare_end(struct participant *participant, struct job *job);
+/* False: the job's origin is new.  holder may be NULL, and may be freed. */
+bool job_answer_again(struct participant *participant, struct job *job, struct holder *holder);
+enum job_outcome decide_begin(struct participant *participant, struct job *job);
+void decide_end(struct participant *participant, struct job *job);
+enum job_outcome finish_begin(struct participant *participant, struct job *job);
+void finish_end(struct participant *participant, struct job *job);
+enum job_outcome ask_begin(struct participant *participant, struct job *job);
+/* Logs that the partition's HOLDER_TOLD are over, if it can. */
+void forget_told(struct participant *participant, uint32_t partition);
+
+/* ── resolver.c ──────────────────────────────────────────────────────────────────────────────── */
+
+/* For a record that an earlier leader has logged. */
+struct holder *resolver_adopt(struct participant *participant, uint32_t partition,
+                              const struct prepared *record);
+/* Sends COMMIT to the other partitions of a HOLDER_DECIDED. */
+void resolver_tell(struct participant *participant, struct holder *holder);
+void resolver_take_errands(struct participant *participant);
+void resolver_tick(struct participant *participant);
+void resolver_deinit(struct participant *participant);

@@ -1,0 +1,91 @@
+/*
+ * txn.h — transactions across groups: whatever has keys in several, atomic and strictly
+ * serializable.
+ *
+ * The client's node coordinates.  It locks the keys at their leaders, runs the request once, and
+ * commits in two phases:
+ *
+ *   coordinator                    home (a partition that it writes)     the other partitions
+ *   LOCK ------------------------> locks, sends the values ------------> likewise
+ *   runs the request over them
+ *   PREPARE -----------------------------------------------------------> log locks and effects
+ *   DECIDE ----------------------> logs its effects and the decision
+ *   answers the client             COMMIT -----------------------------> apply, and release
+ *
+ *   - Small values travel to the coordinator.  A large one stays, and calls on it go there.
+ *   - A key that nobody declared is found by running: the run is then repeated with it.
+ *   - The decision is one entry of the home's log.  The home takes it only while it holds the locks
+ *     that it gave, so once it has let go of them, "not decided" means "never".
+ *   - A prepared partition that hears nothing of the coordinator asks the home.  Locks that are not
+ *     prepared are dropped then, and with their leader's term.
+ *   - Deadlocks are prevented by age (wound-wait): an older transaction takes the locks of a
+ *     younger one that is not prepared, which begins again and keeps its age.
+ *   - What only reads takes no locks at first.  One round is enough if none of its keys was written
+ *     just now; else the leaders confirm in a second that nothing has changed.
+ *   - Requests of one node that want the same keys, or follow each other on a connection, run as
+ *     one transaction and share its commits.
+ *
+ *   the coordinator's side                         a leader's side
+ *   lanes.c        who runs next, and with whom    participant.c   steps that wait, and replies
+ *   coordinator.c  the phases                      holders.c       locks: waiting and wounding
+ *   workspace.c    copies of keys, and a run       operations.c    reading, and calls
+ *   shipping.c     calls on keys that stay         two_phase.c     prepare, decide, finish
+ *   by_key.c       MGET and its like, both sides   resolver.c      what the coordinator has left
+ *
+ * Read next: step.h (the messages), partition/locks.h, command/prepared.h.
+ */
+#pragma once
+
+#include "command/stats/txn_stats.h"
+#include "request/exec/forward/forward.h"
+
+struct conn;
+struct request;
+struct shard;
+struct txns;
+
+/* A member has one, as it has `forward`. */
+struct txns *txns_new(struct dispatch *dispatch, struct shard *shard);
+/* After forward_free.  The askers get no answer.  NULL is allowed. */
+void txns_free(struct txns *txns);
+/* Once per iteration, after apply. */
+void txns_step(struct txns *txns);
+uint64_t txns_deadline_ms(const struct txns *txns); /* in the shard's timer_ms */
+const struct txn_stats *txns_stats(const struct txns *txns);
+void txns_reset_stats(struct txns *txns);
+
+/* ── requests of this node's clients ─────────────────────────────────────────────────────────── */
+
+enum txn_flag {
+    TXN_SPANS =
+        1 << 0, /* else it is for one group, and stays behind its connection's others here */
+    TXN_KEEPS_ORDER = 1 << 1, /* and behind those that are anywhere else */
+    TXN_IS_ALONE = 1 << 2,    /* it shares no transaction */
+};
+
+/* Keeps a copy.  flags: enum txn_flag. */
+void txns_add(struct txns *txns, const struct request *record, uint32_t flags);
+/* True while so many requests wait or run that no client should be read. */
+bool txns_are_full(const struct txns *txns);
+/* Of the connection's last request that is here. */
+bool txns_keep_order(struct conn *conn);
+/* It went to one group, whose leader has found that it needs others as well. */
+void txns_add_strayed(struct txns *txns, const struct request *record);
+
+/* What is known of a script whose declared keys lie in one group. */
+enum script_habit { SCRIPT_IS_NEW, SCRIPT_STAYS, SCRIPT_STRAYS };
+/* It is about to run once more. */
+enum script_habit txns_habit(struct txns *txns, struct slice script);
+
+/* ── at a group's leader ─────────────────────────────────────────────────────────────────────── */
+
+/* This node leads its partition, in its term. */
+void txns_take_step(struct txns *txns, const struct request *request);
+/* Before entries are applied: lets go of what was held in terms that are over. */
+void txns_follow_leaders(struct txns *txns);
+/* The groups are about to be others. */
+void txns_leave_groups(struct txns *txns);
+/* An age that is younger than that of every holder of a lock. */
+uint64_t txns_stamp(struct txns *txns);
+/* A request has to wait for this key. */
+void txns_note_wait(struct txns *txns, struct slice key);

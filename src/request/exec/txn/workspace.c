@@ -1,0 +1,703 @@
+/*
+ * workspace.c — what an attempt knows of its keys, and a request's run over that (coordinator.h).
+ *
+ * Order: life, keys, partitions as a whole, results, running.
+ */
+#include "request/exec/txn/coordinator.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "base/text.h"
+#include "base/thresholds.h"
+#include "command/calls.h"
+#include "command/push/push.h"
+#include "command/room.h"
+#include "network/protocol/reply_check.h"
+#include "partition/overlay.h"
+#include "storage/collections/items_large.h"
+
+enum {
+    SPARE_MAX = 64,
+    COPIES_FIRST = 32,
+    COPIES_KEPT = 1024, /* a workspace that has had more is not kept for the next use */
+    PARTS_KEPT = 32,
+    BUFFER_KEPT_BYTES = 4 << 10,
+    KV_USES_MAX = 256, /* deleted keys stay in its wheel of expiries */
+};
+
+static bool need_key(struct remote *remote, struct effects_key key);
+static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32_t database,
+                               bool needs_names);
+
+/* ── life ────────────────────────────────────────────────────────────────────────────────────── */
+
+struct workspace *workspace_new(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    const struct keyspace *keyspace = &txns->shard->keyspace;
+    struct workspace *workspace = txns->spare;
+    if (workspace != NULL) {
+        txns->spare = workspace->next_spare;
+        txns->spare_count--;
+    } else {
+        workspace = mem_zalloc(sizeof(*workspace));
+        workspace->kv = kv_new(keyspace->hash_seed);
+        workspace->parts = mem_alloc(keyspace->count * sizeof(struct part *));
+        workspace->part_of = mem_zalloc(keyspace->count * sizeof(uint16_t));
+        workspace->copies = mem_zalloc(COPIES_FIRST * sizeof(struct copy *));
+        workspace->copies_capacity = COPIES_FIRST;
+    }
+    workspace->remote = (struct remote){ need_key, need_partition, .run = shipping_run,
+                                         .shares_table = !batch->is_wide };
+    workspace->txns = txns;
+    workspace->batch = batch;
+    workspace->names_allowed = 1;
+    workspace->now_ms = workspace->newest_ms = txns->shard->now_ms;
+    workspace->kvs = batch->is_wide ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
+    for (uint32_t p = 0; batch->is_wide && p < keyspace->count; p++) {
+        workspace->kvs[p] = kv_new(keyspace->hash_seed);
+    }
+    return workspace;
+}
+
+static void buffer_empty(struct buffer *buffer, bool is_kept)
+{
+    buffer->size = 0;
+    if (!is_kept || buffer->capacity > BUFFER_KEPT_BYTES) {
+        buffer_free(buffer);
+    }
+}
+
+static void part_empty(struct part *part, bool is_kept)
+{
+    list_remove(&part->in_replied);
+    buffer_empty(&part->operations, is_kept);
+    buffer_empty(&part->shipped, is_kept);
+    buffer_empty(&part->resp, is_kept);
+    buffer_empty(&part->results, is_kept);
+    buffer_empty(&part->effects, is_kept);
+}
+
+static void workspace_destroy(struct workspace *workspace)
+{
+    for (uint32_t i = 0; i < workspace->parts_made; i++) {
+        part_empty(workspace->parts[i], /* is_kept= */ false);
+        mem_free(workspace->parts[i]);
+    }
+    for (uint32_t p = 0; workspace->kvs != NULL && p < workspace->txns->shard->keyspace.count;
+         p++) {
+        kv_free(workspace->kvs[p]);
+    }
+    kv_free(workspace->kv);
+    mem_free(workspace->kvs);
+    mem_free(workspace->parts);
+    mem_free(workspace->part_of);
+    mem_free(workspace->copies);
+    mem_free(workspace->shipments);
+    buffer_free(&workspace->messages);
+    buffer_free(&workspace->versions);
+    arena_free(&workspace->arena);
+    mem_free(workspace);
+}
+
+static void copies_delete(struct workspace *workspace)
+{
+    for (uint32_t i = 0; i < workspace->copies_capacity; i++) {
+        if (workspace->copies[i] != NULL) {
+            (void)kv_delete(workspace->kv, workspace->copies[i]->key, workspace->copies[i]->hash);
+            workspace->copies[i] = NULL;
+        }
+    }
+    while (kv_reclaim(workspace->kv, UINT32_MAX)) {
+    }
+    ASSERT(kv_stats(workspace->kv)->keys == 0);
+    workspace->uses++;
+}
+
+void workspace_free(struct workspace *workspace)
+{
+    struct txns *txns = workspace->txns;
+    if (workspace->kvs != NULL || workspace->copies_capacity > COPIES_KEPT ||
+        workspace->parts_made > PARTS_KEPT || workspace->uses == KV_USES_MAX ||
+        workspace->shipments_capacity > COPIES_KEPT || txns->spare_count == SPARE_MAX) {
+        workspace_destroy(workspace);
+        return;
+    }
+    if (workspace->copies_count > 0) {
+        copies_delete(workspace);
+    }
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        part_empty(workspace->parts[i], /* is_kept= */ true);
+        workspace->part_of[workspace->parts[i]->partition] = 0;
+    }
+    buffer_free(&workspace->messages);
+    buffer_free(&workspace->versions);
+    arena_reset(&workspace->arena);
+    *workspace = (struct workspace){
+        .txns = txns,
+        .next_spare = txns->spare,
+        .kv = workspace->kv,
+        .uses = workspace->uses,
+        .arena = workspace->arena,
+        .parts = workspace->parts,
+        .parts_made = workspace->parts_made,
+        .part_of = workspace->part_of,
+        .copies = workspace->copies,
+        .copies_capacity = workspace->copies_capacity,
+        .shipments = workspace->shipments,
+        .shipments_capacity = workspace->shipments_capacity,
+    };
+    txns->spare = workspace;
+    txns->spare_count++;
+}
+
+void workspaces_deinit(struct txns *txns)
+{
+    while (txns->spare != NULL) {
+        struct workspace *workspace = txns->spare;
+        txns->spare = workspace->next_spare;
+        workspace_destroy(workspace);
+    }
+    effects_deinit(&txns->effects);
+    mem_free(txns->keyspace);
+}
+
+struct part *workspace_part(struct workspace *workspace, uint32_t partition)
+{
+    if (workspace->part_of[partition] != 0) {
+        return workspace->parts[workspace->part_of[partition] - 1];
+    }
+    if (workspace->parts_count == workspace->parts_made) {
+        workspace->parts[workspace->parts_made++] = mem_zalloc(sizeof(struct part));
+    }
+    struct part *part = workspace->parts[workspace->parts_count++];
+    workspace->part_of[partition] = (uint16_t)workspace->parts_count;
+    *part = (struct part){
+        .taker = { .take = part_take },
+        .batch = workspace->batch,
+        .partition = partition,
+        .operations = part->operations,
+        .shipped = part->shipped,
+        .resp = part->resp,
+        .results = part->results,
+        .effects = part->effects,
+    };
+    list_init(&part->in_replied);
+    return part;
+}
+
+/* The attempt is about to hold so many bytes more.  It goes on only while the node has as much
+ * again to spare: for buffers that double, and for what is on its way.  False: it has to end. */
+static bool workspace_hold(struct workspace *workspace, uint64_t bytes)
+{
+    struct remote *remote = &workspace->remote;
+    remote->held_bytes += bytes;
+    if (workspace->error == NULL &&
+        !room_has(&workspace->txns->shard->keyspace, remote->held_bytes, &remote->assured_bytes)) {
+        workspace->error = room_lacking;
+    }
+    remote->is_halted |= workspace->error == room_lacking;
+    return workspace->error != room_lacking;
+}
+
+/* The name or the call is kept in the workspace, in the step, and in its message. */
+bool part_ask(struct part *part, const struct operation *operation)
+{
+    if (part->operations.size > TXN_STEP_BYTES ||
+        !workspace_hold(part->batch->workspace, sizeof(struct copy) + 3 * operation->text.size)) {
+        return false;
+    }
+    operation_write(&part->operations, operation);
+    part->is_wanted = true;
+    return true;
+}
+
+static struct slice arena_copy(struct arena *arena, struct slice bytes)
+{
+    char *to = arena_alloc(arena, bytes.size + 1);
+    if (bytes.size > 0) {
+        memcpy(to, bytes.data, bytes.size);
+    }
+    return slice_make(to, bytes.size);
+}
+
+/* ── keys ────────────────────────────────────────────────────────────────────────────────────── */
+
+static struct kv *kv_of(const struct workspace *workspace, uint32_t partition)
+{
+    return workspace->kvs != NULL ? workspace->kvs[partition] : workspace->kv;
+}
+
+static struct copy **copy_place(const struct workspace *workspace, struct slice key, uint64_t hash)
+{
+    uint32_t mask = workspace->copies_capacity - 1;
+    for (uint32_t at = (uint32_t)hash & mask;; at = (at + 1) & mask) {
+        const struct copy *copy = workspace->copies[at];
+        if (copy == NULL || (copy->hash == hash && slice_equal(copy->key, key))) {
+            return &workspace->copies[at];
+        }
+    }
+}
+
+static void copies_grow(struct workspace *workspace)
+{
+    struct copy **before = workspace->copies;
+    uint32_t count = workspace->copies_capacity;
+    workspace->copies_capacity *= 2;
+    workspace->copies = mem_zalloc(workspace->copies_capacity * sizeof(struct copy *));
+    for (uint32_t i = 0; i < count; i++) {
+        if (before[i] != NULL) {
+            *copy_place(workspace, before[i]->key, before[i]->hash) = before[i];
+        }
+    }
+    mem_free(before);
+}
+
+static struct copy *copy_want(struct workspace *workspace, struct slice key, uint64_t hash)
+{
+    struct copy **place = copy_place(workspace, key, hash);
+    if (*place != NULL) {
+        return *place;
+    }
+    struct part *part =
+        workspace_part(workspace, keyspace_partition(&workspace->txns->shard->keyspace, key));
+    struct operation operation = {
+        .kind = OPERATION_KEY,
+        .text = key,
+        .number = workspace->batch->fetches_all ? UINT64_MAX : thresholds.travel_cost,
+    };
+    if (!part_ask(part, &operation)) {
+        return NULL;
+    }
+    struct copy *copy = *place = arena_alloc(&workspace->arena, sizeof(*copy));
+    *copy = (struct copy){ .key = arena_copy(&workspace->arena, key), .hash = hash, .part = part };
+    if (++workspace->copies_count > workspace->copies_capacity / 2) {
+        copies_grow(workspace);
+    }
+    return copy;
+}
+
+static void part_use(struct workspace *workspace, struct part *part)
+{
+    struct txn_request *request = workspace->batch->running;
+    request->groups += part->user != request;
+    part->user = request;
+    part->is_used = true;
+}
+
+static struct copy *copy_need(struct workspace *workspace, struct slice key, uint64_t hash)
+{
+    struct copy *copy = copy_want(workspace, key, hash);
+    if (copy == NULL || copy->state == COPY_WANTED) {
+        workspace->remote.is_guessing = true;
+    } else if (!workspace->remote.is_guessing) {
+        part_use(workspace, copy->part);
+    }
+    return copy;
+}
+
+struct copy *workspace_need(struct workspace *workspace, struct slice key)
+{
+    return copy_need(workspace, key, keyspace_hash(&workspace->txns->shard->keyspace, key));
+}
+
+void workspace_fetch_whole(struct workspace *workspace, struct copy *copy)
+{
+    struct operation operation = { OPERATION_KEY, copy->key, UINT64_MAX, /* flag= */ true };
+    workspace->remote.is_guessing = true;
+    if (copy->state != COPY_THERE) { /* an earlier run has sent a call there in this one's place */
+        workspace->must_fetch = true;
+    } else if (!copy->is_asked_for) {
+        copy->is_asked_for = part_ask(copy->part, &operation);
+    }
+}
+
+bool workspace_has_expired(const struct workspace *workspace)
+{
+    for (uint32_t i = 0; kv_has_expiries(workspace->kv) && i < workspace->copies_capacity; i++) {
+        const struct copy *copy = workspace->copies[i];
+        if (copy != NULL && kv_is_due(workspace->kv, copy->key, copy->hash, workspace->now_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool need_key(struct remote *remote, struct effects_key key)
+{
+    struct workspace *workspace = (struct workspace *)remote;
+    struct copy *copy = copy_need(workspace, key.name, key.hash);
+    if (UNLIKELY(copy != NULL && copy_is_there(workspace, copy))) {
+        if (!remote->is_guessing || copy->state == COPY_THERE) {
+            workspace_fetch_whole(workspace, copy);
+        }
+    }
+    return copy != NULL && copy->state == COPY_HERE;
+}
+
+static void want_conditions(struct workspace *workspace, const struct request *record)
+{
+    const struct keyspace *keyspace = &workspace->txns->shard->keyspace;
+    struct call call;
+    for (uint32_t at = 1; calls_next(record->argc, record->argv, &at, &call);) {
+        bool is_condition = call.command != NULL && call.command->id == COMMAND_ID_watch;
+        for (uint32_t i = 1; is_condition && i + 1 < call.argc; i += 2) {
+            struct operation operation = { .kind = OPERATION_WATCH, .text = call.argv[i] };
+            struct copy *copy =
+                copy_want(workspace, call.argv[i], keyspace_hash(keyspace, call.argv[i]));
+            if (copy == NULL || !text_to_u64(call.argv[i + 1], &operation.number) ||
+                !part_ask(copy->part, &operation)) {
+                workspace->error = workspace->error != NULL ? workspace->error : calls_too_large;
+                return;
+            }
+            copy->part->is_used = !MUTANT(MUT_WATCHED_UNLOCKED);
+        }
+    }
+}
+
+void workspace_want_declared(struct workspace *workspace, const struct txn_request *request)
+{
+    const struct shard *shard = workspace->txns->shard;
+    const struct request *record = request->record;
+    if (request->is_stopped) {
+        return;
+    }
+    if (record->command->id == COMMAND_ID_exec) {
+        want_conditions(workspace, record);
+    }
+    for (struct key_walk walk = { 0 };
+         command_key_next(record->command, record->argc, record->argv, &walk);) {
+        struct slice key = record->argv[walk.at];
+        (void)copy_want(workspace, key, keyspace_hash(&shard->keyspace, key));
+    }
+    if (request->record->origin.node != 0) {
+        struct part *home = workspace_part(
+            workspace, overlay_home(shard, record->command, record->argc, record->argv));
+        home->is_wanted = home->is_used = true;
+        workspace->batch->home = home;
+    }
+}
+
+/* ── partitions as a whole ───────────────────────────────────────────────────────────────────── */
+
+/* A guess would ask for the names of all partitions where SCAN needs those of one.  So each run
+ * asks for twice as many as the last. */
+static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32_t database,
+                               bool needs_names)
+{
+    struct workspace *workspace = (struct workspace *)remote;
+    if (workspace->kvs == NULL) {
+        workspace->must_widen = remote->is_guessing = remote->is_halted = true;
+        return 0;
+    }
+    struct part *part = workspace_part(workspace, partition);
+    part_use(workspace, part);
+    if (!part->wants_counts) {
+        part->wants_counts = part_ask(part, &(struct operation){ .kind = OPERATION_PARTITION });
+    }
+    if (needs_names && part->wants_counts && !part->wants_names &&
+        workspace->names_wanted < workspace->names_allowed) {
+        workspace->names_wanted++;
+        part->wants_names = part_ask(part, &(struct operation){ .kind = OPERATION_NAMES });
+    }
+    remote->is_guessing |= !part->has_counts || (needs_names && !part->has_names);
+    uint64_t here = kv_database(workspace->kvs[partition], database).keys;
+    return part->has_counts && part->counts[database] > here ? part->counts[database] - here : 0;
+}
+
+/* ── results ─────────────────────────────────────────────────────────────────────────────────── */
+
+static bool are_of_key(struct slice effects, struct slice key)
+{
+    struct slice named;
+    while (effects.size > 0) {
+        if (effects_take_first(&effects, &named) != REACH_KEY || !slice_equal(named, key)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void take_key(struct workspace *workspace, const struct operation *operation,
+                     struct wire *results)
+{
+    uint64_t hash = keyspace_hash(&workspace->txns->shard->keyspace, operation->text);
+    struct copy *copy = *copy_place(workspace, operation->text, hash);
+    struct kv *kv = kv_of(workspace, copy->part->partition);
+    bool is_there = wire_number(results) != 0;
+    uint64_t version = wire_number(results);
+    copy->cost = wire_number(results);
+    struct slice effects = wire_text(results);
+    copy->was_there = operation->flag ? copy->was_there : is_there;
+    copy->here_from = operation->flag ? workspace->shipments_count : 0;
+    copy->state = is_there && effects.size == 0 ? COPY_THERE : COPY_HERE;
+    (void)kv_delete(kv, copy->key, hash); /* its name alone */
+    if (effects.size > 0 &&
+        (!are_of_key(effects, copy->key) || !effects_apply(kv, effects, version))) {
+        wire_fail(results);
+    }
+}
+
+static void take_call(struct workspace *workspace, struct part *part, size_t nth,
+                      struct wire *results)
+{
+    struct shipment *shipment =
+        &workspace->shipments[load_u32(part->shipped.data + nth * sizeof(uint32_t))];
+    bool has_written = wire_number(results) != 0;
+    shipment->reply = arena_copy(&workspace->arena, wire_text(results));
+    shipment->messages = arena_copy(&workspace->arena, wire_text(results));
+    part->is_written |= has_written;
+    workspace->has_shipped_write |= has_written;
+    if (shipment->reply.size == 0 || reply_value_size(shipment->reply) != shipment->reply.size) {
+        wire_fail(results);
+    }
+}
+
+/* Each stands there with its type and expiry, and no value, until it is fetched. */
+static void take_names(struct workspace *workspace, struct part *part, struct wire *results)
+{
+    struct kv *kv = workspace->kvs[part->partition];
+    struct wire names = wire_of(wire_text(results));
+    while (names.left.size > 0) {
+        struct slice key = wire_text(&names);
+        enum kv_type type = wire_below(&names, KV_TYPE_LAST + 1);
+        uint64_t expire_ms = wire_number(&names);
+        uint64_t hash = kv_hash(kv, key);
+        const struct copy *copy = *copy_place(workspace, key, hash);
+        if (names.has_failed || key.size > KEY_FORM_BYTES_MAX) {
+            wire_fail(results);
+        } else if (copy != NULL && copy->state != COPY_WANTED) {
+            continue;
+        } else if (type == KV_STRING) {
+            kv_put(kv, key, hash, slice_from(""), expire_ms, 0);
+        } else {
+            kv_put_large(kv, key, hash, items_large_new(type, kv_heap(kv)), expire_ms, 0);
+        }
+    }
+    part->has_names = true;
+}
+
+static void take_counts(struct workspace *workspace, struct part *part, struct wire *results)
+{
+    part->counts = arena_alloc(&workspace->arena, DATABASES * sizeof(uint64_t));
+    part->has_counts = true;
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        part->counts[database] = wire_number(results);
+    }
+}
+
+bool workspace_take(struct workspace *workspace, struct part *part, struct slice bytes)
+{
+    struct wire results = wire_of(bytes);
+    struct operation operation;
+    size_t calls = 0;
+    if (!workspace_hold(workspace, bytes.size)) {
+        part->operations.size = part->shipped.size = 0;
+        return true; /* the attempt ends with the workspace's error before anything runs */
+    }
+    for (struct wire operations = wire_of(buffer_slice(&part->operations));
+         !results.has_failed && operation_next(&operations, &operation);) {
+        switch (operation.kind) {
+        case OPERATION_KEY:
+            take_key(workspace, &operation, &results);
+            break;
+        case OPERATION_WATCH:
+            workspace->remote.is_watch_broken |= wire_number(&results) == 0;
+            break;
+        case OPERATION_CALL:
+            take_call(workspace, part, calls++, &results);
+            break;
+        case OPERATION_PARTITION:
+            take_counts(workspace, part, &results);
+            break;
+        case OPERATION_NAMES:
+            take_names(workspace, part, &results);
+            break;
+        case OPERATION_READOUT:
+            part->has_readout = wire_number(&results) != 0;
+            workspace->error = part->has_readout ? workspace->error : readout_busy;
+            break;
+        case OPERATION_KINDS:
+            UNREACHABLE();
+        }
+    }
+    part->operations.size = part->shipped.size = 0;
+    return !results.has_failed && results.left.size == 0;
+}
+
+/* ── running ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* The node's settings, with the workspace's keys. */
+static struct keyspace *keyspace_of(const struct workspace *workspace)
+{
+    struct txns *txns = workspace->txns;
+    const struct keyspace *real = &txns->shard->keyspace;
+    if (txns->keyspace == NULL) {
+        txns->keyspace = mem_zalloc(sizeof(*txns->keyspace));
+    }
+    struct keyspace *keyspace = txns->keyspace;
+    for (uint32_t p = 0; p < real->count; p++) {
+        keyspace->partitions[p] = kv_of(workspace, p);
+    }
+    keyspace->count = real->count;
+    keyspace->slot_shift = real->slot_shift;
+    keyspace->hash_seed = real->hash_seed;
+    keyspace->cluster_version = real->cluster_version;
+    keyspace->upgrade_advice = real->upgrade_advice;
+    keyspace->is_lfu = real->is_lfu;
+    keyspace->event_classes = real->event_classes;
+    keyspace->encodings = real->encodings;
+    keyspace->room = real->room;
+    keyspace->push = real->push;
+    keyspace->scripts = real->scripts;
+    return keyspace;
+}
+
+static bool run(struct workspace *workspace, struct txn_request *request)
+{
+    struct txns *txns = workspace->txns;
+    const struct request *record = request->record;
+    struct reply reply;
+    request->answer.size = 0;
+    request->delta = (struct command_stats_delta){ 0 };
+    reply_begin_kept(&reply, &request->answer);
+    struct command_ctx ctx = {
+        .command = record->command,
+        .argv = record->argv,
+        .argc = record->argc,
+        .reply = &reply,
+        .keyspace = keyspace_of(workspace),
+        .now_ms = workspace->now_ms,
+        .seed = request->seed,
+        .stats = &request->delta,
+        .arena = &txns->arena,
+    };
+    effects_reset(&txns->effects, ctx.keyspace);
+    txns->effects.fills_versions = request->answers_versions;
+    txns->effects.remote = &workspace->remote;
+    txns->effects.writer = push_writer(ctx.keyspace->push, record->conn, /* origin= */ 0, 0);
+    io_standby_lend(&txns->shard->standby);
+    if (workspace->remote.is_full && request_needs_memory(record)) {
+        reply_error(&reply, error_out_of_memory);
+    } else if (!request->record->is_write || !command_needs_prepare(ctx.command, ctx.argc) ||
+               command_prepare(&ctx) == 0) {
+        ctx.effects = &txns->effects;
+        shipping_run(&workspace->remote, &ctx);
+    }
+    io_standby_take_back(&txns->shard->standby);
+    reply_end(&reply);
+    arena_reset(&txns->arena);
+    return reply.is_error;
+}
+
+/* What the run has done goes to the parts, and becomes what the next request finds. */
+static bool keep_effects(struct workspace *workspace, const struct txn_request *request)
+{
+    struct effects *effects = &workspace->txns->effects;
+    struct buffer messages = effects->messages;
+    effects->messages = (struct buffer){ 0 };
+    effects->published_bytes = 0;
+    io_standby_lend(&workspace->txns->shard->standby);
+    bool fits = effects_finish(effects);
+    bool is_last = request->in_list.next == &workspace->batch->requests;
+    for (uint32_t i = 0; fits && i < effects->count; i++) {
+        struct slice body = buffer_slice(&effects->parts[i].body);
+        struct part *part = workspace_part(workspace, effects->parts[i].partition);
+        ASSERT(part->is_used && part->grant != 0);
+        buffer_append_slice(&part->effects, body);
+        part->is_written |= body.size > 0;
+        if (!is_last && body.size > 0 && !MUTANT(MUT_BATCH_UNSEEN)) {
+            bool is_good = effects_apply(kv_of(workspace, part->partition), body,
+                                         UINT64_C(1) << 47 | ++workspace->flushes);
+            ASSERT(is_good);
+        }
+    }
+    io_standby_take_back(&workspace->txns->shard->standby);
+    if (fits) {
+        buffer_append_slice(&workspace->messages, buffer_slice(&messages));
+        buffer_append_slice(&workspace->versions, buffer_slice(&effects->versions));
+    }
+    buffer_free(&messages);
+    return fits;
+}
+
+/* Nothing of it may stay.  What it has done elsewhere goes only with the attempt. */
+static bool abandon(struct workspace *workspace, struct txn_request *request, bool is_stopped)
+{
+    request->is_stopped = is_stopped;
+    workspace->must_fetch |= workspace->has_shipped_write && !is_stopped;
+    workspace->must_repeat |= workspace->has_shipped_write;
+    return !workspace->has_shipped_write;
+}
+
+static bool judge(struct workspace *workspace, struct txn_request *request, bool is_error)
+{
+    const struct effects *effects = &workspace->txns->effects;
+    const struct command *command = request->record->command;
+    if (workspace->remote.is_guessing || workspace->is_incomplete) {
+        return false;
+    }
+    if (effects->is_abandoned) {
+        return abandon(workspace, request, /* is_stopped= */ true);
+    }
+    if (workspace->next_shipment != workspace->shipments_count && !effects->is_too_large) {
+        workspace->must_fetch = true; /* it does not do the same each time */
+        return false;
+    }
+    if (is_error && (command->flags & COMMAND_SCRIPT) == 0 && !effects->is_too_large) {
+        return abandon(workspace, request, /* is_stopped= */ false);
+    }
+    workspace->needs_more |= request->record->is_write && (command->flags & COMMAND_FREES) == 0;
+    if (keep_effects(workspace, request)) {
+        return true;
+    }
+    request->answer.size = 0;
+    buffer_printf(&request->answer, "-%s\r\n", effects_refusal(effects));
+    return abandon(workspace, request, /* is_stopped= */ true);
+}
+
+/* Each run gets further than the last, unless a function keeps something from one to the next. */
+static void note_progress(struct workspace *workspace, const struct txn_request *request,
+                          bool has_run)
+{
+    enum { STALLS_OF_SCRIPT = 64, STALLS_OF_TRANSACTION = 4096 }; /* whose other calls add theirs */
+    const struct remote *remote = &workspace->remote;
+    bool is_script = (request->record->command->flags & COMMAND_SCRIPT) != 0;
+    if (has_run || remote->calls == 0 || remote->calls_sure > workspace->furthest) {
+        workspace->furthest = has_run ? 0 : remote->calls_sure;
+        workspace->stalls = 0;
+    } else if (++workspace->stalls > (is_script ? STALLS_OF_SCRIPT : STALLS_OF_TRANSACTION)) {
+        workspace->error = "ERR the script names other keys each time it runs, and across groups "
+                           "it has to run more than once; nothing was written";
+    }
+}
+
+bool workspace_run(struct workspace *workspace, struct txn_request *request)
+{
+    struct remote *remote = &workspace->remote;
+    if (workspace->error == room_lacking) { /* results may have been dropped */
+        return false;
+    }
+    /* The time may move on until calls have gone by it. */
+    if (workspace->first_shipment == workspace->shipments_count || MUTANT(MUT_TIME_MOVES_ON)) {
+        uint64_t now_ms = workspace->txns->shard->now_ms;
+        workspace->newest_ms = now_ms > workspace->newest_ms ? now_ms : workspace->newest_ms;
+        workspace->now_ms = workspace->newest_ms;
+    }
+    workspace->next_shipment = workspace->first_shipment;
+    workspace->names_allowed += workspace->names_wanted;
+    workspace->names_wanted = 0;
+    remote->is_guessing = remote->is_halted = workspace->is_incomplete = false;
+    remote->calls = remote->calls_sure = 0;
+    remote->calls_told = request->calls_told;
+    bool has_run = judge(workspace, request, run(workspace, request));
+    request->calls_told = remote->calls_told;
+    note_progress(workspace, request, has_run);
+    effects_reset(&workspace->txns->effects, workspace->txns->keyspace);
+    if (has_run) {
+        workspace->first_shipment = workspace->next_shipment = workspace->shipments_count;
+        workspace->has_shipped_write = remote->is_watch_broken = false;
+    }
+    return has_run;
+}

@@ -1,0 +1,133 @@
+/*
+ * acl.c — the one place where a client's request meets its user's rules.
+ *
+ * admit.c checks all that a client sends, unless it is an almighty `default`: in
+ * RESP or JSON, numbered or not, queued or run at once, and before it is passed on to another node.
+ * The calls of an EXEC are checked when it comes, whether or not they were queued before.
+ */
+#include "request/front/front_internal.h"
+
+#include "base/text.h"
+#include "command/acl/acl.h"
+#include "command/admin/host.h"
+#include "network/server/transaction.h"
+
+/* Each user numbers its clients' writes for itself: nobody gets another's answer, or uses up its
+ * numbers. */
+static uint64_t session_of(const struct acl_user *user, uint64_t client)
+{
+    uint8_t hash[SHA256_BYTES];
+    struct slice parts[] = { slice_make((const char *)&client, sizeof(client)),
+                             slice_from(user->name) };
+    sha256(parts, ARRAY_COUNT(parts), hash);
+    return session_of_client(slice_make((const char *)hash, sizeof(hash)));
+}
+
+bool acl_plainly_admits(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct acl *acl = dispatch->host->acl;
+    return request->origin_node == 0 && request->in_database == 0 &&
+           acl_plainly_allows(&acl->table, acl_user_of(acl, conn_info(request->conn)),
+                              request->command, request->argc, request->argv);
+}
+
+/* A request that names another database than its connection's needs the right to SELECT that. */
+static bool database_is_allowed(const struct acl *acl, const struct acl_user *user,
+                                const struct request *request, struct acl_denial *out_denial)
+{
+    if (request->in_database == 0 || request->in_database - 1 == conn_database(request->conn) ||
+        (request->command->flags & COMMAND_NOAUTH) != 0) {
+        return true;
+    }
+    char digits[TEXT_I64_BYTES_MAX];
+    struct slice argv[] = { slice_from("select"),
+                            slice_make(digits, text_from_u64(request->in_database - 1, digits)) };
+    struct call call = { .command = command_at(COMMAND_ID_select), .argc = 2, .argv = argv };
+    return acl_allows(&acl->table, user, &call, /* is_inner= */ false, out_denial);
+}
+
+bool acl_admits(struct dispatch *dispatch, struct request *request)
+{
+    const struct acl *acl = dispatch->host->acl;
+    struct conn_info *info = conn_info(request->conn);
+    struct call call = { .command = request->command,
+                         .argc = request->argc,
+                         .argv = request->argv };
+    const struct acl_user *user = acl_user_of(acl, info);
+    struct acl_denial denial;
+    /* A subcommand that does not exist does nothing but say so. */
+    if (call.command->run != subcommand_command &&
+        !(acl_allows(&acl->table, user, &call, /* is_inner= */ false, &denial) &&
+          database_is_allowed(acl, user, request, &denial))) {
+        denial.is_in_transaction = transaction_is_open(info);
+        multi_note_refused(request);
+        if (call.command->id == COMMAND_ID_exec) {
+            transaction_end(info);
+        }
+        request_deny(dispatch, request, &denial);
+        return false;
+    }
+    if (UNLIKELY(request->origin_node != 0) && info->user != NULL) {
+        request->origin_node = session_of(info->user, request->origin_node);
+    }
+    return true;
+}
+
+bool acl_admits_calls(struct dispatch *dispatch, struct request *request, uint32_t argc,
+                      const struct slice *argv)
+{
+    const struct acl *acl = dispatch->host->acl;
+    const struct acl_user *user = acl_user_of(acl, conn_info(request->conn));
+    struct acl_denial denial;
+    struct call call;
+    for (uint32_t at = 1; calls_next(argc, argv, &at, &call);) {
+        if (call.command != NULL &&
+            !acl_allows(&acl->table, user, &call, /* is_inner= */ true, &denial)) {
+            denial.is_in_transaction = true;
+            request_deny(dispatch, request, &denial);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Who AUTH or HELLO logs in as; false: nobody. */
+static bool login_name(const struct call *call, struct slice *out)
+{
+    if (call->command->id == COMMAND_ID_auth) {
+        *out = call->argc > 2 ? call->argv[1] : slice_from("default");
+        return true;
+    }
+    bool has_name = false;
+    for (uint32_t i = 2; call->command->id == COMMAND_ID_hello && i + 1 < call->argc; i += 2) {
+        if (slice_equal_nocase(call->argv[i], "auth")) {
+            *out = call->argv[++i];
+            has_name = true;
+        }
+    }
+    return has_name;
+}
+
+uint32_t acl_login_wait_ms(const struct dispatch *dispatch, struct conn *conn,
+                           const struct call *call)
+{
+    struct slice name;
+    return login_name(call, &name)
+               ? acl_logins_wait_ms(&dispatch->host->acl->logins, conn_info(conn)->address, name,
+                                    dispatch->shard->now_ms)
+               : 0;
+}
+
+bool acl_login_waits(struct dispatch *dispatch, const struct request *request)
+{
+    struct conn_info *info = conn_info(request->conn);
+    struct call call = { .command = request->command,
+                         .argc = request->argc,
+                         .argv = request->argv };
+    uint32_t wait_ms = info->has_rested ? 0 : acl_login_wait_ms(dispatch, request->conn, &call);
+    info->has_rested = false;
+    if (wait_ms > 0) {
+        conn_rest(request->conn, wait_ms);
+    }
+    return wait_ms > 0;
+}

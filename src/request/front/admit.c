@@ -1,0 +1,134 @@
+/*
+ * admit.c — the checks that a request passes before an executor sees it, in their order: the rate
+ * limit, the login, its arguments, the user's rules, MULTI, a busy script, its size, the slot port,
+ * and the cluster's version.
+ */
+#include "request/front/front_internal.h"
+
+#include "request/exec/block/block.h"
+
+/* Answers and returns true when its client sends more than it may. */
+COLD static bool refuse_hasty(struct dispatch *dispatch, struct request *request, uint64_t now_ns)
+{
+    char error[RATES_ERROR_BYTES];
+    if (rates_allow(&dispatch->front->rates, request->conn, request->command, now_ns, error)) {
+        return false;
+    }
+    multi_note_refused(request);
+    request_reject(dispatch, request, error);
+    return true;
+}
+
+/* The usual connection, and a command that fits and that its user may send. */
+static ALWAYS_INLINE bool is_usual(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct command *command = request->command;
+    return conn_is_plain(request->conn) && command != NULL &&
+           (command->flags & COMMAND_TRANSACTION) == 0 &&
+           command_check(command, request->argc, request->argv) == COMMAND_FITS &&
+           (LIKELY(!conn_is_checked(request->conn)) || acl_plainly_admits(dispatch, request));
+}
+
+/* The data is being loaded, and the command needs it, or other nodes.  EXEC knows whether one of
+ * its commands was refused. */
+static bool must_load_first(const struct dispatch *dispatch, const struct command *command)
+{
+    return UNLIKELY(dispatch->front->is_loading) &&
+           ((command->flags & COMMAND_LOADING) == 0 ||
+            ((command->flags & COMMAND_FOR_NODES) != 0 && command->run != client_list_command) ||
+            ((command->flags & COMMAND_WRITE) != 0 && command->id != COMMAND_ID_exec));
+}
+
+/* Answers and returns false when the request does not run, or not now. */
+static bool admit(struct dispatch *dispatch, struct request *request)
+{
+    const struct command *command = request->command;
+    bool may_run = conn_is_authenticated(request->conn) ||
+                   (command != NULL && (command->flags & COMMAND_NOAUTH) != 0);
+    enum command_fault fault = COMMAND_FITS;
+    if (may_run && command != NULL && command->id != COMMAND_ID_exec) { /* it has its own checks */
+        fault = command_check(command, request->argc, request->argv);
+    }
+    if (may_run && command != NULL && fault == COMMAND_FITS && conn_is_checked(request->conn) &&
+        !acl_admits(dispatch, request)) {
+        return false;
+    }
+    bool is_early = may_run && command != NULL && must_load_first(dispatch, command);
+    if (may_run && command != NULL && fault == COMMAND_FITS && !is_early) {
+        conn_note_command(request->conn, command->full_name);
+        return !multi_takes(dispatch, request);
+    }
+    multi_note_refused(request);
+    request_note_rejected(dispatch, request);
+    struct reply *reply = request_reply_begin(dispatch, request);
+    if (!may_run) {
+        reply_error(reply, "NOAUTH Authentication required.");
+    } else if (command == NULL) {
+        command_reply_unknown(reply, request->argv, request->argc);
+    } else if (fault == COMMAND_FITS) {
+        reply_error(reply, "LOADING minidb is loading the dataset in memory");
+    } else {
+        command_reply_fault(reply, command, fault);
+    }
+    request_reply_end(dispatch, request, reply);
+    return false;
+}
+
+/* Answers and returns true when a request is too large for what it is. */
+COLD static bool refuse_large(struct dispatch *dispatch, struct request *request)
+{
+    const char *trouble = sizes_trouble(request->command, request->argc, request->argv,
+                                        dispatch->shard->keyspace.cluster_version);
+    if (trouble != NULL) {
+        request_reject(dispatch, request, trouble);
+    }
+    return trouble != NULL;
+}
+
+static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request)
+{
+    const struct command *command = request->command;
+    if (request_is_large(request) && refuse_large(dispatch, request)) {
+        return;
+    }
+    if (UNLIKELY(request->by_slots) && !slots_admit(dispatch, request)) {
+        return;
+    }
+    if (version_is_behind(dispatch) && version_refuses(dispatch, request)) {
+        return;
+    }
+    if (pubsub_takes(dispatch, request) ||
+        (block_is_for(command) && block_takes(dispatch->block, request))) {
+        return;
+    }
+    if (LIKELY(command->id != COMMAND_ID_sync) || !sync_takes(dispatch, request)) {
+        dispatch_run(dispatch, request);
+    }
+}
+
+void front_run(struct dispatch *dispatch, struct request *request)
+{
+    run(dispatch, request);
+}
+
+void admit_and_run(struct dispatch *dispatch, struct request *request, uint64_t now_ns,
+                   uint32_t traced_batch)
+{
+    if (UNLIKELY(dispatch->front->rates.is_on) && refuse_hasty(dispatch, request, now_ns)) {
+        return;
+    }
+    struct trace *trace =
+        UNLIKELY(traced_batch > 0) ? request_trace(dispatch, request, traced_batch) : NULL;
+    dispatch->commands_processed++;
+    if ((LIKELY(!dispatch->front->is_loading) && LIKELY(is_usual(dispatch, request))) ||
+        admit(dispatch, request)) {
+        conn_note_command(request->conn, request->command->full_name);
+        bool is_busy = UNLIKELY(dispatch->front->busy.number != 0) && busy_takes(dispatch, request);
+        if (!is_busy && !catalog_takes(dispatch, request)) {
+            run(dispatch, request);
+        }
+    }
+    if (UNLIKELY(trace != NULL)) {
+        trace_dispatched(dispatch->shard->answers.tracer, trace);
+    }
+}

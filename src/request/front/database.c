@@ -1,0 +1,167 @@
+/*
+ * database.c — where requests enter, their keys get the number of their database.
+ *
+ * Behind this place nobody knows of databases: routing, the log, WATCH and other nodes see keys in
+ * the form of base/database.h.  Which one counts: the request's own ("db" in JSON), else the
+ * connection's, and behind a SELECT in a transaction that one's.
+ *
+ * In database 0 arguments stay as they are, unless one looks as if it were in that form already.
+ */
+#include "request/front/front_internal.h"
+
+#include "base/text.h"
+#include "command/acl/acl.h"
+#include "command/admin/host.h"
+#include "command/calls.h"
+#include "command/command_table.h"
+#include "command/push/tracking.h"
+#include "network/server/transaction.h"
+
+static bool looks_at_all(const struct command *command)
+{
+    return (command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0;
+}
+
+/* What a script needs to know of who sent it (command/script/caller.h); empty: nothing.  A user who
+ * may do everything may have lost that when its transaction runs. */
+static struct slice caller_of(struct dispatch *dispatch, const struct request *request)
+{
+    struct conn_info *info = conn_info(request->conn);
+    bool is_named = info->is_checked || transaction_is_open(info);
+    if ((!is_named && info->subscriber == NULL) ||
+        ((request->command->flags & COMMAND_SCRIPT) == 0 &&
+         request->command->id != COMMAND_ID_exec)) {
+        return slice_from("");
+    }
+    struct slice user = slice_from(is_named ? acl_user_of(dispatch->host->acl, info)->name : "");
+    char *bytes = arena_alloc(&dispatch->front->names, 1 + TRACKER_BYTES + user.size);
+    /* The repetition of a numbered request has to be the same request. */
+    size_t size =
+        request->origin_node == 0 ? tracking_name_tracker(info->subscriber, bytes + 1) : 0;
+    bytes[0] = (char)size;
+    memcpy(bytes + 1 + size, user.data, user.size);
+    return slice_make(bytes, size + user.size > 0 ? 1 + size + user.size : 0);
+}
+
+/* True when nothing has to change in database 0. */
+__attribute__((noinline)) static bool stays(const struct request *request)
+{
+    const struct command *command = request->command;
+    if (command->id == COMMAND_ID_exec) {
+        return request->argc == 1;
+    }
+    const struct conn_info *info = conn_info(request->conn);
+    if ((command->flags & COMMAND_SCRIPT) != 0 &&
+        (info->is_checked || info->subscriber != NULL || transaction_is_open(info))) {
+        return false;
+    }
+    for (struct key_walk walk = { 0 };
+         command_key_next(command, request->argc, request->argv, &walk);) {
+        if (database_is_marked(request->argv[walk.at])) {
+            return false;
+        }
+    }
+    return !looks_at_all(command) || !database_is_marked(request->argv[request->argc - 1]);
+}
+
+static void mark_key(struct arena *arena, uint32_t database, struct slice *key)
+{
+    *key = database_key(arena_alloc(arena, key->size + DATABASE_MARK_BYTES), database, *key);
+}
+
+/* Adds what command_scope reads, if it has to be there. */
+static uint32_t add_scope(struct arena *arena, const struct command *command, uint32_t database,
+                          struct slice caller, uint32_t argc, struct slice *argv)
+{
+    size_t caller_size = (command->flags & COMMAND_SCRIPT) != 0 ? caller.size : 0;
+    if (!looks_at_all(command) ||
+        (caller_size == 0 && !database_must_mark(database, argv[argc - 1]))) {
+        return argc;
+    }
+    char *mark = arena_alloc(arena, DATABASE_MARK_BYTES + caller_size);
+    memcpy(database_mark(mark, database), caller.data, caller_size);
+    argv[argc] = slice_make(mark, DATABASE_MARK_BYTES + caller_size);
+    return argc + 1;
+}
+
+bool database_selected(const struct command *command, uint32_t argc, const struct slice *argv,
+                       uint32_t *out_database)
+{
+    int64_t number = 0;
+    if (command == NULL || command->id != COMMAND_ID_select || argc != 2 ||
+        !text_to_i64(argv[1], &number) || number < 0 || number >= DATABASES) {
+        return false;
+    }
+    *out_database = (uint32_t)number;
+    return true;
+}
+
+/* EXEC with its calls; what is malformed stays, and is refused later. */
+__attribute__((noinline)) static void enter_calls(struct arena *arena, struct request *request,
+                                                  uint32_t database, struct slice caller)
+{
+    struct slice *argv = arena_alloc(arena, 2 * request->argc * sizeof(*argv));
+    uint32_t argc = 1;
+    uint32_t at = 1;
+    struct call call;
+    argv[0] = request->argv[0];
+    while (calls_next(request->argc, request->argv, &at, &call)) {
+        struct slice *count = &argv[argc++];
+        struct slice *to = &argv[argc];
+        uint32_t size = call.argc;
+        *count = request->argv[at - call.argc - 1];
+        memcpy(to, call.argv, call.argc * sizeof(*to));
+        for (struct key_walk walk = { 0 }; call_key_next(&call, &walk);) {
+            mark_key(arena, database, &to[walk.at]);
+        }
+        if (call.command != NULL) {
+            size = add_scope(arena, call.command, database, caller, size, to);
+        }
+        if (size > call.argc) {
+            char *text = arena_alloc(arena, TEXT_I64_BYTES_MAX);
+            *count = slice_make(text, text_from_u64(size, text));
+        }
+        argc += size;
+        (void)database_selected(call.command, call.argc, call.argv, &database);
+    }
+    if (at == request->argc) {
+        request->argc = argc;
+        request->argv = argv;
+    }
+}
+
+__attribute__((noinline)) static void enter_one(struct arena *arena, struct request *request,
+                                                uint32_t database, struct slice caller)
+{
+    struct slice *argv = arena_alloc(arena, (request->argc + 1) * sizeof(*argv));
+    memcpy(argv, request->argv, request->argc * sizeof(*argv));
+    for (struct key_walk walk = { 0 };
+         command_key_next(request->command, request->argc, request->argv, &walk);) {
+        mark_key(arena, database, &argv[walk.at]);
+    }
+    request->argc = add_scope(arena, request->command, database, caller, request->argc, argv);
+    request->argv = argv;
+}
+
+void database_enter(struct dispatch *dispatch, struct request *request)
+{
+    request->has_marked_keys = false;
+    if (request->command == NULL) {
+        return;
+    }
+    uint32_t database = UNLIKELY(request->in_database != 0) ? request->in_database - 1
+                                                            : conn_database(request->conn);
+    bool has_one_key =
+        request->command->last_key == 1 && (request->command->flags & COMMAND_MOVABLE_KEYS) == 0;
+    if (LIKELY(database == 0 &&
+               (has_one_key ? request->argc < 2 || !database_is_marked(request->argv[1])
+                            : stays(request)))) {
+        return;
+    }
+    request->has_marked_keys = true;
+    if (request->command->id == COMMAND_ID_exec) {
+        enter_calls(&dispatch->front->names, request, database, caller_of(dispatch, request));
+    } else {
+        enter_one(&dispatch->front->names, request, database, caller_of(dispatch, request));
+    }
+}

@@ -1,0 +1,73 @@
+/*
+ * front.c — the request path's part in the node's loop (front.h).
+ */
+#include "request/front/front_internal.h"
+
+#include "base/mem.h"
+#include "request/exec/block/block.h"
+#include "request/exec/txn/txn.h"
+
+void front_deinit(struct dispatch *dispatch)
+{
+    queues_free(dispatch);
+    local_reads_free(&dispatch->local_reads);
+    buffer_free(&dispatch->captured);
+    arena_free(&dispatch->arena);
+    arena_free(&dispatch->front->names);
+    mem_free(dispatch->front->reads);
+    flush_free(dispatch);
+    sync_free(dispatch);
+    catalog_free(dispatch);
+    rates_deinit(&dispatch->front->rates);
+    poison_deinit(&dispatch->poison);
+    waiting_free(dispatch);
+}
+
+void front_pause(struct dispatch *dispatch, uint64_t until_ms, bool writes_only)
+{
+    dispatch->pause_until_ms = until_ms;
+    backpressure_hold(dispatch, HOLD_PAUSE, until_ms != 0 && !writes_only);
+    if (until_ms == 0) {
+        server_wake_all(dispatch->server);
+    }
+}
+
+void front_resume(struct dispatch *dispatch)
+{
+    if (dispatch->pause_until_ms != 0 && dispatch->shard->timer_ms >= dispatch->pause_until_ms) {
+        front_pause(dispatch, 0, false);
+    }
+    backpressure_lift(dispatch);
+    block_step(dispatch->block);
+    catalog_resume(dispatch);
+    script_uses_send(dispatch);
+    flush_resume(dispatch);
+    if (dispatch->txns != NULL) {
+        txns_step(dispatch->txns);
+    }
+    queues_resume(dispatch);
+    sync_resume(dispatch);
+}
+
+uint64_t front_deadline_ms(const struct dispatch *dispatch)
+{
+    /* The log may drain within aof_flush, after this iteration's resume: no event will tell. */
+    if (backpressure_ended(dispatch) != 0 || catalog_has_work(dispatch) ||
+        flush_has_work(dispatch)) {
+        return 0;
+    }
+    const uint64_t due_ms[] = {
+        dispatch->pause_until_ms != 0 ? dispatch->pause_until_ms : UINT64_MAX,
+        dispatch->txns != NULL ? txns_deadline_ms(dispatch->txns) : UINT64_MAX,
+        waiting_deadline_ms(dispatch),
+        sync_deadline_ms(dispatch),
+        block_deadline_ms(dispatch->block),
+        queues_deadline_ms(dispatch),
+        script_uses_deadline_ms(&dispatch->front->script_uses),
+    };
+    uint64_t first_ms = UINT64_MAX;
+    for (size_t i = 0; i < ARRAY_COUNT(due_ms); i++) {
+        first_ms = due_ms[i] < first_ms ? due_ms[i] : first_ms;
+    }
+    return first_ms;
+}

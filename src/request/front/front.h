@@ -1,0 +1,53 @@
+/*
+ * front.h — from a connection's bytes to an executor.
+ *
+ *   intake.c    takes requests in batches, so that their keys are fetched from memory together
+ *   order.c     decides whether a connection's next request may start
+ *   admit.c     checks it, and hands it to the executors (exec/executors.h)
+ *
+ * The front calls the executors, and they never call back: the build hides this folder from them.
+ */
+#pragma once
+
+#include "request/exec/dispatch.h"
+#include "request/front/rates.h"
+#include "request/front/script_uses.h"
+
+/* A script runs long on another node (control/busy_script.h). */
+struct busy_elsewhere {
+    uint64_t number; /* of the run; 0: none does */
+    uint64_t node, until_ms;
+    bool is_function;
+    bool is_killed; /* a client of this node wants that */
+};
+
+/* Begins with zeros. */
+struct front {
+    bool is_loading; /* the data is not there yet, so only commands that need none run */
+    struct busy_elsewhere busy;
+    struct rates rates;    /* owned */
+    struct arena names;    /* scratch: the keys of a batch with their database */
+    struct request *reads; /* owned: single reads that wait to form a batch (intake.c) */
+    uint32_t reads_count;
+    struct lookup *lookups;               /* owned list: the catalog has answered them */
+    struct recent_script *recent_scripts; /* owned (catalog.c); NULL: none */
+    struct script_uses script_uses;
+    struct sync *syncs; /* list: RDB files on their way to clients */
+};
+
+/* Frees what the front and the executors own. */
+void front_deinit(struct dispatch *dispatch);
+/* Takes and runs the complete requests that a connection has. */
+void front_read(struct dispatch *dispatch, struct conn *conn);
+/* Handles an event that the server owns, and runs the requests that it brings. Single reads wait
+ * for others, so front_run_reads has to follow the last event of an iteration. */
+void front_on_event(struct dispatch *dispatch, const struct io_event *event);
+void front_run_reads(struct dispatch *dispatch);
+/* While a script runs: answers other clients with BUSY, and runs SCRIPT KILL and the like. */
+void front_serve_busy(struct dispatch *dispatch);
+/* CLIENT PAUSE, or UNPAUSE if until_ms is 0. */
+void front_pause(struct dispatch *dispatch, uint64_t until_ms, bool writes_only);
+/* Once per iteration, after apply: lifts holds that are over, and runs what has waited. */
+void front_resume(struct dispatch *dispatch);
+/* When front_resume is due, in the store's timer_ms; UINT64_MAX: never. */
+uint64_t front_deadline_ms(const struct dispatch *dispatch);

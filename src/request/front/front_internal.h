@@ -1,0 +1,119 @@
+/*
+ * front_internal.h — the files of the front, for each other (front.h).
+ */
+#pragma once
+
+#include "command/push/push.h"
+#include "request/exec/executors.h"
+#include "request/front/front.h"
+
+/* ── admit.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Checks a request that may start, and runs it. `traced_batch`: 0, or the size of the batch for
+ * which it is traced. */
+void admit_and_run(struct dispatch *dispatch, struct request *request, uint64_t now_ns,
+                   uint32_t traced_batch);
+/* The second half of that, for a request that was put together or has waited in the front. */
+void front_run(struct dispatch *dispatch, struct request *request);
+
+/* ── acl.c ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* True for most requests that acl_admits would let pass, and quicker. */
+bool acl_plainly_admits(const struct dispatch *dispatch, const struct request *request);
+/* False, and it is answered: the connection's user may not send this, or one of these calls. */
+bool acl_admits(struct dispatch *dispatch, struct request *request);
+bool acl_admits_calls(struct dispatch *dispatch, struct request *request, uint32_t argc,
+                      const struct slice *argv);
+/* It is a login that has to wait: its connection rests, and it is to be given back. */
+bool acl_login_waits(struct dispatch *dispatch, const struct request *request);
+/* How long it would have to; 0 for what is no login. */
+struct call;
+uint32_t acl_login_wait_ms(const struct dispatch *dispatch, struct conn *conn,
+                           const struct call *call);
+
+/* ── busy.c ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* A script runs long on another node.  True: the request was answered, with BUSY or as a kill. */
+bool busy_takes(struct dispatch *dispatch, struct request *request);
+
+/* ── catalog.c ───────────────────────────────────────────────────────────────────────────────── */
+
+/* True: it is answered, or runs when the catalog has answered.  Else it is to run now, perhaps with
+ * other arguments. */
+bool catalog_takes_any(struct dispatch *dispatch, struct request *request);
+/* The same, quicker for most commands but EXEC. */
+static inline bool catalog_takes(struct dispatch *dispatch, struct request *request)
+{
+    return UNLIKELY((request->command->flags & COMMAND_NOSCRIPT) != 0) &&
+           catalog_takes_any(dispatch, request);
+}
+/* The request goes to front_run again when this asker has been answered. */
+struct asker catalog_put_off(struct dispatch *dispatch, struct request *request);
+bool catalog_has_work(const struct dispatch *dispatch);
+void catalog_resume(struct dispatch *dispatch);
+void catalog_free(struct dispatch *dispatch);
+
+/* ── database.c ──────────────────────────────────────────────────────────────────────────────── */
+
+/* A request enters: from now on its keys have the form of base/database.h, and what looks at all
+ * keys is told its database (command_scope). */
+void database_enter(struct dispatch *dispatch, struct request *request);
+/* True for a SELECT that will succeed. */
+bool database_selected(const struct command *command, uint32_t argc, const struct slice *argv,
+                       uint32_t *out_database);
+
+/* ── multi.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* True when the request was queued, or was EXEC or WATCH: it is answered, or will be. */
+bool multi_takes(struct dispatch *dispatch, struct request *request);
+/* A request was refused before it could be queued: so will be EXEC. */
+void multi_note_refused(const struct request *request);
+/* What the connection's EXEC will log beyond its own arguments. */
+size_t multi_bytes(struct conn *conn);
+
+/* ── pubsub.c ────────────────────────────────────────────────────────────────────────────────── */
+
+/* PUBLISH, or a command that changes what a connection is told. */
+static inline bool pubsub_is_for(const struct command *command)
+{
+    return (command->flags & (COMMAND_PUBSUB | COMMAND_CONNECTION | COMMAND_ADMIN)) != 0 &&
+           ((command->flags & COMMAND_PUBSUB) != 0 || command->run == monitor_command ||
+            command->run == client_tracking_command);
+}
+/* An idempotent PUBLISH is none: it is a write like any other, so that the log remembers it. */
+static inline bool pubsub_is_publish(const struct request *request)
+{
+    return request->command->run == publish_command && request->origin_node == 0;
+}
+/* The links to the other nodes are about to come up. */
+bool pubsub_is_linking(const struct dispatch *dispatch);
+bool pubsub_sees(struct dispatch *dispatch, struct request *request);
+/* Shows a checked request to subscribers, tracking and MONITOR. True: it is answered, or will be.
+ * While nobody in the cluster subscribes, other commands pay one test. */
+static inline bool pubsub_takes(struct dispatch *dispatch, struct request *request)
+{
+    return UNLIKELY(dispatch->push->is_in_use || pubsub_is_for(request->command)) &&
+           pubsub_sees(dispatch, request);
+}
+
+/* ── slots.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* A request that came by the slot port: false when it has been answered, as it may not run here. */
+MUST_USE bool slots_admit(struct dispatch *dispatch, struct request *request);
+
+/* ── sync.c ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* False: its client wants to be a replica, and the command is to say that it cannot. */
+bool sync_takes(struct dispatch *dispatch, struct request *request);
+void sync_resume(struct dispatch *dispatch);
+uint64_t sync_deadline_ms(const struct dispatch *dispatch);
+void sync_free(struct dispatch *dispatch);
+
+/* ── version.c ───────────────────────────────────────────────────────────────────────────────── */
+
+static inline bool version_is_behind(const struct dispatch *dispatch)
+{
+    return UNLIKELY(dispatch->shard->keyspace.cluster_version < VERSION_ALL_REQUESTS);
+}
+/* Answers and returns true when a checked request needs a later version. */
+bool version_refuses(struct dispatch *dispatch, struct request *request);

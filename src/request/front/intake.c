@@ -1,0 +1,276 @@
+/*
+ * intake.c — takes requests from connections, in batches.
+ *
+ * Finding a key waits for memory several times, and a batch waits once for all its keys
+ * (command/fetch.h). A pipeline is a batch by itself. Clients without one make a batch together: a
+ * read that is all that its client has sent is kept, with its pass open, until the other events of
+ * this iteration are through. No reply would leave before that anyway. Writes need none of this,
+ * since they meet in the log.
+ */
+#include "request/front/front_internal.h"
+
+#include "base/assert.h"
+#include "base/mem.h"
+#include "base/prefetch.h"
+#include "command/fetch.h"
+#include "command/once.h"
+#include "io/io.h"
+#include "network/server/transaction.h"
+#include "request/exec/block/block.h"
+#include "request/front/order.h"
+
+enum { READS_MAX = PIPELINE_BATCH / 2 }; /* the other half is for the next connection */
+
+/* ── taking ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* ONCE client seq command ...: the command becomes the request, and the rest is its origin. What is
+ * malformed stays a ONCE, which answers why (command/once.h). */
+COLD static void once_unwrap(struct request *request)
+{
+    struct once once;
+    if (!transaction_is_open(conn_info(request->conn)) &&
+        once_parse(request->argc, request->argv, &once) == ONCE_FITS) {
+        request->argv += ONCE_WORDS;
+        request->argc -= ONCE_WORDS;
+        request->command = once.command;
+        request->origin_node = session_of_client(once.client);
+        request->origin_seq = once.seq;
+    }
+}
+
+/* Looks the command up and finds out where its first key lies. */
+static ALWAYS_INLINE void stage(struct dispatch *dispatch, struct request *request)
+{
+    request->command = command_resolve(request->argc, request->argv);
+    if (UNLIKELY(request->command != NULL && request->command->id == COMMAND_ID_once)) {
+        once_unwrap(request);
+    }
+    request->place.is_known = false;
+    database_enter(dispatch, request);
+    if (request->command == NULL || request->command->first_key != 1 || request->argc < 2) {
+        return;
+    }
+    struct keyspace *keyspace = &dispatch->shard->keyspace;
+    request->place.partition = keyspace_partition(keyspace, request->argv[1]);
+    if ((request->command->flags & COMMAND_WRITE) != 0) {
+        return; /* hashed and fetched at apply */
+    }
+    request->place.hash = keyspace_hash(keyspace, request->argv[1]);
+    request->place.is_known = true;
+}
+
+/* Takes up to a batch of requests.  Stops behind one after which the rest may have to wait, or be
+ * read under another protocol. */
+static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct request *batch)
+{
+    uint32_t most =
+        PIPELINE_BATCH - dispatch->front->reads_count; /* all may have to be given back */
+    uint32_t count = 0;
+    bool by_slots = conn_by_slots(conn);
+    struct parsed_request parsed;
+    arena_reset(&dispatch->front->names);
+    while (count < most && conn_next_request(conn, &parsed)) {
+        struct request *request = &batch[count++];
+        request->conn = conn;
+        request->argv = parsed.argv;
+        request->argc = parsed.argc;
+        request->id = parsed.id;
+        request->in_database = parsed.in_database;
+        request->consistency = parsed.consistency;
+        request->origin_node = parsed.client.size == 0 ? 0 : session_of_client(parsed.client);
+        request->origin_seq = parsed.seq;
+        request->by_slots = by_slots;
+        request->has_asker = false;
+        request->has_run = false;
+        request->is_rejected = false;
+        request->wire_bytes = parsed.wire_bytes;
+        request->spool = request_is_large(request) ? conn_spool(conn) : NULL;
+        stage(dispatch, request);
+        const struct command *command = request->command;
+        if (command == NULL || command->spread >= SPREAD_EFFECTS || block_is_for(command) ||
+            (command->flags & (COMMAND_WRITE | COMMAND_READ)) == 0) {
+            break;
+        }
+    }
+    return count;
+}
+
+/* ── running ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* A member looks at its replica, and at what the connection has seen, before it looks at a key. */
+static void fetch_routes(const struct consensus *consensus, const struct request *batch,
+                         uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (batch[i].place.is_known) {
+            prefetch_line(&consensus_replica(consensus, batch[i].place.partition)->role);
+            prefetch_line(conn_seen_of(batch[i].conn, batch[i].place.partition >>
+                                                          consensus->shift << consensus->shift));
+        }
+    }
+}
+
+/* Otherwise STRONG reads wait for an index, and their keys are fetched then (local_reads.h). */
+static bool reads_soon(const struct consensus *consensus, struct replica *replica)
+{
+    return replica_is_leader(replica) &&
+           (consensus->now_ms < replica_lease_until_ms(replica) || !replica_is_drained(replica));
+}
+
+static bool is_read_later(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct consensus *consensus = dispatch->shard->consensus;
+    return !reads_soon(consensus, consensus_replica(consensus, request->place.partition)) &&
+           request_level(dispatch, request) == CONSISTENCY_STRONG;
+}
+
+/* The keys of a batch's reads wait for memory together. */
+static void fetch_keys(const struct dispatch *dispatch, const struct request *batch, uint32_t count)
+{
+    const struct keyspace *keyspace = &dispatch->shard->keyspace;
+    const struct consensus *consensus = dispatch->shard->consensus;
+    struct replica *whole = consensus_whole(consensus);
+    bool reads_all = whole != NULL && reads_soon(consensus, whole);
+    if (whole == NULL) {
+        fetch_routes(consensus, batch, count);
+    }
+    struct fetch fetch;
+    fetch_begin(&fetch);
+    for (uint32_t i = 0; i < count; i++) {
+        if (batch[i].place.is_known && (reads_all || !is_read_later(dispatch, &batch[i]))) {
+            fetch_add(&fetch, keyspace->partitions[batch[i].place.partition], batch[i].place.hash,
+                      batch[i].command, batch[i].argc, batch[i].argv);
+        }
+    }
+    fetch_run(&fetch);
+}
+
+/* The reads of a batch share the time it took. */
+static void meter_batch(struct dispatch *dispatch, const struct request *batch, uint32_t count,
+                        uint64_t start_ns)
+{
+    uint64_t took_ns = io_clock_ns(dispatch->io) - start_ns;
+    for (uint32_t i = 0; i < count; i++) {
+        if (batch[i].has_run) {
+            meter_share(dispatch->shard->meter, batch[i].command, took_ns, count);
+        }
+    }
+}
+
+/* Returns the time at which the batch begins. */
+static uint64_t batch_begin(struct dispatch *dispatch, const struct request *batch, uint32_t count)
+{
+    uint64_t start_ns = io_clock_ns(dispatch->io);
+    /* A lease is looked up at a time after the request arrived. */
+    consensus_set_clock(dispatch->shard->consensus, start_ns);
+    fetch_keys(dispatch, batch, count);
+    return start_ns;
+}
+
+/* Runs requests of one connection, and returns how many it has not given back. */
+static uint32_t batch_run(struct dispatch *dispatch, struct request *batch, uint32_t count,
+                          uint64_t start_ns)
+{
+    struct conn *conn = batch[0].conn;
+    struct tracer *tracer = dispatch->shard->answers.tracer;
+    uint32_t traced = trace_pick(tracer, &tracer->clients, count);
+    for (uint32_t i = 0; i < count; i++) {
+        enum order_verdict verdict = order_decide(dispatch, &batch[i]);
+        if (LIKELY(verdict == ORDER_START)) {
+            admit_and_run(dispatch, &batch[i], start_ns, i == traced ? count : 0);
+        } else if (verdict == ORDER_START_BARRIER) {
+            admit_and_run(dispatch, &batch[i], start_ns, /* traced_batch= */ 0);
+            conn_await_answers(conn);
+        } else if (verdict == ORDER_DROP) {
+            multi_note_refused(&batch[i]);
+            request_reject(dispatch, &batch[i], error_client_gone);
+        } else {
+            conn_untake(conn, count - i);
+            count = i;
+        }
+    }
+    tracer->clients.requests += count;
+    return count;
+}
+
+static void batch_end(struct dispatch *dispatch, const struct request *batch, uint32_t count,
+                      uint64_t start_ns)
+{
+    meter_batch(dispatch, batch, count, start_ns);
+    arena_reset(&dispatch->arena); /* what was prepared is in the log, or copied */
+    backpressure_check(dispatch);
+}
+
+/* Runs what was taken and all else that the connection has, and ends its pass. */
+static void batch_read_on(struct dispatch *dispatch, struct conn *conn, struct request *batch,
+                          uint32_t count)
+{
+    for (; count > 0; count = batch_take(dispatch, conn, batch)) {
+        uint64_t start_ns = batch_begin(dispatch, batch, count);
+        batch_end(dispatch, batch, batch_run(dispatch, batch, count, start_ns), start_ns);
+    }
+    conn_input_end(conn);
+}
+
+void front_read(struct dispatch *dispatch, struct conn *conn)
+{
+    struct request batch[PIPELINE_BATCH];
+    ASSERT(dispatch->front->reads_count == 0);
+    batch_read_on(dispatch, conn, batch, batch_take(dispatch, conn, batch));
+}
+
+/* ── single reads ────────────────────────────────────────────────────────────────────────────── */
+
+/* A plain read of a key, and all that its connection wants.  Nothing of that connection is under
+ * way, so what staging has found stays true; and it borrows nothing from `names`. */
+static bool is_single(const struct request *request)
+{
+    return request->place.is_known && (request->command->flags & COMMAND_READ) != 0 &&
+           request->command->spread == SPREAD_NONE && !block_is_for(request->command) &&
+           !request->has_marked_keys && conn_owed(request->conn) == 0 &&
+           conn_is_plain(request->conn) && conn_may_wait(request->conn);
+}
+
+void front_run_reads(struct dispatch *dispatch)
+{
+    struct request *reads = dispatch->front->reads;
+    uint32_t count = dispatch->front->reads_count;
+    if (count == 0) {
+        return;
+    }
+    dispatch->front->reads_count = 0;
+    uint64_t start_ns = batch_begin(dispatch, reads, count);
+    for (uint32_t i = 0; i < count; i++) {
+        (void)batch_run(dispatch, &reads[i], 1, start_ns);
+        conn_input_end(reads[i].conn);
+    }
+    batch_end(dispatch, reads, count, start_ns);
+}
+
+void front_on_event(struct dispatch *dispatch, const struct io_event *event)
+{
+    if (UNLIKELY(dispatch->front->reads_count > 0 && server_is_reading(dispatch->server, event))) {
+        front_run_reads(dispatch);
+        if (!server_owns(dispatch->server, event)) {
+            return;
+        }
+    }
+    struct conn *conn = server_on_event(dispatch->server, event);
+    if (conn == NULL) {
+        return;
+    }
+    struct request batch[PIPELINE_BATCH];
+    uint32_t count = batch_take(dispatch, conn, batch);
+    if (count != 1 || !is_single(&batch[0])) {
+        front_run_reads(dispatch);
+        batch_read_on(dispatch, conn, batch, count);
+        return;
+    }
+    if (UNLIKELY(dispatch->front->reads == NULL)) {
+        dispatch->front->reads = mem_alloc(READS_MAX * sizeof(*dispatch->front->reads));
+    }
+    dispatch->front->reads[dispatch->front->reads_count++] = batch[0];
+    if (dispatch->front->reads_count == READS_MAX) {
+        front_run_reads(dispatch);
+    }
+}

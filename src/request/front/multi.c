@@ -1,0 +1,370 @@
+/*
+ * multi.c — MULTI ... EXEC: one request out of several.
+ *
+ * Between MULTI and EXEC a connection's commands are checked and queued (transaction.h).
+ * EXEC then becomes one command that carries them all (command/calls.h) and goes the way of any
+ * write: to its partition's leader, into the log as one entry, and exactly once.  A client may also
+ * send that one command itself.
+ *
+ *   one group        any keys: one entry, or all effects in one append
+ *   several groups   any keys too: those of several make it a transaction across groups
+ *
+ * What looks at the node or the connection (PING, INFO, CLIENT ID) runs here, when EXEC comes, and
+ * its answer travels along to take its place among the others.
+ *
+ * WATCH reads the keys' versions (answer/watching.h); EXEC carries them, and apply compares.
+ *
+ * Read next: command/cmd_transaction.c.
+ */
+#include "request/front/front_internal.h"
+
+#include "answer/selecting.h"
+#include "answer/watching.h"
+#include "base/assert.h"
+#include "base/text.h"
+#include "command/calls.h"
+#include "command/command_table.h"
+#include "config/config.h"
+#include "meta/members.h"
+#include "network/server/transaction.h"
+#include "partition/snapshot/snapshots.h"
+#include "storage/kv/kv_entry.h"
+
+static const char not_allowed[] = "ERR Command not allowed inside a transaction";
+
+/* Redis, too, refuses a WATCH for its user or its number of arguments, and then runs EXEC.  But it
+ * watches keys of any size. */
+static bool is_watch_of_long_key(const struct request *request)
+{
+    const struct command *command = request->command;
+    return command != NULL && command->id == COMMAND_ID_watch &&
+           conn_is_authenticated(request->conn) &&
+           command_check(command, request->argc, request->argv) == COMMAND_KEY_TOO_LONG;
+}
+
+void multi_note_refused(const struct request *request)
+{
+    transaction_break(conn_info(request->conn));
+    if (is_watch_of_long_key(request)) {
+        transaction_lose_watch(conn_info(request->conn));
+    }
+}
+
+/* ── queueing ────────────────────────────────────────────────────────────────────────────────── */
+
+/* What changes the protocol, waits, or manages the server does not belong between other commands.
+ */
+static bool may_stand_inside(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    uint32_t flags = command->flags;
+    return (flags & (COMMAND_NOMULTI | COMMAND_TRANSACTION)) == 0 &&
+           ((flags & (COMMAND_READ | COMMAND_WRITE)) != 0 ||
+            ((flags & COMMAND_ADMIN) == 0 && command->id != COMMAND_ID_hello &&
+             command->id != COMMAND_ID_reset && command->id != COMMAND_ID_quit &&
+             !command_may_wait(command, argv, argc)));
+}
+
+static bool has_keys(const struct request *request)
+{
+    return command_first_key(request->command, request->argc, request->argv) != NULL;
+}
+
+/* Why it cannot be queued, or NULL. */
+static const char *queue_trouble(const struct dispatch *dispatch, const struct request *request)
+{
+    if (!may_stand_inside(request->command, request->argc, request->argv)) {
+        return not_allowed;
+    }
+    const char *trouble = request_is_large(request)
+                              ? sizes_trouble(request->command, request->argc, request->argv,
+                                              dispatch->shard->keyspace.cluster_version)
+                              : NULL;
+    if (trouble != NULL) {
+        return trouble;
+    }
+    bool is_write = (request->command->flags & COMMAND_WRITE) != 0;
+    struct replica *whole = consensus_whole(dispatch->shard->consensus);
+    bool decides = whole != NULL && replica_is_sole(whole); /* else whoever leads at EXEC does */
+    return is_write && decides ? write_refusal_here(dispatch, request) : NULL;
+}
+
+static bool keep_call(struct shard *shard, struct transaction *transaction,
+                      const struct request *request)
+{
+    char text[TEXT_I64_BYTES_MAX];
+    struct slice count = slice_make(text, text_from_u64(request->argc, text));
+    transaction->calls++;
+    io_standby_lend(&shard->standby); /* it may be half a gigabyte */
+    bool fits = transaction_add(transaction, &transaction->queue, 1, &count) &&
+                transaction_add(transaction, &transaction->queue, request->argc, request->argv);
+    io_standby_take_back(&shard->standby);
+    return fits;
+}
+
+static void queue(struct dispatch *dispatch, struct request *request)
+{
+    struct transaction *transaction = conn_info(request->conn)->transaction;
+    if (request->command->run == subcommand_command) { /* it says that there is no such one */
+        transaction->is_broken = true;
+        admin_run(dispatch, request);
+        return;
+    }
+    if (version_is_behind(dispatch) && version_refuses(dispatch, request)) {
+        transaction->is_broken = true;
+        return;
+    }
+    const char *trouble = queue_trouble(dispatch, request);
+    if (trouble == NULL && request->by_slots && has_keys(request) &&
+        !slots_admit(dispatch, request)) {
+        transaction->is_broken = true;
+        return;
+    }
+    if (trouble == NULL && !transaction->is_broken &&
+        !keep_call(dispatch->shard, transaction, request)) {
+        trouble = calls_too_large;
+    }
+    if (trouble != NULL) {
+        transaction->is_broken = true;
+        buffer_free(&transaction->queue);
+        request_reject(dispatch, request, trouble);
+        return;
+    }
+    uint32_t database = transaction->database;
+    (void)database_selected(request->command, request->argc, request->argv, &database);
+    transaction->database = (uint8_t)database;
+    struct reply *reply = request_reply_begin(dispatch, request);
+    reply_status(reply, "QUEUED");
+    request_reply_end(dispatch, request, reply);
+}
+
+/* ── EXEC ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* What the calls do, all together. */
+struct exec {
+    struct words words;
+    struct selecting *selecting; /* owned; NULL: none has run on this node */
+};
+
+/* Runs what looks at this node, now. */
+static void add_answer(struct dispatch *dispatch, const struct request *exec,
+                       const struct call *call, struct words *words)
+{
+    struct buffer said = { 0 };
+    struct reply reply;
+    reply_begin_kept(&reply, &said);
+    struct request request = {
+        .conn = exec->conn, .command = call->command, .argc = call->argc, .argv = call->argv
+    };
+    admin_run_into(dispatch, &request, &reply);
+    reply_end(&reply);
+    words_add_reply(words, buffer_slice(&said));
+    buffer_free(&said);
+}
+
+/* Adds a call as the partition's leader takes it; false when it cannot stand there. */
+static bool add_call(struct dispatch *dispatch, const struct request *request,
+                     const struct call *call, struct exec *exec)
+{
+    const struct command *command = call->command;
+    bool is_condition = command != NULL && command->id == COMMAND_ID_watch;
+    uint32_t effect = command == NULL ? 0 : command_effect(command, call->argc, call->argv);
+    /* Only nodes add known replies.  Here one has no command, and is refused. */
+    bool is_data = is_condition || (effect & (COMMAND_READ | COMMAND_WRITE)) != 0;
+    if (!is_data) {
+        if (command == NULL || !may_stand_inside(command, call->argc, call->argv) ||
+            command_check(command, call->argc, call->argv) != COMMAND_FITS ||
+            acl_login_wait_ms(dispatch, request->conn, call) > 0) { /* it cannot wait in here */
+            return false;
+        }
+        exec->selecting = exec->selecting != NULL ? exec->selecting : selecting_new(request->conn);
+        add_answer(dispatch, request, call, &exec->words);
+        return true;
+    }
+    words_add_number(&exec->words, call->argc);
+    for (uint32_t i = 0; i < call->argc; i++) {
+        words_add(&exec->words, call->argv[i]);
+    }
+    return true;
+}
+
+/* Why these calls cannot run as one, or NULL. */
+static const char *exec_trouble(const struct dispatch *dispatch, const struct exec *exec)
+{
+    bool has_pieces =
+        feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_LARGE_REQUESTS);
+    if (exec->words.bytes > (has_pieces ? REQUEST_BYTES_MAX : VALUE_BYTES_MAX) ||
+        exec->words.argc >= REQUEST_ARGS_MAX) {
+        return calls_too_large;
+    }
+    return NULL;
+}
+
+/* Runs what was put together, and takes `selecting`. */
+static void exec_send(struct dispatch *dispatch, struct request *whole, struct selecting *selecting)
+{
+    if (selecting != NULL && selecting_has_changed(selecting)) {
+        whole->asker = selecting_asker(selecting, request_asker(whole)->client.ticket);
+    } else if (selecting != NULL) {
+        selecting_drop(selecting);
+    }
+    bool is_busy = UNLIKELY(dispatch->front->busy.number != 0) && busy_takes(dispatch, whole);
+    if (!is_busy && !catalog_takes_any(dispatch, whole)) {
+        front_run(dispatch, whole);
+    }
+}
+
+/* `given`: the calls, as arguments of EXEC. */
+static void exec_run(struct dispatch *dispatch, struct request *request, uint32_t argc,
+                     const struct slice *argv)
+{
+    struct exec exec = { .selecting = NULL };
+    words_begin(&exec.words, &dispatch->arena, request->command->name);
+    struct call call;
+    /* Answers of this node may be large: enough is enough. */
+    for (uint32_t at = 1; at < argc && exec.words.bytes <= REQUEST_BYTES_MAX;) {
+        if (!calls_next(argc, argv, &at, &call) || !add_call(dispatch, request, &call, &exec)) {
+            selecting_undo(exec.selecting);
+            request_note_rejected(dispatch, request);
+            struct reply *reply = request_reply_begin(dispatch, request);
+            command_reply_fault(reply, request->command, COMMAND_MALFORMED);
+            request_reply_end(dispatch, request, reply);
+            return;
+        }
+    }
+    const char *trouble = exec_trouble(dispatch, &exec);
+    struct request whole = *request;
+    whole.argc = exec.words.argc;
+    whole.argv = exec.words.argv;
+    whole.wire_bytes = exec.words.bytes > whole.wire_bytes ? exec.words.bytes : whole.wire_bytes;
+    if (trouble == NULL &&
+        command_check(request->command, whole.argc, whole.argv) != COMMAND_FITS) {
+        trouble = "EXECABORT Transaction discarded because of wrong arguments.";
+    }
+    if (trouble != NULL) {
+        selecting_undo(exec.selecting);
+        request_reject(dispatch, request, trouble);
+    } else {
+        exec_send(dispatch, &whole, exec.selecting);
+    }
+}
+
+/* A key could not be watched, so nothing runs.  A numbered EXEC may have run before: it goes to the
+ * partition that would remember that, with a condition that never holds. */
+static void exec_fail(struct dispatch *dispatch, struct request *request, struct words *given)
+{
+    const struct slice *key = command_first_key(request->command, given->argc, given->argv);
+    if (request->origin_node == 0 || key == NULL) {
+        struct reply *reply = request_reply_begin(dispatch, request);
+        reply_null_array(reply);
+        request_reply_end(dispatch, request, reply);
+        return;
+    }
+    words_add_number(given, 3);
+    words_add(given, slice_from("watch"));
+    words_add(given, *key);
+    words_add_number(given, KV_U48_MAX);
+    exec_run(dispatch, request, given->argc, given->argv);
+}
+
+static void exec(struct dispatch *dispatch, struct request *request)
+{
+    struct conn_info *info = conn_info(request->conn);
+    struct transaction *transaction = info->transaction;
+    bool is_open = transaction_is_open(info);
+    if (is_open && request->argc > 1) {
+        transaction_end(info);
+        request_reject(
+            dispatch, request,
+            "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' "
+            "command");
+        return;
+    }
+    if (!is_open && request->argc == 1) {
+        request_reject(dispatch, request, "ERR EXEC without MULTI");
+        return;
+    }
+    if (is_open && transaction->is_broken) {
+        transaction_end(info);
+        request_reject(dispatch, request,
+                       "EXECABORT Transaction discarded because of previous errors.");
+        return;
+    }
+    struct buffer queue = { 0 }, watches = { 0 };
+    ASSERT(transaction == NULL || transaction->awaited == 0); /* AFTER_WATCH in order.def */
+    bool has_lost_watch = transaction != NULL && transaction->has_lost_watch;
+    struct words given;
+    words_begin(&given, &dispatch->arena, request->command->name);
+    if (transaction != NULL) {
+        queue = transaction->queue;
+        watches = transaction->watches;
+        transaction->queue = transaction->watches = (struct buffer){ 0 };
+        transaction_end(info);
+    }
+    words_add_encoded(&given, buffer_slice(&watches));
+    words_add_encoded(&given, buffer_slice(&queue));
+    for (uint32_t i = 1; i < request->argc; i++) {
+        words_add(&given, request->argv[i]);
+    }
+    struct spool *spool = queue.size > VALUE_BYTES_MAX ? spool_new(&queue) : NULL;
+    request->spool = spool != NULL ? spool : request->spool;
+    bool may_run = !info->is_checked || acl_admits_calls(dispatch, request, given.argc, given.argv);
+    if (may_run && has_lost_watch) {
+        exec_fail(dispatch, request, &given);
+    } else if (may_run) {
+        exec_run(dispatch, request, given.argc, given.argv);
+    }
+    request->spool = NULL;
+    spool_drop(spool);
+    buffer_free(&queue);
+    buffer_free(&watches);
+    arena_reset(&dispatch->arena);
+}
+
+/* ── WATCH ───────────────────────────────────────────────────────────────────────────────────── */
+
+static void watch(struct dispatch *dispatch, struct request *request)
+{
+    if (transaction_is_open(conn_info(request->conn))) {
+        request_reject(dispatch, request, "ERR WATCH inside MULTI is not allowed");
+        return;
+    }
+    if (UNLIKELY(dispatch->front->busy.number != 0) && busy_takes(dispatch, request)) {
+        return;
+    }
+    /* From now on no replica that may be behind answers this connection's reads. */
+    (void)transaction_of(conn_info(request->conn));
+    if (request->by_slots && !slots_admit(dispatch, request)) {
+        transaction_trim(conn_info(request->conn));
+        return;
+    }
+    const struct asker *client = request_asker(request);
+    request->asker =
+        watching_asker(request->conn, client->client.ticket, request->argc, request->argv);
+    request->by_slots = false; /* that is settled */
+    front_run(dispatch, request);
+}
+
+/* ── the way in ──────────────────────────────────────────────────────────────────────────────── */
+
+bool multi_takes(struct dispatch *dispatch, struct request *request)
+{
+    uint32_t id = request->command->id;
+    bool is_at_once = (request->command->flags & COMMAND_TRANSACTION) != 0 ||
+                      id == COMMAND_ID_quit || id == COMMAND_ID_reset;
+    if (id == COMMAND_ID_exec) {
+        exec(dispatch, request);
+    } else if (id == COMMAND_ID_watch) {
+        watch(dispatch, request);
+    } else if (!is_at_once && transaction_is_open(conn_info(request->conn))) {
+        queue(dispatch, request);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+size_t multi_bytes(struct conn *conn)
+{
+    const struct transaction *transaction = conn_info(conn)->transaction;
+    return transaction == NULL ? 0 : transaction->queue.size + transaction->watches.size;
+}

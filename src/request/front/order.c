@@ -1,0 +1,186 @@
+/*
+ * order.c — see order.h.
+ */
+#include "request/front/order.h"
+
+#include "base/mutant.h"
+#include "network/server/transaction.h"
+#include "partition/memory/evict.h"
+#include "request/exec/block/block.h"
+#include "request/exec/read/quorum.h"
+#include "request/exec/txn/txn.h"
+#include "request/front/front_internal.h"
+
+enum { LINKING_REST_MS = 10 }; /* between two looks at the links of pub/sub */
+
+static const uint32_t waits_for[ORDER_CLASSES] = {
+#define CLASS(name, text, after) [ORDER_##name] = (after),
+#include "request/front/order.def"
+#undef CLASS
+};
+
+/* ── the class of the next request ───────────────────────────────────────────────────────────── */
+
+/* It will publish or change subscriptions, and is neither refused nor queued. */
+static bool is_pubsub(const struct request *request, const struct conn_info *info)
+{
+    return UNLIKELY(pubsub_is_for(request->command)) && info->authenticated &&
+           !transaction_is_open(info);
+}
+
+static bool may_block(const struct dispatch *dispatch, const struct request *request,
+                      const struct conn_info *info)
+{
+    return block_is_for(request->command) && !transaction_is_open(info) &&
+           block_may_wait(dispatch->block, request);
+}
+
+static bool must_be_alone(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct command *command = request->command;
+    /* INFO, MEMORY USAGE and DEBUG look at the data in ways of their own. */
+    if ((command->flags & (COMMAND_READ | COMMAND_WRITE | COMMAND_KEYSPACE | COMMAND_CONNECTION)) ==
+        0) {
+        return true;
+    }
+    /* A request that is larger than a frame leaves the order of its link (forward_long.c). */
+    if (request_is_large(request) ||
+        UNLIKELY(command->id == COMMAND_ID_exec && multi_bytes(request->conn) > VALUE_BYTES_MAX)) {
+        return true;
+    }
+    /* The earlier requests may free the memory that this one needs. */
+    return (command->flags & COMMAND_DENYOOM) != 0 && UNLIKELY(evict_is_full(dispatch->evict));
+}
+
+static enum order_class class_of(const struct dispatch *dispatch, const struct request *request,
+                                 const struct conn_info *info)
+{
+    const struct command *command = request->command;
+    if (UNLIKELY(command == NULL)) {
+        return ORDER_SOLO_READ;
+    }
+    if (is_pubsub(request, info)) {
+        return pubsub_is_publish(request) ? ORDER_PUBLISH : ORDER_ALONE;
+    }
+    if (must_be_alone(dispatch, request) || may_block(dispatch, request, info)) {
+        return ORDER_ALONE;
+    }
+    if (UNLIKELY(command->id == COMMAND_ID_exec)) {
+        return ORDER_EXEC;
+    }
+    if (UNLIKELY(command->id == COMMAND_ID_multi || transaction_is_open(info))) {
+        return ORDER_QUEUED;
+    }
+    uint32_t flags = command->flags;
+    bool is_write = (flags & (COMMAND_WRITE | COMMAND_TRANSACTION)) != 0;
+    bool is_data = (flags & (COMMAND_READ | COMMAND_WRITE)) != 0 &&
+                   (flags & (COMMAND_BLOCKING | COMMAND_PUBSUB | COMMAND_TRANSACTION)) == 0;
+    if (is_data && command->spread == SPREAD_NONE && (flags & COMMAND_KEYSPACE) == 0 &&
+        request_may_share(request)) {
+        return is_write ? ORDER_WRITE : ORDER_READ;
+    }
+    if (is_data && command->spread != SPREAD_NONE && command->spread != SPREAD_EVERYWHERE) {
+        return is_write ? ORDER_WIDE_WRITE : ORDER_WIDE_READ;
+    }
+    return is_write ? ORDER_SOLO_WRITE : ORDER_SOLO_READ;
+}
+
+/* ── what its connection has under way ───────────────────────────────────────────────────────── */
+
+/* The first partition of the request's group; UINT32_MAX: it may use any group. */
+static uint32_t group_of(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct command *command = request->command;
+    uint32_t shift = dispatch->shard->consensus->shift;
+    bool has_one =
+        command != NULL && command->first_key == 1 && command->last_key == 1 && request->argc > 1;
+    return has_one ? request->place.partition >> shift << shift : UINT32_MAX;
+}
+
+/* Whether the connection has a barrier under way, or a request of one of these kinds. */
+static bool has_under_way(const struct dispatch *dispatch, const struct request *request,
+                          const struct conn_info *info, uint32_t kinds)
+{
+    uint32_t earlier = (info->owed > info->publishing ? AFTER_PLAIN : 0) |
+                       (info->publishing > 0 ? AFTER_PUBLISH : 0);
+    if (UNLIKELY(info->last_spanning != NULL) && !MUTANT(MUT_SPANNING_OVERTAKEN)) {
+        earlier |= txns_keep_order(request->conn) ? AFTER_ORDERED : AFTER_SPANNING;
+    }
+    if (UNLIKELY(info->transaction != NULL) && info->transaction->awaited > 0) {
+        earlier |= AFTER_WATCH;
+    }
+    return (earlier & kinds) != 0 || info->selecting > 0 ||
+           (dispatch->quorum != NULL && quorum_holds(request->conn, group_of(dispatch, request),
+                                                     (kinds & AFTER_QUORUM_READ) != 0));
+}
+
+/* ── the gate ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool waits_for_connection(const struct dispatch *dispatch, const struct request *request,
+                                 const struct conn_info *info)
+{
+    if (UNLIKELY(info->lookups > 0)) { /* an earlier script has not been routed yet (catalog.c) */
+        conn_suspend(request->conn);
+        return true;
+    }
+    if (has_under_way(dispatch, request, info, waits_for[class_of(dispatch, request, info)])) {
+        conn_await_answers(request->conn);
+        return true;
+    }
+    return false;
+}
+
+static bool write_waits(struct dispatch *dispatch, const struct request *request)
+{
+    if (UNLIKELY(dispatch->pause_until_ms != 0)) {
+        conn_suspend(request->conn);
+        return true;
+    }
+    bool is_exec = UNLIKELY(request->command->id == COMMAND_ID_exec);
+    return backpressure_awaits_room(dispatch, request, is_exec ? multi_bytes(request->conn) : 0);
+}
+
+static bool waits_for_node(struct dispatch *dispatch, const struct request *request,
+                           struct conn_info *info)
+{
+    uint32_t flags = request->command->flags;
+    if (UNLIKELY((flags & COMMAND_NOAUTH) != 0)) {
+        return acl_login_waits(dispatch, request);
+    }
+    if (is_pubsub(request, info)) {
+        info->has_rested = false; /* only a login may count a rest as its delay */
+        if (pubsub_is_linking(dispatch)) {
+            conn_rest(request->conn, LINKING_REST_MS);
+            return true;
+        }
+    }
+    return (flags & COMMAND_WRITE) != 0 && write_waits(dispatch, request);
+}
+
+/* A client that has given up may have repeated its write elsewhere, and gone on from there. */
+COLD static bool is_abandoned(const struct dispatch *dispatch, const struct request *request,
+                              struct conn_info *info)
+{
+    if (!conn_has_left(request->conn, dispatch->shard->timer_ms - info->stopped_ms)) {
+        info->stopped_ms = 0;
+        return false;
+    }
+    return request->command != NULL && (request->command->flags & COMMAND_WRITE) != 0;
+}
+
+enum order_verdict order_decide(struct dispatch *dispatch, const struct request *request)
+{
+    if (UNLIKELY(conn_is_full(request->conn))) {
+        return ORDER_WAIT;
+    }
+    struct conn_info *info = conn_info(request->conn);
+    if ((info->owed > 0 && waits_for_connection(dispatch, request, info)) ||
+        (request->command != NULL && waits_for_node(dispatch, request, info))) {
+        info->stopped_ms = info->stopped_ms != 0 ? info->stopped_ms : dispatch->shard->timer_ms;
+        return ORDER_WAIT;
+    }
+    if (UNLIKELY(info->stopped_ms != 0) && is_abandoned(dispatch, request, info)) {
+        return ORDER_DROP;
+    }
+    return may_block(dispatch, request, info) ? ORDER_START_BARRIER : ORDER_START;
+}

@@ -1,0 +1,43 @@
+/*
+ * order.h — the gate: when may a connection's next request start?
+ *
+ * A request that may not start goes back into its connection's input, and is parsed again when the
+ * connection wakes. So a waiting request costs no copy, and holds up no other connection. It waits
+ *
+ *   for its own connection   earlier requests, by the table in order.def; replies that are unread
+ *   for the node             CLIENT PAUSE, room in the log, the links of pub/sub, a login's delay
+ *
+ * Some requests are barriers, after which nothing starts before they are answered: a blocking
+ * command, a stepped FLUSHDB, an EXEC that changes the connection, a script that may leave its
+ * group. Whoever finds that out calls conn_await_answers.
+ */
+#pragma once
+
+#include "request/exec/dispatch.h"
+#include "request/request.h"
+
+/* Kinds of earlier requests that a connection may have under way. A set. */
+enum order_earlier {
+    AFTER_PLAIN = 1 << 0,       /* any that is no PUBLISH */
+    AFTER_PUBLISH = 1 << 1,     /* a PUBLISH that waits for other nodes */
+    AFTER_SPANNING = 1 << 2,    /* a transaction across groups */
+    AFTER_ORDERED = 1 << 3,     /* a request that ordered-pipelines has given to the coordinator */
+    AFTER_QUORUM_READ = 1 << 4, /* a read at QUORUM or ALL, of a group that the next one uses */
+    AFTER_WATCH = 1 << 5,       /* a WATCH whose versions have not come yet */
+};
+
+enum order_class {
+#define CLASS(name, text, after) ORDER_##name,
+#include "request/front/order.def"
+#undef CLASS
+    ORDER_CLASSES
+};
+
+enum order_verdict {
+    ORDER_START,
+    ORDER_START_BARRIER, /* the caller calls conn_await_answers once it has started */
+    ORDER_WAIT,          /* the caller gives it back; the connection wakes by itself */
+    ORDER_DROP,          /* a write whose client has gone while it waited */
+};
+
+enum order_verdict order_decide(struct dispatch *dispatch, const struct request *request);

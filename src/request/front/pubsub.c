@@ -1,0 +1,263 @@
+/*
+ * pubsub.c — where requests meet subscribers, tracking and MONITOR.
+ */
+#include "request/front/front_internal.h"
+
+#include "command/admin/host.h"
+#include "command/push/monitor.h"
+#include "command/push/tentative.h"
+#include "command/push/tracking.h"
+#include "io/io.h"
+#include "network/server/transaction.h"
+#include "request/exec/push/relay.h"
+
+static const char cut_off[] =
+    "NOQUORUM this node reaches less than half of the cluster (nothing was done)";
+
+static bool changes_subscriptions(const struct command *command)
+{
+    return command->run == subscribe_command || command->run == unsubscribe_command ||
+           command->run == monitor_command || command->run == client_tracking_command;
+}
+
+static enum relay_state state_of(const struct dispatch *dispatch)
+{
+    bool is_on = feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_PUSH_FRAME);
+    return dispatch->relay != NULL && is_on ? relay_state(dispatch->relay) : RELAY_READY;
+}
+
+bool pubsub_is_linking(const struct dispatch *dispatch)
+{
+    return state_of(dispatch) == RELAY_LINKING;
+}
+
+/* ── the commands of its own ─────────────────────────────────────────────────────────────────── */
+
+/* What it is told from now on follows its answer. */
+static const struct asker *answer_first(struct request *request)
+{
+    const struct asker *asker = request_asker(request);
+    conn_info(request->conn)->pushes_behind = conn_tickets(request->conn);
+    return asker;
+}
+
+static void publish(struct dispatch *dispatch, struct request *request)
+{
+    if (request->command->id == COMMAND_ID_publish && push_is_reserved(request->argv[1])) {
+        request_reject(dispatch, request, push_reserved_error);
+        return;
+    }
+    if (state_of(dispatch) != RELAY_READY) {
+        request_reject(dispatch, request, cut_off);
+        return;
+    }
+    struct shard *shard = dispatch->shard;
+    struct event event = event_published(request->command, request->argv);
+    uint64_t start_ns = io_clock_ns(dispatch->io);
+    const struct asker *asker = answer_first(request);
+    if (dispatch->relay != NULL) {
+        relay_publish(dispatch->relay, &event, asker);
+    } else {
+        push_deliver(dispatch->push, &event);
+    }
+    meter_one(shard->meter, request->command, request->argv, request->argc, request->conn,
+              shard->now_ms, io_clock_ns(dispatch->io) - start_ns);
+    if (dispatch->relay == NULL) {
+        struct reply *reply = request_reply_begin(dispatch, request);
+        reply_integer(reply, push_audience(dispatch->push, &event).count);
+        request_reply_end(dispatch, request, reply);
+    }
+}
+
+static void subscribe(struct dispatch *dispatch, struct request *request)
+{
+    const struct command *command = request->command;
+    bool ends =
+        command->run == unsubscribe_command ||
+        (command->run == client_tracking_command && slice_equal_nocase(request->argv[2], "off"));
+    if (!ends && state_of(dispatch) != RELAY_READY) {
+        request_reject(dispatch, request, cut_off);
+        return;
+    }
+    const struct asker *asker = answer_first(request);
+    struct reply said;
+    dispatch->captured.size = 0;
+    reply_begin_kept(&said, &dispatch->captured);
+    dispatch->push->is_subscribing = true;
+    admin_run_into(dispatch, request, &said);
+    dispatch->push->is_subscribing = false;
+    relay_answer_fn *answer = (command->flags & COMMAND_PUBSUB) != 0 ? reply_by_pushes : reply_ok;
+    if (!said.is_error && dispatch->relay != NULL) {
+        relay_confirm(dispatch->relay, asker, answer);
+        return;
+    }
+    struct reply *reply = request_reply_begin(dispatch, request);
+    if (said.is_error) {
+        reply_replay(reply, buffer_slice(&dispatch->captured));
+    } else {
+        answer(reply);
+    }
+    request_reply_end(dispatch, request, reply);
+}
+
+static bool has_conditions(const struct request *exec)
+{
+    struct call call;
+    for (uint32_t at = 1; calls_next(exec->argc, exec->argv, &at, &call);) {
+        if (call.command != NULL && call.command->id == COMMAND_ID_watch) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A transaction has changed subscriptions as it came, and runs when all nodes know.  True: that is
+ * later. */
+static bool confirm_first(struct dispatch *dispatch, struct request *request,
+                          struct subscriber *subscriber)
+{
+    (void)answer_first(request);
+    /* Further confirmations stand right behind its answer. */
+    conn_await_answers(request->conn);
+    subscriber->tentative->is_announced = true;
+    if (!has_conditions(request)) {
+        tentative_hasten(subscriber);
+    }
+    if (dispatch->relay == NULL) {
+        return false;
+    }
+    struct asker later = catalog_put_off(dispatch, request);
+    relay_confirm(dispatch->relay, &later, reply_ok);
+    return true;
+}
+
+/* ── all others ──────────────────────────────────────────────────────────────────────────────── */
+
+/* Answers and returns true when a subscriber may not send this. */
+static bool refuse_restricted(struct dispatch *dispatch, struct request *request)
+{
+    const struct command *command = request->command;
+    if (command->run == subscribe_command || command->run == unsubscribe_command ||
+        command->id == COMMAND_ID_ping || command->id == COMMAND_ID_quit ||
+        command->id == COMMAND_ID_reset || command->id == COMMAND_ID_exec) {
+        return false;
+    }
+    request_note_rejected(dispatch, request);
+    struct reply *reply = request_reply_begin(dispatch, request);
+    reply_errorf(reply,
+                 "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
+                 "RESET are allowed in this context",
+                 command->full_name);
+    request_reply_end(dispatch, request, reply);
+    return true;
+}
+
+static void show(struct dispatch *dispatch, const struct request *request, const struct call *call)
+{
+    const struct conn_info *info = conn_info(request->conn);
+    monitor_show(&dispatch->shard->keyspace, call, info->database, info->address,
+                 dispatch->host->time_us(dispatch->host));
+}
+
+static void track(const struct dispatch *dispatch, struct request *request, const struct call *call)
+{
+    struct subscriber *subscriber = conn_info(request->conn)->subscriber;
+    uint32_t flags = call->command->flags;
+    if ((flags & (COMMAND_WRITE | COMMAND_BLOCKING)) == COMMAND_WRITE && dispatch->relay != NULL) {
+        /* The answer may come before this node applies the write, and the client ask its cache. */
+        (void)answer_first(request);
+        tracking_note_write(subscriber, call);
+    }
+    if (request->origin_node != 0) {
+        push_note_forwarded(dispatch->push, request->conn, request->origin_node,
+                            request->origin_seq);
+    }
+    if ((flags & (COMMAND_READ | COMMAND_SCRIPT)) != 0 && call->command->id != COMMAND_ID_watch) {
+        tracking_note_read(subscriber, call);
+    }
+}
+
+/* Each call of a transaction, or the command itself. */
+static void observe(struct dispatch *dispatch, struct request *request, bool is_shown,
+                    bool is_tracked)
+{
+    bool is_exec = request->command->id == COMMAND_ID_exec;
+    struct call call;
+    for (uint32_t at = 1; is_exec && calls_next(request->argc, request->argv, &at, &call);) {
+        if (call.command == NULL || call.command->id == COMMAND_ID_watch) {
+            continue;
+        }
+        if (is_shown) {
+            show(dispatch, request, &call);
+        }
+        if (is_tracked) {
+            track(dispatch, request, &call);
+        }
+    }
+    call = (struct call){ .command = request->command,
+                          .argc = is_exec ? 1 : request->argc,
+                          .argv = request->argv };
+    if (is_shown) {
+        show(dispatch, request, &call);
+    }
+    if (is_tracked && !is_exec) {
+        track(dispatch, request, &call);
+    }
+}
+
+/* Pushes stay behind the answers to what was sent before them, unless those may take hours. */
+static void keep_order(const struct request *request, struct conn_info *info)
+{
+    const struct command *command = request->command;
+    bool may_wait = (command->flags & COMMAND_BLOCKING) != 0;
+    if (command->id == COMMAND_ID_xread || command->id == COMMAND_ID_xreadgroup) {
+        may_wait = false;
+        for (uint32_t i = 1; i < request->argc; i++) {
+            may_wait |= slice_equal_nocase(request->argv[i], "block");
+        }
+    }
+    uint64_t tickets = conn_tickets(request->conn);
+    if (!may_wait) {
+        info->pushes_behind = tickets + !request->has_asker;
+    } else if (info->pushes_behind > tickets) { /* the last one was answered without a ticket */
+        info->pushes_behind = tickets;
+    }
+}
+
+bool pubsub_sees(struct dispatch *dispatch, struct request *request)
+{
+    const struct command *command = request->command;
+    if (request->conn == NULL || (request->has_asker && request->asker.kind == ASKER_TAKER)) {
+        return false; /* it was seen when its client sent it */
+    }
+    struct conn_info *info = conn_info(request->conn);
+    const struct tentative *tentative =
+        info->subscriber != NULL ? info->subscriber->tentative : NULL;
+    if (UNLIKELY(tentative != NULL) && !tentative->is_announced && command->id == COMMAND_ID_exec &&
+        confirm_first(dispatch, request, info->subscriber)) {
+        return true;
+    }
+    if (push_restricts(info) && refuse_restricted(dispatch, request)) {
+        return true;
+    }
+    if (info->subscriber != NULL) {
+        keep_order(request, info);
+    }
+    bool is_shown = monitor_is_on(&dispatch->shard->keyspace);
+    bool is_tracked = tracking_is_on(info->subscriber);
+    if (is_shown || is_tracked) {
+        observe(dispatch, request, is_shown, is_tracked);
+    }
+    if (is_tracked && command->id != COMMAND_ID_multi &&
+        command_container(command)->id != COMMAND_ID_client) {
+        info->subscriber->tracking &= ~(uint32_t)TRACKING_CACHING;
+    }
+    if (pubsub_is_publish(request)) {
+        publish(dispatch, request);
+    } else if (changes_subscriptions(command)) {
+        subscribe(dispatch, request);
+    } else {
+        return false;
+    }
+    return true;
+}

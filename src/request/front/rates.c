@@ -1,0 +1,144 @@
+/*
+ * rates.c — see rates.h.
+ */
+#include "request/front/rates.h"
+
+#include "base/hash.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "command/acl/user.h"
+#include "config/config.h"
+#include "network/server/server.h"
+#include "network/server/transaction.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { PLACES = 8 }; /* where an address may stand */
+
+static const uint64_t NS_PER_MS = 1000000;
+
+struct rate_source {
+    uint64_t address; /* its hash; 0: free */
+    struct rate_limiter limiter;
+};
+
+void rates_set(struct rates *rates, const struct config *config)
+{
+    rates->per_connection = config->rate_limit_connection;
+    rates->per_address = config->rate_limit_address;
+    rates->per_user = config->rate_limit_user;
+    rates->node.per_second = config->rate_limit_node;
+    rates->is_on = rates->per_connection != 0 || rates->per_address != 0 || rates->per_user != 0 ||
+                   rates->node.per_second != 0;
+    if (rates->per_address == 0 && rates->per_user == 0) {
+        mem_free(rates->sources);
+        rates->sources = NULL;
+    } else if (rates->sources == NULL) {
+        rates->sources = mem_zalloc((size_t)2 * RATE_SOURCES_MAX * sizeof(*rates->sources));
+    }
+}
+
+void rates_deinit(struct rates *rates)
+{
+    mem_free(rates->sources);
+}
+
+/* "10.0.0.5:41234" without the port. */
+static uint64_t address_hash(const struct conn_info *info)
+{
+    const char *port = strrchr(info->address, ':');
+    size_t size = port != NULL ? (size_t)(port - info->address) : strlen(info->address);
+    return hash_key(slice_make(info->address, size), /* seed= */ 0) | 1;
+}
+
+static struct rate_limiter *source_of(struct rate_source *table, uint64_t address)
+{
+    struct rate_source *places = &table[address / PLACES % (RATE_SOURCES_MAX / PLACES) * PLACES];
+    struct rate_source *idle = &places[0]; /* or free */
+    for (uint32_t i = 0; i < PLACES; i++) {
+        if (places[i].address == address) {
+            return &places[i].limiter;
+        }
+        idle = places[i].limiter.filled_ns < idle->limiter.filled_ns ? &places[i] : idle;
+    }
+    *idle = (struct rate_source){ .address = address };
+    return &idle->limiter;
+}
+
+/* Users have a table of their own behind that of the addresses.  Who has not logged in is none. */
+static struct rate_limiter *user_limiter_of(struct rates *rates, const struct conn_info *info)
+{
+    const char *name = info->user != NULL ? info->user->name : "default";
+    uint64_t hash = hash_key(slice_from(name), /* seed= */ 0) | 1;
+    return info->authenticated ? source_of(rates->sources + RATE_SOURCES_MAX, hash) : NULL;
+}
+
+static struct rate_limiter *connection_of(const struct rates *rates, struct conn_info *info)
+{
+    if (info->rate == NULL && rates->per_connection != 0) {
+        info->rate = mem_zalloc(sizeof(*info->rate));
+    }
+    return info->rate;
+}
+
+/* What a pipeline has behind these relies on them: without one it would run in another database, at
+ * another level, or as half a transaction.  The commands of an EXEC have been counted. */
+static bool is_relied_on(const struct command *command, const struct conn_info *info)
+{
+    static const uint32_t ids[] = {
+        COMMAND_ID_select, COMMAND_ID_consistency, COMMAND_ID_readonly, COMMAND_ID_readwrite,
+        COMMAND_ID_multi,  COMMAND_ID_discard,     COMMAND_ID_watch,    COMMAND_ID_unwatch,
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(ids); i++) {
+        if (command->id == ids[i]) {
+            return true;
+        }
+    }
+    return command->id == COMMAND_ID_exec && transaction_is_open(info);
+}
+
+bool rates_allow(struct rates *rates, struct conn *conn, const struct command *command,
+                 uint64_t now_ns, char error[RATES_ERROR_BYTES])
+{
+    struct conn_info *info = conn_info(conn);
+    if (command != NULL &&
+        ((command->flags & (COMMAND_ADMIN | COMMAND_NOAUTH)) != 0 || is_relied_on(command, info))) {
+        return true;
+    }
+    const struct {
+        struct rate_limiter *limiter; /* NULL: none */
+        uint64_t per_second;
+        const char *what;
+    } limits[] = {
+        { connection_of(rates, info), rates->per_connection, "on this connection" },
+        { rates->per_address != 0 ? source_of(rates->sources, address_hash(info)) : NULL,
+          rates->per_address, "from this address" },
+        { rates->per_user != 0 ? user_limiter_of(rates, info) : NULL, rates->per_user,
+          "from this user" },
+        { &rates->node, rates->node.per_second, "to this node" },
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(limits); i++) {
+        struct rate_limiter *limiter = limits[i].limiter;
+        if (limiter == NULL) {
+            continue;
+        }
+        limiter->per_second = limits[i].per_second;
+        if (!rate_limiter_allows(limiter, now_ns)) {
+            uint64_t wait_ns = rate_limiter_deadline_ns(limiter) - now_ns;
+            (void)snprintf(error, RATES_ERROR_BYTES,
+                           "RATELIMIT more than %llu requests a second %s: try again in %llu ms "
+                           "(nothing was done)",
+                           (unsigned long long)limiter->per_second, limits[i].what,
+                           (unsigned long long)((wait_ns + NS_PER_MS - 1) / NS_PER_MS));
+            rates->refused++;
+            return false;
+        }
+    }
+    for (uint32_t i = 0; i < ARRAY_COUNT(limits); i++) {
+        if (limits[i].limiter != NULL) {
+            rate_limiter_take(limits[i].limiter, 1);
+        }
+    }
+    return true;
+}

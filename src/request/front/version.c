@@ -1,0 +1,62 @@
+/*
+ * version.c — requests that need more than the cluster's version allows (features.h).
+ *
+ * They are refused where the client sent them.  The partition's leader may run the release before,
+ * which would call them unknown, or misread them.  A transaction is refused as a whole.
+ */
+#include "request/front/front_internal.h"
+
+#include "command/calls.h"
+#include "command/command_table.h"
+
+/* True: the error stands in `reply`.  An option shows in `prepare`, whose work is thrown away. */
+static bool call_is_too_new(struct dispatch *dispatch, const struct call *call, struct reply *reply)
+{
+    const struct command *command = call->command;
+    if (command == NULL || command_container(command)->opcode == 0) {
+        return false;
+    }
+    struct command_ctx ctx = {
+        .command = command,
+        .argv = call->argv,
+        .argc = call->argc,
+        .reply = reply,
+        .keyspace = &dispatch->shard->keyspace,
+        .now_ms = dispatch->shard->now_ms,
+        .arena = &dispatch->arena,
+    };
+    if (command_lacks(&ctx, feature_of(KIND_COMMAND, command_container(command)->opcode)) ||
+        (command->run == script_touch_command && command_lacks(&ctx, FEATURE_SCRIPT_USES))) {
+        return true;
+    }
+    return command_needs_prepare(command, call->argc) && command_prepare(&ctx) != 0 &&
+           ctx.is_too_new;
+}
+
+static bool refuse_call(struct dispatch *dispatch, struct request *request, const struct call *call)
+{
+    struct reply capture;
+    capture_begin(dispatch, &capture);
+    if (!call_is_too_new(dispatch, call, &capture)) {
+        return false;
+    }
+    request_note_rejected(dispatch, request);
+    request_replay(dispatch, request, buffer_slice(&dispatch->captured));
+    return true;
+}
+
+bool version_refuses(struct dispatch *dispatch, struct request *request)
+{
+    struct call call = { .command = request->command,
+                         .argc = request->argc,
+                         .argv = request->argv };
+    if (request->command->id != COMMAND_ID_exec) {
+        return refuse_call(dispatch, request, &call);
+    }
+    for (uint32_t at = 1; calls_next(request->argc, request->argv, &at, &call);) {
+        if (refuse_call(dispatch, request, &call)) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,65 @@
+/*
+ * request.h — the record of one request, from the moment it is parsed until it is answered.
+ *
+ *   connection -> front/intake -> order -> admit -> exec/route -> an executor -> the reply
+ *   another node -> exec/forward ----------------> exec/route -> an executor -> the reply
+ *
+ * The front fills in what the client sent, and exec/route.c adds the plan. A request lives on the
+ * stack and borrows its arguments; an executor that has to wait keeps it with request_copy.
+ */
+#pragma once
+
+#include "answer/answers.h"
+#include "command/command.h"
+#include "partition/shard.h"
+
+/* The scope of a request that is for several groups. */
+static const uint32_t SCOPE_NONE = UINT32_MAX;
+
+struct request {
+    /* What was sent. */
+    struct conn *conn;             /* NULL: the client is another node's */
+    const struct command *command; /* NULL: there is no such command */
+    const struct slice *argv;
+    uint32_t argc;
+    uint32_t in_database;             /* the JSON field db; see struct parsed_request */
+    struct slice id;                  /* the JSON id to echo, until the request has an asker */
+    uint64_t origin_node, origin_seq; /* of an idempotent request; node 0: it is none */
+    size_t wire_bytes;                /* its size on the wire */
+    struct spool *spool;              /* where large arguments lie; may be NULL */
+    struct key_place place;           /* of its first key */
+    enum consistency consistency;     /* as the request names it */
+    bool by_slots;                    /* it came by the slot port */
+    bool has_marked_keys;             /* its arguments were rewritten to name their database */
+
+    /* Its reply. */
+    bool has_asker;   /* the reply has a place of its own: `asker` */
+    bool is_rejected; /* it is answered without running, which is no failure of the command */
+    bool has_run;     /* a read that shares the time of its batch in the statistics */
+    struct asker asker;
+
+    /* The plan (request_plan). */
+    uint32_t scope;         /* the one partition that it is about; else the number of its group */
+    enum consistency level; /* of a read */
+    struct request_origin origin; /* of a write; node 0: forwarding numbers it, or none is needed */
+    bool is_write;
+    bool
+        follows_writes; /* its connection has earlier requests under way, and it must follow them */
+    bool is_partial;    /* a part of a split command, and not the last one */
+    bool is_again;      /* it was being forwarded when the groups changed, and is so again */
+    bool may_not_fit;   /* into memory, so it runs over an overlay, where it can be refused */
+
+    /* For forwarding (exec/forward/forward.h). */
+    bool is_pop;      /* a write whose reply must not be given up */
+    bool is_step;     /* no command: argv[1] is a step of a transaction (exec/txn/step.h) */
+    bool frees_locks; /* a step that earlier requests may be waiting for, so it may pass them */
+    uint16_t source;  /* tells most connections of a node apart; 0: it may be any of them */
+    uint32_t home;    /* the partition that remembers a write; if it is none, any may */
+    uint64_t term;    /* the receiver runs it only while it leads in this term */
+};
+
+/* It is larger than a log entry, so it has to be split or logged in chunks. */
+static inline bool request_is_large(const struct request *request)
+{
+    return UNLIKELY(request->wire_bytes > VALUE_BYTES_MAX);
+}
