@@ -141,7 +141,8 @@ static const struct {
         bool: (kind) == CONFIG_YESNO,                                                              \
         uint16_t: (kind) == CONFIG_INTEGER,                                                        \
         int64_t: (kind) == CONFIG_INTEGER,                                                         \
-        uint64_t: (kind) == CONFIG_BYTES || (kind) == CONFIG_OUTPUT_LIMIT,                         \
+        uint64_t: (kind) == CONFIG_BYTES, \
+        struct config_output_limit: (kind) == CONFIG_OUTPUT_LIMIT,                         \
         struct config_addresses: (kind) == CONFIG_ADDRESSES,                                       \
         default: sizeof(field) == sizeof(uint32_t) &&                                              \
             ((kind) == CONFIG_INTEGER || (kind) == CONFIG_ENUM))
@@ -502,11 +503,12 @@ static bool addresses_set(struct config_addresses *field, bool keep, struct slic
     return true;
 }
 
-/* Redis's form: groups of four words, class, hard limit, soft limit, seconds.  The limit of
- * "normal" holds for all clients. */
-static bool output_limit_set(uint64_t *field, struct slice value, struct buffer *error)
+/* Redis's form: groups of four words, class, hard limit, soft limit, seconds.  A class that is
+ * not named keeps its limits.  That of replicas is accepted and ignored. */
+static bool output_limit_set(struct config_output_limit *field, struct slice value,
+                             struct buffer *error)
 {
-    uint64_t hard = *field;
+    struct config_output_limit limit = *field;
     struct slice words[4];
     uint32_t count = 0;
     while (word_next(&value, &words[count])) {
@@ -525,18 +527,29 @@ static bool output_limit_set(uint64_t *field, struct slice value, struct buffer 
             if (numbers[1] != 0 || numbers[2] != 0) {
                 return fail(error, "soft limits are not available: write 'normal <bytes> 0 0'");
             }
-            hard = numbers[0];
+            limit.normal_bytes = numbers[0];
+        } else if (slice_equal_nocase(words[0], "pubsub")) {
+            limit.pubsub_bytes = numbers[0];
+            limit.pubsub_soft_bytes = numbers[1];
+            limit.pubsub_soft_s = numbers[2];
         } else if (!slice_equal_nocase(words[0], "slave") &&
-                   !slice_equal_nocase(words[0], "replica") &&
-                   !slice_equal_nocase(words[0], "pubsub")) {
+                   !slice_equal_nocase(words[0], "replica")) {
             return fail(error, "Invalid client class specified in buffer limit configuration.");
         }
     }
     if (count != 0) {
         return fail(error, "Wrong number of arguments in buffer limit configuration.");
     }
-    *field = hard;
+    *field = limit;
     return true;
+}
+
+static void output_limit_text(const struct config_output_limit *limit, struct buffer *out)
+{
+    buffer_printf(out, "normal %llu 0 0 slave 0 0 0 pubsub %llu %llu %llu",
+                  (unsigned long long)limit->normal_bytes, (unsigned long long)limit->pubsub_bytes,
+                  (unsigned long long)limit->pubsub_soft_bytes,
+                  (unsigned long long)limit->pubsub_soft_s);
 }
 
 static const char *later_text(enum config_id id)
@@ -659,8 +672,7 @@ void config_value_text(const struct config *config, enum config_id id, struct bu
         addresses_text(field, out);
         return;
     case CONFIG_OUTPUT_LIMIT:
-        buffer_printf(out, "normal %llu 0 0 slave 0 0 0 pubsub 0 0 0",
-                      (unsigned long long)*(const uint64_t *)field);
+        output_limit_text(field, out);
         return;
     case CONFIG_CONSTANT:
         buffer_append_text(out, option->initial);

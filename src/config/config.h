@@ -49,6 +49,12 @@ enum config_client_list { CLIENT_LIST_NODE, CLIENT_LIST_CLUSTER };
 enum config_strong_reads { STRONG_READS_LEASE, STRONG_READS_READINDEX };
 enum config_debug_command { DEBUG_COMMAND_NO, DEBUG_COMMAND_LOCAL, DEBUG_COMMAND_YES };
 
+/* client-output-buffer-limit.  A size of 0 is no limit. */
+struct config_output_limit {
+    uint64_t normal_bytes;
+    uint64_t pubsub_bytes, pubsub_soft_bytes, pubsub_soft_s;
+};
+
 /* What a value is, and with that the type of its field. */
 enum config_kind {
     CONFIG_TEXT,         /* char * */
@@ -58,8 +64,7 @@ enum config_kind {
     CONFIG_ENUM,         /* an enum */
     CONFIG_YESNO,        /* bool */
     CONFIG_ADDRESSES,    /* struct config_addresses */
-    CONFIG_OUTPUT_LIMIT, /* uint64_t; "normal 256mb 0 0", as Redis writes client-output-buffer-limit
-                          */
+    CONFIG_OUTPUT_LIMIT, /* struct config_output_limit; "normal 256mb 0 0", as in Redis */
     CONFIG_CONSTANT,     /* no field: a name that Redis has and clients ask for, with one answer */
 };
 
@@ -160,7 +165,7 @@ struct config {
     enum config_maxmemory_policy maxmemory_policy;
     bool activedefrag;
     uint32_t timeout; /* seconds */
-    uint64_t client_output_limit;
+    struct config_output_limit client_output_limit;
     uint64_t maxmemory_clients;
     uint64_t proto_max_bulk_len;
     uint32_t tracking_table_max_keys;

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "io/linux/io_usage.h"
 #include "io/log.h"
+#include "network/peer/peer_memory.h"
 #include "node/node.h"
 
 enum {
@@ -14,7 +15,12 @@ enum {
     LAST_SHARE = 10,            /* spare, whatever maxmemory says */
     SAMPLE_SHARE = 128,         /* allocated between two samples */
     SEGMENT_SHARE = 32,
-    CLIENTS_SHARE = 4,
+    CLIENTS_SHARE = 4,            /* of the node's memory: the most that clients may hold ... */
+    CLIENTS_SHARE_LAST = 20,      /* ... and what is left to them in a full container */
+    CLIENTS_MAXMEMORY_SHARE = 10, /* of maxmemory: what they are slowed to ... */
+    CLIENTS_BYTES_MIN = 16 << 20, /* ... but at least so much */
+    COPIES_IN_LOG = 1,            /* of a write: in the log's buffer ... */
+    COPIES_FOR_REPLICAS = 2,      /* ... and in a cluster on links */
     RESERVE_BYTES = 32 << 20, /* of the machine's memory and of address space: no request gets it */
 };
 
@@ -23,6 +29,11 @@ static const uint64_t READ_EVERY_NS = 1000000000;
 static uint64_t least(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
+}
+
+static uint64_t most(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
 }
 
 static uint64_t ceiling_of(const struct container *container)
@@ -40,9 +51,6 @@ static void quota_read(struct node *node)
     }
     container->quota = quota;
     container->counter = quota.memory_bytes != 0 ? mem_thread_counter() : NULL;
-    if (node->server != NULL) {
-        server_options(node->server)->buffers_limit_bytes = container_maxmemory_clients(node);
-    }
     log_event(node->log, LOG_INFO, "cgroup_limits", LOG_U64("memory_bytes", quota.memory_bytes),
               LOG_U64("millicores", quota.millicores),
               LOG_U64("maxmemory_effective", container_maxmemory(node)));
@@ -98,11 +106,31 @@ void container_lend_room(struct node *node)
 void container_start(struct node *node)
 {
     struct config *config = node->config;
+    struct io_usage usage;
+    io_usage_read(&usage);
+    node->container.machine_bytes =
+        least(usage.system_memory_bytes, io_headroom_read().address_bytes);
     container_sample(node);
     uint64_t mebibytes = (node->container.quota.memory_bytes / SEGMENT_SHARE) >> 20;
     if (mebibytes != 0 && config->source[CONFIG_ID_aof_segment_size] == SOURCE_DEFAULT) {
         config->aof_segment_size = least(config->aof_segment_size, mebibytes << 20);
     }
+}
+
+void container_sample_budget(struct node *node)
+{
+    struct container *container = &node->container;
+    struct server_memory clients = { 0 };
+    if (node->server != NULL) {
+        clients = server_memory(node->server);
+    }
+    container->client_bytes = clients.buffer_bytes;
+    container->transit_bytes = clients.buffer_bytes + aof_buffer_bytes(node->shard.aof);
+    if (node->cluster.peers != NULL) {
+        container->transit_bytes += peers_buffer_bytes(node->cluster.peers);
+    }
+    budget_sample(&node->evict.budget, minus(node->memory_used, container->transit_bytes),
+                  clients.request_bytes);
 }
 
 void container_sample(struct node *node)
@@ -113,13 +141,18 @@ void container_sample(struct node *node)
         container->next_read_ns = now_ns + READ_EVERY_NS;
         quota_read(node);
     }
+    if (node->server != NULL) {
+        container_limit_clients(node);
+    }
     if (container->counter == NULL) {
         return;
     }
     container->sampled_at = *container->counter;
     uint64_t active = mem_active_bytes();
     uint64_t resident = mem_resident_bytes();
-    container->uncounted_bytes = active - least(active, budget_used(&node->evict.budget));
+    /* Clients give way to the data (clients_most), so their buffers hold no write back. */
+    container->uncounted_bytes =
+        minus(active, budget_used(&node->evict.budget) + container->client_bytes);
     /* The allocator keeps freed pages for some seconds, and the kernel counts them. */
     if (resident > ceiling_of(container) &&
         resident > active + container->quota.memory_bytes / LAST_SHARE / 2) {
@@ -157,17 +190,45 @@ uint64_t container_maxmemory(const struct node *node)
         uint64_t spare = memory / SPARE_SHARE;
         wanted = memory - (spare > SPARE_BYTES_MIN ? spare : least(SPARE_BYTES_MIN, memory / 2));
     }
-    uint64_t most = ceiling_of(container);
+    uint64_t highest = ceiling_of(container);
     if (node->config->maxmemory_policy == MAXMEMORY_NOEVICTION) {
-        most -= least(container->uncounted_bytes, most / 2);
+        highest -= least(container->uncounted_bytes, highest / 2);
     } else {
-        most -= memory / LAST_SHARE;
+        highest -= memory / LAST_SHARE;
     }
-    return least(wanted, most);
+    return least(wanted, highest);
 }
 
-uint64_t container_maxmemory_clients(const struct node *node)
+/* The size of all clients' buffers at which the largest is closed at once. */
+static uint64_t clients_most(const struct node *node)
 {
+    const struct container *container = &node->container;
     uint64_t wanted = node->config->maxmemory_clients;
-    return wanted != 0 ? wanted : container_memory(node) / CLIENTS_SHARE;
+    uint64_t memory = container->quota.memory_bytes;
+    if (wanted == 0) {
+        wanted = least(memory != 0 ? memory : UINT64_MAX, container->machine_bytes) / CLIENTS_SHARE;
+    }
+    if (memory == 0) {
+        return wanted;
+    }
+    uint64_t left = minus(ceiling_of(container), budget_used(&node->evict.budget));
+    return least(wanted, most(left, memory / CLIENTS_SHARE_LAST));
+}
+
+void container_limit_clients(struct node *node)
+{
+    const struct config *config = node->config;
+    struct server_options *options = server_options(node->server);
+    options->output_limit_bytes = config->client_output_limit.normal_bytes;
+    options->pubsub_limit_bytes = config->client_output_limit.pubsub_bytes;
+    options->pubsub_soft_bytes = config->client_output_limit.pubsub_soft_bytes;
+    options->pubsub_soft_s = config->client_output_limit.pubsub_soft_s;
+    options->buffers_limit_bytes = clients_most(node);
+    options->memory_target_bytes = options->buffers_limit_bytes;
+    if (config->maxmemory_clients == 0 && config->maxmemory != 0) {
+        uint64_t target = most(config->maxmemory / CLIENTS_MAXMEMORY_SHARE, CLIENTS_BYTES_MIN);
+        options->memory_target_bytes = least(target, options->buffers_limit_bytes);
+    }
+    options->extra_copies =
+        COPIES_IN_LOG + (node->cluster.members.count > 1 ? COPIES_FOR_REPLICAS : 0);
 }

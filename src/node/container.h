@@ -21,13 +21,17 @@ struct container {
         uncounted_bytes;     /* in use beside the budget: holes in pages, old values of snapshots */
     const uint64_t *counter; /* mem_thread_counter */
     uint64_t sampled_at;     /* what that showed at the last sample */
+    uint64_t machine_bytes;  /* the machine's memory or the address space, whichever is less */
+    uint64_t client_bytes;   /* in the buffers of connections at the last sample */
+    uint64_t transit_bytes;  /* the same with those of log and links */
 };
 
 /* Before the log is opened: fits the defaults of options to the container. */
 void container_start(struct node *node);
 /* Once the keyspace exists: lets requests ask how much room is left. */
 void container_lend_room(struct node *node);
-/* With each sample of the memory in use. */
+/* With each sample of the memory in use, in this order. */
+void container_sample_budget(struct node *node);
 void container_sample(struct node *node);
 /* So much has been allocated since then that the next one must not wait for its time. */
 bool container_wants_sample(const struct container *container);
@@ -36,5 +40,5 @@ bool container_wants_sample(const struct container *container);
 uint64_t container_memory(const struct node *node);
 /* What counts as maxmemory; 0: no limit. */
 uint64_t container_maxmemory(const struct node *node);
-/* What counts as maxmemory-clients. */
-uint64_t container_maxmemory_clients(const struct node *node);
+/* Gives the server the limits of its clients, from the options and the node's memory. */
+void container_limit_clients(struct node *node);

@@ -264,8 +264,7 @@ static void apply_options(struct node *node)
     const struct config *config = node->config;
     struct server_options *server = server_options(node->server);
     server->clients_max = config->maxclients;
-    server->output_limit_bytes = config->client_output_limit;
-    server->buffers_limit_bytes = container_maxmemory_clients(node);
+    container_limit_clients(node);
     server->idle_timeout_s = config->timeout;
     server_limit_arguments(node->server, config->proto_max_bulk_len);
     meter_set_slower_than(&node->meter, config->slowlog_log_slower_than);

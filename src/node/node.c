@@ -376,7 +376,7 @@ void node_sample_memory(struct node *node)
         node->memory_peak = node->memory_used;
     }
     (void)configure_eviction(node);
-    budget_sample(&node->evict.budget, node->memory_used);
+    container_sample_budget(node);
     promises_sample(&node->shard);
     container_sample(node);
     node->defrag.is_allowed = node->config->activedefrag;

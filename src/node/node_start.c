@@ -205,12 +205,11 @@ int node_listen(struct node *node, char *error, size_t error_size)
         .clients_max = config->maxclients,
         .now_ms = node->shard.now_ms,
         .auth_required = config->requirepass[0] != '\0',
-        .output_limit_bytes = config->client_output_limit,
-        .buffers_limit_bytes = container_maxmemory_clients(node),
         .idle_timeout_s = config->timeout,
     };
     node->server = server_new(node->io, &options);
     node->cluster.server = node->server;
+    container_limit_clients(node);
     server_limit_arguments(node->server, config->proto_max_bulk_len);
     for (uint32_t i = 0; config_has_plain_port(config) && i < config->host.count; i++) {
         int status = server_listen(node->server, config->host.items[i], config->port);

@@ -291,15 +291,16 @@ void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_m
     bool is_pending = info->queued_output_bytes > 0;
     const struct transaction *transaction = info->transaction;
     bool is_open = transaction_is_open(info);
-    buffer_printf(out, " db=%u sub=%u psub=%u ssub=%u multi=%d qbuf=%u qbuf-free=0 argv-mem=0",
-                  info->database, subscriptions_of(info, TOPIC_CHANNEL),
-                  subscriptions_of(info, TOPIC_PATTERN),
-                  subscriptions_of(info, TOPIC_SHARD_CHANNEL),
-                  is_open ? (int)transaction->calls : -1, info->queued_input_bytes);
+    buffer_printf(
+        out, " db=%u sub=%u psub=%u ssub=%u multi=%d qbuf=%u qbuf-free=0 argv-mem=%u",
+        info->database, subscriptions_of(info, TOPIC_CHANNEL),
+        subscriptions_of(info, TOPIC_PATTERN), subscriptions_of(info, TOPIC_SHARD_CHANNEL),
+        is_open ? (int)transaction->calls : -1, info->queued_input_bytes, info->waiting_bytes);
     buffer_printf(out, " multi-mem=%zu rbs=0 rbp=0 obl=0 oll=%u omem=%u tot-mem=%" PRIu64,
                   transaction == NULL ? 0 : transaction->queue.capacity, info->owed,
                   info->queued_output_bytes,
-                  (uint64_t)info->queued_input_bytes + info->queued_output_bytes);
+                  (uint64_t)info->queued_input_bytes + info->queued_output_bytes +
+                      info->waiting_bytes);
     buffer_printf(out, " events=%s cmd=%s user=%s redir=%" PRId64 " resp=%d lib-name=",
                   is_pending ? "rw" : "r", info->last_command == NULL ? "NULL" : info->last_command,
                   info->user != NULL ? info->user->name : "default",

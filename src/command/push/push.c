@@ -40,8 +40,8 @@ void push_settle(struct subscriber *subscriber)
 {
     struct push *push = subscriber->push;
     struct conn_info *info = subscriber->info;
-    info->is_subscribed =
-        subscriber_has_channels(subscriber) || subscriber->counts[TOPIC_MONITOR] > 0;
+    info->has_channels = subscriber_has_channels(subscriber);
+    info->is_subscribed = info->has_channels || subscriber->counts[TOPIC_MONITOR] > 0;
     if (!info->is_subscribed && !tracking_is_on(subscriber) && subscriber->redirected == 0 &&
         subscriber->counts[TOPIC_CLIENT] == 0 && subscriber->tentative == NULL) {
         info->subscriber = NULL;

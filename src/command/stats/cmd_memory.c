@@ -50,8 +50,7 @@ void memory_stats_command(struct command_ctx *ctx)
     reply_field_integer(reply, "startup.allocated", 0);
     reply_field_integer(reply, "replication.backlog", 0);
     reply_field_integer(reply, "clients.slaves", 0);
-    reply_field_integer(reply, "clients.normal",
-                        stats->input_buffer_bytes + stats->output_buffer_bytes);
+    reply_field_integer(reply, "clients.normal", server_charged_bytes(stats));
     reply_field_integer(reply, "aof.buffer", facts.aof_pending_bytes);
     reply_field_integer(reply, "snapshot.kept", facts.snapshot_kept_bytes);
     reply_field_integer(reply, "overhead.total", overhead);

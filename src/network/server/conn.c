@@ -146,6 +146,7 @@ static void leave_lists(struct conn *conn)
         conn_list_remove(&server->filling, CONN_LIST_FILLING, conn);
         conn->is_filling = false;
     }
+    conn_leave_turns(conn);
     server->stats.paused -= conn->is_blocked ? 1 : 0;
     conn->is_blocked = false;
     server->stats.clients -= 1;
@@ -194,18 +195,12 @@ void conn_close_after_reply(struct conn *conn)
     }
 }
 
-/* Received and not yet parsed, outside a pass. */
-static size_t input_waiting(const struct conn *conn)
-{
-    return conn->input.size - conn->input_at;
-}
-
 void conn_end(struct conn *conn)
 {
     conn->is_ended = true;
     tell_waiter(conn);
     bool may_be_json = conn->is_json || conn->info.protocol == PROTOCOL_UNKNOWN;
-    if (may_be_json && input_waiting(conn) > 0 && !conn->is_closing) {
+    if (may_be_json && conn_input_bytes(conn) > 0 && !conn->is_closing) {
         /* The end ends a line as well: `printf '{...}' | nc` is answered. */
         buffer_append_byte(&conn->input, '\n');
         conn_block(conn);
@@ -220,10 +215,12 @@ void conn_end(struct conn *conn)
 void conn_steer(struct conn *conn)
 {
     struct server *server = conn->server;
-    bool is_read = !conn->is_blocked || (conn->sends_first && !server->is_held) ||
-                   (conn->info.waiter != NULL && input_waiting(conn) < COMMAND_BYTES_MAX) ||
-                   (conn->info.stopped_ms != 0 && input_waiting(conn) < CONN_RECV_BYTES);
-    bool is_paused = conn->is_ended || !is_read;
+    /* A client that only waits for its requests to be carried out cannot deadlock. */
+    bool may_deadlock = conn->sends_first && conn_queued_weight(conn) >= conn->output_room / 2;
+    bool is_read = !conn->is_blocked || (may_deadlock && !server->is_held) ||
+                   (conn->info.waiter != NULL && conn_input_bytes(conn) < COMMAND_BYTES_MAX) ||
+                   (conn->info.stopped_ms != 0 && conn_input_bytes(conn) < CONN_RECV_BYTES);
+    bool is_paused = conn->is_ended || conn->awaits_turn || !is_read;
     if (is_paused == conn->is_paused) {
         return;
     }
@@ -262,18 +259,24 @@ static void make_resumable(struct conn *conn)
     }
 }
 
-/* To be called when the input has changed, outside a pass. */
+/* To be called when the input or the share may have changed, outside a pass. */
 static void output_room_refresh(struct conn *conn)
 {
-    size_t room = conn->sends_first ? input_waiting(conn) / 4 : 0;
-    conn->output_room = room > CONN_OUTPUT_PAUSE_BYTES ? room : CONN_OUTPUT_PAUSE_BYTES;
+    size_t room = conn->sends_first ? conn_input_bytes(conn) / 4 : 0;
+    uint64_t share = conn->server->share_bytes;
+    size_t least = share < CONN_OUTPUT_PAUSE_BYTES ? share : CONN_OUTPUT_PAUSE_BYTES;
+    room = room > least ? room : least;
+    if (UNLIKELY(room < conn->output_room) && conn->is_send_blocked) {
+        conn_mark_dirty(conn); /* it may count as clogged now */
+    }
+    conn->output_room = room;
 }
 
 /* True when the answers owed or unsent exceed the bounds divided by `part`. */
 static bool is_over(const struct conn *conn, uint32_t part)
 {
-    return conn->slots_tail - conn->slots_head + conn->in_hand >= CONN_SLOTS_MAX / part ||
-           conn->owed_bytes >= CONN_OWED_BYTES_MAX / part ||
+    return conn->slots_tail - conn->slots_head + conn->in_hand >= conn->server->slots_room / part ||
+           conn->owed_bytes >= conn->server->owed_room / part ||
            conn_awaits(conn, conn->answers_first) || conn->is_suspended ||
            conn_queued_weight(conn) + conn->reserved_bytes >= conn->output_room / part;
 }
@@ -288,6 +291,9 @@ void conn_unblock(struct conn *conn)
 static void pass_begin(struct conn *conn)
 {
     ASSERT(!conn->is_in_pass);
+    if (UNLIKELY(conn->server->share_bytes < conn->output_room)) {
+        output_room_refresh(conn);
+    }
     conn->server->passes += 1;
     conn->is_in_pass = true;
 }
@@ -314,19 +320,48 @@ void conn_overrun(struct conn *conn, const char *limit)
               LOG_U64("id", conn->info.id), LOG_STR("address", conn->info.address),
               LOG_U64("unread_reply_bytes", conn_queued_bytes(conn) + conn->gaps_bytes),
               LOG_U64("request_bytes", conn->input.size - conn->input_at),
+              LOG_U64("waiting_bytes", conn_waiting_bytes(conn)),
               LOG_STR("command", command == NULL ? "" : command));
     conn_kill(conn);
 }
 
+uint64_t conn_output_limit(const struct conn *conn)
+{
+    const struct server_options *options = &conn->server->options;
+    return UNLIKELY(conn->info.has_channels) && options->pubsub_limit_bytes != 0
+               ? options->pubsub_limit_bytes
+               : options->output_limit_bytes;
+}
+
+/* True when a subscriber has been over the soft limit for longer than it may. */
+COLD static bool outstays_soft_limit(struct conn *conn, uint64_t held)
+{
+    const struct server *server = conn->server;
+    uint64_t limit = conn->info.has_channels ? server->options.pubsub_soft_bytes : 0;
+    if (limit == 0 || held < limit) {
+        conn->soft_since_ms = 0;
+        return false;
+    }
+    if (conn->soft_since_ms == 0) {
+        conn->soft_since_ms = server->now_ms;
+    }
+    return server->now_ms > conn->soft_since_ms &&
+           (server->now_ms - conn->soft_since_ms) / 1000 > server->options.pubsub_soft_s;
+}
+
 bool conn_check_output(struct conn *conn)
 {
-    uint64_t limit = conn->server->options.output_limit_bytes;
-    size_t requests = conn->sends_first && !conn->is_in_pass ? input_waiting(conn) : 0;
+    uint64_t limit = conn_output_limit(conn);
+    size_t requests = conn->sends_first && !conn->is_in_pass ? conn_input_bytes(conn) : 0;
     uint64_t held = requests + conn_queued_bytes(conn);
     if (UNLIKELY(conn->gaps_count > 0)) {
         held += conn_gaps_stalled_bytes(conn);
     }
-    if (LIKELY(limit == 0 || conn->socket == NULL || held <= limit)) {
+    bool is_over = limit != 0 && held > limit;
+    if (UNLIKELY(conn->info.has_channels || conn->soft_since_ms != 0)) {
+        is_over = is_over || outstays_soft_limit(conn, held);
+    }
+    if (LIKELY(!is_over || conn->socket == NULL)) {
         return true;
     }
     conn->server->stats.output_closed += 1;
@@ -343,8 +378,9 @@ static void receive_for_later(struct conn *conn, struct slice data)
         conn_block(conn);
         make_resumable(conn);
     } else if (conn_check_output(conn)) {
-        conn_steer(conn);
+        conn_pace(conn);
         output_room_refresh(conn);
+        conn_steer(conn);
         conn_unblock(conn); /* there may be more room for answers now */
     }
 }
@@ -576,7 +612,7 @@ bool conn_may_wait(const struct conn *conn)
 bool conn_is_full(const struct conn *conn)
 {
     return conn_queued_weight(conn) + conn->reserved_bytes >= conn->output_room ||
-           conn->owed_bytes >= CONN_OWED_BYTES_MAX;
+           conn->owed_bytes >= conn->server->owed_room;
 }
 
 void conn_rest(struct conn *conn, uint32_t ms)
@@ -682,7 +718,7 @@ static void input_make_room(struct conn *conn)
 {
     struct buffer *input = &conn->input;
     size_t wanted = conn->input_at + conn->resp.awaited + 2 * (size_t)CONN_RECV_BYTES;
-    if (conn->resp.awaited > input_waiting(conn) && wanted > input->capacity) {
+    if (conn->resp.awaited > conn_input_bytes(conn) && wanted > input->capacity) {
         size_t least = input->size + input->size / 2; /* there may be many such arguments */
         input->capacity = wanted > least ? wanted : least;
         input->data = mem_realloc(input->data, input->capacity);
@@ -711,16 +747,23 @@ static void input_keep(struct conn *conn)
         if (conn->spool != NULL) {
             input_take_back(conn);
         }
-        if (!conn->is_blocked || conn->input_at >= input_waiting(conn)) {
+        if (!conn->is_blocked || conn->input_at >= conn_input_bytes(conn)) {
             buffer_consume(&conn->input, conn->input_at);
             conn->input_at = 0;
         }
         buffer_append_slice(&conn->input, conn->fresh);
         conn->input_copied = 0;
         bool is_long = !conn->is_json && conn->resp.awaited > VALUE_BYTES_MAX &&
-                       input_waiting(conn) > VALUE_BYTES_MAX / 2;
+                       conn_input_bytes(conn) > VALUE_BYTES_MAX / 2;
         (is_long ? input_make_room : input_shrink)(conn);
         conn_count(conn);
+        conn_pace(conn);
+    } else if (UNLIKELY(conn->info.transaction != NULL || conn->awaits_turn ||
+                        conn == conn->server->grower)) {
+        conn_count(conn);
+        conn_pace(conn);
+    } else if (conn->owed > 0 || conn->output.size > SPARE_BYTES) {
+        conn_count(conn); /* the next pass of this turn gets a smaller share */
     }
     conn->fresh = (struct slice){ 0 };
 }
@@ -760,32 +803,6 @@ uint64_t conn_id(const struct conn *conn)
     return conn->info.id;
 }
 
-bool conn_is_heavy(const struct conn *conn)
-{
-    return conn->owed_bytes > VALUE_BYTES_MAX;
-}
-
-void conn_count(struct conn *conn)
-{
-    struct server_stats *stats = &conn->server->stats;
-    const struct transaction *transaction = conn->info.transaction;
-    size_t input = conn->input.capacity;
-    if (UNLIKELY(transaction != NULL)) {
-        input += transaction->queue.capacity + transaction->watches.capacity;
-    }
-    if (UNLIKELY(conn_is_heavy(conn)) && conn->socket != NULL) {
-        input += conn->owed_bytes;
-    }
-    size_t output = conn->output.capacity + conn->later.capacity + conn->early_bytes;
-    if (UNLIKELY(conn->gaps_count > 0)) {
-        output += conn->slice.capacity + conn_gaps_stalled_bytes(conn);
-    }
-    stats->input_buffer_bytes += input - conn->counted_input;
-    stats->output_buffer_bytes += output - conn->counted_output;
-    conn->counted_input = input;
-    conn->counted_output = output;
-}
-
 static uint32_t saturate_u32(size_t value)
 {
     return value < UINT32_MAX ? (uint32_t)value : UINT32_MAX;
@@ -798,9 +815,10 @@ uint32_t conn_input_waited_ms(const struct conn *conn)
 
 struct conn_info *conn_info(struct conn *conn)
 {
-    conn->info.queued_input_bytes = saturate_u32(input_waiting(conn) + conn->fresh.size);
+    conn->info.queued_input_bytes = saturate_u32(conn_input_bytes(conn) + conn->fresh.size);
     conn->info.queued_output_bytes = saturate_u32(conn_queued_bytes(conn));
     conn->info.owed = conn->owed;
+    conn->info.waiting_bytes = saturate_u32(conn_waiting_bytes(conn));
     return &conn->info;
 }
 

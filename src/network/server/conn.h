@@ -38,6 +38,8 @@
  * answered as long as the answers take less room than the requests that wait.  As soon as it takes
  * something the usual bounds hold.
  *
+ * When all connections together hold much, these bounds shrink (server_memory.c).
+ *
  * Read next: server.c (accept, events), conn.c (requests), conn_reply.c (answers).
  */
 #pragma once
@@ -65,7 +67,7 @@ struct slot {
     char *id;            /* owned: JSON id to echo */
     size_t id_size;
     size_t after;            /* bytes of `later` that follow this answer */
-    size_t request_bytes;    /* of a large request */
+    size_t request_bytes;    /* conn_weigh */
     uint32_t reserved_bytes; /* of the connection's window (conn_window.c) */
     uint32_t pooled_bytes;   /* of the server's pool */
     enum protocol protocol;  /* of the time of the request: HELLO may have come behind it */
@@ -88,6 +90,7 @@ enum conn_list_kind {
     CONN_LIST_CLOGGED,   /* server->clogged */
     CONN_LIST_FILLING,   /* server->filling */
     CONN_LIST_SUSPENDED, /* server->suspended */
+    CONN_LIST_GROWING,   /* server->growing */
     CONN_LISTS,
 };
 
@@ -146,11 +149,14 @@ struct conn {
     uint64_t slots_head, slots_tail; /* tickets: the oldest missing, and the next to be given */
     uint32_t slots_capacity;         /* 0 or a power of two */
     uint32_t owed;                   /* deferred and not yet answered */
-    size_t owed_bytes;               /* the large requests among them */
+    size_t owed_bytes;               /* the size of their requests */
     uint64_t rest_until_ms;          /* conn_rest; 0: it does not */
     uint64_t answers_first;          /* nothing is taken while one with a lower ticket is owed */
     uint64_t pushed_behind;          /* a push waits in `later` for the tickets below this */
     size_t early_bytes;              /* in the slots' own buffers */
+    size_t early_capacity;           /* of those buffers */
+    size_t pushed_bytes;             /* pushed since it became clogged */
+    uint64_t soft_since_ms;          /* when it went over pubsub_soft_bytes; 0: it is not over */
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 
     /* the window (conn_window.c) */
@@ -167,7 +173,12 @@ struct conn {
     struct buffer slice;          /* of the first */
     size_t slice_sent;
 
-    size_t counted_input, counted_output; /* of this connection in server->stats */
+    /* memory */
+    size_t counted_input, counted_output, counted_waiting; /* its part of server->stats */
+    size_t counted_gaps, counted_requests; /* its part of the server's fields of these names */
+    bool awaits_turn;                      /* in server->growing, and not received for */
+    uint64_t moved_bytes, moved_ms; /* its traffic when it was last seen to move, and the time */
+
     struct conn_info info;
 };
 
@@ -202,6 +213,18 @@ struct server {
     struct conn *ticked;        /* where server_tick goes on; NULL: at the first */
     struct conn **buckets;      /* hash table of the open connections by address */
     uint32_t buckets_count;     /* a power of two */
+
+    /* server_memory.c */
+    uint64_t share_bytes; /* what one connection may hold right now */
+    size_t owed_room;     /* from that: conn->owed_bytes at which no further request runs ... */
+    uint32_t slots_room;  /* ... and the number of slots */
+    bool is_throttled;
+    struct conn *grower;         /* its input may exceed the share; NULL: nobody's does */
+    uint64_t grower_since_ms;    /* when its turn began */
+    struct conn_list growing;    /* wait for such a turn */
+    uint64_t counted_gaps;       /* of stats.output_buffer_bytes: not allocated for connections */
+    uint64_t counted_requests;   /* of stats.waiting_bytes: without the extra copies */
+    uint64_t most_waiting_bytes; /* of one connection, at the last tick */
 
     uint32_t passes;                    /* open */
     struct arena arena;                 /* of the open passes: arguments, input that was copied */
@@ -252,8 +275,29 @@ void conn_steer(struct conn *conn);
 void conn_overrun(struct conn *conn, const char *limit);
 /* False when it was closed, as more waits for it than client-output-buffer-limit allows. */
 bool conn_check_output(struct conn *conn);
-/* Puts what the connection holds into the server's statistics. */
+/* The hard limit of its class of client-output-buffer-limit; 0: none. */
+uint64_t conn_output_limit(const struct conn *conn);
+/* Received and not yet parsed, outside a pass. */
+static inline size_t conn_input_bytes(const struct conn *conn)
+{
+    return conn->input.size - conn->input_at;
+}
+
+/* ── server_memory.c ─────────────────────────────────────────────────────────────────────────── */
+
+/* Puts what the connection holds into the server's statistics, and updates the share. */
 void conn_count(struct conn *conn);
+/* What is charged for its deferred requests. */
+size_t conn_waiting_bytes(const struct conn *conn);
+/* Outside a pass, when its input has changed: it waits for a turn if that exceeds the share. */
+void conn_pace(struct conn *conn);
+/* It neither has a turn nor waits for one any more. */
+void conn_leave_turns(struct conn *conn);
+void server_share_update(struct server *server);
+/* After each flush: closes connections that hold too much, and lets waiting ones go on. */
+void server_memory_enforce(struct server *server);
+/* With each tick: closes connections that have stalled, and passes the turn on. */
+void server_memory_tick(struct server *server);
 
 /* ── conn_reply.c ────────────────────────────────────────────────────────────────────────────── */
 

@@ -233,8 +233,8 @@ uint64_t conn_defer(struct conn *conn, struct slice id)
 
 void conn_weigh(struct conn *conn, uint64_t ticket, size_t request_bytes)
 {
-    conn->owed_bytes += request_bytes - slot_at(conn, ticket)->request_bytes;
-    slot_at(conn, ticket)->request_bytes = request_bytes;
+    conn->owed_bytes += request_bytes;
+    slot_at(conn, ticket)->request_bytes += request_bytes;
 }
 
 struct reply *conn_deferred_begin(struct conn *conn, uint64_t ticket)
@@ -267,6 +267,7 @@ static void slots_advance(struct conn *conn)
         }
         if (slot->bytes.capacity > 0) {
             conn->early_bytes -= slot->bytes.size;
+            conn->early_capacity -= slot->bytes.capacity;
             buffer_equip(conn->server, &conn->output);
             buffer_append_slice(&conn->output, buffer_slice(&slot->bytes));
             buffer_free(&slot->bytes);
@@ -299,13 +300,21 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket)
     if (UNLIKELY(conn->server->reply.gaps != NULL)) {
         answer_place_gaps(conn, ticket);
     }
-    conn->early_bytes += out == &slot->bytes ? size : 0;
+    if (out == &slot->bytes) {
+        conn->early_bytes += size;
+        conn->early_capacity += out->capacity;
+    }
     slot->is_answered = true;
     conn->owed -= 1;
     conn->owed_bytes -= slot->request_bytes;
     if (ticket == conn->slots_head) {
         slots_advance(conn);
         conn_mark_dirty(conn);
+    } else if (size > CROWDED_BYTES) {
+        conn_count(conn); /* no flush is going to */
+    }
+    if (UNLIKELY(conn->socket == NULL)) {
+        conn_count(conn);
     }
     if (UNLIKELY(conn->is_blocked)) {
         conn_unblock(conn);
@@ -369,7 +378,8 @@ static const char *limit_in_the_way(struct conn *conn, size_t size, uint64_t of_
     if (LIKELY(queued < SPARE_BYTES)) {
         return NULL;
     }
-    if (options->output_limit_bytes > 0 && queued > options->output_limit_bytes) {
+    uint64_t limit = conn_output_limit(conn);
+    if (limit > 0 && queued > limit) {
         server->stats.output_closed += 1;
         return "client-output-buffer-limit";
     }
@@ -410,6 +420,7 @@ void conn_push(struct conn *conn, struct slice bytes)
     }
     buffer_equip(conn->server, out);
     buffer_append_slice(out, bytes);
+    conn->pushed_bytes += bytes.size;
     conn_mark_dirty(conn);
     if (UNLIKELY(bytes.size >= SPARE_BYTES)) {
         conn_count(conn);
@@ -467,6 +478,7 @@ static void note_clogged(struct conn *conn, bool is_clogged)
     }
     conn->is_clogged = is_clogged;
     conn->silent_ticks = 0;
+    conn->pushed_bytes = 0;
     if (is_clogged) {
         conn_list_push(&conn->server->clogged, CONN_LIST_CLOGGED, conn);
     } else {
@@ -519,12 +531,15 @@ void conn_flush(struct conn *conn)
             gap->at -= sent;
         }
     }
-    note_clogged(conn, queued >= CONN_OUTPUT_PAUSE_BYTES / 2); /* a blocked one stays so long */
+    /* A blocked connection stays so until half of its room is free. */
+    note_clogged(conn, queued >= CONN_OUTPUT_PAUSE_BYTES / 2 || queued >= conn->output_room / 2);
     if (UNLIKELY(queued >= conn->output_room)) {
         conn_block(conn);
+    } else if (UNLIKELY(conn->sends_first)) {
+        conn_steer(conn);
     }
-    conn_unblock(conn);
     conn_count(conn);
+    conn_unblock(conn);
 }
 
 /* ── memory ──────────────────────────────────────────────────────────────────────────────────── */
@@ -553,6 +568,7 @@ void conn_reply_forget(struct conn *conn)
     conn->output_sent = 0;
     conn->later_at = 0;
     conn->early_bytes = 0;
+    conn->early_capacity = 0;
 }
 
 void conn_reply_free(struct conn *conn)

@@ -32,7 +32,7 @@ enum {
 
 uint64_t server_pool_bytes(const struct server *server)
 {
-    uint64_t half = server->options.buffers_limit_bytes / 2;
+    uint64_t half = server->options.memory_target_bytes / 2;
     if (half == 0 || half > WINDOW_POOL_BYTES_MAX) {
         return WINDOW_POOL_BYTES_MAX;
     }

@@ -7,7 +7,6 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "base/mutant.h"
 
 #include <errno.h>
 
@@ -29,6 +28,7 @@ struct server *server_new(struct io *io, const struct server_options *options)
     server->options = *options;
     server->now_ms = options->now_ms;
     server_limit_arguments(server, STRING_BYTES_MAX);
+    server_share_update(server);
     return server;
 }
 
@@ -215,30 +215,6 @@ void server_wake_all(struct server *server)
     }
 }
 
-static uint64_t buffered_bytes(const struct server *server)
-{
-    uint64_t input_bytes = MUTANT(MUT_INPUT_UNCOUNTED) ? 0 : server->stats.input_buffer_bytes;
-    return input_bytes + server->stats.output_buffer_bytes;
-}
-
-/* While the connections together hold more than they may, the largest of them has to go. */
-static void evict(struct server *server)
-{
-    uint64_t limit = server->options.buffers_limit_bytes;
-    while (UNLIKELY(limit > 0 && buffered_bytes(server) > limit && server->open.first != NULL)) {
-        struct conn *largest = server->open.first;
-        for (struct conn *conn = largest; conn != NULL; conn = life_next(conn)) {
-            bool is_larger = conn->counted_input + conn->counted_output >
-                             largest->counted_input + largest->counted_output;
-            if (MUTANT(MUT_SMALLEST_CLIENT_CLOSED) ? !is_larger : is_larger) {
-                largest = conn;
-            }
-        }
-        server->stats.evicted += 1;
-        conn_overrun(largest, "maxmemory-clients");
-    }
-}
-
 void server_flush(struct server *server)
 {
     ASSERT(server->passes == 0);
@@ -251,7 +227,7 @@ void server_flush(struct server *server)
         conn->is_dirty = false;
         conn_flush(conn);
     }
-    evict(server);
+    server_memory_enforce(server);
 }
 
 bool server_has_work(const struct server *server)
@@ -284,6 +260,9 @@ static void conn_tick(struct conn *conn)
     uint64_t timeout_ms = server->options.idle_timeout_s * 1000;
     uint64_t idle_ms = server->now_ms - conn->info.active_ms;
     conn_reply_trim(conn);
+    if (conn->info.has_channels && conn->is_send_blocked) {
+        conn_mark_dirty(conn); /* the soft limit's time passes without further messages too */
+    }
     if (timeout_ms > 0 && server->now_ms > conn->info.active_ms && idle_ms > timeout_ms &&
         conn->owed == 0 && !conn->is_in_pass && !conn->is_suspended && !conn->info.is_subscribed) {
         conn_kill(conn);
@@ -315,6 +294,7 @@ void server_tick(struct server *server, uint64_t now_ms)
          conn = conn->links[CONN_LIST_CLOGGED].next) {
         conn_listen(conn);
     }
+    server_memory_tick(server);
     uint32_t visits = server->stats.clients / TICKS_PER_ROUND + 1;
     for (; visits > 0 && server->open.first != NULL; visits--) {
         struct conn *conn = server->ticked != NULL ? server->ticked : server->open.first;
@@ -326,9 +306,12 @@ void server_tick(struct server *server, uint64_t now_ms)
 void server_clock_stepped(struct server *server, int64_t step_ms)
 {
     server->now_ms += (uint64_t)step_ms;
+    server->grower_since_ms += (uint64_t)step_ms;
     for (struct conn *conn = server->open.first; conn != NULL; conn = life_next(conn)) {
         conn->info.created_ms += (uint64_t)step_ms;
         conn->info.active_ms += (uint64_t)step_ms;
+        conn->moved_ms += conn->moved_ms != 0 ? (uint64_t)step_ms : 0;
+        conn->soft_since_ms += conn->soft_since_ms != 0 ? (uint64_t)step_ms : 0;
         conn->rest_until_ms += conn->rest_until_ms != 0 ? (uint64_t)step_ms : 0;
     }
 }

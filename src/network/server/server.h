@@ -24,8 +24,8 @@
  * CONN_SLOTS_MAX answers is not read until it has drained.  One that takes no answers at all is
  * read on, as it may be sending everything before it reads, until requests and answers that wait
  * together exceed output_limit_bytes: then it is closed.  Input buffers grow with what arrived, up
- * to the request limit; idle connections hold no buffers.  When all buffers together exceed
- * buffers_limit_bytes the connection with the largest ones is closed.
+ * to the request limit; idle connections hold no buffers.  server_memory.c bounds what all
+ * connections hold together.
  */
 #pragma once
 
@@ -51,7 +51,12 @@ struct server_options {
     bool auth_required;           /* new connections must AUTH */
     bool is_default_checked;      /* and begin with conn_info.is_checked */
     uint64_t output_limit_bytes;  /* hard: a connection over it is closed.  0: none */
-    uint64_t buffers_limit_bytes; /* of all connections together.  0: none */
+    uint64_t pubsub_limit_bytes;  /* replaces that for a connection with channels.  0: does not */
+    uint64_t pubsub_soft_bytes;   /* such a connection is closed when it has stayed over it ... */
+    uint64_t pubsub_soft_s;       /* ... for longer than this.  0 bytes: none */
+    uint64_t memory_target_bytes; /* all connections are slowed to stay within it.  0: none */
+    uint64_t buffers_limit_bytes; /* of all together: over it the largest is closed.  0: none */
+    uint32_t extra_copies;        /* of a waiting request, in the log's buffer and on links */
     uint64_t idle_timeout_s;      /* 0: none */
     /* Before the first request of a connection whose certificate has a name.  May be NULL. */
     void (*on_named)(void *owner, struct conn *conn, struct slice name);
@@ -67,6 +72,7 @@ struct server_stats {
     uint64_t evicted;       /* closed for being the largest when all together held too much */
     uint32_t clients, paused;
     uint64_t input_buffer_bytes, output_buffer_bytes;
+    uint64_t waiting_bytes; /* charged for deferred requests, also of closed connections */
 };
 
 struct server *server_new(struct io *io, const struct server_options *options);
@@ -85,6 +91,17 @@ int server_listen_slots(struct server *server, const char *host, uint16_t port);
 uint16_t server_slot_port(const struct server *server);       /* 0: none */
 struct server_options *server_options(struct server *server); /* CONFIG SET changes them in place */
 const struct server_stats *server_stats(const struct server *server);
+/* All that is charged to connections. */
+static inline uint64_t server_charged_bytes(const struct server_stats *stats)
+{
+    return stats->input_buffer_bytes + stats->output_buffer_bytes + stats->waiting_bytes;
+}
+/* What is allocated for connections right now. */
+struct server_memory {
+    uint64_t buffer_bytes;  /* exact */
+    uint64_t request_bytes; /* an estimate of one copy of each deferred request */
+};
+struct server_memory server_memory(struct server *server);
 
 /* True when the event's owner is this server or one of its connections. */
 bool server_owns(const struct server *server, const struct io_event *event);
@@ -99,6 +116,9 @@ struct conn *server_next_resumable(struct server *server);
 void server_hold(struct server *server, bool hold);
 /* Wakes the suspended connections, in the order in which they were suspended. */
 void server_wake_all(struct server *server);
+/* While throttled, a connection may have only a few dozen deferred requests: the place where they
+ * wait is filling up, and what is left of it is for everybody. */
+void server_throttle(struct server *server, bool is_on);
 /* Sends output of all connections that have any; closes those that asked to be closed. */
 void server_flush(struct server *server);
 /* For a command that runs long, wherever it was called: lets connections that wait for no answer
@@ -155,8 +175,8 @@ struct reply *conn_reply_begin(struct conn *conn, struct slice id);
 void conn_reply_end(struct conn *conn);
 /* Leaves a place for the answer.  The JSON id is copied.  Keeps the connection alive. */
 uint64_t conn_defer(struct conn *conn, struct slice id);
-/* The request behind the ticket was this large: while CONN_OWED_BYTES_MAX of such requests are
- * owed, no further ones of the connection are read. */
+/* Charges so many more bytes to the connection, until the ticket is answered.  While it has
+ * CONN_OWED_BYTES_MAX of them, or its share, no further request is read. */
 void conn_weigh(struct conn *conn, uint64_t ticket, size_t request_bytes);
 /* Reserves room for the answer that was deferred last, which may be long: the connection is full
  * while too much is reserved.  `bytes` is the expected size as far as it is known; with `is_guess`
@@ -179,8 +199,6 @@ bool conn_has_left(const struct conn *conn, uint64_t waited_ms);
 /* Where a request of more than VALUE_BYTES_MAX lies that was taken in this pass.  Borrowed. */
 struct spool *conn_spool(struct conn *conn);
 uint64_t conn_id(const struct conn *conn);
-/* Requests of more than VALUE_BYTES_MAX are deferred, and not answered yet. */
-bool conn_is_heavy(const struct conn *conn);
 /* True when every answer before this deferred one has been given. */
 bool conn_is_next(const struct conn *conn, uint64_t ticket);
 /* So many tickets were given: the next one's number. */
@@ -259,6 +277,7 @@ struct conn_info {
     struct conn_waiter *waiter;        /* borrowed; NULL: none */
     const char *last_command;          /* static; NULL at first */
     uint32_t queued_input_bytes, queued_output_bytes, owed;
+    uint32_t waiting_bytes; /* charged for the requests that are owed an answer */
     int descriptor;
     struct rate_limiter
         *rate; /* owned, of its requests (request/front/rates.h); NULL: no limit so far */
@@ -266,6 +285,7 @@ struct conn_info {
     uint64_t pushes_behind;        /* conn_push */
     uint32_t publishing;           /* of `owed`: PUBLISHes that wait for other nodes */
     bool is_subscribed;            /* it is never idle */
+    bool has_channels;             /* it is in the class pubsub of client-output-buffer-limit */
     uint64_t stopped_ms;    /* since when its next request waits (request/front/order.h); or 0 */
     struct conn_seen *seen; /* owned; CONN_SEEN of them, or NULL: nothing yet */
 };

@@ -123,11 +123,14 @@ static void quotas_give(const struct budget *budget)
     }
 }
 
-void budget_sample(struct budget *budget, uint64_t allocated)
+void budget_sample(struct budget *budget, uint64_t allocated, uint64_t request_bytes)
 {
     const struct shard *shard = budget->shard;
     count(budget);
-    budget->overhead = overhead_of(shard, allocated);
+    /* The estimate of the requests may be too high, so it only explains growth. */
+    uint64_t overhead = overhead_of(shard, allocated);
+    uint64_t growth = overhead > budget->overhead ? overhead - budget->overhead : 0;
+    budget->overhead = overhead - (growth < request_bytes ? growth : request_bytes);
     budget->has_given = budget->has_given || budget->limit != 0;
     if (budget->has_given && feature_is_on(shard->keyspace.cluster_version, FEATURE_QUOTA_FRAME)) {
         quotas_give(budget);

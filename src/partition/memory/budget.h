@@ -3,7 +3,8 @@
  *
  * The data counts as it would after a restart: each key for itself, whatever it shares with others,
  * and nothing that only waits to be freed.  That is known exactly at any moment.  All else that the
- * process has allocated is overhead, which is sampled a few times a second.
+ * process has allocated is overhead, which is sampled a few times a second.  Requests and replies
+ * on their way are left out, so that one client's traffic costs nobody a key or a write.
  *
  * Only leaders can keep data away from a member or take it from there.  So a member with a limit
  * gives each other one a quota for the partitions that both hold.  A quota is a level, not an
@@ -40,8 +41,10 @@ struct budget {
     struct quota quotas[MEMBERS_MAX];
 };
 
-/* A few times a second, with the allocator's count.  Gives the other members their quotas. */
-void budget_sample(struct budget *budget, uint64_t allocated);
+/* A few times a second, with the allocator's count less the buffers of clients, log and links.
+ * `request_bytes` is an estimate of the waiting requests in it.  Gives the other members their
+ * quotas. */
+void budget_sample(struct budget *budget, uint64_t allocated, uint64_t request_bytes);
 /* Brings `held` up to date; cheap when nothing was written. */
 void budget_update(struct budget *budget);
 static inline uint64_t budget_used(const struct budget *budget)

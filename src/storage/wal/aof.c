@@ -913,6 +913,11 @@ struct aof_stats aof_stats(const struct aof *aof)
     };
 }
 
+uint64_t aof_buffer_bytes(const struct aof *aof)
+{
+    return aof->batches[0].bytes.capacity + aof->batches[1].bytes.capacity;
+}
+
 uint64_t aof_synced(const struct aof *aof)
 {
     return aof->synced_sequence;

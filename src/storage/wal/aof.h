@@ -157,6 +157,8 @@ struct aof_stats {
     uint64_t segment_number;
 };
 struct aof_stats aof_stats(const struct aof *aof);
+/* Allocated for records that are on their way to the disk. */
+uint64_t aof_buffer_bytes(const struct aof *aof);
 /* All records below it are on the platter. */
 uint64_t aof_synced(const struct aof *aof);
 void aof_set_sync(struct aof *aof, enum aof_sync sync); /* CONFIG SET appendfsync */

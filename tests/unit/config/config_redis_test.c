@@ -134,6 +134,10 @@ TEST(values_mean_what_they_mean_in_redis)
     check_value("client-output-buffer-limit normal 64mb 32mb 10\n"
                 "client-output-buffer-limit replica 256mb 64mb 60\n",
                 "client-output-buffer-limit", "normal 67108864 0 0 slave 0 0 0 pubsub 0 0 0");
+    check_value("client-output-buffer-limit pubsub 32mb 8mb 60\n"
+                "client-output-buffer-limit normal 0 0 0\n",
+                "client-output-buffer-limit",
+                "normal 0 0 0 slave 0 0 0 pubsub 33554432 8388608 60");
 }
 
 TEST(files_as_people_save_them)

@@ -91,7 +91,7 @@ TEST(defaults)
     CHECK(strcmp(config.data_dir, "./data/node1") == 0);
     CHECK_EQ(config.appendfsync, AOF_SYNC_EVERYSEC);
     CHECK_EQ(config.consistency, CONSISTENCY_STRONG);
-    CHECK_EQ(config.client_output_limit, CONFIG_OUTPUT_LIMIT_DEFAULT);
+    CHECK_EQ(config.client_output_limit.normal_bytes, CONFIG_OUTPUT_LIMIT_DEFAULT);
     CHECK_EQ(config.slowlog_log_slower_than, 10000);
     CHECK(config.appendonly && !config.insecure);
     check_value(&config, "client-output-buffer-limit",
@@ -356,7 +356,7 @@ TEST(file_values)
                             &error));
     check_value(&config, "requirepass", "a \"b\" A");
     check_value(&config, "maxmemory", "2147483648");
-    CHECK_EQ(config.client_output_limit, 1 << 30);
+    CHECK_EQ(config.client_output_limit.normal_bytes, 1 << 30);
     CHECK_EQ(config.port, 2);
     CHECK_EQ(error.size, 0);
     config_deinit(&config);

@@ -810,7 +810,7 @@ TEST(large_request_costs_what_arrived)
 
 TEST(idle_connections_are_small)
 {
-    CHECK(sizeof(struct conn) <= 1024);
+    CHECK(sizeof(struct conn) <= 1280); /* a size class of the allocator */
     struct world *world = world_new(5000);
     for (unsigned i = 0; i < 1000; i++) {
         struct io_socket *socket = dial(world);

@@ -1,0 +1,381 @@
+/*
+ * server_memory.c — what all connections hold together, and who gives way when that is too much.
+ *
+ * A connection is charged for its input, its open transaction, its unsent output, and its deferred
+ * requests with their copies.  Three measures keep the sum near memory_target_bytes.
+ *
+ * The share.  No further request of a connection runs while its output or its deferred requests
+ * exceed the share, which is a part of the room that is left.  So the largest connection is slowed
+ * first, and one that holds nothing can always run a request.
+ *
+ * Turns.  Some input has to be complete before it can shrink: a long request, a transaction, or the
+ * pipeline of a client that sends everything before it reads.  One connection at a time, the
+ * grower, may receive such input beyond the share.  The others wait in line, and are not read.
+ *
+ * Closing.  Over the target, a connection is closed if slowing it does not help: it has stalled, or
+ * messages are pushed to it faster than it reads.  Over buffers_limit_bytes the largest is closed
+ * at once.  Deferred requests close nobody, because they stay until they are answered.
+ *
+ * Read next: conn.h, node/container.c (where the limits come from).
+ */
+#include "network/server/conn.h"
+
+#include "base/mutant.h"
+#include "network/server/transaction.h"
+
+enum {
+    REQUEST_RECORD_BYTES = 384, /* beside its arguments: its slot, and the record that keeps it */
+    SHARE_BYTES_MIN = 16 << 10, /* a batch of small requests fits */
+    SMALL_BYTES = 4 * CONN_RECV_BYTES, /* the buffer of a connection that was stopped in time */
+    TURN_MS = 1000,                    /* of the grower, while others wait */
+    STALLED_MS = 1000,                 /* without traffic, while others wait for a turn ... */
+    STALLED_ALONE_MS = 10000,          /* ... and while nobody does */
+};
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t most(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+    return a - least(a, b);
+}
+
+/* ── counting ────────────────────────────────────────────────────────────────────────────────── */
+
+static size_t request_bytes(const struct conn *conn)
+{
+    return conn->owed_bytes + (size_t)conn->owed * REQUEST_RECORD_BYTES;
+}
+
+/* A request that is larger than a log entry is copied piece by piece. */
+size_t conn_waiting_bytes(const struct conn *conn)
+{
+    return request_bytes(conn) +
+           conn->server->options.extra_copies * least(conn->owed_bytes, VALUE_BYTES_MAX);
+}
+
+static uint64_t buffers_of(const struct conn *conn)
+{
+    return conn->counted_input + conn->counted_output;
+}
+
+static uint64_t buffers_of_all(const struct server *server)
+{
+    uint64_t input_bytes = MUTANT(MUT_INPUT_UNCOUNTED) ? 0 : server->stats.input_buffer_bytes;
+    return input_bytes + server->stats.output_buffer_bytes;
+}
+
+static void recount(uint64_t *sum, size_t *counted, size_t bytes)
+{
+    *sum += bytes - *counted;
+    *counted = bytes;
+}
+
+void conn_count(struct conn *conn)
+{
+    struct server *server = conn->server;
+    const struct transaction *transaction = conn->info.transaction;
+    size_t input = conn->input.capacity;
+    if (UNLIKELY(transaction != NULL)) {
+        input += transaction->queue.capacity + transaction->watches.capacity;
+    }
+    size_t output = conn->output.capacity + conn->later.capacity + conn->early_capacity;
+    if (UNLIKELY(conn->gaps_count > 0 || conn->counted_gaps > 0)) {
+        recount(&server->counted_gaps, &conn->counted_gaps, conn_gaps_stalled_bytes(conn));
+        output += conn->slice.capacity + conn->counted_gaps;
+    }
+    if (conn->owed > 0 || conn->counted_waiting > 0) {
+        recount(&server->counted_requests, &conn->counted_requests, request_bytes(conn));
+        recount(&server->stats.waiting_bytes, &conn->counted_waiting, conn_waiting_bytes(conn));
+    } else if (input == conn->counted_input && output == conn->counted_output) {
+        return;
+    }
+    recount(&server->stats.input_buffer_bytes, &conn->counted_input, input);
+    recount(&server->stats.output_buffer_bytes, &conn->counted_output, output);
+    server_share_update(server);
+}
+
+struct server_memory server_memory(struct server *server)
+{
+    for (struct conn *conn = server->dirty.first; conn != NULL;
+         conn = conn->links[CONN_LIST_DIRTY].next) {
+        conn_count(conn);
+    }
+    uint64_t bytes = server->stats.input_buffer_bytes + server->stats.output_buffer_bytes -
+                     server->counted_gaps + server->scratch.capacity;
+    for (uint32_t i = 0; i < server->spares_count; i++) {
+        bytes += server->spares[i].capacity;
+    }
+    return (struct server_memory){ bytes, server->counted_requests };
+}
+
+/* ── the share ───────────────────────────────────────────────────────────────────────────────── */
+
+/* Shares aim at half of the target, because buffers grow by doubling.  A little of the other half
+ * is shared out too, so that a connection which sits on the first does not stop all pipelines. */
+static uint64_t share_of(const struct server *server)
+{
+    uint64_t target = server->options.memory_target_bytes;
+    if (target == 0) {
+        return UINT64_MAX;
+    }
+    uint64_t held = buffers_of_all(server) + server->stats.waiting_bytes;
+    uint64_t others = server->grower != NULL ? minus(held, server->grower->counted_input) : held;
+    uint64_t share = most(minus(target / 2, others) / 2, minus(target, others) / 64);
+    if (server->options.buffers_limit_bytes != 0) {
+        share = least(share, minus(server->options.buffers_limit_bytes, held) / 4);
+    }
+    return most(share, SHARE_BYTES_MIN);
+}
+
+void server_share_update(struct server *server)
+{
+    uint64_t share = share_of(server);
+    uint64_t copies = server->options.extra_copies + 1;
+    server->share_bytes = share;
+    share = UNLIKELY(server->is_throttled) ? SHARE_BYTES_MIN : share;
+    server->owed_room =
+        LIKELY(share >= copies * CONN_OWED_BYTES_MAX) ? CONN_OWED_BYTES_MAX : share / copies;
+    server->slots_room = (uint32_t)least(share / REQUEST_RECORD_BYTES, CONN_SLOTS_MAX);
+}
+
+void server_throttle(struct server *server, bool is_on)
+{
+    if (UNLIKELY(server->is_throttled != is_on)) {
+        server->is_throttled = is_on;
+        server_share_update(server);
+    }
+}
+
+/* ── turns ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* The size that its input has, or is going to have with the argument that is arriving. */
+static uint64_t input_wanted(const struct conn *conn)
+{
+    const struct transaction *transaction = conn->info.transaction;
+    uint64_t bytes = conn_input_bytes(conn);
+    if (!conn->is_json && bytes > CONN_RECV_BYTES) {
+        bytes = most(bytes, conn->resp.awaited);
+    }
+    return transaction != NULL ? bytes + transaction->queue.size + transaction->watches.size
+                               : bytes;
+}
+
+static bool needs_turn(const struct conn *conn)
+{
+    /* A blocked connection receives nothing, so the rest of a receive is no reason for a turn. */
+    bool receives = !conn->is_blocked || conn->sends_first || conn->info.waiter != NULL;
+    uint64_t free_bytes = receives ? CONN_RECV_BYTES : SMALL_BYTES;
+    return input_wanted(conn) > most(conn->server->share_bytes, free_bytes);
+}
+
+void conn_leave_turns(struct conn *conn)
+{
+    struct server *server = conn->server;
+    if (conn->awaits_turn) {
+        conn->awaits_turn = false;
+        conn->moved_ms = 0;
+        conn_list_remove(&server->growing, CONN_LIST_GROWING, conn);
+    }
+    if (server->grower == conn) {
+        server->grower = NULL;
+    }
+}
+
+/* A request that becomes complete adds to the deferred ones, so too many of those have to be
+ * answered first.  One connection alone cannot cause that. */
+static bool turn_is_free(const struct server *server)
+{
+    uint64_t waiting = minus(server->stats.waiting_bytes, server->most_waiting_bytes);
+    uint64_t target = server->options.memory_target_bytes;
+    return server->grower == NULL && (target == 0 || waiting < target / 2);
+}
+
+static void turn_begin(struct conn *conn)
+{
+    conn->server->grower = conn;
+    conn->server->grower_since_ms = conn->server->now_ms;
+    server_share_update(conn->server);
+}
+
+void conn_pace(struct conn *conn)
+{
+    struct server *server = conn->server;
+    bool has_place = conn->awaits_turn || server->grower == conn;
+    if (LIKELY(needs_turn(conn) == has_place)) {
+        return;
+    }
+    if (has_place) {
+        conn_leave_turns(conn);
+        server_share_update(server);
+    } else if (server->growing.first == NULL && turn_is_free(server)) {
+        turn_begin(conn);
+    } else {
+        conn->awaits_turn = true;
+        conn_list_push(&server->growing, CONN_LIST_GROWING, conn);
+    }
+    conn_steer(conn);
+}
+
+static void line_advance(struct server *server)
+{
+    for (struct conn *conn; (conn = server->growing.first) != NULL;) {
+        bool is_over_share = needs_turn(conn);
+        if (is_over_share && !turn_is_free(server)) {
+            return;
+        }
+        conn_leave_turns(conn);
+        if (is_over_share) {
+            turn_begin(conn);
+        }
+        conn_steer(conn);
+    }
+}
+
+/* ── closing ─────────────────────────────────────────────────────────────────────────────────── */
+
+static void evict(struct conn *conn)
+{
+    conn->server->stats.evicted += 1;
+    conn_overrun(conn, "maxmemory-clients");
+}
+
+/* True if the node makes it wait, and not its client. */
+static bool is_slowed(const struct conn *conn)
+{
+    bool awaits_node = conn->info.waiter == NULL && (conn->is_blocked || conn->owed > 0);
+    return conn->awaits_turn || (awaits_node && !conn->is_send_blocked);
+}
+
+/* The largest connection, or NULL if the excess is only what slowed connections had received when
+ * they were stopped. */
+static struct conn *largest_over_limit(const struct server *server)
+{
+    struct conn *largest = NULL;
+    uint64_t largest_bytes = 0, excused = 0;
+    for (struct conn *conn = server->open.first; conn != NULL;
+         conn = conn->links[CONN_LIST_LIFE].next) {
+        uint64_t small = is_slowed(conn) ? least(conn->counted_input, SMALL_BYTES) : 0;
+        uint64_t bytes = buffers_of(conn) - small;
+        bool is_larger = bytes > largest_bytes;
+        excused += small;
+        if (largest == NULL || (MUTANT(MUT_SMALLEST_CLIENT_CLOSED) ? !is_larger : is_larger)) {
+            largest = conn;
+            largest_bytes = bytes;
+        }
+    }
+    bool is_over = minus(buffers_of_all(server), excused) > server->options.buffers_limit_bytes;
+    return is_over ? largest : NULL;
+}
+
+/* Pushes cannot be slowed.  Returns the connection that is furthest behind with them, or NULL while
+ * all together are less than half the target behind.  The message that clogs a connection does not
+ * count, so a single one may be large. */
+static struct conn *furthest_behind(const struct server *server)
+{
+    struct conn *furthest = NULL;
+    uint64_t furthest_bytes = 0, all = 0;
+    for (struct conn *conn = server->clogged.first; conn != NULL;
+         conn = conn->links[CONN_LIST_CLOGGED].next) {
+        uint64_t bytes = least(conn->pushed_bytes, conn_queued_bytes(conn));
+        all += bytes;
+        if (bytes > furthest_bytes) {
+            furthest = conn;
+            furthest_bytes = bytes;
+        }
+    }
+    return all > server->options.memory_target_bytes / 2 ? furthest : NULL;
+}
+
+static bool exceeds(const struct server *server, uint64_t limit)
+{
+    return UNLIKELY(limit != 0 && buffers_of_all(server) > limit);
+}
+
+void server_memory_enforce(struct server *server)
+{
+    const struct server_options *options = &server->options;
+    struct conn *conn = NULL;
+    while (exceeds(server, options->buffers_limit_bytes) &&
+           (conn = largest_over_limit(server)) != NULL) {
+        evict(conn);
+    }
+    while (exceeds(server, options->memory_target_bytes) &&
+           (conn = furthest_behind(server)) != NULL) {
+        evict(conn);
+    }
+    if (UNLIKELY(server->growing.first != NULL)) {
+        line_advance(server);
+    }
+}
+
+/* For how long its client has neither sent nor read, although the node would have let it. */
+static uint64_t stalled_ms(struct conn *conn)
+{
+    uint64_t now_ms = conn->server->now_ms;
+    uint64_t moved_bytes = conn->info.bytes_in + conn->info.bytes_out;
+    if (moved_bytes != conn->moved_bytes || conn->moved_ms == 0 || is_slowed(conn)) {
+        conn->moved_bytes = moved_bytes;
+        conn->moved_ms = now_ms;
+    }
+    return minus(now_ms, conn->moved_ms);
+}
+
+/* The largest connection that holds much and has stalled; NULL: there is none. */
+static struct conn *largest_stalled(const struct server *server)
+{
+    uint64_t patience_ms = server->growing.first != NULL ? STALLED_MS : STALLED_ALONE_MS;
+    struct conn *largest = NULL;
+    for (struct conn *conn = server->open.first; conn != NULL;
+         conn = conn->links[CONN_LIST_LIFE].next) {
+        uint64_t bytes = buffers_of(conn);
+        if (bytes > SMALL_BYTES && stalled_ms(conn) >= patience_ms &&
+            (largest == NULL || bytes > buffers_of(largest))) {
+            largest = conn;
+        }
+    }
+    return largest;
+}
+
+static uint64_t most_waiting_bytes(const struct server *server)
+{
+    uint64_t bytes = 0;
+    for (const struct conn *conn = server->open.first; conn != NULL;
+         conn = conn->links[CONN_LIST_LIFE].next) {
+        bytes = most(bytes, conn->counted_waiting);
+    }
+    return bytes;
+}
+
+/* Over the target a silent grower keeps its turn until it is closed, so that nobody adds to the
+ * excess. */
+static bool turn_is_over(struct server *server)
+{
+    if (stalled_ms(server->grower) > 0) {
+        return !exceeds(server, server->options.memory_target_bytes);
+    }
+    return minus(server->now_ms, server->grower_since_ms) >= TURN_MS;
+}
+
+void server_memory_tick(struct server *server)
+{
+    struct conn *conn = NULL;
+    while (!server->is_held && exceeds(server, server->options.memory_target_bytes) &&
+           (conn = largest_stalled(server)) != NULL) {
+        evict(conn);
+    }
+    bool has_line = server->growing.first != NULL;
+    server->most_waiting_bytes = has_line ? most_waiting_bytes(server) : 0;
+    if (has_line && server->grower != NULL && turn_is_over(server)) {
+        server->grower = NULL; /* it joins the line when it sends more */
+    }
+    server_share_update(server); /* the options may have changed */
+    line_advance(server);
+}

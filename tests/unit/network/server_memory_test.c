@@ -1,0 +1,376 @@
+/*
+ * server_memory_test.c — what connections hold together: shares, turns, who is closed, and the
+ * limits of subscribers.
+ *
+ * Read next: server_world.h.
+ */
+#include "server_world.h"
+
+enum { MIB = 1 << 20, TARGET = 4 * MIB, TICK_MS = 100 };
+
+static struct world *world_with_limit(uint64_t limit_bytes)
+{
+    struct world *world = world_new(200);
+    server_options(world->server)->memory_target_bytes = TARGET;
+    server_options(world->server)->buffers_limit_bytes = limit_bytes;
+    server_tick(world->server, world->server->now_ms);
+    return world;
+}
+
+static void iterate(struct world *world)
+{
+    resume(world);
+    server_flush(world->server);
+}
+
+static void wait_ms(struct world *world, uint64_t ms)
+{
+    for (; ms > 0; ms -= TICK_MS) {
+        server_tick(world->server, world->server->now_ms + TICK_MS);
+        iterate(world);
+    }
+}
+
+static uint64_t charged(const struct world *world)
+{
+    return server_charged_bytes(server_stats(world->server));
+}
+
+/* Sends a piece of `rest` if the server reads it; false: it does not. */
+static bool send_piece(struct world *world, struct io_socket *socket, struct slice *rest)
+{
+    size_t size = rest->size < CONN_RECV_BYTES ? rest->size : CONN_RECV_BYTES;
+    if (socket->is_paused || socket->is_closed || size == 0) {
+        return false;
+    }
+    deliver(world, socket, rest->data, size);
+    *rest = slice_make(rest->data + size, rest->size - size);
+    return true;
+}
+
+static void send_while_read(struct world *world, struct io_socket *socket, struct slice *rest)
+{
+    while (send_piece(world, socket, rest)) {
+        iterate(world);
+    }
+}
+
+static struct buffer repeated(const char *text, unsigned times)
+{
+    struct buffer all = { 0 };
+    for (unsigned i = 0; i < times; i++) {
+        buffer_append_text(&all, text);
+    }
+    return all;
+}
+
+/* It is answered "-ERR unknown 2". */
+static struct buffer long_request(size_t size)
+{
+    struct buffer request = { 0 };
+    buffer_printf(&request, "*2\r\n$3\r\nXXX\r\n$%zu\r\n", size);
+    memset(buffer_reserve(&request, size), 'x', size);
+    request.size += size;
+    buffer_append_text(&request, "\r\n");
+    return request;
+}
+
+static void check_is_served(struct world *world)
+{
+    struct io_socket *socket = dial(world);
+    unsigned before = world->laters_count;
+    deliver_text(world, socket, "NOW a\nLATER b\nLATER c\n");
+    CHECK_EQ(world->laters_count, before + 2);
+    answer_later(world, before);
+    answer_later(world, before);
+    iterate(world);
+    CHECK(sent_is(socket, "$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n"));
+}
+
+/* ── shares ──────────────────────────────────────────────────────────────────────────────────── */
+
+TEST(a_deferred_request_is_charged_with_its_copies_until_it_is_answered)
+{
+    struct world *world = world_with_limit(TARGET);
+    server_options(world->server)->extra_copies = 3;
+    struct io_socket *socket = dial(world);
+    deliver_text(world, socket, "LATER a\n");
+    struct conn *conn = conn_of(socket);
+    conn_weigh(conn, world->laters[0].ticket, 1000);
+    deliver_text(world, socket, "LATER b\n");
+    uint64_t waiting = server_stats(world->server)->waiting_bytes;
+    CHECK(waiting > 4000 && waiting < 5000);
+    CHECK_EQ(conn_info(conn)->waiting_bytes, waiting);
+    CHECK_EQ(server_memory(world->server).request_bytes, waiting - 3000);
+    conn_kill(conn);
+    CHECK_EQ(server_stats(world->server)->waiting_bytes, waiting);
+    answer_later(world, 0);
+    CHECK(server_stats(world->server)->waiting_bytes < 500);
+    answer_all(world);
+    CHECK_EQ(charged(world), 0);
+    world_free(world);
+}
+
+/* What they had received when they were stopped is more than the limit by itself. */
+TEST(loaders_are_slowed_and_not_closed)
+{
+    enum { LOADERS = 100, REQUESTS = 600 };
+    struct world *world = world_with_limit(TARGET);
+    char line[256];
+    (void)snprintf(line, sizeof(line), "LATER a %0200d\n", 0);
+    struct buffer input = repeated(line, REQUESTS);
+    struct slice rest[LOADERS];
+    for (unsigned i = 0; i < LOADERS; i++) {
+        rest[i] = buffer_slice(&input);
+        send_while_read(world, dial(world), &rest[i]);
+    }
+    CHECK(server_stats(world->server)->waiting_bytes < TARGET);
+    CHECK(server_stats(world->server)->input_buffer_bytes > TARGET);
+    wait_ms(world, 20000);
+    check_is_served(world);
+    while (world->laters_count > 0) {
+        while (world->laters_count > 0) {
+            answer_later(world, world->laters_count - 1);
+        }
+        iterate(world);
+        for (unsigned i = 0; i < LOADERS; i++) {
+            send_while_read(world, world->sockets[i], &rest[i]);
+        }
+    }
+    for (unsigned i = 0; i < LOADERS; i++) {
+        CHECK_EQ(world->sockets[i]->sent.size, REQUESTS * strlen("$1\r\na\r\n"));
+    }
+    CHECK_EQ(server_stats(world->server)->evicted, 0);
+    CHECK_EQ(charged(world), 0);
+    buffer_free(&input);
+    world_free(world);
+}
+
+TEST(a_throttled_server_stops_only_deep_pipelines)
+{
+    struct world *world = world_new(10);
+    struct buffer input = repeated("LATER a\n", 1000);
+    server_throttle(world->server, true);
+    deliver(world, dial(world), input.data, input.size);
+    CHECK(world->laters_count < 100);
+    check_is_served(world);
+    server_throttle(world->server, false);
+    answer_all(world);
+    iterate(world);
+    CHECK(world->laters_count > 900);
+    answer_all(world);
+    buffer_free(&input);
+    world_free(world);
+}
+
+TEST(clients_that_do_not_read_are_slowed)
+{
+    struct world *world = world_with_limit(64 * MIB);
+    struct buffer input = repeated("BIG 10000\n", 500);
+    for (unsigned i = 0; i < 20; i++) {
+        struct io_socket *socket = dial(world);
+        socket->window = 0;
+        deliver(world, socket, input.data, input.size);
+    }
+    iterate(world);
+    CHECK(charged(world) < TARGET);
+    wait_ms(world, 20000);
+    CHECK_EQ(server_stats(world->server)->evicted, 0);
+    check_is_served(world);
+    buffer_free(&input);
+    world_free(world);
+}
+
+/* ── turns ───────────────────────────────────────────────────────────────────────────────────── */
+
+TEST(long_requests_arrive_one_after_another)
+{
+    enum { SENDERS = 10 };
+    struct world *world = world_with_limit(16 * MIB);
+    struct buffer request = long_request(6 * MIB);
+    struct slice rest[SENDERS];
+    for (unsigned i = 0; i < SENDERS; i++) {
+        (void)dial(world);
+        rest[i] = buffer_slice(&request);
+    }
+    for (bool has_sent = true; has_sent;) {
+        has_sent = false;
+        for (unsigned i = 0; i < SENDERS; i++) {
+            has_sent |= send_piece(world, world->sockets[i], &rest[i]);
+        }
+        iterate(world);
+        CHECK(charged(world) < 12 * MIB);
+    }
+    for (unsigned i = 0; i < SENDERS; i++) {
+        CHECK(sent_is(world->sockets[i], "-ERR unknown 2\r\n"));
+    }
+    buffer_free(&request);
+    world_free(world);
+}
+
+TEST(the_turn_passes_on_when_its_connection_breaks)
+{
+    struct world *world = world_with_limit(64 * MIB);
+    struct buffer request = long_request(6 * MIB);
+    struct slice rest[3];
+    for (unsigned i = 0; i < 3; i++) {
+        rest[i] = slice_make(request.data, i == 0 ? MIB : request.size);
+        send_while_read(world, dial(world), &rest[i]);
+        CHECK_EQ(world->sockets[i]->is_paused, i > 0);
+    }
+    conn_kill(conn_of(world->sockets[1]));
+    deliver_end(world, world->sockets[0], -ECONNRESET);
+    iterate(world);
+    send_while_read(world, world->sockets[2], &rest[2]);
+    CHECK(sent_is(world->sockets[2], "-ERR unknown 2\r\n"));
+    buffer_free(&request);
+    world_free(world);
+}
+
+TEST(pipelines_that_are_sent_before_anything_is_read_are_answered)
+{
+    enum { SENDERS = 3, REQUESTS = 12000 };
+    struct world *world = world_with_limit(64 * MIB);
+    char line[512];
+    (void)snprintf(line, sizeof(line), "NOW %0500d\n", 0);
+    struct buffer input = repeated(line, REQUESTS);
+    struct slice rest[SENDERS];
+    for (unsigned i = 0; i < SENDERS; i++) {
+        dial(world)->window = 0;
+        rest[i] = buffer_slice(&input);
+    }
+    for (unsigned turn = 0; turn < 2000; turn++) {
+        for (unsigned i = 0; i < SENDERS; i++) {
+            if (!send_piece(world, world->sockets[i], &rest[i]) && rest[i].size == 0) {
+                open_window(world, world->sockets[i], 100000);
+            }
+        }
+        iterate(world);
+        wait_ms(world, turn % 20 == 0 ? TICK_MS : 0);
+    }
+    for (unsigned i = 0; i < SENDERS; i++) {
+        CHECK_EQ(world->sockets[i]->sent.size, REQUESTS * (500 + strlen("$500\r\n\r\n")));
+    }
+    buffer_free(&input);
+    world_free(world);
+}
+
+/* ── closing ─────────────────────────────────────────────────────────────────────────────────── */
+
+TEST(a_stalled_client_is_closed_sooner_when_another_waits)
+{
+    struct world *world = world_with_limit(64 * MIB);
+    struct buffer request = long_request(6 * MIB);
+    for (unsigned has_rival = 0; has_rival < 2; has_rival++) {
+        struct io_socket *stalled = dial(world);
+        struct slice rest = slice_make(request.data, request.size - 1);
+        send_while_read(world, stalled, &rest);
+        CHECK_EQ(rest.size, 0);
+        struct io_socket *rival = dial(world);
+        rest = slice_make(request.data, has_rival ? request.size : 0);
+        send_while_read(world, rival, &rest);
+        check_is_served(world);
+        wait_ms(world, has_rival ? 500 : 9000);
+        CHECK(!stalled->is_closed);
+        CHECK_EQ(rival->is_paused, has_rival);
+        wait_ms(world, has_rival ? 700 : 1200);
+        CHECK(stalled->is_closed);
+        send_while_read(world, rival, &rest);
+        CHECK(sent_is(rival, has_rival ? "-ERR unknown 2\r\n" : ""));
+    }
+    CHECK_EQ(server_stats(world->server)->evicted, 2);
+    buffer_free(&request);
+    world_free(world);
+}
+
+TEST(a_reply_over_the_target_is_sent_to_a_slow_reader)
+{
+    struct world *world = world_with_limit(64 * MIB);
+    struct io_socket *socket = dial(world);
+    socket->window = 0;
+    deliver_text(world, socket, "BIG 10000000\n");
+    for (unsigned i = 0; i < 101; i++) {
+        open_window(world, socket, 100000);
+        wait_ms(world, 500);
+    }
+    CHECK(!socket->is_closed && socket->sent.size > 10000000);
+    world_free(world);
+}
+
+/* ── subscribers ─────────────────────────────────────────────────────────────────────────────── */
+
+static struct io_socket *deaf_client(struct world *world, bool has_channels)
+{
+    struct io_socket *socket = dial(world);
+    socket->window = 0;
+    conn_info(conn_of(socket))->has_channels = has_channels;
+    return socket;
+}
+
+static void push(struct world *world, struct io_socket *socket, size_t size)
+{
+    char *bytes = calloc(1, size);
+    conn_push(conn_of(socket), slice_make(bytes, size));
+    free(bytes);
+    iterate(world);
+}
+
+TEST(a_subscriber_that_falls_behind_is_closed_at_the_target)
+{
+    struct world *world = world_with_limit(64 * MIB);
+    struct io_socket *large = deaf_client(world, true);
+    struct io_socket *behind = deaf_client(world, true);
+    push(world, large, 10 * MIB);
+    push(world, large, 100);
+    for (unsigned i = 0; i < 30 && !behind->is_closed; i++) {
+        push(world, behind, 100000);
+    }
+    CHECK(behind->is_closed && !large->is_closed);
+    world_free(world);
+}
+
+TEST(the_hard_limit_of_subscribers_replaces_the_normal_one)
+{
+    struct world *world = world_new(10);
+    struct server_options *options = server_options(world->server);
+    options->output_limit_bytes = 200000;
+    const struct {
+        uint64_t pubsub_bytes;
+        bool has_channels;
+        unsigned pushes;
+    } cases[] = { { 0, true, 2 }, { 100000, true, 1 }, { 100000, false, 2 }, { 400000, true, 4 } };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        options->pubsub_limit_bytes = cases[i].pubsub_bytes;
+        struct io_socket *socket = deaf_client(world, cases[i].has_channels);
+        for (unsigned count = 0; count <= cases[i].pushes; count++) {
+            CHECK(!socket->is_closed);
+            push(world, socket, 99000);
+        }
+        CHECK(socket->is_closed);
+    }
+    CHECK_EQ(server_stats(world->server)->output_closed, ARRAY_COUNT(cases));
+    world_free(world);
+}
+
+TEST(the_soft_limit_counts_the_time_without_a_break)
+{
+    struct world *world = world_new(10);
+    server_options(world->server)->pubsub_soft_bytes = 100000;
+    server_options(world->server)->pubsub_soft_s = 5;
+    struct io_socket *subscriber = deaf_client(world, true);
+    struct io_socket *other = deaf_client(world, false);
+    push(world, subscriber, 150000);
+    push(world, other, 150000);
+    wait_ms(world, 4000);
+    open_window(world, subscriber, 60000);
+    iterate(world);
+    push(world, subscriber, 60000);
+    wait_ms(world, 5000);
+    CHECK(!subscriber->is_closed);
+    wait_ms(world, 2000);
+    CHECK(subscriber->is_closed && !other->is_closed);
+    CHECK_EQ(server_stats(world->server)->output_closed, 1);
+    world_free(world);
+}
+
+TEST_MAIN
