@@ -17,6 +17,7 @@
 #include "command/command_table.h"
 #include "command/keys/scan_request.h"
 #include "network/protocol/reply_check.h"
+#include "network/server/server.h"
 
 enum gather_kind {
     GATHER_SCALAR,
@@ -65,6 +66,9 @@ static bool has_pieces(const struct gather *gather)
            gather->kind == GATHER_NODES;
 }
 
+/* Each part waits in a record of its own, which costs what the copies of so many bytes do. */
+enum { PART_BYTES = 64 };
+
 static struct gather *gather_make(enum gather_kind kind, const struct asker *asker,
                                   const struct command *command, uint32_t parts)
 {
@@ -78,6 +82,9 @@ static struct gather *gather_make(enum gather_kind kind, const struct asker *ask
     gather->command = command;
     gather->parts = parts;
     gather->parts_left = parts;
+    if (asker->kind == ASKER_CLIENT) {
+        conn_weigh(asker->client.conn, asker->client.ticket, (size_t)parts * PART_BYTES);
+    }
     return gather;
 }
 

@@ -3,6 +3,7 @@
 decides, whoever leads it, and everybody names the node that is full.  And what was deleted does not
 stay in the process."""
 import re
+import signal
 import unittest
 
 import cluster
@@ -49,6 +50,71 @@ class Churn(unittest.TestCase):
                 used, resident = self.memory(client)
                 return resident - program < used + NOT_WORTH_IT + BOOKKEEPING
             await_true("the memory of what was deleted", is_back)
+
+
+def figure(client: wire.Client, name: str, *words: str) -> int:
+    """The largest number of that name in INFO, or in the reply to these words."""
+    reply = client.call(*(words or ["INFO"]))
+    return max(int(one) for one in re.findall(rb"\b" + name.encode() + rb"[:=](\d+)", reply))
+
+
+class Clients(unittest.TestCase):
+    """What one client makes a node hold costs the others nothing."""
+
+    def test_buffers_take_no_room_from_the_data(self):
+        with harness.Server() as server, wire.Client(server.port) as client:
+            client.pipeline([("SET", f"k{i}", VALUE) for i in range(100)])
+            for policy in ("noeviction", "allkeys-lru"):
+                limit = figure(client, "used_memory") + (2 << 20)
+                client.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", policy)
+                with wire.Client(server.port) as deaf, wire.Client(server.port) as halting:
+                    halting.send(wire.encode("SET", "long", VALUE * 200)[:-1])
+                    deaf.send(wire.encode("MGET", *["k0"] * 400))
+                    await_true("both are held",
+                               lambda: figure(client, "mem_clients_normal") > 12_000_000)
+                    # A new limit is followed by a new sample of the memory in use.
+                    client.call("CONFIG", "SET", "maxmemory", limit + 1)
+                    self.assertEqual(client.call("PING"), b"PONG")
+                    self.assertEqual(client.call("SET", "k1", VALUE), b"OK")
+                    self.assertLess(figure(client, "maxmemory_used"), limit)
+                    self.assertEqual(client.call("DBSIZE"), 100)
+                    self.assertEqual(len(deaf.reply()), 400)
+                await_true("both are gone", lambda: figure(client, "connected_clients") == 1)
+
+    def test_the_pubsub_limit_applies_to_subscribers_only(self):
+        with (harness.Server("--client-output-buffer-limit", "pubsub 1mb 0 0") as server,
+              wire.Client(server.port) as client, wire.Client(server.port) as subscriber,
+              wire.Client(server.port) as monitor):
+            monitor.call("MONITOR")
+            subscriber.call("SUBSCRIBE", "news")
+            self.assertEqual(client.pipeline([("PUBLISH", "news", VALUE)] * 1000)[-1], 0)
+            await_true("the log", lambda: "limit=client-output-buffer-limit" in server.log())
+            self.assertEqual(figure(client, "connected_clients"), 2)
+            client.call("CONFIG", "SET", "client-output-buffer-limit", "pubsub 0 1mb 0")
+            self.assertEqual(client.call("CONFIG", "GET", "client-output-buffer-limit")[1],
+                             b"normal 268435456 0 0 slave 0 0 0 pubsub 0 1048576 0")
+            with wire.Client(server.port) as second:
+                second.call("SUBSCRIBE", "news")
+                client.pipeline([("PUBLISH", "news", VALUE)] * 1000)
+                await_true("the soft limit", lambda: client.call("PUBLISH", "news", "") == 0)
+
+    def test_requests_that_wait_are_charged_and_stop_nobody_else(self):
+        """Each DBSIZE becomes a request for every partition."""
+        with (cluster.Cluster(3, "--groups", "4", "--request-timeout", "60000") as nodes,
+              wire.Client(nodes[0].port) as client, wire.Client(nodes[0].port) as writer,
+              wire.Client(nodes[0].port) as counter):
+            try:
+                for node in nodes.nodes[1:]:
+                    node.signal(signal.SIGSTOP)
+                writer.send(wire.encode("SET", "k", "v" * 1000) * 50)
+                await_true("the writes are charged",
+                           lambda: figure(client, "argv-mem", "CLIENT", "LIST") > 2 * 50 * 1000)
+                counter.send(b"DBSIZE\r\n" * 4000)
+                await_true("it is slowed", lambda: figure(client, "clients_held_back") > 0)
+                self.assertEqual(client.call("PING"), b"PONG")
+            finally:
+                for node in nodes.nodes[1:]:
+                    node.signal(signal.SIGCONT)
 
 
 class SmallestNode(unittest.TestCase):

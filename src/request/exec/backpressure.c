@@ -114,8 +114,18 @@ static bool is_backed_up(const struct dispatch *dispatch)
            (forward_is_full(dispatch->forward) || txns_are_full(dispatch->txns));
 }
 
+/* Deep pipelines are stopped long before that, so that they do not stop everybody. */
+static void throttle_follow(struct dispatch *dispatch)
+{
+    if (dispatch->forward != NULL) {
+        server_throttle(dispatch->server,
+                        forward_is_filling(dispatch->forward) || txns_are_filling(dispatch->txns));
+    }
+}
+
 void backpressure_check(struct dispatch *dispatch)
 {
+    throttle_follow(dispatch);
     if (aof_stats(dispatch->shard->aof).pending_bytes > AOF_PENDING_BYTES_MAX) {
         backpressure_hold(dispatch, HOLD_LOG, true);
     }
@@ -136,6 +146,7 @@ uint32_t backpressure_ended(const struct dispatch *dispatch)
 void backpressure_lift(struct dispatch *dispatch)
 {
     uint32_t ended = backpressure_ended(dispatch);
+    throttle_follow(dispatch);
     if ((ended & HOLD_LOG) != 0) {
         dispatch->awaited.bytes = 0;
         backpressure_hold(dispatch, HOLD_LOG, false);

@@ -8,8 +8,6 @@
 #include "command/admin/host.h"
 #include "io/io.h"
 
-enum { LARGE_REQUEST_BYTES = 16 << 10 }; /* only few of them may be under way for a connection */
-
 /* ── replying ────────────────────────────────────────────────────────────────────────────────── */
 
 struct reply *request_reply_begin(struct dispatch *dispatch, const struct request *request)
@@ -67,9 +65,7 @@ const struct asker *request_asker(struct request *request)
         request->asker.client.conn = request->conn;
         request->asker.client.ticket = conn_defer(request->conn, request->id);
         request->has_asker = true;
-        if (UNLIKELY(request->wire_bytes >= LARGE_REQUEST_BYTES)) {
-            conn_weigh(request->conn, request->asker.client.ticket, request->wire_bytes);
-        }
+        conn_weigh(request->conn, request->asker.client.ticket, request->wire_bytes);
     }
     return &request->asker;
 }

@@ -274,6 +274,11 @@ bool forward_is_full(const struct forward *forward)
     return forward->stats.bytes >= FORWARD_BYTES_MAX || forward_is_crowded(forward);
 }
 
+bool forward_is_filling(const struct forward *forward)
+{
+    return forward->stats.bytes >= FORWARD_BYTES_MAX / 4 || forward->kept_count >= KEPT_MANY / 4;
+}
+
 /* Takes it out of everything and frees it. */
 void forward_settle(struct forward *forward, struct kept *kept)
 {

@@ -85,6 +85,8 @@ void forward_set_relay(struct forward *forward, struct relay *relay,
 void forward_send(struct forward *forward, const struct request *request, uint64_t now_ms);
 /* True while so much is kept that no client should be read (FORWARD_BYTES_MAX). */
 bool forward_is_full(const struct forward *forward);
+/* True from a quarter of that on: the rest is kept for connections that hold little. */
+bool forward_is_filling(const struct forward *forward);
 /* True while it is full by the number of its requests, whatever their size. */
 bool forward_is_crowded(const struct forward *forward);
 

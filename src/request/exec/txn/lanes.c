@@ -341,6 +341,11 @@ bool txns_are_full(const struct txns *txns)
     return txns->request_bytes >= TXN_REQUESTS_BYTES_MAX;
 }
 
+bool txns_are_filling(const struct txns *txns)
+{
+    return txns->request_bytes >= TXN_REQUESTS_BYTES_MAX / 4;
+}
+
 /* ── forming batches ─────────────────────────────────────────────────────────────────────────── */
 
 static bool may_join(const struct txns *txns, const struct batch *batch,

@@ -67,6 +67,8 @@ enum txn_flag {
 void txns_add(struct txns *txns, const struct request *record, uint32_t flags);
 /* True while so many requests wait or run that no client should be read. */
 bool txns_are_full(const struct txns *txns);
+/* True from a quarter of that on. */
+bool txns_are_filling(const struct txns *txns);
 /* Of the connection's last request that is here. */
 bool txns_keep_order(struct conn *conn);
 /* It went to one group, whose leader has found that it needs others as well. */
