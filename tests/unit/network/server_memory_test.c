@@ -181,6 +181,127 @@ TEST(clients_that_do_not_read_are_slowed)
     world_free(world);
 }
 
+/* ── clients that send everything before they read ───────────────────────────────────────────── */
+
+/* Sends all of it; gives up when the server has not read on for many housekeepings. */
+static bool send_first(struct world *world, struct io_socket *socket, struct slice *rest)
+{
+    for (unsigned ticks = 0; rest->size > 0 && !socket->is_closed && ticks < 10;) {
+        if (send_piece(world, socket, rest)) {
+            ticks = 0;
+        } else {
+            server_tick(world->server, ++world->server->now_ms);
+            ticks++;
+        }
+        iterate(world);
+    }
+    return rest->size == 0;
+}
+
+/* `gulp`: what the kernel still takes when the server first waits. */
+static void send_everything_first(size_t gulp)
+{
+    enum { REQUESTS = 20000 };
+    struct world *world = world_new(10);
+    struct io_socket *socket = dial(world);
+    struct buffer input = { 0 };
+    struct buffer expected = { 0 };
+    char text[500];
+    memset(text, 'x', sizeof(text));
+    for (unsigned i = 0; i < REQUESTS; i++) {
+        buffer_printf(&input, "NOW %05u%.*s\n", i, (int)sizeof(text), text);
+        buffer_printf(&expected, "$505\r\n%05u%.*s\r\n", i, (int)sizeof(text), text);
+    }
+    socket->window = 1000;
+    struct slice rest = buffer_slice(&input);
+    while (send_piece(world, socket, &rest)) {
+        iterate(world);
+    }
+    open_window(world, socket, gulp);
+    server_flush(world->server);
+    CHECK(send_first(world, socket, &rest));
+    CHECK(world->requests < REQUESTS); /* the rest waits where it takes no more room */
+    CHECK(conn_queued_bytes(conn_of(socket)) < expected.size / 2);
+    for (unsigned i = 0; i < 1000 && socket->sent.size < expected.size; i++) {
+        open_window(world, socket, 100000);
+        server_flush(world->server);
+        iterate(world);
+    }
+    CHECK(slice_equal(buffer_slice(&socket->sent), buffer_slice(&expected)));
+    CHECK(!socket->is_paused);
+    CHECK_EQ(server_stats(world->server)->paused, 0);
+    CHECK_EQ(server_stats(world->server)->input_buffer_bytes, 0);
+    CHECK_EQ(server_stats(world->server)->output_buffer_bytes, 0);
+    buffer_free(&input);
+    buffer_free(&expected);
+    world_free(world);
+}
+
+TEST(client_that_sends_everything_before_it_reads)
+{
+    send_everything_first(/* gulp= */ 0);
+    send_everything_first(/* gulp= */ 300000);
+    send_everything_first(/* gulp= */ 600000);
+}
+
+/* Whoever takes answers, be it slowly, is not read beyond what it takes. */
+TEST(slow_reader_does_not_send_first)
+{
+    struct world *world = world_new(10);
+    struct io_socket *socket = dial(world);
+    struct buffer input = { 0 };
+    for (unsigned i = 0; i < 100000; i++) {
+        buffer_append_text(&input, "BIG 1000\n");
+    }
+    socket->window = 10;
+    struct slice rest = buffer_slice(&input);
+    for (unsigned i = 0; i < 1000; i++) {
+        (void)send_piece(world, socket, &rest);
+        iterate(world);
+        server_tick(world->server, ++world->server->now_ms);
+        open_window(world, socket, 10);
+        server_flush(world->server);
+        CHECK(conn_queued_bytes(conn_of(socket)) < CONN_OUTPUT_PAUSE_BYTES + 2000);
+    }
+    CHECK(rest.size > input.size / 2);
+    buffer_free(&input);
+    world_free(world);
+}
+
+TEST(client_that_never_reads_is_closed_at_the_limit)
+{
+    struct world *world = world_new(10);
+    server_options(world->server)->output_limit_bytes = 8 << 20;
+    struct io_socket *socket = dial(world);
+    struct io_socket *other = dial(world);
+    struct buffer input = { 0 };
+    for (unsigned i = 0; i < 100000; i++) {
+        buffer_append_text(&input,
+                           "NOW aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+                           "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\n");
+    }
+    socket->window = 0;
+    struct slice rest = buffer_slice(&input);
+    uint64_t most = 0;
+    while (send_piece(world, socket, &rest) || !socket->is_closed) {
+        iterate(world);
+        server_tick(world->server, ++world->server->now_ms);
+        const struct server_stats *stats = server_stats(world->server);
+        uint64_t held = stats->input_buffer_bytes + stats->output_buffer_bytes;
+        most = most > held ? most : held;
+        CHECK(rest.size > 0);
+    }
+    CHECK_EQ(server_stats(world->server)->output_closed, 1);
+    CHECK(most > 7 << 20 && most < 17 << 20);
+    CHECK_EQ(server_stats(world->server)->input_buffer_bytes, 0);
+    CHECK_EQ(server_stats(world->server)->output_buffer_bytes, 0);
+    deliver_text(world, other, "NOW b\n");
+    server_flush(world->server);
+    CHECK(sent_is(other, "$1\r\nb\r\n"));
+    buffer_free(&input);
+    world_free(world);
+}
+
 /* ── turns ───────────────────────────────────────────────────────────────────────────────────── */
 
 TEST(long_requests_arrive_one_after_another)
