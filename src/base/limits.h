@@ -196,6 +196,8 @@ enum {
     PEER_CLIENT_QUEUE_BYTES_MAX = 8 << 20,
     PEER_BULK_QUEUE_BYTES_MAX = 2 << 20, /* enough to keep the wire busy; the rest waits on disk */
     PEER_JOIN_QUEUE_BYTES_MAX = 1 << 20,
+    PEER_TUNNELS_MAX = 128,                  /* links between two others that one node relays */
+    PEER_TUNNEL_QUEUE_BYTES_MAX = 128 << 10, /* of one direction, at which a relay stops reading */
 
     /* The port of metrics (network/http/http.h): whoever asks there costs the loop little. */
     HTTP_CONNS_MAX = 8,            /* the most silent one makes way for a new one */
@@ -293,7 +295,8 @@ _Static_assert(KEY_MESSAGES_BYTES_MAX + 2 * ENTRY_BYTES_MAX < RELAY_BYTES_MAX,
                "one item of a link");
 _Static_assert(ENTRY_BYTES_MAX < AOF_SEGMENT_BYTES, "an entry fits into one segment");
 _Static_assert(AOF_PENDING_BYTES_MAX > 2 * ENTRY_BYTES_MAX, "one entry never blocks the log");
-_Static_assert(PEER_LINKS_MAX - PEER_LINKS_INBOUND_MAX >= PEER_DIALED_MAX + 2 * PEER_MEMBERS_MAX,
+_Static_assert(PEER_LINKS_MAX - PEER_LINKS_INBOUND_MAX >=
+                   PEER_DIALED_MAX + PEER_TUNNELS_MAX + 2 * PEER_MEMBERS_MAX,
                "all members can be dialed");
 _Static_assert(PEER_LINKS_INBOUND_MAX > 2 * PEER_MEMBERS_MAX + PEER_STRANGERS_MAX + PEER_JOINS_MAX,
                "all members can dial us, whatever strangers do");

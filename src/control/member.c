@@ -37,6 +37,15 @@ enum { NS_PER_MS = 1000000 };
 
 /* ── events ──────────────────────────────────────────────────────────────────────────────────── */
 
+static void relay_log(const struct cluster *cluster, const struct peer_event *event)
+{
+    uint64_t relay = peers_relay(cluster->peers, event->number);
+    if (relay != 0) {
+        log_event(cluster->log, LOG_WARN, "link_relayed", LOG_STR("node", event->hello->node),
+                  LOG_STR("by", members_id(&cluster->members, relay)));
+    }
+}
+
 static void on_raft_event(struct cluster *cluster, const struct peer_event *event)
 {
     if (gossip_on_peer_event(cluster, event) || reports_on_peer_event(cluster, event) ||
@@ -48,6 +57,7 @@ static void on_raft_event(struct cluster *cluster, const struct peer_event *even
         if (event->kind == PEER_EVENT_UP) {
             log_event(cluster->log, are_many ? LOG_DEBUG : LOG_INFO, "peer_connected",
                       LOG_STR("node", event->hello->node));
+            relay_log(cluster, event);
         } else if (event->kind == PEER_EVENT_DOWN) {
             bool was_idle = strcmp(event->reason, PEER_REASON_IDLE) == 0;
             log_event(cluster->log, was_idle ? LOG_DEBUG : LOG_INFO, "peer_lost",

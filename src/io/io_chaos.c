@@ -36,6 +36,7 @@ struct toward {
     uint64_t due_ns;                 /* of the last one: none arrives before it */
     int64_t error;                   /* the other side is gone: the next send says so */
     bool is_deaf;                    /* its receiving was stopped here */
+    bool is_paused;                  /* its owner has stopped its receiving */
     bool is_full;                    /* the io behind took less than all */
     bool wants_ready;                /* a short send of ours: SEND_READY is owed */
     bool is_connecting;              /* and that it is established is held back ... */
@@ -112,7 +113,7 @@ static bool may_connect(const struct chaos_io *chaos, const struct toward *link)
 /* Stops or restarts receiving, as the plan has it now. */
 static void toward_listen(struct chaos_io *chaos, struct toward *link)
 {
-    bool is_deaf = link->is_connecting || is_cut(chaos, link, FAULT_IN);
+    bool is_deaf = link->is_paused || link->is_connecting || is_cut(chaos, link, FAULT_IN);
     if (is_deaf != link->is_deaf) {
         link->is_deaf = is_deaf;
         if (is_deaf) {
@@ -641,14 +642,28 @@ static bool chaos_socket_is_drained(struct io *io, struct io_socket *socket)
     return io_socket_is_drained(io->inner, socket);
 }
 
+/* A partition and the owner each keep a connection with a node from being read. */
+static void recv_set(struct io *io, struct io_socket *socket, bool is_paused)
+{
+    struct toward *link = toward_find(chaos_of(io), socket);
+    if (link != NULL) {
+        link->is_paused = is_paused;
+        toward_listen(chaos_of(io), link);
+    } else if (is_paused) {
+        io_recv_pause(io->inner, socket);
+    } else {
+        io_recv_resume(io->inner, socket);
+    }
+}
+
 static void chaos_recv_pause(struct io *io, struct io_socket *socket)
 {
-    io_recv_pause(io->inner, socket);
+    recv_set(io, socket, /* is_paused= */ true);
 }
 
 static void chaos_recv_resume(struct io *io, struct io_socket *socket)
 {
-    io_recv_resume(io->inner, socket);
+    recv_set(io, socket, /* is_paused= */ false);
 }
 
 static int chaos_datagram_open(struct io *io, const char *host, uint16_t port, void *owner,

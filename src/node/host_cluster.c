@@ -111,6 +111,11 @@ static void member_trouble(const struct node *node, uint64_t number, struct host
     out->has_faults = trouble_has_faults(&node->cluster, number);
     out->disk = disk_state_name(trouble_disk(&node->cluster, number));
     since_write(node, &quorum, out->no_majority_since);
+    uint64_t relay = node->cluster.peers != NULL ? peers_relay(node->cluster.peers, number) : 0;
+    if (relay != 0) {
+        (void)snprintf(out->relayed_by, sizeof(out->relayed_by), "%s",
+                       members_id(&node->cluster.members, relay));
+    }
 }
 
 static void host_member(struct host *host, uint32_t at, struct host_member *out)
@@ -322,6 +327,10 @@ void host_cluster_facts(const struct node *node, struct host_facts *out)
         out->cluster_links = stats->links_up;
         out->cluster_bytes_in = stats->bytes_in;
         out->cluster_bytes_out = stats->bytes_out;
+        for (uint32_t i = 0; i < node->cluster.members.count; i++) {
+            uint64_t number = node->cluster.members.items[i].number;
+            out->nodes_relayed += peers_relay(node->cluster.peers, number) != 0;
+        }
     }
     if (node->cluster.consensus->is_lone) {
         out->groups = out->raft_groups = out->raft_groups_led = 1;

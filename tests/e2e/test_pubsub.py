@@ -736,7 +736,9 @@ class Failing(Case):
                                   for key in range(20)], lists)
 
     def test_a_late_node_keeps_the_order_and_one_that_has_missed_a_message_disconnects(self):
-        with cluster.Cluster(3, "--chaos", "yes", is_steady=True, is_sharded=False) as nodes:
+        """At cluster version 0.3 the leader does not relay the link that is cut."""
+        with cluster.Cluster(3, "--chaos", "yes", "--initial-cluster-version", "0.3",
+                             is_steady=True, is_sharded=False) as nodes:
             leader = nodes.leader_of("k")
             near, far = (node for node in nodes.nodes if node is not leader)
             missing, served = self.subscriber(far, "c"), self.subscriber(leader, "c")

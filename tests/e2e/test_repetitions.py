@@ -33,11 +33,13 @@ class Repetitions(harness.TestCase):
             with wire.Client(asked.port) as worker:
                 for job in small + large:
                     worker.call("RPUSH", "jobs", job)
-                leader.command("FAULT", "PARTITION", f"n{asked.number}", "OUT")
+                for node in third, leader:      # or the third would relay the answers
+                    node.command("FAULT", "PARTITION", f"n{asked.number}", "OUT")
                 worker.send(wire.encode("LPOP", "jobs") * 7 + wire.encode("EVAL", both, 1, "jobs"))
                 cluster.await_true("all are popped", lambda: third.command("EXISTS", "jobs") == 0)
                 self.assertEqual(third.command("DBSIZE"), 0)
                 leader.kill()
+                third.command("FAULT", "CLEAR")
                 for job in [*small, large[0], large[1:]]:
                     answer = worker.reply()
                     self.assertTrue(answer == job, str(answer)[:100])
@@ -54,12 +56,14 @@ class Repetitions(harness.TestCase):
             leader = nodes.leader_of("jobs")
             asked, third = (node for node in nodes.nodes if node is not leader)
             self.assertEqual(asked.command("LLEN", "jobs"), 2)
-            leader.command("FAULT", "PARTITION", f"n{asked.number}", "OUT")
+            for node in third, leader:      # or the third would relay the answers
+                node.command("FAULT", "PARTITION", f"n{asked.number}", "OUT")
             with cluster.Connection(asked, timeout_s=60) as worker:
                 worker.send(*request)
                 cluster.await_true("the job is popped",
                                    lambda: third.command("LLEN", "jobs", timeout_s=60) == 1)
                 leader.kill()
+                third.command("FAULT", "CLEAR")
                 answer = worker.reply()
                 self.assertTrue(answer == JOB, answer[:100])
                 self.assertEqual(worker.command("LRANGE", "jobs", 0, -1), ["next"])

@@ -128,6 +128,30 @@ class Nodes(harness.TestCase):
                               "packets": "sin_port" in sent},
                              dict.fromkeys(("keys", "frames", "packets"), is_readable))
 
+    def test_a_cut_link_is_relayed_with_tls_on_both_hops(self):
+        large = "x" * (6 << 20)
+        with self.secured(3, "--chaos", "yes", "--cluster-secret", "known to all three nodes",
+                          is_steady=True, is_sharded=False) as nodes:
+            leader = nodes.leader_of("k")
+            asked, third = (node for node in nodes.nodes if node is not leader)
+
+            def relays():
+                listed = asked.json({"type": "CLUSTER", "command": "NODES"})["data"]
+                return {one["id"]: one["relayed_by"] for one in listed if one["relayed_by"]}
+
+            far, between = f"n{leader.number}", f"n{third.number}"
+            self.assertEqual(asked.command("FAULT", "PARTITION", far), "OK")
+            cluster.await_true("it is relayed", lambda: relays() == {far: between})
+            self.assertEqual(asked.command("SET", "k", large), "OK")
+            self.assertTrue(asked.command("GET", "k") == large)
+            self.assertIn(f"event=link_relayed node={far} by={between}", asked.log())
+            self.assertEqual(info(asked, "raft")["cluster_nodes_relayed"], "1")
+            self.assertEqual(info(asked, "tls")["cluster_plain_links"], "0")
+            self.assertEqual(asked.command("FAULT", "PARTITION", "ALL"), "OK")
+            cluster.await_true("it is alone",
+                               lambda: info(asked, "raft")["cluster_links_up"] == "0")
+            self.assertEqual(asked.command("FAULT", "CLEAR"), 2)
+
     def test_only_nodes_get_in(self):
         theirs = Authority(os.path.join(self.home, "theirs"))
         with self.secured(1, spare=2) as nodes:

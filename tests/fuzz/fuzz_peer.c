@@ -63,7 +63,7 @@ static void stream_build(struct buffer *out, unsigned help, struct slice data)
     struct peer_route route = { peer_hello_cluster(&us), member.incarnation, us.incarnation, 0 };
     if ((help & HELP_HELLO) != 0) {
         struct peer_hello hello = member;
-        hello.channel = (uint8_t)(help >> CHANNEL_SHIFT) % PEER_CHANNELS;
+        hello.channel = (uint8_t)(help >> CHANNEL_SHIFT) % (PEER_JOIN + 1);
         if ((help & SECRET) != 0) {
             peer_nonce_make(1, 2, hello.nonce);
         }

@@ -10,6 +10,7 @@
 
 enum { LONG_CUT_MS = 12000, HEALING_MS = 5000 }; /* `request-timeout` is 5 s */
 enum { POPS_OF_ONE_GROUP = 5 };
+enum { STEP_US_MAX = 150 }; /* a pop across groups is in doubt for only about one round trip */
 
 static const char *const pops[] = {
     "BRPOP k 1\r\n",
@@ -67,7 +68,8 @@ static uint64_t jobs_left(const struct several *nodes, const struct machine *cut
 static uint32_t cut_at_each_moment(const struct several *nodes, bool is_at_leader, const char *pop)
 {
     uint32_t doubts = 0;
-    for (uint64_t after_us = 100;; after_us += after_us / 2) {
+    for (uint64_t after_us = 100;;
+         after_us += after_us < 2 * STEP_US_MAX ? after_us / 2 : STEP_US_MAX) {
         struct machine *leader = leader_now(nodes);
         struct machine *machine =
             is_at_leader ? leader : nodes->machines[nodes->machines[0] == leader];
@@ -202,6 +204,7 @@ TEST(a_pop_in_doubt_outlasts_a_split)
 {
     struct several nodes = several_with(1, 4, (const char *const[]){ "groups", "1", NULL });
     CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "k", "job", "next")), 2);
+    forbid_relays(&nodes);
     sim_net_block(nodes.world, nodes.leader->node, nodes.outsider->node, true);
     send_text(nodes.outsider, "LPOP k\r\n");
     CHECK_EQ(strlen(answers(nodes.outsider, LONG_CUT_MS)), 0);

@@ -46,6 +46,7 @@ TEST(a_write_that_waits_at_a_former_leader_overtakes_none)
     struct machine *old = nodes.leader;
     struct machine *asked = nodes.outsider;
     CHECK(begins(ASK(asked, "SET", "k", "a"), "+OK"));
+    forbid_relays(&nodes);
     block(&nodes, old, nodes.first, true);
     block(&nodes, old, nodes.second, true);
     block(&nodes, asked, nodes.first, true);

@@ -7,6 +7,7 @@
 
 #include "lone.h"
 
+#include "network/peer/peer_link.h"
 #include "repair/anti_entropy/verify_internal.h"
 #include "replication/consensus.h"
 #include "storage/kv/kv_digest.h"
@@ -125,6 +126,17 @@ static inline void block(const struct several *nodes, const struct machine *one,
 {
     sim_net_block(nodes->world, one->node, other->node, blocks);
     sim_net_block(nodes->world, other->node, one->node, blocks);
+}
+
+/* Nobody asks for a relay from now on, so two nodes that are blocked stay apart. */
+static inline void forbid_relays(const struct several *nodes)
+{
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        struct peers *peers = nodes->machines[i]->minidb->cluster.peers;
+        for (uint32_t at = 0; at < peers->members_count; at++) {
+            peers->members[at].path.ask_ns = UINT64_MAX;
+        }
+    }
 }
 
 /* From the other nodes, until sim_net_heal. */

@@ -211,6 +211,7 @@ TEST(a_coordinator_that_has_stood_still_begins_again)
 TEST(a_decision_outlasts_those_who_do_not_hear_it)
 {
     struct scene scene = scene_new(23);
+    forbid_relays(&scene.nodes);
     (void)request(&scene, scene.coordinator, transfer, 0);
     await_holder(&scene, scene.home, HOLDER_DECIDING);
     block(&scene.nodes, scene.home, scene.part, true);

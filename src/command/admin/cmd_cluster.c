@@ -30,7 +30,7 @@ void nodes_command(struct command_ctx *ctx)
     reply_array(reply, count);
     for (uint32_t i = 0; i < count; i++) {
         struct host_member member = member_at(host, i);
-        reply_map(reply, 19);
+        reply_map(reply, 20);
         reply_field_text(reply, "id", member.id);
         reply_field_text(reply, "address", member.address);
         reply_field_integer(reply, "cluster_port", member.cluster_port);
@@ -51,6 +51,7 @@ void nodes_command(struct command_ctx *ctx)
                          version_name(host->keyspace->cluster_version).text);
         reply_field_integer(reply, "uptime_seconds", member.uptime_s);
         reply_field_boolean(reply, "self", member.is_self);
+        reply_field_text(reply, "relayed_by", member.relayed_by);
     }
 }
 

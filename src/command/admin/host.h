@@ -153,7 +153,7 @@ struct host_facts {
     uint64_t snapshot_transfers_fetched, snapshot_transfers_sent, snapshot_transfers_failed,
         snapshot_transfers_running;
     uint64_t deltas_fetched, deltas_sent, deltas_rejected, delta_bytes, delta_whole_bytes;
-    uint64_t cluster_links, cluster_bytes_in, cluster_bytes_out;
+    uint64_t cluster_links, nodes_relayed, cluster_bytes_in, cluster_bytes_out;
     /* Gossip; of a lone node: 0. */
     uint64_t gossip_incarnation, gossip_health;
     uint64_t gossip_probes, gossip_probes_indirect, gossip_probes_failed;
@@ -177,11 +177,12 @@ struct host_member {
     const char *version;
     uint32_t cluster_port;
     uint32_t partitions_led, partitions_held, virtual_nodes;
-    uint32_t memory_percent;    /* of its maxmemory: over 100 it is full; 0: it has no limit */
-    const char *disk;           /* "OK", "FULL", "STALLED" */
-    bool has_faults;            /* things go wrong there on purpose (FAULT) */
-    uint32_t replicas_stuck;    /* that do not move although their leaders have more for them */
-    char no_majority_since[32]; /* of a partition that it holds, a time; "": all have one */
+    uint32_t memory_percent;      /* of its maxmemory: over 100 it is full; 0: it has no limit */
+    const char *disk;             /* "OK", "FULL", "STALLED" */
+    bool has_faults;              /* things go wrong there on purpose (FAULT) */
+    uint32_t replicas_stuck;      /* that do not move although their leaders have more for them */
+    char no_majority_since[32];   /* of a partition that it holds, a time; "": all have one */
+    char relayed_by[HOST_ID_MAX]; /* the member through which this node reaches it; "": none */
     uint64_t uptime_s;
     bool is_self;
     bool is_linked; /* this node can talk to it right now, or is it */

@@ -658,6 +658,7 @@ static void info_raft(struct info *info)
     line_number(info, "delta_bytes", facts->delta_bytes);
     line_number(info, "delta_whole_bytes", facts->delta_whole_bytes);
     line_number(info, "cluster_links_up", facts->cluster_links);
+    line_number(info, "cluster_nodes_relayed", facts->nodes_relayed);
     line_number(info, "cluster_net_input_bytes", facts->cluster_bytes_in);
     line_number(info, "cluster_net_output_bytes", facts->cluster_bytes_out);
 }

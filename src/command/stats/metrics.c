@@ -160,6 +160,8 @@ static const struct row rows[] = {
     FACT(quorum_contradictions, "replica_contradictions_total", "counter", 1,
          "Reads for which replicas contradicted each other: one of them is damaged."),
     FACT(cluster_links, "cluster_links", "gauge", 1, "Connections to other nodes."),
+    FACT(nodes_relayed, "cluster_nodes_relayed", "gauge", 1,
+         "Nodes that this one reaches only through a third."),
     FACT(cluster_bytes_in, "cluster_received_bytes_total", "counter", 1,
          "Received from other nodes."),
     FACT(cluster_bytes_out, "cluster_sent_bytes_total", "counter", 1, "Sent to other nodes."),

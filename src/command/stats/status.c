@@ -27,7 +27,7 @@ static void nodes_write(struct reply *reply, struct host *host)
     for (uint32_t i = 0; i < count; i++) {
         struct host_member member = { .is_self = false };
         host->member(host, i, &member);
-        reply_map(reply, 16);
+        reply_map(reply, 17);
         reply_field_text(reply, "id", member.id);
         reply_field_text(reply, "address", member.address);
         reply_field_text(reply, "zone", member.zone);
@@ -44,6 +44,7 @@ static void nodes_write(struct reply *reply, struct host *host)
         reply_field_boolean(reply, "faults", member.has_faults);
         reply_field_integer(reply, "memory_percent", member.memory_percent);
         reply_field_integer(reply, "stuck", member.replicas_stuck);
+        reply_field_text(reply, "relayed_by", member.relayed_by);
     }
 }
 

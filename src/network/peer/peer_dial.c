@@ -21,8 +21,9 @@ static uint32_t outgoing_count(const struct peers *peers)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < peers->places_used; i++) {
-        count += peers->links[i] != NULL && peers->links[i]->is_outgoing &&
-                 peers->links[i]->channel > PEER_CLIENT;
+        const struct peer_link *link = peers->links[i];
+        count += link != NULL && link->is_outgoing &&
+                 (link->channel == PEER_BULK || link->channel == PEER_JOIN);
     }
     return count;
 }
@@ -51,8 +52,7 @@ void link_connect(struct peer_link *link, const char *host, uint16_t port)
     }
 }
 
-static struct peer_link *link_dial_new(struct peers *peers, enum peer_channel channel,
-                                       uint64_t number)
+struct peer_link *link_dial_new(struct peers *peers, enum peer_channel channel, uint64_t number)
 {
     struct peer_link *link = link_new(peers, LINK_CONNECTING);
     if (link != NULL) {
@@ -66,7 +66,7 @@ static struct peer_link *link_dial_new(struct peers *peers, enum peer_channel ch
 uint64_t peers_dial(struct peers *peers, const char *host, uint16_t port, enum peer_channel channel,
                     uint64_t number)
 {
-    ASSERT(channel < PEER_CHANNELS);
+    ASSERT(channel < PEER_RELAY);
     peers_now_update(peers);
     bool has_room = outgoing_count(peers) < PEER_DIALED_MAX;
     struct peer_link *link = has_room ? link_dial_new(peers, channel, number) : NULL;
@@ -74,7 +74,7 @@ uint64_t peers_dial(struct peers *peers, const char *host, uint16_t port, enum p
         return 0;
     }
     link->is_down_owed = true;
-    link_connect(link, host, port);
+    path_connect(link, host, port);
     return link->id;
 }
 
@@ -106,6 +106,7 @@ void peers_dials_follow(struct peers *peers, bool are_many)
         struct peer_dial *dial = &member->dials[i % MEMBER_DIALS];
         if (are_many && !peers->are_many) {
             dial->needed_ns = dial->link != NULL ? idle_end_ns(peers) : 0;
+            dial->heard_ns = dial->link != NULL ? dial->heard_ns : 0;
         }
         if (member->at.number != peers->options.self.number &&
             (!are_many || dial->needed_ns != 0)) {
@@ -138,7 +139,8 @@ static void dial_tick(struct peers *peers, struct peers_member *member, enum pee
         dial->due_ns = peers->now_ns + peers->options.redial_max_ms * NS_PER_MS;
         return;
     }
-    link_connect(dial->link, member->at.host, member->at.port);
+    dial->heard_ns = dial->heard_ns != 0 ? dial->heard_ns : peers->now_ns;
+    path_connect(dial->link, member->at.host, member->at.port);
 }
 
 void peers_dials_tick(struct peers *peers)
@@ -148,11 +150,13 @@ void peers_dials_tick(struct peers *peers)
     }
     NODE_SET_EACH (place, &peers->needed) {
         struct peers_member *member = &peers->members[place];
+        path_tick(peers, member);
         dial_tick(peers, member, PEER_RAFT);
         dial_tick(peers, member, PEER_CLIENT);
         if (!is_needed(peers, &member->dials[PEER_RAFT]) &&
             !is_needed(peers, &member->dials[PEER_CLIENT])) {
             node_set_remove(&peers->needed, place);
+            path_forget(peers, member);
         }
     }
 }
@@ -164,6 +168,7 @@ void peers_dials_wake(struct peers *peers)
         return;
     }
     NODE_SET_EACH (place, &peers->needed) {
+        path_wake(peers, &peers->members[place]);
         for (uint32_t channel = 0; channel < MEMBER_DIALS; channel++) {
             const struct peer_dial *dial = &peers->members[place].dials[channel];
             if (dial->link == NULL && is_needed(peers, dial)) {
@@ -190,6 +195,7 @@ void peers_note_down(struct peer_link *link)
     dial->backoff_ms = 2 * backoff_ms < max_ms ? 2 * backoff_ms : max_ms;
     memcpy(dial->trouble, link->reason, sizeof(dial->trouble));
     peers_wake_at(peers, dial->due_ns);
+    path_on_down(link, dial);
 }
 
 void peers_hasten(struct peers *peers, uint64_t number, enum peer_channel channel)

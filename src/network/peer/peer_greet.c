@@ -14,6 +14,7 @@
 #include "network/peer/peer_link.h"
 
 #include "base/assert.h"
+#include "base/mutant.h"
 #include "io/io_chaos.h"
 
 #include <stdio.h>
@@ -22,7 +23,8 @@
 
 static bool is_stranger(const struct peer_link *link)
 {
-    return !link->is_outgoing && link->state != LINK_UP && link->state != LINK_DOWN;
+    return !link->is_outgoing && link->state != LINK_UP && link->state != LINK_SPLICED &&
+           link->state != LINK_DOWN;
 }
 
 /* Makes room among those that were not let in.  False: too many links altogether. */
@@ -81,9 +83,10 @@ static void proof_take(struct peer_link *link, struct slice line);
 void peers_greet_first(struct peer_link *link)
 {
     ASSERT(link->is_outgoing);
+    size_t hello_at = link->output.size; /* after the proof for a relay, if there is one */
     link_say_hello(link);
     if (link->peers->key != NULL) {
-        buffer_append_slice(&link->said, buffer_slice(&link->output));
+        buffer_append(&link->said, link->output.data + hello_at, link->output.size - hello_at);
     }
 }
 
@@ -198,6 +201,7 @@ static const char *hello_check(struct peer_link *link, const char **out_text)
     const struct peer_link *predecessor = predecessor_find(link);
     const char *code = stranger_check(link->peers, hello, out_text);
     code = code != NULL ? code : peers_version_check(link->peers, hello, out_text);
+    code = code != NULL ? code : tunnel_check(link, out_text);
     if (code != NULL) {
         return code;
     }
@@ -241,26 +245,46 @@ static void answer_prove(struct peer_link *link, struct slice line, size_t answe
     proof_say(link, link->proofs.accepting);
 }
 
+/* Ends the links that this one replaces, so that none of their frames comes after one of its own.
+ * A link that still waits for its proof may be up at the other side, with frames on their way. */
+static void predecessors_end(const struct peer_link *link)
+{
+    const struct peers *peers = link->peers;
+    struct peer_link *predecessor = predecessor_find(link);
+    if (predecessor != NULL && !MUTANT(MUT_OLD_PATH_DELIVERS)) {
+        link_down(predecessor, "replaced by a newer link");
+    }
+    for (uint32_t i = 0; link->hello.channel < MEMBER_DIALS && i < peers->places_used; i++) {
+        struct peer_link *other = peers->links[i];
+        if (other != NULL && other->id < link->id && !other->is_outgoing &&
+            other->state == LINK_PROVING && other->channel == link->channel &&
+            other->hello.number == link->hello.number && !MUTANT(MUT_OLD_PATH_PROVES_LATE)) {
+            link_down(other, "replaced by a newer link");
+        }
+    }
+}
+
 /* All is checked: they are let in. */
 static void hello_admit(struct peer_link *link)
 {
     take_in(link->peers, &link->hello);
     peers_witness_admit(link);
-    struct peer_link *predecessor = predecessor_find(link);
-    if (predecessor != NULL) {
-        link_down(predecessor, "replaced by a newer link");
-    }
+    predecessors_end(link);
     link->number = link->channel == PEER_JOIN ? 0 : link->hello.number;
+    if (link->channel == PEER_RELAY && tunnel_on_greeted(link)) {
+        return;
+    }
     link_up(link);
     peers_hasten(link->peers, link->number, link->channel);
 }
 
 /* Now it is known which node is there.  False: a fault keeps it away, and the link goes on waiting
- * for a HELLO. */
+ * for a HELLO.  Faults are those of the wire, which for a tunnel leads to its relay. */
 static bool is_reachable(const struct peer_link *link, const struct peer_hello *hello)
 {
     struct peers *peers = link->peers;
-    return io_toward(peers->io, link->socket, &peers->links[link->place], hello->number);
+    uint64_t next = link->tunnel.relay != 0 ? link->tunnel.relay : hello->number;
+    return io_toward(peers->io, link->socket, &peers->links[link->place], next);
 }
 
 /* They have said who they are. */
@@ -339,8 +363,13 @@ static void answer_admit(struct peer_link *link)
     if (link->peers->key != NULL) {
         proof_say(link, link->proofs.dialing);
     }
+    if (link->channel == PEER_RELAY && tunnel_on_greeted(link)) {
+        return;
+    }
     link_up(link);
-    peers_note_reached(link);
+    if (link->tunnel.relay == 0) {
+        peers_note_reached(link);
+    }
 }
 
 /* A proof of this answer is to come. */

@@ -66,6 +66,7 @@ void link_down(struct peer_link *link, const char *reason)
         (void)snprintf(link->reason, sizeof(link->reason), "%s", reason);
     }
     if (link->socket != NULL) {
+        link->has_tls_failed = io_socket_security(peers->io, link->socket, NULL).failure != NULL;
         io_close(peers->io, link->socket);
         link->socket = NULL;
     }
@@ -77,6 +78,7 @@ void link_down(struct peer_link *link, const char *reason)
     peers->framing = peers->framing == link ? NULL : peers->framing;
     buffer_free(&link->output); /* not `input`: its frame may have been handed out */
     link->output_at = 0;
+    tunnel_on_down(link);
     peers_note_down(link);
 }
 
@@ -115,6 +117,10 @@ void link_say_hello(struct peer_link *link)
     struct peer_hello hello = link->peers->options.self;
     link->told_version = hello.cluster_version;
     hello.channel = (uint8_t)link->channel;
+    if (link->channel == PEER_RELAY) {
+        hello.tunnel_from = link->tunnel.from;
+        hello.tunnel_to = link->tunnel.to;
+    }
     hello.uptime_ms = (io_clock_ns(link->peers->io) - link->peers->options.started_ns) / NS_PER_MS;
     if (link->peers->key != NULL) {
         struct io *io = link->peers->io;
@@ -142,6 +148,7 @@ void link_up(struct peer_link *link)
     peers_wake_at(peers, peers->now_ns + peers->options.ping_interval_ms * NS_PER_MS);
     peers->stats.links_up += 1;
     peers->stats.links_up_total += 1;
+    path_on_up(link);
 }
 
 /* ── receiving ───────────────────────────────────────────────────────────────────────────────── */
@@ -149,7 +156,6 @@ void link_up(struct peer_link *link)
 static enum link_received receive_line(struct peer_link *link);
 static enum link_received receive_frame(struct peer_link *link, struct peer_frame *out_frame);
 static enum link_received frame_take(struct peer_link *link, const struct peer_frame *frame);
-static void ping_send(struct peer_link *link, uint8_t kind, uint64_t sent_ns);
 
 enum link_received link_receive(struct peer_link *link, struct peer_frame *out_frame)
 {
@@ -164,6 +170,9 @@ enum link_received link_receive(struct peer_link *link, struct peer_frame *out_f
         return receive_line(link);
     case LINK_UP:
         return receive_frame(link, out_frame);
+    case LINK_SPLICED:
+        tunnel_copy(link, peers->fresh);
+        return LINK_RECEIVED_ALL;
     case LINK_CLOSING:
         return LINK_RECEIVED_ALL; /* read and dropped: closing with unread bytes would reset */
     case LINK_CONNECTING:
@@ -276,6 +285,9 @@ static void pong_take(struct peer_link *link, uint64_t sent_ns)
         link->rtt_ns = now_ns - sent_ns;
         link->lived_ns = sent_ns;
     }
+    if (link->channel == PEER_RELAY) {
+        peers_wake_at(link->peers, now_ns); /* the path may be direct from now on */
+    }
 }
 
 /* Every frame that comes in passes here. */
@@ -287,13 +299,14 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
     }
     link->frames_in += 1;
     link->peers->stats.frames_in += 1;
-    if (LIKELY(frame->kind < PEER_KIND_INTERNAL)) {
+    if (LIKELY(frame->kind < PEER_KIND_INTERNAL && link->channel != PEER_RELAY)) {
         if (link->peers->are_many && link->is_outgoing && link->channel == PEER_CLIENT) {
             (void)peers_link(link->peers, link->number, PEER_CLIENT); /* answers still come */
         }
         return LINK_RECEIVED_FRAME;
     }
-    if (frame->kind > KIND_VERSION || frame->body.size != INTERNAL_BYTES) {
+    if (frame->kind < PEER_KIND_INTERNAL || frame->kind > KIND_PATH_OFFER ||
+        frame->body.size != INTERNAL_BYTES) {
         return frame_bad(link, "a frame of a kind that is unknown here");
     }
     if (frame->kind == KIND_VERSION) {
@@ -301,11 +314,13 @@ static enum link_received frame_take(struct peer_link *link, const struct peer_f
                    ? LINK_RECEIVED_OTHER
                    : frame_bad(link, "the cluster version has risen above this program's");
     }
-    uint64_t sent_ns = load_u64(frame->body.data);
+    uint64_t word = load_u64(frame->body.data);
     if (frame->kind == KIND_PONG) {
-        pong_take(link, sent_ns);
+        pong_take(link, word);
+    } else if (frame->kind == KIND_PING) {
+        link_send_word(link, KIND_PONG, word);
     } else {
-        ping_send(link, KIND_PONG, sent_ns);
+        path_on_frame(link, frame->kind, word);
     }
     return LINK_RECEIVED_OTHER;
 }
@@ -320,10 +335,9 @@ uint64_t link_queued_bytes(const struct peer_link *link)
 static size_t queue_max(const struct peer_link *link)
 {
     static const size_t bytes_max[PEER_CHANNELS] = {
-        [PEER_RAFT] = PEER_RAFT_QUEUE_BYTES_MAX,
-        [PEER_CLIENT] = PEER_CLIENT_QUEUE_BYTES_MAX,
-        [PEER_BULK] = PEER_BULK_QUEUE_BYTES_MAX,
-        [PEER_JOIN] = PEER_JOIN_QUEUE_BYTES_MAX,
+        [PEER_RAFT] = PEER_RAFT_QUEUE_BYTES_MAX,    [PEER_CLIENT] = PEER_CLIENT_QUEUE_BYTES_MAX,
+        [PEER_BULK] = PEER_BULK_QUEUE_BYTES_MAX,    [PEER_JOIN] = PEER_JOIN_QUEUE_BYTES_MAX,
+        [PEER_RELAY] = PEER_TUNNEL_QUEUE_BYTES_MAX,
     };
     return bytes_max[link->channel];
 }
@@ -375,11 +389,11 @@ void link_frame_end(struct peer_link *link, size_t body_size)
     peers_mark_dirty(link);
 }
 
-static void ping_send(struct peer_link *link, uint8_t kind, uint64_t sent_ns)
+void link_send_word(struct peer_link *link, uint8_t kind, uint64_t word)
 {
     char *body = link_frame_begin(link, kind, INTERNAL_BYTES);
     if (body != NULL) {
-        store_u64(body, sent_ns);
+        store_u64(body, word);
         link_frame_end(link, INTERNAL_BYTES);
     }
 }
@@ -388,7 +402,7 @@ void link_ping(struct peer_link *link)
 {
     link->spoke_ns = link->peers->now_ns; /* what is still queued will be heard, too */
     if (link_queued_bytes(link) == 0) {
-        ping_send(link, KIND_PING, link->peers->now_ns);
+        link_send_word(link, KIND_PING, link->peers->now_ns);
     }
 }
 
@@ -397,7 +411,7 @@ bool link_lives(struct peer_link *link, uint64_t since_ns)
     ASSERT(since_ns <= link->peers->now_ns);
     if (link->lived_ns < since_ns && link->asked_ns < since_ns) {
         link->asked_ns = link->peers->now_ns;
-        ping_send(link, KIND_PING, link->peers->now_ns); /* whatever else is on its way */
+        link_send_word(link, KIND_PING, link->peers->now_ns); /* whatever else is on its way */
     }
     return link->lived_ns >= since_ns;
 }
@@ -409,6 +423,7 @@ static void output_sent(struct peer_link *link)
     if (link->output.capacity > BUFFER_KEEP_BYTES) {
         buffer_free(&link->output);
     }
+    tunnel_on_sent(link);
     if (link->state == LINK_CLOSING) {
         link_down(link, "closed");
     }

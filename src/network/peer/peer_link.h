@@ -4,7 +4,8 @@
  *   dialed:    CONNECTING -> GREETING -> UP -> DOWN
  *   accepted:                GREETING -> UP -> DOWN        (refused: GREETING -> CLOSING -> DOWN)
  *
- * With a cluster-secret PROVING lies between GREETING and UP.
+ * With a cluster-secret PROVING lies between GREETING and UP.  The ends of a tunnel greet twice,
+ * first the relay and then each other; the relay's two hops are SPLICED instead of UP.
  *
  * Received bytes are parsed where they lie, in the buffer of the io.  Only a line or a frame that
  * is not whole is copied, into `input`, which never holds more than one.  What is sent is built in
@@ -42,6 +43,10 @@ enum {
     KIND_PING = PEER_KIND_INTERNAL, /* the sender's clock */
     KIND_PONG,                      /* the same */
     KIND_VERSION,                   /* the cluster version */
+    KIND_PATH_ASK,                  /* the member that the sender cannot reach (peer_path.c) */
+    KIND_PATH_PING,                 /* the member that has asked */
+    KIND_PATH_PONG,                 /* the same */
+    KIND_PATH_OFFER,                /* the member that has answered */
     INTERNAL_BYTES = 8,
 };
 
@@ -52,8 +57,18 @@ enum link_state {
     LINK_GREETING, /* waits for the other side's HELLO */
     LINK_PROVING,  /* HELLOs were exchanged; waits for the other side's proof */
     LINK_UP,
+    LINK_SPLICED, /* a hop at its relay: what it receives is sent on its partner */
     LINK_CLOSING, /* what is queued is sent, then it is closed */
     LINK_DOWN,
+};
+
+/* A link's part in a tunnel (peer_tunnel.c); all zeros for a direct link. */
+struct link_tunnel {
+    uint64_t from, to;         /* the dialing and the accepting end */
+    uint64_t relay;            /* at an end: the member in between */
+    enum peer_channel channel; /* at the dialing end: what the link is for */
+    struct peer_link *partner; /* at the relay: the other hop */
+    bool is_paused;            /* it is not read until the partner has sent all */
 };
 
 struct peer_link {
@@ -66,6 +81,7 @@ struct peer_link {
     bool is_announced; /* UP was handed out */
     bool is_down_owed; /* somebody knows the id */
     bool is_send_blocked;
+    bool has_tls_failed;   /* DOWN: one side has refused the other's TLS */
     uint16_t told_version; /* the cluster version that the other side has from us */
     uint64_t number;       /* who is there, or has to be; 0: unknown */
     struct io_socket *socket;
@@ -79,6 +95,7 @@ struct peer_link {
     struct peer_proofs proofs; /* PROVING */
     struct peer_proofs proofs_also; /* dialed: by the other secret that is good; has_also */
     bool has_also;
+    struct link_tunnel tunnel;
 
     struct buffer input; /* a part of a line or of a frame */
     struct buffer output;
@@ -87,7 +104,7 @@ struct peer_link {
     size_t frame_max; /* room behind `output` for the body of the frame being built */
 
     uint64_t opened_ns, up_ns;
-    uint64_t deadline_ns; /* until UP, and in CLOSING */
+    uint64_t deadline_ns; /* in all states but UP */
     uint64_t heard_ns;    /* something was received */
     uint64_t spoke_ns;    /* a frame was queued */
     uint64_t rtt_ns;
@@ -101,8 +118,24 @@ struct peer_dial {
     struct peer_link *link; /* NULL: none; then due_ns counts */
     uint64_t due_ns;
     uint64_t needed_ns; /* among many members: until then; 0: it is not needed */
+    uint64_t heard_ns;  /* over an earlier link on this path, or when it was first dialed; or 0 */
     uint32_t backoff_ms;
     char trouble[LINK_REASON_MAX];
+};
+
+/* How the links that we dial reach a member (peer_path.c). */
+struct peer_path {
+    uint64_t relay;            /* 0: directly */
+    uint64_t offer;            /* a relay for the next tick to consider; 0: none */
+    bool is_offer_binding;     /* the member itself uses that relay */
+    bool has_failed;           /* a tunnel could not be opened */
+    bool was_encrypted;        /* the last direct link was, so a tunnel has to be */
+    uint32_t asked_place;      /* of the member that was last asked for a path */
+    uint32_t hold_ms;          /* a probe has to last so long */
+    uint64_t probe;            /* its id; it may be gone */
+    uint64_t ask_ns, probe_ns; /* the next round of questions and the next probe are not earlier */
+    uint64_t retried_ns;       /* when an offer last made us dial directly once more; 0: never */
+    uint64_t returned_ns;      /* when a probe last made the path direct; 0: never */
 };
 
 struct peers_member {
@@ -111,6 +144,7 @@ struct peers_member {
     uint64_t epoch;   /* 0: of our list; else only of a later one: it knows that list, we do not */
     bool is_alive;    /* peers_set_alive */
     struct peer_dial dials[MEMBER_DIALS]; /* by channel */
+    struct peer_path path;
 };
 
 /* What is remembered of a member when its links are gone (peer_witness.c). */
@@ -194,6 +228,8 @@ enum link_received link_receive(struct peer_link *link, struct peer_frame *out_f
 /* The frame that was handed out of `input` is not needed any more. */
 void link_input_release(struct peer_link *link);
 
+/* Queues one of the links' own frames, if there is room. */
+void link_send_word(struct peer_link *link, uint8_t kind, uint64_t word);
 /* Says something if nothing is on its way. */
 void link_ping(struct peer_link *link);
 /* Somebody there has answered a question that was asked at or after since_ns (now, or before); if
@@ -206,6 +242,8 @@ void link_frame_end(struct peer_link *link, size_t body_size);
 
 /* ── peers.c ─────────────────────────────────────────────────────────────────────────────────── */
 
+/* NULL: it is down or gone. */
+struct peer_link *link_find(const struct peers *peers, uint64_t id);
 const struct peers_member *peers_member_find(const struct peers *peers, uint64_t number);
 /* It knows a later list of members than we do, and so may be a member of that one. */
 bool peers_knows_later(const struct peers *peers, const struct peer_hello *hello);
@@ -221,6 +259,8 @@ void peers_complain(struct peer_link *link, const char *text);
 
 /* ── peer_dial.c ─────────────────────────────────────────────────────────────────────────────── */
 
+/* A link that is still to be connected, or NULL. */
+struct peer_link *link_dial_new(struct peers *peers, enum peer_channel channel, uint64_t number);
 void link_connect(struct peer_link *link, const char *host, uint16_t port);
 /* The members are others now, or so many that links are dialed only when needed. */
 void peers_dials_follow(struct peers *peers, bool are_many);
@@ -231,6 +271,36 @@ void peers_dials_wake(struct peers *peers);
 void peers_hasten(struct peers *peers, uint64_t number, enum peer_channel channel);
 /* A link goes down: it is dialed again later if it is one of those we keep. */
 void peers_note_down(struct peer_link *link);
+
+/* ── peer_path.c ─────────────────────────────────────────────────────────────────────────────── */
+
+/* Connects a new link: to the address, or through the relay that its member has now. */
+void path_connect(struct peer_link *link, const char *host, uint16_t port);
+void path_on_up(struct peer_link *link);
+/* The link of this dial has ended. */
+void path_on_down(struct peer_link *link, struct peer_dial *dial);
+/* A frame of one of the kinds KIND_PATH_..., with its body. */
+void path_on_frame(struct peer_link *link, uint8_t kind, uint64_t number);
+/* Asks for a relay, probes, and changes the path.  For a member that is dialed. */
+void path_tick(struct peers *peers, struct peers_member *member);
+void path_wake(struct peers *peers, const struct peers_member *member);
+/* The member is not dialed any more. */
+void path_forget(struct peers *peers, struct peers_member *member);
+
+/* ── peer_tunnel.c ───────────────────────────────────────────────────────────────────────────── */
+
+/* Connects a new link to its member by way of the relay. */
+void tunnel_connect(struct peer_link *link, const struct peer_member *relay);
+/* Judges what an accepted HELLO has to do with a tunnel; as peers_witness_check. */
+const char *tunnel_check(const struct peer_link *link, const char **out_text);
+/* The greeting of a PEER_RELAY link is over.  False: it is a probe, and is to go UP. */
+MUST_USE bool tunnel_on_greeted(struct peer_link *link);
+/* A SPLICED link has received these bytes. */
+void tunnel_copy(struct peer_link *link, struct slice bytes);
+/* Any link has sent all that it had queued, or has ended. */
+void tunnel_on_sent(struct peer_link *link);
+void tunnel_on_down(struct peer_link *link);
+bool peers_has_tunnel_room(const struct peers *peers);
 
 /* ── peer_witness.c ──────────────────────────────────────────────────────────────────────────── */
 

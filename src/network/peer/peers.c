@@ -116,7 +116,7 @@ static void link_end(struct peer_link *link, const char *reason)
     }
 }
 
-static struct peer_link *link_find(const struct peers *peers, uint64_t id)
+struct peer_link *link_find(const struct peers *peers, uint64_t id)
 {
     struct peer_link *link = peers->links[id % PEER_LINKS_MAX];
     return link != NULL && link->id == id && link->state != LINK_DOWN ? link : NULL;
@@ -192,6 +192,7 @@ static void member_add(struct peers *peers, const struct peer_member *member,
         if (is_same_member(&old[i].at, member)) {
             *to = old[i];
             memset(old[i].dials, 0, sizeof(old[i].dials)); /* taken over */
+            old[i].path.probe = 0;
         } else if (old[i].at.number == member->number) {
             to->is_alive = old[i].is_alive;
         }
@@ -222,6 +223,9 @@ static void members_replace(struct peers *peers, const struct peer_member *membe
         if (link != NULL) {
             link_down(link, "the member left or has moved");
         }
+    }
+    for (uint32_t i = 0; i < old_count; i++) {
+        peers_close(peers, old[i].path.probe);
     }
     mem_free(old);
     peers_dials_follow(peers, are_many);
@@ -505,7 +509,7 @@ bool peers_next(struct peers *peers, struct peer_event *out_event)
         if (link == NULL) {
             return false;
         }
-        if (link->state == LINK_UP && !link->is_announced) {
+        if (link->state == LINK_UP && !link->is_announced && link->channel != PEER_RELAY) {
             link->is_announced = true;
             link->is_down_owed = true;
             event_make(link, PEER_EVENT_UP, out_event);
@@ -629,6 +633,7 @@ static void link_tick(struct peer_link *link)
         if (now_ns >= link->deadline_ns) {
             link_down(link, link->connect_ns != 0            ? "its name is still being looked up"
                             : link->state == LINK_CONNECTING ? "no connection in time"
+                            : link->state == LINK_SPLICED    ? "silent for too long"
                             : link->state == LINK_PROVING    ? "no proof in time"
                                                              : "no HELLO in time");
         } else if (link->connect_ns != 0 && now_ns >= link->connect_ns) {

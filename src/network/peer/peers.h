@@ -10,6 +10,9 @@
  * With more than MEMBERS_MESH_MAX members, those two are dialed only while somebody asks for them
  * (peers_link), and end PEER_IDLE_MS later.  Who dials a RAFT link to us is dialed back.
  *
+ * A member that cannot be reached directly is dialed through a third one (peer_path.c).  Callers
+ * see only that a link ends and that another one comes up.
+ *
  * There are no callbacks.  The loop of the program:
  *
  *   while (io_next(io, &event))
@@ -28,7 +31,8 @@
  *   - A frame that is handed out is whole, undamaged, of our cluster, from the incarnation that
  *     said HELLO and to ours.  On all channels but PEER_JOIN that is a member's.
  *   - A frame that was queued is delivered once or, when the link breaks, perhaps not at all;
- *     frames of one link are delivered in order.
+ *     frames of one link are delivered in order.  No frame of a RAFT or CLIENT link is delivered
+ *     after one of the link that was dialed in its place, whatever their paths.
  *   - Both programs can run at the cluster's version; when it rises, other links end.
  *   - A peer that says nothing for 3 s (options) is DOWN.  Each side says something every second.
  *   - With a secret no link is UP, none is replaced and nobody is taken for a member, and no word
@@ -211,6 +215,8 @@ bool peers_is_dialing(const struct peers *peers, uint64_t number, enum peer_chan
 /* Its RAFT link is up; or it is one of many members, and said to be alive. */
 bool peers_is_there(const struct peers *peers, uint64_t number);
 void peers_set_alive(struct peers *peers, uint64_t number, bool is_alive);
+/* The member that relays the RAFT link that we dialed; 0: it is direct, or down. */
+uint64_t peers_relay(const struct peers *peers, uint64_t number);
 /* Since something came over the RAFT link that we dialed; UINT64_MAX: it is down. */
 uint64_t peers_silent_ms(const struct peers *peers, uint64_t number);
 /* False also for a link that is gone. */

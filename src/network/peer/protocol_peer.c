@@ -19,7 +19,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-static const char *const channel_names[PEER_CHANNELS] = { "raft", "client", "bulk", "join" };
+static const char *const channel_names[PEER_CHANNELS] = { "raft", "client", "bulk", "join",
+                                                          "relay" };
 
 /* Where the members of a HELLO line lie in the struct. */
 static const struct hello_member {
@@ -43,6 +44,8 @@ static const struct hello_member hello_numbers[] = {
     { "start", offsetof(struct peer_hello, start), sizeof(uint64_t) },
     { "log", offsetof(struct peer_hello, log), sizeof(uint64_t) },
     { "uptime_ms", offsetof(struct peer_hello, uptime_ms), sizeof(uint64_t) },
+    { "tunnel_from", offsetof(struct peer_hello, tunnel_from), sizeof(uint64_t) },
+    { "tunnel_to", offsetof(struct peer_hello, tunnel_to), sizeof(uint64_t) },
 };
 
 /* A number that is 0 when it is not there. */
@@ -51,7 +54,9 @@ static bool may_be_missing(const struct hello_member *member)
     return member->offset == offsetof(struct peer_hello, epoch) ||
            member->offset == offsetof(struct peer_hello, start) ||
            member->offset == offsetof(struct peer_hello, log) ||
-           member->offset == offsetof(struct peer_hello, uptime_ms);
+           member->offset == offsetof(struct peer_hello, uptime_ms) ||
+           member->offset == offsetof(struct peer_hello, tunnel_from) ||
+           member->offset == offsetof(struct peer_hello, tunnel_to);
 }
 
 static const struct hello_member hello_shorts[] = {
@@ -287,7 +292,7 @@ static bool channel_decode(const json_t *root, struct peer_hello *hello,
             return true;
         }
     }
-    return fail(complaint, "\"channel\" must be raft, client, bulk or join");
+    return fail(complaint, "\"channel\" must be raft, client, bulk, join or relay");
 }
 
 /* 16 bytes as hex digits, or nothing. */

@@ -48,25 +48,27 @@ enum peer_channel {
     PEER_CLIENT, /* forwarded requests and their answers */
     PEER_BULK,   /* snapshots */
     PEER_JOIN,   /* a node asks to become a member */
+    PEER_RELAY,  /* a hop of a tunnel, or a probe of the direct path: never shown by an event */
     PEER_CHANNELS,
 };
 
-/* "raft", "client", "bulk", "join". */
+/* "raft", "client", "bulk", "join", "relay". */
 const char *peer_channel_name(enum peer_channel channel);
 
 /* ── HELLO ───────────────────────────────────────────────────────────────────────────────────── */
 
 /* Who a node is.  Texts are NUL-terminated UTF-8. */
 struct peer_hello {
-    char node[64];                /* its id */
-    uint64_t number;              /* Raft's number of it: hash of the id; never 0 */
-    uint64_t incarnation;         /* of its data directory: another one after its disk was wiped */
-    uint64_t boot;                /* ascending with every start of its process */
-    uint64_t start;               /* of this very process: random; 0: not said */
-    uint64_t log;                 /* where its log ended when the process began; 0: not said */
-    uint64_t uptime_ms;           /* its process runs for so long; 0: not said */
-    uint64_t epoch;               /* of the list of members it knows; 0: of none */
-    char cluster[33];             /* the 16-byte cluster id as 32 hex digits; "": has none yet */
+    char node[64];        /* its id */
+    uint64_t number;      /* Raft's number of it: hash of the id; never 0 */
+    uint64_t incarnation; /* of its data directory: another one after its disk was wiped */
+    uint64_t boot;        /* ascending with every start of its process */
+    uint64_t start;       /* of this very process: random; 0: not said */
+    uint64_t log;         /* where its log ended when the process began; 0: not said */
+    uint64_t uptime_ms;   /* its process runs for so long; 0: not said */
+    uint64_t epoch;       /* of the list of members it knows; 0: of none */
+    uint64_t tunnel_from, tunnel_to; /* who dials PEER_RELAY names the two ends; else 0 */
+    char cluster[33];                /* the 16-byte cluster id as 32 hex digits; "": has none yet */
     uint8_t channel;              /* enum peer_channel: what the dialing side opens the link for */
     char host[64];                /* where it can be reached: an address or a name */
     uint16_t cluster_port;        /* by nodes */

@@ -60,29 +60,6 @@ static enum known_case known_pressure(const struct iso *iso, struct iso_finding 
 
 /* ── waiting for what one does not need ──────────────────────────────────────────────────────── */
 
-/* True if the batch needs a leader at the other end of the cut link.  Scripts need that of
- * partition 0. */
-static bool crosses_cut(const struct iso *iso, const struct iso_bystander *bystander)
-{
-    uint32_t node = bystander->conn.node;
-    uint32_t tags = bystander->used | ((bystander->steps & ISO_SCRIPTS) != 0 ? 1u << 0 : 0);
-    for (uint32_t tag = 0; tag < ISO_TAGS && iso_has(iso->faulty, node); tag++) {
-        uint32_t leader = iso->tags[tag].leader;
-        if (iso_has(tags, tag) && leader != node && iso_has(iso->faulty, leader)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* True if the leaders of its two groups are the two ends of the cut link. */
-static bool straddles_cut(const struct iso *iso, const struct iso_bystander *bystander)
-{
-    uint32_t first = iso->tags[bystander->tags[0]].leader;
-    uint32_t second = iso->tags[bystander->tags[1]].leader;
-    return (1u << first | 1u << second) == iso->faulty;
-}
-
 /* True if another connection to the bystander's node was stalled during its batch. */
 static bool has_stalled_neighbour(const struct iso *iso, const struct iso_bystander *bystander)
 {
@@ -156,12 +133,6 @@ static enum known_case known_wait(const struct iso *iso, struct iso_finding find
     bool has_scripts = bystander->scripted != 0;
     bool follows_script = (groups_of(iso, stalled) & groups_of(iso, bystander->used)) != 0;
     bool uses_shared_key = iso_has(bystander->steps, ISO_SHARED_KEY);
-    if (fault == ISO_LINK_CUT && crosses_cut(iso, bystander)) {
-        return KNOWN_ISOLATION_CUT_LINK;
-    }
-    if (fault == ISO_LINK_CUT && straddles_cut(iso, bystander)) {
-        return KNOWN_ISOLATION_CUT_BETWEEN_LEADERS;
-    }
     /* An ordered pipeline keeps its keys locked while one of its scripts waits. */
     if (!iso_spares_tag(iso, 0) && (fault == ISO_NO_MAJORITY || finding.symptom == ISO_SLOW) &&
         (has_scripts || (plan->is_ordered && uses_shared_key && stalled != 0))) {
