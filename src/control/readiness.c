@@ -9,6 +9,7 @@
 #include "control/coordinator.h"
 #include "io/io.h"
 #include "io/log.h"
+#include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "request/exec/forward/leader_hints.h"
@@ -31,6 +32,7 @@ struct replica_watch {
     uint64_t asked_ms;     /* when the latest probe began ... */
     uint64_t asked_index;  /* ... and where the log ended then */
     uint64_t led_ms;       /* when the group last had a leader */
+    uint64_t linked_ms;    /* when it last had no leader that is out of reach */
     uint64_t sure_ms;      /* when the standing was last better than STANDING_UNSURE */
     bool is_current;
 };
@@ -188,6 +190,10 @@ static struct replica_facts facts_of(struct cluster *cluster, struct replica *re
     facts.has_leader = facts.hears_leader || is_alive(cluster, replica->leader);
     watch->led_ms = facts.has_leader ? now_ms : watch->led_ms;
     facts.leaderless_ms = now_ms - watch->led_ms;
+    bool is_unlinked =
+        facts.has_leader && peers_trouble(cluster->peers, replica->leader, PEER_CLIENT)[0] != '\0';
+    watch->linked_ms = is_unlinked ? watch->linked_ms : now_ms;
+    facts.unlinked_ms = now_ms - watch->linked_ms;
     /* The placement takes time to look up, and changes nothing for most groups of a ready node. */
     if (!cluster->readiness.is_established || replica->group == GROUP_META ||
         facts.is_member != facts.votes || (facts.is_member && replica->is_vacant)) {
@@ -208,6 +214,7 @@ static void watches_reset(struct cluster *cluster)
     readiness->generation = consensus->layout.generation;
     for (uint32_t i = 0; i < consensus->count; i++) {
         readiness->watches[i] = (struct replica_watch){ .led_ms = readiness->looked_ms,
+                                                        .linked_ms = readiness->looked_ms,
                                                         .sure_ms = readiness->looked_ms };
     }
 }
@@ -259,6 +266,13 @@ bool readiness_is_blocked(const struct cluster *cluster)
            readiness->looked_ms >= readiness->progress_ms + BLOCKED_MS;
 }
 
+bool readiness_is_cut_off(const struct cluster *cluster)
+{
+    const struct readiness *readiness = &cluster->readiness;
+    return readiness->tally.partitions_unlinked > 0 ||
+           (readiness->is_established && readiness->verdict == VERDICT_NO_MAJORITY);
+}
+
 static void reason_write(const struct readiness *readiness, char out[READINESS_REASON_BYTES])
 {
     const struct readiness_tally *tally = &readiness->tally;
@@ -276,6 +290,10 @@ static void reason_write(const struct readiness *readiness, char out[READINESS_R
     case VERDICT_NO_MAJORITY:
         (void)snprintf(out, size, "no leader with a majority is known for %u of %u partitions",
                        tally->partitions_down, tally->partitions);
+        break;
+    case VERDICT_UNLINKED:
+        (void)snprintf(out, size, "no link to the leaders of %u of %u partitions",
+                       tally->partitions_down + tally->partitions_unlinked, tally->partitions);
         break;
     case VERDICT_BEHIND:
         (void)snprintf(out, size, "catching up: it is behind in %u of its groups",

@@ -42,3 +42,6 @@ bool readiness_check(const struct cluster *cluster, char reason[READINESS_REASON
 /* The node has been waiting for other nodes for some seconds, so time alone will not make it ready.
  */
 bool readiness_is_blocked(const struct cluster *cluster);
+/* For longer than an election takes, the node has had no link to a leader that lives, or has known
+ * no leader for half of the partitions.  Its clients had better go to another node. */
+bool readiness_is_cut_off(const struct cluster *cluster);

@@ -46,6 +46,8 @@ enum standing readiness_count(struct readiness_tally *tally, const struct node_f
     tally->partitions += width;
     if (node->was_ready ? is_down(node, facts) : !facts->has_leader) {
         tally->partitions_down += width;
+    } else if (facts->has_leader && facts->unlinked_ms >= node->election_ms) {
+        tally->partitions_unlinked += width;
     }
     return standing;
 }
@@ -59,6 +61,9 @@ enum readiness_verdict readiness_judge(const struct readiness_tally *tally)
     /* Exactly half is too little: both sides of a divided network could be ready. */
     if (2 * tally->partitions_down >= tally->partitions) {
         return VERDICT_NO_MAJORITY;
+    }
+    if (2 * (tally->partitions_down + tally->partitions_unlinked) >= tally->partitions) {
+        return VERDICT_UNLINKED;
     }
     return tally->groups[STANDING_BEHIND] > 0    ? VERDICT_BEHIND
            : tally->groups[STANDING_NO_VOTE] > 0 ? VERDICT_NO_VOTE

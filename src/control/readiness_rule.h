@@ -39,7 +39,8 @@ struct replica_facts {
     bool has_leader;               /* the group has one, whether or not this replica hears it */
     bool hears_leader;
     uint64_t leaderless_ms; /* for how long the group has had no leader */
-    uint64_t unsure_ms;     /* for how long the standing has been STANDING_UNSURE or worse */
+    uint64_t unlinked_ms; /* for how long its leader has been alive, and out of this node's reach */
+    uint64_t unsure_ms;   /* for how long the standing has been STANDING_UNSURE or worse */
 };
 
 enum standing {
@@ -58,8 +59,9 @@ enum standing {
 struct readiness_tally {
     uint32_t groups[STANDINGS];
     uint32_t partitions, partitions_down;
-    bool is_outside;   /* the other members have not admitted this node's log */
-    bool awaits_split; /* it has joined, and gets its first partitions after a split */
+    uint32_t partitions_unlinked; /* others can serve them, and this node cannot */
+    bool is_outside;              /* the other members have not admitted this node's log */
+    bool awaits_split;            /* it has joined, and gets its first partitions after a split */
 };
 
 enum readiness_verdict {
@@ -67,6 +69,7 @@ enum readiness_verdict {
     VERDICT_READY,
     VERDICT_OUTSIDE,
     VERDICT_NO_MAJORITY, /* half of the partitions or more have no leader */
+    VERDICT_UNLINKED,    /* with those whose leaders it cannot reach, they are half or more */
     VERDICT_BEHIND,
     VERDICT_NO_VOTE,
     VERDICT_CUT_OFF,

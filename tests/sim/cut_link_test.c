@@ -12,6 +12,11 @@ static bool is_ready(const struct machine *machine)
     return readiness_check(&machine->minidb->cluster, reason);
 }
 
+static const char *master_of(struct machine *machine)
+{
+    return ASK(machine, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster");
+}
+
 static struct several one_group(const char *version)
 {
     return several_with(
@@ -47,6 +52,27 @@ TEST(writes_keep_their_order_and_run_once_while_the_path_changes)
         CHECK_EQ(replica_on(&nodes, nodes.leader)->term, term);
         buffer_free(&wanted);
         buffer_free(&got);
+        several_free(&nodes);
+    }
+}
+
+/* Nothing is relayed at cluster version 0.3.  Gossip still finds the leader alive. */
+TEST(a_node_that_cannot_reach_its_leader_says_so)
+{
+    for (uint32_t variant = 0; variant < 2; variant++) {
+        struct several nodes = one_group("0.3");
+        struct machine *asked = variant == 0 ? nodes.first : nodes.outsider;
+        block(&nodes, asked, nodes.leader, true);
+        wait_ms(&nodes, 8000);
+        CHECK(!is_ready(asked));
+        CHECK(begins(master_of(asked), "*-1"));
+        CHECK(strstr(ASK(asked, "SENTINEL", "MASTERS"), "s_down") != NULL);
+        CHECK(is_ready(nodes.second) && is_ready(nodes.leader));
+        CHECK(begins(master_of(nodes.second), "*2"));
+        sim_net_heal(nodes.world);
+        wait_ms(&nodes, 5000);
+        CHECK(is_ready(asked));
+        CHECK(begins(master_of(asked), "*2"));
         several_free(&nodes);
     }
 }

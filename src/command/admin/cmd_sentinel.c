@@ -4,8 +4,9 @@
  *
  * Any node takes writes, so "master" only says where they are quickest: at the leader of the first
  * partition.  While there is none, or it is out of reach, a node names itself; there requests wait
- * for the election.  A node without a majority names nobody, and clients ask the next one.  All
- * other members are both replicas and sentinels.
+ * for the election.  A node that is without a majority or cut off from a leader does not name
+ * itself: it names nobody, and clients ask the next one.  All other members are both replicas and
+ * sentinels.
  *
  * Nodes do not know each other's ports for TLS.  So a client that has come by another port than the
  * announced one is told of this node alone, with the port that it came by.
@@ -22,7 +23,7 @@ struct view {
     uint32_t count;
     struct host_member members[HOST_REPLICAS_MAX];
     uint32_t self, master;
-    bool is_down; /* this node has no majority */
+    bool is_down; /* the master would be this node, which cannot serve */
     uint64_t term;
 };
 
@@ -77,6 +78,7 @@ static void view_take(const struct command_ctx *ctx, struct view *view)
         view->count = 1;
         view->self = view->master = 0;
     }
+    view->is_down |= view->members[view->master].is_cut_off;
 }
 
 static bool is_ours(const struct command_ctx *ctx)

@@ -185,7 +185,8 @@ struct host_member {
     char relayed_by[HOST_ID_MAX]; /* the member through which this node reaches it; "": none */
     uint64_t uptime_s;
     bool is_self;
-    bool is_linked; /* this node can talk to it right now, or is it */
+    bool is_linked;  /* this node can talk to it right now, or is it */
+    bool is_cut_off; /* it is this node, and cannot reach the leaders that its clients need */
 };
 
 /* One partition as SHARDS, ROUTE, REPLICAS and LEADER show it.  Members are meant by position. */
