@@ -5,7 +5,6 @@
 
 #include "base/text.h"
 #include "command/calls.h"
-#include "partition/shard.h"
 #include "replication/consensus.h"
 #include "storage/collections/items_large.h"
 #include "storage/kv/kv_seal.h"
@@ -180,13 +179,12 @@ static void add_call(const struct shard *shard, const struct call *call, struct 
     sum->is_guess |= (call->command->flags & COMMAND_KEYSPACE) != 0;
     for (struct key_walk walk = { 0 }; call_key_next(call, &walk);) {
         uint32_t partition = keyspace_partition(&shard->keyspace, call->argv[walk.at]);
-        const struct kv *kv = shard->keyspace.partitions[partition];
-        const struct kv_stats *stats = kv_stats(kv);
         sum->is_guess |= !is_held(shard, partition);
-        if (stats->long_strings == 0 && (shape == SHAPE_STRINGS || stats->large_collections == 0)) {
+        if (!forecast_may_be_long(shard, call->command, partition)) {
             continue;
         }
-        struct extent extent = extent_of(kv, call->argv[walk.at]);
+        struct extent extent =
+            extent_of(shard->keyspace.partitions[partition], call->argv[walk.at]);
         uint64_t count = 0;
         sum->is_guess |= extent.items > 0 && !items_in_reply(call, extent.items, &count);
         sum->bytes += count * extent.item_bytes;
@@ -210,12 +208,4 @@ struct forecast forecast_reply(const struct shard *shard, const struct command *
         add_call(shard, &call, &sum);
     }
     return sum;
-}
-
-bool forecast_is_zero(const struct shard *shard, const struct command *command, uint32_t partition)
-{
-    const struct kv_stats *stats = kv_stats(shard->keyspace.partitions[partition]);
-    return stats->long_strings == 0 &&
-           (forecast_shapes[command->id] == SHAPE_STRINGS || stats->large_collections == 0) &&
-           is_held(shard, partition);
 }

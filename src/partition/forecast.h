@@ -13,8 +13,7 @@
 #pragma once
 
 #include "command/command_table.h"
-
-struct shard;
+#include "partition/shard.h"
 
 /* What a command's reply consists of. */
 enum reply_shape {
@@ -49,6 +48,11 @@ static inline bool forecast_is_needed(const struct command *command, uint32_t ar
 struct forecast forecast_reply(const struct shard *shard, const struct command *command,
                                uint32_t argc, const struct slice *argv);
 
-/* True if the forecast of a command whose only key lies in this partition is surely zero.  That
- * saves the call of forecast_reply for most GETs. */
-bool forecast_is_zero(const struct shard *shard, const struct command *command, uint32_t partition);
+/* False if a command whose keys lie in this partition surely has a forecast of 0 bytes. */
+static inline bool forecast_may_be_long(const struct shard *shard, const struct command *command,
+                                        uint32_t partition)
+{
+    const struct kv_stats *stats = kv_stats(shard->keyspace.partitions[partition]);
+    return stats->long_strings > 0 ||
+           (stats->large_collections > 0 && forecast_shapes[command->id] != SHAPE_STRINGS);
+}

@@ -163,6 +163,7 @@ struct conn {
     size_t reserved_bytes;               /* by the slots */
     uint32_t recent_bytes, recent_count; /* of its latest replies that had a reservation */
     uint32_t probe_depth;                /* with more requests under way, the next one is a probe */
+    uint32_t skips_left;                 /* conn_skips_reserve */
 
     /* gaps */
     uint32_t gaps_count; /* with those of the slots */

@@ -22,9 +22,12 @@
 #include "network/server/conn.h"
 
 #include "base/assert.h"
+#include "network/server/conn_window.h"
 
 enum {
     PROBE_GROWTH = 4,
+    SHORT_BYTES = CONN_OUTPUT_PAUSE_BYTES / CONN_SLOTS_MAX, /* such replies never fill a window */
+    SKIPS = 31, /* between two samples of short replies */
     /* The mean is halved in weight at either of these, so that it follows a change. */
     RECENT_BYTES_MAX = 2 * CONN_OUTPUT_PAUSE_BYTES,
     RECENT_COUNT_MAX = 2 * CONN_SLOTS_MAX,
@@ -52,6 +55,17 @@ COLD static uint32_t window_close(struct conn *conn)
         conn->probe_depth *= PROBE_GROWTH;
     }
     return conn->output_room < UINT32_MAX ? (uint32_t)conn->output_room : UINT32_MAX;
+}
+
+bool conn_skips_reserve(struct conn *conn)
+{
+    if (LIKELY(conn->skips_left > 0)) {
+        conn->skips_left -= 1;
+        return true;
+    }
+    bool is_short = conn->recent_bytes + WINDOW_GUESS_BYTES < conn->recent_count * SHORT_BYTES;
+    conn->skips_left = is_short ? SKIPS : 0;
+    return false;
 }
 
 void conn_reserve(struct conn *conn, uint64_t bytes, bool is_guess)

@@ -7,6 +7,7 @@
 #include "io/io.h"
 #include "partition/locks.h"
 #include "partition/settled.h"
+#include "request/exec/replies.h"
 
 void read_now(struct dispatch *dispatch, struct request *request)
 {
@@ -72,6 +73,21 @@ static bool may_read_at_once(const struct dispatch *dispatch, const struct reque
     return replica_is_drained(replica) || !request_meets_due(dispatch, request);
 }
 
+/* Routes a request.  If that leaves a reply owed which may be long, room is reserved for it. */
+static ALWAYS_INLINE void route_reserving(struct dispatch *dispatch, struct request *request,
+                                          void (*route)(struct dispatch *, struct request *))
+{
+    if (LIKELY(!replies_need_room(dispatch, request))) {
+        route(dispatch, request);
+        return;
+    }
+    uint32_t owed = conn_owed(request->conn);
+    route(dispatch, request);
+    if (conn_owed(request->conn) > owed) {
+        replies_reserve(dispatch, request);
+    }
+}
+
 static void run_read(struct dispatch *dispatch, struct request *request)
 {
     const struct command *command = request->command;
@@ -89,7 +105,7 @@ static void run_read(struct dispatch *dispatch, struct request *request)
     if (LIKELY(may_read_at_once(dispatch, request))) {
         read_now(dispatch, request);
     } else {
-        route_read(dispatch, request);
+        route_reserving(dispatch, request, route_read);
     }
 }
 
@@ -101,7 +117,7 @@ void dispatch_run(struct dispatch *dispatch, struct request *request)
     uint32_t effect = LIKELY(is_plain_data) ? command->flags
                                             : command_effect(command, request->argc, request->argv);
     if ((effect & COMMAND_WRITE) != 0) {
-        route_write(dispatch, request);
+        route_reserving(dispatch, request, route_write);
     } else if ((effect & COMMAND_READ) != 0 || command->id == COMMAND_ID_exec) {
         run_read(dispatch, request);
     } else {

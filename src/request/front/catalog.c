@@ -22,6 +22,7 @@
 #include "command/catalog/catalog.h"
 #include "command/script/engine.h"
 #include "network/protocol/reply_check.h"
+#include "request/exec/replies.h"
 #include "request/exec/script_code.h"
 
 /* A request that waits for the catalog's answer. */
@@ -232,7 +233,7 @@ static void answer_take(struct answer_taker *taker, struct slice resp)
 static struct lookup *lookup_new(struct dispatch *dispatch, struct request *request)
 {
     struct lookup *lookup = mem_alloc(sizeof(*lookup));
-    (void)request_asker(request);
+    (void)request_defer(dispatch, request);
     *lookup = (struct lookup){
         .taker = { .take = answer_take },
         .dispatch = dispatch,
@@ -333,7 +334,7 @@ bool catalog_takes_any(struct dispatch *dispatch, struct request *request)
         }
         if (call.command != NULL && call.command->run == script_flush_command) {
             recent_forget(dispatch);
-            (void)request_asker(request);
+            (void)request_defer(dispatch, request);
             /* Or the next ones would find what it is to remove. */
             conn_await_answers(request->conn);
         }

@@ -28,6 +28,7 @@
 #include "meta/members.h"
 #include "network/server/transaction.h"
 #include "partition/snapshot/snapshots.h"
+#include "request/exec/replies.h"
 #include "storage/kv/kv_entry.h"
 
 static const char not_allowed[] = "ERR Command not allowed inside a transaction";
@@ -203,7 +204,7 @@ static const char *exec_trouble(const struct dispatch *dispatch, const struct ex
 static void exec_send(struct dispatch *dispatch, struct request *whole, struct selecting *selecting)
 {
     if (selecting != NULL && selecting_has_changed(selecting)) {
-        whole->asker = selecting_asker(selecting, request_asker(whole)->client.ticket);
+        whole->asker = selecting_asker(selecting, request_defer(dispatch, whole)->client.ticket);
     } else if (selecting != NULL) {
         selecting_drop(selecting);
     }

@@ -160,7 +160,9 @@ struct world {
     unsigned laters_count;
     unsigned requests;
     unsigned gaps_alive;
-    struct prng *untakes; /* gives requests back at random; NULL: only when it must */
+    bool reserves, is_guess; /* LATER calls conn_reserve with these ... */
+    uint64_t reserved_bytes; /* ... and this */
+    struct prng *untakes;    /* gives requests back at random; NULL: only when it must */
     unsigned untaken;
     unsigned batch;       /* requests taken before the first is answered */
     bool is_single_batch; /* a pass takes one batch only, and leaves the rest where it is */
@@ -218,6 +220,9 @@ static void defer(struct world *world, struct conn *conn, struct slice text, str
     struct later *later = &world->laters[world->laters_count++];
     later->conn = conn;
     later->ticket = conn_defer(conn, id);
+    if (world->reserves) {
+        conn_reserve(conn, world->reserved_bytes, world->is_guess);
+    }
     (void)snprintf(later->text, sizeof(later->text), "%.*s", (int)text.size, text.data);
 }
 
@@ -250,7 +255,7 @@ static struct conn *conn_of(const struct io_socket *socket)
     return socket->owner;
 }
 
-static void answer_all(struct world *world)
+static inline void answer_all(struct world *world)
 {
     while (world->laters_count > 0) {
         answer_later(world, 0);
@@ -404,12 +409,12 @@ static void deliver(struct world *world, struct io_socket *socket, const void *b
     free(copy);
 }
 
-static void deliver_text(struct world *world, struct io_socket *socket, const char *text)
+static inline void deliver_text(struct world *world, struct io_socket *socket, const char *text)
 {
     deliver(world, socket, text, strlen(text));
 }
 
-static void deliver_end(struct world *world, struct io_socket *socket, int64_t result)
+static inline void deliver_end(struct world *world, struct io_socket *socket, int64_t result)
 {
     struct io_event event = {
         .kind = IO_EVENT_RECV, .owner = socket->owner, .socket = socket, .result = result
@@ -429,7 +434,7 @@ static void open_window(struct world *world, struct io_socket *socket, size_t wi
     }
 }
 
-static bool sent_is(const struct io_socket *socket, const char *text)
+static inline bool sent_is(const struct io_socket *socket, const char *text)
 {
     bool same = slice_equal(buffer_slice(&socket->sent), slice_from(text));
     if (!same) {

@@ -1,0 +1,128 @@
+/*
+ * replies_test.c — short requests with long replies: what is forecast, how many run at once, and
+ * when the replicas free the answers.  isolation_sim has the same troubles on new connections; here
+ * the connection has first had a deep pipeline of short replies, so it has learnt nothing useful.
+ */
+#include "several.h"
+
+#include "partition/forecast.h"
+
+enum { LONG_BYTES = 200000, REQUESTS = 300 };
+
+static void store_long(struct machine *machine)
+{
+    CHECK_EQ(number_of(ASK(machine, "SETRANGE", "{k}long", "199999", "x")), LONG_BYTES);
+}
+
+static void send_times(const struct machine *machine, const char *line, uint32_t times)
+{
+    struct buffer text = { 0 };
+    for (uint32_t i = 0; i < times; i++) {
+        buffer_append_text(&text, line);
+    }
+    CHECK_EQ(sim_client_send(machine->client, buffer_slice(&text)), text.size);
+    buffer_free(&text);
+}
+
+/* ── forecasts ───────────────────────────────────────────────────────────────────────────────── */
+
+static struct forecast forecast_of(const struct machine *machine, const char *line)
+{
+    struct slice argv[16];
+    uint32_t argc = 0;
+    for (const char *at = line; *at != '\0'; at += strspn(at, " ")) {
+        argv[argc] = slice_make(at, strcspn(at, " "));
+        at += argv[argc++].size;
+    }
+    return forecast_reply(&machine->minidb->shard, command_resolve(argc, argv), argc, argv);
+}
+
+TEST(forecasts_follow_the_keys_and_the_arguments)
+{
+    enum { ITEM = 1000 };
+    static const struct {
+        const char *line;
+        uint64_t bytes;
+        bool is_guess;
+    } rows[] = {
+        { "GET {k}long", LONG_BYTES, false },
+        { "GET {k}none", 0, false },
+        { "MGET {k}long {k}none {k}long", 2 * LONG_BYTES, false },
+        { "SET {k}long v EX 1", 0, false },
+        { "SET {k}long v NX get", LONG_BYTES, false },
+        { "STRLEN {k}long", 0, false },
+        { "GETRANGE {k}long -100 -1", 100, false },
+        { "LRANGE {k}list 0 -1", 200 * ITEM, false },
+        { "LRANGE {k}list 0 9", 10 * ITEM, false },
+        { "LRANGE {k}list -9223372036854775808 9223372036854775807", 200 * ITEM, false },
+        { "LRANGE {k}list 300 -400", 0, false },
+        { "LRANGE {k}list 0", 0, false },
+        { "LPOP {k}list", ITEM, false },
+        { "LPOP {k}list 999", 200 * ITEM, false },
+        { "LMOVE {k}none {k}list LEFT LEFT", 0, false },
+        { "SORT_RO {k}list ALPHA", 0, true },
+        { "SORT_RO {k}none ALPHA", 0, false },
+        { "KEYS *", 0, true },
+        { "EXEC 2 INCR {k}n 2 GET {k}long 2 RPOP {k}list 9", LONG_BYTES + ITEM, false },
+    };
+    struct several nodes = several_new(1, 4);
+    store_long(nodes.leader);
+    char item[ITEM + 1] = { 0 };
+    memset(item, 'x', ITEM);
+    for (uint32_t i = 1; i <= 200; i++) {
+        CHECK_EQ(number_of(ASK(nodes.leader, "RPUSH", "{k}list", item)), i);
+    }
+    wait_ms(&nodes, 500);
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        struct forecast forecast = forecast_of(nodes.first, rows[i].line);
+        if (forecast.bytes < rows[i].bytes || forecast.bytes > rows[i].bytes + rows[i].bytes / 20 ||
+            forecast.is_guess != rows[i].is_guess) {
+            printf("%s: %" PRIu64 " bytes\n", rows[i].line, forecast.bytes);
+            CHECK(false);
+        }
+    }
+    CHECK(forecast_of(nodes.outsider, "GET {k}long").is_guess);
+    const struct kv_stats *stats = kv_stats(keys_on(&nodes, nodes.leader));
+    CHECK(stats->long_strings == 1 && stats->large_collections == 1);
+    CHECK_EQ(number_of(ASK(nodes.leader, "DEL", "{k}long", "{k}list")), 2);
+    CHECK(stats->long_strings == 0 && stats->large_collections == 0);
+    several_free(&nodes);
+}
+
+/* ── how many run at once ────────────────────────────────────────────────────────────────────── */
+
+static void warm_up(struct machine *machine)
+{
+    send_times(machine, "GET {k}none\r\n", 2000);
+    CHECK_EQ(strlen(answers(machine, 1000)), 2000 * strlen("$-1\r\n"));
+}
+
+/* Returns how many bytes have come when nothing more does. */
+static uint64_t read_all(struct machine *machine)
+{
+    uint64_t bytes = 0;
+    for (uint32_t silent = 0; silent < 100; silent++) {
+        (void)answers(machine, 5);
+        bytes += machine->answer.size - 1;
+        silent = machine->answer.size > 1 ? 0 : silent;
+    }
+    return bytes;
+}
+
+TEST(a_node_with_a_replica_runs_only_what_the_client_reads)
+{
+    static const char *const lines[] = { "GET {k}long\r\n", "GETEX {k}long PERSIST\r\n" };
+    struct several nodes = several_new(2, 3);
+    store_long(nodes.leader);
+    for (uint32_t i = 0; i < 4; i++) {
+        struct machine *asked = i < 2 ? nodes.first : nodes.leader;
+        warm_up(asked);
+        send_times(asked, lines[i % 2], REQUESTS);
+        (void)answers(nodes.second, 6000); /* beyond request-timeout; `asked` reads nothing */
+        CHECK(server_stats(asked->minidb->server)->output_buffer_bytes < 4 << 20);
+        CHECK_EQ(read_all(asked), REQUESTS * (LONG_BYTES + strlen("$200000\r\n\r\n")));
+    }
+    several_free(&nodes);
+}
+
+TEST_MAIN
