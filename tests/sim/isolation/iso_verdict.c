@@ -24,7 +24,7 @@ static const char *const symptom_texts[ISO_SYMPTOMS] = {
 
 /* ── memory that is charged to no client ─────────────────────────────────────────────────────── */
 
-static enum known_case known_pressure(const struct iso *iso, struct iso_finding finding)
+static enum known_case known_pressure(const struct iso *iso)
 {
     const struct iso_plan *plan = &iso->plan;
     bool is_at_leader = iso->tags[iso->near_tag].leader == iso->culprit_node;
@@ -39,23 +39,7 @@ static enum known_case known_pressure(const struct iso *iso, struct iso_finding 
     if (kind == ISO_LARGE_ANSWERS) {
         return is_at_leader ? KNOWN_ISOLATION_WAITING_ANSWERS : KNOWN_ISOLATION_FORWARDED_ANSWERS;
     }
-    if (kind == ISO_HELD && plan->volume_bytes > 0) {
-        return KNOWN_ISOLATION_WAITING_REQUESTS;
-    }
-    if (kind == ISO_FLOOD && plan->nodes > 1 && plan->volume_bytes > 0) {
-        return KNOWN_ISOLATION_WRITES_UNDER_WAY;
-    }
-    /* The remaining cases are about a client's own buffers, which lie on its node. */
-    if (finding.symptom == ISO_MEMORY && finding.node != iso->culprit_node) {
-        return KNOWN_NONE;
-    }
-    /* In a container a node sets itself a maxmemory, which a subscriber's buffer can pass. */
-    bool fills_container =
-        plan->limits == ISO_CONTAINER && kind == ISO_SUBSCRIBER && finding.symptom != ISO_MEMORY;
-    if ((plan->limits == ISO_MAXMEMORY_ALONE && plan->connections > 0) || fills_container) {
-        return KNOWN_ISOLATION_MAXMEMORY_ALONE;
-    }
-    return plan->limits == ISO_PUBSUB_LIMIT ? KNOWN_ISOLATION_PUBSUB_LIMIT : KNOWN_NONE;
+    return KNOWN_NONE;
 }
 
 /* ── waiting for what one does not need ──────────────────────────────────────────────────────── */
@@ -165,14 +149,12 @@ static enum known_case known_case_of(const struct iso *iso, struct iso_finding f
 {
     enum iso_symptom symptom = finding.symptom;
     if (symptom == ISO_OOM || symptom == ISO_EVICTED || symptom == ISO_MEMORY) {
-        return known_pressure(iso, finding);
+        return known_pressure(iso);
     }
     if (symptom == ISO_SLOW || symptom == ISO_UNAVAILABLE) {
         return overlaps_trouble(iso, finding.bystander) ? known_wait(iso, finding) : KNOWN_NONE;
     }
-    return symptom == ISO_NOT_CLOSED && iso->plan.limits == ISO_PUBSUB_LIMIT
-               ? KNOWN_ISOLATION_PUBSUB_LIMIT
-               : KNOWN_NONE;
+    return KNOWN_NONE;
 }
 
 /* ── reports ─────────────────────────────────────────────────────────────────────────────────── */
