@@ -78,6 +78,7 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->memory_peak = node->memory_peak > out->memory_used ? node->memory_peak : out->memory_used;
     out->memory_counted =
         node->evict.budget.overhead + keyspace_stats(&node->shard.keyspace).data_bytes;
+    out->memory_in_transit = node->container.transit_bytes;
     out->memory_limit = node->config->maxmemory;
     out->memory_limit_effective = container_maxmemory(node);
 }

@@ -101,6 +101,7 @@ struct host_facts {
     uint64_t hits, misses, evicted, expired_per_second_x100;
     uint64_t memory_used, memory_resident, memory_peak, memory_limit, system_memory;
     uint64_t memory_counted;              /* against memory_limit */
+    uint64_t memory_in_transit;           /* buffers of clients, log and links: not counted */
     uint64_t memory_limit_effective;      /* maxmemory, or less in a container; 0: none */
     uint64_t millicores;                  /* that a container has; 0: all processors */
     uint64_t memory_active, defrag_moved; /* bytes of pages in use; entries moved together */

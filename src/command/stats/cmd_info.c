@@ -334,6 +334,7 @@ static void info_clients(struct info *info)
     line_number(info, "client_recent_max_output_buffer", output_max);
     line_number(info, "clients_input_buffer_bytes", stats->input_buffer_bytes);
     line_number(info, "clients_output_buffer_bytes", stats->output_buffer_bytes);
+    line_number(info, "clients_waiting_request_bytes", stats->waiting_bytes);
     line_number(info, "clients_held_back", stats->paused);
     line_number(info, "blocked_clients", blocked);
     line_number(info, "watching_clients", watching);
@@ -391,8 +392,9 @@ static void info_memory(struct info *info)
     info_full_nodes(info);
     line_ratio(info, "mem_fragmentation_ratio", facts->memory_resident, facts->memory_used);
     line_number(info, "mem_fragmentation_bytes", since(facts->memory_resident, facts->memory_used));
-    line_zeros(info, "mem_not_counted_for_evict mem_replication_backlog mem_clients_slaves");
-    line_number(info, "mem_clients_normal", stats->input_buffer_bytes + stats->output_buffer_bytes);
+    line_number(info, "mem_not_counted_for_evict", facts->memory_in_transit);
+    line_zeros(info, "mem_replication_backlog mem_clients_slaves");
+    line_number(info, "mem_clients_normal", server_charged_bytes(stats));
     line_number(info, "mem_aof_buffer", facts->aof_pending_bytes);
     line_number(info, "mem_snapshot_kept", facts->snapshot_kept_bytes);
     line_text(info, "mem_allocator", facts->allocator);
