@@ -140,7 +140,7 @@ static void answer_place_gaps(struct conn *conn, uint64_t ticket)
 /* The last step of an answer: the connection may be gone behind it. */
 static void answer_settle(struct conn *conn)
 {
-    bool is_within = conn->is_in_pass && conn->gaps_count == 0 &&
+    bool is_within = (conn->is_in_pass || !conn->sends_first) && conn->gaps_count == 0 &&
                      conn_queued_bytes(conn) <= conn->server->options.output_limit_bytes;
     if (LIKELY(is_within) || conn_check_output(conn)) {
         conn_release(conn);
