@@ -22,26 +22,6 @@ static const char *const symptom_texts[ISO_SYMPTOMS] = {
     [ISO_SETUP] = "the cluster does not work",
 };
 
-/* ── memory that is charged to no client ─────────────────────────────────────────────────────── */
-
-static enum known_case known_pressure(const struct iso *iso)
-{
-    const struct iso_plan *plan = &iso->plan;
-    bool is_at_leader = iso->tags[iso->near_tag].leader == iso->culprit_node;
-    enum iso_kind kind = plan->trouble->kind;
-    if (kind == ISO_LARGE_READS && !is_at_leader) {
-        return KNOWN_ISOLATION_FORWARDED_READS;
-    }
-    bool spans_groups = plan->groups > 1 && plan->trouble->spans_groups;
-    if (kind == ISO_LARGE_READS && plan->nodes > 1 && (!plan->has_leases || spans_groups)) {
-        return KNOWN_ISOLATION_WAITING_READS;
-    }
-    if (kind == ISO_LARGE_ANSWERS) {
-        return is_at_leader ? KNOWN_ISOLATION_WAITING_ANSWERS : KNOWN_ISOLATION_FORWARDED_ANSWERS;
-    }
-    return KNOWN_NONE;
-}
-
 /* ── waiting for what one does not need ──────────────────────────────────────────────────────── */
 
 /* True if another connection to the bystander's node was stalled during its batch. */
@@ -148,9 +128,6 @@ static enum known_case known_wait(const struct iso *iso, struct iso_finding find
 static enum known_case known_case_of(const struct iso *iso, struct iso_finding finding)
 {
     enum iso_symptom symptom = finding.symptom;
-    if (symptom == ISO_OOM || symptom == ISO_EVICTED || symptom == ISO_MEMORY) {
-        return known_pressure(iso);
-    }
     if (symptom == ISO_SLOW || symptom == ISO_UNAVAILABLE) {
         return overlaps_trouble(iso, finding.bystander) ? known_wait(iso, finding) : KNOWN_NONE;
     }
