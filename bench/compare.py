@@ -12,10 +12,13 @@ brackets stands the median of minidb's figure divided by that one, in the slices
   memory    bytes a key
   three     three nodes, beside a primary with two asynchronous replicas; all sync every write
   unlogged  the writes of three nodes, beside a primary and two replicas that keep nothing on disk
+  mixed     one connection that sends reads, scripts, writes and pops in turn: on one node beside a
+            log that is synced every second, and on three as above
   threads   minidb with io-threads, beside minidb without
 """
 import argparse
 import functools
+import hashlib
 import os
 import re
 import shutil
@@ -35,6 +38,9 @@ from servers import Server
 
 PACED_LOAD = os.path.join(servers.ROOT, "build/release/bench/paced_load")
 RATE = 20_000       # SETs a second
+MIXED_DEPTH = 100
+RATE_LIMITER = ("local n = redis.call('INCR', KEYS[1]) "
+                "if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end return n")
 Test = Union[str, list[str]]
 System = list[Server]       # the processes of one database
 
@@ -229,6 +235,54 @@ def unlogged(run: Run) -> None:
     end(systems)
 
 
+def encoded(*words: str) -> bytes:
+    return (f"*{len(words)}\r\n" + "".join(f"${len(w)}\r\n{w}\r\n" for w in words)).encode()
+
+
+def mixed_load(server: Server, rounds: int) -> float:
+    """Keeps MIXED_DEPTH requests under way on one connection, and returns the seconds it took."""
+    sha = hashlib.sha1(RATE_LIMITER.encode()).hexdigest()
+    requests = [encoded("GET", "cached") + encoded("EVALSHA", sha, "1", f"rate:{i}", "60000") +
+                encoded("SET", f"session:{i}", "x" * servers.VALUE_BYTES) +
+                encoded("LMOVE", "jobs", "jobs", "LEFT", "RIGHT") for i in range(1000)]
+    reply_lines = 6     # of a round
+    sent = lines = 0
+    began = time.monotonic()
+    with server.connect() as connection:
+        while lines < rounds * reply_lines:
+            until = min(rounds, lines // reply_lines + MIXED_DEPTH // 4)
+            connection.sendall(b"".join(requests[i % 1000] for i in range(sent, until)))
+            sent = until
+            replies = connection.recv(1 << 16)
+            if not replies or b"-" in replies:
+                sys.exit(f"{server.name} has answered {replies[:200]!r}")
+            lines += replies.count(b"\n")
+    return time.monotonic() - began
+
+
+def mixed_on(run: Run, systems: list[System], figure: str, rounds: int) -> None:
+    rounds = int(rounds * run.scale)
+    for server, *_ in systems:
+        server.command("SET", "cached", "x" * servers.VALUE_BYTES)
+        server.command("RPUSH", "jobs", *map(str, range(100)))
+        server.command("SCRIPT", "LOAD", RATE_LIMITER)
+    times, rates = [], []
+    for turn in range(run.slices):
+        before = [servers.cpu_of(system) for system in systems]
+        rates.append([4 * rounds / mixed_load(asked(systems, i, turn), rounds) / 1000
+                      for i in range(len(systems))])
+        times.append([(servers.cpu_of(system) - begun) * 1e6 / (4 * rounds)
+                      for system, begun in zip(systems, before)])
+    run.say(f"{figure}: µs of processor time", times)
+    run.say(f"{figure}: thousands a second", rates, more_is_better=True)
+    end(systems)
+
+
+def mixed(run: Run) -> None:
+    mixed_on(run, lone_nodes(run, "everysec"), "mixed", 20_000)
+    mixed_on(run, three_nodes(run, "always"), "three nodes, mixed", 8000)
+
+
 def threads(run: Run) -> None:
     systems = filled(run, [[servers.minidb(run.place(), "--io-threads", count)] for count in "21"])
     requests = int(25_000 * run.scale)
@@ -245,7 +299,7 @@ def threads(run: Run) -> None:
 
 
 PARTS = {part.__name__: part
-         for part in (strings, types, latency, memory, three, unlogged, threads)}
+         for part in (strings, types, latency, memory, three, unlogged, mixed, threads)}
 
 
 def main() -> None:

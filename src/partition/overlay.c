@@ -284,7 +284,7 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
         return not_alone;
     }
     if (UNLIKELY(pieces_are_needed(effects, answers_size(shard, requests, count)))) {
-        if (count > 1 || requests[0].is_beside_pieces) {
+        if (count > 1 || requests[0].is_beside_pieces || requests[0].is_guest) {
             return not_alone;
         }
         effects->has_seen_all |= requests[0].voided > 0; /* nobody gets in its way again */
@@ -393,11 +393,11 @@ static bool commit(struct shard *shard, struct replica *replica, struct overlay_
     if (failure == NULL) {
         return true;
     }
-    if (*count == 1 && failure == damaged) {
-        spoil(shard, &requests[0]);
-    } else if (*count == 1 && failure == not_alone) {
+    if (*count == 1 && (failure == not_alone || requests[0].is_guest)) {
         requests[0].is_postponed = true;
         requests[0].is_remembered = false;
+    } else if (*count == 1 && failure == damaged) {
+        spoil(shard, &requests[0]);
     } else if (*count == 1) {
         abandon(&requests[0], "");
         buffer_printf(&requests[0].answer, "-%s\r\n", failure);

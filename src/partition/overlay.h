@@ -31,13 +31,14 @@ struct overlay_request {
     uint32_t home;                /* with one: the partition that remembers it */
     struct spool *spool;          /* where large arguments lie; may be NULL */
     uint32_t voided;              /* how often its pieces have been void */
-    bool is_beside_pieces;        /* another request's are under way in the group */
+    bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
+    bool is_beside_pieces; /* another request's are under way in the group */
 
     struct buffer answer; /* RESP3 */
     bool is_remembered;   /* with its effects */
     bool is_abandoned;    /* `answer` stays, and it does not run again */
     bool is_answered;     /* it had been carried out before */
-    bool is_postponed;    /* nothing was done: it needs pieces itself, and is beside others */
+    bool is_postponed;    /* nothing was done: it is a guest, or needs pieces beside others */
 };
 
 /* The answer of one that has reached for a key of another group.  Nothing was done. */

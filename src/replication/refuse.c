@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "command/command.h"
 #include "replication/consensus.h"
 
 enum { SWEEP_MS = 1000 }; /* every replica is looked at this often, or when a request times out */
@@ -47,12 +48,20 @@ void refuse_queued(struct consensus *consensus, struct replica *replica, uint64_
     consensus_touch(consensus, replica);
 }
 
+/* A read that has run over an overlay waits for the same entry as the writes beside it. */
+static bool may_have_written(const struct pending *pending)
+{
+    return pending->kind == PENDING_WRITE ||
+           (pending->kind == PENDING_EFFECTS &&
+            (pending->command == NULL || (pending->command->flags & COMMAND_WRITE) != 0));
+}
+
 static void fail_queue(struct consensus *consensus, struct pending_queue *queue)
 {
     while (queue->head != queue->tail) {
         struct pending pending = *pending_at(queue, queue->head++);
         answer_pending(consensus, &pending,
-                       pending_is_write(&pending) ? consensus_unknown : no_read);
+                       may_have_written(&pending) ? consensus_unknown : no_read);
     }
 }
 
@@ -82,7 +91,7 @@ static void sweep_queue(struct consensus *consensus, struct pending_queue *queue
             return;
         }
         queue->head++;
-        bool is_sure = !pending_is_write(&pending) || MUTANT(MUT_TIMEOUT_IS_DEFINITE);
+        bool is_sure = !may_have_written(&pending) || MUTANT(MUT_TIMEOUT_IS_DEFINITE);
         answer_pending(consensus, &pending, is_sure ? no_read : consensus_unknown);
     }
 }

@@ -1,133 +1,251 @@
 /*
- * order_test.c — on one connection reads do not go back: in pipelines, and around transactions.
- *
- * The clients of cluster_sim wait for each answer, and their followers lag for moments only.
+ * order_test.c — pipelines: what a connection's next request waits for, which requests share a
+ * commit, and when a request times out.
  */
 #include "several.h"
 
-#include "base/prng.h"
+#include "request/front/order.h"
 
-enum { STEPS = 3000, LONG_KEY_BYTES = 40000 };
+/* ── the gate ────────────────────────────────────────────────────────────────────────────────── */
 
-/* Too long to be put to all replicas. */
-static void long_read_write(struct buffer *out)
+/* Requests that stay under way while the other nodes stand still. a and b are in two groups. */
+static const struct {
+    const char *text;
+    uint64_t count;
+    bool is_ordered;
+} earlier[] = {
+    { "SET a 1\r\n", 1, false },
+    { "PUBLISH channel text\r\n", 1, false },
+    { "MSET a 1 b 1\r\n", 1, false },
+    { "SET a 1\r\nSET b 1\r\n", 2, true },
+    { "CONSISTENCY QUORUM\r\nGET a\r\n", 2, false },
+    { "WATCH a\r\n", 1, false },
+};
+
+/* For each of those, in order: W if this request waits for it, and a dot if it starts. */
+static const struct {
+    const char *text, *waits;
+} next[ORDER_CLASSES] = {
+    [ORDER_READ] = { "GET a\r\n", ".WW..." },
+    [ORDER_WRITE] = { "INCR a\r\n", ".WW.W." },
+    [ORDER_WIDE_READ] = { "MGET a b\r\n", ".W...." },
+    [ORDER_WIDE_WRITE] = { "DEL a b\r\n", ".W..W." },
+    [ORDER_QUEUED] = { "MULTI\r\n", ".W...." },
+    [ORDER_EXEC] = { "EXEC 2 INCR a\r\n", ".W..WW" },
+    [ORDER_SOLO_READ] = { "PING\r\n", ".WWW.." },
+    [ORDER_SOLO_WRITE] = { "WATCH a\r\n", ".WWWW." },
+    [ORDER_PUBLISH] = { "PUBLISH channel text\r\n", "W.WWWW" },
+    [ORDER_ALONE] = { "TIME\r\n", "WWWWWW" },
+};
+
+static struct sim_client *connect_to(const struct several *nodes, const struct machine *machine)
 {
-    buffer_append_text(out, "*4\r\n$4\r\nMGET\r\n$4\r\n{k}n\r\n");
-    for (uint32_t i = 0; i < 2; i++) {
-        buffer_printf(out, "$%u\r\n{k}%0*u\r\n", LONG_KEY_BYTES, LONG_KEY_BYTES - 3, i);
-    }
+    struct sim_client *client = sim_client_connect(nodes->world, machine->node, PORT, NULL);
+    wait_ms(nodes, 2);
+    return client;
 }
 
-/* Of the numbers that the reads have answered; returns how many there are. */
-static uint32_t check_ascending(struct buffer *answers)
+static void send_on(struct sim_client *client, const char *text)
 {
-    uint32_t count = 0;
-    uint64_t before = 0;
-    buffer_append(answers, "", 1);
-    for (char *line = strtok(answers->data, "\r\n"); line != NULL; line = strtok(NULL, "\r\n")) {
-        CHECK(line[0] != '-');
-        if (line[0] >= '0' && line[0] <= '9') {
-            uint64_t number = strtoull(line, NULL, 10);
-            CHECK(number >= before);
-            before = number;
-            count++;
-        }
-    }
-    return count;
+    CHECK_EQ(sim_client_send(client, slice_from(text)), strlen(text));
 }
 
-/* A counter grows while one client reads it without waiting, and followers halt by lot. */
-static void read_a_counter(uint64_t seed, bool is_outsider, bool has_long_reads)
+static bool has_got(struct sim_client *client, const char *wanted)
 {
-    struct several nodes = several_new(seed, 4);
-    struct machine *reader = is_outsider ? nodes.outsider : nodes.first;
-    struct buffer out = { 0 };
-    size_t sent = 0;
-    uint32_t reads = 0;
-    struct prng prng;
-    prng_init(&prng, seed);
-    CHECK(begins(ASK(nodes.leader, "INCR", "{k}n"), ":1"));
-    CHECK(begins(ASK(reader, "CONSISTENCY", "QUORUM"), "+OK"));
-    reader->answer.size = 0;
-    for (uint32_t step = 0; step < STEPS; step++) {
-        if (prng_chance(&prng, 1, 16)) {
-            send_text(nodes.leader, "INCR {k}n\r\n");
-        }
-        if (prng_chance(&prng, 1, 200)) {
-            halt_followers(&nodes, prng_chance(&prng, 1, 2));
-        }
-        if (has_long_reads && prng_chance(&prng, 1, 150)) {
-            long_read_write(&out);
-            reads++;
-        } else if (prng_chance(&prng, 1, 4)) {
-            buffer_append_text(&out, "GET {k}n\r\n");
-            reads++;
-        }
-        if (sent < out.size) {
-            sent += sim_client_send(reader->client, slice_make(out.data + sent, out.size - sent));
-        }
-        pass(reader, SECOND / 10000, /* until_answer= */ false);
+    struct buffer got = { 0 };
+    (void)sim_client_recv(client, &got);
+    buffer_append_byte(&got, '\0');
+    bool has = begins(got.data, wanted) && got.size == strlen(wanted) + 1;
+    buffer_free(&got);
+    return has;
+}
+
+/* The number of requests that have started on the node's newest connection. */
+static uint64_t started_on_newest(const struct machine *machine)
+{
+    struct server *server = machine->minidb->server;
+    struct conn *newest = NULL;
+    for (struct conn *conn = NULL; (conn = server_next_conn(server, conn)) != NULL;) {
+        newest = conn;
     }
-    halt_followers(&nodes, false);
-    CHECK_EQ(sent, out.size);
-    pass(reader, SECOND, /* until_answer= */ false);
-    CHECK_EQ(check_ascending(&reader->answer), reads);
-    buffer_free(&out);
+    return newest != NULL ? conn_info(newest)->commands : 0;
+}
+
+TEST(each_class_waits_for_what_the_table_says)
+{
+    struct several nodes = several_with(
+        1, 3, (const char *const[]){ "groups", "4", "strong-reads", "readindex", NULL });
+    struct machine *here = nodes.machines[0];
+    send_text(nodes.machines[1], "SUBSCRIBE channel\r\n");
+    for (size_t before = 0; before < ARRAY_COUNT(earlier); before++) {
+        CHECK(begins(ASK(here, "CONFIG", "SET", "ordered-pipelines",
+                         earlier[before].is_ordered ? "yes" : "no"),
+                     "+OK"));
+        wait_ms(&nodes, 2000);
+        sim_node_pause(nodes.machines[1]->node, SECOND / 10);
+        sim_node_pause(nodes.machines[2]->node, SECOND / 10);
+        struct sim_client *clients[ORDER_CLASSES];
+        for (size_t class = 0; class < ORDER_CLASSES; class ++) {
+            clients[class] = connect_to(&nodes, here);
+            send_on(clients[class], earlier[before].text);
+            send_on(clients[class], next[class].text);
+            wait_ms(&nodes, 2);
+            uint64_t wanted = earlier[before].count + (next[class].waits[before] == '.');
+            if (started_on_newest(here) != wanted) {
+                printf("after %sthe gate is wrong for %s", earlier[before].text, next[class].text);
+                CHECK_EQ(started_on_newest(here), wanted);
+            }
+        }
+        wait_ms(&nodes, 2000);
+        CHECK_EQ(started_on_newest(here), earlier[before].count + 1);
+        for (size_t class = 0; class < ORDER_CLASSES; class ++) {
+            sim_client_close(clients[class]);
+        }
+    }
     several_free(&nodes);
 }
 
-TEST(a_read_that_is_asked_again_is_not_newer_than_those_behind_it)
+TEST(a_connection_does_not_wait_for_another)
 {
-    for (uint64_t seed = 0; seed < 4; seed++) {
-        read_a_counter(seed, /* is_outsider= */ seed % 2 == 0, /* has_long_reads= */ false);
-    }
-}
-
-TEST(a_read_that_the_leader_answers_overtakes_none)
-{
-    for (uint64_t seed = 4; seed < 8; seed++) {
-        read_a_counter(seed, /* is_outsider= */ seed % 2 == 0, /* has_long_reads= */ true);
-    }
-}
-
-/* k is "old" on the followers, and stays so.  The client of `first` reads at ANY. */
-static struct several lagging(uint64_t seed)
-{
-    struct several nodes = several_new(seed, 3);
-    CHECK(begins(ASK(nodes.leader, "SET", "k", "old"), "+OK"));
-    CHECK(begins(ASK(nodes.first, "CONSISTENCY", "ANY"), "+OK"));
-    wait_ms(&nodes, 100);
-    nodes.leader->minidb->cluster.verify->next_ms = UINT64_MAX; /* comparing would end the halts */
-    halt_followers(&nodes, true);
-    return nodes;
-}
-
-TEST(a_transaction_that_only_reads_is_the_leaders)
-{
-    struct several nodes = lagging(8);
-    CHECK(begins(ASK(nodes.leader, "SET", "k", "new"), "+OK"));
-    CHECK(begins(ASK(nodes.first, "GET", "k"), "$3\r\nold"));
-    CHECK(begins(ASK(nodes.first, "EXEC", "2", "GET", "k"), "*1\r\n$3\r\nnew"));
+    struct several nodes = several_new(2, 3);
+    struct sim_client *slow = connect_to(&nodes, nodes.leader);
+    send_on(slow, "WAIT 9 3000\r\nDBSIZE\r\nROLE\r\n");
+    wait_ms(&nodes, 10);
+    send_text(nodes.leader, "SET k 1\r\nLASTSAVE\r\nSET k 2\r\nGET k\r\n");
+    CHECK(strstr(answers(nodes.leader, 100), "+OK\r\n$1\r\n2\r\n") != NULL);
+    CHECK(has_got(slow, ""));
+    sim_client_close(slow);
     several_free(&nodes);
 }
 
-TEST(nothing_older_is_read_than_what_is_watched)
+TEST(paused_writes_run_in_their_order_unless_their_client_has_gone)
 {
-    struct several nodes = lagging(9);
-    CHECK(begins(ASK(nodes.leader, "SET", "k", "new"), "+OK"));
-    CHECK(begins(ASK(nodes.first, "WATCH", "k"), "+OK"));
-    CHECK(begins(ASK(nodes.first, "GET", "k", "ANY"), "$3\r\nnew"));
+    struct several nodes = several_new(3, 3);
+    struct machine *here = nodes.leader;
+    CHECK(begins(ASK(here, "CONFIG", "SET", "timeout", "1"), "+OK"));
+    struct sim_client *clients[3];
+    for (size_t i = 0; i < ARRAY_COUNT(clients); i++) {
+        clients[i] = connect_to(&nodes, here);
+    }
+    CHECK(begins(ASK(here, "CLIENT", "PAUSE", "4000", "WRITE"), "+OK"));
+    for (size_t i = ARRAY_COUNT(clients); i-- > 0;) {
+        send_on(clients[i], "INCR k\r\n");
+        wait_ms(&nodes, 10);
+    }
+    sim_client_close(clients[1]);
+    wait_ms(&nodes, 4100); /* a client that waits is not idle */
+    CHECK(has_got(clients[2], ":1\r\n"));
+    CHECK(has_got(clients[0], ":2\r\n"));
+    CHECK(begins(ASK(nodes.first, "GET", "k"), "$1\r\n2\r\n"));
+    sim_client_close(clients[0]);
+    sim_client_close(clients[2]);
     several_free(&nodes);
 }
 
-TEST(what_a_transaction_with_select_wrote_is_read)
+/* ── shared commits ──────────────────────────────────────────────────────────────────────────── */
+
+static const char script[] = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k\r\n";
+
+/* Sends rounds of a script, a read, a write and a pop, and returns the entries that they took. */
+static uint64_t entries_of_mixed(const struct several *nodes, struct machine *machine, int rounds)
 {
-    struct several nodes = lagging(10);
-    CHECK(begins(ASK(nodes.first, "MULTI"), "+OK"));
-    CHECK(begins(ASK(nodes.first, "SELECT", "1"), "+QUEUED"));
-    CHECK(begins(ASK(nodes.first, "SET", "k", "new"), "+QUEUED"));
-    CHECK(begins(ASK(nodes.first, "EXEC"), "*2"));
-    CHECK(begins(ASK(nodes.first, "GET", "k"), "$3\r\nnew"));
+    struct buffer sent = { 0 }, wanted = { 0 };
+    CHECK(begins(ASK(machine, "SET", "k", "1000"), "+OK"));
+    for (int i = 0; i < rounds; i++) {
+        buffer_printf(&sent, "%sGET k\r\nINCR k\r\nRPUSH list %d\r\nLPOP list\r\n", script, i % 10);
+        buffer_printf(&wanted, ":%d\r\n$4\r\n%d\r\n:%d\r\n:1\r\n$1\r\n%d\r\n", 1001 + 2 * i,
+                      1001 + 2 * i, 1002 + 2 * i, i % 10);
+    }
+    buffer_append_byte(&sent, '\0');
+    buffer_append_byte(&wanted, '\0');
+    uint64_t before = replica_on(nodes, nodes->leader)->applied;
+    send_text(machine, sent.data);
+    CHECK(begins(answers(machine, 3000), wanted.data));
+    buffer_free(&sent);
+    buffer_free(&wanted);
+    return replica_on(nodes, nodes->leader)->applied - before;
+}
+
+TEST(scripts_and_plain_commands_of_a_connection_share_commits)
+{
+    struct several nodes = several_new(4, 3);
+    CHECK(entries_of_mixed(&nodes, nodes.leader, 100) < 50);
+    CHECK(entries_of_mixed(&nodes, nodes.first, 100) < 50);
+    several_free(&nodes);
+}
+
+TEST(json_is_told_versions_between_scripts)
+{
+    static const char incr[] =
+        "{\"type\":\"CLIENT\",\"command\":\"EVAL \\\"return redis.call('INCR', 'k')\\\" 1 k\"}\n";
+    struct several nodes = several_new(5, 3);
+    struct machine *machines[] = { nodes.leader, nodes.first };
+    for (size_t i = 0; i < ARRAY_COUNT(machines); i++) {
+        struct sim_client *client = connect_to(&nodes, machines[i]);
+        struct buffer got = { 0 };
+        send_on(client, incr);
+        send_on(client, "{\"type\":\"CLIENT\",\"command\":\"GET k\"}\n");
+        send_on(client, incr);
+        wait_ms(&nodes, 200);
+        (void)sim_client_recv(client, &got);
+        buffer_append_byte(&got, '\0');
+        const char *second = strchr(got.data, '\n');
+        const char *version = second != NULL ? strstr(second, "\"version\"") : NULL;
+        CHECK(version != NULL && version < strchr(second + 1, '\n'));
+        buffer_free(&got);
+        sim_client_close(client);
+    }
+    several_free(&nodes);
+}
+
+/* ── deadlines ───────────────────────────────────────────────────────────────────────────────── */
+
+/* OBJECT is no guest of an overlay, so each script takes a commit, and each commit a pause. */
+TEST(a_pipeline_that_makes_progress_does_not_time_out)
+{
+    enum { ROUNDS = 150, PAUSE_MS = 40 };
+    struct several nodes =
+        several_with(6, 3, (const char *const[]){ "request-timeout", "500", NULL });
+    struct machine *machines[] = { nodes.leader, nodes.first };
+    for (size_t m = 0; m < ARRAY_COUNT(machines); m++) {
+        struct buffer got = { 0 };
+        struct sim_client *client = connect_to(&nodes, machines[m]);
+        uint64_t waited_ms = 0;
+        CHECK(begins(ASK(machines[m], "SET", "k", "0"), "+OK"));
+        for (int i = 0; i < ROUNDS; i++) {
+            send_on(client, script);
+            send_on(client, "OBJECT REFCOUNT k\r\n");
+        }
+        for (; waited_ms < 20000 && (got.size == 0 || !memmem(got.data, got.size, ":150\r\n", 6));
+             waited_ms += PAUSE_MS + 1) {
+            sim_node_pause(nodes.leader->node, PAUSE_MS * (SECOND / 1000));
+            wait_ms(&nodes, PAUSE_MS + 1);
+            buffer_append_byte(&got, ' ');
+            (void)sim_client_recv(client, &got);
+        }
+        CHECK(waited_ms > 1000);
+        CHECK(waited_ms < 20000);
+        CHECK(memchr(got.data, '-', got.size) == NULL);
+        sim_client_close(client);
+        buffer_free(&got);
+    }
+    several_free(&nodes);
+}
+
+TEST(a_pipeline_that_stands_still_times_out_all_at_once)
+{
+    struct several nodes =
+        several_with(7, 3, (const char *const[]){ "request-timeout", "500", NULL });
+    cut_off(&nodes, nodes.leader);
+    for (int i = 0; i < 20; i++) {
+        send_text(nodes.leader, script);
+        send_text(nodes.leader, "OBJECT REFCOUNT k\r\n");
+    }
+    uint32_t errors = 0;
+    for (const char *at = answers(nodes.leader, 1200); (at = strchr(at, '\n')) != NULL; at++) {
+        errors++;
+    }
+    CHECK_EQ(errors, 40);
     several_free(&nodes);
 }
 

@@ -31,10 +31,11 @@ TEST(a_write_does_not_overtake_a_transaction_that_waits)
 TEST(transactions_do_not_overtake_the_writes_between_them)
 {
     struct several nodes = several_new(7, 3);
-    send_text(nodes.first, "EXEC 3 APPEND a 1 3 SET b 1\r\nAPPEND a 2\r\n"
+    /* A forwarded MSET of two partitions cannot run over the overlay. */
+    send_text(nodes.first, "EXEC 3 APPEND a 1 3 SET b 1\r\nMSET a 12 b 2\r\n"
                            "EXEC 3 APPEND a 3 3 SET b 1\r\nGET a\r\n");
     CHECK(begins(answers(nodes.first, 1000),
-                 "*2\r\n:1\r\n+OK\r\n:2\r\n*2\r\n:3\r\n+OK\r\n$3\r\n123\r\n"));
+                 "*2\r\n:1\r\n+OK\r\n+OK\r\n*2\r\n:3\r\n+OK\r\n$3\r\n123\r\n"));
     several_free(&nodes);
 }
 

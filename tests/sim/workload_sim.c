@@ -35,17 +35,18 @@ enum {
     STANDARD_LIVES = 100,
     GIVEN_UP_PER_1000_MAX = 2,
     FOCUS_SEEDS = 1000000,
+    FOCUS_LIVES_MIN = 6,
     FOCUS_LIVES_MAX = 300
 };
 
-/* The lives from seed n * FOCUS_SEEDS on have only rounds of the nth kind.  A long run goes on with
- * them until it has met the known failure that is rare in other lives. */
+/* The lives from seed n * FOCUS_SEEDS on have only rounds of the nth kind.  A long run adds a few
+ * of them, or as many as it takes to meet a known failure that is rare in other lives. */
 static const struct {
     enum event event;
     enum mix mix;
     enum known_case known;
 } focuses[] = {
-    { EVENT_NONE, MIX_TURNS, KNOWN_WORKLOAD_PIPELINE_TIMES_OUT },
+    { EVENT_NONE, MIX_TURNS, KNOWN_NONE },
     { EVENT_TICK, MIX_PROBES, KNOWN_WORKLOAD_EXPIRY_IN_A_SCRIPT },
     { EVENT_TICK, MIX_PROBES, KNOWN_WORKLOAD_WATCH_MISSES_EXPIRY },
     { EVENT_REGROUP, MIX_BURSTS, KNOWN_WORKLOAD_ORDER_AT_A_SPLIT },
@@ -176,7 +177,11 @@ int main(int argc, char **argv)
     bool is_standard = passed >= STANDARD_LIVES;
     failed += is_standard ? coverage_check(&totals) : 0;
     for (uint32_t i = 0; is_standard && i < ARRAY_COUNT(focuses); i++) {
-        for (uint64_t n = 0; n < FOCUS_LIVES_MAX && totals.known.met[focuses[i].known] == 0; n++) {
+        enum known_case known = focuses[i].known;
+        for (uint64_t n = 0;
+             known == KNOWN_NONE ? n < FOCUS_LIVES_MIN
+                                 : n < FOCUS_LIVES_MAX && totals.known.met[known] == 0;
+             n++) {
             failed += !live((i + 1) * (uint64_t)FOCUS_SEEDS + n, is_traced, &totals);
         }
     }

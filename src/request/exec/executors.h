@@ -34,6 +34,18 @@ static inline bool has_one_key(const struct command *command)
            (command->flags & (COMMAND_MOVABLE_KEYS | COMMAND_KEYSPACE)) == 0;
 }
 
+/* The number by which leaders tell a connection from the others of its node (sources.h). */
+static inline uint16_t source_number(const struct conn *conn)
+{
+    return (uint16_t)(conn_id(conn) % UINT16_MAX + 1);
+}
+
+static inline bool request_is_resp(const struct request *request)
+{
+    return request->conn != NULL ? conn_info(request->conn)->protocol != PROTOCOL_JSON
+                                 : request->is_resp;
+}
+
 /* The request replies the same over an overlay, or over copies of its keys. One that speaks of
  * versions, as all of JSON does, or of how a key is stored and used, would not. */
 static inline bool request_may_share(const struct request *request)
@@ -42,7 +54,7 @@ static inline bool request_may_share(const struct request *request)
     return command->parent == NULL && command->id != COMMAND_ID_object &&
            command->id != COMMAND_ID_memory && command->id != COMMAND_ID_setv &&
            command->id != COMMAND_ID_getv && command->id != COMMAND_ID_watch &&
-           command->id != COMMAND_ID_readout && conn_info(request->conn)->protocol != PROTOCOL_JSON;
+           command->id != COMMAND_ID_readout && request_is_resp(request);
 }
 
 /* See command/sizes.h. */

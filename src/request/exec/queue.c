@@ -1,18 +1,19 @@
 /*
  * queue.c — requests that wait until their group's log has drained.
  *
- * What runs over an overlay (partition/overlay.h) must find every earlier write applied.  So it
+ * What runs over an overlay (partition/overlay.h) must find every earlier write applied. So it
  * waits here, and while one does, so do all later writes of the group, or the log would never
- * drain.  Then, in one turn of the loop:
+ * drain. Then, in one turn of the loop:
  *
- *   first    all that need the overlay run over one, and share an append
- *   then     the plain writes are logged behind it, and the reads that waited for them wait there
+ *   first    all that need the overlay run over one, and share an append. So does a plain request
+ *            that a connection has sent before such a one: it is a guest of the overlay
+ *   then     the other plain writes are logged after that, and reads that follow them wait there
  *
  * So under load one commit follows the other, and each carries all that came during the last.
- * Requests of different connections may change places; those of one keep their order, so the second
- * transaction of a pipeline that has a plain write between the two waits for the next commit.  Of
- * another node's requests the link is known, a number for the connection, and whether they follow
- * others.
+ * Requests of different connections may change places, and those of one keep their order. A plain
+ * request that cannot be a guest makes the next script of its connection wait for another commit.
+ *
+ * A request times out when none that came before it has run for `request-timeout`.
  *
  * A request whose effects go in pieces stays here until the last step.  It holds back the writes to
  * its keys, other large changes, and what follows any of those on a connection.  All others go on.
@@ -29,12 +30,14 @@
 #include "base/thresholds.h"
 #include "command/growth.h"
 #include "command/room.h"
+#include "partition/forecast.h"
 #include "partition/locks.h"
 #include "partition/overlay.h"
+#include "request/exec/sources.h"
 #include "request/exec/txn/txn.h"
 
 enum {
-    SOURCES_MAX = 64,               /* told apart; beyond that all count as one */
+    GUEST_BYTES_MAX = 16 << 10,     /* of its request, and of its reply: an overlay copies both */
     RETRY_MS = 2,                   /* when the group has no room */
     STARVED_NS = 100 * 1000 * 1000, /* a queue that stands still does not keep keys from expiring */
 };
@@ -42,24 +45,18 @@ enum {
 struct queued {
     struct queued *next;
     struct request *request; /* owned */
+    struct source source;
     uint64_t since_ms;
+    uint64_t moved_ms; /* when it came, or when an earlier one last ran */
     bool needs_overlay;
-    bool has_run;   /* over the overlay of which the queue has the rest */
-    bool is_held;   /* until that has ended */
-    bool is_locked; /* when it was last looked at */
+    bool is_guest;    /* of the next overlay */
+    bool is_declined; /* as a guest: it has to run by itself */
+    bool has_run;     /* over the overlay of which the queue has the rest */
+    bool is_held;     /* until that has ended */
+    bool is_locked;   /* when it was last looked at */
     bool is_done;
-    uint32_t voided; /* how often its pieces were */
-};
-
-/* Where requests have come from that go on waiting: what follows them must wait as well. */
-struct sources {
-    uint32_t count;
-    struct {
-        const struct conn *conn;
-        uint64_t link;
-        uint16_t source; /* 0: any connection behind that link */
-    } items[SOURCES_MAX];
-    bool has_unknown; /* one came by way of this node's forward.c: from any of them */
+    bool is_given_up; /* it is done, but has not run */
+    uint32_t voided;  /* how often its pieces were */
 };
 
 struct request_queue {
@@ -90,6 +87,16 @@ static bool is_direct(const struct queued *item)
     return item->request->asker.kind != ASKER_REMOTE;
 }
 
+static struct source source_of_request(const struct dispatch *dispatch,
+                                       const struct request *request)
+{
+    if (request->conn != NULL) {
+        return (struct source){ 0, source_number(request->conn) };
+    }
+    const struct asker *asker = forward_first_asker(dispatch->forward, &request->asker);
+    return (struct source){ asker->kind == ASKER_REMOTE ? asker->remote.link : 0, request->source };
+}
+
 bool queue_holds(const struct dispatch *dispatch, const struct replica *replica)
 {
     const struct request_queues *queues = &dispatch->queues;
@@ -109,7 +116,9 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
     struct queued *item = mem_alloc(sizeof(*item));
     *item = (struct queued){
         .request = request_copy(request),
+        .source = source_of_request(dispatch, request),
         .since_ms = dispatch->shard->timer_ms,
+        .moved_ms = dispatch->shard->timer_ms,
         .needs_overlay = needs_overlay,
     };
     if (queue->first == NULL) {
@@ -175,8 +184,10 @@ static void rest_end(struct request_queue *queue, bool is_done)
 }
 
 /* Frees what is done; a queue that is empty then leaves its place in `busy` to the last one. */
-static void queue_sweep(struct request_queues *queues, uint32_t place)
+static void queue_sweep(struct dispatch *dispatch, uint32_t place)
 {
+    struct request_queues *queues = &dispatch->queues;
+    bool has_moved = false;
     struct request_queue *queue = &queues->of[queues->busy[place]];
     queue->last = NULL;
     if (UNLIKELY(queue->stamp != 0) && queue->first->is_done) {
@@ -189,12 +200,14 @@ static void queue_sweep(struct request_queues *queues, uint32_t place)
             rest_end(queue, /* is_done= */ false);
         }
         if (item->is_done) {
+            has_moved |= !item->is_given_up;
             *at = item->next;
             set_held(queue, item, /* is_held= */ true); /* it counts no more */
             queue->direct -= is_direct(item);
             request_free(item->request);
             mem_free(item);
         } else {
+            item->moved_ms = has_moved ? dispatch->shard->timer_ms : item->moved_ms;
             queue->last = item;
             at = &item->next;
         }
@@ -213,7 +226,7 @@ void queues_free(struct dispatch *dispatch)
             answer_drop(&item->request->asker);
             item->is_done = true;
         }
-        queue_sweep(queues, 0);
+        queue_sweep(dispatch, 0);
     }
     mem_free(queues->of);
     mem_free(queues->busy);
@@ -247,7 +260,7 @@ void queue_pass_on(struct dispatch *dispatch, const struct replica *replica)
     }
     for (struct queued *item = queues->of[replica->slot].first; item != NULL; item = item->next) {
         if (is_direct(item)) {
-            item->is_done = true;
+            item->is_done = item->is_given_up = true;
             route_not_now(dispatch, item->request);
         }
     }
@@ -255,7 +268,7 @@ void queue_pass_on(struct dispatch *dispatch, const struct replica *replica)
     while (queues->busy[place] != replica->slot) {
         place++;
     }
-    queue_sweep(queues, place);
+    queue_sweep(dispatch, place);
 }
 
 static bool is_stale(const struct dispatch *dispatch, uint32_t slot)
@@ -282,55 +295,64 @@ void queues_leave_groups(struct dispatch *dispatch)
 
 /* ── order ───────────────────────────────────────────────────────────────────────────────────── */
 
-static uint64_t link_of(const struct queued *item)
+/* Whether a plain request does the same over an overlay, and cheaply. */
+static bool may_be_guest(const struct shard *shard, const struct queued *item)
 {
-    const struct asker *asker = &item->request->asker;
-    return asker->kind == ASKER_REMOTE ? asker->remote.link : 0;
-}
-
-static bool sources_have(const struct sources *sources, const struct queued *item)
-{
-    const struct conn *conn = item->request->conn;
-    uint64_t link = link_of(item);
-    if (sources->count == SOURCES_MAX || sources->has_unknown ||
-        (link == 0 && conn == NULL && sources->count > 0)) {
+    const struct request *request = item->request;
+    if (item->is_declined || request->wire_bytes > GUEST_BYTES_MAX || request->is_partial ||
+        (request->command->flags & COMMAND_KEYSPACE) != 0 || !request_may_share(request)) {
+        return false;
+    }
+    /* Its repetition may take the other way, and must find the same record in the sessions. */
+    if (request->origin.node != 0 &&
+        (request->scope >= GROUP_WIDE || origin_is_of_client(&request->origin))) {
+        return false;
+    }
+    if (!forecast_is_needed(request->command, request->argc)) {
         return true;
     }
-    for (uint32_t i = 0; i < sources->count; i++) {
-        uint16_t source = sources->items[i].source;
-        if (sources->items[i].conn == conn && sources->items[i].link == link &&
-            (source == item->request->source || source == 0 || item->request->source == 0)) {
-            return true;
-        }
-    }
-    return false;
+    struct forecast reply = forecast_reply(shard, request->command, request->argc, request->argv);
+    return !reply.is_guess && reply.bytes <= GUEST_BYTES_MAX;
 }
 
-static void sources_add(struct sources *sources, const struct queued *item)
+/* Marks the plain requests that one of their connection, which needs the overlay, is waiting for.
+ * Returns how many. */
+static uint32_t guests_mark(struct dispatch *dispatch, struct request_queue *queue)
 {
-    const struct conn *conn = item->request->conn;
-    uint64_t link = link_of(item);
-    for (uint32_t i = 0; link != 0 && item->request->source == 0 && i < sources->count; i++) {
-        sources->items[i].source = sources->items[i].link == link ? 0 : sources->items[i].source;
+    const struct shard *shard = dispatch->shard;
+    if (queue->overlaid == queue->unheld || queue->rest != NULL ||
+        shard->damaged_count + shard->disputed_count > 0 || MUTANT(MUT_NO_GUESTS)) {
+        return 0;
     }
-    if (!sources_have(sources, item)) {
-        sources->items[sources->count].source = item->request->source;
-        sources->items[sources->count].conn = conn;
-        sources->items[sources->count++].link = link;
+    struct queued **items = arena_alloc(&dispatch->arena, queue->unheld * sizeof(struct queued *));
+    uint32_t count = 0, guests = 0;
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        ASSERT(count < queue->unheld); /* without a rest none is held */
+        items[count++] = item;
     }
-    sources->has_unknown |= link == 0 && conn == NULL;
+    struct sources hosts = { 0 };
+    while (count-- > 0) {
+        struct queued *item = items[count];
+        if (item->needs_overlay && item->request->follows_writes) {
+            sources_add(&hosts, item->source);
+        } else if (!item->needs_overlay && sources_have(&hosts, item->source)) {
+            item->is_guest = true;
+            guests++;
+        }
+    }
+    return guests;
 }
 
 /* True when it is one of those that run now.  Else it goes on waiting, and so do those behind
  * it. */
-static bool takes_turn(struct sources *waiting, const struct queued *item, bool needs_overlay)
+static bool takes_turn(struct sources *waiting, const struct queued *item, bool is_its_kind)
 {
-    if (item->needs_overlay == needs_overlay && !item->is_held &&
-        (!item->request->follows_writes || !sources_have(waiting, item) ||
+    if (is_its_kind && !item->is_held &&
+        (!item->request->follows_writes || !sources_have(waiting, item->source) ||
          MUTANT(MUT_QUEUE_OVERTAKEN))) {
         return true;
     }
-    sources_add(waiting, item);
+    sources_add(waiting, item->source);
     return false;
 }
 
@@ -348,7 +370,7 @@ static bool stays_locked(struct dispatch *dispatch, const struct replica *replic
         const struct slice *key = command_first_key(request->command, request->argc, request->argv);
         txns_note_wait(dispatch->txns, key != NULL ? *key : slice_from(""));
     }
-    sources_add(waiting, item);
+    sources_add(waiting, item->source);
     dispatch->queues.of[replica->slot].has_locked = true;
     dispatch->queues.of[replica->slot].retry_ms = dispatch->shard->timer_ms + RETRY_MS;
     return true;
@@ -358,11 +380,11 @@ static bool stays_locked(struct dispatch *dispatch, const struct replica *replic
 static void judge(struct request_queue *queue, struct queued *item)
 {
     const struct request *request = item->request;
-    if (item->is_held || (request->follows_writes && sources_have(queue->held, item)) ||
+    if (item->is_held || (request->follows_writes && sources_have(queue->held, item->source)) ||
         (request->is_write && pieces_hold(overlay_pieces(queue->rest), request->command,
                                           request->argc, request->argv))) {
         set_held(queue, item, /* is_held= */ true);
-        sources_add(queue->held, item);
+        sources_add(queue->held, item->source);
     }
 }
 
@@ -447,16 +469,17 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
 static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
                          struct request_queue *queue)
 {
-    uint32_t most = queue->overlaid < thresholds.overlay_requests ? queue->overlaid
-                                                                  : thresholds.overlay_requests;
+    uint32_t wanted = queue->overlaid + guests_mark(dispatch, queue);
+    uint32_t most = wanted < thresholds.overlay_requests ? wanted : thresholds.overlay_requests;
     struct overlay_request *requests = arena_alloc(&dispatch->arena, most * sizeof(*requests));
     struct queued **items = arena_alloc(&dispatch->arena, most * sizeof(struct queued *));
-    struct sources waiting;
+    struct sources waiting = { 0 };
     uint32_t count = 0;
     uint64_t unpacked_bytes = 0;
-    waiting.count = waiting.has_unknown = 0;
     for (struct queued *item = queue->first; item != NULL && count < most; item = item->next) {
-        if (!takes_turn(&waiting, item, /* needs_overlay= */ true) ||
+        bool is_its_kind =
+            item->needs_overlay || (item->is_guest && may_be_guest(dispatch->shard, item));
+        if (!takes_turn(&waiting, item, is_its_kind) ||
             stays_locked(dispatch, replica, &waiting, item)) {
             continue;
         }
@@ -467,12 +490,13 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
                                        ? ADMISSION_ANSWERED
                                        : leader_admits(dispatch, replica, item->request);
         if (UNLIKELY(admission == ADMISSION_WAITS)) {
-            sources_add(&waiting, item);
+            sources_add(&waiting, item->source);
             queue->retry_ms = dispatch->shard->timer_ms + RETRY_MS;
             continue;
         }
         item->is_done =
             admission == ADMISSION_ANSWERED || !request_make(dispatch, item, &requests[count]);
+        requests[count].is_guest = !item->needs_overlay;
         requests[count].is_beside_pieces = queue->rest != NULL;
         items[count] = item;
         count += !item->is_done;
@@ -486,6 +510,10 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
     }
     struct overlay_rest *rest = NULL;
     uint32_t ran = count > 0 ? overlay_run(dispatch->shard, replica, requests, count, &rest) : 0;
+    if (UNLIKELY(ran > 0 && requests[0].is_postponed && requests[0].is_guest)) {
+        items[0]->is_declined = true;
+        ran = 0;
+    }
     bool is_large = rest != NULL || (ran > 0 && requests[0].is_postponed);
     for (uint32_t i = 0; i < count; i++) {
         items[i]->is_done = (i < ran && !is_large) || requests[i].is_answered;
@@ -517,10 +545,10 @@ static void run_rest(struct dispatch *dispatch, struct replica *replica,
 static void run_plain(struct dispatch *dispatch, struct replica *replica,
                       struct request_queue *queue)
 {
-    struct sources waiting;
-    waiting.count = waiting.has_unknown = 0;
+    struct sources waiting = { 0 };
     for (struct queued *item = queue->first; item != NULL; item = item->next) {
-        if (item->is_done || !takes_turn(&waiting, item, /* needs_overlay= */ false) ||
+        item->is_guest = false;
+        if (item->is_done || !takes_turn(&waiting, item, !item->needs_overlay) ||
             stays_locked(dispatch, replica, &waiting, item)) {
             continue;
         }
@@ -529,7 +557,7 @@ static void run_plain(struct dispatch *dispatch, struct replica *replica,
         if (item->is_done) {
             continue;
         }
-        sources_add(&waiting, item);
+        sources_add(&waiting, item->source);
         if (item->request->may_not_fit) {
             item->needs_overlay = true;
             queue->overlaid += 1;
@@ -570,16 +598,17 @@ static void run(struct dispatch *dispatch, struct replica *replica, struct reque
 static uint64_t expiry_ms(const struct dispatch *dispatch, const struct request_queue *queue,
                           const struct queued *item)
 {
-    uint64_t since_ms = item->since_ms > queue->progress_ms ? item->since_ms : queue->progress_ms;
+    uint64_t since_ms = item->moved_ms > queue->progress_ms ? item->moved_ms : queue->progress_ms;
     return since_ms + dispatch->shard->consensus->options.request_timeout_ms;
 }
 
 static bool expire(struct dispatch *dispatch, struct request_queue *queue)
 {
     for (struct queued *item = queue->first;
-         item != NULL && expiry_ms(dispatch, queue, item) <= dispatch->shard->timer_ms;
+         item != NULL && !item->is_done &&
+         expiry_ms(dispatch, queue, item) <= dispatch->shard->timer_ms;
          item = item->next) {
-        if (!item->is_done && !leader_answer_again(dispatch, item->request)) {
+        if (!leader_answer_again(dispatch, item->request)) {
             request_fail(dispatch, item->request,
                          item->is_locked && locks_may_be(dispatch->shard)
                              ? "NOQUORUM a transaction across groups has kept one of its "
@@ -587,7 +616,7 @@ static bool expire(struct dispatch *dispatch, struct request_queue *queue)
                              : "NOQUORUM the writes before it were not acknowledged in "
                                "time; the request was not carried out");
         }
-        item->is_done = true;
+        item->is_done = item->is_given_up = true;
     }
     return queue->first != NULL && queue->first->is_done;
 }
@@ -626,7 +655,7 @@ void queues_resume(struct dispatch *dispatch)
         } else if (LIKELY(!expire(dispatch, queue))) {
             continue;
         }
-        queue_sweep(queues, i);
+        queue_sweep(dispatch, i);
     }
     /* Ever more seldom, for what expires may be what keeps the log from draining. */
     if (dispatch->shard->now_sampled_ns - queues->ran_ns > queues->patience_ns) {

@@ -55,12 +55,17 @@ static uint32_t home_of(const struct shard *shard, const struct request *request
 static uint16_t source_of(const struct shard *shard, const struct conn *conn)
 {
     bool is_told = conn != NULL && feature_is_on(shard->keyspace.cluster_version, FEATURE_SOURCES);
-    return is_told ? (uint16_t)(conn_id(conn) % UINT16_MAX + 1) : 0;
+    return is_told ? source_number(conn) : 0;
 }
 
 static void send_on(struct dispatch *dispatch, struct request *request)
 {
-    request->source = source_of(dispatch->shard, request->conn);
+    if (request->conn != NULL) { /* else they are what another node has said */
+        request->source = source_of(dispatch->shard, request->conn);
+        request->is_resp =
+            feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_GUESTS) &&
+            request_is_resp(request);
+    }
     request->home = home_of(dispatch->shard, request);
     request->is_pop = request_is_pop(request);
     struct tracer *tracer = dispatch->shard->answers.tracer;
@@ -207,7 +212,7 @@ void request_plan(const struct dispatch *dispatch, struct request *request, bool
                                                    request->origin_seq, request->origin_seq, 0 };
     }
     request->is_partial = request->is_again = request->may_not_fit = false;
-    request->is_pop = request->is_step = request->frees_locks = false;
+    request->is_pop = request->is_resp = request->is_step = request->frees_locks = false;
     request->source = 0;
 }
 

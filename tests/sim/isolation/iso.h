@@ -169,9 +169,8 @@ enum { ISO_SCRIPTS = 1 << ISO_EVAL | 1 << ISO_EVALSHA | 1 << ISO_FCALL };
 struct iso_bystander {
     struct iso_conn conn; /* first, so that a turn finds the bystander */
     uint32_t tags[2];
-    uint32_t name;             /* of its two counters, one with each tag */
-    uint64_t counters[2];      /* their values; 0: not written yet */
-    uint64_t stalled_until_ns; /* when its last batch ended that took too long */
+    uint32_t name;        /* of its two counters, one with each tag */
+    uint64_t counters[2]; /* their values; 0: not written yet */
     /* The batch that is under way. */
     uint64_t sent_ns;
     uint32_t step_count;

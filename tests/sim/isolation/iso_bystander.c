@@ -278,7 +278,6 @@ static void batch_end(struct iso *iso, struct iso_bystander *bystander)
                    bystander->replies_due, waited_ns / ISO_MS);
     }
     if (waited_ns > ISO_ANSWER_WITHIN_MS * ISO_MS) {
-        bystander->stalled_until_ns = iso_now_ns(iso);
     }
     for (uint32_t tag = 0; tag < ISO_TAGS && waited_ns > ISO_STALLED_MS * ISO_MS; tag++) {
         if (iso_has(bystander->scripted, tag)) {

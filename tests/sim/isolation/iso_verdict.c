@@ -24,21 +24,6 @@ static const char *const symptom_texts[ISO_SYMPTOMS] = {
 
 /* ── waiting for what one does not need ──────────────────────────────────────────────────────── */
 
-/* True if another connection to the bystander's node was stalled during its batch. */
-static bool has_stalled_neighbour(const struct iso *iso, const struct iso_bystander *bystander)
-{
-    uint32_t node = bystander->conn.node;
-    for (uint32_t i = 0; i < iso->bystander_count; i++) {
-        const struct iso_bystander *other = &iso->bystanders[i];
-        bool still_waits = other->replies_due > 0 && other->sent_ns <= bystander->sent_ns;
-        if (other != bystander && other->conn.node == node &&
-            (still_waits || other->stalled_until_ns > bystander->sent_ns)) {
-            return true;
-        }
-    }
-    return iso->plan.connections > 0 && node == iso->culprit_node;
-}
-
 /* True if the batch is a pipeline or a transaction, and uses the group of the near tag. */
 static bool queues_in_near_group(const struct iso *iso, const struct iso_bystander *bystander)
 {
@@ -115,12 +100,6 @@ static enum known_case known_wait(const struct iso *iso, struct iso_finding find
         (fault == ISO_LINK_CUT && plan->groups > 1 && iso_has(plan->steps, ISO_SHARED_KEY));
     if (has_locked_writer && queues_in_near_group(iso, bystander)) {
         return KNOWN_ISOLATION_BEHIND_LOCKED_WRITE;
-    }
-    bool holds_long =
-        fault != ISO_NO_FAULT || (plan->is_ordered && plan->trouble->kind == ISO_FLOOD);
-    if (holds_long && finding.symptom == ISO_SLOW && bystander->step_count > 1 &&
-        has_stalled_neighbour(iso, bystander)) {
-        return KNOWN_ISOLATION_HELD_PIPELINE;
     }
     return KNOWN_NONE;
 }

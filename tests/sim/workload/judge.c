@@ -302,31 +302,11 @@ static bool has_reason(const struct round *round, const struct query *query)
     return query->fate == FATE_DONE;
 }
 
-/* It has failed after request-timeout, although its connection got results meanwhile. */
-static bool has_timed_out_in_progress(const struct round *round, const struct query *query)
-{
-    uint64_t timeout_ns = REQUEST_TIMEOUT_MS * NS_PER_MILLISECOND;
-    const struct query *done = query;
-    while (done > round->queries && done->fate != FATE_DONE) {
-        done--;
-    }
-    return round_is_long(round) && query->error.type != 0 && done->fate == FATE_DONE &&
-           query->answered_ns - query->sent_ns >= timeout_ns &&
-           query->answered_ns - done->answered_ns < timeout_ns;
-}
-
 static bool all_have_reasons(struct round *round)
 {
-    bool has_timeouts = false;
     for (const struct query *query = round->queries; query < round->queries + round->count;
          query++) {
-        if (has_reason(round, query)) {
-            continue;
-        }
-        has_timeouts = has_timed_out_in_progress(round, query) &&
-                       (has_timeouts || known_excuses(&round->life->totals->known,
-                                                      KNOWN_WORKLOAD_PIPELINE_TIMES_OUT));
-        if (!has_timeouts) {
+        if (!has_reason(round, query)) {
             struct buffer text = { 0 };
             value_print(query->error.type != 0 ? &query->error : &query->reply, &text);
             life_fail(round->life, "I43 a healthy cluster serves", "%.*s", (int)text.size,
@@ -336,7 +316,7 @@ static bool all_have_reasons(struct round *round)
             return false;
         }
     }
-    return !has_timeouts;
+    return true;
 }
 
 static bool is_found_without(struct search *search, enum waiver waiver)

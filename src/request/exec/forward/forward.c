@@ -606,6 +606,7 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
         .term = group->term,
         .is_write = kept->is_write,
         .follows_writes = kept->follows_writes,
+        .is_resp = kept->is_resp,
         .source = kept->source,
         .is_step = kept->is_step,
         .is_renewed = is_renewed,
@@ -675,6 +676,8 @@ static void route_run(struct forward *forward, struct route *route)
             .spool = call.spool,
             .is_write = kept->is_write,
             .follows_writes = kept->follows_writes,
+            .is_resp = kept->is_resp,
+            .source = kept->source,
             .is_step = kept->is_step,
             .origin = kept_origin(forward, kept),
         };

@@ -181,8 +181,10 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
     if (read_is_overtaken(kept)) {
         return true;
     }
-    if (is_away && kept->is_write && error_is(answer->resp, consensus_not_done)) {
-        reads_behind_forget(kept); /* another leader's entry has taken the place of the write's */
+    /* Another leader's entry has replaced the write's, or one that the read has seen. */
+    if (is_away && (kept->is_write || !kept->is_step) &&
+        error_is(answer->resp, consensus_not_done)) {
+        reads_behind_forget(kept);
         kept_refused(forward, answer->id);
         return true;
     }
@@ -196,6 +198,10 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
                                        "or may not have taken effect before\r\n";
         static const struct forward_wire_answer unknown = { .kind = FORWARD_ANSWER_WHOLE };
         return kept_answered(forward, kept, slice_from(doubtful), &unknown);
+    }
+    if (kept->group->requests.next == &kept->in_group && !is_away &&
+        (is_settled || !kept->is_write)) {
+        kept->group->moved_ms = forward->now_ms;
     }
     return kept_answered(forward, kept, answer->resp, answer);
 }
@@ -223,6 +229,9 @@ static bool answer_take(struct forward *forward, const struct forward_wire_answe
     }
     if (!kept_take_part(forward, kept, answer->resp)) {
         return false;
+    }
+    if (kept->group->requests.next == &kept->in_group) {
+        kept->group->moved_ms = forward->now_ms;
     }
     return answer->kind == FORWARD_ANSWER_PART || read_is_overtaken(kept) ||
            kept_answered(forward, kept, buffer_slice(&kept->partial), answer);

@@ -29,7 +29,7 @@ struct kept {
     uint32_t scope;  /* request.group */
     uint32_t doubts; /* sendings that were not refused */
     bool is_write, follows_writes, is_numbered, is_step;
-    bool is_pop, frees_locks;
+    bool is_pop, is_resp, frees_locks;
     bool is_overdue; /* a pop in doubt after `request-timeout`; in_writes is in its group's list */
     bool is_poison;  /* it is not sent again */
     uint16_t source;
@@ -57,6 +57,7 @@ struct kept_group {
     uint32_t reads;  /* among the requests */
     uint64_t retry_ms;
     uint64_t progress_ms, next_notice_ms; /* of something long (forward_long.c); 0: none */
+    uint64_t moved_ms;                    /* when its oldest request was last carried out */
     struct list in_list;
     struct list *list; /* where it is; NULL: nowhere */
 };

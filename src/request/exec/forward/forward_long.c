@@ -61,6 +61,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
         .is_step = request->is_step,
         .frees_locks = request->frees_locks,
         .is_pop = request->is_pop && !is_long,
+        .is_resp = request->is_resp,
         .source = request->source,
         .asker = request->asker,
         .command = request->command,
@@ -195,6 +196,11 @@ static uint64_t due_ms(const struct forward *forward, const struct kept *kept)
 {
     bool is_patient = kept->long_call == NULL || kept->long_call->sendings <= SENDINGS_MAX;
     uint64_t progress_ms = is_patient ? kept->group->progress_ms : 0;
+    /* The requests before it are being answered. But a write must not outlast its session. */
+    if (kept->group->moved_ms > progress_ms &&
+        kept->group->moved_ms < kept->arrived_ms + SESSION_KEPT_MS / 3) {
+        progress_ms = kept->group->moved_ms;
+    }
     return (kept->arrived_ms > progress_ms ? kept->arrived_ms : progress_ms) + forward->timeout_ms;
 }
 

@@ -15,10 +15,11 @@ enum {
     FLAG_FOLLOWS_WRITES = 1 << 1,
     FLAG_RENEWED = 1 << 2,
     FLAG_HAS_ORIGIN = 1 << 3,
+    FLAG_RESP = 1 << 7, /* FEATURE_GUESTS */
     FLAG_HAS_SOURCE = 1 << 6,
     FLAG_STEP = 1 << 5, /* FEATURE_TRANSACTIONS */
-    FLAGS_ALL = FLAG_STEP | FLAG_HAS_SOURCE | FLAG_WRITE | FLAG_FOLLOWS_WRITES | FLAG_RENEWED |
-                FLAG_HAS_ORIGIN,
+    FLAGS_ALL = FLAG_RESP | FLAG_STEP | FLAG_HAS_SOURCE | FLAG_WRITE | FLAG_FOLLOWS_WRITES |
+                FLAG_RENEWED | FLAG_HAS_ORIGIN,
     NAME_BYTES_MAX = 64, /* of a command: the longest has a third of it */
 };
 
@@ -90,10 +91,11 @@ size_t forward_wire_request_write(const struct forward_wire_request *request, st
     store_u64(to, request->id);
     char *at = varint_write(to + 8, request->group);
     at = varint_write(at, request->term);
-    *at++ = (char)((request->is_write ? FLAG_WRITE : 0) | (request->is_step ? FLAG_STEP : 0) |
-                   (request->follows_writes ? FLAG_FOLLOWS_WRITES : 0) |
-                   (request->is_renewed ? FLAG_RENEWED : 0) | (has_origin ? FLAG_HAS_ORIGIN : 0) |
-                   (request->source != 0 ? FLAG_HAS_SOURCE : 0));
+    *at++ =
+        (char)((request->is_write ? FLAG_WRITE : 0) | (request->is_step ? FLAG_STEP : 0) |
+               (request->follows_writes ? FLAG_FOLLOWS_WRITES : 0) |
+               (request->is_renewed ? FLAG_RENEWED : 0) | (has_origin ? FLAG_HAS_ORIGIN : 0) |
+               (request->source != 0 ? FLAG_HAS_SOURCE : 0) | (request->is_resp ? FLAG_RESP : 0));
     if (has_origin) {
         store_u64(at, request->origin.node);
         at = varint_write(at + 8, request->origin.boot);
@@ -186,6 +188,7 @@ bool forward_wire_request_read(struct slice *left, struct forward_wire_request *
     uint8_t flags = read_u8(&reader);
     out->is_write = (flags & FLAG_WRITE) != 0;
     out->follows_writes = (flags & FLAG_FOLLOWS_WRITES) != 0;
+    out->is_resp = (flags & FLAG_RESP) != 0;
     out->is_step = (flags & FLAG_STEP) != 0;
     out->is_renewed = (flags & FLAG_RENEWED) != 0;
     if ((flags & FLAG_HAS_ORIGIN) != 0) {
