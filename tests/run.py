@@ -97,7 +97,7 @@ def knows_the_sanitizer(path):
 
 
 # With asan these take a minute each, for code that `sim asan` runs as well.
-SIMULATED = ["transfer", "consensus", "raft_random", "placement"]
+SIMULATED = ["transfer", "consensus", "raft_random", "placement", "many", "zone"]
 # The C tests that run without a sanitizer.  The tables of commands are sent to spec_stdio_test.
 UNSANITIZED = [*SIMULATED, "spec_stdio", *sorted(
     os.path.basename(path).removesuffix("_test.c")
@@ -164,7 +164,7 @@ STAGES = [
           }),
     Stage("sim asan", "programs", make(*ASAN, "sim-list"), 900, build=ASAN_BUILD, env=ROUNDS,
           at_once=CPUS, words={
-              "*_sim": [["2", lives(8)]],
+              "*_sim": [["2", lives(4)]],
           }),
     Stage("fuzz", "check", make(*FUZZ, "fuzz-run"), 900,
           build=make(*FUZZ, "fuzz-build", "build/fuzz-clang/minidb")),

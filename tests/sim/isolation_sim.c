@@ -235,8 +235,22 @@ struct totals {
     uint64_t batches;
 };
 
-/* *out_hash is the fingerprint of everything that happened. */
-static bool life_passes(uint64_t seed, bool is_traced, struct totals *totals, uint64_t *out_hash)
+/* A life, and the hash of everything that happened in it. */
+struct fingerprint {
+    uint64_t seed, hash;
+};
+
+/* Lua's heap differs by a few bytes from run to run, and nodes tell each other how much memory they
+ * have left. So only a life without scripts is the same to the bit. */
+static bool is_repeatable(const struct iso_plan *plan)
+{
+    const char *repeated = plan->trouble->repeated;
+    return (plan->steps & ISO_SCRIPTS) == 0 && (repeated == NULL || !strstr(repeated, "EVAL"));
+}
+
+/* Sets *out if the life is repeatable. */
+static bool life_passes(uint64_t seed, bool is_traced, struct totals *totals,
+                        struct fingerprint *out)
 {
     crash_report_seed(seed);
     struct iso *iso = mem_zalloc(sizeof(*iso));
@@ -257,7 +271,9 @@ static bool life_passes(uint64_t seed, bool is_traced, struct totals *totals, ui
         printf("  repeat: isolation_sim %" PRIu64 " 1 --trace\n", seed);
     }
     (void)fflush(stdout);
-    *out_hash = sim_trace_hash(iso->world);
+    if (is_repeatable(&iso->plan)) {
+        *out = (struct fingerprint){ seed, sim_trace_hash(iso->world) };
+    }
     iso_bystanders_free(iso);
     iso_nodes_free(iso);
     sim_world_free(iso->world);
@@ -283,9 +299,10 @@ int main(int argc, char **argv)
         }
     }
     uint64_t first = numbers[0], count = numbers[1];
-    uint64_t passed = 0, failed = 0, hash = 0, again = 0;
+    uint64_t passed = 0, failed = 0;
+    struct fingerprint last = { 0 }, again = { 0 };
     while (passed + failed < count && (failed < FAILURES_MAX || totals.known.is_strict)) {
-        bool has_passed = life_passes(first + passed + failed, is_traced, &totals, &hash);
+        bool has_passed = life_passes(first + passed + failed, is_traced, &totals, &last);
         *(has_passed ? &passed : &failed) += 1;
     }
     bool is_standard = first == 1 && passed + failed >= STANDARD_LIVES;
@@ -301,10 +318,10 @@ int main(int argc, char **argv)
         failed += 1;
     }
     struct totals uncounted = { 0 };
-    if (failed == 0 && count > 1 &&
-        (!life_passes(first + count - 1, /* is_traced= */ false, &uncounted, &again) ||
-         again != hash)) {
-        printf("FAIL seed %" PRIu64 " gave two different runs\n", first + count - 1);
+    if (failed == 0 && count > 1 && last.seed != 0 &&
+        (!life_passes(last.seed, /* is_traced= */ false, &uncounted, &again) ||
+         again.hash != last.hash)) {
+        printf("FAIL seed %" PRIu64 " gave two different runs\n", last.seed);
         failed += 1;
     }
     failed += known_report(&totals.known, "ISOLATION_", is_standard);
