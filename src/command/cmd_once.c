@@ -23,7 +23,7 @@ enum once_fault once_parse(uint32_t argc, const struct slice *argv, struct once 
     return has_data ? ONCE_FITS : ONCE_NO_DATA;
 }
 
-/* Runs only when there is something to complain about: else the pipeline has run the command. */
+/* Runs only when there is something to complain about: else the front has run the command. */
 void once_command(struct command_ctx *ctx)
 {
     struct once once;

@@ -7,7 +7,7 @@
  * the others, as in Redis.
  *
  * MULTI, DISCARD and UNWATCH only change the connection; that others are queued meanwhile is the
- * pipeline's business (request/front/multi.c).
+ * front's business (request/front/multi.c).
  *
  * Read next: calls.h (the arguments).
  */

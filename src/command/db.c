@@ -27,6 +27,15 @@ const struct kv_entry *db_look(const struct command_ctx *ctx, struct slice key)
     return look(ctx, key, db_place_of(ctx, key));
 }
 
+/* For eviction. An overlay may have a copy of the key, but the use counts for the stored one. */
+static void note_stored_use(struct slice key, struct db_place place)
+{
+    const struct kv_entry *entry = kv_peek(place.kv, key, place.hash);
+    if (entry != NULL && kv_entry_flaw(entry) == 0) { /* damage is left to who reads the key */
+        kv_note_use(entry);
+    }
+}
+
 const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,
                                const struct db_place *place)
 {
@@ -37,6 +46,8 @@ const struct kv_entry *db_find(const struct command_ctx *ctx, struct slice key,
     kv_entry_stamp(entry, ctx->now_ms / 1000);
     if (UNLIKELY(ctx->keyspace->counts_uses) && ctx->effects == NULL) {
         kv_note_use(entry);
+    } else if (UNLIKELY(ctx->keyspace->counts_uses)) {
+        note_stored_use(key, *place);
     }
     return entry;
 }
@@ -116,12 +127,8 @@ void db_put(struct command_ctx *ctx, struct slice key, struct slice value, uint6
 
 void db_replace(struct command_ctx *ctx, struct slice key, struct slice value)
 {
-    if (UNLIKELY(ctx->keyspace->counts_uses) && ctx->effects == NULL) {
-        struct db_place place = db_place_of(ctx, key);
-        const struct kv_entry *entry = kv_peek(place.kv, key, place.hash);
-        if (entry != NULL && kv_entry_flaw(entry) == 0) { /* damage is not read, but overwritten */
-            kv_note_use(entry);
-        }
+    if (UNLIKELY(ctx->keyspace->counts_uses)) {
+        note_stored_use(key, db_place_of(ctx, key));
     }
     db_put(ctx, key, value, KV_NO_EXPIRY);
 }

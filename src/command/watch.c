@@ -23,7 +23,7 @@ static uint64_t token_of(struct command_ctx *ctx, struct slice key)
     return WATCH_MISSING | keyspace_applied(ctx->keyspace, keyspace_partition(ctx->keyspace, key));
 }
 
-/* WATCH key ...: the tokens.  The pipeline keeps them for EXEC and answers OK. */
+/* WATCH key ...: the tokens.  The front keeps them for EXEC and answers OK. */
 void watch_command(struct command_ctx *ctx)
 {
     reply_array(ctx->reply, ctx->argc - 1);

@@ -129,7 +129,7 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
     current_begin(&shard->current, &request->asker, &request->origin, request->argc, request->argv);
     run_sealed(&shard->standby, &ctx);
     *clock_ns = io_clock_ns(shard->io);
-    meter_one(shard->meter, request->command, request->argv, request->argc,
+    meter_one(shard->meter, request->sent.command, request->sent.argv, request->sent.argc,
               asker_conn(&request->asker), shard->now_ms, *clock_ns - start_ns);
     reply_end(&reply);
 
@@ -303,7 +303,7 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
     bool is_sure =
         replica_may_read(replica, shard->consensus->now_ms) || MUTANT(MUT_OVERLAY_UNCONFIRMED);
     if (!is_logged && is_sure) {
-        answer_replay(&shard->answers, &request->asker, request->command,
+        answer_replay(&shard->answers, &request->asker, request->sent.command,
                       buffer_slice(&request->answer), 0);
         buffer_free(&request->answer);
         return;
@@ -311,7 +311,7 @@ static void answer(struct shard *shard, struct replica *replica, struct overlay_
     struct pending pending = {
         .kind = is_logged ? PENDING_EFFECTS : PENDING_ANSWER,
         .asker = request->asker,
-        .command = request->command,
+        .command = request->sent.command,
         .answer = mem_alloc(sizeof(struct buffer)),
     };
     *pending.answer = request->answer;
@@ -433,7 +433,7 @@ static struct overlay_rest *rest_new(struct shard *shard, struct pieces *pieces,
     *rest = (struct overlay_rest){ shard, pieces, shard->effects.versions, *request, growth };
     shard->promises.pieces_bytes += growth.bytes;
     shard->promises.ever_bytes += growth.bytes;
-    rest->request.argv = NULL;
+    rest->request.argv = rest->request.sent.argv = NULL;
     shard->effects.versions = request->answer = (struct buffer){ 0 };
     return rest;
 }

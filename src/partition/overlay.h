@@ -19,6 +19,7 @@
  */
 #pragma once
 
+#include "command/calls.h"
 #include "partition/pieces.h"
 #include "partition/shard.h"
 
@@ -26,6 +27,7 @@ struct overlay_request {
     const struct command *command; /* prepared, as the arguments */
     uint32_t argc;
     const struct slice *argv;
+    struct call sent; /* before it was prepared: statistics and the slow log show this */
     struct asker asker;
     struct request_origin origin; /* node 0: none */
     uint32_t home;                /* with one: the partition that remembers it */

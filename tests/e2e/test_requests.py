@@ -7,7 +7,7 @@ import unittest
 import harness
 import wire
 
-HELD_MAX = 4096              # requests the server keeps before it stops reading (PIPELINE_HELD_MAX)
+OWED_MAX = 4096              # replies that a connection may be owed (CONN_SLOTS_MAX)
 
 
 def info(client, section):
@@ -42,9 +42,9 @@ class Later(harness.TestCase):
                                      [b"OK", b"OK", b"OK", b"OK", 1, b"%d" % i])
                 self.assertLess(time.monotonic() - begin, rounds / 2, policy)
 
-    def test_more_kept_than_are_kept_at_most(self):
-        """Behind CLIENT PAUSE WRITE one connection has sent far more writes than are kept."""
-        count = HELD_MAX * 2 + 100
+    def test_a_long_pipeline_is_paused(self):
+        """During CLIENT PAUSE WRITE one connection sends more writes than may be under way."""
+        count = OWED_MAX * 2 + 100
         with harness.Server() as server:
             with wire.Client(server.port) as admin, wire.Client(server.port) as client, \
                     wire.Client(server.port) as other:
@@ -58,7 +58,7 @@ class Later(harness.TestCase):
                 self.assertEqual(admin.call("PING"), b"PONG")
 
     def test_unpause_releases(self):
-        count = HELD_MAX - 10
+        count = OWED_MAX - 10
         with harness.Server() as server:
             with wire.Client(server.port) as admin, wire.Client(server.port) as client:
                 self.assertEqual(admin.call("CLIENT", "PAUSE", 600000, "WRITE"), b"OK")
@@ -67,6 +67,17 @@ class Later(harness.TestCase):
                 self.assertEqual(admin.call("CLIENT", "UNPAUSE"), b"OK")
                 self.assertEqual([client.reply() for _ in range(count)],
                                  list(range(1, count + 1)))
+
+    def test_paused_writes_of_a_client_that_has_gone_are_dropped(self):
+        with harness.Server() as server, wire.Client(server.port) as admin:
+            self.assertEqual(admin.call("CLIENT", "PAUSE", 600000, "WRITE"), b"OK")
+            for sent in (wire.encode("SET", "k", "x" * 100_000), wire.encode("INCR", "n") * 3500):
+                with wire.Client(server.port) as client:
+                    client.send(sent)
+            time.sleep(0.5)     # who has only ended his input is waited for a quarter of a second
+            self.assertEqual(admin.call("CLIENT", "UNPAUSE"), b"OK")
+            self.assertEqual(admin.call("SET", "last", 1), b"OK")
+            self.assertEqual(admin.call("KEYS", "*"), [b"last"])
 
 
 class Records(harness.TestCase):
@@ -88,6 +99,19 @@ class Records(harness.TestCase):
         wanted = [[word.encode() for word in words] for words in typed]
         ours = [words for words in shown if words[0].lower() not in (b"slowlog", b"ping")]
         self.assertEqual(ours, wanted)
+
+    def test_commands_between_scripts_are_recorded_like_others(self):
+        script = ("EVAL", "return redis.call('INCR', KEYS[1])", 1, "n")
+        with harness.Server("--slowlog-log-slower-than", "0", "--maxmemory-policy",
+                            "allkeys-lfu") as server, wire.Client(server.port) as client:
+            client.call("SET", "hot", 1)
+            client.pipeline([script, ("GET", "hot"), ("SETEX", "k", 100, "v")] * 20 + [script])
+            self.assertEqual(command_stats(client, "setex"), (20, 0, 0))
+            self.assertEqual(command_stats(client, "set"), (1, 0, 0))
+            self.assertIn([b"SETEX", b"k", b"100", b"v"],
+                          [entry[3] for entry in client.call("SLOWLOG", "GET", 20)])
+            for key in ("hot", "n"):
+                self.assertGreater(client.call("OBJECT", "FREQ", key), 0, key)
 
     def test_a_command_counts_once(self):
         with harness.Server() as server, wire.Client(server.port) as client:

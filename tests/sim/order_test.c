@@ -142,6 +142,20 @@ TEST(paused_writes_run_in_their_order_unless_their_client_has_gone)
     several_free(&nodes);
 }
 
+/* The cluster's leader is still deciding one, and has to put the others off. */
+TEST(commands_for_the_cluster_come_from_all_nodes_at_once)
+{
+    struct several nodes = several_new(8, 3);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        char text[64];
+        (void)snprintf(text, sizeof(text), "ACL SETUSER user%u on\r\n", i);
+        send_text(nodes.machines[i], text);
+    }
+    wait_ms(&nodes, 3000);
+    CHECK(begins(ASK(nodes.machines[0], "ACL", "USERS"), "*4\r\n"));
+    several_free(&nodes);
+}
+
 /* ── shared commits ──────────────────────────────────────────────────────────────────────────── */
 
 static const char script[] = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k\r\n";

@@ -1,7 +1,7 @@
 /*
  * cmd_connection.c — commands about the connection itself: greeting, login, protocol, level.
  *
- * They read and change struct conn_info.  Which commands are allowed before AUTH is the pipeline's
+ * They read and change struct conn_info.  Which commands are allowed before AUTH is the front's
  * business (COMMAND_NOAUTH); here AUTH and HELLO only decide whether a password is right.
  *
  * Read next: cmd_client.c.

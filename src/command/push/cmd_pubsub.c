@@ -1,7 +1,7 @@
 /*
  * cmd_pubsub.c — SUBSCRIBE and its relatives, PUBLISH, PUBSUB.
  *
- * Those that subscribe confirm each channel with a push, and reply OK to the pipeline, which holds
+ * Those that subscribe confirm each channel with a push, and reply OK to the front, which holds
  * the pushes back until all nodes know (request/front/pubsub.c).  In a transaction the first
  * confirmation is the reply, and the others follow that of EXEC (tentative.h).
  *

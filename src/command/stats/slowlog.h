@@ -42,7 +42,7 @@ struct slowlog {
     uint64_t next_id;
 };
 
-/* What the pipeline knows about a command that has run. */
+/* What is known about a command that has run. */
 struct slowlog_record {
     struct slowlog_args *args; /* taken over */
     uint64_t time_s, usec;

@@ -173,7 +173,7 @@ void conn_kill(struct conn *conn)
     if (conn->info.subscriber != NULL) {
         server->options.on_subscriber_gone(conn->info.subscriber);
     }
-    if (conn->info.user != NULL) { /* which may go before the requests that are held */
+    if (conn->info.user != NULL) { /* which may go before its requests are answered */
         conn->info.user = NULL;
         conn->info.authenticated = false;
     }
@@ -219,7 +219,7 @@ void conn_steer(struct conn *conn)
     bool may_deadlock = conn->sends_first && conn_queued_weight(conn) >= conn->output_room / 2;
     bool is_read = !conn->is_blocked || (may_deadlock && !server->is_held) ||
                    (conn->info.waiter != NULL && conn_input_bytes(conn) < COMMAND_BYTES_MAX) ||
-                   (conn->info.stopped_ms != 0 && conn_input_bytes(conn) < CONN_RECV_BYTES);
+                   (conn->info.stopped_ms != 0 && conn_input_bytes(conn) < server->owed_room);
     bool is_paused = conn->is_ended || conn->awaits_turn || !is_read;
     if (is_paused == conn->is_paused) {
         return;

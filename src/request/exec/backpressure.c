@@ -19,8 +19,8 @@ const char error_out_of_memory[] = "OOM command not allowed when used memory > '
 /* ── room for a write ────────────────────────────────────────────────────────────────────────── */
 
 /* `queued_bytes`: what an EXEC logs beyond its own arguments. */
-static struct log_need need_of(const struct dispatch *dispatch, const struct request *request,
-                               uint64_t queued_bytes)
+static ALWAYS_INLINE struct log_need need_of(const struct dispatch *dispatch,
+                                             const struct request *request, uint64_t queued_bytes)
 {
     const struct command *command = request->command;
     uint64_t bytes = queued_bytes;
@@ -72,7 +72,7 @@ COLD static bool logs_writes(const struct shard *shard)
 
 /* The log's next segment is still being prepared. A write that was taken now could be neither
  * refused nor answered, should the disk turn out to be full. */
-static bool must_await_room(const struct dispatch *dispatch, struct log_need need)
+static ALWAYS_INLINE bool must_await_room(const struct dispatch *dispatch, struct log_need need)
 {
     return UNLIKELY(room_for(dispatch, need) == AOF_ROOM_SOON) && logs_writes(dispatch->shard);
 }

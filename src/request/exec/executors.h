@@ -195,7 +195,7 @@ bool span_takes(struct dispatch *dispatch, const struct request *sent);
 void leader_run(struct dispatch *dispatch, struct replica *replica, struct request *request);
 
 /* The same for what needs no overlay and whose turn it is.  Nothing was done unless PROPOSE_OK.
- * With PROPOSE_BUSY it may have set routed->may_not_fit: then the request needs an overlay. */
+ * With PROPOSE_BUSY it may have set request->may_not_fit: then the request needs an overlay. */
 enum propose_result leader_try(struct dispatch *dispatch, struct replica *replica,
                                struct request *request);
 

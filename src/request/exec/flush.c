@@ -215,7 +215,7 @@ static bool go_on(struct dispatch *dispatch, struct flushing *flushing)
     return flushing->phase != FLUSH_IN_STEPS || steps_go_on(dispatch, flushing);
 }
 
-/* ── for the pipeline ────────────────────────────────────────────────────────────────────────── */
+/* ── for the others ──────────────────────────────────────────────────────────────────────────── */
 
 static bool holds_all_groups(const struct consensus *consensus)
 {

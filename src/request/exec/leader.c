@@ -356,7 +356,7 @@ static ALWAYS_INLINE bool bears_on_growth(const struct request *request)
            request->scope < GROUP_WIDE;
 }
 
-/* Estimates a plain write, and sets routed->may_not_fit. */
+/* Estimates a plain write, and sets request->may_not_fit. */
 static struct growth estimate(struct dispatch *dispatch, const struct replica *replica,
                               struct request *request)
 {

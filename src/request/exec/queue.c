@@ -434,13 +434,16 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
                          struct overlay_request *out)
 {
     struct request *request = item->request;
-    *out = (struct overlay_request){ .command = request->command,
-                                     .argc = request->argc,
-                                     .argv = request->argv,
-                                     .asker = request->asker,
-                                     .origin = item->request->origin,
-                                     .spool = request->spool,
-                                     .voided = item->voided };
+    *out = (struct overlay_request){
+        .command = request->command,
+        .argc = request->argc,
+        .argv = request->argv,
+        .sent = { .command = request->command, .argc = request->argc, .argv = request->argv },
+        .asker = request->asker,
+        .origin = item->request->origin,
+        .spool = request->spool,
+        .voided = item->voided
+    };
     shard_seal_origin(&out->origin, request->command, request->argc, request->argv);
     if (command_needs_prepare(request->command, request->argc)) {
         struct command_ctx *ctx = arena_alloc(&dispatch->arena, sizeof(*ctx)); /* holds arguments */

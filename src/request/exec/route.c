@@ -202,7 +202,8 @@ void route_one(struct dispatch *dispatch, struct request *request)
 
 void request_plan(const struct dispatch *dispatch, struct request *request, bool is_write)
 {
-    request->follows_writes = conn_owed(request->conn) > 0; /* before it is owed a reply itself */
+    /* Before it is owed a reply itself. Another node's request has no connection here. */
+    request->follows_writes = request->conn != NULL && conn_owed(request->conn) > 0;
     (void)request_asker(request);
     request->is_write = is_write;
     request->level = is_write ? CONSISTENCY_DEFAULT : request_level(dispatch, request);

@@ -23,7 +23,7 @@
 
 enum { MARK_BYTES = 40, PAUSE_MS = 200, FAILURES_MAX = 300, SLOW_FAILURE = 30 };
 
-/* It is freed when neither the pipeline, nor the connection, nor a request has it. */
+/* It is freed when neither the front, nor the connection, nor a request has it. */
 struct sync {
     struct gap gap;
     struct answer_taker taker;
@@ -210,7 +210,7 @@ static void piece_ask(struct dispatch *dispatch, struct sync *sync)
     front_run(dispatch, &request);
 }
 
-/* ── for the pipeline ────────────────────────────────────────────────────────────────────────── */
+/* ── for the front ───────────────────────────────────────────────────────────────────────────── */
 
 bool sync_takes(struct dispatch *dispatch, struct request *request)
 {

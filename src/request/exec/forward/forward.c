@@ -17,7 +17,7 @@
  * answers that UNKNOWN, and a refusal puts the refused one, alone, to the queue's end.
  *
  * A group that has something to send is in one list: of the route to its leader (our own node is a
- * route, too: there requests run through the pipeline), or of those that were refused and wait for
+ * route, too: there requests go to route_remote), or of those that were refused and wait for
  * a moment.  So nothing here looks at groups that have nothing to do.
  *
  * Each sending has an id of its own; `doubts` counts those of a request that were not refused.  A
@@ -707,7 +707,7 @@ static void refused_retry(struct forward *forward)
     }
 }
 
-/* What the pipeline answered to requests that ran here. */
+/* The replies to requests that ran here. */
 static void own_answers_take(struct forward *forward)
 {
     struct asking_link *own = forward->links[0];
@@ -792,7 +792,12 @@ uint64_t forward_deadline_ms(const struct forward *forward)
         return 0;
     }
     uint64_t deadline_ms = UINT64_MAX;
-    (void)forward_first_due(forward, &deadline_ms);
+    struct list *passed = forward->overdue_end;
+    if (forward->now_ms < forward->expiry_rest_ms) {
+        deadline_ms = forward->expiry_rest_ms;
+    } else {
+        (void)forward_first_due(forward, &passed, &deadline_ms);
+    }
     if (!list_is_empty(&forward->refused)) {
         uint64_t retry_ms = OWNER_OF(forward->refused.next, struct kept_group, in_list)->retry_ms;
         deadline_ms = retry_ms < deadline_ms ? retry_ms : deadline_ms;

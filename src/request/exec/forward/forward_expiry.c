@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-enum { OVERDUE_CHECK_MS = 250 };
+enum { OVERDUE_CHECK_MS = 250, EXPIRY_REST_MS = 50 };
 
 void kept_fail(struct forward *forward, struct kept *kept, const char *message)
 {
@@ -116,14 +116,27 @@ static struct kept *newest_behind_leaderless(const struct forward *forward)
     return stuck->route == NULL && newest->group != stuck ? newest : NULL;
 }
 
+static void expire_by_age(struct forward *forward)
+{
+    uint64_t due_ms = UINT64_MAX;
+    struct list *passed = forward->overdue_end;
+    for (struct kept *due = NULL; (due = forward_first_due(forward, &passed, &due_ms)) != NULL;) {
+        (may_ask_on(forward, due) ? make_overdue : kept_expire)(forward, due);
+    }
+    /* Thousands may have outlived the timeout in a group that moves: not each turn walks them. */
+    if (passed != forward->overdue_end) {
+        uint64_t rest_ms = forward->now_ms + EXPIRY_REST_MS;
+        forward->expiry_rest_ms = due_ms < rest_ms ? due_ms : rest_ms;
+    }
+}
+
 void kept_expire_due(struct forward *forward)
 {
     while (MUTANT(MUT_LEADERLESS_FAILS_OTHERS) && newest_behind_leaderless(forward) != NULL) {
         kept_expire(forward, newest_behind_leaderless(forward));
     }
-    uint64_t later_ms = 0;
-    for (struct kept *due = NULL; (due = forward_first_due(forward, &later_ms)) != NULL;) {
-        (may_ask_on(forward, due) ? make_overdue : kept_expire)(forward, due);
+    if (forward->now_ms >= forward->expiry_rest_ms) {
+        expire_by_age(forward);
     }
     if (UNLIKELY(forward->overdue_count > 0) && forward->now_ms >= forward->overdue_check_ms) {
         overdue_check(forward);

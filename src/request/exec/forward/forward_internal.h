@@ -106,6 +106,7 @@ struct forward {
     struct list refused;      /* groups, by retry_ms */
     struct list *overdue_end; /* in `ages`: all requests up to this one are overdue pops */
     uint64_t overdue_count, overdue_check_ms;
+    uint64_t expiry_rest_ms;    /* until then no request is looked at for its age */
     uint32_t pops[POP_BUCKETS]; /* that are kept, by their source */
     uint64_t arrivals, sendings, seq;
     uint64_t kept_count;
@@ -130,7 +131,7 @@ struct forward {
     uint64_t answering_link; /* whose answers are being taken; 0: our own */
 
     struct command_args args;          /* scratch of decoding */
-    uint64_t running_link, running_id; /* what the pipeline is doing */
+    uint64_t running_link, running_id; /* what route_remote is running */
     bool running_is_refused;
     bool has_news; /* forward_flush has something to do right now */
 };
@@ -183,8 +184,10 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
 void forward_kept_free(struct kept *kept);
 /* Its argv may be forward->args. */
 struct forward_wire_call forward_kept_call(struct forward *forward, const struct kept *kept);
-/* A request whose time is up; or NULL, and *out_ms is when to ask again. */
-struct kept *forward_first_due(const struct forward *forward, uint64_t *out_ms);
+/* The next request in `ages` after *passed whose time is up; or NULL. It moves *passed over those
+ * that have more time, and lowers *out_ms to when they are due. */
+struct kept *forward_first_due(const struct forward *forward, struct list **passed,
+                               uint64_t *out_ms);
 /* The group's oldest requests wait for something long, and each of them would still be recognised
  * by its own partition behind the one at the cursor. */
 bool forward_may_overtake(const struct forward *forward, const struct kept_group *group);

@@ -204,10 +204,10 @@ static uint64_t due_ms(const struct forward *forward, const struct kept *kept)
     return (kept->arrived_ms > progress_ms ? kept->arrived_ms : progress_ms) + forward->timeout_ms;
 }
 
-struct kept *forward_first_due(const struct forward *forward, uint64_t *out_ms)
+struct kept *forward_first_due(const struct forward *forward, struct list **passed,
+                               uint64_t *out_ms)
 {
-    *out_ms = UINT64_MAX;
-    for (struct list *at = forward->overdue_end->next; at != &forward->ages; at = at->next) {
+    for (struct list *at = (*passed)->next; at != &forward->ages; *passed = at, at = at->next) {
         struct kept *kept = OWNER_OF(at, struct kept, in_age);
         if (UNLIKELY(kept->is_overdue)) {
             continue;
