@@ -271,7 +271,7 @@ enum admin_client_type admin_client_type_of(const struct conn_info *info)
 
 void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms)
 {
-    const struct conn_info *info = conn_info(conn);
+    const struct conn_info *info = conn_info_measured(conn);
     uint64_t age_s = now_ms > info->created_ms ? (now_ms - info->created_ms) / 1000 : 0;
     uint64_t idle_s = now_ms > info->active_ms ? (now_ms - info->active_ms) / 1000 : 0;
     buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s fd=%d name=", info->id, info->address,

@@ -319,7 +319,7 @@ static void info_clients(struct info *info)
     uint32_t subscribers = 0;
     struct conn *conn = server_next_conn(server, NULL);
     for (; conn != NULL; conn = server_next_conn(server, conn)) {
-        const struct conn_info *one = conn_info(conn);
+        const struct conn_info *one = conn_info_measured(conn);
         blocked += one->is_blocked;
         subscribers += subscriber_has_channels(one->subscriber);
         timed += one->is_blocked && one->waiter->has_timeout;

@@ -273,7 +273,7 @@ static void output_room_refresh(struct conn *conn)
 }
 
 /* True when the answers owed or unsent exceed the bounds divided by `part`. */
-static bool is_over(const struct conn *conn, uint32_t part)
+static ALWAYS_INLINE bool is_over(const struct conn *conn, uint32_t part)
 {
     return conn->slots_tail - conn->slots_head + conn->in_hand >= conn->server->slots_room / part ||
            conn->owed_bytes >= conn->server->owed_room / part ||
@@ -814,6 +814,12 @@ uint32_t conn_input_waited_ms(const struct conn *conn)
 }
 
 struct conn_info *conn_info(struct conn *conn)
+{
+    conn->info.owed = conn->owed;
+    return &conn->info;
+}
+
+const struct conn_info *conn_info_measured(struct conn *conn)
 {
     conn->info.queued_input_bytes = saturate_u32(conn_input_bytes(conn) + conn->fresh.size);
     conn->info.queued_output_bytes = saturate_u32(conn_queued_bytes(conn));

@@ -290,7 +290,9 @@ struct conn_info {
     struct conn_seen *seen; /* owned; CONN_SEEN of them, or NULL: nothing yet */
 };
 
-struct conn_info *conn_info(struct conn *conn); /* refreshes the counted fields */
+struct conn_info *conn_info(struct conn *conn);
+/* The same with the fields that count bytes in its buffers, which are stale otherwise. */
+const struct conn_info *conn_info_measured(struct conn *conn);
 struct conn_seen *conn_seen(struct conn *conn, uint32_t partition);
 /* NULL: it knows nothing of any. */
 const struct conn_seen *conn_seen_of(const struct conn *conn, uint32_t partition);

@@ -17,11 +17,6 @@ struct transaction *transaction_of(struct conn_info *info)
     return info->transaction;
 }
 
-bool transaction_is_open(const struct conn_info *info)
-{
-    return info->transaction != NULL && info->transaction->is_open;
-}
-
 void transaction_break(struct conn_info *info)
 {
     if (transaction_is_open(info)) {

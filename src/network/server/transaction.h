@@ -10,12 +10,11 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "network/server/server.h"
 #include "base/compiler.h"
 
 #include <stdbool.h>
 #include <stdint.h>
-
-struct conn_info;
 
 struct transaction {
     bool is_open;        /* between MULTI and EXEC or DISCARD */
@@ -33,7 +32,10 @@ struct transaction {
 /* Makes one when there is none. */
 struct transaction *transaction_of(struct conn_info *info);
 /* True between MULTI and EXEC or DISCARD. */
-bool transaction_is_open(const struct conn_info *info);
+static inline bool transaction_is_open(const struct conn_info *info)
+{
+    return info->transaction != NULL && info->transaction->is_open;
+}
 /* If one is open: a request of it does not run, so none will. */
 void transaction_break(struct conn_info *info);
 /* A WATCH has no version for some key.  The next EXEC answers null, as if the key had changed. */

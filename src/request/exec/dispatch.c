@@ -88,7 +88,7 @@ static ALWAYS_INLINE void route_reserving(struct dispatch *dispatch, struct requ
     }
 }
 
-static void run_read(struct dispatch *dispatch, struct request *request)
+static ALWAYS_INLINE void run_read(struct dispatch *dispatch, struct request *request)
 {
     const struct command *command = request->command;
     struct command_ctx ctx;

@@ -9,6 +9,9 @@
 
 void front_deinit(struct dispatch *dispatch)
 {
+    if (dispatch->front == NULL) {
+        return; /* the node has never served */
+    }
     queues_free(dispatch);
     local_reads_free(&dispatch->local_reads);
     buffer_free(&dispatch->captured);
