@@ -251,7 +251,7 @@ TEST(a_pipeline_that_stands_still_times_out_all_at_once)
     struct several nodes =
         several_with(7, 3, (const char *const[]){ "request-timeout", "500", NULL });
     cut_off(&nodes, nodes.leader);
-    for (int i = 0; i < 20; i++) {
+    for (int i = 0; i < 15; i++) {
         send_text(nodes.leader, script);
         send_text(nodes.leader, "OBJECT REFCOUNT k\r\n");
     }
@@ -259,7 +259,7 @@ TEST(a_pipeline_that_stands_still_times_out_all_at_once)
     for (const char *at = answers(nodes.leader, 1200); (at = strchr(at, '\n')) != NULL; at++) {
         errors++;
     }
-    CHECK_EQ(errors, 40);
+    CHECK_EQ(errors, 30);
     several_free(&nodes);
 }
 

@@ -49,13 +49,27 @@ static bool is_before(const struct check_chain *chain, uint32_t number, uint32_t
                                     : one->group == other->group && one->index < other->index;
 }
 
-/* Transactions over several partitions of one group share an overlay, of which only a key's last
- * value is logged.  So the chain may lack a write, but only if another one of its key was under way
- * at the same time. */
+/* Its connection sent a request for a pair of keys while it was under way. */
+static bool may_be_guest(const struct sim *sim, const struct sim_op *op)
+{
+    const struct sim_op *end = sim->history.ops + sim->history.count;
+    for (const struct sim_op *later = op + 1; later < end && later->invoked < op->returned;
+         later++) {
+        if (later->client == op->client && sim->history.keys[later->key].is_spread) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Transactions over several partitions of one group share an overlay with their guests, and only a
+ * key's last value is logged.  So the chain may lack such a write, but only if another one of its
+ * key was under way at the same time. */
 static bool may_be_overwritten(const struct sim *sim, const struct sim_op *op)
 {
     const struct sim_key *key = &sim->history.keys[op->key];
-    for (uint32_t i = key->first_op; key->is_spread && i != UINT32_MAX;
+    bool may_share = key->is_spread || may_be_guest(sim, op);
+    for (uint32_t i = key->first_op; may_share && i != UINT32_MAX;
          i = sim->history.ops[i].next_of_key) {
         const struct sim_op *other = &sim->history.ops[i];
         if (other != op && sim_op_is_write(other) && other->fate != OP_REFUSED &&
