@@ -824,7 +824,6 @@ const struct conn_info *conn_info_measured(struct conn *conn)
     conn->info.queued_input_bytes = saturate_u32(conn_input_bytes(conn) + conn->fresh.size);
     conn->info.queued_output_bytes = saturate_u32(conn_queued_bytes(conn));
     conn->info.owed = conn->owed;
-    conn->info.waiting_bytes = saturate_u32(conn_waiting_bytes(conn));
     return &conn->info;
 }
 
