@@ -106,8 +106,8 @@ void conn_free(struct conn *conn)
 void conn_release(struct conn *conn)
 {
     struct server *server = conn->server;
-    bool is_kept =
-        conn->socket != NULL || conn->is_in_pass || conn->owed > 0 || server->reply_conn == conn;
+    bool is_kept = conn->socket != NULL || conn->is_in_pass || conn->info.owed > 0 ||
+                   server->reply_conn == conn;
     if (LIKELY(is_kept)) {
         return;
     }
@@ -762,7 +762,7 @@ static void input_keep(struct conn *conn)
                         conn == conn->server->grower)) {
         conn_count(conn);
         conn_pace(conn);
-    } else if (conn->owed > 0 || conn->output.size > SPARE_BYTES) {
+    } else if (conn->info.owed > 0 || conn->output.size > SPARE_BYTES) {
         conn_count(conn); /* the next pass of this turn gets a smaller share */
     }
     conn->fresh = (struct slice){ 0 };
@@ -798,11 +798,6 @@ void conn_input_end(struct conn *conn)
 
 /* ── state ───────────────────────────────────────────────────────────────────────────────────── */
 
-uint64_t conn_id(const struct conn *conn)
-{
-    return conn->info.id;
-}
-
 static uint32_t saturate_u32(size_t value)
 {
     return value < UINT32_MAX ? (uint32_t)value : UINT32_MAX;
@@ -813,17 +808,10 @@ uint32_t conn_input_waited_ms(const struct conn *conn)
     return conn->socket != NULL ? io_socket_silent_ms(conn->server->io, conn->socket) : 0;
 }
 
-struct conn_info *conn_info(struct conn *conn)
-{
-    conn->info.owed = conn->owed;
-    return &conn->info;
-}
-
 const struct conn_info *conn_info_measured(struct conn *conn)
 {
     conn->info.queued_input_bytes = saturate_u32(conn_input_bytes(conn) + conn->fresh.size);
     conn->info.queued_output_bytes = saturate_u32(conn_queued_bytes(conn));
-    conn->info.owed = conn->owed;
     return &conn->info;
 }
 
@@ -840,45 +828,10 @@ const struct conn_seen *conn_seen_of(const struct conn *conn, uint32_t partition
     return conn->info.seen == NULL ? NULL : &conn->info.seen[partition % CONN_SEEN];
 }
 
-enum consistency conn_consistency(const struct conn *conn)
-{
-    return conn->info.consistency;
-}
-
-bool conn_is_selecting(const struct conn *conn)
-{
-    return conn->info.selecting > 0;
-}
-
 uint32_t conn_database(const struct conn *conn)
 {
     bool is_queueing = UNLIKELY(conn->info.transaction != NULL) && conn->info.transaction->is_open;
     return is_queueing ? conn->info.transaction->database : conn->info.database;
-}
-
-bool conn_by_slots(const struct conn *conn)
-{
-    return conn->info.by_slots;
-}
-
-bool conn_is_plain(const struct conn *conn)
-{
-    return conn->info.authenticated && conn->info.transaction == NULL;
-}
-
-bool conn_is_checked(const struct conn *conn)
-{
-    return conn->info.is_checked;
-}
-
-bool conn_is_authenticated(const struct conn *conn)
-{
-    return conn->info.authenticated;
-}
-
-void conn_note_command(struct conn *conn, const char *name)
-{
-    conn->info.last_command = name;
 }
 
 struct server *conn_server(struct conn *conn)

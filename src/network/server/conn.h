@@ -103,6 +103,7 @@ struct conn_link {
 };
 
 struct conn {
+    struct conn_info info; /* first: see conn_info */
     struct server *server;
     struct io_socket *socket; /* NULL: detached */
     struct conn_link links[CONN_LISTS];
@@ -148,7 +149,6 @@ struct conn {
     struct slot *slots;              /* owned; a ring */
     uint64_t slots_head, slots_tail; /* tickets: the oldest missing, and the next to be given */
     uint32_t slots_capacity;         /* 0 or a power of two */
-    uint32_t owed;                   /* deferred and not yet answered */
     size_t owed_bytes;               /* the size of their requests */
     uint64_t rest_until_ms;          /* conn_rest; 0: it does not */
     uint64_t answers_first;          /* nothing is taken while one with a lower ticket is owed */
@@ -179,9 +179,9 @@ struct conn {
     size_t counted_gaps, counted_requests; /* its part of the server's fields of these names */
     bool awaits_turn;                      /* in server->growing, and not received for */
     uint64_t moved_bytes, moved_ms; /* its traffic when it was last seen to move, and the time */
-
-    struct conn_info info;
 };
+
+_Static_assert(offsetof(struct conn, info) == 0, "conn_info casts the pointer");
 
 /* Where a request begins, should it be given back. */
 struct taken {

@@ -227,7 +227,7 @@ uint64_t conn_defer(struct conn *conn, struct slice id)
             conn->info.reply_mode = CONN_REPLY_ON;
         }
     }
-    conn->owed += 1;
+    conn->info.owed += 1;
     return ticket;
 }
 
@@ -290,7 +290,7 @@ static void slots_advance(struct conn *conn)
 void conn_deferred_end(struct conn *conn, uint64_t ticket)
 {
     struct slot *slot = slot_at(conn, ticket);
-    ASSERT(conn->owed > 0);
+    ASSERT(conn->info.owed > 0);
     ASSERT(!slot->is_answered);
     const struct buffer *out = conn->server->reply.out;
     if (slot->reserved_bytes > 0) {
@@ -305,7 +305,7 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket)
         conn->early_capacity += out->capacity;
     }
     slot->is_answered = true;
-    conn->owed -= 1;
+    conn->info.owed -= 1;
     conn->owed_bytes -= slot->request_bytes;
     if (ticket == conn->slots_head) {
         slots_advance(conn);
@@ -326,11 +326,6 @@ void conn_deferred_cancel(struct conn *conn, uint64_t ticket)
 {
     (void)answer_end(conn, /* is_silent= */ true);
     buffer_free(&slot_at(conn, ticket)->bytes);
-}
-
-uint32_t conn_owed(const struct conn *conn)
-{
-    return conn->owed;
 }
 
 bool conn_is_gone(const struct conn *conn)
@@ -518,7 +513,7 @@ void conn_flush(struct conn *conn)
         return;
     }
     bool is_over = conn->is_closing || (conn->is_ended && !conn->is_blocked);
-    if (UNLIKELY(is_over && conn->owed == 0 && queued == 0) &&
+    if (UNLIKELY(is_over && conn->info.owed == 0 && queued == 0) &&
         io_socket_is_drained(server->io, conn->socket)) {
         conn_kill(conn);
         return;

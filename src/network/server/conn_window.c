@@ -51,7 +51,7 @@ static uint32_t at_most_a_window(uint64_t bytes)
 /* Reserves the whole window, which stops the connection until the slot is answered. */
 COLD static uint32_t window_close(struct conn *conn)
 {
-    if (conn->owed > conn->probe_depth) {
+    if (conn->info.owed > conn->probe_depth) {
         conn->probe_depth *= PROBE_GROWTH;
     }
     return conn->output_room < UINT32_MAX ? (uint32_t)conn->output_room : UINT32_MAX;
@@ -76,11 +76,11 @@ void conn_reserve(struct conn *conn, uint64_t bytes, bool is_guess)
     uint32_t imagined = is_guess ? WINDOW_GUESS_BYTES : 0;
     uint32_t mean = (conn->recent_bytes + imagined) / (conn->recent_count + 1) + 1;
     uint32_t expected = bytes > mean ? at_most_a_window(bytes) : mean;
-    if (conn->owed > 1) {
+    if (conn->info.owed > 1) {
         slot->pooled_bytes = expected;
         server->pooled_bytes += expected;
     }
-    if (UNLIKELY(conn->owed > conn->probe_depth) ||
+    if (UNLIKELY(conn->info.owed > conn->probe_depth) ||
         (UNLIKELY(conn->reserved_bytes + expected >= WINDOW_SMALLEST_BYTES) &&
          server->pooled_bytes >= server_pool_bytes(server))) {
         expected = window_close(conn);

@@ -189,8 +189,6 @@ struct reply *conn_deferred_begin(struct conn *conn, uint64_t ticket);
 void conn_deferred_end(struct conn *conn, uint64_t ticket);
 /* Instead of that: what was written is taken back, and the answer is still owed. */
 void conn_deferred_cancel(struct conn *conn, uint64_t ticket);
-/* Answers owed (deferred and not yet answered). */
-uint32_t conn_owed(const struct conn *conn);
 /* True when its client has closed the connection, or at least sends nothing more. */
 bool conn_is_gone(const struct conn *conn);
 /* True when nobody waits for an answer any more, so that what has waited for `waited_ms` need not
@@ -198,7 +196,6 @@ bool conn_is_gone(const struct conn *conn);
 bool conn_has_left(const struct conn *conn, uint64_t waited_ms);
 /* Where a request of more than VALUE_BYTES_MAX lies that was taken in this pass.  Borrowed. */
 struct spool *conn_spool(struct conn *conn);
-uint64_t conn_id(const struct conn *conn);
 /* True when every answer before this deferred one has been given. */
 bool conn_is_next(const struct conn *conn, uint64_t ticket);
 /* So many tickets were given: the next one's number. */
@@ -276,7 +273,8 @@ struct conn_info {
     struct txn_request *last_spanning; /* borrowed: request/exec/txn/txn.h; NULL: none waits */
     struct conn_waiter *waiter;        /* borrowed; NULL: none */
     const char *last_command;          /* static; NULL at first */
-    uint32_t queued_input_bytes, queued_output_bytes, owed;
+    uint32_t queued_input_bytes, queued_output_bytes;
+    uint32_t owed;          /* answers that are deferred, and not given yet */
     uint32_t waiting_bytes; /* charged for the requests that are owed an answer */
     int descriptor;
     struct rate_limiter
@@ -290,27 +288,59 @@ struct conn_info {
     struct conn_seen *seen; /* owned; CONN_SEEN of them, or NULL: nothing yet */
 };
 
-struct conn_info *conn_info(struct conn *conn);
-/* The same with the fields that count bytes in its buffers, which are stale otherwise. */
+/* It is the first member of struct conn, since each request looks at it several times. */
+static inline struct conn_info *conn_info(struct conn *conn)
+{
+    return (struct conn_info *)(void *)conn;
+}
+static inline const struct conn_info *conn_state(const struct conn *conn)
+{
+    return (const struct conn_info *)(const void *)conn;
+}
+static inline uint64_t conn_id(const struct conn *conn)
+{
+    return conn_state(conn)->id;
+}
+static inline uint32_t conn_owed(const struct conn *conn)
+{
+    return conn_state(conn)->owed;
+}
+/* conn_info with the fields that count bytes in its buffers, which are stale otherwise. */
 const struct conn_info *conn_info_measured(struct conn *conn);
 struct conn_seen *conn_seen(struct conn *conn, uint32_t partition);
 /* NULL: it knows nothing of any. */
 const struct conn_seen *conn_seen_of(const struct conn *conn, uint32_t partition);
-bool conn_is_authenticated(const struct conn *conn);
+static inline bool conn_is_authenticated(const struct conn *conn)
+{
+    return conn_state(conn)->authenticated;
+}
 /* Logged in, and neither MULTI nor WATCH is in force: a command simply runs. */
-bool conn_is_plain(const struct conn *conn);
-bool conn_is_checked(const struct conn *conn);
-bool conn_by_slots(const struct conn *conn);
-/* An answer that is owed decides the database of what comes next (answer/selecting.h). */
-bool conn_is_selecting(const struct conn *conn);
+static inline bool conn_is_plain(const struct conn *conn)
+{
+    return conn_state(conn)->authenticated && conn_state(conn)->transaction == NULL;
+}
+static inline bool conn_is_checked(const struct conn *conn)
+{
+    return conn_state(conn)->is_checked;
+}
+static inline bool conn_by_slots(const struct conn *conn)
+{
+    return conn_state(conn)->by_slots;
+}
 /* Whose keys the next command means; between MULTI and EXEC a queued SELECT counts. */
 uint32_t conn_database(const struct conn *conn);
 /* The CONSISTENCY command's level; DEFAULT: the node's. */
-enum consistency conn_consistency(const struct conn *conn);
+static inline enum consistency conn_consistency(const struct conn *conn)
+{
+    return conn_state(conn)->consistency;
+}
 /* NULL: the wait is over. */
 void conn_set_waiter(struct conn *conn, struct conn_waiter *waiter);
 /* Sets last_command (the name must be static). */
-void conn_note_command(struct conn *conn, const char *name);
+static inline void conn_note_command(struct conn *conn, const char *name)
+{
+    conn_info(conn)->last_command = name;
+}
 struct server *conn_server(struct conn *conn);
 /* Iterates over live connections in order of id: NULL to begin. */
 struct conn *server_next_conn(struct server *server, struct conn *after);

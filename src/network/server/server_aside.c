@@ -22,7 +22,7 @@ struct aside {
 /* Who is owed an answer would not see the next one before it. */
 static bool is_in_use(const struct aside *aside, const struct conn *conn)
 {
-    return conn->is_in_pass || conn->owed > 0 || conn == aside->answering;
+    return conn->is_in_pass || conn->info.owed > 0 || conn == aside->answering;
 }
 
 static void accept_all(struct aside *aside)

@@ -51,7 +51,7 @@ static uint64_t minus(uint64_t a, uint64_t b)
 
 static size_t request_bytes(const struct conn *conn)
 {
-    return conn->owed_bytes + (size_t)conn->owed * REQUEST_RECORD_BYTES;
+    return conn->owed_bytes + (size_t)conn->info.owed * REQUEST_RECORD_BYTES;
 }
 
 /* A request that is larger than a log entry is copied piece by piece. */
@@ -91,7 +91,7 @@ void conn_count(struct conn *conn)
         recount(&server->counted_gaps, &conn->counted_gaps, conn_gaps_stalled_bytes(conn));
         output += conn->slice.capacity + conn->counted_gaps;
     }
-    if (conn->owed > 0 || conn->counted_waiting > 0) {
+    if (conn->info.owed > 0 || conn->counted_waiting > 0) {
         recount(&server->counted_requests, &conn->counted_requests, request_bytes(conn));
         recount(&server->stats.waiting_bytes, &conn->counted_waiting, conn_waiting_bytes(conn));
         conn->info.waiting_bytes = (uint32_t)least(conn->counted_waiting, UINT32_MAX);
@@ -251,7 +251,7 @@ static void evict(struct conn *conn)
 /* True if the node makes it wait, and not its client. */
 static bool is_slowed(const struct conn *conn)
 {
-    bool awaits_node = conn->info.waiter == NULL && (conn->is_blocked || conn->owed > 0);
+    bool awaits_node = conn->info.waiter == NULL && (conn->is_blocked || conn->info.owed > 0);
     return conn->awaits_turn || (awaits_node && !conn->is_send_blocked);
 }
 

@@ -28,8 +28,8 @@ static bool is_pubsub(const struct request *request, const struct conn_info *inf
            !transaction_is_open(info);
 }
 
-static bool may_block(const struct dispatch *dispatch, const struct request *request,
-                      const struct conn_info *info)
+static ALWAYS_INLINE bool may_block(const struct dispatch *dispatch, const struct request *request,
+                                    const struct conn_info *info)
 {
     return block_is_for(request->command) && !transaction_is_open(info) &&
            block_may_wait(dispatch->block, request);
@@ -110,8 +110,8 @@ static bool has_under_way(const struct dispatch *dispatch, const struct request 
         earlier |= AFTER_WATCH;
     }
     return (earlier & kinds) != 0 || info->selecting > 0 ||
-           (dispatch->quorum != NULL && quorum_holds(request->conn, group_of(dispatch, request),
-                                                     (kinds & AFTER_QUORUM_READ) != 0));
+           (info->seen != NULL && quorum_holds(request->conn, group_of(dispatch, request),
+                                               (kinds & AFTER_QUORUM_READ) != 0));
 }
 
 /* ── the gate ────────────────────────────────────────────────────────────────────────────────── */

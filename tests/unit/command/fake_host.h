@@ -19,7 +19,7 @@
 enum { FAKE_CONNS_MAX = 8, FAKE_OPTIONS_MAX = 16 };
 
 struct conn {
-    struct conn_info info;
+    struct conn_info info; /* first: see conn_info */
     struct server *server;
     bool is_live, is_closing, is_killed;
 };
@@ -70,7 +70,7 @@ struct fake_host {
 
 /* ── server.h ────────────────────────────────────────────────────────────────────────── */
 
-struct conn_info *conn_info(struct conn *conn)
+const struct conn_info *conn_info_measured(struct conn *conn)
 {
     return &conn->info;
 }

@@ -467,7 +467,7 @@ TEST(idle_timeout)
     CHECK(world->server->ticked != NULL);
     for (unsigned i = 0; i < 3; i++) { /* the one the next tick would begin with */
         struct conn *ticked = world->server->ticked;
-        if (ticked != NULL && ticked->owed == 0 && ticked != conn_of(world->sockets[7])) {
+        if (ticked != NULL && ticked->info.owed == 0 && ticked != conn_of(world->sockets[7])) {
             conn_kill(ticked);
         }
     }
