@@ -6,6 +6,7 @@
 #include "several.h"
 
 #include "partition/forecast.h"
+#include "request/exec/forward/forward.h"
 
 enum { LONG_BYTES = 200000, REQUESTS = 300 };
 
@@ -123,6 +124,61 @@ TEST(a_node_with_a_replica_runs_only_what_the_client_reads)
         CHECK_EQ(read_all(asked), REQUESTS * (LONG_BYTES + strlen("$200000\r\n\r\n")));
     }
     several_free(&nodes);
+}
+
+TEST(a_leader_holds_back_what_a_node_without_a_replica_has_misjudged)
+{
+    const char *const options[] = { "maxmemory-clients", "4mb", NULL };
+    struct several nodes = several_with(3, 4, options);
+    store_long(nodes.leader);
+    warm_up(nodes.outsider);
+    uint64_t applied = nodes.leader->minidb->shard.entries_applied;
+    send_times(nodes.outsider, "GETEX {k}long PERSIST\r\n", REQUESTS);
+    (void)answers(nodes.second, 2000);
+    CHECK_EQ(server_stats(nodes.outsider->minidb->server)->evicted, 1);
+    CHECK(nodes.leader->minidb->shard.entries_applied - applied < REQUESTS / 3);
+    several_free(&nodes);
+}
+
+TEST(what_the_leader_has_held_back_is_answered_in_order)
+{
+    enum { TIMES = 100 };
+    struct several nodes = several_new(4, 4);
+    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "maxmemory-clients", "4mb"), "+OK"));
+    store_long(nodes.leader);
+    warm_up(nodes.outsider);
+    send_times(nodes.outsider, "GET {k}long\r\nAPPEND {k}long y\r\n", TIMES);
+    uint64_t each = LONG_BYTES + strlen("$200000\r\n\r\n:200001\r\n");
+    CHECK_EQ(read_all(nodes.outsider), TIMES * each + TIMES * (TIMES - 1) / 2);
+    CHECK(forward_stats(nodes.outsider->minidb->cluster.forward).refused > 0);
+    several_free(&nodes);
+}
+
+/* ── kept answers ────────────────────────────────────────────────────────────────────────────── */
+
+/* What the replicas keep a second after a follower's last write, at most. */
+static size_t kept_bytes_at(const char *version)
+{
+    const char *const options[] = { "initial-cluster-version", version, NULL };
+    struct several nodes = several_with(5, 3, options);
+    store_long(nodes.leader);
+    send_times(nodes.first, "GETEX {k}long PERSIST\r\n", 3);
+    CHECK(read_all(nodes.first) > 3 * LONG_BYTES);
+    wait_ms(&nodes, 1000);
+    size_t most = 0;
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        size_t bytes = sessions_memory(&nodes.machines[i]->minidb->shard.sessions[nodes.partition]);
+        most = bytes > most ? bytes : most;
+    }
+    CHECK_EQ(number_of(ASK(nodes.first, "INCR", "{k}n")), 1);
+    several_free(&nodes);
+    return most;
+}
+
+TEST(replicas_free_long_answers_without_a_further_write)
+{
+    CHECK(kept_bytes_at("0.4") < 1000);
+    CHECK(kept_bytes_at("0.3") > LONG_BYTES); /* its nodes may not know the frame */
 }
 
 TEST_MAIN

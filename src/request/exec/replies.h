@@ -1,7 +1,9 @@
 /*
  * replies.h — keeps short requests from producing more long replies than their clients take.
  *
- * The client's node reserves each reply's forecast size (network/server/conn_window.c).
+ *   the client's node   reserves each reply's forecast size (network/server/conn_window.c)
+ *   the leader          gives each link only so much credit (forward/forward_credit.c)
+ *   every replica       frees kept answers once they have arrived (forward/forward_release.c)
  *
  * Read next: partition/forecast.h.
  */
@@ -34,4 +36,15 @@ static inline const struct asker *request_defer(const struct dispatch *dispatch,
         replies_reserve(dispatch, request);
     }
     return &request->asker;
+}
+
+/* Use replies_have_credit. */
+MUST_USE bool replies_take_credit(struct dispatch *dispatch, const struct request *request);
+
+/* For a request of another node.  False: too many long answers are under way to that node, and the
+ * request is to be refused. */
+static inline bool replies_have_credit(struct dispatch *dispatch, const struct request *request)
+{
+    return !forecast_is_needed(request->command, request->argc) ||
+           replies_take_credit(dispatch, request);
 }

@@ -29,6 +29,7 @@
 #include "partition/overlay.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/read/seen.h"
+#include "request/exec/replies.h"
 #include "request/exec/script_code.h"
 #include "request/exec/txn/txn.h"
 
@@ -620,6 +621,10 @@ void route_remote(struct dispatch *dispatch, struct request *request)
     }
     if (!route_keys_belong(shard, request->command, request->argc, request->argv, request->scope)) {
         refuse_strange_keys(dispatch, request);
+        return;
+    }
+    if (link != 0 && UNLIKELY(!replies_have_credit(dispatch, request))) {
+        forward_refuse(dispatch->forward, link, request->asker.remote.request);
         return;
     }
     /* What its connection sent before may be waiting for room. */

@@ -87,4 +87,50 @@ TEST(more_requests_than_ids_have_slots_wait_for_one)
     world_free(world);
 }
 
+/* ── long answers ────────────────────────────────────────────────────────────────────────────── */
+
+TEST(a_release_waits_for_the_earlier_writes_of_its_own_group_only)
+{
+    struct world *world = world_led();
+    (void)ask(world, 0, 1, true); /* its group has no leader */
+    world->ops[ask(world, 0, 0, true)].is_large = true;
+    unsigned slow = ask(world, 0, 0, true);
+    world->ops[slow].is_large = false;
+    settle(world);
+    leader_apply(world, 1, 0, 1, true);
+    settle(world);
+    world->now_ms += 200;
+    settle(world);
+    CHECK_EQ(world->releases, 0);
+    leader_apply(world, 1, 0, 1, true);
+    settle(world);
+    CHECK_EQ(world->ops[slow].fate, OP_DONE);
+    world->now_ms = forward_deadline_ms(world->nodes[0].forward);
+    settle(world);
+    CHECK_EQ(world->releases, 1);
+    CHECK(world->now_ms < 1000 + TIMEOUT_MS && world->groups[0].floors[0] > 3);
+    world_free(world);
+}
+
+TEST(credit_comes_back_with_an_answer_or_a_refusal_and_lapses)
+{
+    struct world *world = world_led();
+    struct forward *leader = world->nodes[1].forward;
+    settle(world);
+    CHECK(forward_credit_take(leader, 1, 7, 6000, 10000));
+    CHECK(forward_credit_take(leader, 1, 8, 6000, 10000));
+    CHECK(!forward_credit_take(leader, 1, 9, 6000, 10000));
+    forward_answer(leader, 1, 9, slice_from(":1\r\n"), 0, 0); /* it had none */
+    CHECK(!forward_credit_take(leader, 1, 10, 6000, 10000));
+    forward_answer(leader, 1, 7, slice_from(":1\r\n"), 0, 0);
+    CHECK(forward_credit_take(leader, 1, 11, 6000, 10000));
+    forward_refuse(leader, 1, 8);
+    CHECK(forward_credit_take(leader, 1, 12, 6000, 10000));
+    CHECK(!forward_credit_take(leader, 1, 13, 6000, 10000));
+    world->now_ms += 500;
+    settle(world);
+    CHECK(forward_credit_take(leader, 1, 14, 6000, 10000));
+    world_free(world);
+}
+
 TEST_MAIN

@@ -120,6 +120,7 @@ struct world {
     unsigned busy;        /* in 1000: answered with an error instead of taken */
     unsigned queue_bytes; /* bound of a link's queue */
     unsigned executed;    /* requests the pipeline was given */
+    unsigned releases;    /* that have reached a node */
     unsigned closed;      /* links closed by peers_close */
     bool is_old;          /* who asks is of an older version */
     bool is_quiet;        /* the pipeline only notes what it is asked */
@@ -401,6 +402,24 @@ void route_remote(struct dispatch *dispatch, struct request *request)
     struct asked *asked = realloc(node->asked[group], (count + 1) * sizeof(*asked));
     node->asked[group] = asked;
     asked[count] = (struct asked){ *request, op_of(request) };
+}
+
+bool replies_may_release(const struct dispatch *dispatch)
+{
+    return !((const struct node *)(const void *)dispatch)->world->is_old;
+}
+
+/* The floor rises at once, so a release that comes too early makes a later write fail. */
+void replies_release(struct dispatch *dispatch, uint32_t partition,
+                     const struct request_origin *origin)
+{
+    struct world *world = ((struct node *)(void *)dispatch)->world;
+    CHECK(origin->floor < origin->seq);
+    if (origin->node - 1001 < NODES) {
+        uint64_t *floor = &world->groups[partition].floors[origin->node - 1001];
+        *floor = origin->floor > *floor ? origin->floor : *floor;
+    }
+    world->releases++;
 }
 
 void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key *keys,
@@ -686,6 +705,7 @@ static unsigned ask_with(struct world *world, unsigned node, unsigned group, boo
     struct slice argv[3] = { slice_from("x"), slice_make(number, 4), value };
     struct request request = {
         .scope = group_at(group),
+        .home = group_at(group),
         .command = command_lookup(slice_from(is_write ? "set" : "get")),
         .argc = is_write ? 3 : 2,
         .argv = argv,

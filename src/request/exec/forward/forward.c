@@ -66,6 +66,7 @@ struct forward *forward_new(struct peers *peers, struct consensus *consensus,
     forward->node = node;
     forward->boot = boot;
     forward->timeout_ms = timeout_ms;
+    forward->release_ms = UINT64_MAX;
     list_init(&forward->ages);
     forward->overdue_end = &forward->ages;
     list_init(&forward->writes);
@@ -121,6 +122,7 @@ void forward_free(struct forward *forward)
     }
     loans_deinit(&forward->loans);
     forward_long_deinit(forward);
+    mem_free(forward->releases);
     mem_free(forward->routes);
     mem_free(forward->links);
     mem_free(forward->slots);
@@ -737,6 +739,7 @@ void forward_flush(struct forward *forward, uint64_t now_ms)
     forward_unpark(forward);
     route_run(forward, own_route(forward));
     own_answers_take(forward);
+    forward_release_step(forward);
     for (uint32_t i = 1; i < forward->routes_count; i++) {
         struct route *route = forward->routes[i];
         if (!list_is_empty(&route->ready)) {
@@ -768,6 +771,8 @@ void forward_on_frame(struct forward *forward, struct dispatch *dispatch,
     } else if (event->frame_kind ==
                (event->is_outgoing ? PEER_FRAME_PROGRESS : PEER_FRAME_ARGUMENTS)) {
         is_good = forward_long_on_frame(forward, event);
+    } else if (event->frame_kind == PEER_FRAME_RELEASE && !event->is_outgoing) {
+        is_good = forward_release_on_frame(forward, event->body);
     } else {
         is_good = loans_on_frame(&forward->loans, event);
     }
@@ -805,6 +810,7 @@ uint64_t forward_deadline_ms(const struct forward *forward)
     if (forward->overdue_count > 0 && forward->overdue_check_ms < deadline_ms) {
         deadline_ms = forward->overdue_check_ms;
     }
+    deadline_ms = forward->release_ms < deadline_ms ? forward->release_ms : deadline_ms;
     uint64_t loans_ms = loans_deadline_ms(&forward->loans);
     return loans_ms < deadline_ms ? loans_ms : deadline_ms;
 }

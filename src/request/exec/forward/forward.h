@@ -57,6 +57,7 @@ struct log;
 struct spool;
 
 enum { PEER_FRAME_REQUESTS = 10, PEER_FRAME_ANSWERS = 11 };     /* kinds 10-19: CLIENT channel */
+enum { PEER_FRAME_RELEASE = 112 };                              /* likewise (forward_release.c) */
 enum { PEER_FRAME_ARGUMENTS = 110, PEER_FRAME_PROGRESS = 111 }; /* likewise (forward_long.c) */
 
 struct forward_stats {
@@ -131,6 +132,10 @@ void forward_answer(struct forward *forward, uint64_t link, uint64_t request, st
 void forward_progress(struct forward *forward, uint32_t number, uint64_t now_ms);
 /* True while clients of other nodes read long replies from this one (loans.h). */
 bool forward_has_lent(const struct forward *forward);
+/* Before a request of another node runs whose answer will have so many bytes.  False: its link has
+ * `limit_bytes` of answers under way, and the request is to be refused (forward_credit.c). */
+MUST_USE bool forward_credit_take(struct forward *forward, uint64_t link, uint64_t request,
+                                  uint64_t bytes, uint64_t limit_bytes);
 /* Surely not done: we do not lead the group in that term. */
 void forward_refuse(struct forward *forward, uint64_t link, uint64_t request);
 
@@ -141,6 +146,13 @@ static inline struct asker asker_remote(uint64_t link, uint64_t id, uint32_t sco
 }
 /* Runs such a request (exec/route.c). Its arguments are borrowed for the call. */
 void route_remote(struct dispatch *dispatch, struct request *request);
+
+/* For forward_release.c, in exec/replies.c.  The first tells whether the cluster's version knows
+ * releases.  The second logs an empty write with this origin, if this node leads the partition and
+ * the write raises a floor there. */
+bool replies_may_release(const struct dispatch *dispatch);
+void replies_release(struct dispatch *dispatch, uint32_t partition,
+                     const struct request_origin *origin);
 
 /* For forward_regroup.  The request's scope under the new layout; UINT32_MAX: it has to be split,
  * which is what the second does, by forward_send. */

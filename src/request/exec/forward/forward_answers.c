@@ -82,6 +82,9 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
     if (UNLIKELY(resp.data[0] == '-') && forward_has_strayed(forward, kept, resp)) {
         return true;
     }
+    if (UNLIKELY(resp.size > SESSION_REPLY_BYTES_MAX)) {
+        forward_release_note(forward, kept, resp.size);
+    }
     uint64_t version = answer->version;
     struct asker asker = kept->asker;
     /* An older node says no more than the version of the key. */

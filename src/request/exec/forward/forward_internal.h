@@ -82,6 +82,7 @@ struct asking_link {
     bool takes_applied;                 /* the asker understands FORWARD_ANSWER_APPLIED */
     struct answers_frame *first, *last; /* owned */
     uint64_t bytes;
+    struct link_credit *credit; /* owned; NULL: no long answer was asked for */
     uint64_t *refused; /* owned bit set of groups: refuse all until one is marked as renewed */
 };
 
@@ -128,7 +129,9 @@ struct forward {
     struct arrival *arriving; /* owned: long calls of other nodes */
     uint64_t arriving_bytes;
     struct loans loans;
-    uint64_t answering_link; /* whose answers are being taken; 0: our own */
+    struct release *releases; /* owned: by partition; NULL until a long answer comes */
+    uint64_t release_ms;      /* when they are looked at next; UINT64_MAX: none is due */
+    uint64_t answering_link;  /* whose answers are being taken; 0: our own */
 
     struct command_args args;          /* scratch of decoding */
     uint64_t running_link, running_id; /* what route_remote is running */
@@ -223,6 +226,19 @@ void forward_enqueue_or_park(struct forward *forward, struct kept *kept);
 void forward_unpark(struct forward *forward);
 bool forward_may_unpark(const struct forward *forward);
 
+/* ── forward_release.c ───────────────────────────────────────────────────────────────────────── */
+
+/* A long answer to the request has arrived. */
+void forward_release_note(struct forward *forward, const struct kept *kept, size_t answer_bytes);
+void forward_release_step(struct forward *forward);
+/* PEER_FRAME_RELEASE.  False: malformed. */
+MUST_USE bool forward_release_on_frame(struct forward *forward, struct slice body);
+
+/* ── forward_credit.c ────────────────────────────────────────────────────────────────────────── */
+
+/* The request is answered or refused; it need not have taken credit. */
+void forward_credit_return(struct link_credit *credit, uint64_t request);
+
 /* ── forward_leader.c ────────────────────────────────────────────────────────────────────────── */
 
 /* The requests in a frame with these flags.  False: malformed. */
@@ -236,5 +252,7 @@ void forward_answers_take(struct forward *forward);
 /* Sends the answers that fit. */
 void forward_answers_send(struct forward *forward);
 struct asking_link *forward_link_add(struct forward *forward, uint64_t link);
+/* Adds it if it is new. */
+struct asking_link *forward_link_get(struct forward *forward, uint64_t link);
 /* Frees what it holds. */
 void forward_link_clear(struct asking_link *link);

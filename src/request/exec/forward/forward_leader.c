@@ -50,6 +50,8 @@ void forward_link_clear(struct asking_link *link)
     frames_free(link);
     mem_free(link->refused);
     link->refused = NULL;
+    mem_free(link->credit);
+    link->credit = NULL;
 }
 
 static void link_remove(struct forward *forward, uint32_t at)
@@ -87,10 +89,10 @@ struct asking_link *forward_link_add(struct forward *forward, uint64_t link)
     return added;
 }
 
-static struct asking_link *link_get(struct forward *forward, uint64_t number)
+struct asking_link *forward_link_get(struct forward *forward, uint64_t link)
 {
-    struct asking_link *link = link_find(forward, number);
-    return link != NULL ? link : forward_link_add(forward, number);
+    struct asking_link *asking = link_find(forward, link);
+    return asking != NULL ? asking : forward_link_add(forward, link);
 }
 
 /* ── answers ─────────────────────────────────────────────────────────────────────────────────── */
@@ -119,6 +121,9 @@ static void answer_put(struct forward *forward, struct asking_link *link,
     size_t written = forward_wire_answer_write(answer, buffer_reserve(bytes, size));
     bytes->size += written;
     link->bytes += written;
+    if (UNLIKELY(link->credit != NULL)) {
+        forward_credit_return(link->credit, answer->id);
+    }
     forward->has_news = true;
 }
 
@@ -126,7 +131,7 @@ void forward_answer(struct forward *forward, uint64_t link, uint64_t request, st
                     uint64_t version, uint64_t applied)
 {
     enum { PART_BYTES = FORWARD_FRAME_BYTES - FORWARD_WIRE_ANSWER_HEAD_BYTES_MAX };
-    struct asking_link *asking = link_get(forward, link);
+    struct asking_link *asking = forward_link_get(forward, link);
     if (resp.size > FORWARD_ANSWERS_BYTES_MAX) {
         resp = slice_from("-ERR the answer is too large to be passed on to another node\r\n");
     }
@@ -200,7 +205,7 @@ void forward_refuse(struct forward *forward, uint64_t link, uint64_t request)
         return; /* route_run sees to it */
     }
     struct forward_wire_answer answer = { .id = request, .kind = FORWARD_ANSWER_REFUSED };
-    answer_put(forward, link_get(forward, link), &answer);
+    answer_put(forward, forward_link_get(forward, link), &answer);
 }
 
 /* Drops the first frame, or keeps it for what comes next when it is the only one. */
@@ -347,7 +352,7 @@ static size_t requests_fetch(struct forward *forward, struct slice body)
 
 bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags, struct slice body)
 {
-    link_get(forward, link)->takes_applied = (flags & FORWARD_TAKES_APPLIED) != 0;
+    forward_link_get(forward, link)->takes_applied = (flags & FORWARD_TAKES_APPLIED) != 0;
     size_t unfetched = body.size;
     while (body.size > 0) {
         struct forward_wire_request request;
@@ -368,8 +373,8 @@ bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags
         }
         const struct kept_group *group = forward_group(forward, request.group);
         /* The link is looked up anew each time: running a request may close links. */
-        if (group == NULL ||
-            (bit_get(link_get(forward, link)->refused, group->number) && !request.is_renewed)) {
+        if (group == NULL || (bit_get(forward_link_get(forward, link)->refused, group->number) &&
+                              !request.is_renewed)) {
             forward_refuse(forward, link, request.id);
             continue;
         }
@@ -379,7 +384,7 @@ bool forward_requests_take(struct forward *forward, uint64_t link, uint8_t flags
         } else {
             forward_request_run(forward, link, &request, &call);
         }
-        refused_set(link_get(forward, link), group->number, forward->running_is_refused);
+        refused_set(forward_link_get(forward, link), group->number, forward->running_is_refused);
     }
     return true;
 }

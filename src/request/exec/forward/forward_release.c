@@ -1,0 +1,143 @@
+/*
+ * forward_release.c — tells a partition that its long answers have arrived, so that it frees them.
+ *
+ * Every replica keeps the answer to a forwarded write until a later write from the same node to the
+ * same partition brings a higher floor (storage/sessions/sessions.h).  That write may never come.
+ * And its floor is the lowest of all groups, so one group without a majority holds it back.
+ *
+ * So this node counts the long answers that it gets from each partition.  When they are worth it,
+ * it sets aside a number of its own, and waits until the group's writes with lower numbers are
+ * settled.  Then the leader logs an empty write with that number, which raises the floor.
+ *
+ *   PEER_FRAME_RELEASE   u32 partition, u64 node, u64 boot, u64 seq
+ *
+ * A release is not repeated.  If it is lost, the answers stay until the next write or release.
+ */
+#include "request/exec/forward/forward_internal.h"
+
+#include "base/endian.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "replication/consensus.h"
+
+enum {
+    RELEASE_BYTES = 28,
+    WORTH_BYTES = 16 << 10, /* fewer bytes of answers may stay in a partition */
+    URGENT_BYTES = 1 << 20, /* more bytes do not wait for the next tick */
+    TICK_MS = 100,          /* in this time, further writes mostly raise the floor anyway */
+};
+
+/* Of one partition. */
+struct release {
+    uint64_t seq;   /* that is set aside; 0: none is */
+    uint64_t bytes; /* of long answers that have arrived since */
+};
+
+/* Takes two numbers, because a floor has to be lower than the number that it comes with. */
+static void set_aside(struct forward *forward, struct release *release)
+{
+    forward->seq += 2;
+    *release = (struct release){ .seq = forward->seq };
+}
+
+void forward_release_note(struct forward *forward, const struct kept *kept, size_t answer_bytes)
+{
+    uint32_t partitions = forward->consensus->partitions;
+    if (!kept->is_numbered || kept->is_step || kept->home >= partitions ||
+        !replies_may_release(forward->dispatch)) {
+        return;
+    }
+    if (forward->releases == NULL) {
+        forward->releases = mem_zalloc(partitions * sizeof(*forward->releases));
+    }
+    struct release *release = &forward->releases[kept->home];
+    release->bytes += answer_bytes;
+    if (release->bytes >= URGENT_BYTES) {
+        forward->release_ms = forward->now_ms;
+    } else if (release->bytes >= WORTH_BYTES && forward->release_ms == UINT64_MAX) {
+        forward->release_ms = forward->now_ms + TICK_MS;
+    }
+    if (release->seq == 0 && release->bytes >= WORTH_BYTES) {
+        set_aside(forward, release);
+    }
+}
+
+static bool has_write_below(const struct kept_group *group, uint64_t seq)
+{
+    for (struct list *at = group->requests.next; at != &group->requests; at = at->next) {
+        const struct kept *kept = OWNER_OF(at, struct kept, in_group);
+        if (kept->is_numbered && kept->origin.seq < seq) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct request_origin origin_of(uint64_t node, uint64_t boot, uint64_t seq)
+{
+    return (struct request_origin){ .node = node, .boot = boot, .seq = seq, .floor = seq - 1 };
+}
+
+/* False: it has to wait for earlier writes, or for a way to the leader. */
+static bool release_send(struct forward *forward, uint32_t partition, uint64_t seq)
+{
+    const struct replica *replica = consensus_replica(forward->consensus, partition);
+    uint64_t node = forward->consensus->options.start;
+    if (replica->leader == 0 || has_write_below(forward_group(forward, partition), seq) ||
+        has_write_below(&forward->parked, seq)) {
+        return false;
+    }
+    if (replica->leader == forward->node) {
+        struct request_origin origin = origin_of(node, forward->boot, seq);
+        replies_release(forward->dispatch, partition, &origin);
+        return true;
+    }
+    uint64_t link = peers_link(forward->peers, replica->leader, PEER_CLIENT);
+    char *body = link != 0
+                     ? peers_frame_begin(forward->peers, link, PEER_FRAME_RELEASE, RELEASE_BYTES)
+                     : NULL;
+    if (body == NULL) {
+        return false;
+    }
+    store_u32(body, partition);
+    store_u64(body + 4, node);
+    store_u64(body + 12, forward->boot);
+    store_u64(body + 20, seq);
+    peers_frame_end(forward->peers, link, RELEASE_BYTES);
+    return true;
+}
+
+void forward_release_step(struct forward *forward)
+{
+    if (LIKELY(forward->now_ms < forward->release_ms)) {
+        return;
+    }
+    forward->release_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < forward->consensus->partitions; i++) {
+        struct release *release = &forward->releases[i];
+        if (release->seq != 0 && release_send(forward, i, release->seq)) {
+            release->seq = 0;
+        }
+        if (release->seq == 0 && release->bytes >= WORTH_BYTES) {
+            set_aside(forward, release);
+        }
+        if (release->seq != 0) {
+            forward->release_ms = forward->now_ms + TICK_MS;
+        }
+    }
+}
+
+bool forward_release_on_frame(struct forward *forward, struct slice body)
+{
+    if (body.size != RELEASE_BYTES) {
+        return false;
+    }
+    uint32_t partition = load_u32(body.data);
+    struct request_origin origin =
+        origin_of(load_u64(body.data + 4), load_u64(body.data + 12), load_u64(body.data + 20));
+    if (partition >= forward->consensus->partitions || origin.node == 0 || origin.seq == 0) {
+        return false;
+    }
+    replies_release(forward->dispatch, partition, &origin);
+    return true;
+}
