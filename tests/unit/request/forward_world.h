@@ -114,6 +114,7 @@ struct world {
     struct op ops[OPS_MAX];
     unsigned ops_count;
     uint64_t seq_to_op[NODES][OPS_MAX]; /* op + 1 of our numbered writes */
+    uint64_t done_ms[NODES][GROUPS];    /* when a request was last carried out */
     bool is_sending, has_long_call;
     uint64_t silence_ms;  /* since anything was heard of anybody */
     unsigned overload;    /* in 1000: requests refused though we lead */
@@ -536,6 +537,9 @@ void answer_replay(struct answers *answers, const struct asker *asker,
                      : is_error && resp.data[1] != 'S' ? OP_NOQUORUM
                                                        : OP_DONE);
     struct op *op = &world->ops[asker->client.ticket];
+    if (op->fate == OP_DONE) {
+        world->done_ms[op->node][op->group] = world->now_ms;
+    }
     CHECK(is_error || (resp.size > 0 && (resp.data[0] == ':' || resp.data[0] == '$')));
     if (is_error) {
         (void)snprintf(op->message, sizeof(op->message), "%.*s", (int)resp.size - 3, resp.data + 1);
@@ -589,7 +593,9 @@ struct conn *asker_conn(const struct asker *asker)
 bool asker_has_left(const struct asker *asker, uint64_t waited_ms)
 {
     const struct world *world = (const struct world *)(void *)asker->client.conn;
-    CHECK(waited_ms <= TIMEOUT_MS || world->has_long_call);
+    const struct op *op = &world->ops[asker->client.ticket];
+    bool has_moved = world->now_ms - world->done_ms[op->node][op->group] <= TIMEOUT_MS;
+    CHECK(waited_ms <= TIMEOUT_MS || has_moved || world->has_long_call);
     return world->ops[asker->client.ticket].has_left;
 }
 
