@@ -22,6 +22,7 @@
 #include "command/catalog/catalog.h"
 #include "command/script/engine.h"
 #include "network/protocol/reply_check.h"
+#include "request/exec/read/seen.h"
 #include "request/exec/replies.h"
 #include "request/exec/script_code.h"
 
@@ -158,7 +159,7 @@ static void lookup_finish(struct dispatch *dispatch, struct lookup *lookup)
     }
     const char *first = (const char *)memchr(answer.data, '\n', answer.size) + 1;
     struct slice values = slice_make(first, answer.size - (size_t)(first - answer.data));
-    if (answer.data[0] == '*' && consensus_replica(dispatch->shard->consensus, 0)->is_vacant) {
+    if (answer.data[0] == '*') {
         note_all(dispatch, request, lookup->is_far, values);
     }
     if (lookup->needs_code) {
@@ -285,9 +286,9 @@ static bool answer_here(struct dispatch *dispatch, const struct request *request
 {
     struct shard *shard = dispatch->shard;
     struct replica *replica = consensus_replica(shard->consensus, 0);
-    if (!replica->is_vacant && !route_may_read_replica(dispatch, replica, request->conn)) {
-        return false;
-    }
+    /* Requests under way do not matter: only SCRIPT FLUSH would, and that is a barrier. */
+    bool is_current =
+        seen_is_applied(replica, request->conn) && !shard_lacks_partition(shard, replica);
     struct command_ctx ctx = { .keyspace = &shard->keyspace };
     struct call call;
     for (uint32_t at = 0; request_call_next(request, &at, &call);) {
@@ -304,9 +305,8 @@ static bool answer_here(struct dispatch *dispatch, const struct request *request
             script_sha(call.argv[1], digits);
             name = slice_make(digits, sizeof(digits));
         }
-        bool is_found =
-            need != NEED_LIBRARY && (replica->is_vacant ? recent_find(dispatch, name, &body)
-                                                        : catalog_script(&ctx, name, sha, &body));
+        bool is_found = need != NEED_LIBRARY && (is_current ? catalog_script(&ctx, name, sha, &body)
+                                                            : recent_find(dispatch, name, &body));
         if (!is_found || seals_broken != broken || values->size > VALUE_BYTES_MAX) {
             return false;
         }

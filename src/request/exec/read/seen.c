@@ -48,16 +48,21 @@ bool seen_compares(const struct conn *conn, uint32_t partition)
     return seen != NULL && conn_awaits(conn, seen->compared);
 }
 
-bool seen_may_read(const struct replica *replica, const struct conn *conn)
+bool seen_is_applied(const struct replica *replica, const struct conn *conn)
 {
     if (replica->is_vacant || replica->applied < replica->any_floor) {
         return false;
     }
     const struct conn_seen *seen = conn_seen_of(conn, replica->first);
-    if (seen == NULL || MUTANT(MUT_SEEN_FORGOTTEN)) {
-        return true;
-    }
-    bool is_behind = seen->partition == replica->first && replica->applied < seen->index;
-    return !is_behind && (seen->local == 0 || MUTANT(MUT_LOCAL_READ_UNSEEN)) &&
-           !conn_awaits(conn, seen->asked) && !conn_awaits(conn, seen->compared);
+    return seen == NULL || MUTANT(MUT_SEEN_FORGOTTEN) || seen->partition != replica->first ||
+           replica->applied >= seen->index;
+}
+
+bool seen_may_read(const struct replica *replica, const struct conn *conn)
+{
+    const struct conn_seen *seen = conn_seen_of(conn, replica->first);
+    return seen_is_applied(replica, conn) &&
+           (seen == NULL || MUTANT(MUT_SEEN_FORGOTTEN) ||
+            ((seen->local == 0 || MUTANT(MUT_LOCAL_READ_UNSEEN)) &&
+             !conn_awaits(conn, seen->asked) && !conn_awaits(conn, seen->compared)));
 }

@@ -32,5 +32,7 @@ void seen_note(const struct consensus *consensus, const struct asker *asker, uin
                uint64_t index);
 /* True while reads of the connection that compare the partition's replicas are under way. */
 bool seen_compares(const struct conn *conn, uint32_t partition);
+/* True when this replica has applied all that the connection was told of its group. */
+bool seen_is_applied(const struct replica *replica, const struct conn *conn);
 /* True when this replica may answer the connection's reads at level ANY. */
 bool seen_may_read(const struct replica *replica, const struct conn *conn);
