@@ -269,7 +269,7 @@ bool readiness_is_blocked(const struct cluster *cluster)
 bool readiness_is_cut_off(const struct cluster *cluster)
 {
     const struct readiness *readiness = &cluster->readiness;
-    return readiness->tally.partitions_unlinked > 0 ||
+    return readiness->verdict == VERDICT_UNLINKED ||
            (readiness->is_established && readiness->verdict == VERDICT_NO_MAJORITY);
 }
 

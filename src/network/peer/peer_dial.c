@@ -107,6 +107,9 @@ void peers_dials_follow(struct peers *peers, bool are_many)
         if (are_many && !peers->are_many) {
             dial->needed_ns = dial->link != NULL ? idle_end_ns(peers) : 0;
             dial->heard_ns = dial->link != NULL ? dial->heard_ns : 0;
+            if (dial->link == NULL) {
+                dial->trouble[0] = '\0'; /* nobody dials it any more, so nobody would clear that */
+            }
         }
         if (member->at.number != peers->options.self.number &&
             (!are_many || dial->needed_ns != 0)) {

@@ -188,6 +188,8 @@ static void probe_tick(struct peers *peers, struct peers_member *member)
         return;
     }
     uint64_t held_ns = probe->up_ns + path->hold_ms * NS_PER_MS;
+    uint64_t silent_ns = silent_at_ns(peers, member);
+    held_ns = silent_ns < held_ns ? silent_ns : held_ns; /* a silent tunnel is not waited for */
     if (peers->now_ns >= probe->heard_ns + patience_ns(peers)) {
         link_down(probe, "silent for too long");
     } else if (peers->now_ns >= held_ns && link_lives(probe, held_ns)) {
@@ -210,7 +212,7 @@ static bool has_direct_failed(struct peers *peers, struct peers_member *member)
         }
     }
     if (path->retried_ns != 0 && peers->now_ns < path->retried_ns + 4 * patience_ns(peers)) {
-        return peers->now_ns >= path->retried_ns + round_ns(peers);
+        return peers->now_ns >= path->retried_ns + patience_ns(peers);
     }
     path->retried_ns = peers->now_ns;
     path->ask_ns = peers->now_ns + round_ns(peers);
