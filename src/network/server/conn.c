@@ -236,6 +236,7 @@ void conn_set_waiter(struct conn *conn, struct conn_waiter *waiter)
 {
     conn->info.waiter = waiter;
     conn->info.is_blocked = false;
+    conn_count(conn);
     if (conn->socket != NULL && waiter != NULL) {
         conn_steer(conn);
     }

@@ -176,6 +176,7 @@ struct conn {
 
     /* memory */
     size_t counted_input, counted_output, counted_waiting; /* its part of server->stats */
+    size_t counted_blocked, counted_share;
     size_t counted_gaps, counted_requests; /* its part of the server's fields of these names */
     bool awaits_turn;                      /* in server->growing, and not received for */
     uint64_t moved_bytes, moved_ms; /* its traffic when it was last seen to move, and the time */
@@ -225,6 +226,8 @@ struct server {
     struct conn_list growing;    /* wait for such a turn */
     uint64_t counted_gaps;       /* of stats.output_buffer_bytes: not allocated for connections */
     uint64_t counted_requests;   /* of stats.waiting_bytes: without the extra copies */
+    uint64_t counted_blocked;    /* of stats.waiting_bytes: for blocking commands */
+    uint64_t counted_shares;     /* the charges by which the share shrinks */
     uint64_t most_waiting_bytes; /* of one connection, at the last tick */
 
     uint32_t passes;                    /* open */

@@ -264,7 +264,7 @@ static void conn_tick(struct conn *conn)
         conn_mark_dirty(conn); /* the soft limit's time passes without further messages too */
     }
     if (timeout_ms > 0 && server->now_ms > conn->info.active_ms && idle_ms > timeout_ms &&
-        conn->info.owed == 0 && !conn->is_in_pass && !conn->is_suspended &&
+        conn->info.owed == 0 && !conn->is_in_pass && !conn->is_suspended && !conn->awaits_turn &&
         !conn->info.is_subscribed) {
         conn_kill(conn);
     }

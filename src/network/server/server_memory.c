@@ -13,7 +13,7 @@
  * grower, may receive such input beyond the share.  The others wait in line, and are not read.
  *
  * Closing.  Over the target, a connection is closed if slowing it does not help: it has stalled, or
- * messages are pushed to it faster than it reads.  Over buffers_limit_bytes the largest is closed
+ * messages are pushed to it and it reads none.  Over buffers_limit_bytes the largest is closed
  * at once.  Deferred requests close nobody, because they stay until they are answered.
  *
  * Read next: conn.h, node/container.c (where the limits come from).
@@ -28,8 +28,8 @@ enum {
     SHARE_BYTES_MIN = 16 << 10, /* a batch of small requests fits */
     SMALL_BYTES = 4 * CONN_RECV_BYTES, /* the buffer of a connection that was stopped in time */
     TURN_MS = 1000,                    /* of the grower, while others wait */
-    STALLED_MS = 1000,                 /* without traffic, while others wait for a turn ... */
-    STALLED_ALONE_MS = 10000,          /* ... and while nobody does */
+    STALLED_MS = 1000,        /* without traffic, of a sender while others wait for a turn ... */
+    STALLED_ALONE_MS = 10000, /* ... and in all other cases */
 };
 
 static uint64_t least(uint64_t a, uint64_t b)
@@ -100,6 +100,13 @@ void conn_count(struct conn *conn)
     }
     recount(&server->stats.input_buffer_bytes, &conn->counted_input, input);
     recount(&server->stats.output_buffer_bytes, &conn->counted_output, output);
+    /* A blocking command is not slowed by anything, and has a bound of its own. */
+    size_t blocked = conn->info.waiter != NULL ? conn->counted_waiting : 0;
+    recount(&server->counted_blocked, &conn->counted_blocked, blocked);
+    /* A connection that is over every share is stopped, and what it has beyond slows no other. */
+    recount(&server->counted_shares, &conn->counted_share,
+            least(input + output + conn->counted_waiting - blocked,
+                  server->options.memory_target_bytes / 4));
     server_share_update(server);
 }
 
@@ -127,8 +134,10 @@ static uint64_t share_of(const struct server *server)
     if (target == 0) {
         return UINT64_MAX;
     }
-    uint64_t held = buffers_of_all(server) + server->stats.waiting_bytes;
-    uint64_t others = server->grower != NULL ? minus(held, server->grower->counted_input) : held;
+    uint64_t held = buffers_of_all(server) + server->stats.waiting_bytes - server->counted_blocked;
+    const struct conn *grower = server->grower;
+    uint64_t others = server->counted_shares -
+                      (grower != NULL ? least(grower->counted_share, grower->counted_input) : 0);
     uint64_t share = most(minus(target / 2, others) / 2, minus(target, others) / 64);
     if (server->options.buffers_limit_bytes != 0) {
         share = least(share, minus(server->options.buffers_limit_bytes, held) / 4);
@@ -183,6 +192,7 @@ void conn_leave_turns(struct conn *conn)
     if (conn->awaits_turn) {
         conn->awaits_turn = false;
         conn->moved_ms = 0;
+        conn->info.active_ms = server->now_ms; /* it has not been idle */
         conn_list_remove(&server->growing, CONN_LIST_GROWING, conn);
     }
     if (server->grower == conn) {
@@ -194,7 +204,8 @@ void conn_leave_turns(struct conn *conn)
  * answered first.  One connection alone cannot cause that. */
 static bool turn_is_free(const struct server *server)
 {
-    uint64_t waiting = minus(server->stats.waiting_bytes, server->most_waiting_bytes);
+    uint64_t waiting =
+        minus(server->stats.waiting_bytes, server->most_waiting_bytes + server->counted_blocked);
     uint64_t target = server->options.memory_target_bytes;
     return server->grower == NULL && (target == 0 || waiting < target / 2);
 }
@@ -277,22 +288,24 @@ static struct conn *largest_over_limit(const struct server *server)
 }
 
 /* Pushes cannot be slowed.  Returns the connection that is furthest behind with them, or NULL while
- * all together are less than half the target behind.  The message that clogs a connection does not
+ * all together are less than half of `limit` behind.  The message that clogs a connection does not
  * count, so a single one may be large. */
-static struct conn *furthest_behind(const struct server *server)
+static struct conn *furthest_behind(const struct server *server, uint64_t limit, bool only_silent)
 {
     struct conn *furthest = NULL;
     uint64_t furthest_bytes = 0, all = 0;
     for (struct conn *conn = server->clogged.first; conn != NULL;
          conn = conn->links[CONN_LIST_CLOGGED].next) {
-        uint64_t bytes = least(conn->pushed_bytes, conn_queued_bytes(conn));
+        uint64_t bytes = only_silent && !conn->sends_first
+                             ? 0
+                             : least(conn->pushed_bytes, conn_queued_bytes(conn));
         all += bytes;
         if (bytes > furthest_bytes) {
             furthest = conn;
             furthest_bytes = bytes;
         }
     }
-    return all > server->options.memory_target_bytes / 2 ? furthest : NULL;
+    return limit != 0 && all > limit / 2 ? furthest : NULL;
 }
 
 static bool exceeds(const struct server *server, uint64_t limit)
@@ -309,7 +322,10 @@ void server_memory_enforce(struct server *server)
         evict(conn);
     }
     while (exceeds(server, options->memory_target_bytes) &&
-           (conn = furthest_behind(server)) != NULL) {
+           ((conn = furthest_behind(server, options->memory_target_bytes,
+                                    /* only_silent= */ true)) != NULL ||
+            (conn = furthest_behind(server, options->buffers_limit_bytes,
+                                    /* only_silent= */ false)) != NULL)) {
         evict(conn);
     }
     if (UNLIKELY(server->growing.first != NULL)) {
@@ -332,10 +348,13 @@ static uint64_t stalled_ms(struct conn *conn)
 /* The largest connection that holds much and has stalled; NULL: there is none. */
 static struct conn *largest_stalled(const struct server *server)
 {
-    uint64_t patience_ms = server->growing.first != NULL ? STALLED_MS : STALLED_ALONE_MS;
     struct conn *largest = NULL;
     for (struct conn *conn = server->open.first; conn != NULL;
          conn = conn->links[CONN_LIST_LIFE].next) {
+        /* That a client reads shows only when much of the kernel's buffer has drained. */
+        bool is_urgent =
+            server->growing.first != NULL && (!conn->is_send_blocked || conn == server->grower);
+        uint64_t patience_ms = is_urgent ? STALLED_MS : STALLED_ALONE_MS;
         uint64_t bytes = buffers_of(conn);
         if (bytes > SMALL_BYTES && stalled_ms(conn) >= patience_ms &&
             (largest == NULL || bytes > buffers_of(largest))) {
@@ -350,7 +369,7 @@ static uint64_t most_waiting_bytes(const struct server *server)
     uint64_t bytes = 0;
     for (const struct conn *conn = server->open.first; conn != NULL;
          conn = conn->links[CONN_LIST_LIFE].next) {
-        bytes = most(bytes, conn->counted_waiting);
+        bytes = most(bytes, conn->counted_waiting - conn->counted_blocked);
     }
     return bytes;
 }
@@ -360,7 +379,8 @@ static uint64_t most_waiting_bytes(const struct server *server)
 static bool turn_is_over(struct server *server)
 {
     if (stalled_ms(server->grower) > 0) {
-        return !exceeds(server, server->options.memory_target_bytes);
+        return buffers_of(server->grower) <= SMALL_BYTES || /* such a one is never closed */
+               !exceeds(server, server->options.memory_target_bytes);
     }
     return minus(server->now_ms, server->grower_since_ms) >= TURN_MS;
 }

@@ -163,6 +163,23 @@ TEST(a_throttled_server_stops_only_deep_pipelines)
     world_free(world);
 }
 
+TEST(one_large_reply_does_not_shorten_the_pipelines_of_others)
+{
+    struct world *world = world_with_limit(64 * MIB);
+    struct io_socket *slow = dial(world);
+    slow->window = 0;
+    deliver_text(world, slow, "BIG 10000000\n");
+    iterate(world);
+    struct buffer input = repeated("LATER a\n", 1000);
+    deliver(world, dial(world), input.data, input.size);
+    CHECK(world->laters_count > 500);
+    answer_all(world);
+    iterate(world);
+    answer_all(world);
+    buffer_free(&input);
+    world_free(world);
+}
+
 TEST(clients_that_do_not_read_are_slowed)
 {
     struct world *world = world_with_limit(64 * MIB);
@@ -348,6 +365,80 @@ TEST(the_turn_passes_on_when_its_connection_breaks)
     world_free(world);
 }
 
+TEST(a_silent_client_that_is_too_small_to_be_closed_loses_its_turn)
+{
+    enum { SENDERS = 60 };
+    struct world *world = world_with_limit(64 * MIB);
+    struct buffer request = long_request(6 * MIB);
+    struct slice rest[SENDERS];
+    for (unsigned i = 0; i < SENDERS; i++) {
+        rest[i] = slice_make(request.data, i == 0 ? 100000 : request.size);
+        send_while_read(world, dial(world), &rest[i]);
+    }
+    CHECK(charged(world) > TARGET && world->sockets[1]->is_paused);
+    for (unsigned tick = 0; tick < 5; tick++) {
+        wait_ms(world, TICK_MS);
+        send_while_read(world, world->sockets[1], &rest[1]);
+    }
+    CHECK(sent_is(world->sockets[1], "-ERR unknown 2\r\n"));
+    buffer_free(&request);
+    world_free(world);
+}
+
+static bool never_interrupted(struct conn_waiter *waiter, enum conn_interruption why)
+{
+    (void)waiter, (void)why;
+    return false;
+}
+
+TEST(blocked_clients_keep_nobody_from_a_turn)
+{
+    enum { BLOCKED = 100 };
+    struct world *world = world_with_limit(64 * MIB);
+    struct conn_waiter waiter = { .interrupt = never_interrupted };
+    for (unsigned i = 0; i < BLOCKED; i++) {
+        deliver_text(world, dial(world), "LATER a\n");
+        conn_weigh(conn_of(world->sockets[i]), world->laters[i].ticket, TARGET / BLOCKED);
+        conn_set_waiter(conn_of(world->sockets[i]), &waiter);
+    }
+    struct buffer request = long_request(6 * MIB);
+    struct slice rest = buffer_slice(&request);
+    struct io_socket *socket = dial(world);
+    send_while_read(world, socket, &rest);
+    CHECK(sent_is(socket, "-ERR unknown 2\r\n"));
+    for (unsigned i = 0; i < BLOCKED; i++) {
+        conn_set_waiter(conn_of(world->sockets[i]), NULL);
+    }
+    answer_all(world);
+    iterate(world);
+    CHECK_EQ(world->server->counted_blocked + world->server->counted_shares, 0);
+    buffer_free(&request);
+    world_free(world);
+}
+
+TEST(a_client_that_waits_for_its_turn_is_not_idle)
+{
+    struct world *world = world_with_limit(64 * MIB);
+    server_options(world->server)->idle_timeout_s = 1;
+    struct buffer request = long_request(6 * MIB);
+    struct slice rest[4];
+    for (unsigned i = 0; i < ARRAY_COUNT(rest); i++) {
+        (void)dial(world);
+        rest[i] = buffer_slice(&request);
+    }
+    for (unsigned tick = 0; tick < 500; tick++) {
+        for (unsigned i = 0; i < ARRAY_COUNT(rest); i++) {
+            (void)send_piece(world, world->sockets[i], &rest[i]);
+        }
+        wait_ms(world, TICK_MS);
+    }
+    for (unsigned i = 0; i < ARRAY_COUNT(rest); i++) {
+        CHECK(sent_is(world->sockets[i], "-ERR unknown 2\r\n"));
+    }
+    buffer_free(&request);
+    world_free(world);
+}
+
 TEST(pipelines_that_are_sent_before_anything_is_read_are_answered)
 {
     enum { SENDERS = 3, REQUESTS = 12000 };
@@ -436,7 +527,7 @@ static void push(struct world *world, struct io_socket *socket, size_t size)
     iterate(world);
 }
 
-TEST(a_subscriber_that_falls_behind_is_closed_at_the_target)
+TEST(a_subscriber_that_reads_nothing_is_closed_at_the_target)
 {
     struct world *world = world_with_limit(64 * MIB);
     struct io_socket *large = deaf_client(world, true);
@@ -446,7 +537,26 @@ TEST(a_subscriber_that_falls_behind_is_closed_at_the_target)
     for (unsigned i = 0; i < 30 && !behind->is_closed; i++) {
         push(world, behind, 100000);
     }
+    wait_ms(world, 300);
     CHECK(behind->is_closed && !large->is_closed);
+    world_free(world);
+}
+
+TEST(a_subscriber_that_reads_may_fall_behind_to_half_the_limit)
+{
+    struct world *world = world_with_limit(16 * MIB);
+    struct io_socket *socket = deaf_client(world, true);
+    for (unsigned pushed = 0; pushed < 12; pushed++) {
+        CHECK(!socket->is_closed || pushed > 8);
+        for (unsigned i = 0; i < 16 && !socket->is_closed; i++) {
+            push(world, socket, MIB / 16);
+        }
+        if (!socket->is_closed) {
+            open_window(world, socket, 1000);
+        }
+        wait_ms(world, TICK_MS);
+    }
+    CHECK(socket->is_closed);
     world_free(world);
 }
 
