@@ -212,6 +212,26 @@ TEST(json_is_told_versions_between_scripts)
     several_free(&nodes);
 }
 
+/* After a write, the connection has seen more of the log than its node's replica has applied. */
+TEST(a_flushed_script_does_not_run_at_a_follower_that_is_behind)
+{
+    static const char call[] = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 k\r\n";
+    struct several nodes = several_with(9, 3, (const char *const[]){ "groups", "4", NULL });
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        struct machine *here = nodes.machines[i];
+        CHECK(begins(ASK(here, "EVAL", "return 1", "1", "k"), ":1"));
+        CHECK(begins(ASK(nodes.machines[(i + 1) % nodes.count], "SCRIPT", "FLUSH"), "+OK"));
+        wait_ms(&nodes, 200);
+        halt_followers(&nodes, true);
+        CHECK(begins(ASK(here, "SCRIPT", "LOAD", "return 2"), "$40"));
+        send_text(here, call);
+        CHECK(begins(answers(here, 300), "-NOSCRIPT"));
+        halt_followers(&nodes, false);
+        wait_ms(&nodes, 2000);
+    }
+    several_free(&nodes);
+}
+
 /* ── deadlines ───────────────────────────────────────────────────────────────────────────────── */
 
 /* OBJECT is no guest of an overlay, so each script takes a commit, and each commit a pause. */

@@ -286,9 +286,15 @@ static bool answer_here(struct dispatch *dispatch, const struct request *request
 {
     struct shard *shard = dispatch->shard;
     struct replica *replica = consensus_replica(shard->consensus, 0);
-    /* Requests under way do not matter: only SCRIPT FLUSH would, and that is a barrier. */
-    bool is_current =
-        seen_is_applied(replica, request->conn) && !shard_lacks_partition(shard, replica);
+    if (!replica->is_vacant && shard_lacks_partition(shard, replica)) {
+        return false;
+    }
+    /* A request in the catalog's group may find its script evicted by one that is under way. One
+     * for another group takes the code along, and SCRIPT FLUSH is a barrier. */
+    bool is_current = (is_far ? seen_is_applied : seen_may_read)(replica, request->conn);
+    /* A replica that is behind may lack a flush, so the script must also have been shown lately. */
+    bool trusts_recent =
+        replica->is_vacant || (is_far && !conn_info(request->conn)->has_flushed_scripts);
     struct command_ctx ctx = { .keyspace = &shard->keyspace };
     struct call call;
     for (uint32_t at = 0; request_call_next(request, &at, &call);) {
@@ -305,8 +311,9 @@ static bool answer_here(struct dispatch *dispatch, const struct request *request
             script_sha(call.argv[1], digits);
             name = slice_make(digits, sizeof(digits));
         }
-        bool is_found = need != NEED_LIBRARY && (is_current ? catalog_script(&ctx, name, sha, &body)
-                                                            : recent_find(dispatch, name, &body));
+        bool is_found = need != NEED_LIBRARY &&
+                        (is_current || (trusts_recent && recent_find(dispatch, name, &body))) &&
+                        (replica->is_vacant || catalog_script(&ctx, name, sha, &body));
         if (!is_found || seals_broken != broken || values->size > VALUE_BYTES_MAX) {
             return false;
         }
@@ -334,6 +341,7 @@ bool catalog_takes_any(struct dispatch *dispatch, struct request *request)
         }
         if (call.command != NULL && call.command->run == script_flush_command) {
             recent_forget(dispatch);
+            conn_info(request->conn)->has_flushed_scripts = true;
             (void)request_defer(dispatch, request);
             /* Or the next ones would find what it is to remove. */
             conn_await_answers(request->conn);
