@@ -594,6 +594,16 @@ void route_fetch_remote(const struct dispatch *dispatch, const struct remote_key
     kv_prefetch(wanted, count);
 }
 
+/* A request that arrived in chunks has left the order of its link, so refusing it would not stop
+ * those after it. One that waits for a lock would keep its credit from the step that frees it. */
+static bool needs_credit(const struct dispatch *dispatch, const struct replica *replica,
+                         const struct request *request)
+{
+    return request->spool == NULL &&
+           !(UNLIKELY(locks_may_be(dispatch->shard)) &&
+             (queue_holds(dispatch, replica) || leader_is_locked(dispatch, replica, request)));
+}
+
 void route_remote(struct dispatch *dispatch, struct request *request)
 {
     uint64_t link = request->asker.remote.link;
@@ -623,7 +633,9 @@ void route_remote(struct dispatch *dispatch, struct request *request)
         refuse_strange_keys(dispatch, request);
         return;
     }
-    if (link != 0 && UNLIKELY(!replies_have_credit(dispatch, request))) {
+    if (link != 0 && needs_credit(dispatch, replica, request) &&
+        UNLIKELY(!replies_have_credit(dispatch, request))) {
+        dispatch->commands_processed--; /* it will come again */
         forward_refuse(dispatch->forward, link, request->asker.remote.request);
         return;
     }
