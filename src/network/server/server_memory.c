@@ -28,7 +28,7 @@ enum {
     SHARE_BYTES_MIN = 16 << 10, /* a batch of small requests fits */
     SMALL_BYTES = 4 * CONN_RECV_BYTES, /* the buffer of a connection that was stopped in time */
     TURN_MS = 1000,                    /* of the grower, while others wait */
-    STALLED_MS = 1000,        /* without traffic, of a sender while others wait for a turn ... */
+    STALLED_MS = 1000, /* without traffic, of a subscriber, or a sender that others wait for */
     STALLED_ALONE_MS = 10000, /* ... and in all other cases */
 };
 
@@ -287,6 +287,18 @@ static struct conn *largest_over_limit(const struct server *server)
     return is_over ? largest : NULL;
 }
 
+/* For how long its client has neither sent nor read, although the node would have let it. */
+static uint64_t stalled_ms(struct conn *conn)
+{
+    uint64_t now_ms = conn->server->now_ms;
+    uint64_t moved_bytes = conn->info.bytes_in + conn->info.bytes_out;
+    if (moved_bytes != conn->moved_bytes || conn->moved_ms == 0 || is_slowed(conn)) {
+        conn->moved_bytes = moved_bytes;
+        conn->moved_ms = now_ms;
+    }
+    return minus(now_ms, conn->moved_ms);
+}
+
 /* Pushes cannot be slowed.  Returns the connection that is furthest behind with them, or NULL while
  * all together are less than half of `limit` behind.  The message that clogs a connection does not
  * count, so a single one may be large. */
@@ -296,9 +308,8 @@ static struct conn *furthest_behind(const struct server *server, uint64_t limit,
     uint64_t furthest_bytes = 0, all = 0;
     for (struct conn *conn = server->clogged.first; conn != NULL;
          conn = conn->links[CONN_LIST_CLOGGED].next) {
-        uint64_t bytes = only_silent && !conn->sends_first
-                             ? 0
-                             : least(conn->pushed_bytes, conn_queued_bytes(conn));
+        bool counts = !only_silent || stalled_ms(conn) >= STALLED_MS;
+        uint64_t bytes = counts ? least(conn->pushed_bytes, conn_queued_bytes(conn)) : 0;
         all += bytes;
         if (bytes > furthest_bytes) {
             furthest = conn;
@@ -331,18 +342,6 @@ void server_memory_enforce(struct server *server)
     if (UNLIKELY(server->growing.first != NULL)) {
         line_advance(server);
     }
-}
-
-/* For how long its client has neither sent nor read, although the node would have let it. */
-static uint64_t stalled_ms(struct conn *conn)
-{
-    uint64_t now_ms = conn->server->now_ms;
-    uint64_t moved_bytes = conn->info.bytes_in + conn->info.bytes_out;
-    if (moved_bytes != conn->moved_bytes || conn->moved_ms == 0 || is_slowed(conn)) {
-        conn->moved_bytes = moved_bytes;
-        conn->moved_ms = now_ms;
-    }
-    return minus(now_ms, conn->moved_ms);
 }
 
 /* The largest connection that holds much and has stalled; NULL: there is none. */

@@ -10,8 +10,8 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "network/server/server.h"
 #include "base/compiler.h"
+#include "network/server/server.h"
 
 #include <stdbool.h>
 #include <stdint.h>

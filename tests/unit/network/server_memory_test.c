@@ -537,6 +537,8 @@ TEST(a_subscriber_that_reads_nothing_is_closed_at_the_target)
     for (unsigned i = 0; i < 30 && !behind->is_closed; i++) {
         push(world, behind, 100000);
     }
+    wait_ms(world, 900);
+    CHECK(!behind->is_closed);
     wait_ms(world, 300);
     CHECK(behind->is_closed && !large->is_closed);
     world_free(world);
