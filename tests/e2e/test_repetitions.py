@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """A write whose answer was lost is sent again, and gets the whole answer of the first time."""
 
+import contextlib
+
 import cluster
 import harness
 import wire
@@ -20,7 +22,7 @@ class Repetitions(harness.TestCase):
     def test_answers_of_any_size_outlive_the_leader_and_go_when_they_have_arrived(self):
         small = [bytes([number]) * (1 << 20) for number in range(6)]
         large = [bytes([number]) * (5 << 20) for number in range(3)]
-        both = "return {redis.call('LPOP', 'jobs'), redis.call('LPOP', 'jobs')}"
+        both = "return {redis.call('LPOP', KEYS[1]), redis.call('LPOP', KEYS[1])}"
         with cluster.Cluster(3, "--partitions", "16", "--chaos", "yes",
                              "--request-timeout", "60000", is_steady=True) as nodes:
             leader = nodes.leader_of("jobs")
@@ -30,22 +32,25 @@ class Repetitions(harness.TestCase):
                 info = third.command("INFO", "memory")
                 return int(info.split("used_memory_dataset:")[1].split()[0])
 
-            with wire.Client(asked.port) as worker:
-                for job in small + large:
-                    worker.call("RPUSH", "jobs", job)
+            # One connection would have only a mebibyte of replies under way.
+            with contextlib.ExitStack() as stack:
+                workers = [stack.enter_context(wire.Client(asked.port)) for _ in range(8)]
+                for number, job in enumerate(small + large):
+                    workers[0].call("RPUSH", f"{{jobs}}{min(number, 7)}", job)
                 for node in third, leader:      # or the third would relay the answers
                     node.command("FAULT", "PARTITION", f"n{asked.number}", "OUT")
-                worker.send(wire.encode("LPOP", "jobs") * 7 + wire.encode("EVAL", both, 1, "jobs"))
-                cluster.await_true("all are popped", lambda: third.command("EXISTS", "jobs") == 0)
-                self.assertEqual(third.command("DBSIZE"), 0)
+                for number in range(7):
+                    workers[number].send(wire.encode("LPOP", f"{{jobs}}{number}"))
+                workers[7].send(wire.encode("EVAL", both, 1, "{jobs}7"))
+                cluster.await_true("all are popped", lambda: third.command("DBSIZE") == 0)
+                self.assertGreater(held(), 15 << 20)
                 leader.kill()
                 third.command("FAULT", "CLEAR")
-                for job in [*small, large[0], large[1:]]:
+                for worker, job in zip(workers, [*small, large[0], large[1:]]):
                     answer = worker.reply()
                     self.assertTrue(answer == job, str(answer)[:100])
-                self.assertGreater(held(), 15 << 20)
-                worker.call("DEL", "jobs")
-                worker.call("DEL", "jobs")
+                workers[0].call("DEL", "jobs")
+                workers[0].call("DEL", "jobs")
                 cluster.await_true("they are gone", lambda: held() < 1 << 20, within_s=20)
 
     def check_popping(self, *request):

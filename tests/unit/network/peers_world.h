@@ -59,7 +59,8 @@ struct world {
 
 /* ── numbered frames ─────────────────────────────────────────────────────────────────────────── */
 
-enum { NUMBERED_BYTES = 24, KIND_OTHER = 239 };
+/* Numbered frames have the kinds from 1 to KINDS. Every cluster version knows all of these. */
+enum { NUMBERED_BYTES = 24, KINDS = 17, KIND_OTHER = 47 };
 
 static void fill_make(char *to, size_t size, uint64_t seed)
 {
@@ -82,7 +83,7 @@ static bool fill_ok(const char *at, size_t size, uint64_t seed)
 static bool send_numbered(struct host *host, struct seen *seen, size_t fill)
 {
     uint64_t number = host->options.self.number;
-    uint8_t kind = (uint8_t)(seen->sent % KIND_OTHER);
+    uint8_t kind = (uint8_t)(1 + seen->sent % KINDS);
     char *body = peers_frame_begin(host->peers, seen->link, kind, NUMBERED_BYTES + fill + 7);
     if (body == NULL) {
         return false;
@@ -108,7 +109,7 @@ static void check_numbered(struct seen *seen, const struct peer_event *event)
     uint64_t number = load_u64(body);
     CHECK(seen->number == 0 || number == seen->number);
     CHECK_EQ(load_u64(body + 8), seen->received);
-    CHECK_EQ(event->frame_kind, seen->received % KIND_OTHER);
+    CHECK_EQ(event->frame_kind, 1 + seen->received % KINDS);
     CHECK_EQ(event->flags, (uint8_t)(seen->received / 3));
     CHECK_EQ(event->body.size, NUMBERED_BYTES + load_u64(body + 16));
     CHECK(
