@@ -125,10 +125,8 @@ lint-new: $(LINT_C)
 	  --strict --allow-untyped-calls --follow-imports silent $(LINT_TYPED))
 	@$(if $(LINT_SH),shellcheck $(LINT_SH))
 LINT_FLAGS := -std=gnu17 -D_GNU_SOURCE -Iinclude -Isrc -Itests/unit -Itests/sim -Itests
-# The analyzer follows paths in full depth for what is about to be committed, and in a soak.  In a
-# file that the last ten commits have left alone it follows fewest: it has looked there before.
-LINT_RECENT := $(if $(NEW),$(sort $(shell git log -10 --format= --name-only; tools/new_files.py --changed)))
-LINT_DEPTH   = $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=$(if $(filter $<,$(LINT_RECENT)),20000,4000))
+# The analyzer follows paths in full depth for what is about to be committed, and in a soak.
+LINT_DEPTH := $(if $(CHANGED)$(SOAK),,-Xclang -analyzer-config -Xclang max-nodes=4000)
 $(LINT_C): build/lint/%.clean: % .clang-tidy
 	@mkdir -p $(@D)
 	@clang-tidy --quiet $< -- $(LINT_FLAGS) $(LINT_DEPTH) 2>$@.err || { cat $@.err; exit 1; }

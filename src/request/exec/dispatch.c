@@ -93,6 +93,8 @@ static ALWAYS_INLINE void run_read(struct dispatch *dispatch, struct request *re
     const struct command *command = request->command;
     struct command_ctx ctx;
     ctx.consistency = request->consistency;
+    ctx.argc = request->argc;
+    ctx.argv = request->argv;
     if (command_needs_prepare(command, request->argc) &&
         !request_prepare(dispatch, request, &ctx)) {
         return;

@@ -98,7 +98,7 @@ static bool text_take(struct slice *rest, struct slice *out)
 {
     struct slice value = slice_make(rest->data, reply_value_size(*rest));
     *rest = slice_make(rest->data + value.size, rest->size - value.size);
-    const char *line_end = value.size > 0 ? memchr(value.data, '\n', value.size) : NULL;
+    const char *line_end = value.data != NULL ? memchr(value.data, '\n', value.size) : NULL;
     size_t head = line_end != NULL ? (size_t)(line_end + 1 - value.data) : value.size;
     if (value.size < head + 2 || value.data[0] != '$') {
         return false;
@@ -305,7 +305,7 @@ static bool answer_here(struct dispatch *dispatch, const struct request *request
         char digits[CATALOG_SHA_DIGITS];
         char sha[CATALOG_SHA_DIGITS];
         struct slice name = call.argv[1];
-        struct slice body;
+        struct slice body = { 0 };
         uint64_t broken = seals_broken;
         if (need == NEED_CACHE) {
             script_sha(call.argv[1], digits);

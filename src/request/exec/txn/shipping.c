@@ -251,12 +251,12 @@ static bool run_first(struct parts *parts)
 /* Redis tells of the push first. */
 static void swap_messages(struct buffer *messages, size_t first, size_t second)
 {
-    struct buffer moved = { 0 };
     if (first < second && second < messages->size) {
-        buffer_append(&moved, messages->data + first, second - first);
+        size_t size = second - first;
+        char *moved = memcpy(mem_alloc(size), messages->data + first, size);
         memmove(messages->data + first, messages->data + second, messages->size - second);
-        memcpy(messages->data + messages->size - moved.size, moved.data, moved.size);
-        buffer_free(&moved);
+        memcpy(messages->data + messages->size - size, moved, size);
+        mem_free(moved);
     }
 }
 
