@@ -96,9 +96,12 @@ static void recent_forget(struct dispatch *dispatch)
 /* Takes one value off an answer; false: it is no text. */
 static bool text_take(struct slice *rest, struct slice *out)
 {
+    if (rest->size == 0) {
+        return false;
+    }
     struct slice value = slice_make(rest->data, reply_value_size(*rest));
     *rest = slice_make(rest->data + value.size, rest->size - value.size);
-    const char *line_end = value.data != NULL ? memchr(value.data, '\n', value.size) : NULL;
+    const char *line_end = memchr(value.data, '\n', value.size);
     size_t head = line_end != NULL ? (size_t)(line_end + 1 - value.data) : value.size;
     if (value.size < head + 2 || value.data[0] != '$') {
         return false;
