@@ -579,6 +579,9 @@ void push_refresh(struct push *push)
     if ((has_topics || push->keeps_listening) && !push->is_listening) {
         changes_listen(&push->keyspace->changes, &push->listener);
         push->is_listening = true;
+        if (push->router != NULL) {
+            push->router->on_listening(push->router);
+        }
     }
 }
 

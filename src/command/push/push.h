@@ -63,6 +63,8 @@ struct push_router {
                        struct slice events);
     /* An event for the subscribers of all nodes, this one included. */
     void (*on_soon)(struct push_router *router, const struct event *event);
+    /* Entries have been applied without a call of on_applied, and the next ones will have one. */
+    void (*on_listening)(struct push_router *router);
     /* Entries of the partition will never be applied here. */
     void (*on_skipped)(struct push_router *router, uint32_t partition);
     /* Here nodes are meant by their push->id.  False: there is no link to it. */

@@ -219,6 +219,23 @@ void commits_say_reached(struct relay *relay, struct relay_node *node)
     say_reached(relay, node, 0, relay->shard->keyspace.count);
 }
 
+/* A follower that lags applies entries which their leader has applied while nobody subscribed.
+ * Their messages would follow those of later writes, so the leader says that there are none. */
+void relay_on_listening(struct push_router *router)
+{
+    struct relay *relay = OWNER_OF(router, struct relay, router);
+    const struct consensus *consensus = relay->shard->consensus;
+    for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) {
+        const struct replica *replica = consensus->replicas[slot];
+        for (uint32_t i = 0; replica_is_leader(replica) && i < relay->nodes_count; i++) {
+            if (relay->nodes[i].to.is_open) {
+                say_reached(relay, &relay->nodes[i], replica->first,
+                            replica->first + replica->width);
+            }
+        }
+    }
+}
+
 /* ── the backlog ─────────────────────────────────────────────────────────────────────────────── */
 
 /* Takes the last item off the backlog's bytes. */

@@ -174,5 +174,6 @@ bool commits_have_come(struct relay *relay, uint32_t group, uint64_t position);
 /* The first items for a node that begins to listen; those for one that asks. */
 void commits_say_reached(struct relay *relay, struct relay_node *node);
 void commits_answer(struct relay *relay, struct relay_node *node, uint32_t group, uint64_t from);
+void relay_on_listening(struct push_router *router);
 /* Asks for what is missing.  True: it has to be called again soon. */
 bool commits_step(struct relay *relay);
