@@ -29,6 +29,7 @@ enum {
     SMALL_BYTES = 4 * CONN_RECV_BYTES, /* the buffer of a connection that was stopped in time */
     TURN_MS = 1000,                    /* of the grower, while others wait */
     STALLED_MS = 1000, /* without traffic, of a subscriber, or a sender that others wait for */
+    STALLED_BRIEFLY_MS = 200, /* ... of a subscriber that is far behind */
     STALLED_ALONE_MS = 10000, /* ... and in all other cases */
 };
 
@@ -299,16 +300,17 @@ static uint64_t stalled_ms(struct conn *conn)
     return minus(now_ms, conn->moved_ms);
 }
 
-/* Pushes cannot be slowed.  Returns the connection that is furthest behind with them, or NULL while
- * all together are less than half of `limit` behind.  The message that clogs a connection does not
- * count, so a single one may be large. */
-static struct conn *furthest_behind(const struct server *server, uint64_t limit, bool only_silent)
+/* Pushes cannot be slowed.  Of the connections that have been silent for `silent_ms`, returns the
+ * one that is furthest behind, or NULL while together they are at most `allowed` behind.  The
+ * message that clogs a connection does not count, so a single one may be large. */
+static struct conn *furthest_behind(const struct server *server, uint64_t silent_ms,
+                                    uint64_t allowed)
 {
     struct conn *furthest = NULL;
     uint64_t furthest_bytes = 0, all = 0;
     for (struct conn *conn = server->clogged.first; conn != NULL;
          conn = conn->links[CONN_LIST_CLOGGED].next) {
-        bool counts = !only_silent || stalled_ms(conn) >= STALLED_MS;
+        bool counts = stalled_ms(conn) >= silent_ms;
         uint64_t bytes = counts ? least(conn->pushed_bytes, conn_queued_bytes(conn)) : 0;
         all += bytes;
         if (bytes > furthest_bytes) {
@@ -316,7 +318,18 @@ static struct conn *furthest_behind(const struct server *server, uint64_t limit,
             furthest_bytes = bytes;
         }
     }
-    return limit != 0 && all > limit / 2 ? furthest : NULL;
+    return all > allowed ? furthest : NULL;
+}
+
+/* The kernel reports a reader late, so silence proves little.  The more subscribers are behind, the
+ * shorter a silence is enough. */
+static struct conn *subscriber_to_close(const struct server *server)
+{
+    uint64_t target = server->options.memory_target_bytes;
+    uint64_t limit = server->options.buffers_limit_bytes;
+    struct conn *conn = furthest_behind(server, STALLED_MS, target / 2);
+    conn = conn != NULL ? conn : furthest_behind(server, STALLED_BRIEFLY_MS, target / 4 * 3);
+    return conn != NULL || limit == 0 ? conn : furthest_behind(server, 0, limit / 2);
 }
 
 static bool exceeds(const struct server *server, uint64_t limit)
@@ -333,10 +346,7 @@ void server_memory_enforce(struct server *server)
         evict(conn);
     }
     while (exceeds(server, options->memory_target_bytes) &&
-           ((conn = furthest_behind(server, options->memory_target_bytes,
-                                    /* only_silent= */ true)) != NULL ||
-            (conn = furthest_behind(server, options->buffers_limit_bytes,
-                                    /* only_silent= */ false)) != NULL)) {
+           (conn = subscriber_to_close(server)) != NULL) {
         evict(conn);
     }
     if (UNLIKELY(server->growing.first != NULL)) {

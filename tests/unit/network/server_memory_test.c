@@ -544,6 +544,20 @@ TEST(a_subscriber_that_reads_nothing_is_closed_at_the_target)
     world_free(world);
 }
 
+TEST(a_subscriber_that_is_far_behind_gets_less_patience)
+{
+    struct world *world = world_with_limit(64 * MIB);
+    struct io_socket *socket = deaf_client(world, true);
+    for (unsigned i = 0; i < 60; i++) {
+        push(world, socket, 100000);
+    }
+    wait_ms(world, TICK_MS);
+    CHECK(!socket->is_closed);
+    wait_ms(world, 3 * TICK_MS);
+    CHECK(socket->is_closed);
+    world_free(world);
+}
+
 TEST(a_subscriber_that_reads_may_fall_behind_to_half_the_limit)
 {
     struct world *world = world_with_limit(16 * MIB);
