@@ -27,9 +27,13 @@ struct drawing {
 
 static bool is_listed(const char *list, struct slice name)
 {
-    char word[64];
-    (void)snprintf(word, sizeof(word), " %.*s ", (int)name.size, name.data);
-    return strstr(list, word) != NULL;
+    for (const char *at = list; name.size > 0 && (at = strchr(at, ' ')) != NULL;) {
+        at++;
+        if (*at == name.data[0] && strncmp(at, name.data, name.size) == 0 && at[name.size] == ' ') {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool step_is_among(const struct step *step, const char *names)
