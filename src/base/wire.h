@@ -8,6 +8,7 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "base/endian.h"
 #include "base/varint.h"
 
 struct wire {
@@ -50,6 +51,17 @@ static inline uint64_t wire_number(struct wire *wire)
     }
     wire->left = slice_make(at, wire->left.size - (size_t)(at - wire->left.data));
     return number;
+}
+
+/* Of a fixed size, and little-endian. */
+static inline uint64_t wire_fixed(struct wire *wire, size_t size)
+{
+    char bytes[sizeof(uint64_t)] = { 0 };
+    struct slice read = wire_bytes(wire, size);
+    if (!wire->has_failed) {
+        memcpy(bytes, read.data, size);
+    }
+    return load_u64(bytes);
 }
 
 /* One that has to be less than `end`. */

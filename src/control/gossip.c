@@ -184,12 +184,7 @@ static int udp_send(const struct cluster *cluster, uint64_t number, struct slice
 static void link_send(const struct cluster *cluster, uint64_t number, struct slice sealed)
 {
     uint64_t link = peers_link(cluster->peers, number, PEER_RAFT);
-    char *to =
-        link != 0 ? peers_frame_begin(cluster->peers, link, PEER_FRAME_GOSSIP, sealed.size) : NULL;
-    if (to != NULL) {
-        memcpy(to, sealed.data, sealed.size);
-        peers_frame_end(cluster->peers, link, sealed.size);
-    }
+    (void)peers_frame_send(cluster->peers, link, PEER_FRAME_GOSSIP, sealed);
 }
 
 /* UDP is not encrypted. */

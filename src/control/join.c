@@ -151,15 +151,6 @@ bool join_welcome_decode(struct slice body, struct join_welcome *out_welcome)
            meta_state_decode(rest, &out_welcome->members, &out_welcome->users);
 }
 
-static void frame_send(struct peers *peers, uint64_t link, uint8_t kind, struct slice body)
-{
-    char *to = peers_frame_begin(peers, link, kind, body.size);
-    if (to != NULL) { /* else the link is gone: the newcomer asks again */
-        memcpy(to, body.data, body.size);
-        peers_frame_end(peers, link, body.size);
-    }
-}
-
 /* ── taking in ───────────────────────────────────────────────────────────────────────────────── */
 
 static void ask_take(struct cluster *cluster, uint64_t link, struct slice body);
@@ -171,7 +162,7 @@ static void joiner_on_event(struct cluster *cluster, const struct peer_event *ev
 /* The last word on this link. */
 static void answer_text(struct cluster *cluster, uint64_t link, uint8_t kind, const char *text)
 {
-    frame_send(cluster->peers, link, kind, slice_from(text));
+    (void)peers_frame_send(cluster->peers, link, kind, slice_from(text));
     peers_close_after_flush(cluster->peers, link);
 }
 
@@ -360,7 +351,7 @@ static bool welcome(struct cluster *cluster, const struct join_ask *ask)
     struct buffer body = { 0 };
     memcpy(welcome.cluster_id, cluster->meta.cluster_id, sizeof(welcome.cluster_id));
     join_welcome_encode(&welcome, &body);
-    frame_send(cluster->peers, ask->link, PEER_FRAME_JOIN_WELCOME, buffer_slice(&body));
+    (void)peers_frame_send(cluster->peers, ask->link, PEER_FRAME_JOIN_WELCOME, buffer_slice(&body));
     peers_close_after_flush(cluster->peers, ask->link);
     buffer_free(&body);
     log_event(cluster->log, LOG_DEBUG, "join_welcomed", LOG_STR("node", ask->member.id));
@@ -374,7 +365,8 @@ static bool redirect(struct cluster *cluster, const struct join_ask *ask,
     size_t size = strlen(leader->host);
     store_u16(body, leader->cluster_port);
     memcpy(body + 2, leader->host, size);
-    frame_send(cluster->peers, ask->link, PEER_FRAME_JOIN_REDIRECT, slice_make(body, 2 + size));
+    (void)peers_frame_send(cluster->peers, ask->link, PEER_FRAME_JOIN_REDIRECT,
+                           slice_make(body, 2 + size));
     peers_close_after_flush(cluster->peers, ask->link);
     return true;
 }
@@ -680,7 +672,8 @@ static void ask_send(struct cluster *cluster)
     struct buffer body = { 0 };
     cluster_self(cluster, &question.member);
     join_ask_encode(&question, &body);
-    frame_send(cluster->peers, cluster->join->link, PEER_FRAME_JOIN_ASK, buffer_slice(&body));
+    (void)peers_frame_send(cluster->peers, cluster->join->link, PEER_FRAME_JOIN_ASK,
+                           buffer_slice(&body));
     buffer_free(&body);
 }
 

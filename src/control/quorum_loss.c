@@ -90,11 +90,7 @@ static void frame_send(const struct cluster *cluster, uint64_t node, uint8_t kin
                        struct slice body)
 {
     uint64_t link = peers_link(cluster->peers, node, PEER_RAFT);
-    char *to = link != 0 ? peers_frame_begin(cluster->peers, link, kind, body.size) : NULL;
-    if (to != NULL) {
-        memcpy(to, body.data, body.size);
-        peers_frame_end(cluster->peers, link, body.size);
-    }
+    (void)peers_frame_send(cluster->peers, link, kind, body);
 }
 
 /* ── every node ──────────────────────────────────────────────────────────────────────────────── */

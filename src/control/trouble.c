@@ -275,11 +275,8 @@ static void tell(const struct cluster *cluster, uint64_t node)
 {
     const struct trouble *trouble = cluster->trouble;
     uint64_t link = peers_link(cluster->peers, node, PEER_RAFT);
-    char *to = peers_frame_begin(cluster->peers, link, PEER_FRAME_TROUBLE, trouble->told_size);
-    if (to != NULL) {
-        memcpy(to, trouble->told, trouble->told_size);
-        peers_frame_end(cluster->peers, link, trouble->told_size);
-    }
+    (void)peers_frame_send(cluster->peers, link, PEER_FRAME_TROUBLE,
+                           slice_make(trouble->told, trouble->told_size));
 }
 
 /* What has changed at once; trouble that stays the same now and then. */

@@ -130,7 +130,7 @@ void container_sample_budget(struct node *node)
         container->transit_bytes += peers_buffer_bytes(node->cluster.peers);
     }
     budget_sample(&node->evict.budget, minus(node->memory_used, container->transit_bytes),
-                  clients.request_bytes);
+                  clients.request_bytes + dispatch_held_bytes(&node->dispatch));
 }
 
 void container_sample(struct node *node)

@@ -81,6 +81,22 @@ class Clients(unittest.TestCase):
                     self.assertEqual(len(deaf.reply()), 400)
                 await_true("both are gone", lambda: figure(client, "connected_clients") == 1)
 
+    def test_a_request_of_another_node_takes_no_room_from_the_leader(self):
+        with cluster.Calm(3, "--chaos", "yes", "--maxmemory-policy", "allkeys-lru") as nodes:
+            leader = nodes.leader_of("k")
+            follower = next(node for node in nodes.nodes if node is not leader)
+            with wire.Client(leader.port) as client, wire.Client(follower.port, 60) as sender:
+                client.pipeline([("SET", f"k{i}", VALUE) for i in range(100)])
+                limit = figure(client, "used_memory") + (8 << 20)
+                client.call("CONFIG", "SET", "maxmemory", limit)
+                sender.call("FAULT", "DELAY", 20)
+                sender.send(wire.encode("EVAL", "return #ARGV", 1, "k", *[VALUE] * 2000))
+                await_true("the leader holds it", lambda: figure(client, "used_memory") > limit)
+                client.call("CONFIG", "SET", "maxmemory", limit + 1)
+                self.assertEqual(client.call("SET", "k1", VALUE), b"OK")
+                self.assertEqual(sender.reply(), 2000)
+                self.assertEqual(client.call("DBSIZE"), 100)
+
     def test_the_pubsub_limit_applies_to_subscribers_only(self):
         with (harness.Server("--client-output-buffer-limit", "pubsub 1mb 0 0") as server,
               wire.Client(server.port) as client, wire.Client(server.port) as subscriber,

@@ -137,6 +137,23 @@ TEST(subscribers_do_not_wait)
     several_free(&nodes);
 }
 
+/* It applies the message when it has a subscriber, and its leader had none. */
+TEST(a_follower_that_lags_delivers_nothing_from_before_the_first_subscriber)
+{
+    for (uint32_t count = 3; count <= 4; count++) {
+        struct several nodes = several_with(9, count, (const char *[]){ "chaos", "yes", NULL });
+        CHECK(begins(ASK(nodes.first, "FAULT", "DISK", "DELAY", "300"), "+OK"));
+        CHECK(begins(ASK(nodes.leader, "EXEC", "3", "SET", "k", "v", "3", "PUBLISH", "c", "old"),
+                     "*2"));
+        CHECK(strstr(ASK(nodes.first, "SUBSCRIBE", "c"), "old") == NULL);
+        CHECK_EQ(strlen(answers(nodes.first, 2000)), 0);
+        CHECK(begins(ASK(nodes.leader, "EXEC", "3", "SET", "k", "v", "3", "PUBLISH", "c", "new"),
+                     "*2"));
+        CHECK(strstr(answers(nodes.first, 2000), "new") != NULL);
+        several_free(&nodes);
+    }
+}
+
 TEST(either_follower_may_fall_silent)
 {
     for (uint32_t i = 0; i < 2; i++) {

@@ -233,6 +233,17 @@ MUST_USE char *peers_frame_begin(struct peers *peers, uint64_t link, uint8_t kin
 void peers_frame_flags(struct peers *peers, uint64_t link, uint8_t flags);
 /* Queues the frame that was begun, with the first body_size bytes (<= body_max). */
 void peers_frame_end(struct peers *peers, uint64_t link, size_t body_size);
+/* Queues a frame whose body is at hand.  False: as peers_frame_begin, or the link is 0. */
+static inline bool peers_frame_send(struct peers *peers, uint64_t link, uint8_t kind,
+                                    struct slice body)
+{
+    char *to = link != 0 ? peers_frame_begin(peers, link, kind, body.size) : NULL;
+    if (to != NULL) {
+        memcpy(to, body.size > 0 ? body.data : "", body.size);
+        peers_frame_end(peers, link, body.size);
+    }
+    return to != NULL;
+}
 
 /* ── for people ──────────────────────────────────────────────────────────────────────────────── */
 

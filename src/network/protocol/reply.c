@@ -345,14 +345,19 @@ void reply_error(struct reply *reply, const char *message)
     error_write(reply, message);
 }
 
-void reply_errorf(struct reply *reply, const char *format, ...)
+void reply_verrorf(struct reply *reply, const char *format, va_list args)
 {
     char text[ERROR_TEXT_MAX];
+    (void)vsnprintf(text, sizeof(text), format, args);
+    error_write(reply, text);
+}
+
+void reply_errorf(struct reply *reply, const char *format, ...)
+{
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(text, sizeof(text), format, args);
+    reply_verrorf(reply, format, args);
     va_end(args);
-    error_write(reply, text);
 }
 
 /* ── aggregates ──────────────────────────────────────────────────────────────────────────────── */

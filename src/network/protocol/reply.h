@@ -23,6 +23,8 @@
 #include "network/protocol/gap.h"
 #include "network/protocol/protocol.h"
 
+#include <stdarg.h>
+
 struct reply {
     enum protocol protocol; /* HELLO changes it before it writes its reply */
     struct buffer *out;     /* where encoded bytes go; borrowed */
@@ -71,6 +73,8 @@ void reply_ok(struct reply *reply);
 void reply_error(struct reply *reply, const char *message);
 void reply_errorf(struct reply *reply, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+void reply_verrorf(struct reply *reply, const char *format, va_list args)
+    __attribute__((format(printf, 2, 0)));
 void reply_integer(struct reply *reply, int64_t value);
 void reply_bulk(struct reply *reply, struct slice value);
 void reply_text(struct reply *reply, const char *value); /* bulk of a C string */

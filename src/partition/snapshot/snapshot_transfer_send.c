@@ -36,11 +36,8 @@ void sending_end(struct snapshot_transfers *transfers, struct sending *sending)
 static void refuse(struct snapshot_transfers *transfers, uint64_t link, const char *reason)
 {
     size_t size = strlen(reason);
-    char *to = peers_frame_begin(transfers->peers, link, PEER_FRAME_SNAPSHOT_REFUSED, size);
-    if (to != NULL) {
-        memcpy(to, reason, size);
-        peers_frame_end(transfers->peers, link, size);
-    }
+    (void)peers_frame_send(transfers->peers, link, PEER_FRAME_SNAPSHOT_REFUSED,
+                           slice_make(reason, size));
     peers_close_after_flush(transfers->peers, link);
 }
 

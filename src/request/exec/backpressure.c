@@ -156,6 +156,12 @@ void backpressure_lift(struct dispatch *dispatch)
     }
 }
 
+uint64_t dispatch_held_bytes(const struct dispatch *dispatch)
+{
+    return dispatch->queues.bytes +
+           (dispatch->forward != NULL ? forward_held_bytes(dispatch->forward) : 0);
+}
+
 bool dispatch_lets_log(const struct dispatch *dispatch)
 {
     return dispatch->pause_until_ms == 0 && dispatch_lets_evict(dispatch);

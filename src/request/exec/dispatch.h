@@ -59,6 +59,7 @@ struct request_queues {
     struct request_queue *of; /* owned, by the slot of the group; NULL until one waits */
     uint32_t *busy;           /* owned: the slots with requests */
     uint32_t count;           /* of those */
+    uint64_t bytes;           /* of all their requests, about */
     uint64_t ran_ns;          /* the turn in which one of them was last served, or began to wait */
     uint64_t patience_ns;     /* so long after that, keys may expire all the same */
     bool has_moved;           /* one that kept transactions back (queue_stamp) */
@@ -109,6 +110,8 @@ void admin_answer_waiting(struct dispatch *dispatch);
 /* The groups are about to change: what waits for one of them goes back to whoever sent it. */
 void queues_leave_groups(struct dispatch *dispatch);
 
+/* Requests and answers that wait in the executors, those of other nodes' clients among them. */
+uint64_t dispatch_held_bytes(const struct dispatch *dispatch);
 /* Some group has entries under way, or requests wait for one to drain. */
 bool dispatch_is_busy(const struct dispatch *dispatch);
 /* Whether keys may be evicted now. While requests wait for the log to drain, that is only right

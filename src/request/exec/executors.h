@@ -104,6 +104,8 @@ void request_replay(struct dispatch *dispatch, const struct request *request, st
 void request_note_rejected(struct dispatch *dispatch, struct request *request);
 /* The request does not run, and this error says why. */
 void request_reject(struct dispatch *dispatch, struct request *request, const char *message);
+__attribute__((format(printf, 3, 4))) void
+request_rejectf(struct dispatch *dispatch, struct request *request, const char *format, ...);
 /* Likewise, because its user may not send it. */
 void request_deny(struct dispatch *dispatch, struct request *request,
                   const struct acl_denial *denial);

@@ -150,13 +150,11 @@ static bool refuse_over_memory(struct dispatch *dispatch, const struct replica *
         return true;
     }
     dispatch->writes_refused++;
-    request_note_rejected(dispatch, request);
-    struct reply *reply = request_reply_begin(dispatch, request);
-    reply_errorf(reply,
-                 "OOM command not allowed when used memory > 'maxmemory'. Node %s is full, which "
-                 "holds this partition",
-                 member->id);
-    request_reply_end(dispatch, request, reply);
+    request_rejectf(
+        dispatch, request,
+        "OOM command not allowed when used memory > 'maxmemory'. Node %s is full, which "
+        "holds this partition",
+        member->id);
     return true;
 }
 

@@ -46,7 +46,7 @@ struct queued {
     struct queued *next;
     struct request *request; /* owned */
     struct source source;
-    uint64_t since_ms;
+    uint64_t bytes, since_ms;
     uint64_t moved_ms; /* when it came, or when an earlier one last ran */
     bool needs_overlay;
     bool is_guest;    /* of the next overlay */
@@ -97,6 +97,13 @@ static struct source source_of_request(const struct dispatch *dispatch,
     return (struct source){ asker->kind == ASKER_REMOTE ? asker->remote.link : 0, request->source };
 }
 
+static void item_free(struct request_queues *queues, struct queued *item)
+{
+    queues->bytes -= item->bytes;
+    request_free(item->request);
+    mem_free(item);
+}
+
 bool queue_holds(const struct dispatch *dispatch, const struct replica *replica)
 {
     const struct request_queues *queues = &dispatch->queues;
@@ -117,6 +124,8 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
     *item = (struct queued){
         .request = request_copy(request),
         .source = source_of_request(dispatch, request),
+        .bytes = sizeof(*item) + sizeof(*request) + request->argc * sizeof(struct slice) +
+                 request->wire_bytes,
         .since_ms = dispatch->shard->timer_ms,
         .moved_ms = dispatch->shard->timer_ms,
         .needs_overlay = needs_overlay,
@@ -131,6 +140,7 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
     } else {
         queue->last->next = item;
     }
+    queues->bytes += item->bytes;
     queue->last = item;
     queue->retry_ms = queue->has_locked ? 0 : queue->retry_ms;
     queue->unheld += 1;
@@ -204,8 +214,7 @@ static void queue_sweep(struct dispatch *dispatch, uint32_t place)
             *at = item->next;
             set_held(queue, item, /* is_held= */ true); /* it counts no more */
             queue->direct -= is_direct(item);
-            request_free(item->request);
-            mem_free(item);
+            item_free(queues, item);
         } else {
             item->moved_ms = has_moved ? dispatch->shard->timer_ms : item->moved_ms;
             queue->last = item;
@@ -246,8 +255,7 @@ static void queue_give_back(struct dispatch *dispatch, uint32_t place)
         struct queued *item = queue.first;
         queue.first = item->next;
         route_not_now(dispatch, item->request);
-        request_free(item->request);
-        mem_free(item);
+        item_free(queues, item);
     }
 }
 

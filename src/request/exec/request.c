@@ -43,6 +43,17 @@ void request_reject(struct dispatch *dispatch, struct request *request, const ch
     request_fail(dispatch, request, message);
 }
 
+void request_rejectf(struct dispatch *dispatch, struct request *request, const char *format, ...)
+{
+    request_note_rejected(dispatch, request);
+    struct reply *reply = request_reply_begin(dispatch, request);
+    va_list args;
+    va_start(args, format);
+    reply_verrorf(reply, format, args);
+    va_end(args);
+    request_reply_end(dispatch, request, reply);
+}
+
 void request_replay(struct dispatch *dispatch, const struct request *request, struct slice resp)
 {
     struct reply *reply = request_reply_begin(dispatch, request);
@@ -87,10 +98,7 @@ COLD void request_deny(struct dispatch *dispatch, struct request *request,
     acl_denials_note(&acl->denials, denial, slice_from(user->name), request->conn,
                      dispatch->shard->now_ms);
     acl_denial_write(denial, user, /* names_key= */ false, &text);
-    request_note_rejected(dispatch, request);
-    struct reply *reply = request_reply_begin(dispatch, request);
-    reply_errorf(reply, "NOPERM %.*s", (int)text.size, text.data);
-    request_reply_end(dispatch, request, reply);
+    request_rejectf(dispatch, request, "NOPERM %.*s", (int)text.size, text.data);
     buffer_free(&text);
 }
 

@@ -153,17 +153,8 @@ static bool ask_replicas(struct dispatch *dispatch, const struct replica *replic
         may_leave_group(dispatch->shard, request)) {
         return false;
     }
-    struct quorum_request read = {
-        .group =
-            (request->command->flags & COMMAND_KEYSPACE) != 0 ? request->scope : replica->group,
-        .command = request->command,
-        .argc = request->argc,
-        .argv = request->argv,
-        .is_all = request->level == CONSISTENCY_ALL,
-        .asker = request->asker,
-    };
     trace_enter(dispatch->shard->answers.tracer, &request->asker, PART_MAJORITY);
-    return quorum_ask(dispatch->quorum, &read);
+    return quorum_ask(dispatch->quorum, request);
 }
 
 __attribute__((noinline)) static void

@@ -171,15 +171,12 @@ static void ask(struct wait_replicas *acks, struct ack_wait *wait)
 
 static void ask_all(struct wait_replicas *acks, uint64_t id, uint32_t for_ms)
 {
+    char body[ASK_BYTES];
+    store_u64(body, id);
+    store_u32(body + 8, for_ms);
     for (uint32_t i = 0; i < acks->members->count; i++) {
         uint64_t link = peers_link(acks->peers, acks->members->items[i].number, PEER_RAFT);
-        char *to =
-            link != 0 ? peers_frame_begin(acks->peers, link, PEER_FRAME_ACKS_ASK, ASK_BYTES) : NULL;
-        if (to != NULL) {
-            store_u64(to, id);
-            store_u32(to + 8, for_ms);
-            peers_frame_end(acks->peers, link, ASK_BYTES);
-        }
+        (void)peers_frame_send(acks->peers, link, PEER_FRAME_ACKS_ASK, slice_make(body, ASK_BYTES));
     }
 }
 
@@ -319,11 +316,7 @@ static void watch_tell(struct wait_replicas *acks, const struct ack_watch *watch
         return;
     }
     uint64_t link = peers_link(acks->peers, watch->asker, PEER_RAFT);
-    char *to = link != 0 ? peers_frame_begin(acks->peers, link, PEER_FRAME_ACKS_TELL, size) : NULL;
-    if (to != NULL) {
-        memcpy(to, body, size);
-        peers_frame_end(acks->peers, link, size);
-    }
+    (void)peers_frame_send(acks->peers, link, PEER_FRAME_ACKS_TELL, slice_make(body, size));
 }
 
 static void watch_step(struct wait_replicas *acks, struct ack_watch *watch)

@@ -69,10 +69,7 @@ static void refuse(struct dispatch *dispatch, struct request *request, const cha
     if (is_exec) {
         transaction_end(info);
     }
-    request_note_rejected(dispatch, request);
-    struct reply *reply = request_reply_begin(dispatch, request);
-    reply_errorf(reply, "%s%s", discards ? EXEC_DISCARDED : "", error);
-    request_reply_end(dispatch, request, reply);
+    request_rejectf(dispatch, request, "%s%s", discards ? EXEC_DISCARDED : "", error);
 }
 
 /* The versions of the keys cannot be had, and the script may change them. */
@@ -193,10 +190,8 @@ bool busy_takes(struct dispatch *dispatch, struct request *request)
         watch_as_changed(dispatch, request);
         return true;
     }
-    request_note_rejected(dispatch, request);
-    struct reply *reply = request_reply_begin(dispatch, request);
-    reply_errorf(reply, "%s%s", request->command->id == COMMAND_ID_exec ? EXEC_DISCARDED : "",
-                 script_busy_error(busy->is_function));
-    request_reply_end(dispatch, request, reply);
+    request_rejectf(dispatch, request, "%s%s",
+                    request->command->id == COMMAND_ID_exec ? EXEC_DISCARDED : "",
+                    script_busy_error(busy->is_function));
     return true;
 }

@@ -142,13 +142,11 @@ static bool refuse_restricted(struct dispatch *dispatch, struct request *request
         command->id == COMMAND_ID_reset || command->id == COMMAND_ID_exec) {
         return false;
     }
-    request_note_rejected(dispatch, request);
-    struct reply *reply = request_reply_begin(dispatch, request);
-    reply_errorf(reply,
-                 "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
-                 "RESET are allowed in this context",
-                 command->full_name);
-    request_reply_end(dispatch, request, reply);
+    request_rejectf(
+        dispatch, request,
+        "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
+        "RESET are allowed in this context",
+        command->full_name);
     return true;
 }
 

@@ -76,10 +76,7 @@ static bool is_served_here(struct dispatch *dispatch, struct request *request, u
         bool waits = (request->command->flags & (COMMAND_READ | COMMAND_WRITE)) != 0;
         return waits || refuse(dispatch, request, "CLUSTERDOWN Hash slot not served");
     }
-    request_note_rejected(dispatch, request);
-    struct reply *reply = request_reply_begin(dispatch, request);
-    reply_errorf(reply, "MOVED %u %.63s:%u", slot, leader->host, leader->slot_port);
-    request_reply_end(dispatch, request, reply);
+    request_rejectf(dispatch, request, "MOVED %u %.63s:%u", slot, leader->host, leader->slot_port);
     return false;
 }
 

@@ -6,8 +6,7 @@
  */
 #include "request/front/front_internal.h"
 
-#include "command/calls.h"
-#include "command/command_table.h"
+#include "request/exec/script_code.h"
 
 /* True: the error stands in `reply`.  An option shows in `prepare`, whose work is thrown away. */
 static bool call_is_too_new(struct dispatch *dispatch, const struct call *call, struct reply *reply)
@@ -47,13 +46,8 @@ static bool refuse_call(struct dispatch *dispatch, struct request *request, cons
 
 bool version_refuses(struct dispatch *dispatch, struct request *request)
 {
-    struct call call = { .command = request->command,
-                         .argc = request->argc,
-                         .argv = request->argv };
-    if (request->command->id != COMMAND_ID_exec) {
-        return refuse_call(dispatch, request, &call);
-    }
-    for (uint32_t at = 1; calls_next(request->argc, request->argv, &at, &call);) {
+    struct call call;
+    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
         if (refuse_call(dispatch, request, &call)) {
             return true;
         }

@@ -4,6 +4,7 @@
 #include "request/exec/block/block.h"
 
 #include "base/assert.h"
+#include "base/handles.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "base/timers.h"
@@ -15,7 +16,6 @@
 #include "request/exec/executors.h"
 
 enum {
-    SLOTS_FIRST = 64,
     ID_TEXT_BYTES = 2 * TEXT_I64_BYTES_MAX,
     FAR_MS = 60000, /* the loop has woken by then; a client's timeout may not fit its nanoseconds */
 };
@@ -62,9 +62,7 @@ struct block {
     struct list due;    /* something has happened to them */
     struct list parked; /* ready, while no write may begin */
     struct timers timers;
-    struct place **slots; /* owned array; NULL: free */
-    uint32_t *free_slots; /* owned */
-    uint32_t slots_count, slots_capacity, free_count;
+    struct handles slots;        /* places */
     uint32_t entered;            /* the upper half of the last id */
     size_t bytes;                /* of all waiters */
     uint64_t leadership_changes; /* as of the last look at where places belong */
@@ -111,8 +109,7 @@ void block_free(struct block *block)
     }
     wait_queues_deinit(&block->queues);
     timers_deinit(&block->timers);
-    mem_free(block->slots);
-    mem_free(block->free_slots);
+    handles_deinit(&block->slots);
     mem_free(block);
 }
 
@@ -162,20 +159,6 @@ static void on_answer(struct answer_taker *taker, struct slice resp)
     waiter->has_answer = resp.size > 0; /* else the node ends */
     buffer_append_slice(&waiter->answer, resp);
     make_due(waiter);
-}
-
-static uint32_t slot_take(struct block *block, struct place *place)
-{
-    if (block->free_count == 0 && block->slots_count == block->slots_capacity) {
-        uint32_t capacity = block->slots_capacity == 0 ? SLOTS_FIRST : 2 * block->slots_capacity;
-        block->slots = mem_realloc(block->slots, capacity * sizeof(struct place *));
-        block->free_slots = mem_realloc(block->free_slots, capacity * sizeof(uint32_t));
-        block->slots_capacity = capacity;
-    }
-    uint32_t slot =
-        block->free_count > 0 ? block->free_slots[--block->free_count] : block->slots_count++;
-    block->slots[slot] = place;
-    return slot;
 }
 
 /* The next time at which something is to be decided without news. */
@@ -257,7 +240,7 @@ static void waiter_begin(struct block *block, struct request *sent, const struct
     for (uint32_t i = 0; i < blocking->keys; i++) {
         struct place *place = &waiter->places[i];
         place->waiter = waiter;
-        place->id = slot_take(block, place);
+        place->id = handles_take(&block->slots, place);
         place->partition = keyspace_partition(&block->shard->keyspace, waiter->of_conn.keys[i]);
         place_enter(block, place);
     }
@@ -387,8 +370,7 @@ static void follow_leaders(struct block *block)
 
 static void place_told(struct block *block, uint64_t link, const struct block_message *message)
 {
-    uint32_t slot = block_slot(message->id);
-    struct place *place = slot < block->slots_count ? block->slots[slot] : NULL;
+    struct place *place = handles_find(&block->slots, block_slot(message->id));
     if (place == NULL || place->id != message->id || place->link != link) {
         return; /* it has left meanwhile */
     }
@@ -451,10 +433,8 @@ static void waiter_free(struct waiter *waiter)
 {
     struct block *block = waiter->block;
     for (uint32_t i = 0; i < waiter->blocking.keys; i++) {
-        uint32_t slot = block_slot(waiter->places[i].id);
         place_send(block, &waiter->places[i], BLOCK_LEAVE);
-        block->slots[slot] = NULL;
-        block->free_slots[block->free_count++] = slot;
+        handles_release(&block->slots, block_slot(waiter->places[i].id));
     }
     conn_set_waiter(conn_of(waiter), NULL);
     list_remove(&waiter->in_all);

@@ -63,12 +63,9 @@ static void link_flush(struct block_link *link, struct peers *peers)
     while (sent < link->outbox.size) {
         const char *from = link->outbox.data + sent;
         size_t size = frame_size(slice_make(from, link->outbox.size - sent));
-        char *body = peers_frame_begin(peers, link->id, PEER_FRAME_BLOCK, size);
-        if (body == NULL) {
+        if (!peers_frame_send(peers, link->id, PEER_FRAME_BLOCK, slice_make(from, size))) {
             break;
         }
-        memcpy(body, from, size);
-        peers_frame_end(peers, link->id, size);
         sent += size;
     }
     buffer_consume(&link->outbox, sent);

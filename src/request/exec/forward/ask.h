@@ -46,7 +46,7 @@ struct ask {
 };
 void asks_put(struct asks *asks, const struct ask *ask, uint64_t now_ms);
 
-/* Events of the CLIENT links.  True: the frame was for us.  `pipeline` runs what others ask. */
+/* Events of the CLIENT links.  True: the frame was for us.  `dispatch` runs what others ask. */
 bool asks_on_frame(struct asks *asks, struct dispatch *dispatch, const struct peer_event *event);
 void asks_on_down(struct asks *asks, uint64_t link);
 /* The reply to a question of another node: an answer with ASKED_PART. */

@@ -110,7 +110,7 @@ void forward_free(struct forward *forward)
     while (!list_is_empty(&forward->ages)) {
         struct kept *kept = OWNER_OF(forward->ages.next, struct kept, in_age);
         list_remove(&kept->in_age);
-        answer_drop(&kept->asker);
+        answer_drop(&kept->request.asker);
         forward_kept_free(kept);
     }
     for (uint32_t i = 0; i < forward->routes_count; i++) {
@@ -125,8 +125,7 @@ void forward_free(struct forward *forward)
     mem_free(forward->releases);
     mem_free(forward->routes);
     mem_free(forward->links);
-    mem_free(forward->slots);
-    mem_free(forward->free_slots);
+    handles_deinit(&forward->slots);
     mem_free(forward->groups);
     mem_free(forward->args.argv);
     mem_free(forward);
@@ -165,22 +164,7 @@ static size_t kept_wire_bytes(const struct kept *kept)
 
 static bool slots_are_taken(const struct forward *forward)
 {
-    return forward->slots_count - forward->free_count == SLOTS_MAX;
-}
-
-static uint32_t slot_take(struct forward *forward, struct kept *kept)
-{
-    if (forward->free_count == 0 && forward->slots_count == forward->slots_capacity) {
-        uint32_t capacity = forward->slots_capacity == 0 ? 256 : forward->slots_capacity * 2;
-        ASSERT(capacity <= SLOTS_MAX); /* route_next has looked */
-        forward->slots = mem_realloc(forward->slots, capacity * sizeof(struct kept *));
-        forward->free_slots = mem_realloc(forward->free_slots, capacity * sizeof(uint32_t));
-        forward->slots_capacity = capacity;
-    }
-    uint32_t slot = forward->free_count > 0 ? forward->free_slots[--forward->free_count]
-                                            : forward->slots_count++;
-    forward->slots[slot] = kept;
-    return slot;
+    return handles_in_use(&forward->slots) == SLOTS_MAX;
 }
 
 static struct kept *kept_new(struct forward *forward, const struct request *request)
@@ -190,19 +174,19 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
     bool has_session = request->scope != GROUP_META;       /* which would know it again */
     ASSERT(has_session || request->is_write);
     if (UNLIKELY(forward->whole != NULL)) {
-        kept->origin = forward->whole->origin;
+        kept->request.origin = forward->whole->request.origin;
         kept->is_numbered = forward->whole->is_numbered;
         kept->doubts = forward->whole->doubts;
         kept->arrived_ms = forward->whole->arrived_ms;
     } else if (has_session && request->is_write && request->origin.node != 0) {
-        kept->origin = request->origin;
+        kept->request.origin = request->origin;
     } else if (has_session && request->is_write) {
         uint64_t self =
             MUTANT(MUT_ORIGIN_BY_NODE) ? forward->node : forward->consensus->options.start;
-        kept->origin = (struct request_origin){ self, forward->boot, ++forward->seq, 0, 0 };
+        kept->request.origin = (struct request_origin){ self, forward->boot, ++forward->seq, 0, 0 };
         kept->is_numbered = true;
         if (forward->on_numbered != NULL) {
-            forward->on_numbered(forward->relay, &request->asker, &kept->origin);
+            forward->on_numbered(forward->relay, &request->asker, &kept->request.origin);
         }
     }
     return kept;
@@ -228,16 +212,16 @@ static bool is_in_window(const struct kept_group *group, const struct kept *kept
 
 void forward_enqueue(struct forward *forward, struct kept *kept)
 {
-    struct kept_group *group = forward_group(forward, kept->scope);
+    struct kept_group *group = forward_group(forward, kept->request.scope);
     ASSERT(group != NULL);
     kept->group = group;
     kept->order = ++forward->arrivals;
     kept->writes_before = group->writes;
-    group->writes += kept->is_write;
-    group->reads += !kept->is_write;
+    group->writes += kept->request.is_write;
+    group->reads += !kept->request.is_write;
     struct list *successor = &group->requests;
     /* The oldest write may wait for the very lock, and then the window would never move. */
-    if (UNLIKELY(kept->frees_locks) && group->cursor != &group->requests &&
+    if (UNLIKELY(kept->request.frees_locks) && group->cursor != &group->requests &&
         !is_in_window(group, kept)) {
         successor = group->cursor;
         kept->order = OWNER_OF(successor, struct kept, in_group)->order;
@@ -257,9 +241,9 @@ void forward_send(struct forward *forward, const struct request *request, uint64
     struct kept *kept = kept_new(forward, request);
     kept->slot = SLOT_NONE;
     forward->kept_count++;
-    forward->pops[kept->source % POP_BUCKETS] += kept->is_pop;
+    forward->pops[kept->request.source % POP_BUCKETS] += kept->request.is_pop;
     if (UNLIKELY(request->asker.kind == ASKER_REMOTE)) {
-        kept->term = consensus_replica(forward->consensus, request->scope)->term;
+        kept->request.term = consensus_replica(forward->consensus, request->scope)->term;
     }
     forward->stats.bytes += kept_bytes(kept);
     forward->wire_bytes += kept_wire_bytes(kept);
@@ -288,18 +272,17 @@ void forward_settle(struct forward *forward, struct kept *kept)
     if (group->cursor == &kept->in_group) {
         group->cursor = kept->in_group.next;
     }
-    group->reads -= !kept->is_write;
+    group->reads -= !kept->request.is_write;
     list_remove(&kept->in_group);
     kept_leave_ages(forward, kept);
     list_remove(&kept->in_writes);
     if (kept->slot != SLOT_NONE) {
-        ASSERT(forward->slots[kept->slot] == kept);
+        ASSERT(handles_find(&forward->slots, kept->slot) == kept);
         forward->has_news |= slots_are_taken(forward);
-        forward->slots[kept->slot] = NULL;
-        forward->free_slots[forward->free_count++] = kept->slot;
+        handles_release(&forward->slots, kept->slot);
     }
     forward->kept_count--;
-    forward->pops[kept->source % POP_BUCKETS] -= kept->is_pop;
+    forward->pops[kept->request.source % POP_BUCKETS] -= kept->request.is_pop;
     forward->stats.bytes -= kept_bytes(kept);
     forward->wire_bytes -= kept_wire_bytes(kept);
     forward_kept_free(kept);
@@ -315,9 +298,9 @@ void kept_partial_free(struct forward *forward, struct kept *kept)
 struct kept *kept_find(const struct forward *forward, uint64_t id)
 {
     uint64_t slot = id & (SLOTS_MAX - 1);
-    struct kept *kept = slot < forward->slots_count ? forward->slots[slot] : NULL;
+    struct kept *kept = handles_find(&forward->slots, slot);
     bool is_one = kept != NULL && kept->id != 0 && id >= kept->first_id && id <= kept->id;
-    struct kept *other = MUTANT(MUT_REPLY_CROSSED) && slot > 0 ? forward->slots[slot - 1] : NULL;
+    struct kept *other = MUTANT(MUT_REPLY_CROSSED) ? handles_find(&forward->slots, slot - 1) : NULL;
     if (is_one && other != NULL && other->id != 0) {
         return other;
     }
@@ -347,14 +330,14 @@ static const struct kept *kept_of_asker(const struct forward *forward, const str
 const struct asker *forward_first_asker(const struct forward *forward, const struct asker *asker)
 {
     const struct kept *kept = kept_of_asker(forward, asker);
-    return kept != NULL ? &kept->asker : asker;
+    return kept != NULL ? &kept->request.asker : asker;
 }
 
 bool forward_client_has_left(const struct forward *forward, const struct asker *asker)
 {
     const struct kept *kept = kept_of_asker(forward, asker);
     return kept != NULL && kept->doubts == 1 && kept->id == asker->remote.request &&
-           asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms);
+           asker_has_left(&kept->request.asker, forward->now_ms - kept->arrived_ms);
 }
 
 /* ── routes ──────────────────────────────────────────────────────────────────────────────────── */
@@ -383,7 +366,7 @@ static struct route *own_route(const struct forward *forward)
 static bool group_window_is_open(const struct kept_group *group)
 {
     const struct kept *next = OWNER_OF(group->cursor, struct kept, in_group);
-    return is_in_window(group, next) || next->frees_locks;
+    return is_in_window(group, next) || next->request.frees_locks;
 }
 
 /* Puts the group into the list where it belongs now. */
@@ -517,10 +500,11 @@ static void kept_begin(struct forward *forward, struct kept *kept)
     ASSERT(group->cursor == &kept->in_group);
     ASSERT(kept->doubts < UINT32_MAX);
     if (kept->slot == SLOT_NONE) {
-        kept->slot = slot_take(forward, kept);
+        kept->slot = handles_take(&forward->slots, kept);
+        ASSERT(kept->slot < SLOTS_MAX); /* route_next has looked */
     }
     kept->id = ++forward->sendings << SLOT_BITS | kept->slot;
-    kept->id |= kept->asker.kind == ASKER_CLIENT ? REQUEST_TAKES_GAPS : 0;
+    kept->id |= kept->request.asker.kind == ASKER_CLIENT ? REQUEST_TAKES_GAPS : 0;
     forward->stats.sent++;
     if (kept->first_id == 0) {
         kept->first_id = kept->id;
@@ -536,13 +520,14 @@ static void kept_begin(struct forward *forward, struct kept *kept)
 /* The lowest number in a list of writes; UINT64_MAX: it is empty. */
 static uint64_t lowest_seq(const struct list *writes)
 {
-    return list_is_empty(writes) ? UINT64_MAX
-                                 : OWNER_OF(writes->next, struct kept, in_writes)->origin.seq;
+    return list_is_empty(writes)
+               ? UINT64_MAX
+               : OWNER_OF(writes->next, struct kept, in_writes)->request.origin.seq;
 }
 
 static struct request_origin kept_origin(const struct forward *forward, const struct kept *kept)
 {
-    struct request_origin origin = kept->origin;
+    struct request_origin origin = kept->request.origin;
     if (kept->is_numbered) {
         uint64_t timely = lowest_seq(&forward->writes);
         uint64_t overdue = lowest_seq(&kept->group->overdue);
@@ -558,12 +543,15 @@ static struct request_origin kept_origin(const struct forward *forward, const st
  * what it sent before and may be overwritten here.  Passed on from here it would overtake that. */
 static bool kept_goes_back(struct forward *forward, struct kept *kept)
 {
-    bool is_ours = kept->group->route == own_route(forward) && kept->group->term == kept->term;
-    if (LIKELY(kept->asker.kind != ASKER_REMOTE) || is_ours || MUTANT(MUT_WAITING_PASSED_ON)) {
+    bool is_ours =
+        kept->group->route == own_route(forward) && kept->group->term == kept->request.term;
+    if (LIKELY(kept->request.asker.kind != ASKER_REMOTE) || is_ours ||
+        MUTANT(MUT_WAITING_PASSED_ON)) {
         return false;
     }
     if (kept->doubts == 0) { /* else it may be in the log, and must not count as refused */
-        forward_refuse(forward, kept->asker.remote.link, kept->asker.remote.request);
+        forward_refuse(forward, kept->request.asker.remote.link,
+                       kept->request.asker.remote.request);
     }
     forward_settle(forward, kept);
     return true;
@@ -588,7 +576,7 @@ static struct kept *route_next(struct forward *forward, struct route *route)
                 kept_fail(forward, kept, poison_error);
                 continue;
             }
-            if (LIKELY(!asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms))) {
+            if (LIKELY(!asker_has_left(&kept->request.asker, forward->now_ms - kept->arrived_ms))) {
                 return kept;
             }
             kept_abandon(forward, kept);
@@ -604,13 +592,13 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
     kept_begin(forward, kept);
     struct forward_wire_request request = {
         .id = kept->id,
-        .group = kept->scope,
+        .group = kept->request.scope,
         .term = group->term,
-        .is_write = kept->is_write,
-        .follows_writes = kept->follows_writes,
-        .is_resp = kept->is_resp,
-        .source = kept->source,
-        .is_step = kept->is_step,
+        .is_write = kept->request.is_write,
+        .follows_writes = kept->request.follows_writes,
+        .is_resp = kept->request.is_resp,
+        .source = kept->request.source,
+        .is_step = kept->request.is_step,
         .is_renewed = is_renewed,
         .origin = kept_origin(forward, kept),
     };
@@ -664,25 +652,11 @@ static void route_run(struct forward *forward, struct route *route)
     struct kept *kept = NULL;
     while ((kept = route_next(forward, route)) != NULL) {
         ASSERT(forward->dispatch != NULL);
-        struct forward_wire_call call = forward_kept_call(forward, kept);
+        struct request request = forward_kept_request(forward, kept);
         kept_begin(forward, kept);
-        struct request request = {
-            .has_asker = true,
-            .asker = asker_remote(0, kept->id, kept->scope),
-            .scope = kept->scope,
-            .term = kept->group->term,
-            .command = kept->command,
-            .argc = call.argc,
-            .argv = call.argv,
-            .wire_bytes = call.bytes,
-            .spool = call.spool,
-            .is_write = kept->is_write,
-            .follows_writes = kept->follows_writes,
-            .is_resp = kept->is_resp,
-            .source = kept->source,
-            .is_step = kept->is_step,
-            .origin = kept_origin(forward, kept),
-        };
+        request.asker = asker_remote(0, kept->id, request.scope);
+        request.term = kept->group->term;
+        request.origin = kept_origin(forward, kept);
         forward->running_link = 0;
         forward->running_id = kept->id;
         forward->running_is_refused = false;
@@ -754,7 +728,7 @@ void forward_flush(struct forward *forward, uint64_t now_ms)
     loans_step(&forward->loans, now_ms);
 }
 
-/*  frames ────────────────────────────────────────────────────────────────────────────────────── */
+/* ── frames ──────────────────────────────────────────────────────────────────────────────────── */
 
 void forward_on_frame(struct forward *forward, struct dispatch *dispatch,
                       const struct peer_event *event, uint64_t now_ms)
@@ -813,6 +787,15 @@ uint64_t forward_deadline_ms(const struct forward *forward)
     deadline_ms = forward->release_ms < deadline_ms ? forward->release_ms : deadline_ms;
     uint64_t loans_ms = loans_deadline_ms(&forward->loans);
     return loans_ms < deadline_ms ? loans_ms : deadline_ms;
+}
+
+uint64_t forward_held_bytes(const struct forward *forward)
+{
+    uint64_t bytes = forward->stats.bytes + forward->arriving_bytes;
+    for (uint32_t i = 0; i < forward->links_count; i++) {
+        bytes += forward->links[i]->bytes;
+    }
+    return bytes;
 }
 
 struct forward_stats forward_stats(const struct forward *forward)

@@ -111,7 +111,7 @@ void forward_leader_changed(struct forward *forward, uint32_t group);
 /* The groups are others now: what is kept is sorted anew, and sent again. */
 void forward_regroup(struct forward *forward);
 
-/* Events of the CLIENT links.  `pipeline` runs what other nodes ask. */
+/* Events of the CLIENT links.  `dispatch` runs what other nodes ask. */
 void forward_on_up(struct forward *forward, uint64_t number);
 void forward_on_down(struct forward *forward, uint64_t number);
 void forward_on_frame(struct forward *forward, struct dispatch *dispatch,
@@ -120,6 +120,8 @@ void forward_on_frame(struct forward *forward, struct dispatch *dispatch,
  * iteration into frames. */
 void forward_flush(struct forward *forward, uint64_t now_ms);
 uint64_t forward_deadline_ms(const struct forward *forward); /* UINT64_MAX: none */
+/* Requests that are kept or are arriving, and answers that have not left. */
+uint64_t forward_held_bytes(const struct forward *forward);
 struct forward_stats forward_stats(const struct forward *forward);
 
 /* ── the leader's side ───────────────────────────────────────────────────────────────────────── */

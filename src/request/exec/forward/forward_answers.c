@@ -73,7 +73,7 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
 {
     uint32_t gaps = 0;
     if (reply_value_size_gaps(resp, &gaps) != resp.size || resp.size == 0 ||
-        (gaps > 0 && kept->asker.kind != ASKER_CLIENT)) {
+        (gaps > 0 && kept->request.asker.kind != ASKER_CLIENT)) {
         if (forward->answering_link == 0) { /* it has run here: there is no link to close */
             kept_fail(forward, kept, "UNKNOWN the request has run, but its answer is unreadable");
         }
@@ -86,11 +86,11 @@ static bool kept_answered(struct forward *forward, struct kept *kept, struct sli
         forward_release_note(forward, kept, resp.size);
     }
     uint64_t version = answer->version;
-    struct asker asker = kept->asker;
+    struct asker asker = kept->request.asker;
     /* An older node says no more than the version of the key. */
     seen_note(forward->consensus, &asker, kept->group->number,
               answer->applied > 0 ? answer->applied : version);
-    const struct command *command = kept->command;
+    const struct command *command = kept->request.command;
     struct buffer partial = kept->partial; /* resp may lie in it */
     forward->stats.bytes -= partial.capacity;
     kept->partial = (struct buffer){ 0 };
@@ -135,7 +135,7 @@ static bool error_is(struct slice resp, const char *error)
  * turned away is not sent again behind later requests of its connection, which may have run. */
 static bool pop_must_ask_again(const struct kept *kept, struct slice resp)
 {
-    const struct conn *conn = asker_conn(&kept->asker);
+    const struct conn *conn = asker_conn(&kept->request.asker);
     return error_is(resp, consensus_unknown) ||
            (kept->doubts > 1 && error_begins(resp, "NOQUORUM") &&
             (conn == NULL || conn_owed(conn) <= 1));
@@ -146,7 +146,7 @@ static void reads_behind_forget(struct kept *write)
 {
     for (struct list *at = write->in_group.next; at != &write->group->requests; at = at->next) {
         struct kept *kept = OWNER_OF(at, struct kept, in_group);
-        if (kept->is_write) {
+        if (kept->request.is_write) {
             return; /* it was overwritten as well, and sees to those behind it */
         }
         kept->first_id = 0;
@@ -157,11 +157,11 @@ static void reads_behind_forget(struct kept *write)
 /* A read that is to be sent again, behind another one: that may get a newer answer than this is. */
 static bool read_is_overtaken(const struct kept *kept)
 {
-    if (LIKELY(kept->is_write || forward_is_under_way(kept))) {
+    if (LIKELY(kept->request.is_write || forward_is_under_way(kept))) {
         return false;
     }
     for (struct list *at = kept->group->requests.next; at != &kept->in_group; at = at->next) {
-        if (!OWNER_OF(at, struct kept, in_group)->is_write) {
+        if (!OWNER_OF(at, struct kept, in_group)->request.is_write) {
             return true;
         }
     }
@@ -174,7 +174,7 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
                               const struct forward_wire_answer *answer)
 {
     bool is_away = is_turned_away(answer->resp);
-    bool is_settled = kept->is_write && !is_away && !error_begins(answer->resp, "UNKNOWN");
+    bool is_settled = kept->request.is_write && !is_away && !error_begins(answer->resp, "UNKNOWN");
     if (answer->id != kept->id && !is_settled) {
         if (is_away) {
             kept_refused(forward, answer->id);
@@ -185,25 +185,25 @@ static bool answer_take_whole(struct forward *forward, struct kept *kept,
         return true;
     }
     /* Another leader's entry has replaced the write's, or one that the read has seen. */
-    if (is_away && (kept->is_write || !kept->is_step) &&
+    if (is_away && (kept->request.is_write || !kept->request.is_step) &&
         error_is(answer->resp, consensus_not_done)) {
         reads_behind_forget(kept);
         kept_refused(forward, answer->id);
         return true;
     }
-    if (UNLIKELY(kept->is_pop && !is_settled) && pop_must_ask_again(kept, answer->resp)) {
+    if (UNLIKELY(kept->request.is_pop && !is_settled) && pop_must_ask_again(kept, answer->resp)) {
         reads_behind_forget(kept);
         kept_rewind(forward, kept);
         return true;
     }
-    if (is_away && kept->is_write && kept->doubts > 1) {
+    if (is_away && kept->request.is_write && kept->doubts > 1) {
         static const char doubtful[] = "-UNKNOWN the write was sent again and turned away; it may "
                                        "or may not have taken effect before\r\n";
         static const struct forward_wire_answer unknown = { .kind = FORWARD_ANSWER_WHOLE };
         return kept_answered(forward, kept, slice_from(doubtful), &unknown);
     }
     if (kept->group->requests.next == &kept->in_group && !is_away &&
-        (is_settled || !kept->is_write)) {
+        (is_settled || !kept->request.is_write)) {
         kept->group->moved_ms = forward->now_ms;
     }
     return kept_answered(forward, kept, answer->resp, answer);

@@ -12,15 +12,15 @@ enum { OVERDUE_CHECK_MS = 250, EXPIRY_REST_MS = 50 };
 
 void kept_fail(struct forward *forward, struct kept *kept, const char *message)
 {
-    struct asker asker = kept->asker;
-    const struct command *command = kept->command;
+    struct asker asker = kept->request.asker;
+    const struct command *command = kept->request.command;
     forward_settle(forward, kept);
     answer_error(forward->answers, &asker, command, message);
 }
 
 void kept_abandon(struct forward *forward, struct kept *kept)
 {
-    bool is_doubtful = kept->is_write && kept->doubts > 0;
+    bool is_doubtful = kept->request.is_write && kept->doubts > 0;
     forward->stats.abandoned++;
     kept_fail(forward, kept,
               is_doubtful ? "UNKNOWN the client had gone before the write was acknowledged; it may "
@@ -33,10 +33,10 @@ static void kept_expire(struct forward *forward, struct kept *kept)
 {
     char where[40] = "the meta group";
     if (kept->group->number != GROUP_META) {
-        (void)snprintf(where, sizeof(where), "partition %s", group_name(kept->scope).text);
+        (void)snprintf(where, sizeof(where), "partition %s", group_name(kept->request.scope).text);
     }
     char message[160];
-    if (kept->is_write && kept->doubts > 0 && !MUTANT(MUT_DOUBT_IS_DEFINITE)) {
+    if (kept->request.is_write && kept->doubts > 0 && !MUTANT(MUT_DOUBT_IS_DEFINITE)) {
         (void)snprintf(message, sizeof(message),
                        "UNKNOWN the leader of %s did not answer in time; the write may or may not "
                        "take effect",
@@ -58,7 +58,7 @@ static void kept_expire(struct forward *forward, struct kept *kept)
 
 static bool may_ask_on(const struct forward *forward, const struct kept *kept)
 {
-    return kept->is_pop && kept->is_numbered && kept->doubts > 0 &&
+    return kept->request.is_pop && kept->is_numbered && kept->doubts > 0 &&
            kept->group != &forward->parked && forward->now_ms - kept->arrived_ms < POP_DOUBT_MS;
 }
 
@@ -94,7 +94,7 @@ static void overdue_check(struct forward *forward)
         for (struct list *at = overdue->next, *next = NULL; at != overdue; at = next) {
             struct kept *kept = OWNER_OF(at, struct kept, in_writes);
             next = at->next;
-            if (asker_has_left(&kept->asker, forward->now_ms - kept->arrived_ms)) {
+            if (asker_has_left(&kept->request.asker, forward->now_ms - kept->arrived_ms)) {
                 kept_abandon(forward, kept);
             } else if (!may_ask_on(forward, kept)) {
                 kept_expire(forward, kept);

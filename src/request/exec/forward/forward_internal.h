@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "base/handles.h"
 #include "base/list.h"
 #include "command/command.h"
 #include "request/exec/forward/forward.h"
@@ -16,30 +17,25 @@ enum {
     POP_BUCKETS = 1024,
 };
 
-/* A request that is not settled. */
+/* A request that is not settled, and what is known of its sendings. */
 struct kept {
     struct list in_group, in_age, in_writes; /* in_writes: when we numbered it */
     struct kept_group *group;
     uint64_t order; /* of arrival */
     uint64_t arrived_ms;
-    uint64_t term;          /* ASKER_REMOTE: in which this node led when it came */
-    uint64_t writes_before; /* of its group */
-    uint64_t first_id, id;  /* of the first and the latest sending; 0: none */
-    uint32_t slot;
-    uint32_t scope;  /* request.group */
-    uint32_t doubts; /* sendings that were not refused */
-    bool is_write, follows_writes, is_numbered, is_step;
-    bool is_pop, is_resp, frees_locks;
-    bool is_overdue; /* a pop in doubt after `request-timeout`; in_writes is in its group's list */
-    bool is_poison;  /* it is not sent again */
-    uint16_t source;
-    struct request_origin origin;
-    struct asker asker;
-    const struct command *command;
-    struct buffer partial;       /* of an answer that comes in parts */
-    uint32_t home;               /* request.home; the number of partitions: any */
+    uint64_t writes_before;      /* of its group */
     uint64_t home_writes_before; /* see forward->home_writes */
+    uint64_t first_id, id;       /* of the first and the latest sending; 0: none */
+    uint32_t slot;
+    uint32_t doubts;  /* sendings that were not refused */
+    bool is_numbered; /* by this node */
+    bool is_overdue;  /* a pop in doubt after `request-timeout`; in_writes is in its group's list */
+    bool is_poison;   /* it is not sent again */
+    struct buffer partial;       /* of an answer that comes in parts */
     struct long_call *long_call; /* owned; NULL: `call` is more than an outline */
+    /* Its arguments are kept as they are sent, in `call`: forward_kept_request reads them.  The
+     * term of another node's request is the one in which this node led when it came. */
+    struct request request;
     size_t call_size;
     char call[]; /* forward_wire_call_write */
 };
@@ -114,9 +110,7 @@ struct forward {
     uint64_t wire_bytes; /* all requests' together, as they would be sent */
     struct forward_stats stats;
 
-    struct kept **slots;  /* owned */
-    uint32_t *free_slots; /* owned stack */
-    uint32_t slots_count, free_count, slots_capacity;
+    struct handles slots; /* requests that have been sent */
 
     struct route **routes; /* owned, and each of them; the first is our own node's */
     uint32_t routes_count;
@@ -125,7 +119,7 @@ struct forward {
 
     const struct kept *whole; /* while forward_regroup has one split: its parts stand in for it */
     struct list long_calls;
-    uint64_t *home_writes;    /* owned: kept so far, by kept->home */
+    uint64_t *home_writes;    /* owned: kept so far, by request.home */
     struct arrival *arriving; /* owned: long calls of other nodes */
     uint64_t arriving_bytes;
     struct loans loans;
@@ -173,7 +167,7 @@ static inline bool forward_is_under_way(const struct kept *kept)
     return kept->order < order;
 }
 
-/*  forward_answers.c ─────────────────────────────────────────────────────────────────────────── */
+/* ── forward_answers.c ───────────────────────────────────────────────────────────────────────── */
 
 /* The answers in a frame.  False: malformed. */
 MUST_USE bool kept_answers_take(struct forward *forward, struct slice body);
@@ -185,8 +179,8 @@ void kept_refused(struct forward *forward, uint64_t id);
 /* With its call or its outline, without an origin, and in no list of forward.c. */
 struct kept *forward_kept_new(struct forward *forward, const struct request *request);
 void forward_kept_free(struct kept *kept);
-/* Its argv may be forward->args. */
-struct forward_wire_call forward_kept_call(struct forward *forward, const struct kept *kept);
+/* The request with its arguments, which are valid until forward->args is used again. */
+struct request forward_kept_request(struct forward *forward, const struct kept *kept);
 /* The next request in `ages` after *passed whose time is up; or NULL. It moves *passed over those
  * that have more time, and lowers *out_ms to when they are due. */
 struct kept *forward_first_due(const struct forward *forward, struct list **passed,
@@ -216,8 +210,6 @@ void kept_leave_ages(struct forward *forward, struct kept *kept);
 
 /* ── forward_regroup.c ───────────────────────────────────────────────────────────────────────── */
 
-/* As it was given; the arguments are valid until the next one is read. */
-struct request forward_request_of(struct forward *forward, const struct kept *kept);
 /* True: its answer says that it needs other groups, and it is with the coordinator now. */
 bool forward_has_strayed(struct forward *forward, struct kept *kept, struct slice resp);
 /* While the groups change, in the place of forward_enqueue. */

@@ -226,13 +226,10 @@ static void frame_done(struct asking_link *link)
 static bool link_send(struct forward *forward, struct asking_link *link)
 {
     while (link->bytes > 0) {
-        struct slice bytes = buffer_slice(&link->first->bytes);
-        char *body = peers_frame_begin(forward->peers, link->link, PEER_FRAME_ANSWERS, bytes.size);
-        if (body == NULL) {
+        if (!peers_frame_send(forward->peers, link->link, PEER_FRAME_ANSWERS,
+                              buffer_slice(&link->first->bytes))) {
             return peers_queued_bytes(forward->peers, link->link) > 0;
         }
-        memcpy(body, bytes.data, bytes.size);
-        peers_frame_end(forward->peers, link->link, bytes.size);
         frame_done(link);
     }
     return true;

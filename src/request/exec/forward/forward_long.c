@@ -32,17 +32,18 @@ enum {
 struct long_call {
     struct list in_calls;
     struct kept *kept;
-    struct late_request *request; /* owned */
-    uint64_t id;                  /* of the sending whose bytes these are: */
-    uint32_t arg;                 /* the next one's argument ... */
-    size_t offset;                /* ... and place */
-    uint32_t sendings;            /* that have come to their end */
+    uint64_t id;       /* of the sending whose bytes these are: */
+    uint32_t arg;      /* the next one's argument ... */
+    size_t offset;     /* ... and place */
+    uint32_t sendings; /* that have come to their end */
+    /* The arguments of kept->request follow. */
 };
 
 /* Kept so far, and may be remembered by the partition that remembers this one. */
 static uint64_t home_writes(const struct forward *forward, const struct kept *kept)
 {
-    return forward->home_writes[kept->home] + forward->home_writes[forward->consensus->partitions];
+    return forward->home_writes[kept->request.home] +
+           forward->home_writes[forward->consensus->partitions];
 }
 
 struct kept *forward_kept_new(struct forward *forward, const struct request *request)
@@ -53,34 +54,37 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
         size = forward_wire_outline_size(request->command, request->argc, request->argv);
     }
     struct kept *kept = mem_alloc(sizeof(*kept) + size);
+    uint32_t partitions = forward->consensus->partitions;
     *kept = (struct kept){
         .arrived_ms = forward->now_ms,
-        .scope = request->scope,
-        .is_write = request->is_write,
-        .follows_writes = request->follows_writes,
-        .is_step = request->is_step,
-        .frees_locks = request->frees_locks,
-        .is_pop = request->is_pop && !is_long,
-        .is_resp = request->is_resp,
-        .source = request->source,
-        .asker = request->asker,
-        .command = request->command,
         .call_size = size,
-        .home = request->home < forward->consensus->partitions ? request->home
-                                                               : forward->consensus->partitions,
+        /* Only what another node would be told, so that it runs alike here and there. */
+        .request = { .command = request->command,
+                     .has_asker = true,
+                     .asker = request->asker,
+                     .scope = request->scope,
+                     .is_write = request->is_write,
+                     .follows_writes = request->follows_writes,
+                     .is_pop = request->is_pop && !is_long,
+                     .is_resp = request->is_resp,
+                     .is_step = request->is_step,
+                     .frees_locks = request->frees_locks,
+                     .source = request->source,
+                     .home = request->home < partitions ? request->home : partitions },
     };
     kept->home_writes_before = home_writes(forward, kept);
-    forward->home_writes[kept->home] += request->is_write;
+    forward->home_writes[kept->request.home] += request->is_write;
     (is_long ? forward_wire_outline_write
              : forward_wire_call_write)(request->command, request->argc, request->argv, kept->call);
     if (UNLIKELY(is_long)) {
-        kept->long_call = mem_alloc(sizeof(struct long_call));
-        *kept->long_call = (struct long_call){
-            .kept = kept,
-            .request = late_request_share(&request->asker, request->command, request->argc,
-                                          request->argv, request->spool),
-        };
-        list_push(&forward->long_calls, &kept->long_call->in_calls);
+        struct long_call *call = kept->long_call =
+            mem_alloc(sizeof(*call) + argv_copy_size(request->argc, request->argv, request->spool));
+        *call = (struct long_call){ .kept = kept };
+        kept->request.argc = request->argc;
+        kept->request.argv = argv_copy(call + 1, request->argc, request->argv, request->spool);
+        kept->request.spool = spool_share(request->spool);
+        kept->request.wire_bytes = command_encode_max(request->argc, request->argv);
+        list_push(&forward->long_calls, &call->in_calls);
     }
     return kept;
 }
@@ -89,26 +93,26 @@ void forward_kept_free(struct kept *kept)
 {
     if (UNLIKELY(kept->long_call != NULL)) {
         list_remove(&kept->long_call->in_calls);
-        late_request_free(kept->long_call->request);
+        spool_drop(kept->request.spool);
         mem_free(kept->long_call);
     }
     buffer_free(&kept->partial);
     mem_free(kept);
 }
 
-struct forward_wire_call forward_kept_call(struct forward *forward, const struct kept *kept)
+struct request forward_kept_request(struct forward *forward, const struct kept *kept)
 {
-    struct forward_wire_call call;
-    if (UNLIKELY(kept->long_call != NULL)) {
-        const struct late_request *request = kept->long_call->request;
-        return (struct forward_wire_call){ request->argc, request->argv,
-                                           command_encode_max(request->argc, request->argv),
-                                           request->spool };
+    struct request request = kept->request;
+    if (LIKELY(kept->long_call == NULL)) {
+        struct forward_wire_call call;
+        struct slice left = slice_make(kept->call, kept->call_size);
+        bool is_call = forward_wire_call_read(&left, &forward->args, &call);
+        ASSERT(is_call && left.size == 0);
+        request.argc = call.argc;
+        request.argv = call.argv;
+        request.wire_bytes = call.bytes;
     }
-    struct slice left = slice_make(kept->call, kept->call_size);
-    bool is_call = forward_wire_call_read(&left, &forward->args, &call);
-    ASSERT(is_call && left.size == 0);
-    return call;
+    return request;
 }
 
 /* The link that would take more of its bytes now; 0: none. */
@@ -116,7 +120,7 @@ static uint64_t link_for(const struct forward *forward, const struct long_call *
 {
     const struct kept *kept = call->kept;
     const struct route *route = kept->group->route;
-    bool has_more = call->id != kept->id || call->arg < call->request->argc;
+    bool has_more = call->id != kept->id || call->arg < call->kept->request.argc;
     return has_more && kept->id != 0 && route != NULL && route->link != 0 &&
                    forward_is_under_way(kept) &&
                    route->link == peers_link(forward->peers, route->number, PEER_CLIENT) &&
@@ -138,8 +142,8 @@ static void part_send(struct forward *forward, struct long_call *call, uint64_t 
     }
     store_u64(body, call->id);
     size_t size = PART_HEAD_BYTES;
-    while (call->arg < call->request->argc) {
-        struct slice arg = call->request->argv[call->arg];
+    while (call->arg < call->kept->request.argc) {
+        struct slice arg = call->kept->request.argv[call->arg];
         size_t left = arg.size - call->offset;
         size_t taken = left < FORWARD_FRAME_BYTES - size ? left : FORWARD_FRAME_BYTES - size;
         if (taken > 0) {
@@ -154,7 +158,7 @@ static void part_send(struct forward *forward, struct long_call *call, uint64_t 
         call->offset = 0;
     }
     peers_frame_end(forward->peers, link, size);
-    call->sendings += call->arg == call->request->argc;
+    call->sendings += call->arg == call->kept->request.argc;
     forward_leader_changed(forward, call->kept->group->number); /* its window may open */
 }
 
@@ -234,8 +238,8 @@ bool forward_may_overtake(const struct forward *forward, const struct kept_group
         if (next - kept->writes_before < SESSION_RESULTS_MAX) {
             return true;
         }
-        if (kept->is_write &&
-            (kept->home == forward->consensus->partitions ||
+        if (kept->request.is_write &&
+            (kept->request.home == forward->consensus->partitions ||
              home_writes(forward, kept) - kept->home_writes_before > SESSION_RESULTS_MAX)) {
             return false;
         }
@@ -245,11 +249,10 @@ bool forward_may_overtake(const struct forward *forward, const struct kept_group
 
 static void progress_send(struct forward *forward, uint64_t link, uint32_t number)
 {
-    char *body = peers_frame_begin(forward->peers, link, PEER_FRAME_PROGRESS, sizeof(number));
-    if (body != NULL) {
-        store_u32(body, number);
-        peers_frame_end(forward->peers, link, sizeof(number));
-    }
+    char body[sizeof(number)];
+    store_u32(body, number);
+    (void)peers_frame_send(forward->peers, link, PEER_FRAME_PROGRESS,
+                           slice_make(body, sizeof(body)));
 }
 
 void forward_progress(struct forward *forward, uint32_t number, uint64_t now_ms)

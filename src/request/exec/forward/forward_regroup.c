@@ -35,35 +35,26 @@ static void groups_begin_anew(struct forward *forward)
 /* It is in no group's list. */
 static void drop(struct forward *forward, struct kept *kept)
 {
-    kept->scope = 0;
+    kept->request.scope = 0;
     forward_enqueue(forward, kept);
     forward_settle(forward, kept);
 }
 
-struct request forward_request_of(struct forward *forward, const struct kept *kept)
+/* As it was given to forward_send. */
+static struct request request_of(struct forward *forward, const struct kept *kept)
 {
-    struct forward_wire_call call = forward_kept_call(forward, kept);
-    return (struct request){
-        .conn = asker_conn(&kept->asker),
-        .scope = kept->scope,
-        .command = kept->command,
-        .argc = call.argc,
-        .argv = call.argv,
-        .wire_bytes = call.bytes,
-        .spool = call.spool,
-        .is_write = kept->is_write,
-        .origin = kept->is_numbered ? (struct request_origin){ 0 } : kept->origin,
-        .has_asker = true,
-        .asker = kept->asker,
-    };
+    struct request request = forward_kept_request(forward, kept);
+    request.conn = asker_conn(&request.asker);
+    request.origin = kept->is_numbered ? (struct request_origin){ 0 } : request.origin;
+    return request;
 }
 
 bool forward_has_strayed(struct forward *forward, struct kept *kept, struct slice resp)
 {
-    if (kept->is_step || !slice_equal(resp, slice_from(overlay_outside))) {
+    if (kept->request.is_step || !slice_equal(resp, slice_from(overlay_outside))) {
         return false;
     }
-    struct request request = forward_request_of(forward, kept);
+    struct request request = request_of(forward, kept);
     if (!span_is_possible(forward->dispatch, &request)) {
         return false;
     }
@@ -77,7 +68,7 @@ static bool may_stray(struct forward *forward, const struct kept *kept, struct c
 {
     struct command_args args = forward->args; /* they may be in use */
     forward->args = (struct command_args){ 0 };
-    struct request request = forward_request_of(forward, kept);
+    struct request request = request_of(forward, kept);
     bool may = conn != NULL && route_may_stray(forward->dispatch, &request);
     mem_free(forward->args.argv);
     forward->args = args;
@@ -95,7 +86,7 @@ static void park_behind(struct forward *forward, struct conn *conn)
 
 void forward_enqueue_or_park(struct forward *forward, struct kept *kept)
 {
-    struct conn *conn = asker_conn(&kept->asker);
+    struct conn *conn = asker_conn(&kept->request.asker);
     if (forward->has_parked && conn != NULL && conn_info(conn)->parking == CONN_PARKS) {
         kept->group = &forward->parked;
         list_push(&forward->parked.requests, &kept->in_group);
@@ -109,35 +100,37 @@ void forward_enqueue_or_park(struct forward *forward, struct kept *kept)
 
 static void sort_anew(struct forward *forward, struct kept *kept)
 {
-    struct request request = forward_request_of(forward, kept);
+    struct request request = request_of(forward, kept);
     list_push(&forward->ages, &kept->in_age);
     if (kept->is_numbered) {
         list_push(&forward->writes, &kept->in_writes);
     }
-    if (kept->asker.kind == ASKER_REMOTE) { /* its own node sends it again */
+    if (kept->request.asker.kind == ASKER_REMOTE) { /* its own node sends it again */
         if (kept->doubts == 0) {
-            forward_refuse(forward, kept->asker.remote.link, kept->asker.remote.request);
+            forward_refuse(forward, kept->request.asker.remote.link,
+                           kept->request.asker.remote.request);
         }
         drop(forward, kept);
         return;
     }
-    kept->scope = kept->is_step ? kept->scope : route_scope_again(forward->dispatch, &request);
-    if (kept->scope != UINT32_MAX) {
+    kept->request.scope = kept->request.is_step ? kept->request.scope
+                                                : route_scope_again(forward->dispatch, &request);
+    if (kept->request.scope != UINT32_MAX) {
         forward_enqueue_or_park(forward, kept);
         return;
     }
-    if (!kept->is_write && forward->kept_count >= SPLIT_KEPT_MAX) {
-        kept->scope = 0;
+    if (!kept->request.is_write && forward->kept_count >= SPLIT_KEPT_MAX) {
+        kept->request.scope = 0;
         forward_enqueue(forward, kept);
         kept_fail(forward, kept, "TRYAGAIN the group was split while too many requests waited");
         return;
     }
-    bool spans = kept->doubts == 0 && kept->command->spread == SPREAD_EVERYWHERE;
+    bool spans = kept->doubts == 0 && kept->request.command->spread == SPREAD_EVERYWHERE;
     forward->whole = kept;
     route_split_again(forward->dispatch, &request, kept->doubts > 0);
     forward->whole = NULL;
     forward->unparks_singly |= spans;
-    park_behind(forward, spans ? asker_conn(&kept->asker) : NULL);
+    park_behind(forward, spans ? asker_conn(&kept->request.asker) : NULL);
     drop(forward, kept);
 }
 
@@ -146,11 +139,11 @@ static void note_asked(struct forward *forward)
 {
     for (struct list *at = forward->ages.next; at != &forward->ages; at = at->next) {
         const struct kept *kept = OWNER_OF(at, struct kept, in_age);
-        struct conn *conn = asker_conn(&kept->asker);
+        struct conn *conn = asker_conn(&kept->request.asker);
         if (conn != NULL) {
             conn_info(conn)->parking = CONN_PARKS_NOTHING;
         }
-        if (conn != NULL && kept->scope != GROUP_META && kept->group != &forward->parked) {
+        if (conn != NULL && kept->request.scope != GROUP_META && kept->group != &forward->parked) {
             seen_ask(conn, group_first(kept->group->number));
         }
     }
@@ -160,7 +153,7 @@ bool forward_may_unpark(const struct forward *forward)
 {
     const struct list *parked = &forward->parked.requests;
     for (struct list *at = parked->next; at != parked; at = at->next) {
-        if (asker_has_its_turn(&OWNER_OF(at, struct kept, in_group)->asker)) {
+        if (asker_has_its_turn(&OWNER_OF(at, struct kept, in_group)->request.asker)) {
             return !MUTANT(MUT_PARKED_FOR_EVER);
         }
     }
@@ -175,10 +168,10 @@ void forward_unpark(struct forward *forward)
     }
     for (struct list *at = parked->next, *next = NULL; at != parked; at = next) {
         struct kept *kept = OWNER_OF(at, struct kept, in_group);
-        struct conn *conn = asker_conn(&kept->asker);
+        struct conn *conn = asker_conn(&kept->request.asker);
         next = at->next;
         if ((conn_info(conn)->parking == CONN_UNPARKS && !forward->unparks_singly) ||
-            asker_has_its_turn(&kept->asker)) {
+            asker_has_its_turn(&kept->request.asker)) {
             list_remove(at);
             forward_enqueue(forward, kept);
             conn_info(conn)->parking = may_stray(forward, kept, conn) ? CONN_PARKS : CONN_UNPARKS;
@@ -203,7 +196,7 @@ void forward_regroup(struct forward *forward)
     while (!list_is_empty(&before)) {
         struct kept *kept = OWNER_OF(before.next, struct kept, in_age);
         list_remove(&kept->in_age);
-        if (kept->scope == GROUP_META) {
+        if (kept->request.scope == GROUP_META) {
             list_push(&forward->ages, &kept->in_age);
         } else {
             sort_anew(forward, kept);

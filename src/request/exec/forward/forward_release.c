@@ -43,14 +43,14 @@ static void set_aside(struct forward *forward, struct release *release)
 void forward_release_note(struct forward *forward, const struct kept *kept, size_t answer_bytes)
 {
     uint32_t partitions = forward->consensus->partitions;
-    if (!kept->is_numbered || kept->is_step || kept->home >= partitions ||
+    if (!kept->is_numbered || kept->request.is_step || kept->request.home >= partitions ||
         !replies_may_release(forward->dispatch)) {
         return;
     }
     if (forward->releases == NULL) {
         forward->releases = mem_zalloc(partitions * sizeof(*forward->releases));
     }
-    struct release *release = &forward->releases[kept->home];
+    struct release *release = &forward->releases[kept->request.home];
     release->bytes += answer_bytes;
     if (release->bytes >= URGENT_BYTES) {
         forward->release_ms = forward->now_ms;
@@ -66,7 +66,7 @@ static bool has_write_below(const struct kept_group *group, uint64_t seq)
 {
     for (struct list *at = group->requests.next; at != &group->requests; at = at->next) {
         const struct kept *kept = OWNER_OF(at, struct kept, in_group);
-        if (kept->is_numbered && kept->origin.seq < seq) {
+        if (kept->is_numbered && kept->request.origin.seq < seq) {
             return true;
         }
     }
@@ -92,19 +92,14 @@ static bool release_send(struct forward *forward, uint32_t partition, uint64_t s
         replies_release(forward->dispatch, partition, &origin);
         return true;
     }
-    uint64_t link = peers_link(forward->peers, replica->leader, PEER_CLIENT);
-    char *body = link != 0
-                     ? peers_frame_begin(forward->peers, link, PEER_FRAME_RELEASE, RELEASE_BYTES)
-                     : NULL;
-    if (body == NULL) {
-        return false;
-    }
+    char body[RELEASE_BYTES];
     store_u32(body, partition);
     store_u64(body + 4, node);
     store_u64(body + 12, forward->boot);
     store_u64(body + 20, seq);
-    peers_frame_end(forward->peers, link, RELEASE_BYTES);
-    return true;
+    return peers_frame_send(forward->peers,
+                            peers_link(forward->peers, replica->leader, PEER_CLIENT),
+                            PEER_FRAME_RELEASE, slice_make(body, sizeof(body)));
 }
 
 void forward_release_step(struct forward *forward)

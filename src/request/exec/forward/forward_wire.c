@@ -8,7 +8,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/spool.h"
-#include "base/varint.h"
+#include "base/wire.h"
 
 enum {
     FLAG_WRITE = 1 << 0,
@@ -125,86 +125,33 @@ size_t forward_wire_answer_write(const struct forward_wire_answer *answer, char 
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Reads go on after one that failed, and fail: `at` is NULL from then on. */
-struct reader {
-    const char *at, *end;
-};
-
-static uint64_t read_u64(struct reader *reader)
-{
-    if (reader->at == NULL || reader->end - reader->at < 8) {
-        reader->at = NULL;
-        return 0;
-    }
-    reader->at += 8;
-    return load_u64(reader->at - 8);
-}
-
-static uint8_t read_u8(struct reader *reader)
-{
-    if (reader->at == NULL || reader->at == reader->end) {
-        reader->at = NULL;
-        return 0;
-    }
-    return (uint8_t)*reader->at++;
-}
-
-static uint64_t read_varint(struct reader *reader)
-{
-    uint64_t value = 0;
-    reader->at = reader->at == NULL ? NULL : varint_read(reader->at, reader->end, &value);
-    return reader->at == NULL ? 0 : value;
-}
-
-static struct slice read_text(struct reader *reader)
-{
-    uint64_t size = read_varint(reader);
-    if (reader->at == NULL || size > (size_t)(reader->end - reader->at)) {
-        reader->at = NULL;
-        return (struct slice){ 0 };
-    }
-    reader->at += size;
-    return slice_make(reader->at - size, size);
-}
-
-static struct reader reader_over(const struct slice *bytes)
-{
-    return (struct reader){ bytes->data,
-                            bytes->size > 0 ? bytes->data + bytes->size : bytes->data };
-}
-
-static void reader_end(const struct reader *reader, struct slice *left)
-{
-    *left = slice_make(reader->at, (size_t)(reader->end - reader->at));
-}
-
 bool forward_wire_request_read(struct slice *left, struct forward_wire_request *out)
 {
-    struct reader reader = reader_over(left);
-    *out = (struct forward_wire_request){ .id = read_u64(&reader) };
-    uint64_t group = read_varint(&reader);
+    struct wire wire = wire_of(*left);
+    *out = (struct forward_wire_request){ .id = wire_fixed(&wire, 8) };
+    uint64_t group = wire_number(&wire);
     out->group = (uint32_t)group;
-    out->term = read_varint(&reader);
-    uint8_t flags = read_u8(&reader);
+    out->term = wire_number(&wire);
+    uint8_t flags = (uint8_t)wire_fixed(&wire, 1);
     out->is_write = (flags & FLAG_WRITE) != 0;
     out->follows_writes = (flags & FLAG_FOLLOWS_WRITES) != 0;
     out->is_resp = (flags & FLAG_RESP) != 0;
     out->is_step = (flags & FLAG_STEP) != 0;
     out->is_renewed = (flags & FLAG_RENEWED) != 0;
     if ((flags & FLAG_HAS_ORIGIN) != 0) {
-        out->origin.node = read_u64(&reader);
-        out->origin.boot = read_varint(&reader);
-        out->origin.seq = read_varint(&reader);
-        out->origin.floor = read_varint(&reader);
+        out->origin.node = wire_fixed(&wire, 8);
+        out->origin.boot = wire_number(&wire);
+        out->origin.seq = wire_number(&wire);
+        out->origin.floor = wire_number(&wire);
         if (out->origin.node == 0 || out->origin.floor > out->origin.seq || !out->is_write) {
             return false;
         }
     }
-    out->source = (flags & FLAG_HAS_SOURCE) != 0 ? (uint16_t)read_varint(&reader) : 0;
-    if (reader.at == NULL || group > UINT32_MAX || (flags & ~FLAGS_ALL) != 0) {
+    out->source = (flags & FLAG_HAS_SOURCE) != 0 ? (uint16_t)wire_number(&wire) : 0;
+    if (wire.has_failed || group > UINT32_MAX || (flags & ~FLAGS_ALL) != 0) {
         return false;
     }
-    reader_end(&reader, left);
+    *left = wire.left;
     return true;
 }
 
@@ -220,25 +167,25 @@ static void args_reserve(struct command_args *args, uint32_t count)
 bool forward_wire_call_read(struct slice *left, struct command_args *args,
                             struct forward_wire_call *out)
 {
-    struct reader reader = reader_over(left);
-    struct slice name = read_text(&reader);
-    uint64_t count = read_varint(&reader);
+    struct wire wire = wire_of(*left);
+    struct slice name = wire_text(&wire);
+    uint64_t count = wire_number(&wire);
     /* An argument takes at least a byte: a count beyond that is a lie. */
-    if (reader.at == NULL || name.size == 0 || name.size > NAME_BYTES_MAX ||
-        count > (size_t)(reader.end - reader.at) || count > REQUEST_ARGS_MAX) {
+    if (wire.has_failed || name.size == 0 || name.size > NAME_BYTES_MAX || count > wire.left.size ||
+        count > REQUEST_ARGS_MAX) {
         return false;
     }
     args_reserve(args, (uint32_t)count + 1);
     args->argv[0] = name;
     for (uint32_t i = 1; i <= count; i++) {
-        args->argv[i] = read_text(&reader);
+        args->argv[i] = wire_text(&wire);
     }
-    if (reader.at == NULL) {
+    if (wire.has_failed) {
         return false;
     }
-    *out = (struct forward_wire_call){ (uint32_t)count + 1, args->argv,
-                                       (size_t)(reader.at - left->data), NULL };
-    reader_end(&reader, left);
+    *out = (struct forward_wire_call){ (uint32_t)count + 1, args->argv, left->size - wire.left.size,
+                                       NULL };
+    *left = wire.left;
     return true;
 }
 
@@ -247,38 +194,38 @@ bool forward_wire_outline_read(struct slice *left, struct slice *out, size_t *ou
     if (LIKELY(left->size == 0 || left->data[0] != 0)) {
         return false;
     }
-    struct reader reader = reader_over(left);
-    (void)read_u8(&reader);
-    struct slice name = read_text(&reader);
-    uint64_t count = read_varint(&reader);
+    struct wire wire = wire_of(*left);
+    (void)wire_bytes(&wire, 1);
+    struct slice name = wire_text(&wire);
+    uint64_t count = wire_number(&wire);
     uint64_t bytes = 0;
     bool is_good = name.size > 0 && name.size <= NAME_BYTES_MAX && count <= REQUEST_ARGS_MAX;
     for (uint64_t i = 0; is_good && i < count; i++) {
-        uint64_t size = read_varint(&reader);
-        is_good = reader.at != NULL && size <= STRING_BYTES_MAX;
+        uint64_t size = wire_number(&wire);
+        is_good = !wire.has_failed && size <= STRING_BYTES_MAX;
         bytes += size;
     }
     if (!is_good || bytes == 0) {
         return false;
     }
-    *out = slice_make(left->data, (size_t)(reader.at - left->data));
+    *out = slice_make(left->data, left->size - wire.left.size);
     *out_bytes = bytes;
-    reader_end(&reader, left);
+    *left = wire.left;
     return true;
 }
 
 struct forward_wire_call forward_wire_outline_fill(struct slice outline, struct spool *spool,
                                                    struct command_args *args)
 {
-    struct reader reader = reader_over(&outline);
-    (void)read_u8(&reader);
-    struct slice name = read_text(&reader);
-    uint32_t argc = (uint32_t)read_varint(&reader) + 1;
+    struct wire wire = wire_of(outline);
+    (void)wire_bytes(&wire, 1);
+    struct slice name = wire_text(&wire);
+    uint32_t argc = (uint32_t)wire_number(&wire) + 1;
     size_t at = 0;
     args_reserve(args, argc);
     args->argv[0] = name;
     for (uint32_t i = 1; i < argc; i++) {
-        args->argv[i] = slice_make(spool->bytes.data + at, read_varint(&reader));
+        args->argv[i] = slice_make(spool->bytes.data + at, wire_number(&wire));
         at += args->argv[i].size;
     }
     ASSERT(at == spool->bytes.size);
@@ -287,22 +234,22 @@ struct forward_wire_call forward_wire_outline_fill(struct slice outline, struct 
 
 bool forward_wire_answer_read(struct slice *left, struct forward_wire_answer *out)
 {
-    struct reader reader = reader_over(left);
-    *out = (struct forward_wire_answer){ .id = read_u64(&reader) };
-    uint8_t byte = read_u8(&reader);
+    struct wire wire = wire_of(*left);
+    *out = (struct forward_wire_answer){ .id = wire_fixed(&wire, 8) };
+    uint8_t byte = (uint8_t)wire_fixed(&wire, 1);
     unsigned kind = byte & ~(unsigned)FORWARD_ANSWER_APPLIED;
-    if (reader.at == NULL || kind >= FORWARD_ANSWER_KINDS) {
+    if (wire.has_failed || kind >= FORWARD_ANSWER_KINDS) {
         return false;
     }
     out->kind = (enum forward_answer_kind)kind;
-    out->applied = kind != byte ? read_varint(&reader) : 0;
+    out->applied = kind != byte ? wire_number(&wire) : 0;
     if (out->kind != FORWARD_ANSWER_REFUSED) {
-        out->version = read_varint(&reader);
-        out->resp = read_text(&reader);
+        out->version = wire_number(&wire);
+        out->resp = wire_text(&wire);
     }
-    if (reader.at == NULL) {
+    if (wire.has_failed) {
         return false;
     }
-    reader_end(&reader, left);
+    *left = wire.left;
     return true;
 }

@@ -88,17 +88,6 @@ static struct loan *loan_new(struct loans *loans, uint64_t link, uint64_t reques
     return loan;
 }
 
-/* False: the link is gone, or full. */
-static bool frame_send(struct loans *loans, uint64_t link, uint8_t kind, struct slice bytes)
-{
-    char *body = peers_frame_begin(loans->peers, link, kind, bytes.size);
-    if (body != NULL) {
-        memcpy(body, bytes.data, bytes.size);
-        peers_frame_end(loans->peers, link, bytes.size);
-    }
-    return body != NULL;
-}
-
 /* ── the lender ──────────────────────────────────────────────────────────────────────────────── */
 
 void loans_lend(struct loans *loans, uint64_t link, uint64_t request, struct gap *gaps)
@@ -135,7 +124,8 @@ static bool ask_take(struct loans *loans, uint64_t link, const char *ask)
         char head[SLICE_HEAD_BYTES];
         memcpy(head, ask, sizeof(head));
         head[9] = SLICE_UNKNOWN;
-        (void)frame_send(loans, link, PEER_FRAME_LOAN_SLICE, slice_make(head, sizeof(head)));
+        (void)peers_frame_send(loans->peers, link, PEER_FRAME_LOAN_SLICE,
+                               slice_make(head, sizeof(head)));
         return true;
     }
     if (protocol >= ARRAY_COUNT(protocols) || loan->asked + slices > LOAN_SLICES_MAX) {
@@ -214,7 +204,8 @@ static bool ask_send(const struct loan *loan, uint32_t slices)
             ask[9] = (char)i;
         }
     }
-    return frame_send(loan->loans, loan->link, PEER_FRAME_LOAN_ASK, slice_make(ask, sizeof(ask)));
+    return peers_frame_send(loan->loans->peers, loan->link, PEER_FRAME_LOAN_ASK,
+                            slice_make(ask, sizeof(ask)));
 }
 
 static enum gap_result borrowed_fill(struct gap *gap, struct buffer *out)

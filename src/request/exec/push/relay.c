@@ -382,12 +382,10 @@ static void stream_send(struct relay *relay, struct relay_node *node, struct rel
     while (stream_may_send(relay, stream)) {
         size_t left = stream->out.size - stream->sent;
         size_t size = left < FRAME_BYTES ? left : FRAME_BYTES;
-        char *to = peers_frame_begin(relay->peers, stream->link, PEER_FRAME_PUSH, size);
-        if (to == NULL) {
+        if (!peers_frame_send(relay->peers, stream->link, PEER_FRAME_PUSH,
+                              slice_make(stream->out.data + stream->sent, size))) {
             break;
         }
-        memcpy(to, stream->out.data + stream->sent, size);
-        peers_frame_end(relay->peers, stream->link, size);
         stream->sent += size;
     }
     if (stream->out.size - stream->sent > RELAY_BYTES_MAX && stream == &node->to) {

@@ -29,7 +29,7 @@ struct dispatch;
 struct replica;
 struct request;
 
-/* Part of struct pipeline; zeros to begin with. */
+/* Part of struct dispatch; zeros to begin with. */
 struct local_reads {
     struct local_read *items; /* owned, in the order in which they came */
     uint32_t count, capacity;

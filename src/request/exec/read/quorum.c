@@ -56,8 +56,7 @@ void read_free(struct quorum *quorum, struct inquiry *inquiry, struct level_read
 void inquiry_free(struct quorum *quorum, struct inquiry *inquiry)
 {
     ASSERT(inquiry->first == NULL && inquiry->state != INQUIRY_OPEN);
-    quorum->slots[inquiry->slot] = NULL;
-    quorum->free_slots[quorum->free_count++] = inquiry->slot;
+    handles_release(&quorum->slots, inquiry->slot);
     buffer_free(&inquiry->replies);
     mem_free(inquiry->said);
     mem_free(inquiry);
@@ -68,8 +67,8 @@ void quorum_free(struct quorum *quorum)
     if (quorum == NULL) {
         return;
     }
-    for (uint32_t i = 0; i < quorum->slots_count; i++) {
-        struct inquiry *inquiry = quorum->slots[i];
+    for (uint32_t i = 0; i < quorum->slots.count; i++) {
+        struct inquiry *inquiry = quorum->slots.items[i];
         while (inquiry != NULL && inquiry->first != NULL) {
             struct level_read *read = inquiry->first;
             inquiry->first = read->next;
@@ -87,8 +86,7 @@ void quorum_free(struct quorum *quorum)
     buffer_free(&quorum->captured);
     buffer_free(&quorum->answers);
     mem_free(quorum->args.argv);
-    mem_free(quorum->slots);
-    mem_free(quorum->free_slots);
+    handles_deinit(&quorum->slots);
     mem_free(quorum->groups);
     mem_free(quorum->touched);
     mem_free(quorum->doubted);
@@ -107,19 +105,7 @@ static void group_touch(struct quorum *quorum, struct asked_group *group)
 
 static bool slots_are_full(const struct quorum *quorum)
 {
-    return quorum->free_count == 0 && quorum->slots_count == QUORUM_INQUIRIES_MAX;
-}
-
-static uint32_t slot_take(struct quorum *quorum)
-{
-    if (quorum->free_count == 0 && quorum->slots_count == quorum->slots_capacity) {
-        uint32_t capacity = quorum->slots_capacity == 0 ? 64 : quorum->slots_capacity * 2;
-        quorum->slots = mem_realloc(quorum->slots, capacity * sizeof(struct inquiry *));
-        quorum->free_slots = mem_realloc(quorum->free_slots, capacity * sizeof(uint32_t));
-        quorum->slots_capacity = capacity;
-    }
-    return quorum->free_count > 0 ? quorum->free_slots[--quorum->free_count]
-                                  : quorum->slots_count++;
+    return handles_in_use(&quorum->slots) == QUORUM_INQUIRIES_MAX;
 }
 
 static void inquiry_open(struct quorum *quorum, struct inquiry *inquiry)
@@ -133,12 +119,11 @@ static struct inquiry *inquiry_new(struct quorum *quorum, struct asked_group *gr
                                    uint32_t partition, bool is_all)
 {
     struct inquiry *inquiry = mem_zalloc(sizeof(*inquiry));
-    inquiry->slot = slot_take(quorum);
+    inquiry->slot = handles_take(&quorum->slots, inquiry);
     inquiry->group = partition;
     inquiry->partition = group_first(partition);
     inquiry->is_all = is_all;
     inquiry->began_ms = quorum->ground.consensus->now_ms;
-    quorum->slots[inquiry->slot] = inquiry;
     if (group->first == NULL) {
         group->first = inquiry;
     } else {
@@ -157,19 +142,20 @@ static bool may_join(const struct asked_group *group, bool is_all)
            last->bytes < FRAME_BYTES;
 }
 
-static void read_keep(struct quorum *quorum, const struct quorum_request *request, size_t call_size)
+static void read_keep(struct quorum *quorum, const struct request *request, uint32_t number,
+                      size_t call_size)
 {
-    struct asked_group *group = asked_group_of(quorum, request->group, request->is_all);
-    struct inquiry *inquiry = may_join(group, request->is_all)
-                                  ? group->last
-                                  : inquiry_new(quorum, group, request->group, request->is_all);
+    bool is_all = request->level == CONSISTENCY_ALL;
+    struct asked_group *group = asked_group_of(quorum, number, is_all);
+    struct inquiry *inquiry =
+        may_join(group, is_all) ? group->last : inquiry_new(quorum, group, number, is_all);
     const struct slice *key = command_first_key(request->command, request->argc, request->argv);
     struct level_read *read = mem_alloc(sizeof(*read) + call_size);
     *read = (struct level_read){
         .asker = request->asker,
         .command = request->command,
         .partition = key != NULL ? keyspace_partition(&quorum->ground.shard->keyspace, *key)
-                                 : group_first(request->group),
+                                 : group_first(number),
         .call_size = call_size,
     };
     forward_wire_call_write(request->command, request->argc, request->argv, read->call);
@@ -197,29 +183,32 @@ static bool has_voters(struct quorum *quorum, uint32_t partition)
     return !replica->is_vacant || leader_hints_of(quorum->ground.hints, partition) != NULL;
 }
 
-bool quorum_ask(struct quorum *quorum, const struct quorum_request *request)
+bool quorum_ask(struct quorum *quorum, const struct request *request)
 {
     struct conn *conn = asker_conn(&request->asker);
     if (quorum == NULL || conn == NULL || (request->command->flags & COMMAND_TRANSACTION) != 0) {
         return false;
     }
-    uint32_t first = consensus_replica(quorum->ground.consensus, request->group)->first;
-    struct conn_seen *seen = conn_seen(conn, first);
-    bool follows = !request->is_all && conn_awaits(conn, seen->asked);
+    const struct replica *replica = consensus_replica(quorum->ground.consensus, request->scope);
+    uint32_t number =
+        (request->command->flags & COMMAND_KEYSPACE) != 0 ? request->scope : replica->group;
+    bool is_all = request->level == CONSISTENCY_ALL;
+    struct conn_seen *seen = conn_seen(conn, replica->first);
+    bool follows = !is_all && conn_awaits(conn, seen->asked);
     size_t size = forward_wire_call_size(request->command, request->argc, request->argv);
     if (follows || size > QUORUM_CALL_BYTES_MAX || quorum->bytes > QUORUM_BYTES_MAX ||
-        slots_are_full(quorum) || !has_voters(quorum, request->group)) {
+        slots_are_full(quorum) || !has_voters(quorum, number)) {
         if (conn_awaits(conn, seen->compared) &&
             !MUTANT(MUT_QUORUM_OVERTAKEN)) { /* they go first */
-            group_to_leader(quorum, asked_group_of(quorum, request->group, /* is_all= */ false));
+            group_to_leader(quorum, asked_group_of(quorum, number, /* is_all= */ false));
         }
         return false;
     }
     seen->compared = conn_tickets(conn);
-    if (request->is_all) {
+    if (is_all) {
         conn_seen(conn, 0)->alone = conn_tickets(conn);
     }
-    read_keep(quorum, request, size);
+    read_keep(quorum, request, number, size);
     return true;
 }
 
@@ -339,15 +328,9 @@ static uint64_t provider_for(const struct quorum *quorum, const struct inquiry *
 
 static void peer_send(struct quorum *quorum, struct level_peer *peer)
 {
-    struct slice bytes = buffer_slice(&peer->out);
-    if (bytes.size == 0) {
-        return;
-    }
-    char *body =
-        peers_frame_begin(quorum->ground.peers, peer->link, PEER_FRAME_LEVEL_ASK, bytes.size);
-    if (body != NULL) { /* else it is asked again */
-        memcpy(body, bytes.data, bytes.size);
-        peers_frame_end(quorum->ground.peers, peer->link, bytes.size);
+    if (peer->out.size > 0) { /* if there is no room, it is asked again */
+        (void)peers_frame_send(quorum->ground.peers, peer->link, PEER_FRAME_LEVEL_ASK,
+                               buffer_slice(&peer->out));
     }
     peer->out.size = 0;
 }
@@ -472,8 +455,7 @@ void inquiry_rest(struct quorum *quorum, struct inquiry *inquiry, uint32_t for_m
 
 static struct inquiry *inquiry_asked(const struct quorum *quorum, uint64_t id)
 {
-    uint64_t slot = id & ((1 << SLOT_BITS) - 1);
-    struct inquiry *inquiry = slot < quorum->slots_count ? quorum->slots[slot] : NULL;
+    struct inquiry *inquiry = handles_find(&quorum->slots, id & ((1 << SLOT_BITS) - 1));
     return inquiry != NULL && inquiry->id == id && id != 0 ? inquiry : NULL;
 }
 
@@ -806,10 +788,11 @@ static void look_at_all(struct quorum *quorum, uint64_t now_ms)
 {
     bool is_any = false;
     quorum->look_ms = now_ms + LOOK_MS;
-    for (uint32_t i = 0; i < quorum->slots_count; i++) {
-        if (quorum->slots[i] != NULL && quorum->slots[i]->first != NULL) {
+    for (uint32_t i = 0; i < quorum->slots.count; i++) {
+        struct inquiry *inquiry = quorum->slots.items[i];
+        if (inquiry != NULL && inquiry->first != NULL) {
             is_any = true;
-            look_at(quorum, quorum->slots[i], now_ms);
+            look_at(quorum, inquiry, now_ms);
         }
     }
     quorum->look_ms = is_any ? quorum->look_ms : UINT64_MAX;
@@ -819,8 +802,8 @@ static void look_at_all(struct quorum *quorum, uint64_t now_ms)
 static void touch_all(struct quorum *quorum)
 {
     quorum->is_waiting = false;
-    for (uint32_t i = 0; i < quorum->slots_count; i++) {
-        const struct inquiry *inquiry = quorum->slots[i];
+    for (uint32_t i = 0; i < quorum->slots.count; i++) {
+        const struct inquiry *inquiry = quorum->slots.items[i];
         if (inquiry != NULL && inquiry->state == INQUIRY_ASKED) {
             group_touch(quorum, asked_group_of(quorum, inquiry->group, inquiry->is_all));
         }
@@ -829,7 +812,7 @@ static void touch_all(struct quorum *quorum)
 
 void quorum_flush(struct quorum *quorum, bool may_count)
 {
-    if (LIKELY(quorum->slots_count == quorum->free_count)) {
+    if (LIKELY(handles_in_use(&quorum->slots) == 0)) {
         return;
     }
     uint64_t now_ms = quorum->ground.consensus->now_ms;
@@ -849,7 +832,7 @@ void quorum_flush(struct quorum *quorum, bool may_count)
 
 uint64_t quorum_deadline_ms(const struct quorum *quorum)
 {
-    return quorum->slots_count == quorum->free_count ? UINT64_MAX : quorum->look_ms;
+    return handles_in_use(&quorum->slots) == 0 ? UINT64_MAX : quorum->look_ms;
 }
 
 /* ── for people, and for the repair ──────────────────────────────────────────────────────────── */
@@ -857,8 +840,9 @@ uint64_t quorum_deadline_ms(const struct quorum *quorum)
 struct quorum_stats quorum_stats(const struct quorum *quorum)
 {
     struct quorum_stats stats = quorum->stats;
-    for (uint32_t i = 0; i < quorum->slots_count; i++) {
-        stats.under_way += quorum->slots[i] != NULL ? quorum->slots[i]->count : 0;
+    for (uint32_t i = 0; i < quorum->slots.count; i++) {
+        const struct inquiry *inquiry = quorum->slots.items[i];
+        stats.under_way += inquiry != NULL ? inquiry->count : 0;
     }
     return stats;
 }

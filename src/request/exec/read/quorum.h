@@ -34,6 +34,7 @@ struct leader_hints;
 struct log;
 struct members;
 struct quorum;
+struct request;
 struct shard;
 struct slice;
 
@@ -53,18 +54,9 @@ struct quorum_ground {
 struct quorum *quorum_new(const struct quorum_ground *ground);
 void quorum_free(struct quorum *quorum); /* NULL is allowed; the askers get no answer */
 
-struct quorum_request {
-    uint32_t group; /* its number; of a part of KEYS and the like: the partition */
-    const struct command *command;
-    uint32_t argc;
-    const struct slice *argv; /* copied */
-    bool is_all;
-    struct asker asker; /* a client's, or a part of one */
-};
-
 /* False: not this way, the leader has to be asked.  Else the asker is answered exactly once, not
  * before this returns. */
-MUST_USE bool quorum_ask(struct quorum *quorum, const struct quorum_request *request);
+MUST_USE bool quorum_ask(struct quorum *quorum, const struct request *request);
 /* True while a request of the connection has to wait for reads before it; of a `partition`, or of
  * any (UINT32_MAX). */
 bool quorum_holds(const struct conn *conn, uint32_t partition, bool is_write);

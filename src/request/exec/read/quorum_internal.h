@@ -14,6 +14,7 @@
  */
 #pragma once
 
+#include "base/handles.h"
 #include "cluster/raft/watermark.h"
 #include "command/command.h"
 #include "meta/members.h"
@@ -98,10 +99,7 @@ struct quorum {
     uint32_t *touched; /* owned: places in `groups` */
     uint32_t touched_count;
 
-    struct inquiry **slots; /* owned, and each of them */
-    uint32_t slots_count, slots_capacity;
-    uint32_t *free_slots; /* owned stack */
-    uint32_t free_count;
+    struct handles slots; /* inquiries, which it owns */
     struct inquiry *open; /* to be asked; in no order */
     bool is_waiting;      /* for something to be applied */
     uint64_t askings, passes;

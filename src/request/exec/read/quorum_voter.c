@@ -104,12 +104,9 @@ static void word_put(const struct quorum *quorum, const struct quorum_question *
 
 static void answers_send(const struct quorum *quorum, uint64_t link, struct buffer *out)
 {
-    char *body = out->size == 0 ? NULL
-                                : peers_frame_begin(quorum->ground.peers, link,
-                                                    PEER_FRAME_LEVEL_TELL, out->size);
-    if (body != NULL) {
-        memcpy(body, out->data, out->size);
-        peers_frame_end(quorum->ground.peers, link, out->size);
+    if (out->size > 0) {
+        (void)peers_frame_send(quorum->ground.peers, link, PEER_FRAME_LEVEL_TELL,
+                               buffer_slice(out));
     }
     out->size = 0;
 }

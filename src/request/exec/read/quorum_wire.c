@@ -5,7 +5,7 @@
 
 #include "base/endian.h"
 #include "base/hash.h"
-#include "base/varint.h"
+#include "base/wire.h"
 
 uint32_t quorum_config_digest(const struct raft_config *config)
 {
@@ -54,86 +54,59 @@ size_t quorum_value_write(const struct quorum_value *value, char *to)
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
-static bool take_varint(struct slice *left, uint64_t *out)
+/* Of items that take a byte each at least. */
+static uint32_t count_read(struct wire *wire)
 {
-    const char *end = left->data + left->size;
-    const char *at = left->size > 0 ? varint_read(left->data, end, out) : NULL;
-    if (at == NULL) {
-        return false;
+    uint64_t count = wire_number(wire);
+    if (count > wire->left.size) {
+        wire_fail(wire);
     }
-    *left = slice_make(at, (size_t)(end - at));
-    return true;
-}
-
-static bool take_bytes(struct slice *left, uint64_t size, struct slice *out)
-{
-    if (size > left->size) {
-        return false;
-    }
-    *out = slice_make(left->data, (size_t)size);
-    *left = slice_make(left->data + size, left->size - (size_t)size);
-    return true;
-}
-
-static bool take_count(struct slice *left, uint32_t *out)
-{
-    uint64_t count = 0;
-    bool is_good =
-        take_varint(left, &count) && count <= left->size; /* each takes a byte at least */
-    *out = (uint32_t)count;
-    return is_good;
+    return (uint32_t)count;
 }
 
 bool quorum_question_read(struct slice *left, struct quorum_question *out)
 {
-    uint64_t group = 0;
-    struct slice fixed;
-    *out = (struct quorum_question){ 0 };
-    if (!take_varint(left, &out->id) || !take_varint(left, &group) || group > UINT32_MAX ||
-        !take_bytes(left, 5, &fixed) || (uint8_t)fixed.data[4] > 1) {
-        return false;
-    }
+    struct wire wire = wire_of(*left);
+    out->id = wire_number(&wire);
+    uint64_t group = wire_number(&wire);
     out->group = (uint32_t)group;
-    out->config_digest = load_u32(fixed.data);
-    out->wants_replies = fixed.data[4] != 0;
-    return take_count(left, &out->count);
-}
-
-static bool take_config(struct slice *left, struct raft_config *out)
-{
-    struct slice size;
-    struct slice bytes;
-    return take_bytes(left, 2, &size) && take_bytes(left, load_u16(size.data), &bytes) &&
-           raft_config_decode(bytes, out);
+    out->config_digest = (uint32_t)wire_fixed(&wire, 4);
+    uint64_t flags = wire_fixed(&wire, 1);
+    out->wants_replies = flags != 0;
+    out->count = count_read(&wire);
+    *left = wire.left;
+    return !wire.has_failed && group <= UINT32_MAX && flags <= 1;
 }
 
 bool quorum_word_read(struct slice *left, struct quorum_word *out)
 {
-    struct slice flags;
+    struct wire wire = wire_of(*left);
+    out->id = wire_number(&wire);
+    out->flags = (uint8_t)wire_fixed(&wire, 1);
+    out->term = wire_number(&wire);
+    out->index = wire_number(&wire);
+    out->commit = wire_number(&wire);
+    out->applied = wire_number(&wire);
     out->config.members_count = 0;
-    if (!take_varint(left, &out->id) || !take_bytes(left, 1, &flags) ||
-        !take_varint(left, &out->term) || !take_varint(left, &out->index) ||
-        !take_varint(left, &out->commit) || !take_varint(left, &out->applied)) {
+    if ((out->flags & QUORUM_WORD_CONFIG) != 0 &&
+        !raft_config_decode(wire_bytes(&wire, wire_fixed(&wire, 2)), &out->config)) {
         return false;
     }
-    out->flags = (uint8_t)flags.data[0];
-    bool has_config = (out->flags & QUORUM_WORD_CONFIG) != 0;
-    return (out->flags & ~QUORUM_WORD_FLAGS) == 0 &&
-           (!has_config || take_config(left, &out->config)) && take_count(left, &out->count);
+    out->count = count_read(&wire);
+    *left = wire.left;
+    return !wire.has_failed && (out->flags & ~QUORUM_WORD_FLAGS) == 0;
 }
 
 bool quorum_value_read(struct slice *left, struct quorum_value *out)
 {
-    struct slice fixed;
-    uint64_t size = 0;
-    *out = (struct quorum_value){ 0 };
-    if (!take_varint(left, &out->version) || !take_bytes(left, 9, &fixed)) {
-        return false;
+    struct wire wire = wire_of(*left);
+    *out = (struct quorum_value){ .version = wire_number(&wire) };
+    out->digest = wire_fixed(&wire, 8);
+    out->flags = (uint8_t)wire_fixed(&wire, 1);
+    if ((out->flags & QUORUM_VALUE_REPLY) != 0) {
+        out->shown = wire_number(&wire);
+        out->reply = wire_text(&wire);
     }
-    out->digest = load_u64(fixed.data);
-    out->flags = (uint8_t)fixed.data[8];
-    bool has_reply = (out->flags & QUORUM_VALUE_REPLY) != 0;
-    return (out->flags & ~QUORUM_VALUE_FLAGS) == 0 &&
-           (!has_reply || (take_varint(left, &out->shown) && take_varint(left, &size) &&
-                           take_bytes(left, size, &out->reply)));
+    *left = wire.left;
+    return !wire.has_failed && (out->flags & ~QUORUM_VALUE_FLAGS) == 0;
 }
