@@ -37,16 +37,16 @@
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "partition/snapshot/snapshots.h"
+#include "pubsub/relay.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "replication/leader_hints.h"
+#include "replication/wait_replicas.h"
 #include "request/exec/dispatch.h"
 #include "request/exec/forward/ask.h"
 #include "request/exec/forward/forward.h"
-#include "request/exec/forward/leader_hints.h"
-#include "request/exec/push/relay.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
-#include "request/exec/wait_replicas.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -25,10 +25,10 @@
 #include "partition/recovery/recovery.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "replication/leader_hints.h"
 #include "replication/replica.h"
+#include "replication/wait_replicas.h"
 #include "request/exec/dispatch.h"
-#include "request/exec/forward/leader_hints.h"
-#include "request/exec/wait_replicas.h"
 
 enum {
     STEP_MS = 250,

@@ -12,7 +12,7 @@
 #include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
-#include "request/exec/forward/leader_hints.h"
+#include "replication/leader_hints.h"
 
 #include <stdio.h>
 

@@ -13,8 +13,8 @@
 #include "partition/shard.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
+#include "replication/leader_hints.h"
 #include "replication/replica.h"
-#include "request/exec/forward/leader_hints.h"
 
 enum {
     SAMPLE_MS = 1000,

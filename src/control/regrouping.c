@@ -18,13 +18,13 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "partition/snapshot/snapshots.h"
 #include "repair/anti_entropy/verify.h"
+#include "replication/leader_hints.h"
 #include "replication/regroup.h"
+#include "replication/wait_replicas.h"
 #include "request/exec/dispatch.h"
 #include "request/exec/forward/forward.h"
-#include "request/exec/forward/leader_hints.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
-#include "request/exec/wait_replicas.h"
 
 enum {
     READY_BYTES = 16,

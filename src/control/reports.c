@@ -16,9 +16,9 @@
 #include "io/log.h"
 #include "meta/user_list.h"
 #include "network/peer/peers.h"
+#include "pubsub/relay.h"
 #include "replication/consensus.h"
-#include "request/exec/forward/leader_hints.h"
-#include "request/exec/push/relay.h"
+#include "replication/leader_hints.h"
 
 #include <stdio.h>
 

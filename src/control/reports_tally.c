@@ -7,8 +7,8 @@
 #include "control/cluster.h"
 #include "control/gossip.h"
 #include "network/peer/peers.h"
+#include "pubsub/relay.h"
 #include "replication/consensus.h"
-#include "request/exec/push/relay.h"
 
 enum {
     SILENT_MS = 1000, /* a link is pinged four times in it */

@@ -10,8 +10,8 @@
 #include "io/log.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "replication/leader_hints.h"
 #include "replication/replica.h"
-#include "request/exec/forward/leader_hints.h"
 
 /* A group's configuration, as far as this node follows its log, names the member, or is not
  * committed yet, or the member still leads it.  Everybody follows the meta group: there only a vote

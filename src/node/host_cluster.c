@@ -18,8 +18,8 @@
 #include "node/node.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "replication/consensus.h"
+#include "replication/leader_hints.h"
 #include "request/exec/forward/forward.h"
-#include "request/exec/forward/leader_hints.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
 

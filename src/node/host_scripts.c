@@ -11,7 +11,7 @@
 #include "node/node.h"
 #include "partition/spoiled.h"
 #include "replication/consensus.h"
-#include "request/exec/forward/leader_hints.h"
+#include "replication/leader_hints.h"
 
 static uint64_t scripts_clock_ns(void *context)
 {

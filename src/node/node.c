@@ -27,10 +27,10 @@
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
 #include "replication/consensus.h"
+#include "replication/leader_hints.h"
+#include "replication/wait_replicas.h"
 #include "request/exec/block/block.h"
 #include "request/exec/forward/forward.h"
-#include "request/exec/forward/leader_hints.h"
-#include "request/exec/wait_replicas.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
  */
 #include "control/removal_wire.h"
 #include "control/report_wire.h"
-#include "request/exec/forward/leader_hints_wire.h"
+#include "replication/leader_hints_wire.h"
 
 #include "base/assert.h"
 #include "base/mem.h"

@@ -9,7 +9,7 @@
  *                  when the entry is through: in commit order, once, and never at recovery.
  *
  * This folder knows one node's connections, and how many subscribers other nodes have.
- * request/exec/push/relay.h carries both between nodes.
+ * pubsub/relay.h carries both between nodes.
  *
  * Read next: topics.h (who subscribes to what), tracking.h, monitor.h.
  */

@@ -10,8 +10,8 @@
 #include "partition/snapshot/snapshots.h"
 #include "repair/anti_entropy/verify.h"
 #include "repair/scrub/scrub.h"
-#include "request/exec/forward/leader_hints.h"
-#include "request/exec/wait_replicas.h"
+#include "replication/leader_hints.h"
+#include "replication/wait_replicas.h"
 
 /* SAVE, WAITAOF, WAIT, CLUSTER DRAIN ...: an answer that waits for the disk, or for other nodes. */
 struct waiting_answer {

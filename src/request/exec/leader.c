@@ -20,7 +20,7 @@
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
 #include "partition/overlay.h"
-#include "request/exec/forward/leader_hints.h"
+#include "replication/leader_hints.h"
 
 enum {
     LARGE_WRITE_BYTES = 32 << 10,

@@ -9,7 +9,7 @@
 #include "command/push/tracking.h"
 #include "io/io.h"
 #include "network/server/transaction.h"
-#include "request/exec/push/relay.h"
+#include "pubsub/relay.h"
 
 static const char cut_off[] =
     "NOQUORUM this node reaches less than half of the cluster (nothing was done)";

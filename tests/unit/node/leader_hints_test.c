@@ -4,7 +4,7 @@
  *
  * Read next: consensus_world.h.
  */
-#include "request/exec/forward/leader_hints.h"
+#include "replication/leader_hints.h"
 
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wunused-function" /* of a world made for other tests */

@@ -12,7 +12,7 @@
 #include "network/protocol/reply_check.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
-#include "request/exec/forward/leader_hints.h"
+#include "replication/leader_hints.h"
 #include "request/exec/read/seen.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * leader_hints_wire_test.c — who leads what, and who is gone, as bytes: what is written is read,
  * and what was cut or altered is refused or says something that can be true.
  */
-#include "request/exec/forward/leader_hints_wire.h"
+#include "replication/leader_hints_wire.h"
 
 #include "base/buffer.h"
 #include "base/endian.h"

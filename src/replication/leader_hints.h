@@ -9,8 +9,8 @@
  * In a large cluster all of it is a part of the node's report instead (control/reports.h).
  *
  * Of one group the word of the highest term counts.  Hints are advice: a wrong one costs a refusal
- * (forward.h), and no group's configuration follows from any.  What WAIT counts of groups that are
- * not held here (wait_replicas.c) is as old as the hint.
+ * (request/exec/forward), and no group's configuration follows from any.  What WAIT counts of
+ * groups that are not held here (wait_replicas.c) is as old as the hint.
  *
  * What a node says of itself is more than advice: how many partitions count on it, and the epoch of
  * the members at which it says so.  Behind that epoch a node that is to leave takes nothing in any
@@ -24,7 +24,7 @@
 #pragma once
 
 #include "meta/members.h"
-#include "request/exec/forward/leader_hints_wire.h"
+#include "replication/leader_hints_wire.h"
 
 struct consensus;
 struct leader_hints;

@@ -8,9 +8,9 @@
 #pragma once
 
 #include "base/node_index.h"
-#include "request/exec/push/positions.h"
-#include "request/exec/push/relay.h"
-#include "request/exec/push/relay_wire.h"
+#include "pubsub/positions.h"
+#include "pubsub/relay.h"
+#include "pubsub/relay_wire.h"
 
 struct replica;
 

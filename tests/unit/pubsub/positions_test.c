@@ -1,7 +1,7 @@
 /*
  * positions_test.c — the tree against an array with a number for each partition.
  */
-#include "request/exec/push/positions.h"
+#include "pubsub/positions.h"
 
 #include "base/prng.h"
 #include "sharding/group_number.h"

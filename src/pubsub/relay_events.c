@@ -1,7 +1,7 @@
 /*
  * relay_events.c — see relay.h.  Order: PUBLISH, entries, what comes in, what is held.
  */
-#include "request/exec/push/relay_internal.h"
+#include "pubsub/relay_internal.h"
 
 #include "partition/shard.h"
 #include "replication/consensus.h"

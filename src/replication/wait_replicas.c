@@ -3,7 +3,7 @@
  *
  * Order: life, waits (who asked us), watches (what we tell), frames.
  */
-#include "request/exec/wait_replicas.h"
+#include "replication/wait_replicas.h"
 
 #include "base/assert.h"
 #include "base/endian.h"
@@ -11,8 +11,8 @@
 #include "meta/members.h"
 #include "network/peer/peers.h"
 #include "replication/consensus.h"
+#include "replication/leader_hints.h"
 #include "replication/replica.h"
-#include "request/exec/forward/leader_hints.h"
 
 enum {
     WAITS_MAX = 64,     /* of our clients at a time */

@@ -1,7 +1,7 @@
 /*
  * relay_wire.c — see relay_wire.h.
  */
-#include "request/exec/push/relay_wire.h"
+#include "pubsub/relay_wire.h"
 
 #include "base/endian.h"
 #include "base/limits.h"

@@ -1,7 +1,7 @@
 /*
  * positions.c — see positions.h.  The root is node 1, and the children of n are 2n and 2n + 1.
  */
-#include "request/exec/push/positions.h"
+#include "pubsub/positions.h"
 
 #include "base/assert.h"
 #include "base/mem.h"

@@ -1,7 +1,7 @@
 /*
  * leader_hints_wire.c — see leader_hints_wire.h.
  */
-#include "request/exec/forward/leader_hints_wire.h"
+#include "replication/leader_hints_wire.h"
 
 #include "base/assert.h"
 #include "base/endian.h"

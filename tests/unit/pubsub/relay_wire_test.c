@@ -2,7 +2,7 @@
  * relay_wire_test.c — items and events come back as they were written, wherever the stream is cut,
  * and damaged ones are never read beyond their end.
  */
-#include "request/exec/push/relay_wire.h"
+#include "pubsub/relay_wire.h"
 
 #include "base/mem.h"
 #include "command/push/push.h"

@@ -1,7 +1,7 @@
 /*
  * relay.c — see relay.h.  Order: life, waiters, links, what comes in, the loop.
  */
-#include "request/exec/push/relay_internal.h"
+#include "pubsub/relay_internal.h"
 
 #include "base/assert.h"
 #include "base/mem.h"

@@ -1,7 +1,7 @@
 /*
  * leader_hints.c — see leader_hints.h.  Order: life, looking, what we tell, what we are told.
  */
-#include "request/exec/forward/leader_hints.h"
+#include "replication/leader_hints.h"
 
 #include "base/assert.h"
 #include "base/mem.h"

@@ -1,7 +1,7 @@
 /*
  * relay_many.c — in a large cluster only nodes that have subscribers are linked to all (relay.h).
  */
-#include "request/exec/push/relay_internal.h"
+#include "pubsub/relay_internal.h"
 
 #include "meta/members.h"
 #include "network/peer/peers.h"

@@ -19,7 +19,7 @@
  *
  * Order: taking, saying, the backlog, what is applied here, what is missing.
  */
-#include "request/exec/push/relay_internal.h"
+#include "pubsub/relay_internal.h"
 
 #include "base/assert.h"
 #include "base/endian.h"
