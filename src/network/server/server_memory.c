@@ -328,7 +328,7 @@ static struct conn *subscriber_to_close(const struct server *server)
     uint64_t target = server->options.memory_target_bytes;
     uint64_t limit = server->options.buffers_limit_bytes;
     struct conn *conn = furthest_behind(server, STALLED_MS, target / 2);
-    conn = conn != NULL ? conn : furthest_behind(server, STALLED_BRIEFLY_MS, target / 4 * 3);
+    conn = conn != NULL ? conn : furthest_behind(server, STALLED_BRIEFLY_MS, target);
     return conn != NULL || limit == 0 ? conn : furthest_behind(server, 0, limit / 2);
 }
 

@@ -105,6 +105,7 @@ struct iso_plan {
     uint32_t large_bytes;  /* of the value that large replies carry */
     uint32_t trouble_ms;
     uint32_t disk_delay_ms;
+    bool is_paced; /* ISO_SUBSCRIBER: it publishes 1 MiB every 100 ms, and not all at once */
     bool kills; /* ISO_NO_MAJORITY: the two nodes are killed, not cut off */
 };
 
@@ -186,6 +187,7 @@ struct iso_culprit {
     struct iso_conn conn; /* first, likewise */
     struct buffer repeated;
     uint32_t times_left;
+    size_t paced_bytes; /* sent since it last woke */
     bool has_sent_all, has_all_replies;
     bool was_closed; /* by the node */
 };

@@ -64,7 +64,11 @@ static void send_more(const struct iso *iso, struct iso_culprit *culprit)
             culprit->has_sent_all = true;
             return;
         }
+        if (iso->plan.is_paced && culprit->paced_bytes >= ISO_MIB) {
+            return;
+        }
         for (; culprit->times_left > 0 && conn->out.size < CHUNK_BYTES; culprit->times_left--) {
+            culprit->paced_bytes += culprit->repeated.size;
             buffer_append_slice(&conn->out, buffer_slice(&culprit->repeated));
         }
         if (culprit->times_left == 0 && iso->plan.trouble->is_cut_short) {
@@ -92,6 +96,7 @@ static void culprit_turn(struct iso *iso, struct iso_conn *conn)
     struct iso_culprit *culprit = (struct iso_culprit *)conn;
     enum iso_reading reading = reading_of(iso, culprit);
     bool is_due = conn->wake_ns <= iso_now_ns(iso);
+    culprit->paced_bytes = is_due ? 0 : culprit->paced_bytes;
     send_more(iso, culprit);
     if (is_due) {
         conn->wake_ns = iso_now_ns(iso) + SLOW_READ_EVERY_MS * ISO_MS;
@@ -129,7 +134,7 @@ static void culprit_add(struct iso *iso)
     bool publishes = is_publisher(iso, culprit);
     iso_conn_open(iso, conn, publishes ? iso_draw(iso, iso->plan.nodes) : iso->culprit_node);
     conn->on_turn = culprit_turn;
-    if (reading_of(iso, culprit) == ISO_READS_SLOWLY) {
+    if (reading_of(iso, culprit) == ISO_READS_SLOWLY || (publishes && iso->plan.is_paced)) {
         conn->wake_ns = iso_now_ns(iso) + SLOW_READ_EVERY_MS * ISO_MS;
     }
     if (trouble->opening != NULL && !publishes) {

@@ -327,6 +327,16 @@ static uint64_t backlog_bytes(const struct iso *iso)
                : 0;
 }
 
+/* With maxmemory alone a subscriber may be silent for 200 ms whatever is published meanwhile
+ * (docs/MEMORY.md).  That can be all of it, and each buffer grows by doubling. */
+static uint64_t burst_bytes(const struct iso *iso)
+{
+    const struct iso_plan *plan = &iso->plan;
+    bool has_burst = plan->trouble->kind == ISO_SUBSCRIBER && !plan->is_paced &&
+                     plan->limits == ISO_MAXMEMORY_ALONE;
+    return has_burst ? 2 * (uint64_t)plan->connections * plan->volume_bytes : 0;
+}
+
 static uint64_t bound_of(const struct iso *iso, const struct iso_node *node)
 {
     switch (iso->plan.limits) {
@@ -351,7 +361,7 @@ void iso_nodes_bound(struct iso *iso)
         struct iso_node *node = &iso->nodes[i];
         node->rest_bytes = node->account.bytes;
         node->account.peak_bytes = node->account.bytes;
-        node->bound_bytes = bound_of(iso, node) + backlog_bytes(iso);
+        node->bound_bytes = bound_of(iso, node) + backlog_bytes(iso) + burst_bytes(iso);
     }
 }
 

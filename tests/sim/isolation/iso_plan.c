@@ -113,6 +113,7 @@ void iso_plan_draw(struct iso *iso)
     if (trouble->kind == ISO_SUBSCRIBER && iso_draw(iso, 2) == 0) {
         plan->limits = ISO_PUBSUB_LIMIT;
     }
+    plan->is_paced = trouble->kind == ISO_SUBSCRIBER && iso_draw(iso, 2) == 0;
 }
 
 /* A node whose disk cannot keep up with a flood has to stop taking requests. */
