@@ -8,6 +8,7 @@
  */
 #include "base/hash.h"
 
+#include "base/compiler.h"
 #include "base/database.h"
 
 /* Here alone: each file that includes it takes half a second longer to compile. */
@@ -47,7 +48,7 @@ static const uint16_t crc16_slices[CRC_SLICES][256] = {
     SLICE(0x47d3, 0x8fa6, 0x0f6d, 0x1eda, 0x3db4, 0x7b68, 0xf6d0, 0xfd81),
 };
 
-uint16_t hash_crc16(const char *data, size_t size)
+static ALWAYS_INLINE uint16_t crc16(const char *data, size_t size)
 {
     const unsigned char *at = (const unsigned char *)data;
     const uint16_t(*t)[256] = crc16_slices;
@@ -72,6 +73,11 @@ uint16_t hash_crc16(const char *data, size_t size)
     return (uint16_t)crc;
 }
 
+uint16_t hash_crc16(const char *data, size_t size)
+{
+    return crc16(data, size);
+}
+
 uint16_t hash_slot(struct slice key)
 {
     key = database_bare(key);
@@ -85,7 +91,7 @@ uint16_t hash_slot(struct slice key)
             key = (struct slice){ tag, (size_t)(close - tag) };
         }
     }
-    return hash_crc16(key.data, key.size) & (HASH_SLOTS - 1);
+    return crc16(key.data, key.size) & (HASH_SLOTS - 1);
 }
 
 uint64_t hash_key(struct slice key, uint64_t seed)

@@ -13,11 +13,6 @@ static uint64_t splitmix(uint64_t *state)
     return z ^ (z >> 31);
 }
 
-static uint64_t rotate_left(uint64_t value, unsigned bits)
-{
-    return value << bits | value >> (64 - bits);
-}
-
 void prng_init(struct prng *prng, uint64_t seed)
 {
     for (unsigned i = 0; i < 4; i++) {
@@ -34,20 +29,6 @@ struct prng prng_fork(struct prng *parent, const char *name)
     struct prng child;
     prng_init(&child, seed);
     return child;
-}
-
-uint64_t prng_next(struct prng *prng)
-{
-    uint64_t *s = prng->state;
-    uint64_t result = rotate_left(s[1] * 5, 7) * 9;
-    uint64_t t = s[1] << 17;
-    s[2] ^= s[0];
-    s[3] ^= s[1];
-    s[1] ^= s[2];
-    s[0] ^= s[3];
-    s[2] ^= t;
-    s[3] = rotate_left(s[3], 45);
-    return result;
 }
 
 uint64_t prng_below(struct prng *prng, uint64_t bound)

@@ -82,6 +82,10 @@ size_t text_from_u64(uint64_t value, char *out)
                                    "25262728293031323334353637383940414243444546474849"
                                    "50515253545556575859606162636465666768697071727374"
                                    "75767778798081828384858687888990919293949596979899";
+    if (value < 10) {
+        *out = (char)('0' + value);
+        return 1;
+    }
     size_t size = decimal_digits(value);
     char *at = out + size;
     for (; value >= 100; value /= 100) {

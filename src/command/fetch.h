@@ -27,15 +27,20 @@ static inline void fetch_begin(struct fetch *fetch)
 void fetch_add_more(struct fetch *fetch, const struct kv *kv, uint64_t hash,
                     const struct command *command, uint32_t argc, const struct slice *argv);
 
-/* A command whose argv[1] is a key with this hash, in this partition. */
-static inline void fetch_add(struct fetch *fetch, const struct kv *kv, uint64_t hash,
-                             const struct command *command, uint32_t argc, const struct slice *argv)
+static inline void fetch_add_key(struct fetch *fetch, const struct kv *kv, uint64_t hash)
 {
     ASSERT(fetch->keys_count < KV_PREFETCH_MAX && fetch->members_count < KV_PREFETCH_MAX);
     if (fetch->keys_count == 0 || fetch->keys[fetch->keys_count - 1].hash != hash) {
         fetch->keys[fetch->keys_count++] = (struct kv_wanted){ kv, hash };
         prefetch_line(kv);
     }
+}
+
+/* A command whose argv[1] is a key with this hash, in this partition. */
+static inline void fetch_add(struct fetch *fetch, const struct kv *kv, uint64_t hash,
+                             const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    fetch_add_key(fetch, kv, hash);
     if (argc > 2 || (command->flags & COMMAND_WRITE) != 0) {
         fetch_add_more(fetch, kv, hash, command, argc, argv);
     }

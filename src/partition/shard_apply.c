@@ -706,6 +706,19 @@ static void apply_entry(struct shard *shard, struct shard_stage *stage)
     replica->applied_ms = entry->time_ms;
 }
 
+/* The effects of an overlay are spread over the partitions, mostly with one key in each. */
+static void fetch_first_effect(const struct shard *shard, const struct entry *entry,
+                               struct fetch *fetch)
+{
+    struct slice body = entry->body;
+    struct slice key;
+    const struct kv *kv = shard->keyspace.partitions[entry->group];
+    prefetch(&shard->groups[entry->group], sizeof(struct group));
+    if (body.size > 0 && effects_take_first(&body, &key) == REACH_KEY) {
+        fetch_add_key(fetch, kv, keyspace_hash(&shard->keyspace, key));
+    }
+}
+
 static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
                                        void (*apply_one)(struct shard *, struct shard_stage *))
 {
@@ -719,6 +732,8 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
             prefetch(&shard->groups[stage->entry.group], sizeof(struct group));
             fetch_add(&fetch, shard->keyspace.partitions[stage->entry.group], stage->hash,
                       stage->decoded.command, stage->decoded.argc, stage->decoded.argv);
+        } else if (stage->entry.kind == ENTRY_EFFECT) {
+            fetch_first_effect(shard, &stage->entry, &fetch);
         }
     }
     fetch_run(&fetch);

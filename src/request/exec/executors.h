@@ -94,7 +94,12 @@ bool request_meets_due(const struct dispatch *dispatch, const struct request *re
 /* ── request.c ───────────────────────────────────────────────────────────────────────────────── */
 
 /* Opens the reply, wherever its place is. */
-struct reply *request_reply_begin(struct dispatch *dispatch, const struct request *request);
+static inline struct reply *request_reply_begin(struct dispatch *dispatch,
+                                                const struct request *request)
+{
+    return request->has_asker ? answer_begin(&dispatch->shard->answers, &request->asker)
+                              : conn_reply_begin(request->conn, request->id);
+}
 void request_reply_end(struct dispatch *dispatch, const struct request *request,
                        const struct reply *reply);
 /* The whole reply is this error, or this value in RESP3. */

@@ -10,12 +10,6 @@
 
 /* ── replying ────────────────────────────────────────────────────────────────────────────────── */
 
-struct reply *request_reply_begin(struct dispatch *dispatch, const struct request *request)
-{
-    return request->has_asker ? answer_begin(&dispatch->shard->answers, &request->asker)
-                              : conn_reply_begin(request->conn, request->id);
-}
-
 void request_reply_end(struct dispatch *dispatch, const struct request *request,
                        const struct reply *reply)
 {

@@ -35,7 +35,8 @@ static ALWAYS_INLINE bool may_block(const struct dispatch *dispatch, const struc
            block_may_wait(dispatch->block, request);
 }
 
-static bool must_be_alone(const struct dispatch *dispatch, const struct request *request)
+static ALWAYS_INLINE bool must_be_alone(const struct dispatch *dispatch,
+                                        const struct request *request)
 {
     const struct command *command = request->command;
     /* INFO, MEMORY USAGE and DEBUG look at the data in ways of their own. */
@@ -116,9 +117,24 @@ static bool has_under_way(const struct dispatch *dispatch, const struct request 
 
 /* ── the gate ────────────────────────────────────────────────────────────────────────────────── */
 
+/* A shortcut for nearly every request of a pipeline: a command of keys that need not be alone never
+ * waits for plain requests, and the connection has no others under way. */
+static bool surely_follows(const struct dispatch *dispatch, const struct request *request,
+                           const struct conn_info *info)
+{
+    const struct command *command = request->command;
+    return (info->publishing | info->selecting | info->lookups) == 0 &&
+           info->last_spanning == NULL && info->transaction == NULL && info->seen == NULL &&
+           command != NULL && !pubsub_is_for(command) && !block_is_for(command) &&
+           !must_be_alone(dispatch, request);
+}
+
 static bool waits_for_connection(const struct dispatch *dispatch, const struct request *request,
                                  const struct conn_info *info)
 {
+    if (LIKELY(surely_follows(dispatch, request, info))) {
+        return false;
+    }
     if (UNLIKELY(info->lookups > 0)) { /* an earlier script has not been routed yet (catalog.c) */
         conn_suspend(request->conn);
         return true;
