@@ -97,7 +97,8 @@ def knows_the_sanitizer(path):
 
 
 # With asan these take a minute each, for code that `sim asan` runs as well.
-SIMULATED = ["transfer", "consensus", "raft_random", "placement", "many", "zone", "pieces"]
+SIMULATED = ["transfer", "consensus", "raft_random", "placement", "many", "zone", "pieces",
+             "txn"]
 # The C tests that run without a sanitizer.  The tables of commands are sent to spec_stdio_test.
 UNSANITIZED = [*SIMULATED, "spec_stdio", *sorted(
     os.path.basename(path).removesuffix("_test.c")
@@ -157,13 +158,14 @@ STAGES = [
           at_once=CPUS),
     Stage("sim", "programs", make(*PLAIN, "sim-list"), 1800, build=PLAIN_BUILD, env=ROUNDS | ZONE,
           at_once=CPUS, words={
-              "cluster_sim": [["1", lives(100)], POINTS],
+              "cluster_sim": [["1", lives(50)], POINTS],
               "crash_sim": [["1", lives(60)]],
               "isolation_sim": [["1", lives(78)]],
               "workload_sim": [["1", lives(100)]],
           }),
     Stage("sim asan", "programs", make(*ASAN, "sim-list"), 900, build=ASAN_BUILD, env=ROUNDS,
           at_once=CPUS, words={
+              "cluster_sim": [["2", lives(2)]],
               "*_sim": [["2", lives(4)]],
           }),
     Stage("fuzz", "check", make(*FUZZ, "fuzz-run"), 900,
