@@ -106,7 +106,7 @@ struct iso_plan {
     uint32_t trouble_ms;
     uint32_t disk_delay_ms;
     bool is_paced; /* ISO_SUBSCRIBER: it publishes 1 MiB every 100 ms, and not all at once */
-    bool kills; /* ISO_NO_MAJORITY: the two nodes are killed, not cut off */
+    bool kills;    /* ISO_NO_MAJORITY: the two nodes are killed, not cut off */
 };
 
 /* ── a life ──────────────────────────────────────────────────────────────────────────────────── */
