@@ -732,7 +732,7 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
             prefetch(&shard->groups[stage->entry.group], sizeof(struct group));
             fetch_add(&fetch, shard->keyspace.partitions[stage->entry.group], stage->hash,
                       stage->decoded.command, stage->decoded.argc, stage->decoded.argv);
-        } else if (stage->entry.kind == ENTRY_EFFECT) {
+        } else if (stage->entry.kind == ENTRY_EFFECT && stage->entry.group != GROUP_META) {
             fetch_first_effect(shard, &stage->entry, &fetch);
         }
     }

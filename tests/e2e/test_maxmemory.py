@@ -89,11 +89,12 @@ class Clients(unittest.TestCase):
                 client.pipeline([("SET", f"k{i}", VALUE) for i in range(100)])
                 limit = figure(client, "used_memory") + (8 << 20)
                 client.call("CONFIG", "SET", "maxmemory", limit)
-                sender.call("FAULT", "DELAY", 20)
+                sender.call("FAULT", "DELAY", 300)     # until it is cleared, the bytes trickle
                 sender.send(wire.encode("EVAL", "return #ARGV", 1, "k", *[VALUE] * 2000))
                 await_true("the leader holds it", lambda: figure(client, "used_memory") > limit)
                 client.call("CONFIG", "SET", "maxmemory", limit + 1)
                 self.assertEqual(client.call("SET", "k1", VALUE), b"OK")
+                follower.command("FAULT", "CLEAR")
                 self.assertEqual(sender.reply(), 2000)
                 self.assertEqual(client.call("DBSIZE"), 100)
 

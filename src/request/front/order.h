@@ -9,7 +9,7 @@
  *
  * Some requests are barriers, after which nothing starts before they are answered: a blocking
  * command, a stepped FLUSHDB, an EXEC that changes the connection, a script that may leave its
- * group. Whoever finds that out calls conn_await_answers.
+ * group, a SUBSCRIBE in a cluster. Whoever finds that out calls conn_await_answers.
  */
 #pragma once
 

@@ -89,6 +89,9 @@ static void subscribe(struct dispatch *dispatch, struct request *request)
     relay_answer_fn *answer = (command->flags & COMMAND_PUBSUB) != 0 ? reply_by_pushes : reply_ok;
     if (!said.is_error && dispatch->relay != NULL) {
         relay_confirm(dispatch->relay, asker, answer);
+        if (!ends) { /* or a write behind it might publish before its leader knows */
+            conn_await_answers(request->conn);
+        }
         return;
     }
     struct reply *reply = request_reply_begin(dispatch, request);

@@ -110,10 +110,12 @@ void iso_plan_draw(struct iso *iso)
     if (trouble->kind == ISO_SUBSCRIBER || trouble->kind == ISO_STALL) {
         plan->reading = ISO_NEVER_READS;
     }
-    if (trouble->kind == ISO_SUBSCRIBER && iso_draw(iso, 2) == 0) {
-        plan->limits = ISO_PUBSUB_LIMIT;
+    /* Not drawn, so that a short run has all three kinds of subscribers' lives. */
+    uint64_t turn = iso->seed / ARRAY_COUNT(troubles) % 3;
+    if (trouble->kind == ISO_SUBSCRIBER && turn > 0) {
+        plan->limits = turn == 1 ? ISO_PUBSUB_LIMIT : ISO_MAXMEMORY_ALONE;
+        plan->is_paced = turn == 2;
     }
-    plan->is_paced = trouble->kind == ISO_SUBSCRIBER && iso_draw(iso, 2) == 0;
 }
 
 /* A node whose disk cannot keep up with a flood has to stop taking requests. */

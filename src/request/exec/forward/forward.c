@@ -791,7 +791,7 @@ uint64_t forward_deadline_ms(const struct forward *forward)
 
 uint64_t forward_held_bytes(const struct forward *forward)
 {
-    uint64_t bytes = forward->stats.bytes + forward->arriving_bytes;
+    uint64_t bytes = forward->stats.bytes + forward_long_bytes(forward);
     for (uint32_t i = 0; i < forward->links_count; i++) {
         bytes += forward->links[i]->bytes;
     }

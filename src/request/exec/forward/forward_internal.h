@@ -194,6 +194,8 @@ bool forward_long_begin(struct forward *forward, uint64_t link,
                         size_t bytes);
 /* PEER_FRAME_ARGUMENTS or PEER_FRAME_PROGRESS.  False: malformed. */
 MUST_USE bool forward_long_on_frame(struct forward *forward, const struct peer_event *event);
+/* The arguments of long calls that are kept here or are arriving; some may count twice. */
+uint64_t forward_long_bytes(const struct forward *forward);
 bool forward_long_has_work(const struct forward *forward);
 void forward_long_step(struct forward *forward);
 void forward_long_deinit(struct forward *forward);

@@ -58,7 +58,7 @@ struct kept *forward_kept_new(struct forward *forward, const struct request *req
     *kept = (struct kept){
         .arrived_ms = forward->now_ms,
         .call_size = size,
-        /* Only what another node would be told, so that it runs alike here and there. */
+        /* Nothing that only its connection knows, so that it runs alike here and elsewhere. */
         .request = { .command = request->command,
                      .has_asker = true,
                      .asker = request->asker,
@@ -397,6 +397,15 @@ bool forward_long_on_frame(struct forward *forward, const struct peer_event *eve
 {
     return event->frame_kind == PEER_FRAME_PROGRESS ? progress_take(forward, event)
                                                     : part_take(forward, event);
+}
+
+uint64_t forward_long_bytes(const struct forward *forward)
+{
+    uint64_t bytes = forward->arriving_bytes;
+    for (struct list *at = forward->long_calls.next; at != &forward->long_calls; at = at->next) {
+        bytes += OWNER_OF(at, struct long_call, in_calls)->kept->request.wire_bytes;
+    }
+    return bytes;
 }
 
 void forward_long_step(struct forward *forward)
