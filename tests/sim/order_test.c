@@ -105,6 +105,23 @@ TEST(each_class_waits_for_what_the_table_says)
     several_free(&nodes);
 }
 
+TEST(a_write_waits_for_a_subscribe_and_is_dropped_if_its_client_leaves_meanwhile)
+{
+    struct several nodes = several_new(5, 3);
+    for (uint32_t stays = 0; stays < 2; stays++) {
+        sim_node_pause(nodes.second->node, 2 * SECOND);
+        struct sim_client *client = connect_to(&nodes, nodes.first);
+        send_on(client, "HELLO 3\r\nSUBSCRIBE c\r\nINCR k\r\n");
+        wait_ms(&nodes, 1500);
+        CHECK_EQ(started_on_newest(nodes.first), 2);
+        wait_ms(&nodes, stays * 2000);
+        sim_client_close(client);
+        wait_ms(&nodes, 3000);
+        CHECK_EQ(number_of(ASK(nodes.leader, "EXISTS", "k")), stays);
+    }
+    several_free(&nodes);
+}
+
 TEST(a_connection_does_not_wait_for_another)
 {
     struct several nodes = several_new(2, 3);

@@ -111,6 +111,7 @@ static bool has_under_way(const struct dispatch *dispatch, const struct request 
         earlier |= AFTER_WATCH;
     }
     return (earlier & kinds) != 0 || info->selecting > 0 ||
+           conn_awaits(request->conn, info->subscribing) ||
            (info->seen != NULL && quorum_holds(request->conn, group_of(dispatch, request),
                                                (kinds & AFTER_QUORUM_READ) != 0));
 }
@@ -123,7 +124,7 @@ static bool surely_follows(const struct dispatch *dispatch, const struct request
                            const struct conn_info *info)
 {
     const struct command *command = request->command;
-    return (info->publishing | info->selecting | info->lookups) == 0 &&
+    return (info->publishing | info->selecting | info->subscribing | info->lookups) == 0 &&
            info->last_spanning == NULL && info->transaction == NULL && info->seen == NULL &&
            command != NULL && !pubsub_is_for(command) && !block_is_for(command) &&
            !must_be_alone(dispatch, request);

@@ -9,7 +9,8 @@
  *
  * Some requests are barriers, after which nothing starts before they are answered: a blocking
  * command, a stepped FLUSHDB, an EXEC that changes the connection, a script that may leave its
- * group, a SUBSCRIBE in a cluster. Whoever finds that out calls conn_await_answers.
+ * group. Whoever finds that out calls conn_await_answers. In a cluster SUBSCRIBE, MONITOR and
+ * CLIENT TRACKING are barriers too, which the gate itself looks at (conn_info.subscribing).
  */
 #pragma once
 

@@ -90,7 +90,7 @@ static void subscribe(struct dispatch *dispatch, struct request *request)
     if (!said.is_error && dispatch->relay != NULL) {
         relay_confirm(dispatch->relay, asker, answer);
         if (!ends) { /* or a write behind it might publish before its leader knows */
-            conn_await_answers(request->conn);
+            conn_info(request->conn)->subscribing = conn_tickets(request->conn);
         }
         return;
     }

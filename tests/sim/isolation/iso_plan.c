@@ -110,7 +110,7 @@ void iso_plan_draw(struct iso *iso)
     if (trouble->kind == ISO_SUBSCRIBER || trouble->kind == ISO_STALL) {
         plan->reading = ISO_NEVER_READS;
     }
-    /* Not drawn, so that a short run has all three kinds of subscribers' lives. */
+    /* Not drawn, so that a short run checks the bounds that subscribers come closest to. */
     uint64_t turn = iso->seed / ARRAY_COUNT(troubles) % 3;
     if (trouble->kind == ISO_SUBSCRIBER && turn > 0) {
         plan->limits = turn == 1 ? ISO_PUBSUB_LIMIT : ISO_MAXMEMORY_ALONE;
