@@ -40,6 +40,13 @@ static inline uint16_t source_number(const struct conn *conn)
     return (uint16_t)(conn_id(conn) % UINT16_MAX + 1);
 }
 
+/* What a forwarded request says of its connection. */
+static inline uint16_t source_of(const struct shard *shard, const struct conn *conn)
+{
+    bool is_told = conn != NULL && feature_is_on(shard->keyspace.cluster_version, FEATURE_SOURCES);
+    return is_told ? source_number(conn) : 0;
+}
+
 static inline bool request_is_resp(const struct request *request)
 {
     return request->conn != NULL ? conn_info(request->conn)->protocol != PROTOCOL_JSON

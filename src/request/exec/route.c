@@ -53,12 +53,6 @@ static uint32_t home_of(const struct shard *shard, const struct request *request
     return overlay_home(shard, request->command, request->argc, request->argv);
 }
 
-static uint16_t source_of(const struct shard *shard, const struct conn *conn)
-{
-    bool is_told = conn != NULL && feature_is_on(shard->keyspace.cluster_version, FEATURE_SOURCES);
-    return is_told ? source_number(conn) : 0;
-}
-
 static void send_on(struct dispatch *dispatch, struct request *request)
 {
     if (request->conn != NULL) { /* else they are what another node has said */

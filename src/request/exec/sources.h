@@ -10,7 +10,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { SOURCE_BITS = 8192 };
+enum {
+    SOURCE_BITS = 8192,
+    /* For what a node asks on behalf of no client.  With 0, all its connections would wait behind
+     * such a request. */
+    SOURCE_NODE = UINT16_MAX,
+};
 
 struct source {
     uint64_t link;   /* 0: a client of this node */

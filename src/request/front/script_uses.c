@@ -6,6 +6,7 @@
 #include "base/list.h"
 #include "command/calls.h"
 #include "command/catalog/catalog.h"
+#include "request/exec/sources.h"
 #include "request/front/front_internal.h"
 
 enum { QUIET_MS = 250 }; /* after a touch that has moved nothing */
@@ -63,6 +64,7 @@ static void touch_send(struct dispatch *dispatch, struct script_uses *uses)
         .wire_bytes = command_encode_max(words.argc, words.argv),
         .scope = consensus_replica(dispatch->shard->consensus, 0)->group,
         .is_write = true,
+        .source = SOURCE_NODE,
     };
     if (request_may_begin(dispatch, &request) && write_refusal_here(dispatch, &request) == NULL) {
         uses->taker.take = answer_take;

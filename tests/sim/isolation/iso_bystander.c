@@ -277,8 +277,6 @@ static void batch_end(struct iso *iso, struct iso_bystander *bystander)
                    "%u of %u replies took %" PRIu64 " ms", bystander->replies_seen,
                    bystander->replies_due, waited_ns / ISO_MS);
     }
-    if (waited_ns > ISO_ANSWER_WITHIN_MS * ISO_MS) {
-    }
     for (uint32_t tag = 0; tag < ISO_TAGS && waited_ns > ISO_STALLED_MS * ISO_MS; tag++) {
         if (iso_has(bystander->scripted, tag)) {
             iso->script_stalled_until_ns[tag] = iso_now_ns(iso);

@@ -13,6 +13,7 @@
 #include "partition/shard.h"
 #include "replication/consensus.h"
 #include "replication/leader_hints.h"
+#include "request/exec/executors.h"
 #include "request/exec/read/seen.h"
 
 #include <stdio.h>
@@ -629,6 +630,7 @@ static void read_to_leader(struct quorum *quorum, uint32_t partition, struct lev
         .argc = call.argc,
         .argv = call.argv,
         .follows_writes = true,
+        .source = source_of(quorum->ground.shard, asker_conn(&read->asker)),
         .asker = read->asker,
     };
     quorum->stats.to_leader++;
