@@ -578,10 +578,12 @@ void push_refresh(struct push *push)
     /* A connection may be closed in the middle of an entry: push_flush ends the listening. */
     if ((has_topics || push->keeps_listening) && !push->is_listening) {
         changes_listen(&push->keyspace->changes, &push->listener);
-        push->is_listening = true;
-        if (push->router != NULL) {
-            push->router->on_listening(push->router);
-        }
+        push->is_listening = push->has_unheard_entries = true;
+    }
+    /* Not without a subscriber: the router's frames would keep idle links open. */
+    if (has_topics && push->has_unheard_entries && push->router != NULL) {
+        push->has_unheard_entries = false;
+        push->router->on_listening(push->router);
     }
 }
 

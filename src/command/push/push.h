@@ -63,7 +63,7 @@ struct push_router {
                        struct slice events);
     /* An event for the subscribers of all nodes, this one included. */
     void (*on_soon)(struct push_router *router, const struct event *event);
-    /* Entries have been applied without a call of on_applied, and the next ones will have one. */
+    /* There is a subscriber, and entries have been applied without a call of on_applied. */
     void (*on_listening)(struct push_router *router);
     /* Entries of the partition will never be applied here. */
     void (*on_skipped)(struct push_router *router, uint32_t partition);
@@ -81,10 +81,11 @@ struct push {
     uint64_t id;                /* of this process among those of a cluster; else 0 */
     struct topics topics;
     struct list subscribers;
-    uint32_t publishing;  /* PUBLISHes whose answers wait for other nodes */
-    bool is_in_use;       /* else only the commands of this folder have to do with it */
-    bool is_listening;    /* to the keyspace's changes */
-    bool keeps_listening; /* though no subscriber is known */
+    uint32_t publishing;      /* PUBLISHes whose answers wait for other nodes */
+    bool is_in_use;           /* else only the commands of this folder have to do with it */
+    bool is_listening;        /* to the keyspace's changes */
+    bool keeps_listening;     /* though no subscriber is known */
+    bool has_unheard_entries; /* and the router was not told: on_listening */
     struct change_listener listener;
     struct buffer events;     /* of the entry that is being applied */
     bool has_gap;             /* among those */
