@@ -77,12 +77,13 @@ struct effects {
         uint32_t first, count; /* 0: all */
     } range;                   /* the partitions that may be looked at or changed */
     struct remote *remote;     /* borrowed: where the keys really are (overlay/remote.h); or NULL */
-    bool is_outside;           /* another one was asked for: nothing of this may be logged */
-    bool is_abandoned;    /* set by the command: its reply counts, what it did is to be dropped */
-    bool is_too_large;    /* more than effects_bytes_max: further puts are left out */
-    bool lacks_room;      /* is_too_large is set because of the node's memory (room.h) */
-    uint64_t steps;       /* numbers what was done */
-    struct writer writer; /* of what is done now */
+    struct effects_guard *guard; /* borrowed; NULL: no key is locked */
+    bool is_outside;   /* another partition or a locked key was asked for: nothing may be logged */
+    bool is_abandoned; /* set by the command: its reply counts, what it did is to be dropped */
+    bool is_too_large; /* more than effects_bytes_max: further puts are left out */
+    bool lacks_room;   /* is_too_large is set because of the node's memory (room.h) */
+    uint64_t steps;    /* numbers what was done */
+    struct writer writer;    /* of what is done now */
     struct overlay *overlay; /* owned; NULL until something is */
     struct buffer messages;  /* owned: what was published, in order (push/push.h) */
     size_t published_bytes;  /* of those, but for keyspace events (push/key_messages.h) */
@@ -135,8 +136,6 @@ void effects_fill_versions(struct buffer *answer, struct slice versions,
 void effects_deinit(struct effects *effects);
 /* Forgets all, also the range, for the next use; `effects` may be all zeros. */
 void effects_reset(struct effects *effects, const struct keyspace *keyspace);
-/* False: the partition is out of range, and is_outside has been set. */
-bool effects_reach(struct effects *effects, uint32_t partition);
 /* What one overlay may hold, and what it may log. */
 static inline uint64_t effects_bytes_max(const struct effects *effects)
 {
@@ -160,6 +159,16 @@ struct effects_key {
     uint64_t hash;
     uint32_t partition;
 };
+
+/* It is asked before a key is read or written.  key NULL: all keys of the partition. */
+struct effects_guard {
+    bool (*is_locked)(struct effects_guard *guard, uint32_t partition,
+                      const struct effects_key *key);
+};
+
+/* False: the partition is out of range or the key is locked, and is_outside has been set.  key
+ * NULL: all keys of the partition. */
+bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key);
 
 /* The key as it is by now; NULL: missing, or expired at now_ms. */
 const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,

@@ -1,5 +1,5 @@
 /*
- * locks.c — see locks.h.  Order: sets of keys, locks, who waits.
+ * locks.c — see locks.h.  Order: sets of keys, locks, who waits, the guard.
  */
 #include "partition/locks.h"
 
@@ -161,6 +161,9 @@ static bool changes_database(const struct command *command)
 static bool has_unnamed_keys(const struct access *access)
 {
     struct call call;
+    if (access->is_guarded) {
+        return false;
+    }
     for (uint32_t at = 1; access->command->id == COMMAND_ID_exec &&
                           calls_next(access->argc, access->argv, &at, &call);) {
         if (changes_database(call.command)) {
@@ -171,15 +174,29 @@ static bool has_unnamed_keys(const struct access *access)
            !command_names_its_keys(access->command, access->argc, access->argv);
 }
 
+/* It may touch any key of its scope. */
+static bool uses_all_keys(const struct access *access)
+{
+    uint32_t flags = COMMAND_KEYSPACE | (access->is_guarded ? 0 : COMMAND_OTHER_KEYS);
+    return access->command->id == COMMAND_ID_readout ||
+           (command_effect(access->command, access->argc, access->argv) & flags) != 0;
+}
+
+/* A read of a key that is due waits as a write does. */
+static bool minds_any_lock(const struct shard *shard, bool is_write, struct effects_key key)
+{
+    return is_write || (!MUTANT(MUT_LOCKED_RENEWAL_UNSEEN) &&
+                        kv_is_due(shard->keyspace.partitions[key.partition], key.name, key.hash,
+                                  shard->now_ms));
+}
+
 bool locks_hold(const struct shard *shard, const struct access *access)
 {
     const struct keyspace *keyspace = &shard->keyspace;
-    uint32_t effect = command_effect(access->command, access->argc, access->argv);
-    bool is_readout = access->command->id == COMMAND_ID_readout;
-    if (is_readout && access->argc > 3) {
+    if (access->command->id == COMMAND_ID_readout && access->argc > 3) {
         return false; /* it goes on with what it has seen */
     }
-    bool is_wide = is_readout || (effect & (COMMAND_KEYSPACE | COMMAND_OTHER_KEYS)) != 0;
+    bool is_wide = uses_all_keys(access);
     for (uint32_t p = group_first(access->scope); is_wide && group_owns(access->scope, p); p++) {
         if (is_held(shard, p, NULL, access->is_write)) {
             return true;
@@ -188,15 +205,55 @@ bool locks_hold(const struct shard *shard, const struct access *access)
     bool is_unclear = has_unnamed_keys(access);
     for (struct key_walk walk = { 0 };
          command_key_next(access->command, access->argc, access->argv, &walk);) {
-        struct slice key = access->argv[walk.at];
-        uint32_t partition = keyspace_partition(keyspace, key);
-        uint64_t hash = keyspace_hash(keyspace, key);
-        bool minds_all = access->is_write ||
-                         (!MUTANT(MUT_LOCKED_RENEWAL_UNSEEN) &&
-                          kv_is_due(keyspace->partitions[partition], key, hash, shard->now_ms));
-        if (is_held(shard, partition, is_unclear ? NULL : &hash, minds_all)) {
+        struct slice name = access->argv[walk.at];
+        struct effects_key key = { name, keyspace_hash(keyspace, name),
+                                   keyspace_partition(keyspace, name) };
+        if (is_held(shard, key.partition, is_unclear ? NULL : &key.hash,
+                    minds_any_lock(shard, access->is_write, key))) {
             return true;
         }
     }
     return false;
+}
+
+void locks_wanted(const struct shard *shard, const struct access *access, struct hash_set *out)
+{
+    out->is_whole = uses_all_keys(access) || has_unnamed_keys(access);
+    for (struct key_walk walk = { 0 };
+         !out->is_whole && command_key_next(access->command, access->argc, access->argv, &walk);) {
+        hash_set_add(out, keyspace_hash(&shard->keyspace, access->argv[walk.at]));
+    }
+    hash_set_sort(out);
+}
+
+/* ── the guard ───────────────────────────────────────────────────────────────────────────────── */
+
+bool locks_still_hold(const struct shard *shard, const struct locked_key *met)
+{
+    return met->kind != LOCKED_NOTHING && locks_may_be(shard) &&
+           is_held(shard, met->partition, met->kind == LOCKED_KEY ? &met->hash : NULL,
+                   met->is_write);
+}
+
+static bool guard_is_locked(struct effects_guard *base, uint32_t partition,
+                            const struct effects_key *key)
+{
+    struct lock_guard *guard = OWNER_OF(base, struct lock_guard, guard);
+    struct locked_key used = { LOCKED_PARTITION, guard->is_write, partition, 0 };
+    if (key != NULL) {
+        used.kind = LOCKED_KEY;
+        used.is_write = minds_any_lock(guard->shard, guard->is_write, *key);
+        used.hash = key->hash;
+    }
+    if (!locks_still_hold(guard->shard, &used) || MUTANT(MUT_FOUND_KEY_UNGUARDED)) {
+        return false;
+    }
+    guard->met = used;
+    return true;
+}
+
+struct lock_guard lock_guard_of(const struct shard *shard, bool is_write)
+{
+    return (
+        struct lock_guard){ .guard = { guard_is_locked }, .shard = shard, .is_write = is_write };
 }

@@ -8,6 +8,9 @@
  *   a read    waits for a prepared write, which may have been committed elsewhere already.  One of
  *             a key that is due waits for any lock: the holder may be about to renew it
  *
+ * A script may use any key of its group.  It waits for the keys that it declares, and then runs
+ * under a guard, which stops it at the first locked key that it comes upon.
+ *
  * A new leader does not know what is prepared before it has applied the log of earlier terms.
  * Until then everything counts as locked.
  *
@@ -19,6 +22,7 @@
 #pragma once
 
 #include "base/list.h"
+#include "command/effect.h"
 #include "partition/shard.h"
 #include "replication/replica.h"
 
@@ -68,6 +72,7 @@ struct access {
     uint32_t argc;
     const struct slice *argv;
     bool is_write;
+    bool is_guarded; /* it runs under a lock_guard, so only the keys that it names count */
 };
 
 /* Whether the request has to wait, as far as this replica knows.  A leader asks locks_are_known,
@@ -79,8 +84,29 @@ static inline bool locks_hide(const struct shard *shard, uint32_t scope,
                               const struct slice *argv)
 {
     return locks_may_be(shard) &&
-           locks_hold(shard, &(struct access){ scope, command, argc, argv, false });
+           locks_hold(shard, &(struct access){ scope, command, argc, argv, false, false });
 }
+
+/* Fills an empty set with the keys for which locks_hold may make the request wait. */
+void locks_wanted(const struct shard *shard, const struct access *access, struct hash_set *out);
+
+/* What a request has found locked while it ran. */
+struct locked_key {
+    enum { LOCKED_NOTHING, LOCKED_KEY, LOCKED_PARTITION } kind;
+    bool is_write; /* it waits for any lock, and not only for a prepared write */
+    uint32_t partition;
+    uint64_t hash;
+};
+
+struct lock_guard {
+    struct effects_guard guard;
+    const struct shard *shard;
+    bool is_write;
+    struct locked_key met;
+};
+
+struct lock_guard lock_guard_of(const struct shard *shard, bool is_write);
+bool locks_still_hold(const struct shard *shard, const struct locked_key *met);
 
 bool locks_hold_key(const struct shard *shard, uint32_t partition, uint64_t hash, bool is_write);
 /* Any key of the partition. */

@@ -98,12 +98,13 @@ static void spill_answer(struct shard *shard, const struct overlay_request *requ
                 shard->now_ms + SESSION_SPILLED_MS, /* raw= */ true);
 }
 
-/* False: it is abandoned, and has changed the overlay.  *clock_ns moves from its start to its end,
- * which saves reading the clock twice between two requests. */
+/* False: it is abandoned or has met a lock, and has changed the overlay.  *clock_ns moves from its
+ * start to its end, which saves reading the clock twice between two requests. */
 static bool run_one(struct shard *shard, struct overlay_request *request, uint64_t *clock_ns)
 {
     struct effects *effects = &shard->effects;
     uint64_t steps = effects->steps;
+    size_t messages_size = effects->messages.size;
     uint64_t shown = push_soon_mark(shard->keyspace.push);
     uint64_t broken = seals_broken;
     struct reply reply;
@@ -127,8 +128,20 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
     effects->fills_versions = true;
     /* It stays the current request while the effects are encoded: a long run is the last one. */
     current_begin(&shard->current, &request->asker, &request->origin, request->argc, request->argv);
+    struct lock_guard guard = lock_guard_of(shard, request->is_write);
+    effects->guard = locks_may_be(shard) ? &guard.guard : NULL;
     run_sealed(&shard->standby, &ctx);
+    effects->guard = NULL;
     *clock_ns = io_clock_ns(shard->io);
+    if (UNLIKELY(guard.met.kind != LOCKED_NOTHING)) {
+        reply_end(&reply);
+        request->met = guard.met;
+        effects->is_abandoned = effects->is_outside = false;
+        effects->versions.size = 0;
+        push_soon_take_back(shard->keyspace.push, shown);
+        return effects->steps == steps && effects->messages.size == messages_size &&
+               !effects->is_too_large;
+    }
     meter_one(shard->meter, request->sent.command, request->sent.argv, request->sent.argc,
               asker_conn(&request->asker), shard->now_ms, *clock_ns - start_ns);
     reply_end(&reply);
@@ -374,6 +387,10 @@ static bool run_all(struct shard *shard, const struct replica *replica,
         }
         request->is_answered = was_done_before(shard, request);
         bool is_clean = request->is_answered || run_one(shard, request, &clock_ns);
+        if (UNLIKELY(request->met.kind != LOCKED_NOTHING)) {
+            *count = i;
+            return is_clean;
+        }
         bytes += request->answer.size;
         /* A version that is answered must be no later write's as well. */
         if (!is_clean || bytes > ANSWERS_BYTES_MAX || clock_ns > until_ns ||
@@ -389,7 +406,7 @@ static bool run_all(struct shard *shard, const struct replica *replica,
 static bool commit(struct shard *shard, struct replica *replica, struct overlay_request *requests,
                    uint32_t *count, struct logged *out)
 {
-    const char *failure = log_effects(shard, replica, requests, *count, out);
+    const char *failure = *count > 0 ? log_effects(shard, replica, requests, *count, out) : NULL;
     if (failure == NULL) {
         return true;
     }

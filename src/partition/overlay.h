@@ -12,6 +12,9 @@
  * nothing behind.  The overlay is then dropped and the requests before it run again: nobody has
  * heard of their first run.
  *
+ * A request that comes upon a locked key (locks.h) is dropped in the same way.  It is not answered,
+ * and the run ends before it.
+ *
  * Effects that no entry takes go ahead in pieces (pieces.h).  Such a request runs alone.  It then
  * stays unanswered, and nothing of it is done, until overlay_go_on has come to the end.
  *
@@ -20,6 +23,7 @@
 #pragma once
 
 #include "command/calls.h"
+#include "partition/locks.h"
 #include "partition/pieces.h"
 #include "partition/shard.h"
 
@@ -33,14 +37,16 @@ struct overlay_request {
     uint32_t home;                /* with one: the partition that remembers it */
     struct spool *spool;          /* where large arguments lie; may be NULL */
     uint32_t voided;              /* how often its pieces have been void */
+    bool is_write;
     bool is_guest; /* it could run without an overlay, and is postponed if it cannot be logged */
     bool is_beside_pieces; /* another request's are under way in the group */
 
-    struct buffer answer; /* RESP3 */
-    bool is_remembered;   /* with its effects */
-    bool is_abandoned;    /* `answer` stays, and it does not run again */
-    bool is_answered;     /* it had been carried out before */
-    bool is_postponed;    /* nothing was done: it is a guest, or needs pieces beside others */
+    struct buffer answer;  /* RESP3 */
+    bool is_remembered;    /* with its effects */
+    bool is_abandoned;     /* `answer` stays, and it does not run again */
+    bool is_answered;      /* it had been carried out before */
+    bool is_postponed;     /* nothing was done: it is a guest, or needs pieces beside others */
+    struct locked_key met; /* likewise, if it has come upon one */
 };
 
 /* The answer of one that has reached for a key of another group.  Nothing was done. */
@@ -52,8 +58,8 @@ extern const char overlay_outside[];
 uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
                       const struct slice *argv);
 
-/* Runs the first of these requests, at least one, logs what they did and sees to their answers.
- * Returns how many; of the others some may be `is_answered` all the same, and their `answer` is the
+/* Runs the first of these requests, logs what they did and sees to their answers.
+ * Returns how many: 0 only if the first has met a lock.  Of the others some may be `is_answered` all the same, and their `answer` is the
  * caller's to free.  The group is drained and takes entries; no two requests have the same
  * origin.  *out_rest: NULL, or what remains to be done for the one that has run. */
 struct overlay_rest;

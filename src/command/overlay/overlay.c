@@ -322,7 +322,7 @@ struct writing {
 
 static struct writing write_begin(struct effects *effects, struct effects_key key)
 {
-    (void)effects_reach(effects, key.partition);
+    (void)effects_reach(effects, key.partition, &key);
     (void)remote_need_key(effects, key);
     struct layer *layer = layer_use(effects, key.partition);
     if (UNLIKELY(layer->kv == NULL)) {
@@ -388,10 +388,13 @@ void layers_prefetch(const struct effects *effects, const struct slice *keys, ui
     }
 }
 
-bool effects_reach(struct effects *effects, uint32_t partition)
+bool effects_reach(struct effects *effects, uint32_t partition, const struct effects_key *key)
 {
     bool is_inside =
         effects->range.count == 0 || partition - effects->range.first < effects->range.count;
+    if (UNLIKELY(effects->guard != NULL) && is_inside && !effects->is_outside) {
+        is_inside = !effects->guard->is_locked(effects->guard, partition, key);
+    }
     effects->is_outside |= !is_inside;
     return is_inside;
 }
@@ -399,7 +402,7 @@ bool effects_reach(struct effects *effects, uint32_t partition)
 const struct kv_entry *effects_find(struct effects *effects, struct effects_key key,
                                     uint64_t now_ms)
 {
-    if (!effects_reach(effects, key.partition)) {
+    if (!effects_reach(effects, key.partition, &key)) {
         return NULL;
     }
     bool is_known = remote_need_key(effects, key);

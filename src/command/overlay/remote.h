@@ -29,6 +29,8 @@ struct remote {
     bool is_halted;         /* not even a guess can go on: all further calls fail */
     bool is_full;           /* a node that holds one of the keys has no memory left */
     bool is_watch_broken;   /* the conditions of EXEC were looked at where their keys lie */
+    bool has_told_time;     /* a script has called TIME ... */
+    uint64_t time_us;       /* ... which answers this */
     uint64_t held_bytes;    /* of names and values that the attempt has gathered */
     uint64_t assured_bytes; /* for those (command/room.h) */
     uint64_t calls;         /* of this run, by scripts */

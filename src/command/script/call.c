@@ -225,9 +225,13 @@ static void run_select(struct script_run *run, struct command_ctx *inner)
 static void run_time(struct script_run *run, struct command_ctx *inner)
 {
     char digits[TEXT_I64_BYTES_MAX];
-    if (run->time_us == 0) {
-        bool runs_once = inner->host != NULL && remote_of(inner) == NULL;
-        run->time_us = runs_once ? inner->host->time_us(inner->host) : inner->now_ms * 1000;
+    struct remote *remote = remote_of(inner);
+    if (remote != NULL) {
+        remote->has_told_time = true;
+        run->time_us = remote->time_us;
+    } else if (run->time_us == 0) {
+        run->time_us =
+            inner->host != NULL ? inner->host->time_us(inner->host) : inner->now_ms * 1000;
     }
     reply_array(inner->reply, 2);
     reply_bulk(inner->reply, slice_make(digits, text_from_u64(run->time_us / 1000000, digits)));
@@ -382,7 +386,7 @@ static bool call_command(lua_State *lua)
     }
     reply_end(&reply);
     if (UNLIKELY(ctx->effects != NULL && ctx->effects->is_outside)) {
-        script_stop(lua, SCRIPT_OUT_OF_TIME); /* it runs again, across groups */
+        script_stop(lua, SCRIPT_OUT_OF_TIME); /* it runs again, later or across groups */
     }
     if (LIKELY(remote == NULL) || remote_call_is_news(remote)) {
         count_call(engine, call.command, is_admitted, &reply);

@@ -62,7 +62,7 @@ struct request_queues {
     uint64_t bytes;           /* of all their requests, about */
     uint64_t ran_ns;          /* the turn in which one of them was last served, or began to wait */
     uint64_t patience_ns;     /* so long after that, keys may expire all the same */
-    bool has_moved;           /* one that kept transactions back (queue_stamp) */
+    bool has_moved;           /* one that may have kept transactions back */
 };
 
 struct dispatch {

@@ -6,6 +6,7 @@
  *   span.c          hands a request for several groups to the coordinator (txn/)
  *   leader.c        runs a request where its group is led
  *   queue.c         keeps a request until its group's log has drained
+ *   lock_wait.c     what a request that waits for a lock claims meanwhile
  *   keyspace.c      KEYS, SCAN, DBSIZE and RANDOMKEY over several groups
  *   flush.c         FLUSHDB in steps
  *   admin.c         commands of the node, whose replies may wait in admin_wait.c
@@ -26,6 +27,7 @@
 #include "request/request.h"
 
 struct acl_denial;
+struct hash_set;
 
 /* It is argv[1], and intake has found its partition. */
 static inline bool has_one_key(const struct command *command)
@@ -232,7 +234,11 @@ void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct re
 bool leader_is_locked(const struct dispatch *dispatch, const struct replica *replica,
                       const struct request *request);
 
-/* The same for the partitions alone. */
+/* Fills an empty set with the keys for which it may be. */
+void leader_wants_keys(const struct dispatch *dispatch, const struct replica *replica,
+                       const struct request *request, struct hash_set *out);
+
+/* Whether no partition that it needs is damaged or disputed; else it has got that answer. */
 bool leader_serves(struct dispatch *dispatch, struct request *request);
 
 /* ── queue.c ─────────────────────────────────────────────────────────────────────────────────── */
@@ -248,9 +254,10 @@ void queue_pass_on(struct dispatch *dispatch, const struct replica *replica);
 void queue_add(struct dispatch *dispatch, const struct replica *replica,
                const struct request *request, bool needs_overlay);
 
-/* The age of the requests that wait in the group, to transactions across groups (txn/txn.h); 0:
- * none do. */
-uint64_t queue_stamp(struct dispatch *dispatch, const struct replica *replica);
+/* Whether a transaction across groups (txn/txn.h) of this age has to let requests of the queue go
+ * first, before it locks these keys. */
+bool queue_goes_first(struct dispatch *dispatch, const struct replica *replica, uint64_t stamp,
+                      const struct hash_set *keys);
 /* Locks of the partition were released. */
 void queue_unblock(struct dispatch *dispatch, uint32_t partition);
 

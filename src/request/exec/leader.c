@@ -215,6 +215,28 @@ enum admission leader_admits(struct dispatch *dispatch, const struct replica *re
     return admits(dispatch, replica, request);
 }
 
+/* What runs over an overlay may look at any key of the group, and does so under a guard. */
+static struct access access_of(const struct shard *shard, const struct replica *replica,
+                               const struct request *request)
+{
+    bool is_overlaid = needs_overlay(shard, request);
+    return (struct access){
+        .scope = is_overlaid ? replica->group : request->scope,
+        .command = request->command,
+        .argc = request->argc,
+        .argv = request->argv,
+        .is_write = request->is_write,
+        .is_guarded = is_overlaid && !MUTANT(MUT_SCRIPT_MINDS_ALL_LOCKS),
+    };
+}
+
+void leader_wants_keys(const struct dispatch *dispatch, const struct replica *replica,
+                       const struct request *request, struct hash_set *out)
+{
+    struct access access = access_of(dispatch->shard, replica, request);
+    locks_wanted(dispatch->shard, &access, out);
+}
+
 bool leader_is_locked(const struct dispatch *dispatch, const struct replica *replica,
                       const struct request *request)
 {
@@ -222,10 +244,8 @@ bool leader_is_locked(const struct dispatch *dispatch, const struct replica *rep
     if (LIKELY(!locks_may_be(shard)) || !locks_are_known(shard, replica)) {
         return !locks_are_known(shard, replica) && !MUTANT(MUT_NEW_LEADER_UNAWARE);
     }
-    /* What runs over an overlay may look at any key of the group. */
-    uint32_t scope = needs_overlay(shard, request) ? replica->group : request->scope;
-    return locks_hold(shard, &(struct access){ scope, request->command, request->argc,
-                                               request->argv, request->is_write });
+    struct access access = access_of(shard, replica, request);
+    return locks_hold(shard, &access);
 }
 
 /* Between two very large writes all others have the disks for themselves, if there are any: for as

@@ -19,8 +19,11 @@
  * its keys, other large changes, and what follows any of those on a connection.  All others go on.
  *
  * A request whose keys a transaction across groups has locked waits here too (partition/locks.h).
+ * It is blocked, and so is what follows it on its connection.  Younger transactions wait for the
+ * keys that it claims (lock_wait.h), and for all requests that are not blocked: those need only a
+ * log that drains.
  *
- * Order: life, order, running, the loop.
+ * Order: life, order, locks, running, the loop.
  */
 #include "request/exec/executors.h"
 
@@ -33,6 +36,7 @@
 #include "partition/forecast.h"
 #include "partition/locks.h"
 #include "partition/overlay.h"
+#include "request/exec/lock_wait.h"
 #include "request/exec/sources.h"
 #include "request/exec/txn/txn.h"
 
@@ -54,9 +58,11 @@ struct queued {
     bool has_run;     /* over the overlay of which the queue has the rest */
     bool is_held;     /* until that has ended */
     bool is_locked;   /* when it was last looked at */
+    bool is_blocked;  /* at the last review */
     bool is_done;
-    bool is_given_up; /* it is done, but has not run */
-    uint32_t voided;  /* how often its pieces were */
+    bool is_given_up;       /* it is done, but has not run */
+    uint32_t voided;        /* how often its pieces were */
+    struct lock_wait *wait; /* owned; NULL: it has met no lock */
 };
 
 struct request_queue {
@@ -66,14 +72,20 @@ struct request_queue {
     uint32_t direct;             /* came from their clients, not by way of forward.c */
     uint64_t term;               /* in which this node led when they came */
     uint64_t retry_ms;
-    uint64_t stamp;  /* queue_stamp; 0: it was not asked since the first request was served */
     bool has_locked; /* that is why it is tried again */
-    struct overlay_rest *rest; /* owned; NULL: there is none */
-    struct sources *held;      /* owned, with `rest` */
-    uint64_t progress_ms;      /* its last step */
+    /* The age of the requests that are not blocked; 0: it was not needed since the first of them
+     * was served. */
+    uint64_t stamp;
+    struct list waits;                /* of the requests that have one */
+    bool has_blocked, is_all_blocked; /* at the last review */
+    bool has_released;                /* a lock was, since then */
+    struct overlay_rest *rest;        /* owned; NULL: there is none */
+    struct sources *held;             /* owned, with `rest` */
+    uint64_t progress_ms;             /* its last step */
 };
 
 static void judge(struct request_queue *queue, struct queued *item);
+static void review(struct dispatch *dispatch, uint32_t slot);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -97,9 +109,16 @@ static struct source source_of_request(const struct dispatch *dispatch,
     return (struct source){ asker->kind == ASKER_REMOTE ? asker->remote.link : 0, request->source };
 }
 
+static void wait_end(struct queued *item)
+{
+    lock_wait_free(item->wait);
+    item->wait = NULL;
+}
+
 static void item_free(struct request_queues *queues, struct queued *item)
 {
     queues->bytes -= item->bytes;
+    lock_wait_free(item->wait);
     request_free(item->request);
     mem_free(item);
 }
@@ -132,6 +151,7 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
     };
     if (queue->first == NULL) {
         *queue = (struct request_queue){ .first = item, .term = replica->term };
+        list_init(&queue->waits);
         if (queues->count == 0) {
             queues->ran_ns = dispatch->shard->now_sampled_ns - 1;
             queues->patience_ns = STARVED_NS;
@@ -143,31 +163,12 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
     queues->bytes += item->bytes;
     queue->last = item;
     queue->retry_ms = queue->has_locked ? 0 : queue->retry_ms;
+    queue->is_all_blocked = false;
     queue->unheld += 1;
     queue->overlaid += needs_overlay;
     queue->direct += is_direct(item);
     if (UNLIKELY(queue->rest != NULL)) {
         judge(queue, item);
-    }
-}
-
-uint64_t queue_stamp(struct dispatch *dispatch, const struct replica *replica)
-{
-    if (!queue_holds(dispatch, replica)) {
-        return 0;
-    }
-    struct request_queue *queue = &dispatch->queues.of[replica->slot];
-    queue->stamp = queue->stamp != 0 ? queue->stamp : txns_stamp(dispatch->txns);
-    return queue->stamp;
-}
-
-void queue_unblock(struct dispatch *dispatch, uint32_t partition)
-{
-    const struct replica *replica = dispatch->queues.count > 0
-                                        ? consensus_replica(dispatch->shard->consensus, partition)
-                                        : NULL;
-    if (replica != NULL && queue_holds(dispatch, replica)) {
-        dispatch->queues.of[replica->slot].retry_ms = 0;
     }
 }
 
@@ -200,7 +201,9 @@ static void queue_sweep(struct dispatch *dispatch, uint32_t place)
     bool has_moved = false;
     struct request_queue *queue = &queues->of[queues->busy[place]];
     queue->last = NULL;
-    if (UNLIKELY(queue->stamp != 0) && queue->first->is_done) {
+    if (UNLIKELY(queue->has_blocked || !list_is_empty(&queue->waits))) {
+        review(dispatch, queues->busy[place]);
+    } else if (UNLIKELY(queue->stamp != 0) && queue->first->is_done) {
         queue->stamp = 0;
         queues->has_moved = true;
     }
@@ -248,12 +251,15 @@ static void queue_give_back(struct dispatch *dispatch, uint32_t place)
     if (queues->of[queues->busy[place]].rest != NULL) {
         rest_end(&queues->of[queues->busy[place]], /* is_done= */ false);
     }
-    struct request_queue queue = queues->of[queues->busy[place]];
+    struct queued *first = queues->of[queues->busy[place]].first;
+    for (struct queued *item = first; item != NULL; item = item->next) {
+        wait_end(item);
+    }
     queues->of[queues->busy[place]].first = NULL;
     queues->busy[place] = queues->busy[--queues->count];
-    while (queue.first != NULL) {
-        struct queued *item = queue.first;
-        queue.first = item->next;
+    while (first != NULL) {
+        struct queued *item = first;
+        first = item->next;
         route_not_now(dispatch, item->request);
         item_free(queues, item);
     }
@@ -364,26 +370,6 @@ static bool takes_turn(struct sources *waiting, const struct queued *item, bool 
     return false;
 }
 
-/* Of one whose turn it is.  True: it goes on waiting, and so do those behind it. */
-static bool stays_locked(struct dispatch *dispatch, const struct replica *replica,
-                         struct sources *waiting, struct queued *item)
-{
-    const struct request *request = item->request;
-    bool was_locked = item->is_locked;
-    item->is_locked = leader_is_locked(dispatch, replica, item->request);
-    if (LIKELY(!item->is_locked)) {
-        return false;
-    }
-    if (!was_locked && locks_are_known(dispatch->shard, replica)) {
-        const struct slice *key = command_first_key(request->command, request->argc, request->argv);
-        txns_note_wait(dispatch->txns, key != NULL ? *key : slice_from(""));
-    }
-    sources_add(waiting, item->source);
-    dispatch->queues.of[replica->slot].has_locked = true;
-    dispatch->queues.of[replica->slot].retry_ms = dispatch->shard->timer_ms + RETRY_MS;
-    return true;
-}
-
 /* While there is a rest, for each request in order. */
 static void judge(struct request_queue *queue, struct queued *item)
 {
@@ -405,6 +391,105 @@ static void judge_all(struct request_queue *queue, struct queued *large)
         if (!item->is_done) {
             judge(queue, item);
         }
+    }
+}
+
+/* ── locks ───────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_locked(const struct dispatch *dispatch, const struct replica *replica,
+                      const struct queued *item)
+{
+    return leader_is_locked(dispatch, replica, item->request) ||
+           (item->wait != NULL && locks_still_hold(dispatch->shard, &item->wait->met));
+}
+
+static void wait_begin(struct dispatch *dispatch, const struct replica *replica,
+                       struct queued *item)
+{
+    const struct request *request = item->request;
+    if (item->wait == NULL) {
+        const struct slice *key = command_first_key(request->command, request->argc, request->argv);
+        txns_note_wait(dispatch->txns, key != NULL ? *key : slice_from(""));
+        item->wait =
+            lock_wait_new(dispatch, &dispatch->queues.of[replica->slot].waits, replica, request);
+    }
+}
+
+/* Of one whose turn it is.  True: it goes on waiting, and so do those behind it. */
+static bool stays_locked(struct dispatch *dispatch, const struct replica *replica,
+                         struct sources *waiting, struct queued *item)
+{
+    item->is_locked = is_locked(dispatch, replica, item);
+    if (LIKELY(!item->is_locked)) {
+        return false;
+    }
+    if (locks_are_known(dispatch->shard, replica)) {
+        wait_begin(dispatch, replica, item);
+    }
+    sources_add(waiting, item->source);
+    dispatch->queues.of[replica->slot].has_locked = true;
+    dispatch->queues.of[replica->slot].retry_ms = dispatch->shard->timer_ms + RETRY_MS;
+    return true;
+}
+
+/* Finds out which requests are blocked.  One that is behind another claims nothing, because that
+ * other one may be waiting for a younger transaction. */
+static void review(struct dispatch *dispatch, uint32_t slot)
+{
+    struct request_queue *queue = &dispatch->queues.of[slot];
+    struct sources blocked = { 0 };
+    bool is_first_unblocked = true;
+    queue->has_blocked = false;
+    queue->is_all_blocked = true;
+    for (struct queued *item = queue->first; item != NULL; item = item->next) {
+        bool was_blocked = item->is_blocked;
+        bool is_behind = item->request->follows_writes && sources_have(&blocked, item->source);
+        if (is_behind || item->is_done) {
+            wait_end(item);
+        } else if (item->wait != NULL && queue->has_released) {
+            lock_wait_progress(dispatch, item->wait);
+        }
+        item->is_blocked = !item->is_done &&
+                           (is_behind || (item->wait != NULL &&
+                                          is_locked(dispatch, replica_in(dispatch, slot), item)));
+        if (item->is_blocked) {
+            sources_add(&blocked, item->source);
+        }
+        if (!was_blocked && is_first_unblocked) {
+            is_first_unblocked = false;
+            queue->stamp = item->is_done || item->is_blocked ? 0 : queue->stamp;
+        }
+        queue->has_blocked |= item->is_blocked;
+        queue->is_all_blocked &= item->is_done || item->is_blocked;
+    }
+    queue->stamp = queue->is_all_blocked ? 0 : queue->stamp;
+    queue->has_released = false;
+    dispatch->queues.has_moved = true;
+}
+
+bool queue_goes_first(struct dispatch *dispatch, const struct replica *replica, uint64_t stamp,
+                      const struct hash_set *keys)
+{
+    if (!queue_holds(dispatch, replica)) {
+        return false;
+    }
+    struct request_queue *queue = &dispatch->queues.of[replica->slot];
+    if (queue->stamp == 0 && !queue->is_all_blocked) {
+        queue->stamp = txns_stamp(dispatch->txns);
+    }
+    return (queue->stamp != 0 && queue->stamp < stamp) ||
+           lock_waits_claim(dispatch, &queue->waits, stamp, keys);
+}
+
+void queue_unblock(struct dispatch *dispatch, uint32_t partition)
+{
+    const struct replica *replica = dispatch->queues.count > 0
+                                        ? consensus_replica(dispatch->shard->consensus, partition)
+                                        : NULL;
+    if (replica != NULL && queue_holds(dispatch, replica)) {
+        struct request_queue *queue = &dispatch->queues.of[replica->slot];
+        queue->retry_ms = 0;
+        queue->has_released = queue->has_blocked;
     }
 }
 
@@ -450,6 +535,7 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
         .asker = request->asker,
         .origin = item->request->origin,
         .spool = request->spool,
+        .is_write = request->is_write,
         .voided = item->voided
     };
     shard_seal_origin(&out->origin, request->command, request->argc, request->argv);
@@ -529,6 +615,10 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
     for (uint32_t i = 0; i < count; i++) {
         items[i]->is_done = (i < ran && !is_large) || requests[i].is_answered;
         buffer_free(&requests[i].answer);
+        if (UNLIKELY(requests[i].met.kind != LOCKED_NOTHING)) {
+            wait_begin(dispatch, replica, items[i]);
+            lock_wait_meet(dispatch, items[i]->wait, requests[i].met);
+        }
     }
     if (UNLIKELY(rest != NULL)) {
         queue->rest = rest;
@@ -663,7 +753,7 @@ void queues_resume(struct dispatch *dispatch)
             arena_reset(&dispatch->arena);
             queues->ran_ns = dispatch->shard->now_sampled_ns;
             queues->patience_ns = STARVED_NS;
-        } else if (LIKELY(!expire(dispatch, queue))) {
+        } else if (LIKELY(!expire(dispatch, queue) && !queue->has_released)) {
             continue;
         }
         queue_sweep(dispatch, i);

@@ -117,9 +117,6 @@ uint32_t kv_views_move(struct kv *kv, struct kv_table *table);
 
 /* ── expiry ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* When the entry has to be looked at: its expiry or that of its first field, KV_NO_EXPIRY when it
- * has neither. */
-uint64_t kv_entry_due_ms(const struct kv_entry *entry);
 bool kv_entry_has_expiring_fields(const struct kv_entry *entry);
 
 /* The entry has an expiry; old_expire_ms and old_marks are those of the entry it replaces

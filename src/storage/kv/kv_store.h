@@ -224,6 +224,8 @@ typedef void kv_part_fn(void *context, size_t offset, struct slice part);
 void kv_entry_differences(const struct kv_entry *old, const struct kv_entry *entry, kv_part_fn *fn,
                           void *context);
 uint64_t kv_entry_expire_ms(const struct kv_entry *entry); /* KV_NO_EXPIRY when none */
+/* Its expiry or that of its first field, whichever is earlier; KV_NO_EXPIRY when it has neither. */
+uint64_t kv_entry_due_ms(const struct kv_entry *entry);
 /* Expired, or a hash all of whose fields have. */
 bool kv_entry_is_gone(const struct kv_entry *entry, uint64_t now_ms);
 enum kv_type kv_entry_type(const struct kv_entry *entry);

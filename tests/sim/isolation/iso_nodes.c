@@ -15,6 +15,7 @@ enum {
     ASK_WITHIN_MS = 20000,
     FORM_WITHIN_S = 90,
     AT_REST_AFTER_S = 4,   /* in which no replica or leader has moved */
+    MACHINE_MIB = 96,      /* clients get a quarter of it */
     VOLUME_COPIES_MAX = 4, /* that a known failure keeps on one node */
 };
 
@@ -199,6 +200,14 @@ static void on_log_event(void *owner, const char *event, const struct log_field 
     printf("\n");
 }
 
+/* With maxmemory alone, only the node's memory bounds what subscribers hold in their first 200 ms
+ * of silence (docs/MEMORY.md).  Such a life gets a small machine. */
+static bool has_burst(const struct iso_plan *plan)
+{
+    return plan->trouble->kind == ISO_SUBSCRIBER && !plan->is_paced &&
+           plan->limits == ISO_MAXMEMORY_ALONE;
+}
+
 static void node_add(struct iso *iso, uint32_t number)
 {
     struct iso_node *node = &iso->nodes[number];
@@ -219,6 +228,9 @@ static void node_add(struct iso *iso, uint32_t number)
     status = node_start(node->node, &node->config, node->io, node->log, error, sizeof(error));
     (void)iso_charge(NULL);
     ASSERT(status == 0);
+    if (has_burst(&iso->plan)) {
+        node->node->container.machine_bytes = (uint64_t)MACHINE_MIB * ISO_MIB;
+    }
     io_wake(node->io);
 }
 
@@ -327,18 +339,11 @@ static uint64_t backlog_bytes(const struct iso *iso)
                : 0;
 }
 
-/* With maxmemory alone a subscriber may be silent for 200 ms whatever is published meanwhile
- * (docs/MEMORY.md).  That can be all of it, and each buffer grows by doubling. */
-static uint64_t burst_bytes(const struct iso *iso)
-{
-    const struct iso_plan *plan = &iso->plan;
-    bool has_burst = plan->trouble->kind == ISO_SUBSCRIBER && !plan->is_paced &&
-                     plan->limits == ISO_MAXMEMORY_ALONE;
-    return has_burst ? 2 * (uint64_t)plan->connections * plan->volume_bytes : 0;
-}
-
 static uint64_t bound_of(const struct iso *iso, const struct iso_node *node)
 {
+    if (has_burst(&iso->plan)) {
+        return node->rest_bytes + (uint64_t)(MACHINE_MIB / 4 + IN_TRANSIT_MIB) * ISO_MIB;
+    }
     switch (iso->plan.limits) {
     case ISO_ALL_LIMITS:
     case ISO_CLIENT_LIMITS:
@@ -361,7 +366,7 @@ void iso_nodes_bound(struct iso *iso)
         struct iso_node *node = &iso->nodes[i];
         node->rest_bytes = node->account.bytes;
         node->account.peak_bytes = node->account.bytes;
-        node->bound_bytes = bound_of(iso, node) + backlog_bytes(iso) + burst_bytes(iso);
+        node->bound_bytes = bound_of(iso, node) + backlog_bytes(iso);
     }
 }
 

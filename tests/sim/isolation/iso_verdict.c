@@ -24,22 +24,6 @@ static const char *const symptom_texts[ISO_SYMPTOMS] = {
 
 /* ── waiting for what one does not need ──────────────────────────────────────────────────────── */
 
-/* True if the batch is a pipeline or a transaction, and uses the group of the near tag. */
-static bool queues_in_near_group(const struct iso *iso, const struct iso_bystander *bystander)
-{
-    if (bystander->step_count == 1 &&
-        (bystander->steps & (1u << ISO_MULTI | 1u << ISO_MGET)) == 0) {
-        return false;
-    }
-    for (uint32_t tag = 0; tag < ISO_TAGS; tag++) {
-        if (iso_has(bystander->used, tag) &&
-            iso->tags[tag].group == iso->tags[iso->near_tag].group) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* The tags for which a bystander's script was stalled during this batch. */
 static uint32_t stalled_scripts(const struct iso *iso, const struct iso_bystander *bystander)
 {
@@ -54,15 +38,6 @@ static uint32_t stalled_scripts(const struct iso *iso, const struct iso_bystande
         }
     }
     return tags;
-}
-
-static uint32_t groups_of(const struct iso *iso, uint32_t tags)
-{
-    uint32_t groups = 0;
-    for (uint32_t tag = 0; tag < ISO_TAGS; tag++) {
-        groups |= iso_has(tags, tag) ? 1u << iso->tags[tag].group : 0;
-    }
-    return groups;
 }
 
 /* True if the batch overlaps the trouble, or the time in which the trouble's requests expire. */
@@ -80,26 +55,11 @@ static enum known_case known_wait(const struct iso *iso, struct iso_finding find
     enum iso_fault fault = plan->trouble->fault;
     uint32_t stalled = stalled_scripts(iso, bystander);
     bool has_scripts = bystander->scripted != 0;
-    bool follows_script = (groups_of(iso, stalled) & groups_of(iso, bystander->used)) != 0;
     bool uses_shared_key = iso_has(bystander->steps, ISO_SHARED_KEY);
     /* An ordered pipeline keeps its keys locked while one of its scripts waits. */
     if (!iso_spares_tag(iso, 0) && (fault == ISO_NO_MAJORITY || finding.symptom == ISO_SLOW) &&
         (has_scripts || (plan->is_ordered && uses_shared_key && stalled != 0))) {
         return KNOWN_ISOLATION_PARTITION_ZERO;
-    }
-    if (fault == ISO_LINK_CUT && plan->groups > 1 &&
-        (has_scripts || follows_script || uses_shared_key)) {
-        return KNOWN_ISOLATION_UNPREPARED_LOCKS;
-    }
-    if (fault == ISO_NO_MAJORITY && plan->trouble->spans_groups &&
-        (has_scripts || follows_script)) {
-        return KNOWN_ISOLATION_SCRIPT_BEHIND_LOCK;
-    }
-    bool has_locked_writer =
-        plan->trouble->rival != NULL ||
-        (fault == ISO_LINK_CUT && plan->groups > 1 && iso_has(plan->steps, ISO_SHARED_KEY));
-    if (has_locked_writer && queues_in_near_group(iso, bystander)) {
-        return KNOWN_ISOLATION_BEHIND_LOCKED_WRITE;
     }
     return KNOWN_NONE;
 }

@@ -21,14 +21,7 @@ enum {
 };
 
 /* Promises that a search leaves out, to tell which one a round has broken. */
-enum waiver {
-    WAIVES_NOTHING,
-    WAIVES_TIME_OF_WATCH,
-    WAIVES_TIME_OF_SCRIPTS,
-    WAIVES_TIME,
-    WAIVES_ORDER_ACROSS_GROUPS,
-    WAIVES_ORDER
-};
+enum waiver { WAIVES_NOTHING, WAIVES_TIME, WAIVES_ORDER_ACROSS_GROUPS, WAIVES_ORDER };
 
 struct search {
     struct round *round;
@@ -153,17 +146,6 @@ static bool agrees(struct search *search, const struct query *query, uint32_t la
     return done == query->count;
 }
 
-/* Whether some steps of the request may run before a tick, and the others after it. */
-static bool may_straddle(const struct search *search, const struct query *query, bool is_first_only)
-{
-    const struct life *life = search->round->life;
-    bool is_across = spans(groups_of(&life->plan, query, life->groups));
-    return search->waiver == WAIVES_TIME ||
-           (search->waiver == WAIVES_TIME_OF_SCRIPTS && query_is_script(query) && is_across) ||
-           ((search->waiver == WAIVES_TIME_OF_SCRIPTS || search->waiver == WAIVES_TIME_OF_WATCH) &&
-            query->form == FORM_WATCHED && is_first_only);
-}
-
 /* False: it was there already. */
 static bool remember(struct search *search, uint64_t state)
 {
@@ -213,7 +195,7 @@ static bool extend(struct search *search, uint32_t depth)
         }
         uint32_t all = query->sent_ms < query->answered_ms ? (1u << query->count) - 1 : 0;
         for (uint32_t late = 0; late <= all; late++) {
-            if (late != 0 && late != all && !may_straddle(search, query, late == all - 1)) {
+            if (late != 0 && late != all && search->waiver != WAIVES_TIME) {
                 continue;
             }
             bool does_agree = agrees(search, query, late, depth);
@@ -335,15 +317,12 @@ static void blame(struct search *search)
     static const char time[] = "I47 time stands still within a request";
     static const char order[] = "I44 a connection keeps its order";
     bool has_tick = round->event == EVENT_TICK;
-    bool has_groups = !round_has_one_group(round);
     const struct {
         bool is_possible;
         enum waiver waiver;
         const char *invariant;
         enum known_case known;
     } causes[] = {
-        { has_tick && has_groups, WAIVES_TIME_OF_WATCH, time, KNOWN_WORKLOAD_WATCH_MISSES_EXPIRY },
-        { has_tick && has_groups, WAIVES_TIME_OF_SCRIPTS, time, KNOWN_WORKLOAD_EXPIRY_IN_A_SCRIPT },
         { has_tick, WAIVES_TIME, time, KNOWN_NONE },
         { life->groups > round->groups_before, WAIVES_ORDER_ACROSS_GROUPS, order,
           KNOWN_WORKLOAD_ORDER_AT_A_SPLIT },

@@ -416,12 +416,18 @@ static void group_restart(struct forward *forward, struct kept_group *group)
     group_place(forward, group);
 }
 
+/* 0: none is known.  replica may be NULL. */
+static uint64_t leader_of(const struct forward *forward, const struct replica *replica)
+{
+    bool is_ours = replica != NULL && replica_is_leader(replica);
+    uint64_t other = replica == NULL || replica->leader == forward->node ? 0 : replica->leader;
+    return is_ours ? forward->node : other;
+}
+
 void kept_group_route(struct forward *forward, struct kept_group *group)
 {
     const struct replica *replica = consensus_replica(forward->consensus, group->number);
-    bool is_ours = replica != NULL && replica_is_leader(replica);
-    uint64_t other = replica == NULL || replica->leader == forward->node ? 0 : replica->leader;
-    uint64_t leader = is_ours ? forward->node : other;
+    uint64_t leader = leader_of(forward, replica);
     uint64_t term = replica == NULL ? 0 : replica->term;
     uint64_t known = group->route == NULL ? 0 : group->route->number;
     if (leader != known || term != group->term) {
@@ -606,19 +612,46 @@ static size_t kept_write(struct forward *forward, struct kept *kept, char *to)
     return forward_wire_request_write(&request, slice_make(kept->call, kept->call_size), to);
 }
 
+static bool was_heard(const struct forward *forward, uint64_t number, uint64_t within_ms)
+{
+    struct peer_link_info info;
+    for (uint32_t at = 0; peers_link_next(forward->peers, &at, &info);) {
+        if (info.number == number && info.is_up && info.heard_ms < within_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* True when the node has been asked something, and nothing at all has been heard of it since. */
 static bool route_is_silent(const struct forward *forward, const struct route *route)
 {
-    if (LIKELY(route->asked_ms == 0 || forward->now_ms < route->asked_ms + SILENT_MS)) {
-        return false;
+    return UNLIKELY(route->asked_ms != 0 && forward->now_ms >= route->asked_ms + SILENT_MS) &&
+           !was_heard(forward, route->number, SILENT_MS);
+}
+
+bool forward_has_route(struct forward *forward, uint32_t group)
+{
+    uint64_t leader = leader_of(forward, consensus_replica(forward->consensus, group));
+    if (leader == 0 || leader == forward->node) {
+        return leader != 0;
     }
-    struct peer_link_info info;
-    for (uint32_t at = 0; peers_link_next(forward->peers, &at, &info);) {
-        if (info.number == route->number && info.is_up && info.heard_ms < SILENT_MS) {
-            return false;
-        }
+    const struct route *route = route_to(forward, leader);
+    return route->link != 0 ? !route_is_silent(forward, route)
+                            : peers_linked(forward->peers, leader, PEER_CLIENT) != 0;
+}
+
+bool forward_hears_leader(struct forward *forward, uint32_t group, uint64_t within_ms)
+{
+    uint64_t leader = leader_of(forward, consensus_replica(forward->consensus, group));
+    if (leader == 0 || leader == forward->node) {
+        return leader != 0;
     }
-    return true;
+    if (peers_link(forward->peers, leader, PEER_RAFT) != 0) {
+        (void)peers_measure(forward->peers, leader);
+    }
+    return peers_linked(forward->peers, leader, PEER_CLIENT) != 0 &&
+           was_heard(forward, leader, within_ms);
 }
 
 /* Sends a frame; false when there is nothing to send, or no room for it. */

@@ -95,6 +95,13 @@ bool forward_is_crowded(const struct forward *forward);
  * sends further requests through forward_send as well: they must not overtake those. */
 bool forward_holds(const struct forward *forward, uint32_t group);
 
+/* Whether a request for the group would leave at once: its leader is known, and is this node, or is
+ * linked and not silent. */
+bool forward_has_route(struct forward *forward, uint32_t group);
+/* Whether the group's leader was heard within so long.  It is pinged, so that an idle one is heard
+ * by the next call. */
+bool forward_hears_leader(struct forward *forward, uint32_t group, uint64_t within_ms);
+
 /* False when no pop of the connection with this request.source is kept. */
 bool forward_may_keep_pop(const struct forward *forward, uint16_t source);
 /* True for a request that runs here after it was kept, for the first time, and whose client waits

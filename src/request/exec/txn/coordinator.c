@@ -9,7 +9,7 @@
  *   COMMIT    only when the answer names versions: the others say which their keys have got
  *   ABORT     the replies that are still due come in; then the next attempt, or the error
  *
- * Order: sending, ends, phases, replies.
+ * Order: sending, ends, leaders that cannot be reached, phases, replies.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -24,6 +24,7 @@
 
 enum {
     TOUCHES_IN_PATIENCE = 3,
+    UNHEARD_MAX = 3, /* touches: the first finds an idle link, and then two pings go unanswered */
     ATTEMPTS_LEAST = 3,     /* however long they take */
     ATTEMPTS_BY_KEY = 2,    /* the first may only have lacked the newest indexes */
     ATTEMPT_MS_MAX = 60000, /* of fetching and running */
@@ -36,6 +37,7 @@ static const char too_slow[] = "ERR it needs too many rounds between groups; not
                                "Declare its keys, or give them one {tag}";
 
 static void run_on(struct batch *batch);
+static void strand_if_unheard(struct batch *batch);
 
 /* ── sending ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -43,7 +45,7 @@ static uint32_t patience_ms(const struct batch *batch)
 {
     uint32_t doublings = (batch->attempts - 1) / ATTEMPTS_LEAST;
     doublings = doublings < PATIENCE_DOUBLINGS ? doublings : PATIENCE_DOUBLINGS;
-    return (step_patience_ms(batch->txns->shard) << doublings) + 2 * batch->longest_run_ms;
+    return (txn_patience_ms(batch->txns->shard) << doublings) + 2 * batch->longest_run_ms;
 }
 
 static bool has_pop(const struct batch *batch)
@@ -86,9 +88,15 @@ static void tell(const struct part *part, enum step_kind kind)
     step_send(&part->batch->txns->participant, part->partition, &step, NULL, NULL);
 }
 
+static uint32_t touch_interval_ms(const struct shard *shard)
+{
+    return txn_patience_ms(shard) / TOUCHES_IN_PATIENCE;
+}
+
 void batch_touch(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
+    strand_if_unheard(batch);
     /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
      * requests that wait for the batch's keys time out. */
     uint64_t timeout_ms = shard->consensus->options.request_timeout_ms;
@@ -106,7 +114,7 @@ void batch_touch(struct batch *batch)
             tell(part, STEP_TOUCH);
         }
     }
-    batch->touch_ms = shard->timer_ms + step_patience_ms(shard) / TOUCHES_IN_PATIENCE;
+    batch->touch_ms = shard->timer_ms + touch_interval_ms(shard);
 }
 
 static void ask(struct part *part, enum step_kind kind, struct slice body,
@@ -114,7 +122,8 @@ static void ask(struct part *part, enum step_kind kind, struct slice body,
 {
     struct step step = step_of(part, kind, body);
     part->step = kind;
-    part->is_asked = true;
+    part->is_asked = part->is_awaited = true;
+    part->unheard = 0;
     part->batch->may_be_decided |= kind == STEP_DECIDE;
     part->batch->awaited++;
     step_send(&part->batch->txns->participant, part->partition, &step,
@@ -282,17 +291,23 @@ static void abort_attempt(struct batch *batch)
     }
 }
 
-static bool declares_key_in(const struct txn_request *request, const struct part *part)
+static bool is_known_to_use(const struct txn_request *request, const struct part *part)
 {
-    const struct request *record = request->record;
-    for (struct key_walk walk = { 0 };
-         part != NULL && command_key_next(record->command, record->argc, record->argv, &walk);) {
-        if (keyspace_partition(&part->batch->txns->shard->keyspace, record->argv[walk.at]) ==
-            part->partition) {
-            return true;
-        }
+    if (part == NULL) {
+        return false;
     }
-    return false;
+    const struct keyspace *keyspace = &part->batch->txns->shard->keyspace;
+    const struct request *record = request->record;
+    bool uses = request->stranded_at == part->partition + 1;
+    for (struct key_walk walk = { 0 };
+         !uses && command_key_next(record->command, record->argc, record->argv, &walk);) {
+        uses = keyspace_partition(keyspace, record->argv[walk.at]) == part->partition;
+    }
+    for (struct wire found = wire_of(buffer_slice(&request->found));
+         !uses && found.left.size > 0;) {
+        uses = keyspace_partition(keyspace, wire_text(&found)) == part->partition;
+    }
+    return uses;
 }
 
 static void stop_with(struct txn_request *request, struct slice resp)
@@ -308,7 +323,7 @@ static uint32_t stop_those_of(struct batch *batch, const struct part *part, stru
     uint32_t stopped = 0;
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
-        if (!request->is_stopped && declares_key_in(request, part)) {
+        if (!request->is_stopped && is_known_to_use(request, part)) {
             stop_with(request, resp);
             stopped++;
         }
@@ -337,6 +352,92 @@ static void abort_with(struct batch *batch, const struct part *part, const char 
 {
     buffer_printf(&batch->failure, "-%s\r\n", error);
     abort_some(batch, part);
+}
+
+/* ── leaders that cannot be reached ──────────────────────────────────────────────────────────── */
+
+/* Marks the requests that need the part: all of them, if it is not known which do. */
+static void strand_users(const struct part *part)
+{
+    const struct batch *batch = part->batch;
+    struct txn_request *guessed = batch->running != NULL ? batch->running : part->user;
+    bool is_known = false;
+    guessed = guessed != NULL && !guessed->is_stopped ? guessed : NULL;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (!request->is_stopped && is_known_to_use(request, part)) {
+            request->is_stranded = is_known = true;
+        }
+    }
+    if (is_known && part->shipped.size == 0) {
+        return;
+    }
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (guessed == NULL || request == guessed) {
+            request->is_stranded = true;
+            request->stranded_at = part->partition + 1;
+        }
+    }
+}
+
+/* The attempt releases its locks, and lets the requests go on that do not need the parts.  It ends
+ * when their replies come: an error fails their users, and anything else begins the next one. */
+static void strand(struct batch *batch)
+{
+    ASSERT(batch->awaited > 0);
+    abort_attempt(batch);
+    lanes_split(batch);
+}
+
+/* True: the part's leader is asked whether it is there, and strand has to follow. */
+static bool probe_if_unrouted(struct part *part)
+{
+    if (LIKELY(forward_has_route(part->batch->txns->dispatch->forward, part->partition)) ||
+        MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
+        return false;
+    }
+    strand_users(part);
+    ask(part, STEP_TOUCH, slice_from(""), NULL);
+    return true;
+}
+
+/* Before a round of locks.  True: the attempt is stranded. */
+static bool strand_if_unrouted(struct batch *batch)
+{
+    bool is_unrouted = false;
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        struct part *part = batch->workspace->parts[i];
+        is_unrouted |= part->is_wanted && probe_if_unrouted(part);
+    }
+    if (UNLIKELY(is_unrouted)) {
+        strand(batch);
+    }
+    return is_unrouted;
+}
+
+static void strand_if_unheard(struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    bool may_abort = batch->phase == PHASE_RUN || batch->phase == PHASE_PREPARE;
+    bool is_unheard = false;
+    if (!batch->has_locks || !may_abort || MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
+        return;
+    }
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        struct part *part = batch->workspace->parts[i];
+        bool is_heard = !part->is_awaited ||
+                        forward_hears_leader(batch->txns->dispatch->forward, part->partition,
+                                             2 * (uint64_t)touch_interval_ms(shard));
+        part->unheard = is_heard ? 0 : part->unheard + 1;
+        if (part->unheard >= UNHEARD_MAX) {
+            strand_users(part);
+            is_unheard = true;
+        }
+    }
+    if (is_unheard) {
+        strand(batch);
+    }
 }
 
 /* ── phases ──────────────────────────────────────────────────────────────────────────────────── */
@@ -391,7 +492,7 @@ void batch_attempt(struct batch *batch)
                        : PHASE_RUN;
     batch->running = first_of(batch);
     batch->attempt_ms = txns->shard->timer_ms;
-    batch->touch_ms = batch->attempt_ms + step_patience_ms(txns->shard) / TOUCHES_IN_PATIENCE;
+    batch->touch_ms = batch->attempt_ms + touch_interval_ms(txns->shard);
     txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
     batch->workspace = workspace_new(batch);
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
@@ -465,6 +566,9 @@ static bool read_here(struct part *part)
  * these values at that moment. */
 static bool fetch(struct batch *batch)
 {
+    if (batch->has_locks && strand_if_unrouted(batch)) {
+        return true;
+    }
     bool is_first = batch->fetches++ == 0;
     for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
         struct part *part = batch->workspace->parts[i];
@@ -544,6 +648,10 @@ static bool are_others_prepared(const struct batch *batch)
 static void decide(struct batch *batch)
 {
     ASSERT(batch->phase == PHASE_PREPARE && are_others_prepared(batch));
+    if (probe_if_unrouted(batch->home)) { /* once the decision is sent, the locks have to stay */
+        strand(batch);
+        return;
+    }
     TXN_NOTE(batch->txns->shard, "txn_all_prepared", batch->home->partition);
     batch->phase = PHASE_DECIDE;
     round_begin(batch);
@@ -895,6 +1003,7 @@ void part_on_reply(struct part *part)
     struct batch *batch = part->batch;
     struct step_reply reply;
     batch->awaited--;
+    part->is_awaited = false;
     if (UNLIKELY(says(buffer_slice(&part->resp), poison_error)) && batch->phase != PHASE_COMMIT) {
         on_poison(part);
         return;

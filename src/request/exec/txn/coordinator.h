@@ -33,6 +33,9 @@ struct txn_request {
     bool takes_all_room;     /* a script that has turned out to use more partitions than it names */
     bool has_failed;         /* it is stopped, and `answer` is an error of the transaction */
     bool is_stopped;         /* `answer` stands whatever the keys hold, and it does not run again */
+    bool is_stranded;        /* for lanes_split: it needs a partition that cannot be reached */
+    uint32_t stranded_at;    /* such a partition plus one, if it has found it by running; or 0 */
+    struct buffer found;     /* sized keys that an earlier attempt has found too late (clock.c) */
     struct buffer answer;    /* RESP3 */
     struct command_stats_delta delta;
     uint64_t seed, calls_told;
@@ -46,11 +49,13 @@ struct copy {
     uint64_t hash;
     struct part *part;
     enum { COPY_WANTED, COPY_HERE, COPY_THERE } state;
-    bool was_there;     /* in its partition, when it was read */
-    bool is_asked_for;  /* whole, in this round */
-    uint32_t here_from; /* calls before this one went to where it lay */
-    uint64_t cost;      /* of fetching it whole */
-    uint64_t rent;      /* what the calls on it have cost so far */
+    bool was_there;                   /* in its partition, when it was read */
+    bool is_asked_for;                /* whole, in this round */
+    uint32_t here_from;               /* calls before this one went to where it lay */
+    const struct txn_request *finder; /* whose run has asked for it; NULL: it was declared */
+    uint64_t due_ms; /* when it or one of its fields expires, as it was read; 0: never */
+    uint64_t cost;   /* of fetching it whole */
+    uint64_t rent;   /* what the calls on it have cost so far */
 };
 
 /* A call that was sent to where its keys lie. */
@@ -72,7 +77,9 @@ struct part {
     uint64_t version;
     enum step_kind step; /* the last one that was sent */
     bool is_asked;       /* anything at all */
+    bool is_awaited;     /* its reply is due */
     bool is_wanted;      /* in the next round */
+    uint32_t unheard;    /* at so many touches in a row nothing had come from its leader */
     bool is_used, is_written;
     bool wants_counts, has_counts, wants_names, has_names, has_readout;
     struct txn_request *user; /* the last one */
@@ -105,8 +112,10 @@ struct workspace {
     uint32_t shipments_count, shipments_capacity;
     uint32_t first_shipment, next_shipment; /* of the request that runs; in this run */
     struct buffer messages;
-    struct buffer versions;     /* that the answer has left open: struct effects_version */
-    uint64_t now_ms, newest_ms; /* of the request that runs; that a leader has told */
+    struct buffer versions; /* that the answer has left open: struct effects_version */
+    /* Times of leaders, and 0 until one has replied (clock.c): that of the request that runs, the
+     * latest one, and the latest one at which keys were read. */
+    uint64_t now_ms, newest_ms, fetched_ms;
     uint64_t flushes;
     uint32_t names_allowed, names_wanted; /* partitions, in this run */
     bool is_incomplete;                   /* this run lacks the reply of a shipment */
@@ -194,6 +203,7 @@ struct txns {
     struct list batches;
     struct list replied; /* parts */
     uint64_t numbers;
+    uint64_t told_us;                                  /* what TIME has last answered */
     uint64_t touch_ms;                                 /* no batch's is earlier */
     uint64_t writes_before, report_ms, quiet_until_ms; /* when the cost was last looked at */
 
@@ -215,6 +225,9 @@ void lanes_expire(struct txns *txns, const char *error);
 bool lanes_grow(struct batch *batch);
 /* Its requests wait again, before all others.  Frees it. */
 void lanes_dissolve(struct batch *batch);
+/* The batch keeps the requests that are stranded, with the others of their connections, and gives
+ * up its claims.  The rest begin at once as a batch of their own. */
+void lanes_split(struct batch *batch);
 /* Gives request->answer, and frees the request. */
 void request_end(struct txns *txns, struct txn_request *request, bool is_done);
 /* When it has no requests left. */
@@ -233,6 +246,14 @@ void part_on_reply(struct part *part);
 uint64_t known_index(const struct txns *txns, uint32_t partition);
 void known_note(struct txns *txns, uint32_t partition, uint64_t applied);
 
+/* ── clock.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+/* Before each run: sets its time, and judges the request's WATCH by it.  Returns that time, or 0 if
+ * the attempt has to begin again. */
+uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *request);
+/* The request has run; the next one gets a time of its own. */
+void clock_end_request(struct workspace *workspace);
+
 /* ── by_key.c ────────────────────────────────────────────────────────────────────────────────── */
 
 bool by_key_fits(const struct batch *batch);
@@ -250,6 +271,10 @@ void workspaces_deinit(struct txns *txns);
 struct part *workspace_part(struct workspace *workspace, uint32_t partition);
 /* False: there is no room for it in this round. */
 bool part_ask(struct part *part, const struct operation *operation);
+/* NULL: the key was not asked for. */
+struct copy *workspace_copy(const struct workspace *workspace, struct slice key);
+/* The entry of a COPY_HERE, expired or not; NULL: the key is missing. */
+const struct kv_entry *workspace_entry(const struct workspace *workspace, const struct copy *copy);
 /* The key's copy, which is asked for if it is new; NULL: not in this round. */
 struct copy *workspace_need(struct workspace *workspace, struct slice key);
 static inline bool copy_is_there(const struct workspace *workspace, const struct copy *copy)

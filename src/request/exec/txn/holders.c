@@ -2,7 +2,7 @@
  * holders.c — who holds which keys, and who gets them next (participant.h).
  *
  * One waits only for what is older, or prepared, and that waits for nobody: so there is no
- * deadlock.  Ordinary requests that a lock keeps back have an age too (queue_stamp), and so get
+ * deadlock.  Ordinary requests that a lock keeps back have an age too (lock_wait.h), and so get
  * their turn.
  *
  * Order: holders, taking locks, the steps.
@@ -28,7 +28,7 @@ struct holder *holder_new(struct participant *participant, uint32_t partition, s
         .id = id,
         .partition = partition,
         .term = consensus_replica(participant->shard->consensus, partition)->term,
-        .patience_ms = step_patience_ms(participant->shard),
+        .patience_ms = txn_patience_ms(participant->shard),
     };
     locks_add(participant->shard, partition, &holder->lock);
     list_push(&participant->holders, &holder->in_all);
@@ -129,8 +129,8 @@ static void note_wait(struct participant *participant, struct job *job, uint64_t
 /* Whether older ones wait for these keys.  Of those that it holds they have wounded it already. */
 static bool must_yield(struct participant *participant, const struct job *job, uint64_t *out_hash)
 {
-    uint64_t stamp = queue_stamp(participant->dispatch, job->replica);
-    if (stamp != 0 && stamp < job->step.stamp && !MUTANT(MUT_QUEUE_STARVES)) {
+    if (queue_goes_first(participant->dispatch, job->replica, job->step.stamp, &job->wanted) &&
+        !MUTANT(MUT_QUEUE_STARVES)) {
         return true;
     }
     const struct list *jobs = &participant->jobs_of[job->partition];

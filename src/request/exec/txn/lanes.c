@@ -185,6 +185,7 @@ static void txn_request_free(struct txn_request *request)
 {
     request_free(request->record);
     buffer_free(&request->answer);
+    buffer_free(&request->found);
     mem_free(request);
 }
 
@@ -384,30 +385,90 @@ static bool is_near_write(const struct txn_request *request)
            (request->keeps_order && request->next != NULL && request->next->record->is_write);
 }
 
-static void join(struct txns *txns, struct batch *batch, struct txn_request *request,
-                 struct list *formed)
+static struct batch *batch_new(struct txns *txns, struct list *list)
 {
-    const struct request *record = request->record;
-    if (batch == NULL) {
-        batch = mem_zalloc(sizeof(*batch));
-        batch->txns = txns;
-        batch->pass = txns->passes;
-        batch->stamp = txns_stamp(txns);
-        batch->is_wide = batch->fetches_all = request->is_wide;
-        batch->needs_locks = is_near_write(request) || request->is_first || batch->is_wide;
-        list_init(&batch->requests);
-        list_push(formed, &batch->in_list);
-    }
-    if (request->previous != NULL && request->previous->since_ms > request->since_ms) {
-        request->since_ms = request->previous->since_ms;
-    }
+    struct batch *batch = mem_zalloc(sizeof(*batch));
+    batch->txns = txns;
+    batch->pass = txns->passes;
+    batch->stamp = txns_stamp(txns);
+    list_init(&batch->requests);
+    list_push(list, &batch->in_list);
+    return batch;
+}
+
+static void batch_add(struct batch *batch, struct txn_request *request)
+{
     list_remove(&request->in_list);
     list_push(&batch->requests, &request->in_list);
     request->batch = batch;
     batch->count++;
     room_take(batch, batch->room + room_wanted(request));
-    batch->bytes += command_encode_max(record->argc, record->argv);
+    batch->bytes += command_encode_max(request->record->argc, request->record->argv);
+}
+
+static void join(struct txns *txns, struct batch *batch, struct txn_request *request,
+                 struct list *formed)
+{
+    if (batch == NULL) {
+        batch = batch_new(txns, formed);
+        batch->is_wide = batch->fetches_all = request->is_wide;
+        batch->needs_locks = is_near_write(request) || request->is_first || batch->is_wide;
+    }
+    if (request->previous != NULL && request->previous->since_ms > request->since_ms) {
+        request->since_ms = request->previous->since_ms;
+    }
+    batch_add(batch, request);
     claims_set(txns, request, batch);
+}
+
+/* A connection's requests stay in one batch, which keeps their order. */
+static void strand_connections(struct batch *batch)
+{
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        request->is_stranded |= request->previous != NULL && request->previous->is_stranded;
+    }
+    for (struct list *at = batch->requests.previous; at != &batch->requests; at = at->previous) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        request->is_stranded |= request->next != NULL && request->next->is_stranded;
+    }
+}
+
+void lanes_split(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    struct batch *rest = batch_new(txns, &txns->batches);
+    uint64_t younger = rest->stamp;
+    rest->stamp = batch->stamp;
+    batch->stamp = younger; /* of two with one age, neither would give way */
+    rest->needs_locks = true;
+    rest->attempts = batch->attempts;
+    rest->longest_run_ms = batch->longest_run_ms;
+    strand_connections(batch);
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        claims_set(txns, OWNER_OF(at, struct txn_request, in_list), NULL);
+    }
+    struct list before; /* the requests go through it, so that they stay in order */
+    list_init(&before);
+    list_push(&batch->requests, &before);
+    list_remove(&batch->requests);
+    list_init(&batch->requests);
+    txns->lanes[batch->is_wide].room_used -= batch->room;
+    batch->room = batch->count = 0;
+    batch->bytes = 0;
+    while (!list_is_empty(&before)) {
+        struct txn_request *request = OWNER_OF(before.next, struct txn_request, in_list);
+        batch_add(request->is_stranded ? batch : rest, request);
+        if (!request->is_stranded) {
+            claims_set(txns, request, rest);
+        }
+        request->is_stranded = false;
+    }
+    ASSERT(batch->count > 0);
+    batch->running =
+        batch->running != NULL && batch->running->batch == batch ? batch->running : NULL;
+    txns->may_launch = true;
+    batch_attempt(rest); /* it frees an empty one */
 }
 
 void lanes_dissolve(struct batch *batch)

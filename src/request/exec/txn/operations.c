@@ -17,7 +17,6 @@
 enum {
     ITEM_COST = 64, /* sending an element takes as long as sending so many bytes */
     WALK_STEP = 256,
-    LONG_AGO_MS = 1,
 };
 
 struct running {
@@ -71,6 +70,15 @@ bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry
                                !MUTANT(MUT_REMOVED_CONFIRMED);
 }
 
+/* What the result of a KEY begins with.  stored may be NULL. */
+static uint64_t presence_of(const struct keyspace *keyspace, const struct kv_entry *stored)
+{
+    bool tells_expiry = stored != NULL && kv_entry_check(stored) &&
+                        feature_is_on(keyspace->cluster_version, FEATURE_TOLD_EXPIRY);
+    uint64_t due_ms = tells_expiry ? kv_entry_due_ms(stored) : KV_NO_EXPIRY;
+    return due_ms != KV_NO_EXPIRY ? due_ms : stored != NULL;
+}
+
 /* A key that has expired here is dead for the transaction, whatever its coordinator's clock
  * says. */
 static void run_key(struct running *running, const struct operation *operation)
@@ -82,12 +90,13 @@ static void run_key(struct running *running, const struct operation *operation)
     uint64_t broken = seals_broken;
     ctx.now_ms = !operation->flag && now_ms > ctx.now_ms ? now_ms : ctx.now_ms;
     const struct kv_entry *entry = db_peek(&ctx, operation->text);
-    bool is_dead =
-        entry == NULL && !operation->flag && kv_peek(running->kv, operation->text, hash) != NULL;
+    const struct kv_entry *dead =
+        entry == NULL && !operation->flag ? kv_peek(running->kv, operation->text, hash) : NULL;
     uint64_t cost = entry != NULL ? cost_of(entry) : 0;
     value->size = 0;
-    if (is_dead) {
-        effect_append_put(value, operation->text, slice_from(""), LONG_AGO_MS, /* raw= */ false);
+    if (dead != NULL) {
+        effect_append_put(value, operation->text, slice_from(""), STEP_LONG_AGO_MS,
+                          /* raw= */ false);
     } else if (entry != NULL && cost <= operation->number) {
         effect_append_value(value, entry);
     }
@@ -95,7 +104,7 @@ static void run_key(struct running *running, const struct operation *operation)
         running->participant->are_results_newer |=
             key_is_newer(running->participant->shard, ctx.partition, entry, running->index);
     }
-    buffer_append_varint(running->results, entry != NULL || is_dead);
+    buffer_append_varint(running->results, presence_of(ctx.keyspace, entry != NULL ? entry : dead));
     buffer_append_varint(running->results, entry != NULL ? kv_entry_version(entry) : 0);
     buffer_append_varint(running->results, cost);
     buffer_append_sized(running->results, buffer_slice(value));

@@ -123,7 +123,7 @@ bool step_reply_of(struct slice resp, struct step_reply *out)
            step_reply_read(slice_make(resp.data + head, resp.size - head - 2), out);
 }
 
-uint32_t step_patience_ms(const struct shard *shard)
+uint32_t txn_patience_ms(const struct shard *shard)
 {
     const struct consensus *consensus = shard->consensus;
     return (uint32_t)(consensus->options.election_timeout_ms + consensus->timing.slack_ms);
@@ -254,7 +254,7 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
                                    : JOB_WAITS;
     /* Not of a DECIDE: an earlier sending of it may be in the log. */
     if (outcome == JOB_WAITS && job->step.kind != STEP_DECIDE &&
-        shard->timer_ms - job->since_ms >= step_patience_ms(shard)) {
+        shard->timer_ms - job->since_ms >= txn_patience_ms(shard)) {
         return job_say(participant, job, STEP_AGAIN);
     }
     return outcome;

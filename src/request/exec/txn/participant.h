@@ -111,8 +111,6 @@ void step_send(struct participant *participant, uint32_t partition, const struct
                const struct asker *asker, const struct request_origin *origin);
 /* False: it is an error, or nothing. */
 bool step_reply_of(struct slice resp, struct step_reply *out);
-/* How long a transaction may be silent, unless it asks for more. */
-uint32_t step_patience_ms(const struct shard *shard);
 
 /* A step of the protocol, for the log at level debug: the simulator crashes nodes there. */
 #define TXN_NOTE(shard, event, partition)                                                          \

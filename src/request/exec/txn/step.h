@@ -29,7 +29,8 @@
  *   ASK       -                                 -    the status is the decision
  *
  *   operation                           its result
- *   KEY        key, what it may cost    1 if it is there, version, cost, effects that put it
+ *   KEY        key, what it may cost    0 if it is missing, else its first expiry or 1; version,
+ *                                       cost, effects that put it
  *   WATCH      key, token               1 if it has not changed
  *   CALL       call (forward_wire.h),   1 if it has written, reply in RESP3, messages
  *              its WRITER event if it
@@ -76,7 +77,7 @@ struct step {
     uint64_t count;       /* of its steps here that were done */
     uint64_t index;       /* of READ and CHECK */
     uint32_t patience_ms; /* so long its coordinator may be silent */
-    uint64_t now_ms;      /* the time by which calls go */
+    uint64_t now_ms;      /* the time by which calls go; 0: no leader has told one yet */
     uint32_t flags;       /* enum step_flag */
     struct slice body;
     bool is_pop; /* not sent: it is the DECIDE of a pop (request.is_pop) */
@@ -115,6 +116,9 @@ void step_reply_write(struct buffer *to, const struct step_reply *reply);
 /* Untrusted bytes; the body borrows from them. */
 MUST_USE bool step_read(struct slice bytes, struct step *out);
 MUST_USE bool step_reply_read(struct slice bytes, struct step_reply *out);
+
+/* The expiry with which a KEY's effects put a key that its leader has found expired. */
+enum { STEP_LONG_AGO_MS = 1 };
 
 enum operation_kind {
     OPERATION_KEY,

@@ -20,6 +20,8 @@
  *     prepared are dropped then, and with their leader's term.
  *   - Deadlocks are prevented by age (wound-wait): an older transaction takes the locks of a
  *     younger one that is not prepared, which begins again and keeps its age.
+ *   - While the leader of one of its partitions cannot be reached, a transaction that is not being
+ *     decided holds no locks.
  *   - What only reads takes no locks at first.  One round is enough if none of its keys was written
  *     just now; else the leaders confirm in a second that nothing has changed.
  *   - Requests of one node that want the same keys, or follow each other on a connection, run as
@@ -31,6 +33,7 @@
  *   workspace.c    copies of keys, and a run       operations.c    reading, and calls
  *   shipping.c     calls on keys that stay         two_phase.c     prepare, decide, finish
  *   by_key.c       MGET and its like, both sides   resolver.c      what the coordinator has left
+ *   clock.c        the time by which a request runs
  *
  * Read next: step.h (the messages), partition/locks.h, command/prepared.h.
  */
@@ -87,6 +90,8 @@ void txns_take_step(struct txns *txns, const struct request *request);
 void txns_follow_leaders(struct txns *txns);
 /* The groups are about to be others. */
 void txns_leave_groups(struct txns *txns);
+/* How long a transaction may be silent, unless it asks for more. */
+uint32_t txn_patience_ms(const struct shard *shard);
 /* An age that is younger than that of every holder of a lock. */
 uint64_t txns_stamp(struct txns *txns);
 /* A request has to wait for this key. */

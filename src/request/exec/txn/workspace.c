@@ -53,7 +53,6 @@ struct workspace *workspace_new(struct batch *batch)
     workspace->txns = txns;
     workspace->batch = batch;
     workspace->names_allowed = 1;
-    workspace->now_ms = workspace->newest_ms = txns->shard->now_ms;
     workspace->kvs = batch->is_wide ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
     for (uint32_t p = 0; batch->is_wide && p < keyspace->count; p++) {
         workspace->kvs[p] = kv_new(keyspace->hash_seed);
@@ -240,6 +239,16 @@ static struct copy **copy_place(const struct workspace *workspace, struct slice 
     }
 }
 
+struct copy *workspace_copy(const struct workspace *workspace, struct slice key)
+{
+    return *copy_place(workspace, key, keyspace_hash(&workspace->txns->shard->keyspace, key));
+}
+
+const struct kv_entry *workspace_entry(const struct workspace *workspace, const struct copy *copy)
+{
+    return kv_peek(kv_of(workspace, copy->part->partition), copy->key, copy->hash);
+}
+
 static void copies_grow(struct workspace *workspace)
 {
     struct copy **before = workspace->copies;
@@ -288,7 +297,11 @@ static void part_use(struct workspace *workspace, struct part *part)
 
 static struct copy *copy_need(struct workspace *workspace, struct slice key, uint64_t hash)
 {
+    uint32_t count = workspace->copies_count;
     struct copy *copy = copy_want(workspace, key, hash);
+    if (copy != NULL && workspace->copies_count > count) {
+        copy->finder = workspace->batch->running;
+    }
     if (copy == NULL || copy->state == COPY_WANTED) {
         workspace->remote.is_guessing = true;
     } else if (!workspace->remote.is_guessing) {
@@ -371,6 +384,10 @@ void workspace_want_declared(struct workspace *workspace, const struct txn_reque
         struct slice key = record->argv[walk.at];
         (void)copy_want(workspace, key, keyspace_hash(&shard->keyspace, key));
     }
+    for (struct wire found = wire_of(buffer_slice(&request->found)); found.left.size > 0;) {
+        struct slice key = wire_text(&found);
+        (void)copy_want(workspace, key, keyspace_hash(&shard->keyspace, key));
+    }
     if (request->record->origin.node != 0) {
         struct part *home = workspace_part(
             workspace, overlay_home(shard, record->command, record->argc, record->argv));
@@ -425,11 +442,16 @@ static void take_key(struct workspace *workspace, const struct operation *operat
     uint64_t hash = keyspace_hash(&workspace->txns->shard->keyspace, operation->text);
     struct copy *copy = *copy_place(workspace, operation->text, hash);
     struct kv *kv = kv_of(workspace, copy->part->partition);
-    bool is_there = wire_number(results) != 0;
+    uint64_t presence = wire_number(results);
+    bool is_there = presence != 0;
     uint64_t version = wire_number(results);
     copy->cost = wire_number(results);
     struct slice effects = wire_text(results);
-    copy->was_there = operation->flag ? copy->was_there : is_there;
+    if (!operation->flag) {
+        copy->was_there = is_there;
+        copy->due_ms = presence > 1 ? presence : 0;
+        workspace->fetched_ms = workspace->newest_ms;
+    }
     copy->here_from = operation->flag ? workspace->shipments_count : 0;
     copy->state = is_there && effects.size == 0 ? COPY_THERE : COPY_HERE;
     (void)kv_delete(kv, copy->key, hash); /* its name alone */
@@ -554,7 +576,7 @@ static struct keyspace *keyspace_of(const struct workspace *workspace)
     return keyspace;
 }
 
-static bool run(struct workspace *workspace, struct txn_request *request)
+static bool run(struct workspace *workspace, struct txn_request *request, uint64_t now_ms)
 {
     struct txns *txns = workspace->txns;
     const struct request *record = request->record;
@@ -568,7 +590,7 @@ static bool run(struct workspace *workspace, struct txn_request *request)
         .argc = record->argc,
         .reply = &reply,
         .keyspace = keyspace_of(workspace),
-        .now_ms = workspace->now_ms,
+        .now_ms = now_ms,
         .seed = request->seed,
         .stats = &request->delta,
         .arena = &txns->arena,
@@ -679,11 +701,9 @@ bool workspace_run(struct workspace *workspace, struct txn_request *request)
     if (workspace->error == room_lacking) { /* results may have been dropped */
         return false;
     }
-    /* The time may move on until calls have gone by it. */
-    if (workspace->first_shipment == workspace->shipments_count || MUTANT(MUT_TIME_MOVES_ON)) {
-        uint64_t now_ms = workspace->txns->shard->now_ms;
-        workspace->newest_ms = now_ms > workspace->newest_ms ? now_ms : workspace->newest_ms;
-        workspace->now_ms = workspace->newest_ms;
+    uint64_t now_ms = clock_begin_run(workspace, request);
+    if (now_ms == 0) {
+        return false;
     }
     workspace->next_shipment = workspace->first_shipment;
     workspace->names_allowed += workspace->names_wanted;
@@ -691,13 +711,14 @@ bool workspace_run(struct workspace *workspace, struct txn_request *request)
     remote->is_guessing = remote->is_halted = workspace->is_incomplete = false;
     remote->calls = remote->calls_sure = 0;
     remote->calls_told = request->calls_told;
-    bool has_run = judge(workspace, request, run(workspace, request));
+    bool has_run = judge(workspace, request, run(workspace, request, now_ms));
     request->calls_told = remote->calls_told;
     note_progress(workspace, request, has_run);
     effects_reset(&workspace->txns->effects, workspace->txns->keyspace);
     if (has_run) {
         workspace->first_shipment = workspace->next_shipment = workspace->shipments_count;
         workspace->has_shipped_write = remote->is_watch_broken = false;
+        clock_end_request(workspace);
     }
     return has_run;
 }

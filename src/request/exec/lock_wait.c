@@ -1,0 +1,79 @@
+/*
+ * lock_wait.c — see lock_wait.h.
+ */
+#include "request/exec/lock_wait.h"
+
+#include "base/mem.h"
+#include "base/mutant.h"
+#include "request/exec/executors.h"
+#include "request/exec/txn/txn.h"
+
+enum {
+    MEETINGS_MAX = 3, /* then a script claims all keys */
+    LAPSE_PATIENCES = 2,
+};
+
+static uint64_t next_lapse_ms(const struct dispatch *dispatch)
+{
+    return dispatch->shard->timer_ms + LAPSE_PATIENCES * (uint64_t)txn_patience_ms(dispatch->shard);
+}
+
+static bool has_lapsed(const struct dispatch *dispatch, const struct lock_wait *wait)
+{
+    return wait->claimed.is_whole && dispatch->shard->timer_ms >= wait->lapse_ms;
+}
+
+struct lock_wait *lock_wait_new(struct dispatch *dispatch, struct list *waits,
+                                const struct replica *replica, const struct request *request)
+{
+    struct lock_wait *wait = mem_alloc(sizeof(*wait));
+    *wait = (struct lock_wait){ .stamp = txns_stamp(dispatch->txns),
+                                .lapse_ms = next_lapse_ms(dispatch) };
+    leader_wants_keys(dispatch, replica, request, &wait->claimed);
+    list_push(waits, &wait->in_queue);
+    return wait;
+}
+
+void lock_wait_free(struct lock_wait *wait)
+{
+    if (wait != NULL) {
+        list_remove(&wait->in_queue);
+        buffer_free(&wait->claimed.hashes);
+        mem_free(wait);
+    }
+}
+
+void lock_wait_meet(struct dispatch *dispatch, struct lock_wait *wait, struct locked_key met)
+{
+    /* The key was not claimed, so its holder may be younger, and may be waiting for a claimed one. */
+    if (!wait->claimed.is_whole || has_lapsed(dispatch, wait)) {
+        wait->stamp = txns_stamp(dispatch->txns);
+    }
+    wait->met = met;
+    wait->meetings++;
+    wait->lapse_ms = next_lapse_ms(dispatch);
+    wait->claimed.is_whole |= met.kind == LOCKED_PARTITION || wait->meetings >= MEETINGS_MAX;
+    hash_set_add(&wait->claimed, met.hash);
+    hash_set_sort(&wait->claimed);
+}
+
+void lock_wait_progress(const struct dispatch *dispatch, struct lock_wait *wait)
+{
+    if (!has_lapsed(dispatch, wait)) {
+        wait->lapse_ms = next_lapse_ms(dispatch);
+    }
+}
+
+bool lock_waits_claim(const struct dispatch *dispatch, const struct list *waits, uint64_t stamp,
+                      const struct hash_set *keys)
+{
+    uint64_t hash = 0;
+    for (struct list *at = waits->next; at != waits; at = at->next) {
+        const struct lock_wait *wait = OWNER_OF(at, struct lock_wait, in_queue);
+        if (wait->stamp < stamp && !has_lapsed(dispatch, wait) &&
+            (hash_sets_meet(&wait->claimed, keys, &hash) || MUTANT(MUT_WAITER_CLAIMS_ALL))) {
+            return true;
+        }
+    }
+    return false;
+}
