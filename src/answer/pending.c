@@ -131,6 +131,20 @@ void pending_grow(struct pending_queue *queue)
     queue->capacity = capacity;
 }
 
+uint64_t pending_queue_bytes(const struct pending_queue *queue)
+{
+    uint64_t bytes = 0;
+    for (uint64_t at = queue->head; at != queue->tail; at++) {
+        const struct pending *pending = pending_at(queue, at);
+        if (pending->kind == PENDING_READ && pending->read != NULL) {
+            bytes += late_bytes(pending->read->argc, pending->read->argv, /* spool= */ NULL);
+        } else if (pending->kind == PENDING_EFFECTS || pending->kind == PENDING_ANSWER) {
+            bytes += pending->answer->capacity;
+        }
+    }
+    return bytes;
+}
+
 void pending_free(const struct pending *pending)
 {
     switch (pending->kind) {

@@ -134,5 +134,7 @@ static inline void pending_push(struct pending_queue *queue, const struct pendin
     *pending_at(queue, queue->tail++) = *pending;
     pending_fetch(queue, queue->tail);
 }
+/* What the requests and answers of its items take. */
+uint64_t pending_queue_bytes(const struct pending_queue *queue);
 /* Frees the queue and what its items own; the askers get no answer. */
 void pending_queue_deinit(struct pending_queue *queue);

@@ -21,6 +21,7 @@
 enum {
     RUN_NS_MAX = 10 * 1000 * 1000, /* then those that have run go ahead of the others */
     ANSWERS_BYTES_MAX = 1 << 20,   /* likewise */
+    COSTLY_PART = 8,               /* of either, for one request */
 };
 
 const char overlay_outside[] = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
@@ -145,6 +146,8 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
     meter_one(shard->meter, request->sent.command, request->sent.argv, request->sent.argc,
               asker_conn(&request->asker), shard->now_ms, *clock_ns - start_ns);
     reply_end(&reply);
+    request->is_costly = *clock_ns - start_ns > RUN_NS_MAX / COSTLY_PART ||
+                         request->answer.size > ANSWERS_BYTES_MAX / COSTLY_PART;
 
     /* An error changes nothing; but a script keeps what it wrote before it failed. */
     if (UNLIKELY(reply.is_error) &&

@@ -45,6 +45,7 @@ struct overlay_request {
     bool is_remembered;    /* with its effects */
     bool is_abandoned;     /* `answer` stays, and it does not run again */
     bool is_answered;      /* it had been carried out before */
+    bool is_costly;        /* it has run long, or its answer is long */
     bool is_postponed;     /* nothing was done: it is a guest, or needs pieces beside others */
     struct locked_key met; /* likewise, if it has come upon one */
 };

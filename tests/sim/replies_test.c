@@ -181,4 +181,52 @@ TEST(replicas_free_long_answers_without_a_further_write)
     CHECK(kept_bytes_at("0.3") > LONG_BYTES); /* its nodes may not know the frame */
 }
 
+/* Scripts of a follower's client whose answers nobody could foresee, and then one that is short. */
+static struct several flooded_with_answers(uint64_t seed)
+{
+    struct several nodes = several_new(seed, 3);
+    store_long(nodes.leader);
+    send_times(nodes.first, "EVAL \"return 1\" 0\r\n", 2000);
+    CHECK_EQ(strlen(answers(nodes.first, 1000)), 2000 * strlen(":1\r\n"));
+    send_times(nodes.first, "EVAL \"return redis.call('GET', '{k}long')\" 0\r\n", REQUESTS);
+    return nodes;
+}
+
+TEST(kept_answers_are_no_data_and_go_while_their_pipeline_runs)
+{
+    struct several nodes = flooded_with_answers(6);
+    const struct shard *shard = &nodes.second->minidb->shard;
+    uint64_t received = 0, most_kept = 0, most_data = 0;
+    for (uint32_t i = 0; i < 20000 && received < REQUESTS * LONG_BYTES; i++) {
+        (void)answers(nodes.first, 1);
+        received += nodes.first->answer.size - 1;
+        struct kv_stats stats = keyspace_stats(&shard->keyspace);
+        most_kept = stats.answer_bytes > most_kept ? stats.answer_bytes : most_kept;
+        most_data = stats.data_bytes > most_data ? stats.data_bytes : most_data;
+    }
+    CHECK(received >= REQUESTS * LONG_BYTES);
+    CHECK(most_kept < REQUESTS * LONG_BYTES / 5 && most_data < 2 * LONG_BYTES);
+
+    CHECK_EQ(number_of(ASK(nodes.leader, "SETRANGE", "{k}long", "4999999", "x")), 5000000);
+    uint64_t data_bytes = keyspace_stats(&nodes.leader->minidb->shard.keyspace).data_bytes;
+    sim_net_clog(nodes.world, nodes.leader->node, nodes.first->node, SECOND / 5);
+    send_text(nodes.first, "EVAL \"return redis.call('GET', '{k}long')\" 0\r\n");
+    wait_ms(&nodes, 150);
+    struct kv_stats stats = keyspace_stats(&shard->keyspace);
+    CHECK(stats.value_bytes > 2 * 5000000 && stats.data_bytes < data_bytes + LONG_BYTES);
+    several_free(&nodes);
+}
+
+TEST(a_script_does_not_wait_for_all_long_answers_of_another_connection)
+{
+    struct several nodes = flooded_with_answers(7);
+    const struct dispatch *dispatch = &nodes.leader->minidb->dispatch;
+    for (uint32_t i = 0; i < 1000 && dispatch->queues.count == 0; i++) {
+        pass(nodes.leader, SECOND / 10000, /* until_answer= */ false);
+    }
+    CHECK_EQ(number_of(ASK(nodes.leader, "EVAL", "return redis.call('INCR', '{k}n')", "0")), 1);
+    CHECK(forward_stats(nodes.first->minidb->cluster.forward).under_way > REQUESTS / 2);
+    several_free(&nodes);
+}
+
 TEST_MAIN

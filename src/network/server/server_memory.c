@@ -10,7 +10,8 @@
  *
  * Turns.  Some input has to be complete before it can shrink: a long request, a transaction, or the
  * pipeline of a client that sends everything before it reads.  One connection at a time, the
- * grower, may receive such input beyond the share.  The others wait in line, and are not read.
+ * grower, may receive such input beyond the share.  The others wait in line, and are not read.  At
+ * each tick, one that wants much less than the grower takes its turn out of order.
  *
  * Closing.  Over the target, a connection is closed if slowing it does not help: it has stalled, or
  * messages are pushed to it and it reads none.  Over buffers_limit_bytes the largest is closed
@@ -27,6 +28,7 @@ enum {
     REQUEST_RECORD_BYTES = 384, /* beside its arguments: its slot, and the record that keeps it */
     SHARE_BYTES_MIN = 16 << 10, /* a batch of small requests fits */
     SMALL_BYTES = 4 * CONN_RECV_BYTES, /* the buffer of a connection that was stopped in time */
+    SHORTER_TIMES = 4,                 /* an input that is so much shorter goes first */
     TURN_MS = 1000,                    /* of the grower, while others wait */
     STALLED_MS = 1000, /* without traffic, of a subscriber, or a sender that others wait for */
     STALLED_BRIEFLY_MS = 200, /* ... of a subscriber that is far behind */
@@ -394,6 +396,21 @@ static bool turn_is_over(struct server *server)
     return minus(server->now_ms, server->grower_since_ms) >= TURN_MS;
 }
 
+/* So an ordinary write does not wait a whole turn for each slow upload. */
+static void let_shortest_pass(struct server *server)
+{
+    struct conn *shortest = server->growing.first;
+    for (struct conn *conn = shortest; conn != NULL; conn = conn->links[CONN_LIST_GROWING].next) {
+        shortest = input_wanted(conn) < input_wanted(shortest) ? conn : shortest;
+    }
+    if (shortest != NULL && server->grower != NULL &&
+        input_wanted(shortest) <= input_wanted(server->grower) / SHORTER_TIMES) {
+        conn_leave_turns(shortest);
+        turn_begin(shortest); /* the grower joins the line when it sends more */
+        conn_steer(shortest);
+    }
+}
+
 void server_memory_tick(struct server *server)
 {
     struct conn *conn = NULL;
@@ -408,4 +425,5 @@ void server_memory_tick(struct server *server)
     }
     server_share_update(server); /* the options may have changed */
     line_advance(server);
+    let_shortest_pass(server);
 }

@@ -40,12 +40,13 @@ uint64_t budget_excess(const struct budget *budget)
 }
 
 /* Entries of the log that are kept for other nodes are left out: deletions would only make them
- * more. */
+ * more.  So are the long answers that sessions keep for a repetition. */
 static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
 {
     uint64_t bytes = shard->consensus->window_bytes;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
-        bytes += kv_allocated_data_bytes(shard->keyspace.partitions[i]);
+        bytes +=
+            kv_allocated_data_bytes(shard->keyspace.partitions[i]) + shard->sessions[i].long_bytes;
     }
     for (uint32_t i = 0; i < shard->discarded_count; i++) {
         bytes += kv_stats(shard->discarded[i])->memory_bytes;
@@ -57,7 +58,8 @@ static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
 
 static uint64_t quota_bytes_of(const struct kv_stats *stats)
 {
-    return stats->key_bytes + stats->value_bytes + stats->keys * KEY_EXTRA_BYTES;
+    return stats->key_bytes + stats->value_bytes - stats->answer_bytes +
+           stats->keys * KEY_EXTRA_BYTES;
 }
 
 bool budget_is_shared(const struct budget *budget, uint32_t partition, uint64_t node)

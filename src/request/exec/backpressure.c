@@ -158,8 +158,13 @@ void backpressure_lift(struct dispatch *dispatch)
 
 uint64_t dispatch_held_bytes(const struct dispatch *dispatch)
 {
-    return dispatch->queues.bytes +
-           (dispatch->forward != NULL ? forward_held_bytes(dispatch->forward) : 0);
+    const struct shard *shard = dispatch->shard;
+    uint64_t bytes = dispatch->queues.bytes + shard->answers.passed.capacity;
+    for (uint32_t slot = 0; slot < shard->consensus->count; slot++) {
+        const struct replica *replica = shard->consensus->replicas[slot];
+        bytes += pending_queue_bytes(&replica->pending) + pending_queue_bytes(&replica->reads);
+    }
+    return bytes + (dispatch->forward != NULL ? forward_held_bytes(dispatch->forward) : 0);
 }
 
 bool dispatch_lets_log(const struct dispatch *dispatch)

@@ -13,6 +13,9 @@
  * Requests of different connections may change places, and those of one keep their order. A plain
  * request that cannot be a guest makes the next script of its connection wait for another commit.
  *
+ * A run ends early when it has taken long, or its answers are long.  Every second run then leaves
+ * out the connections that have caused that, so nobody waits for all of another's pipeline.
+ *
  * A request times out when none that came before it has run for `request-timeout`.
  *
  * A request whose effects go in pieces stays here until the last step.  It holds back the writes to
@@ -79,6 +82,8 @@ struct request_queue {
     struct list waits;                /* of the requests that have one */
     bool has_blocked, is_all_blocked; /* at the last review */
     bool has_released;                /* a lock was, since then */
+    struct sources *costly;           /* owned: they have made runs end early; NULL: none has */
+    bool spares_costly;               /* the next run leaves them out */
     struct overlay_rest *rest;        /* owned; NULL: there is none */
     struct sources *held;             /* owned, with `rest` */
     uint64_t progress_ms;             /* its last step */
@@ -225,6 +230,7 @@ static void queue_sweep(struct dispatch *dispatch, uint32_t place)
         }
     }
     if (queue->first == NULL) {
+        mem_free(queue->costly);
         queues->busy[place] = queues->busy[--queues->count];
     }
 }
@@ -255,6 +261,7 @@ static void queue_give_back(struct dispatch *dispatch, uint32_t place)
     for (struct queued *item = first; item != NULL; item = item->next) {
         wait_end(item);
     }
+    mem_free(queues->of[queues->busy[place]].costly);
     queues->of[queues->busy[place]].first = NULL;
     queues->busy[place] = queues->busy[--queues->count];
     while (first != NULL) {
@@ -563,6 +570,24 @@ static bool request_make(struct dispatch *dispatch, struct queued *item,
     return true;
 }
 
+static void costly_note(struct request_queue *queue, struct queued *const *items,
+                        const struct overlay_request *requests, uint32_t ran, bool has_ended_early)
+{
+    if (LIKELY(!has_ended_early) && !queue->spares_costly) { /* all have had their turn */
+        mem_free(queue->costly);
+        queue->costly = NULL;
+        return;
+    }
+    for (uint32_t i = 0; i < ran && !MUTANT(MUT_COSTLY_GO_FIRST); i++) {
+        if (requests[i].is_costly) {
+            queue->costly =
+                queue->costly != NULL ? queue->costly : mem_zalloc(sizeof(struct sources));
+            sources_add(queue->costly, items[i]->source);
+        }
+    }
+    queue->spares_costly = queue->costly != NULL && !queue->spares_costly;
+}
+
 static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
                          struct request_queue *queue)
 {
@@ -575,7 +600,8 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
     uint64_t unpacked_bytes = 0;
     for (struct queued *item = queue->first; item != NULL && count < most; item = item->next) {
         bool is_its_kind =
-            item->needs_overlay || (item->is_guest && may_be_guest(dispatch->shard, item));
+            (item->needs_overlay || (item->is_guest && may_be_guest(dispatch->shard, item))) &&
+            !(UNLIKELY(queue->spares_costly) && sources_have(queue->costly, item->source));
         if (!takes_turn(&waiting, item, is_its_kind) ||
             stays_locked(dispatch, replica, &waiting, item)) {
             continue;
@@ -611,6 +637,7 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
         items[0]->is_declined = true;
         ran = 0;
     }
+    costly_note(queue, items, requests, ran, /* has_ended_early= */ ran < count);
     bool is_large = rest != NULL || (ran > 0 && requests[0].is_postponed);
     for (uint32_t i = 0; i < count; i++) {
         items[i]->is_done = (i < ran && !is_large) || requests[i].is_answered;

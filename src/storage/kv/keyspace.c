@@ -85,6 +85,7 @@ struct kv_stats keyspace_stats(const struct keyspace *keyspace)
         sum.value_bytes += one->value_bytes;
         sum.memory_bytes += one->memory_bytes;
         sum.data_bytes += one->data_bytes;
+        sum.answer_bytes += one->answer_bytes;
         sum.long_strings += one->long_strings;
         sum.large_collections += one->large_collections;
         sum.expired += one->expired;

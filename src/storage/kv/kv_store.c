@@ -14,6 +14,7 @@
 #include "base/assert.h"
 #include "base/database.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "storage/collections/items_large.h"
 #include "storage/collections/stale.h"
 #include "storage/kv/kv_internal.h"
@@ -23,6 +24,16 @@ enum { DRAIN_BATCH = 64 }; /* entries taken from a detached table at a time */
 static void kv_insert(struct kv *kv, const struct kv_entry_plan *plan, uint64_t hash);
 static void kv_replace(struct kv *kv, struct kv_place place, const struct kv_entry_plan *plan,
                        uint64_t hash);
+/* Likewise for a key of another database than the first.  A kept answer is no data. */
+static void stats_count_marked(struct kv *kv, const struct kv_entry *entry, int sign)
+{
+    kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), sign);
+    if (database_is_answer(kv_entry_key_slice(entry)) && !MUTANT(MUT_ANSWERS_ARE_DATA)) {
+        kv->stats.data_bytes -= (uint64_t)sign * kv_entry_data_bytes(entry);
+        kv->stats.answer_bytes += (uint64_t)sign * kv_entry_value_size(entry);
+    }
+}
+
 static void stats_add(struct kv *kv, const struct kv_entry *entry);
 static void stats_drop(struct kv *kv, const struct kv_entry *entry);
 static uint64_t clamp_expiry(uint64_t expire_ms);
@@ -492,7 +503,7 @@ static void stats_add(struct kv *kv, const struct kv_entry *entry)
     kv_count_entry(kv, bytes);
     stats_count_value(kv, entry, bytes, 1);
     if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
-        kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), 1);
+        stats_count_marked(kv, entry, 1);
     }
 }
 
@@ -509,6 +520,6 @@ static void stats_drop(struct kv *kv, const struct kv_entry *entry)
     kv_count_entry(kv, -bytes);
     stats_count_value(kv, entry, bytes, (uint64_t)-1);
     if (UNLIKELY(database_is_marked(kv_entry_key_slice(entry)))) {
-        kv_database_count(kv, kv_entry_key_slice(entry), kv_entry_expiry(entry), -1);
+        stats_count_marked(kv, entry, -1);
     }
 }

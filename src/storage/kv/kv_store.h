@@ -48,7 +48,8 @@ struct kv_stats {
     uint64_t key_bytes;
     uint64_t value_bytes;
     uint64_t memory_bytes;      /* entries, tables, expiry wheel: what was asked of the allocator */
-    uint64_t data_bytes;        /* kv_entry_data_bytes of the keys */
+    uint64_t data_bytes;        /* kv_entry_data_bytes of the keys, without kept answers */
+    uint64_t answer_bytes;      /* the part of value_bytes that those take (sessions/spill.h) */
     uint64_t long_strings;      /* values with a block of their own (kv_block.h) */
     uint64_t large_collections; /* values in trees (items_large.h) */
     uint64_t expired;           /* removed because they had expired, since kv_new */

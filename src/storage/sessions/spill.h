@@ -2,7 +2,7 @@
  * spill.h — answers to forwarded writes that the sessions have no room for.
  *
  * Each becomes a hidden key of its partition (base/database.h), whatever its size.  So it is
- * replicated, snapshotted and moved like any key, and counts against `maxmemory`.  It goes when a
+ * replicated, snapshotted and moved like any key, but does not count as data.  It goes when a
  * later write of the same node says that it has arrived, or expires after SESSION_SPILLED_MS.
  *
  * Read next: sessions.h.

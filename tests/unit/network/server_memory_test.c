@@ -365,6 +365,30 @@ TEST(the_turn_passes_on_when_its_connection_breaks)
     world_free(world);
 }
 
+TEST(a_much_shorter_request_does_not_wait_for_every_slow_upload)
+{
+    enum { SENDERS = 12 };
+    struct world *world = world_with_limit(256 * MIB);
+    struct buffer upload = long_request(7 * MIB), request = long_request(400000);
+    struct slice rest[SENDERS];
+    for (unsigned i = 0; i < SENDERS; i++) {
+        rest[i] = slice_make(upload.data, i == 0 ? 5 * MIB : MIB);
+        send_while_read(world, dial(world), &rest[i]);
+    }
+    struct io_socket *socket = dial(world);
+    struct slice unsent = buffer_slice(&request);
+    send_while_read(world, socket, &unsent);
+    CHECK(socket->is_paused);
+    wait_ms(world, TICK_MS);
+    send_while_read(world, socket, &unsent);
+    CHECK(sent_is(socket, "-ERR unknown 2\r\n"));
+    iterate(world);
+    CHECK(!world->sockets[1]->is_paused); /* the line goes on */
+    buffer_free(&upload);
+    buffer_free(&request);
+    world_free(world);
+}
+
 TEST(a_silent_client_that_is_too_small_to_be_closed_loses_its_turn)
 {
     enum { SENDERS = 60 };

@@ -6,6 +6,8 @@
  */
 #include "forward_world.h"
 
+#include "request/exec/forward/forward_internal.h"
+
 /* ── single rules ────────────────────────────────────────────────────────────────────────────── */
 
 static struct forward_stats stats(struct world *world, unsigned node)
@@ -391,22 +393,23 @@ TEST(the_floor_is_the_oldest_unsettled_write)
 {
     struct world *world = world_led();
     believe(world, 0, 1, 3, -1);
-    (void)ask(world, 0, 1, true); /* seq 1 waits */
+    (void)ask(world, 0, 1, true); /* the first number waits */
     for (unsigned i = 0; i < 3; i++) {
         (void)ask(world, 0, 0, true);
         settle(world);
         CHECK_EQ(world->last.origin.node, 1001);
         CHECK_EQ(world->last.origin.boot, 70);
-        CHECK_EQ(world->last.origin.seq, i + 2);
-        CHECK_EQ(world->last.origin.floor, 1);
+        CHECK_EQ(world->last.origin.seq, (i + 2) * SEQ_STRIDE);
+        CHECK_EQ(world->last.origin.floor, SEQ_STRIDE);
     }
     leader_apply(world, 1, 0, 1, true);
     world->now_ms += TIMEOUT_MS;
     settle(world); /* all the others are settled by now, too */
     (void)ask(world, 0, 0, true);
     settle(world);
-    CHECK_EQ(world->last.origin.seq, 5);
-    CHECK_EQ(world->last.origin.floor, 4); /* its own number would say: a client's */
+    CHECK_EQ(world->last.origin.seq, 5 * SEQ_STRIDE);
+    CHECK_EQ(world->last.origin.floor,
+             5 * SEQ_STRIDE - 1); /* its own number would say: a client's */
     world_free(world);
 }
 

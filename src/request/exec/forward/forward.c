@@ -183,7 +183,8 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
     } else if (has_session && request->is_write) {
         uint64_t self =
             MUTANT(MUT_ORIGIN_BY_NODE) ? forward->node : forward->consensus->options.start;
-        kept->request.origin = (struct request_origin){ self, forward->boot, ++forward->seq, 0, 0 };
+        forward->seq += SEQ_STRIDE;
+        kept->request.origin = (struct request_origin){ self, forward->boot, forward->seq, 0, 0 };
         kept->is_numbered = true;
         if (forward->on_numbered != NULL) {
             forward->on_numbered(forward->relay, &request->asker, &kept->request.origin);

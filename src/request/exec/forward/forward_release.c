@@ -6,8 +6,9 @@
  * And its floor is the lowest of all groups, so one group without a majority holds it back.
  *
  * So this node counts the long answers that it gets from each partition.  When they are worth it,
- * it sets aside a number of its own, and waits until the group's writes with lower numbers are
- * settled.  Then the leader logs an empty write with that number, which raises the floor.
+ * the leader logs an empty write, which raises the floor.  Its number is the one just below that of
+ * the group's oldest write that is not settled, and its floor the one below that.  No write has
+ * these two (SEQ_STRIDE).  So answers are freed while their pipeline is still running.
  *
  *   PEER_FRAME_RELEASE   u32 partition, u64 node, u64 boot, u64 seq
  *
@@ -29,16 +30,10 @@ enum {
 
 /* Of one partition. */
 struct release {
-    uint64_t seq;   /* that is set aside; 0: none is */
-    uint64_t bytes; /* of long answers that have arrived since */
+    uint64_t bytes;    /* of long answers that have arrived, and are not released ... */
+    uint64_t last_seq; /* ... and the highest number among them */
+    uint64_t sent_seq; /* of the last release */
 };
-
-/* Takes two numbers, because a floor has to be lower than the number that it comes with. */
-static void set_aside(struct forward *forward, struct release *release)
-{
-    forward->seq += 2;
-    *release = (struct release){ .seq = forward->seq };
-}
 
 void forward_release_note(struct forward *forward, const struct kept *kept, size_t answer_bytes)
 {
@@ -51,26 +46,24 @@ void forward_release_note(struct forward *forward, const struct kept *kept, size
         forward->releases = mem_zalloc(partitions * sizeof(*forward->releases));
     }
     struct release *release = &forward->releases[kept->request.home];
+    uint64_t seq = kept->request.origin.seq;
     release->bytes += answer_bytes;
+    release->last_seq = seq > release->last_seq ? seq : release->last_seq;
     if (release->bytes >= URGENT_BYTES) {
         forward->release_ms = forward->now_ms;
     } else if (release->bytes >= WORTH_BYTES && forward->release_ms == UINT64_MAX) {
         forward->release_ms = forward->now_ms + TICK_MS;
     }
-    if (release->seq == 0 && release->bytes >= WORTH_BYTES) {
-        set_aside(forward, release);
-    }
 }
 
-static bool has_write_below(const struct kept_group *group, uint64_t seq)
+/* The lowest number of a write in the group, if that is below `seq`; else `seq`. */
+static uint64_t lowest_seq(const struct kept_group *group, uint64_t seq)
 {
     for (struct list *at = group->requests.next; at != &group->requests; at = at->next) {
         const struct kept *kept = OWNER_OF(at, struct kept, in_group);
-        if (kept->is_numbered && kept->request.origin.seq < seq) {
-            return true;
-        }
+        seq = kept->is_numbered && kept->request.origin.seq < seq ? kept->request.origin.seq : seq;
     }
-    return false;
+    return seq;
 }
 
 static struct request_origin origin_of(uint64_t node, uint64_t boot, uint64_t seq)
@@ -78,13 +71,12 @@ static struct request_origin origin_of(uint64_t node, uint64_t boot, uint64_t se
     return (struct request_origin){ .node = node, .boot = boot, .seq = seq, .floor = seq - 1 };
 }
 
-/* False: it has to wait for earlier writes, or for a way to the leader. */
+/* False: there is no way to the leader. */
 static bool release_send(struct forward *forward, uint32_t partition, uint64_t seq)
 {
     const struct replica *replica = consensus_replica(forward->consensus, partition);
     uint64_t node = forward->consensus->options.start;
-    if (replica->leader == 0 || has_write_below(forward_group(forward, partition), seq) ||
-        has_write_below(&forward->parked, seq)) {
+    if (replica->leader == 0) {
         return false;
     }
     if (replica->leader == forward->node) {
@@ -110,13 +102,17 @@ void forward_release_step(struct forward *forward)
     forward->release_ms = UINT64_MAX;
     for (uint32_t i = 0; i < forward->consensus->partitions; i++) {
         struct release *release = &forward->releases[i];
-        if (release->seq != 0 && release_send(forward, i, release->seq)) {
-            release->seq = 0;
+        if (release->bytes < WORTH_BYTES) {
+            continue;
         }
-        if (release->seq == 0 && release->bytes >= WORTH_BYTES) {
-            set_aside(forward, release);
+        uint64_t unsettled = lowest_seq(&forward->parked, forward->seq + SEQ_STRIDE);
+        uint64_t seq = lowest_seq(forward_group(forward, i), unsettled) - 1;
+        if (seq > release->sent_seq && release_send(forward, i, seq)) {
+            release->sent_seq = seq;
         }
-        if (release->seq != 0) {
+        if (release->sent_seq > release->last_seq) {
+            release->bytes = 0;
+        } else {
             forward->release_ms = forward->now_ms + TICK_MS;
         }
     }
