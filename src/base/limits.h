@@ -91,8 +91,13 @@ enum {
     PARTITIONS_DEFAULT = 256,
     PARTITIONS_MIN = 16,
     PARTITIONS_MAX = 4096,
-    GROUPS_AUTO = 1 << 16,  /* one while each node holds everything anyway, else one a partition */
-    REMOVALS_MAX = 1 << 16, /* keys whose removal a node remembers for WATCH: 1.2 MiB */
+    /* The setting `groups auto`: one group while each node holds everything anyway, and else ... */
+    GROUPS_AUTO =
+        1 << 16,          /* ... one for each partition; from cluster version 0.4 on it is set as */
+    GROUPS_FEW = 1 << 17, /* ... a power of two: */
+    GROUPS_FEW_LEAST = 16,   /* at least so many, */
+    GROUPS_FEW_PER_NODE = 2, /* and so many for each node */
+    REMOVALS_MAX = 1 << 16,  /* keys whose removal a node remembers for WATCH: 1.2 MiB */
 
     /* Log. */
     AOF_SEGMENT_BYTES = 64 << 20, /* one log file; the simulator and tests use smaller ones */

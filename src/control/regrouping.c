@@ -61,7 +61,8 @@ void regrouping_found(struct cluster *cluster)
     if (!feature_is_on(shard->keyspace.cluster_version, FEATURE_LAYOUTS)) {
         return;
     }
-    members->settings.values[SETTING_GROUPS] = cluster->config->groups;
+    members->settings.values[SETTING_GROUPS] =
+        setting_groups_to_store(cluster->config->groups, shard->keyspace.cluster_version);
     uint32_t groups =
         members_groups_wanted(members, shard->keyspace.count, cluster->config->replication_factor);
     if (groups == shard->keyspace.count) {

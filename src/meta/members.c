@@ -690,13 +690,24 @@ static bool members_are_sane(const struct members *members)
 
 /* ── who should hold and lead what ───────────────────────────────────────────────────────────── */
 
+/* A merge moves data, so twice as many as are needed may stay. */
+static uint32_t few_groups(const struct members *members, uint32_t partitions)
+{
+    uint32_t needed = GROUPS_FEW_LEAST;
+    while (needed < GROUPS_FEW_PER_NODE * members_active(members)) {
+        needed *= 2;
+    }
+    return layout_groups(&members->layout, partitions) == 2 * needed ? 2 * needed : needed;
+}
+
 uint32_t members_groups_wanted(const struct members *members, uint32_t partitions,
                                uint32_t replication_factor)
 {
     uint64_t setting = members->settings.values[SETTING_GROUPS];
-    if (setting == GROUPS_AUTO) {
-        return members_active(members) <= replication_factor ? 1 : partitions;
+    if (setting_groups_are_automatic(setting) && members_active(members) <= replication_factor) {
+        return 1;
     }
+    setting = setting == GROUPS_FEW ? few_groups(members, partitions) : setting;
     return setting == 0 || setting > partitions ? partitions : (uint32_t)setting;
 }
 

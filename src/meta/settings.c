@@ -4,6 +4,7 @@
 #include "meta/settings.h"
 
 #include "base/assert.h"
+#include "base/features.h"
 #include "base/limits.h"
 
 enum {
@@ -48,11 +49,23 @@ bool setting_find(struct slice name, enum setting *out_setting)
     return false;
 }
 
+bool setting_groups_are_automatic(uint64_t value)
+{
+    return value == GROUPS_AUTO || value == GROUPS_FEW;
+}
+
+uint64_t setting_groups_to_store(uint64_t asked, uint8_t cluster_version)
+{
+    bool is_few = asked == GROUPS_AUTO && feature_is_on(cluster_version, FEATURE_FEW_GROUPS);
+    return is_few ? GROUPS_FEW : asked;
+}
+
 bool setting_takes(enum setting setting, uint64_t value)
 {
     ASSERT(setting < SETTINGS_COUNT);
-    if (setting == SETTING_GROUPS && (value == GROUPS_AUTO || (value & (value - 1)) != 0)) {
-        return value == GROUPS_AUTO;
+    if (setting == SETTING_GROUPS &&
+        (setting_groups_are_automatic(value) || (value & (value - 1)) != 0)) {
+        return setting_groups_are_automatic(value);
     }
     return value >= rows[setting].least && value <= rows[setting].most;
 }

@@ -17,8 +17,8 @@
 enum setting {
     SETTING_REPLICATION_FACTOR, /* voters of every partition; 0: not fixed yet */
     SETTING_DOWN_REPLACE_AFTER, /* seconds a node is dead until others take its place; 0: never */
-    SETTING_GROUPS,          /* Raft groups: a power of two, or GROUPS_AUTO; 0: one a partition */
-    SETTING_KEYSPACE_EVENTS, /* enum event_class and SETTING_IS_SET; 0: each node has its own */
+    SETTING_GROUPS,             /* Raft groups: a power of two, or automatic; 0: one a partition */
+    SETTING_KEYSPACE_EVENTS,    /* enum event_class and SETTING_IS_SET; 0: each node has its own */
     SETTINGS_COUNT,
     SETTINGS_BY_NAME = SETTING_KEYSPACE_EVENTS, /* these are for CONFIG SET CLUSTER */
 };
@@ -41,6 +41,10 @@ void settings_default(struct settings *settings);
 const char *setting_name(enum setting setting);
 /* By name, any case; false: there is none. */
 MUST_USE bool setting_find(struct slice name, enum setting *out_setting);
+/* GROUPS_AUTO or GROUPS_FEW. */
+bool setting_groups_are_automatic(uint64_t value);
+/* The value that a cluster of this version stores when it is asked for these groups. */
+uint64_t setting_groups_to_store(uint64_t asked, uint8_t cluster_version);
 bool setting_takes(enum setting setting, uint64_t value);
 void setting_range(enum setting setting, uint64_t *out_least, uint64_t *out_most);
 /* False when a value could never have been set. */

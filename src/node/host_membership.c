@@ -304,7 +304,7 @@ static void host_setting_get(struct host *host, uint32_t at, struct buffer *out)
     } else if (value == 0 && at == SETTING_GROUPS) {
         value = node->shard.keyspace.count;
     }
-    if (at == SETTING_GROUPS && value == GROUPS_AUTO) {
+    if (at == SETTING_GROUPS && setting_groups_are_automatic(value)) {
         buffer_append_text(out, "auto");
     } else {
         buffer_printf(out, "%" PRIu64, value);
@@ -378,6 +378,10 @@ static enum host_change host_settings_set(struct host *host, const struct slice 
     }
     for (uint32_t i = 0; i < change.settings_count; i++) {
         enum setting setting = change.settings[i].setting;
+        if (setting == SETTING_GROUPS) {
+            change.settings[i].value = setting_groups_to_store(change.settings[i].value,
+                                                               node->cluster.meta.cluster_version);
+        }
         if (!version_allows(node->cluster.meta.cluster_version, KIND_SETTING, setting)) {
             buffer_printf(error, "ERR %s needs a later cluster version: %s", setting_name(setting),
                           node->cluster.upgrade.advice);

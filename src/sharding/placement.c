@@ -16,7 +16,7 @@
 
 static void members_take(struct placement_work *work, const struct ring_member *members,
                          uint32_t count);
-static void distances_measure(struct placement_work *work, uint32_t count);
+static void distances_measure(struct placement_work *work, uint32_t count, uint32_t positions);
 static void partition_walk(struct placement_work *work, uint32_t partition);
 static void shares_of_replicas(struct placement_work *work);
 static void replicas_place(struct placement_work *work, bool is_first);
@@ -27,6 +27,14 @@ void placement_compute(const struct ring_member *members, uint32_t count, uint32
                        uint32_t replication_factor, struct placement_work *work,
                        struct placement *out)
 {
+    placement_compute_nested(members, count, partitions, partitions, replication_factor, work, out);
+}
+
+void placement_compute_nested(const struct ring_member *members, uint32_t count,
+                              uint32_t partitions, uint32_t positions, uint32_t replication_factor,
+                              struct placement_work *work, struct placement *out)
+{
+    ASSERT(positions >= 1 && partitions % positions == 0);
     ASSERT(count >= 1);
     ASSERT(count <= MEMBERS_MESH_MAX);
     ASSERT(partitions >= 1 && partitions <= PARTITIONS_MAX && (partitions & (partitions - 1)) == 0);
@@ -39,7 +47,7 @@ void placement_compute(const struct ring_member *members, uint32_t count, uint32
     out->meta_count = out->replicas_count;
     work->out = out;
     members_take(work, members, count);
-    distances_measure(work, count);
+    distances_measure(work, count, positions);
     bool has_memory = work->zones_count == count; /* no zone of two */
     uint32_t first = has_memory ? out->replicas_count : count;
     for (uint32_t prefix = first; prefix <= count; prefix++) {
@@ -84,7 +92,7 @@ static void members_take(struct placement_work *work, const struct ring_member *
 /* ── distances ───────────────────────────────────────────────────────────────────────────────── */
 
 /* Once round the ring, backwards: from each partition, where every member's next point is. */
-static void distances_measure(struct placement_work *work, uint32_t count)
+static void distances_measure(struct placement_work *work, uint32_t count, uint32_t positions)
 {
     const struct placement *out = work->out;
     uint32_t points = ring_size(work->members, count);
@@ -95,7 +103,7 @@ static void distances_measure(struct placement_work *work, uint32_t count)
     }
     uint32_t at = points;
     for (uint32_t p = out->partitions; p-- > 0;) {
-        uint64_t position = partition_position(p, out->partitions);
+        uint64_t position = partition_position(p / (out->partitions / positions), positions);
         for (; at > 0 && work->points[at - 1].position >= position; at--) {
             next[work->points[at - 1].member] = work->points[at - 1].position;
         }

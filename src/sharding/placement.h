@@ -66,3 +66,8 @@ struct placement_work {
 void placement_compute(const struct ring_member *members, uint32_t count, uint32_t partitions,
                        uint32_t replication_factor, struct placement_work *work,
                        struct placement *out);
+/* The same with only so many positions on the ring, a power of two, which neighbours share.  The
+ * halves of a partition then lie about where the whole lay, so doubling them moves little. */
+void placement_compute_nested(const struct ring_member *members, uint32_t count,
+                              uint32_t partitions, uint32_t positions, uint32_t replication_factor,
+                              struct placement_work *work, struct placement *out);

@@ -7,11 +7,13 @@
 
 What is wrong comes as a text, nothing as None, so that a test and a scenario can both use it.
 """
+import math
 import time
 
 import cluster
 
 PARTITIONS = 256
+FEW_GROUPS = 16             # of four to eight nodes
 REPLICAS = 3
 OVER = 1.10                 # a share may be so much above the mean
 LEADERS_OVER = 1.15
@@ -67,7 +69,7 @@ def is_shared(nodes):
     runs holds its share, and leads it if there are several; all of them say the same; and SHARDS
     names as holders whom NODES counts."""
     names = nodes.names()
-    groups = PARTITIONS if nodes.is_sharded or len(names) > REPLICAS else 1
+    groups = PARTITIONS if nodes.is_sharded else FEW_GROUPS if len(names) > REPLICAS else 1
     views = []
     for node in nodes.running():
         found = members(node)
@@ -89,7 +91,8 @@ def is_shared(nodes):
         if sum(held.values()) != REPLICAS * PARTITIONS or sum(led.values()) != PARTITIONS:
             return f"n{node.number}: held {held}, led {led}"
         if (max(held.values()) > OVER * REPLICAS * PARTITIONS / len(names)
-                or max(led.values()) > LEADERS_OVER * PARTITIONS / min(groups, len(names))):
+                or max(led.values()) > max(LEADERS_OVER * PARTITIONS / min(groups, len(names)),
+                                           math.ceil(groups / len(names)) * PARTITIONS / groups)):
             return f"n{node.number}: held {held}, led {led}"
     if any(view != views[0] for view in views):
         return "SHARDS differs between nodes"

@@ -203,7 +203,7 @@ class WhileGrowingAndShrinking(OnOtherNodes):
     def grow_and_shrink(nodes):
         for node in nodes.nodes[3:]:
             node.start()
-        await_groups(nodes, shares.PARTITIONS)
+        await_groups(nodes, shares.FEW_GROUPS)
         shares.await_shared(nodes)
         for node in nodes.nodes[3:]:
             shares.drain(nodes, node)

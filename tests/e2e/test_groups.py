@@ -170,7 +170,7 @@ class SplitAndMerge(harness.TestCase):
     def test_a_fourth_node_splits_and_its_leaving_merges(self):
         def changes():
             nodes[3].start()
-            await_groups(nodes, shares.PARTITIONS)
+            await_groups(nodes, shares.FEW_GROUPS)
             shares.await_shared(nodes)
             shares.drain(nodes, nodes[0])
             await_groups(nodes, 1)

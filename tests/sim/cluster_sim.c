@@ -66,14 +66,12 @@
  *
  * usage: cluster_sim [first seed] [count] [--trace] [--nodes n] [--fixed] [--quiet] [--first]
  *        cluster_sim [first seed] --points [--sixth] [--quiet] [--first]: deaths at named points
- * --strict fails for the known failures (known.def) too.
  * A failure prints one line that repeats it.  `make mutants` proves that known bugs are found.
  */
 #include "base/assert.h"
 #include "base/mem.h"
 #include "crash_report.h"
 #include "invariants/checks.h"
-#include "known.h"
 #include "sim.h"
 
 #include <inttypes.h>
@@ -91,7 +89,6 @@ enum {
     QUIET_TURNS_MAX = 3000, /* a second, of an idle node */
     FAILURES_MAX = 5,
     DELTA_LIVES = 90,     /* so many have a delta for every third of them at least */
-    KNOWN_LIVES = 500,    /* so many meet every known failure */
     KILLS_MAX = 6,        /* of a life with --points */
     POINT_LIVES = 8,      /* seeds that follow each other ... */
     POINT_LIVES_MAX = 40, /* ... and others far away, for points that few lives come by */
@@ -109,7 +106,6 @@ struct arguments {
     uint32_t kill;        /* that one only; UINT32_MAX: none */
     bool is_sixth;        /* of the ways at each point: another one from point to point */
     bool ends_with_first; /* failure */
-    struct known *known;  /* borrowed */
 };
 
 /* ── time goes on ────────────────────────────────────────────────────────────────────────────── */
@@ -603,7 +599,6 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     crash_report_seed(seed);
     sim->is_traced = arguments->is_traced;
     sim->is_fixed = is_fixed;
-    sim->known = arguments->known;
     prng_init(&sim->prng, seed);
     sim_plan_draw(&sim->plan, seed, is_fixed || arguments->nodes != 0);
     sim->plan.nodes = arguments->nodes != 0 ? arguments->nodes : sim->plan.nodes;
@@ -662,10 +657,10 @@ static struct outcome run_seed(uint64_t seed, bool is_fixed, const struct sim_ki
     return outcome;
 }
 
-static struct arguments arguments_read(int argc, char **argv, struct known *known)
+static struct arguments arguments_read(int argc, char **argv)
 {
     struct arguments arguments = {
-        .first = 1, .count = 100, .is_quiet = argc <= 1, .kill = UINT32_MAX, .known = known
+        .first = 1, .count = 100, .is_quiet = argc <= 1, .kill = UINT32_MAX
     };
     uint32_t numbers = 0;
     for (int i = 1; i < argc; i++) {
@@ -673,8 +668,6 @@ static struct arguments arguments_read(int argc, char **argv, struct known *know
             arguments.is_traced = true;
         } else if (strcmp(argv[i], "--first") == 0) {
             arguments.ends_with_first = true;
-        } else if (strcmp(argv[i], "--strict") == 0) {
-            known->is_strict = true;
         } else if (strcmp(argv[i], "--fixed") == 0) {
             arguments.is_fixed = true;
         } else if (strcmp(argv[i], "--kill") == 0 && i + 1 < argc) {
@@ -745,8 +738,7 @@ static int run_points(const struct arguments *arguments)
 
 int main(int argc, char **argv)
 {
-    struct known known = { 0 };
-    struct arguments arguments = arguments_read(argc, argv, &known);
+    struct arguments arguments = arguments_read(argc, argv);
     if (arguments.is_points) {
         return run_points(&arguments);
     }
@@ -801,8 +793,6 @@ int main(int argc, char **argv)
                sum.keys);
         failed++;
     }
-    bool is_standard = passed >= KNOWN_LIVES && arguments.nodes == 0 && !has_kill;
-    failed += known_report(&known, "CLUSTER_", is_standard);
     printf("cluster_sim: %" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);
     return failed > 0;
 }

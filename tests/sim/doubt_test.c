@@ -9,7 +9,7 @@
 #include "request/exec/forward/forward.h"
 
 enum { LONG_CUT_MS = 12000, HEALING_MS = 5000 }; /* `request-timeout` is 5 s */
-enum { POPS_OF_ONE_GROUP = 5 };
+enum { POPS_OF_ONE_GROUP = 5, SWEEPS_MAX = 3 };
 enum { STEP_US_MAX = 150 }; /* a pop across groups is in doubt for only about one round trip */
 
 static const char *const pops[] = {
@@ -90,12 +90,23 @@ static uint32_t cut_at_each_moment(const struct several *nodes, bool is_at_leade
     }
 }
 
+/* Delays vary from pop to pop, so a sweep may step over the moments of doubt. */
+static bool meets_doubt(const struct several *nodes, bool is_at_leader, const char *pop)
+{
+    for (uint32_t sweep = 0; sweep < SWEEPS_MAX; sweep++) {
+        if (cut_at_each_moment(nodes, is_at_leader, pop) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 TEST(no_cut_loses_the_job_of_a_pop)
 {
     for (size_t i = 0; i < ARRAY_COUNT(pops); i++) {
         struct several nodes = several_new(i + 1, i < POPS_OF_ONE_GROUP ? 3 : 4);
-        CHECK(cut_at_each_moment(&nodes, /* is_at_leader= */ false, pops[i]) > 0);
-        CHECK(cut_at_each_moment(&nodes, /* is_at_leader= */ true, pops[i]) > 0);
+        CHECK(meets_doubt(&nodes, /* is_at_leader= */ false, pops[i]));
+        CHECK(meets_doubt(&nodes, /* is_at_leader= */ true, pops[i]));
         several_free(&nodes);
     }
 }

@@ -5,12 +5,11 @@
  *   ...
  *   failed += known_report(&known, "ISOLATION_", is_standard_run);
  *
- * An excuse covers one symptom, and the life goes on.  workload_sim does not judge the rest of an
- * excused round.  With --strict a simulation excuses nothing.
+ * An excuse covers one symptom, and the life goes on.
+ * With --strict a simulation excuses nothing.
  *
  * A standard run has to meet each row of its simulation, so that a row cannot outlive its cause.
- * For isolation_sim and workload_sim that is the run which tests/run.py starts.  cluster_sim
- * demands its rows only in a run of 500 lives or more.
+ * That is the run which tests/run.py starts.
  */
 #pragma once
 

@@ -33,7 +33,6 @@
 #include "node/node.h"
 
 struct checks;
-struct known;
 struct log_field;
 struct sim;
 
@@ -462,7 +461,6 @@ struct sim {
     uint32_t faults_done[FAULT_KINDS];
     struct sim_history history;
     struct checks *checks;
-    struct known *known; /* borrowed: of the whole run */
     uint64_t turns;
     const char *invariant; /* NULL: all is well */
     char detail[1024];

@@ -1,153 +1,7 @@
 /*
  * txn_test.c — transactions across groups, while one node stands still or dies at a chosen step.
- *
- * Four nodes.  One coordinates; one leads the key h, whose partition is the home; one leads the key
- * p; and the fourth looks on.  In requests, %h is h and %p is p.
  */
-#include "several.h"
-
-#include "request/exec/txn/coordinator.h"
-
-enum { MS = 1000 * 1000, SETTLED_MS = 1200 }; /* an election, a patience and a round */
-
-struct scene {
-    struct several nodes;
-    struct machine *coordinator, *home, *part, *witness;
-    char h[16], p[16];
-};
-
-static struct replica *replica_of(const struct machine *machine, const char *key)
-{
-    const struct shard *shard = &machine->minidb->shard;
-    return consensus_replica(shard->consensus,
-                             keyspace_partition(&shard->keyspace, slice_from(key)));
-}
-
-/* One that `leader` leads, and of which `apart` holds no replica, unless that is NULL. */
-static void key_find(const struct machine *leader, const struct machine *apart, char out[16])
-{
-    for (uint32_t i = 0; i < 10000; i++) {
-        (void)snprintf(out, 16, "key%u", i);
-        if (replica_is_leader(replica_of(leader, out)) &&
-            (apart == NULL || replica_of(apart, out)->is_vacant)) {
-            return;
-        }
-    }
-    CHECK(!"no such key");
-}
-
-/* What has come since the last request, or comes within so long. */
-static const char *heard(struct machine *machine, uint64_t ms)
-{
-    pass(machine, ms * MS, /* until_answer= */ false);
-    (void)sim_client_recv(machine->client, &machine->answer);
-    (void)is_whole(&machine->answer); /* it ends the text */
-    return machine->answer.data;
-}
-
-static const char *request(const struct scene *scene, struct machine *machine, const char *format,
-                           uint64_t ms)
-{
-    struct buffer line = { 0 };
-    for (const char *at = format; *at != '\0'; at++) {
-        if (*at == '%') {
-            buffer_append_text(&line, *++at == 'h' ? scene->h : scene->p);
-        } else {
-            buffer_append_byte(&line, *at);
-        }
-    }
-    buffer_append(&line, "\r\n", 3);
-    machine->answer.size = 0;
-    send_text(machine, line.data);
-    buffer_free(&line);
-    pass(machine, ms * MS, /* until_answer= */ true);
-    return heard(machine, 0);
-}
-
-static struct scene scene_with(uint64_t seed, const char *strong_reads)
-{
-    struct scene scene = {
-        .nodes = several_with(
-            seed, 4,
-            (const char *const[]){ "partitions", "64", "strong-reads", strong_reads, NULL }),
-    };
-    scene.coordinator = scene.nodes.machines[0];
-    scene.home = scene.nodes.machines[1];
-    scene.part = scene.nodes.machines[2];
-    scene.witness = scene.nodes.machines[3];
-    key_find(scene.home, scene.coordinator, scene.h);
-    key_find(scene.part, scene.coordinator, scene.p);
-    for (uint32_t i = 0; i < scene.nodes.count; i++) { /* so each has its links */
-        CHECK(begins(request(&scene, scene.nodes.machines[i], "MSET %h 0 %p 0", 1000), "+OK"));
-    }
-    wait_ms(&scene.nodes, 1000);
-    return scene;
-}
-
-static struct scene scene_new(uint64_t seed)
-{
-    return scene_with(seed, "readindex");
-}
-
-static const struct txn_stats *stats_of(const struct scene *scene)
-{
-    return txns_stats(scene->coordinator->minidb->cluster.txns);
-}
-
-/* What the one sends to the other takes 100 ms. */
-static void delay(const struct scene *scene, const struct machine *from, const struct machine *to)
-{
-    sim_net_clog(scene->nodes.world, from->node, to->node, 100 * (uint64_t)MS);
-}
-
-static void damage(const struct machine *machine, const char *key)
-{
-    struct shard *shard = &machine->minidb->shard;
-    shard->groups[keyspace_partition(&shard->keyspace, slice_from(key))].is_damaged = true;
-    shard->damaged_count++;
-}
-
-static void await_holder(const struct scene *scene, const struct machine *machine,
-                         enum holder_state state)
-{
-    const struct list *holders = &machine->minidb->cluster.txns->participant.holders;
-    for (uint32_t i = 0; i < 100000; i++) {
-        for (struct list *at = holders->next; at != holders; at = at->next) {
-            if (OWNER_OF(at, struct holder, in_all)->state == state) {
-                return;
-            }
-        }
-        pass(scene->coordinator, MS / 200, /* until_answer= */ false);
-    }
-    CHECK(!"it never got there");
-}
-
-static const char transfer[] = "EXEC 2 INCR %h 2 INCR %p";
-
-static void stop_at(const struct scene *scene, const char *line, enum holder_state state,
-                    uint64_t pause_ms)
-{
-    (void)request(scene, scene->coordinator, line, 0);
-    await_holder(scene, scene->part, state);
-    sim_node_pause(scene->coordinator->node, pause_ms * MS);
-    wait_ms(&scene->nodes, 20);
-}
-
-static void check_both(const struct scene *scene, int value)
-{
-    char wanted[32];
-    (void)snprintf(wanted, sizeof(wanted), "*2\r\n$1\r\n%d\r\n$1\r\n%d\r\n", value, value);
-    CHECK(begins(request(scene, scene->witness, "MGET %h %p", 3000), wanted));
-}
-
-static void hand_over(const struct scene *scene, struct machine *from, const struct machine *to)
-{
-    CHECK_EQ(consensus_transfer(from->minidb->shard.consensus, replica_of(from, scene->p),
-                                to->minidb->shard.consensus->options.node),
-             RAFT_OK);
-    wait_ms(&scene->nodes, 30);
-    CHECK(replica_is_leader(replica_of(to, scene->p)));
-}
+#include "scene.h"
 
 /* ── failures ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -697,6 +551,148 @@ TEST(a_plain_write_gets_its_turn_among_transactions)
     several_free(&scene.nodes);
 }
 
+/* ── trouble stays where it is ───────────────────────────────────────────────────────────────── */
+
+/* The key p stays locked until the network is healed. */
+static struct scene scene_stuck(uint64_t seed)
+{
+    struct scene scene = scene_new(seed);
+    forbid_relays(&scene.nodes);
+    (void)request(&scene, scene.coordinator, transfer, 0);
+    await_holder(&scene, scene.home, HOLDER_DECIDING);
+    block(&scene.nodes, scene.home, scene.part, true);
+    CHECK(begins(heard(scene.coordinator, 20), "*2\r\n:1\r\n:1\r\n"));
+    return scene;
+}
+
+TEST(a_script_waits_only_for_the_keys_that_it_uses)
+{
+    struct scene scene = scene_stuck(42);
+    (void)request(&scene, scene.witness,
+                  "EVAL \"redis.call('INCR', KEYS[1]) return redis.call('INCR', '%p')\" 1 {%p}n",
+                  0);
+    CHECK_EQ(heard(scene.witness, 50)[0], '\0');
+    CHECK(begins(
+        request(&scene, scene.part, "EVAL \"return redis.call('INCR', '{%p}y')\" 1 {%p}x", 50),
+        ":1\r\n"));
+    sim_net_heal(scene.nodes.world);
+    CHECK(begins(heard(scene.witness, 2000), ":2\r\n"));
+    CHECK(begins(request(&scene, scene.witness, "GET {%p}n", 50), "$1\r\n1\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_write_that_waits_for_a_lock_holds_up_no_transaction_of_other_keys)
+{
+    struct scene scene = scene_stuck(43);
+    char other[16], line[80];
+    key_find(scene.coordinator, NULL, other);
+    (void)snprintf(line, sizeof(line), "EXEC 2 INCR %s 2 INCR {%%p}x", other);
+    CHECK_EQ(request(&scene, scene.witness, "INCR %p\r\nINCR {%p}x", 20)[0], '\0');
+    for (int i = 1; i <= 3; i++) {
+        CHECK_EQ(request(&scene, scene.coordinator, line, 50)[strlen("*2\r\n:")], '0' + i);
+    }
+    sim_net_heal(scene.nodes.world);
+    CHECK(begins(heard(scene.witness, 2000), ":2\r\n:4\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_script_that_finds_many_hot_keys_gets_its_turn_among_transactions)
+{
+    struct scene scene = scene_new(44);
+    for (uint32_t i = 0; i < 3 * 200; i++) {
+        char line[80];
+        (void)snprintf(line, sizeof(line), "ONCE c%u 1 EXEC 3 SET {x%u} 1 2 INCR {%%p}%u", i, i,
+                       i % 20);
+        (void)request(&scene, scene.nodes.machines[i % 3], line, 0);
+    }
+    wait_ms(&scene.nodes, 10);
+    const char *sum = request(&scene, scene.witness,
+                              "EVAL \"local n = 0 for i = 0, 19 do n = n + redis.call('INCRBY', "
+                              "'{%p}' .. i, 0) end return n\" 1 {%p}",
+                              5000);
+    CHECK(sum[0] == ':' && number_of(sum) < 200);
+    several_free(&scene.nodes);
+}
+
+/* The link is cut before the transaction begins, or while its first step is on the way. */
+TEST(a_transaction_that_cannot_reach_a_group_keeps_no_locks_in_others)
+{
+    for (uint32_t cut_before_ms = 0; cut_before_ms <= 4000; cut_before_ms += 4000) {
+        struct scene scene = scene_new(45);
+        char other[16], line[80];
+        key_find(scene.witness, NULL, other);
+        (void)snprintf(line, sizeof(line), "EXEC 2 INCR %%h 2 INCR %s", other);
+        forbid_relays(&scene.nodes);
+        block(&scene.nodes, scene.coordinator, scene.part, true);
+        wait_ms(&scene.nodes, cut_before_ms);
+        struct sim_client *stranded = scene.coordinator->client;
+        (void)request(&scene, scene.coordinator, transfer, 0);
+        scene.coordinator->client =
+            sim_client_connect(scene.nodes.world, scene.coordinator->node, PORT, NULL);
+        wait_ms(&scene.nodes, 10);
+        uint64_t within_ms = cut_before_ms > 0 ? 50 : 600;
+        CHECK(begins(request(&scene, scene.coordinator, line, within_ms), "*2\r\n:1\r\n:1\r\n"));
+        CHECK(begins(request(&scene, scene.witness, "INCR %h", 50), ":2\r\n"));
+        sim_client_close(scene.coordinator->client);
+        scene.coordinator->client = stranded;
+        scene.coordinator->answer.size = 0;
+        if (cut_before_ms > 0) {
+            CHECK(begins(heard(scene.coordinator, 5100), "-NOQUORUM"));
+        } else {
+            sim_net_heal(scene.nodes.world);
+            CHECK(begins(heard(scene.coordinator, 3000), "*2\r\n:3\r\n:1\r\n"));
+        }
+        several_free(&scene.nodes);
+    }
+}
+
+/* ── time ────────────────────────────────────────────────────────────────────────────────────── */
+
+TEST(the_clock_of_the_coordinator_makes_no_key_expire)
+{
+    struct scene scene = scene_new(46);
+    sim_node_clock_rate(scene.coordinator->node, 1100000);
+    wait_ms(&scene.nodes, 10000); /* it is a second ahead now */
+    CHECK(begins(request(&scene, scene.witness, "SET %p mine PX 500", 50), "+OK"));
+    CHECK(begins(request(&scene, scene.coordinator, "EXEC 2 INCR %h 4 SET %p yours NX", 50),
+                 "*2\r\n:1\r\n$-1\r\n"));
+    CHECK(begins(request(&scene, scene.coordinator, "EXEC 2 GET %h 2 EXISTS %p", 50),
+                 "*2\r\n$1\r\n1\r\n:1\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_script_may_name_its_keys_by_the_time)
+{
+    static const char script[] =
+        "EVAL \"local t = redis.call('TIME') return redis.call('INCR', 'a' .. t[1] .. t[2]) + "
+        "redis.call('INCR', 'b' .. t[1] .. t[2])\" 2 %h %p";
+    struct scene scene = scene_new(47);
+    CHECK(begins(request(&scene, scene.coordinator, script, 200), ":2\r\n"));
+    for (uint32_t i = 0; i < 3; i++) { /* they share a batch, and each has keys of its own */
+        (void)request(&scene, scene.coordinator, script, 0);
+    }
+    CHECK(begins(heard(scene.coordinator, 200), ":2\r\n:2\r\n:2\r\n"));
+    several_free(&scene.nodes);
+}
+
+/* The leader of p gets its step 100 ms late: after the keys have expired, and p was removed. */
+TEST(keys_with_one_expiry_are_seen_alike_though_one_is_read_later)
+{
+    static const char *const lines[][2] = {
+        { "EVAL \"redis.call('TIME') return redis.call('EXISTS', KEYS[1], '%p')\" 2 %h x", ":0" },
+        { "EXEC 2 EXISTS %h 2 INCR %p", "*-1" },
+    };
+    struct scene scene = scene_new(48);
+    CHECK(begins(request(&scene, scene.coordinator, lines[0][0], 200), ":2"));
+    for (uint32_t i = 0; i < ARRAY_COUNT(lines); i++) {
+        CHECK(begins(request(&scene, scene.witness, "MSETEX 2 %h 1 %p 1 PX 60", 20), ":1"));
+        CHECK(i == 0 || begins(request(&scene, scene.coordinator, "WATCH %h", 20), "+OK"));
+        delay(&scene, scene.coordinator, scene.part);
+        CHECK(begins(request(&scene, scene.coordinator, lines[i][0], 500), lines[i][1]));
+    }
+    several_free(&scene.nodes);
+}
+
 /* ── order ───────────────────────────────────────────────────────────────────────────────────── */
 
 TEST(a_pipeline_keeps_its_order_and_shares_commits)
@@ -837,6 +833,24 @@ TEST(a_pipeline_keeps_its_order_while_its_group_is_split)
     await_freeze(&nodes);
     send_text(nodes.leader, "MSET a 1 b 1\r\nAPPEND b 2\r\nRENAME b c\r\nGET c\r\n");
     CHECK(begins(answers(nodes.leader, 3000), "+OK\r\n:2\r\n+OK\r\n$2\r\n12\r\n"));
+    several_free(&nodes);
+}
+
+TEST(an_ordered_pipeline_that_meets_a_split_goes_on_as_one_transaction)
+{
+    const char *const options[] = { "ordered-pipelines", "yes", NULL };
+    struct several nodes = several_with(59, 3, options);
+    struct buffer writes = { 0 };
+    for (uint32_t i = 0; i < 100; i++) {
+        buffer_printf(&writes, "INCR k%u\r\n", i);
+    }
+    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
+    await_freeze(&nodes);
+    CHECK_EQ(sim_client_send(nodes.leader->client, buffer_slice(&writes)), writes.size);
+    CHECK_EQ(strlen(answers(nodes.leader, 3000)), 100 * strlen(":1\r\n"));
+    uint64_t rounds = txns_stats(nodes.leader->minidb->cluster.txns)->rounds;
+    CHECK(rounds >= 3 && rounds < 10);
+    buffer_free(&writes);
     several_free(&nodes);
 }
 

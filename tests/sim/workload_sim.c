@@ -17,10 +17,10 @@
  *   I48  a subscriber gets each message once, in its publisher's order
  *   I49  a caching client is told of each key that changes
  *
- * A round is not judged if it meets a known failure (known.def), or if the search gives up.  A run
- * of a hundred lives or more fails if it gives up often, or if a command has never succeeded.
+ * A round is not judged if the search gives up.  A run of a hundred lives or more fails if it gives
+ * up often, or if a command has never succeeded.
  *
- * usage: workload_sim [first seed] [count] [--trace] [--strict] [--first]
+ * usage: workload_sim [first seed] [count] [--trace] [--first]
  * --trace prints all requests and replies, and SIM_LOG=1 the events of the nodes.
  */
 #include "workload/workload.h"
@@ -35,21 +35,18 @@ enum {
     STANDARD_LIVES = 100,
     GIVEN_UP_PER_1000_MAX = 2,
     FOCUS_SEEDS = 1000000,
-    FOCUS_LIVES_MIN = 6,
-    FOCUS_LIVES_MAX = 300
+    FOCUS_LIVES = 8
 };
 
 /* The lives from seed n * FOCUS_SEEDS on have only rounds of the nth kind.  A long run adds a few
- * of them, or as many as it takes to meet a known failure that is rare in other lives. */
+ * of them. */
 static const struct {
     enum event event;
     enum mix mix;
-    enum known_case known;
 } focuses[] = {
-    { EVENT_NONE, MIX_TURNS, KNOWN_NONE },
-    { EVENT_TICK, MIX_PROBES, KNOWN_NONE },
-    { EVENT_TICK, MIX_PROBES, KNOWN_NONE },
-    { EVENT_REGROUP, MIX_BURSTS, KNOWN_WORKLOAD_ORDER_AT_A_SPLIT },
+    { EVENT_NONE, MIX_TURNS },
+    { EVENT_TICK, MIX_PROBES },
+    { EVENT_REGROUP, MIX_BURSTS },
 };
 
 void life_fail(struct life *life, const char *invariant, const char *format, ...)
@@ -160,11 +157,10 @@ int main(int argc, char **argv)
     for (int i = 1, count = 0; i < argc; i++) {
         is_traced |= strcmp(argv[i], "--trace") == 0;
         ends_with_first |= strcmp(argv[i], "--first") == 0;
-        totals.known.is_strict |= strcmp(argv[i], "--strict") == 0;
         if (argv[i][0] != '-' && count < 2) {
             numbers[count++] = strtoull(argv[i], NULL, 10);
-        } else if (strstr("--trace --first --strict", argv[i]) == NULL || strlen(argv[i]) < 7) {
-            printf("usage: workload_sim [first seed] [count] [--trace] [--strict] [--first]\n");
+        } else if (strstr("--trace --first", argv[i]) == NULL || strlen(argv[i]) < 7) {
+            printf("usage: workload_sim [first seed] [count] [--trace] [--first]\n");
             return 2;
         }
     }
@@ -177,15 +173,10 @@ int main(int argc, char **argv)
     bool is_standard = passed >= STANDARD_LIVES;
     failed += is_standard ? coverage_check(&totals) : 0;
     for (uint32_t i = 0; is_standard && i < ARRAY_COUNT(focuses); i++) {
-        enum known_case known = focuses[i].known;
-        for (uint64_t n = 0;
-             known == KNOWN_NONE ? n < FOCUS_LIVES_MIN
-                                 : n < FOCUS_LIVES_MAX && totals.known.met[known] == 0;
-             n++) {
+        for (uint64_t n = 0; n < FOCUS_LIVES; n++) {
             failed += !live((i + 1) * (uint64_t)FOCUS_SEEDS + n, is_traced, &totals);
         }
     }
-    failed += known_report(&totals.known, "WORKLOAD_", is_standard);
     printf("%" PRIu64 " calls in %" PRIu64 " requests and %" PRIu64 " rounds, of which %" PRIu64
            " were given up\nworkload_sim: %u passed, %u failed\n",
            totals.calls, totals.queries, totals.rounds, totals.rounds_given_up, passed, failed);

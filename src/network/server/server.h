@@ -247,7 +247,8 @@ struct conn_waiter {
 
 enum conn_reply_mode { CONN_REPLY_ON, CONN_REPLY_OFF, CONN_REPLY_SKIP_NEXT, CONN_REPLY_SKIP };
 
-enum conn_parking { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS }; /* forward_regroup.c */
+/* forward_regroup.c */
+enum conn_parking { CONN_PARKS_NOTHING, CONN_PARKS, CONN_UNPARKS, CONN_HANDS_OVER };
 
 struct conn_info {
     uint64_t id;

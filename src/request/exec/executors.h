@@ -203,6 +203,8 @@ static inline bool span_holds(struct conn *conn)
 {
     return conn != NULL && UNLIKELY(conn_info(conn)->last_spanning != NULL);
 }
+/* With ordered-pipelines: it must not take effect before an earlier one of its connection. */
+bool span_keeps_order(const struct dispatch *dispatch, const struct request *request);
 /* True: the coordinator has it.  Else it goes to its group, or in parts. */
 bool span_takes(struct dispatch *dispatch, const struct request *sent);
 

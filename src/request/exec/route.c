@@ -461,9 +461,23 @@ bool route_may_stray(const struct dispatch *dispatch, const struct request *requ
     bool is_whole = request->scope >= GROUP_WIDE || request->command->id == COMMAND_ID_swapdb;
     return span_is_possible(dispatch, request) && !is_one_group(dispatch->shard) &&
            (may_leave_group(dispatch->shard, request) ||
+            (span_keeps_order(dispatch, request) && !MUTANT(MUT_SPLIT_LOSES_ORDER)) ||
             ((request->command->flags & COMMAND_KEYSPACE) != 0
                  ? request->is_write && is_whole
                  : scope_of(dispatch->shard, request) == SCOPE_NONE));
+}
+
+bool route_in_order(struct dispatch *dispatch, const struct request *request, bool is_first)
+{
+    if (request->asker.kind != ASKER_CLIENT || (is_first && span_holds(request->conn)) ||
+        (request->command->flags & COMMAND_KEYSPACE) != 0 || !span_keeps_order(dispatch, request)) {
+        return false;
+    }
+    struct request whole = *request;
+    whole.scope = scope_of(dispatch->shard, request);
+    whole.follows_writes = true;
+    whole.is_again = false;
+    return span_takes(dispatch, &whole);
 }
 
 uint32_t route_scope_again(const struct dispatch *dispatch, const struct request *request)

@@ -49,6 +49,13 @@ static bool strays(struct dispatch *dispatch, const struct request *request)
     return habit == SCRIPT_STRAYS;
 }
 
+bool span_keeps_order(const struct dispatch *dispatch, const struct request *request)
+{
+    return dispatch->config->ordered_pipelines && request->conn != NULL &&
+           consensus_whole(dispatch->shard->consensus) == NULL &&
+           (request->is_write || request->level == CONSISTENCY_STRONG || span_holds(request->conn));
+}
+
 bool span_takes(struct dispatch *dispatch, const struct request *sent)
 {
     struct request kept = *sent;
@@ -62,9 +69,7 @@ bool span_takes(struct dispatch *dispatch, const struct request *sent)
     }
     bool spans = request->scope == SCOPE_NONE ||
                  (consensus_whole(dispatch->shard->consensus) == NULL && strays(dispatch, request));
-    bool is_ordered = dispatch->config->ordered_pipelines && request->conn != NULL &&
-                      consensus_whole(dispatch->shard->consensus) == NULL &&
-                      (request->is_write || request->level == CONSISTENCY_STRONG || is_behind);
+    bool is_ordered = span_keeps_order(dispatch, request);
     if (!spans && !is_behind && !(is_ordered && request->follows_writes)) {
         return false;
     }

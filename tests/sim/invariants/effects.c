@@ -8,7 +8,6 @@
  * once, is for the linearizability of appends and counters to show: I9, I12.)
  */
 #include "checks.h"
-#include "known.h"
 
 static bool is_replicated(const struct sim *sim)
 {
@@ -134,15 +133,12 @@ static void check_after(struct sim *sim, const struct check_chain *chain, const 
         return;
     }
     const struct sim_op *earlier = &sim->history.ops[written - 1];
-    bool is_split = check_chain_find(chain, earlier->number)->width < earlier->group_width ||
-                    check_chain_find(chain, op->number)->width < earlier->group_width;
     const char *why = NULL;
     if (share_group(sim, chain, earlier, op)) {
         why = "they are of one group";
     } else if (is_across(sim, chain, earlier) || is_across(sim, chain, op)) {
         why = "one of them is across groups";
-    } else if (earlier->is_ordered && op->is_ordered &&
-               !(is_split && known_excuses(sim->known, KNOWN_CLUSTER_ORDER_AT_SPLIT))) {
+    } else if (earlier->is_ordered && op->is_ordered) {
         why = "pipelines are ordered";
     }
     if (why != NULL) {

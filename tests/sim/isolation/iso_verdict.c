@@ -61,6 +61,10 @@ static enum known_case known_wait(const struct iso *iso, struct iso_finding find
         (has_scripts || (plan->is_ordered && uses_shared_key && stalled != 0))) {
         return KNOWN_ISOLATION_PARTITION_ZERO;
     }
+    if (fault == ISO_LINK_CUT && finding.symptom == ISO_SLOW && has_scripts && plan->groups > 1 &&
+        iso->faulty == (1u << finding.node | 1u << iso->tags[0].leader)) {
+        return KNOWN_ISOLATION_CATALOG_BEHIND_CUT;
+    }
     return KNOWN_NONE;
 }
 

@@ -21,7 +21,7 @@ enum {
 };
 
 /* Promises that a search leaves out, to tell which one a round has broken. */
-enum waiver { WAIVES_NOTHING, WAIVES_TIME, WAIVES_ORDER_ACROSS_GROUPS, WAIVES_ORDER };
+enum waiver { WAIVES_NOTHING, WAIVES_TIME, WAIVES_ORDER };
 
 struct search {
     struct round *round;
@@ -111,8 +111,7 @@ bool order_is_promised(const struct round *round, bool orders_pipelines,
 
 static bool may_go_next(const struct search *search, const struct query *query)
 {
-    bool orders_pipelines =
-        search->round->life->plan.orders_pipelines && search->waiver != WAIVES_ORDER_ACROSS_GROUPS;
+    bool orders_pipelines = search->round->life->plan.orders_pipelines;
     for (uint32_t i = 0; i < search->count; i++) {
         const struct query *other = search->queries[i];
         if (!search->is_placed[i] &&
@@ -307,39 +306,20 @@ static bool is_found_without(struct search *search, enum waiver waiver)
     return !round_is_long(search->round) && search_run(search, waiver);
 }
 
-/* Says which promise a round without an order has broken, unless that is a known failure. */
+/* Says which promise a round without an order has broken. */
 static void blame(struct search *search)
 {
     struct round *round = search->round;
     struct life *life = round->life;
     struct buffer obstacle = search->obstacle;
     search->obstacle = (struct buffer){ 0 };
-    static const char time[] = "I47 time stands still within a request";
-    static const char order[] = "I44 a connection keeps its order";
-    bool has_tick = round->event == EVENT_TICK;
-    const struct {
-        bool is_possible;
-        enum waiver waiver;
-        const char *invariant;
-        enum known_case known;
-    } causes[] = {
-        { has_tick, WAIVES_TIME, time, KNOWN_NONE },
-        { life->groups > round->groups_before, WAIVES_ORDER_ACROSS_GROUPS, order,
-          KNOWN_WORKLOAD_ORDER_AT_A_SPLIT },
-        { true, WAIVES_ORDER, order, KNOWN_NONE },
-    };
     const char *invariant = "I42 replies are those of one keyspace";
-    enum known_case known = KNOWN_NONE;
-    for (uint32_t i = 0; i < ARRAY_COUNT(causes); i++) {
-        if (causes[i].is_possible && is_found_without(search, causes[i].waiver)) {
-            invariant = causes[i].invariant;
-            known = causes[i].known;
-            break;
-        }
+    if (round->event == EVENT_TICK && is_found_without(search, WAIVES_TIME)) {
+        invariant = "I47 time stands still within a request";
+    } else if (is_found_without(search, WAIVES_ORDER)) {
+        invariant = "I44 a connection keeps its order";
     }
-    if (!known_excuses(&life->totals->known, known)) {
-        life_fail(life, invariant, "%.*s", (int)obstacle.size, obstacle.data);
-    }
+    life_fail(life, invariant, "%.*s", (int)obstacle.size, obstacle.data);
     buffer_free(&obstacle);
 }
 

@@ -17,8 +17,9 @@
 #include "base/prng.h"
 #include "base/thresholds.h"
 #include "command/command.h"
-#include "known.h"
 #include "workload/value.h"
+#include <inttypes.h>
+#include <stdio.h>
 
 enum {
     NAMES_MAX = 32, /* of keys: two for each type */
@@ -50,7 +51,6 @@ struct plan {
 
 /* What a run adds up over its lives. */
 struct totals {
-    struct known known;
     uint64_t rounds, rounds_given_up, queries, calls;
     uint64_t succeeded[ROWS_MAX]; /* by row: replies that were no error */
 };

@@ -4,6 +4,8 @@
  */
 #include "meta/layout.h"
 
+#include "base/features.h"
+#include "base/hash.h"
 #include "base/prng.h"
 #include "meta/members.h"
 #include "meta/targets.h"
@@ -298,6 +300,82 @@ TEST(one_group_stays_where_it_is_until_it_is_split)
             CHECK_EQ(holds[i], i < FACTOR);
         }
     }
+}
+
+static struct members few_of(uint32_t nodes, uint32_t name)
+{
+    struct members members = cluster_of(nodes, name);
+    set(&members, SETTING_GROUPS, GROUPS_FEW);
+    regroup(&members, 1);
+    regroup(&members, members_groups_wanted(&members, PARTITIONS, FACTOR));
+    return members;
+}
+
+TEST(auto_means_a_few_groups_from_cluster_version_0_4_on)
+{
+    static const uint32_t wanted[][2] = { { 3, 1 }, { 4, 16 }, { 8, 16 }, { 9, 32 }, { 16, 32 } };
+    CHECK_EQ(setting_groups_to_store(GROUPS_AUTO, VERSION_0_3), GROUPS_AUTO);
+    CHECK_EQ(setting_groups_to_store(GROUPS_AUTO, VERSION_0_4), GROUPS_FEW);
+    CHECK_EQ(setting_groups_to_store(8, VERSION_0_4), 8);
+    for (size_t i = 0; i < ARRAY_COUNT(wanted); i++) {
+        struct members members = few_of(wanted[i][0], 0);
+        CHECK_EQ(layout_groups(&members.layout, PARTITIONS), wanted[i][1]);
+        CHECK_EQ(members_groups_wanted(&members, 8, FACTOR), wanted[i][1] > 1 ? 8 : 1);
+    }
+    struct members members = few_of(8, 0);
+    regroup(&members, 32); /* as after a ninth has left */
+    CHECK_EQ(members_groups_wanted(&members, PARTITIONS, FACTOR), 32);
+    regroup(&members, 64);
+    CHECK_EQ(members_groups_wanted(&members, PARTITIONS, FACTOR), 16);
+}
+
+/* Replicas of partitions that lie on other nodes than in *before, which is brought up to date. */
+static uint32_t count_moved(const struct members *members, struct placement *before)
+{
+    static struct targets targets;
+    uint32_t moved = 0;
+    targets_follow(&targets, members, PARTITIONS, FACTOR);
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        for (uint32_t r = 0; r < FACTOR; r++) {
+            moved += memchr(before->replicas[p], targets.placement.replicas[p][r], FACTOR) == NULL;
+        }
+    }
+    *before = targets.placement;
+    targets_deinit(&targets);
+    return moved;
+}
+
+TEST(a_few_groups_double_and_a_join_moves_about_its_share)
+{
+    enum { NAMES = 10 };
+    static struct placement placement;
+    uint64_t digest = 0;
+    uint32_t moved[MEMBERS_MESH_MAX + 1] = { 0 };
+    for (uint32_t name = 0; name < NAMES; name++) {
+        struct members members = few_of(FACTOR, name);
+        (void)count_moved(&members, &placement);
+        for (uint32_t nodes = FACTOR + 1; nodes <= MEMBERS_MESH_MAX; nodes++) {
+            uint32_t leads[MEMBERS_MESH_MAX] = { 0 }, holds[MEMBERS_MESH_MAX] = { 0 };
+            join(&members, 100 * name + nodes - 1);
+            uint32_t groups = members_groups_wanted(&members, PARTITIONS, FACTOR);
+            if (groups != layout_groups(&members.layout, PARTITIONS)) {
+                CHECK_EQ(count_moved(&members, &placement), 0); /* nothing moves before the split */
+                regroup(&members, groups);
+            }
+            moved[nodes] += count_moved(&members, &placement);
+            digest = hash_bytes(placement.replicas, PARTITIONS * RAFT_VOTERS_MAX, digest);
+            count_shares(&members, groups, leads, holds);
+            for (uint32_t i = 0; i < nodes; i++) {
+                CHECK(leads[i] <= (groups + nodes - 1) / nodes && holds[i] > 0);
+                CHECK(holds[i] <= (groups * FACTOR + nodes - 1) / nodes);
+            }
+        }
+    }
+    for (uint32_t nodes = FACTOR + 1; nodes <= MEMBERS_MESH_MAX; nodes++) {
+        uint32_t percent = 100 * moved[nodes] * nodes / (NAMES * PARTITIONS * FACTOR);
+        CHECK(percent <= (nodes == 9 ? 250 : nodes < MEMBERS_MESH_MAX ? 120 : 150));
+    }
+    CHECK_EQ(digest, UINT64_C(14934331196133244796)); /* nodes of every version must agree */
 }
 
 TEST_MAIN

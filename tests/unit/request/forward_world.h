@@ -174,6 +174,12 @@ uint64_t peers_link(struct peers *peers, uint64_t number, enum peer_channel chan
     return peers_linked(peers, number, channel);
 }
 
+uint64_t peers_measure(struct peers *peers, uint64_t number)
+{
+    (void)peers, (void)number;
+    return 0;
+}
+
 uint64_t peers_linked(const struct peers *peers, uint64_t number, enum peer_channel channel)
 {
     const struct fake_peers *self = fake(peers);
@@ -622,6 +628,12 @@ bool span_is_possible(const struct dispatch *dispatch, const struct request *req
 bool route_may_stray(const struct dispatch *dispatch, const struct request *request)
 {
     return span_is_possible(dispatch, request);
+}
+
+bool route_in_order(struct dispatch *dispatch, const struct request *request, bool is_first)
+{
+    (void)dispatch, (void)request, (void)is_first;
+    return false;
 }
 
 void span_strayed(struct dispatch *dispatch, const struct request *request)

@@ -168,11 +168,16 @@ void replies_release(struct dispatch *dispatch, uint32_t partition,
 uint32_t route_scope_again(const struct dispatch *dispatch, const struct request *request);
 void route_split_again(struct dispatch *dispatch, const struct request *request, bool may_be_done);
 
-/* Whether the request can become a transaction across groups; whether its group's leader may have
- * to turn it away for that (overlay_outside); and when it has. */
+/* Whether the request can become a transaction across groups; whether what follows it has to wait,
+ * because its group's leader may turn it away for that (overlay_outside) or its pipeline is ordered;
+ * and when it was turned away. */
 bool span_is_possible(const struct dispatch *dispatch, const struct request *request);
 bool route_may_stray(const struct dispatch *dispatch, const struct request *request);
 void span_strayed(struct dispatch *dispatch, const struct request *request);
+
+/* True: the request is of an ordered pipeline, and the coordinator has taken it behind those of its
+ * connection that it has.  is_first: then it must have none, for they would be later ones. */
+bool route_in_order(struct dispatch *dispatch, const struct request *request, bool is_first);
 
 /* Before that: the keys of up to PIPELINE_BATCH reads, which wait for memory together. */
 struct remote_key {

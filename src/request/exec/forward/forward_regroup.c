@@ -5,6 +5,9 @@
  * whose keys have come apart goes to the partition that would remember it.  If it was not carried
  * out, it comes back from there, and becomes a transaction across groups.  What its connection has
  * sent behind it is parked meanwhile.
+ *
+ * In an ordered pipeline all requests but the first are parked.  One that may have been carried out
+ * is sent again alone, when its turn has come.  The others go to the coordinator together.
  */
 #include "request/exec/forward/forward_internal.h"
 
@@ -160,6 +163,23 @@ bool forward_may_unpark(const struct forward *forward)
     return false;
 }
 
+/* True: it is with the coordinator now, and freed. */
+static bool hands_over(struct forward *forward, struct kept *kept, struct conn_info *info)
+{
+    bool is_first = info->parking != CONN_HANDS_OVER;
+    info->parking = is_first ? info->parking : CONN_PARKS;
+    if (kept->doubts > 0 || (is_first && !asker_has_its_turn(&kept->request.asker))) {
+        return false;
+    }
+    struct request request = request_of(forward, kept);
+    if (!route_in_order(forward->dispatch, &request, is_first)) {
+        return false;
+    }
+    info->parking = CONN_HANDS_OVER;
+    forward_settle(forward, kept);
+    return true;
+}
+
 void forward_unpark(struct forward *forward)
 {
     struct list *parked = &forward->parked.requests;
@@ -170,6 +190,9 @@ void forward_unpark(struct forward *forward)
         struct kept *kept = OWNER_OF(at, struct kept, in_group);
         struct conn *conn = asker_conn(&kept->request.asker);
         next = at->next;
+        if (hands_over(forward, kept, conn_info(conn))) {
+            continue;
+        }
         if ((conn_info(conn)->parking == CONN_UNPARKS && !forward->unparks_singly) ||
             asker_has_its_turn(&kept->request.asker)) {
             list_remove(at);

@@ -73,8 +73,9 @@ static void plan(struct workspace *workspace, struct txn_request *request)
     for (uint32_t i = 1; i < record->argc; i++) {
         uint32_t partition = keyspace_partition(&shard->keyspace, record->argv[i]);
         request->places[i].partition = partition;
-        request->groups += (is_counted[partition / 64] >> partition % 64 & 1) == 0;
-        is_counted[partition / 64] |= UINT64_C(1) << partition % 64;
+        uint32_t group = partition >> shard->consensus->shift;
+        request->groups += (is_counted[group / 64] >> group % 64 & 1) == 0;
+        is_counted[group / 64] |= UINT64_C(1) << group % 64;
         prefetch(consensus_replica(shard->consensus, partition),
                  offsetof(struct replica, has_invited));
         prefetch_line(&workspace->txns->known[partition]);

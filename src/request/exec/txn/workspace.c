@@ -287,10 +287,22 @@ static struct copy *copy_want(struct workspace *workspace, struct slice key, uin
     return copy;
 }
 
+static bool has_used_group(const struct workspace *workspace, uint32_t partition)
+{
+    uint32_t width = 1u << workspace->txns->shard->consensus->shift;
+    const uint16_t *places = &workspace->part_of[partition / width * width];
+    for (uint32_t i = 0; i < width; i++) {
+        if (places[i] != 0 && workspace->parts[places[i] - 1]->user == workspace->batch->running) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void part_use(struct workspace *workspace, struct part *part)
 {
     struct txn_request *request = workspace->batch->running;
-    request->groups += part->user != request;
+    request->groups += part->user != request && !has_used_group(workspace, part->partition);
     part->user = request;
     part->is_used = true;
 }
