@@ -160,7 +160,8 @@ struct effects_key {
     uint32_t partition;
 };
 
-/* It is asked before a key is read or written.  key NULL: all keys of the partition. */
+/* It is asked whenever a key is read or written, so a locked key is missing at every look.  key
+ * NULL: all keys of the partition. */
 struct effects_guard {
     bool (*is_locked)(struct effects_guard *guard, uint32_t partition,
                       const struct effects_key *key);

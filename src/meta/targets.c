@@ -31,21 +31,8 @@ static uint32_t groups_placed(const struct members *members, uint32_t partitions
     return now < wanted ? now : wanted;
 }
 
-/* Groups that are to be split because of newcomers stay with the oldest members until they are. */
-static uint32_t members_placed(const struct members *members, const struct placement *placement,
-                               uint32_t groups, uint32_t replication_factor)
-{
-    uint64_t setting = members->settings.values[SETTING_GROUPS];
-    if (setting_groups_are_automatic(setting) && groups == 1) {
-        return placement->replicas_count;
-    }
-    bool awaits_split =
-        setting == GROUPS_FEW && groups >= GROUPS_FEW_LEAST &&
-        groups < members_groups_wanted(members, placement->partitions, replication_factor);
-    return awaits_split ? groups / GROUPS_FEW_PER_NODE : placement->members_count;
-}
-
-/* The partitions of a group lie together. */
+/* The partitions of a group lie together.  One group that is to be split stays with the oldest
+ * members until it is. */
 static void place_groups(const struct members *members, const struct ring_member *list,
                          uint32_t replication_factor, struct placement_work *work,
                          struct placement *placement)
@@ -54,7 +41,9 @@ static void place_groups(const struct members *members, const struct ring_member
     uint32_t groups = groups_placed(members, partitions, replication_factor);
     bool is_nested =
         members->settings.values[SETTING_GROUPS] == GROUPS_FEW && groups > GROUPS_FEW_LEAST;
-    uint32_t count = members_placed(members, placement, groups, replication_factor);
+    bool stays =
+        groups == 1 && setting_groups_are_automatic(members->settings.values[SETTING_GROUPS]);
+    uint32_t count = stays ? placement->replicas_count : placement->members_count;
     if (groups == partitions && !is_nested) {
         return;
     }

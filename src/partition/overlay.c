@@ -444,13 +444,16 @@ struct overlay_rest {
     struct buffer versions;         /* owned: those of its effects */
     struct overlay_request request; /* its answer is owned, its arguments gone */
     struct growth growth;
+    uint64_t answer_bytes; /* as they were counted */
 };
 
 static struct overlay_rest *rest_new(struct shard *shard, struct pieces *pieces,
                                      struct overlay_request *request, struct growth growth)
 {
     struct overlay_rest *rest = mem_alloc(sizeof(*rest));
-    *rest = (struct overlay_rest){ shard, pieces, shard->effects.versions, *request, growth };
+    *rest = (struct overlay_rest){ shard,    pieces, shard->effects.versions,
+                                   *request, growth, request->answer.size };
+    shard->unlogged_answer_bytes += request->answer.size;
     shard->promises.pieces_bytes += growth.bytes;
     shard->promises.ever_bytes += growth.bytes;
     rest->request.argv = rest->request.sent.argv = NULL;
@@ -520,6 +523,7 @@ enum pieces_state overlay_go_on(struct overlay_rest *rest, struct replica *repli
 
 void overlay_rest_free(struct overlay_rest *rest)
 {
+    rest->shard->unlogged_answer_bytes -= rest->answer_bytes;
     rest->shard->promises.pieces_bytes -= rest->growth.bytes;
     buffer_free(&rest->request.answer);
     buffer_free(&rest->versions);

@@ -86,6 +86,7 @@ struct shard {
 
     struct list *locks; /* owned, by partition (locks.h); NULL until there is one */
     uint32_t locks_count;
+    uint64_t unlogged_answer_bytes; /* of requests whose effects go in pieces (overlay.h) */
     struct promises promises;
 
     struct effects effects; /* scratch of effects mode */

@@ -214,6 +214,9 @@ TEST(kept_answers_are_no_data_and_go_while_their_pipeline_runs)
     wait_ms(&nodes, 150);
     struct kv_stats stats = keyspace_stats(&shard->keyspace);
     CHECK(stats.value_bytes > 2 * 5000000 && stats.data_bytes < data_bytes + LONG_BYTES);
+    CHECK(begins(ASK(nodes.leader, "FLUSHALL"), "+OK"));
+    stats = keyspace_stats(&nodes.leader->minidb->shard.keyspace);
+    CHECK(stats.answer_bytes <= stats.value_bytes);
     several_free(&nodes);
 }
 

@@ -581,6 +581,25 @@ TEST(a_script_waits_only_for_the_keys_that_it_uses)
     several_free(&scene.nodes);
 }
 
+/* These commands look at their keys twice, and count on finding the same. */
+TEST(a_locked_key_is_missing_at_every_look_of_a_run)
+{
+    static const char *const calls[][2] = {
+        { "'XREAD', 'STREAMS', '%p', KEYS[1], 0, 0", "-WRONGTYPE" },
+        { "'BITOP', 'AND', KEYS[1], '%p', '{%p}none'", ":1\r\n" },
+    };
+    for (uint32_t i = 0; i < ARRAY_COUNT(calls); i++) {
+        struct scene scene = scene_stuck(49);
+        char line[160];
+        CHECK(begins(request(&scene, scene.witness, "XADD {%p}s 1-1 a 1", 50), "$3"));
+        (void)snprintf(line, sizeof(line), "EVAL \"return redis.call(%s)\" 1 {%%p}s", calls[i][0]);
+        CHECK_EQ(request(&scene, scene.witness, line, 50)[0], '\0');
+        sim_net_heal(scene.nodes.world);
+        CHECK(begins(heard(scene.witness, 2000), calls[i][1]));
+        several_free(&scene.nodes);
+    }
+}
+
 TEST(a_write_that_waits_for_a_lock_holds_up_no_transaction_of_other_keys)
 {
     struct scene scene = scene_stuck(43);
@@ -842,7 +861,7 @@ TEST(an_ordered_pipeline_that_meets_a_split_goes_on_as_one_transaction)
     struct several nodes = several_with(59, 3, options);
     struct buffer writes = { 0 };
     for (uint32_t i = 0; i < 100; i++) {
-        buffer_printf(&writes, "INCR k%u\r\n", i);
+        buffer_printf(&writes, i < 2 ? "STRLEN k%u\r\n" : "INCR k%u\r\n", i);
     }
     CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
     await_freeze(&nodes);

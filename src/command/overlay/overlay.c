@@ -392,7 +392,7 @@ bool effects_reach(struct effects *effects, uint32_t partition, const struct eff
 {
     bool is_inside =
         effects->range.count == 0 || partition - effects->range.first < effects->range.count;
-    if (UNLIKELY(effects->guard != NULL) && is_inside && !effects->is_outside) {
+    if (UNLIKELY(effects->guard != NULL) && is_inside) {
         is_inside = !effects->guard->is_locked(effects->guard, partition, key);
     }
     effects->is_outside |= !is_inside;

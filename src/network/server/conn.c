@@ -760,7 +760,7 @@ static void input_keep(struct conn *conn)
         conn_count(conn);
         conn_pace(conn);
     } else if (UNLIKELY(conn->info.transaction != NULL || conn->awaits_turn ||
-                        conn == conn->server->grower)) {
+                        conn == conn->server->grower || conn == conn->server->passer)) {
         conn_count(conn);
         conn_pace(conn);
     } else if (conn->info.owed > 0 || conn->output.size > SPARE_BYTES) {

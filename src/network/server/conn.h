@@ -223,6 +223,8 @@ struct server {
     bool is_throttled;
     struct conn *grower;         /* its input may exceed the share; NULL: nobody's does */
     uint64_t grower_since_ms;    /* when its turn began */
+    struct conn *passer;         /* likewise, for one short request */
+    uint64_t pass_ms;            /* when the next one may begin */
     struct conn_list growing;    /* wait for such a turn */
     uint64_t counted_gaps;       /* of stats.output_buffer_bytes: not allocated for connections */
     uint64_t counted_requests;   /* of stats.waiting_bytes: without the extra copies */

@@ -308,6 +308,7 @@ void server_clock_stepped(struct server *server, int64_t step_ms)
 {
     server->now_ms += (uint64_t)step_ms;
     server->grower_since_ms += (uint64_t)step_ms;
+    server->pass_ms = 0;
     for (struct conn *conn = server->open.first; conn != NULL; conn = life_next(conn)) {
         conn->info.created_ms += (uint64_t)step_ms;
         conn->info.active_ms += (uint64_t)step_ms;

@@ -10,8 +10,8 @@
  *
  * Turns.  Some input has to be complete before it can shrink: a long request, a transaction, or the
  * pipeline of a client that sends everything before it reads.  One connection at a time, the
- * grower, may receive such input beyond the share.  The others wait in line, and are not read.  At
- * each tick, one that wants much less than the grower takes its turn out of order.
+ * grower, may receive such input beyond the share.  The others wait in line, and are not read.  One
+ * short request at a time passes the line, so an ordinary write does not wait for slow uploads.
  *
  * Closing.  Over the target, a connection is closed if slowing it does not help: it has stalled, or
  * messages are pushed to it and it reads none.  Over buffers_limit_bytes the largest is closed
@@ -28,7 +28,8 @@ enum {
     REQUEST_RECORD_BYTES = 384, /* beside its arguments: its slot, and the record that keeps it */
     SHARE_BYTES_MIN = 16 << 10, /* a batch of small requests fits */
     SMALL_BYTES = 4 * CONN_RECV_BYTES, /* the buffer of a connection that was stopped in time */
-    SHORTER_TIMES = 4,                 /* an input that is so much shorter goes first */
+    SHORT_BYTES = 1 << 20,             /* of a request that may pass the line */
+    PASS_LOOK_MS = 10,                 /* between two looks for such a one */
     TURN_MS = 1000,                    /* of the grower, while others wait */
     STALLED_MS = 1000, /* without traffic, of a subscriber, or a sender that others wait for */
     STALLED_BRIEFLY_MS = 200, /* ... of a subscriber that is far behind */
@@ -201,16 +202,32 @@ void conn_leave_turns(struct conn *conn)
     if (server->grower == conn) {
         server->grower = NULL;
     }
+    if (server->passer == conn) {
+        server->passer = NULL;
+        server->pass_ms = 0;
+    }
 }
 
 /* A request that becomes complete adds to the deferred ones, so too many of those have to be
  * answered first.  One connection alone cannot cause that. */
-static bool turn_is_free(const struct server *server)
+static bool may_complete_more(const struct server *server)
 {
     uint64_t waiting =
         minus(server->stats.waiting_bytes, server->most_waiting_bytes + server->counted_blocked);
     uint64_t target = server->options.memory_target_bytes;
-    return server->grower == NULL && (target == 0 || waiting < target / 2);
+    return target == 0 || waiting < target / 2;
+}
+
+static bool turn_is_free(const struct server *server)
+{
+    return server->grower == NULL && may_complete_more(server);
+}
+
+/* Its input is one request, and is going to be short as far as that has said. */
+static bool is_short(const struct conn *conn)
+{
+    return !conn->is_blocked && input_wanted(conn) <= SHORT_BYTES &&
+           (conn->info.transaction == NULL || conn->info.transaction->queue.size == 0);
 }
 
 static void turn_begin(struct conn *conn)
@@ -223,7 +240,10 @@ static void turn_begin(struct conn *conn)
 void conn_pace(struct conn *conn)
 {
     struct server *server = conn->server;
-    bool has_place = conn->awaits_turn || server->grower == conn;
+    if (UNLIKELY(server->passer == conn) && needs_turn(conn) && !is_short(conn)) {
+        server->passer = NULL; /* the next one waits until its turn would have ended */
+    }
+    bool has_place = conn->awaits_turn || server->grower == conn || server->passer == conn;
     if (LIKELY(needs_turn(conn) == has_place)) {
         return;
     }
@@ -239,11 +259,29 @@ void conn_pace(struct conn *conn)
     conn_steer(conn);
 }
 
+/* A passer whose turn is over joins the line when it sends more. */
+static void passer_choose(struct server *server)
+{
+    struct conn *conn = may_complete_more(server) ? server->growing.first : NULL;
+    while (conn != NULL && !is_short(conn)) {
+        conn = conn->links[CONN_LIST_GROWING].next;
+    }
+    server->pass_ms = server->now_ms + (conn != NULL ? TURN_MS : PASS_LOOK_MS);
+    if (conn != NULL) {
+        conn_leave_turns(conn);
+        server->passer = conn;
+        conn_steer(conn);
+    }
+}
+
 static void line_advance(struct server *server)
 {
     for (struct conn *conn; (conn = server->growing.first) != NULL;) {
         bool is_over_share = needs_turn(conn);
         if (is_over_share && !turn_is_free(server)) {
+            if (server->now_ms >= server->pass_ms) {
+                passer_choose(server);
+            }
             return;
         }
         conn_leave_turns(conn);
@@ -396,21 +434,6 @@ static bool turn_is_over(struct server *server)
     return minus(server->now_ms, server->grower_since_ms) >= TURN_MS;
 }
 
-/* So an ordinary write does not wait a whole turn for each slow upload. */
-static void let_shortest_pass(struct server *server)
-{
-    struct conn *shortest = server->growing.first;
-    for (struct conn *conn = shortest; conn != NULL; conn = conn->links[CONN_LIST_GROWING].next) {
-        shortest = input_wanted(conn) < input_wanted(shortest) ? conn : shortest;
-    }
-    if (shortest != NULL && server->grower != NULL &&
-        input_wanted(shortest) <= input_wanted(server->grower) / SHORTER_TIMES) {
-        conn_leave_turns(shortest);
-        turn_begin(shortest); /* the grower joins the line when it sends more */
-        conn_steer(shortest);
-    }
-}
-
 void server_memory_tick(struct server *server)
 {
     struct conn *conn = NULL;
@@ -425,5 +448,4 @@ void server_memory_tick(struct server *server)
     }
     server_share_update(server); /* the options may have changed */
     line_advance(server);
-    let_shortest_pass(server);
 }

@@ -13,7 +13,9 @@ enum {
     QUOTA_MS = 3000,   /* three samples at the lowest `hz` */
     GUESSED_PART = 32, /* of what is shared goes with each sample */
     GUESSED_QUOTA_MS = 100,
-    KEY_EXTRA_BYTES = 8, /* less than any key takes beside its name and value */
+    ANSWER_COPIES = 4,
+    ANSWER_FADE_PART = 4, /* of the estimate goes with each sample */
+    KEY_EXTRA_BYTES = 8,  /* less than any key takes beside its name and value */
 };
 
 static const uint64_t NO_QUOTA = UINT64_MAX;
@@ -40,18 +42,36 @@ uint64_t budget_excess(const struct budget *budget)
 }
 
 /* Entries of the log that are kept for other nodes are left out: deletions would only make them
- * more.  So are the long answers that sessions keep for a repetition. */
+ * more.  So are the long answers that are kept for a repetition, if their nodes release them. */
 static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
 {
+    bool are_released = feature_is_on(shard->keyspace.cluster_version, FEATURE_RELEASE_FRAME);
     uint64_t bytes = shard->consensus->window_bytes;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
-        bytes +=
-            kv_allocated_data_bytes(shard->keyspace.partitions[i]) + shard->sessions[i].long_bytes;
+        const struct kv *kv = shard->keyspace.partitions[i];
+        bytes += are_released ? kv_allocated_data_bytes(kv) + shard->sessions[i].long_bytes
+                              : kv_allocated_data_bytes(kv) - kv_stats(kv)->answer_bytes;
     }
     for (uint32_t i = 0; i < shard->discarded_count; i++) {
         bytes += kv_stats(shard->discarded[i])->memory_bytes;
     }
     return allocated > bytes ? allocated - bytes : 0;
+}
+
+/* An estimate of what long answers take beside those that are kept: in the buffers that they pass
+ * on their way into the log and out of it, and by the rounding of allocations. */
+static uint64_t answer_copies_sample(struct budget *budget)
+{
+    const struct shard *shard = budget->shard;
+    uint64_t bytes = budget->held.answer_bytes + shard->unlogged_answer_bytes;
+    for (uint32_t i = 0; i < shard->keyspace.count; i++) {
+        bytes += shard->sessions[i].long_bytes;
+    }
+    budget->answer_bytes -= budget->answer_bytes / ANSWER_FADE_PART;
+    budget->answer_bytes = bytes > budget->answer_bytes ? bytes : budget->answer_bytes;
+    return feature_is_on(shard->keyspace.cluster_version, FEATURE_RELEASE_FRAME)
+               ? ANSWER_COPIES * budget->answer_bytes
+               : 0;
 }
 
 /* ── quotas ──────────────────────────────────────────────────────────────────────────────────── */
@@ -129,6 +149,7 @@ void budget_sample(struct budget *budget, uint64_t allocated, uint64_t request_b
 {
     const struct shard *shard = budget->shard;
     count(budget);
+    request_bytes += answer_copies_sample(budget);
     /* The estimate of the requests may be too high, so it only explains growth. */
     uint64_t overhead = overhead_of(shard, allocated);
     uint64_t growth = overhead > budget->overhead ? overhead - budget->overhead : 0;

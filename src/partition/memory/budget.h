@@ -33,6 +33,7 @@ struct budget {
     struct shard *shard; /* borrowed */
     uint64_t limit;      /* maxmemory; 0: none */
     uint64_t overhead;
+    uint64_t answer_bytes;    /* of long answers, lately */
     struct kv_stats held;     /* of all partitions ... */
     uint64_t entries_applied; /* ... when the shard had applied so many */
     bool has_given;           /* quotas: then the others also hear that there is none any more */

@@ -11,6 +11,7 @@
 enum {
     MEETINGS_MAX = 3, /* then a script claims all keys */
     LAPSE_PATIENCES = 2,
+    PAUSE_PATIENCES = 4, /* after a lapse */
 };
 
 static uint64_t next_lapse_ms(const struct dispatch *dispatch)
@@ -30,6 +31,14 @@ struct lock_wait *lock_wait_new(struct dispatch *dispatch, struct list *waits,
     *wait = (struct lock_wait){ .stamp = txns_stamp(dispatch->txns),
                                 .lapse_ms = next_lapse_ms(dispatch) };
     leader_wants_keys(dispatch, replica, request, &wait->claimed);
+    /* Or requests that keep coming would keep all keys claimed for one stuck transaction. */
+    for (struct list *at = waits->next; wait->claimed.is_whole && at != waits; at = at->next) {
+        const struct lock_wait *earlier = OWNER_OF(at, struct lock_wait, in_queue);
+        if (earlier->claimed.is_whole) {
+            wait->lapse_ms = earlier->lapse_ms;
+            break;
+        }
+    }
     list_push(waits, &wait->in_queue);
     return wait;
 }
@@ -57,11 +66,16 @@ void lock_wait_meet(struct dispatch *dispatch, struct lock_wait *wait, struct lo
     hash_set_sort(&wait->claimed);
 }
 
-void lock_wait_progress(const struct dispatch *dispatch, struct lock_wait *wait)
+void lock_wait_progress(struct dispatch *dispatch, struct lock_wait *wait)
 {
-    if (!has_lapsed(dispatch, wait)) {
-        wait->lapse_ms = next_lapse_ms(dispatch);
+    const struct shard *shard = dispatch->shard;
+    if (has_lapsed(dispatch, wait)) {
+        if (shard->timer_ms - wait->lapse_ms < PAUSE_PATIENCES * (uint64_t)txn_patience_ms(shard)) {
+            return;
+        }
+        wait->stamp = txns_stamp(dispatch->txns); /* younger ones have taken locks meanwhile */
     }
+    wait->lapse_ms = next_lapse_ms(dispatch);
 }
 
 bool lock_waits_claim(const struct dispatch *dispatch, const struct list *waits, uint64_t stamp,
@@ -70,8 +84,10 @@ bool lock_waits_claim(const struct dispatch *dispatch, const struct list *waits,
     uint64_t hash = 0;
     for (struct list *at = waits->next; at != waits; at = at->next) {
         const struct lock_wait *wait = OWNER_OF(at, struct lock_wait, in_queue);
-        if (wait->stamp < stamp && !has_lapsed(dispatch, wait) &&
-            (hash_sets_meet(&wait->claimed, keys, &hash) || MUTANT(MUT_WAITER_CLAIMS_ALL))) {
+        struct hash_set claimed = wait->claimed;
+        claimed.is_whole &= !has_lapsed(dispatch, wait);
+        if (wait->stamp < stamp &&
+            (hash_sets_meet(&claimed, keys, &hash) || MUTANT(MUT_WAITER_CLAIMS_ALL))) {
             return true;
         }
     }

@@ -7,7 +7,7 @@
  *
  * Some requests claim all keys of the group: those that use them all, and a script that keeps coming
  * upon other locked keys.  Such a claim lapses when no lock is released for a while, because the
- * request is then waiting for a transaction that is stuck.
+ * request is then waiting for a transaction that is stuck.  After a longer pause it is made again.
  *
  * Read next: queue.c, txn/holders.c.
  */
@@ -24,7 +24,7 @@ struct lock_wait {
     struct hash_set claimed;
     struct locked_key met; /* the last one at which its run was stopped */
     uint32_t meetings;
-    uint64_t lapse_ms; /* of a claim on all keys */
+    uint64_t lapse_ms; /* of a claim on all keys, in the future or the past */
 };
 
 /* Adds one to `waits`, a list of in_queue. */
@@ -35,7 +35,7 @@ void lock_wait_free(struct lock_wait *wait);
 /* Its run was stopped at this key. */
 void lock_wait_meet(struct dispatch *dispatch, struct lock_wait *wait, struct locked_key met);
 /* A lock of its group was released. */
-void lock_wait_progress(const struct dispatch *dispatch, struct lock_wait *wait);
+void lock_wait_progress(struct dispatch *dispatch, struct lock_wait *wait);
 /* Whether one that is older than `stamp` claims any of these keys. */
 bool lock_waits_claim(const struct dispatch *dispatch, const struct list *waits, uint64_t stamp,
                       const struct hash_set *keys);

@@ -32,6 +32,14 @@ uint64_t kv_entry_due_ms(const struct kv_entry *entry)
     return expire_ms != KV_NO_EXPIRY && expire_ms < first_ms ? expire_ms : first_ms;
 }
 
+bool kv_entry_expires_between(const struct kv_entry *entry, uint64_t from_ms, uint64_t to_ms)
+{
+    const struct items_large *hash = expiring(entry);
+    return !kv_entry_is_expired(entry, from_ms) &&
+           (kv_entry_is_expired(entry, to_ms) ||
+            (hash != NULL && fields_due(hash, from_ms) != fields_due(hash, to_ms)));
+}
+
 bool kv_entry_is_gone(const struct kv_entry *entry, uint64_t now_ms)
 {
     if (kv_entry_is_expired(entry, now_ms)) {

@@ -344,6 +344,7 @@ static void table_give_up(struct kv *kv)
     kv->stats.key_bytes = 0;
     kv->stats.value_bytes = 0;
     kv->stats.data_bytes = 0;
+    kv->stats.answer_bytes = 0;
     kv->stats.long_strings = 0;
     kv->stats.large_collections = 0;
     memset(kv->digests, 0, sizeof(kv->digests));

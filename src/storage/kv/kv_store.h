@@ -227,6 +227,8 @@ void kv_entry_differences(const struct kv_entry *old, const struct kv_entry *ent
 uint64_t kv_entry_expire_ms(const struct kv_entry *entry); /* KV_NO_EXPIRY when none */
 /* Its expiry or that of its first field, whichever is earlier; KV_NO_EXPIRY when it has neither. */
 uint64_t kv_entry_due_ms(const struct kv_entry *entry);
+/* Whether it, or one of its fields, expires after from_ms and by to_ms. */
+bool kv_entry_expires_between(const struct kv_entry *entry, uint64_t from_ms, uint64_t to_ms);
 /* Expired, or a hash all of whose fields have. */
 bool kv_entry_is_gone(const struct kv_entry *entry, uint64_t now_ms);
 enum kv_type kv_entry_type(const struct kv_entry *entry);

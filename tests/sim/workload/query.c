@@ -29,9 +29,15 @@ static void burst_make(struct round *round, struct query *out)
 {
     const struct plan *plan = &round->life->plan;
     out->count = 1;
-    if (out->client == 0) {
-        step_make(round, out->steps, "set %s %u", plan->names[round->count % BURST_KEYS * 3],
-                  round->count);
+    const char *name = plan->names[round->count % BURST_KEYS * 3];
+    bool has_reads = round->life->rounds % 2 == 1; /* then the pipeline reads, and another writes */
+    if (out->client == 0 && has_reads && round->count % 3 != 2) {
+        step_make(round, out->steps, "get %s", name);
+    } else if (out->client == 0) {
+        step_make(round, out->steps, "set %s %u", name, round->count);
+    } else if (out->client == 1 && has_reads) {
+        step_make(round, out->steps, "mset %s %u %s %u %s %u", plan->names[0], round->count,
+                  plan->names[3], round->count, plan->names[9], round->count);
     } else {
         step_make(round, out->steps, "mget %s %s %s %s %s", plan->names[0], plan->names[3],
                   plan->names[6], plan->names[9], plan->names[12]);

@@ -365,7 +365,7 @@ TEST(the_turn_passes_on_when_its_connection_breaks)
     world_free(world);
 }
 
-TEST(a_much_shorter_request_does_not_wait_for_every_slow_upload)
+TEST(a_short_request_does_not_wait_for_every_slow_upload)
 {
     enum { SENDERS = 12 };
     struct world *world = world_with_limit(256 * MIB);
@@ -383,7 +383,7 @@ TEST(a_much_shorter_request_does_not_wait_for_every_slow_upload)
     send_while_read(world, socket, &unsent);
     CHECK(sent_is(socket, "-ERR unknown 2\r\n"));
     iterate(world);
-    CHECK(!world->sockets[1]->is_paused); /* the line goes on */
+    CHECK(!world->sockets[0]->is_paused && world->sockets[1]->is_paused); /* as they were */
     buffer_free(&upload);
     buffer_free(&request);
     world_free(world);

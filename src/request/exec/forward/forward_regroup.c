@@ -48,6 +48,9 @@ static struct request request_of(struct forward *forward, const struct kept *kep
 {
     struct request request = forward_kept_request(forward, kept);
     request.conn = asker_conn(&request.asker);
+    if (!request.is_write && !MUTANT(MUT_SPLIT_LOSES_READS)) {
+        request.level = CONSISTENCY_STRONG; /* its leader answers it */
+    }
     request.origin = kept->is_numbered ? (struct request_origin){ 0 } : request.origin;
     return request;
 }

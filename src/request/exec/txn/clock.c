@@ -33,29 +33,29 @@ static uint64_t microseconds_of(const struct txns *txns, uint64_t now_ms)
     return is_behind ? txns->told_us + 1 : time_us;
 }
 
-/* Of a hash only the first expiry is known, so one that was due already may have had more. */
-static bool may_expire_between(const struct workspace *workspace, const struct copy *copy)
+static bool expires_in_between(const struct workspace *workspace, const struct copy *copy)
 {
     uint64_t from_ms = workspace->now_ms, to_ms = workspace->fetched_ms;
-    if (copy->due_ms != 0 && copy->due_ms <= to_ms &&
-        (copy->due_ms > from_ms || copy->state == COPY_THERE)) {
-        return true;
-    }
     const struct kv_entry *entry =
         copy->state == COPY_HERE ? workspace_entry(workspace, copy) : NULL;
-    uint64_t due_ms = entry != NULL ? kv_entry_due_ms(entry) : KV_NO_EXPIRY;
-    return due_ms != KV_NO_EXPIRY && due_ms <= to_ms && !kv_entry_is_gone(entry, from_ms);
+    return (copy->due_ms > from_ms && copy->due_ms <= to_ms) ||
+           (entry != NULL && kv_entry_expires_between(entry, from_ms, to_ms));
 }
 
-static bool is_outdated(const struct workspace *workspace)
+/* Of a large hash only the first expiry is known.  If that has passed, the next attempt fetches it. */
+static bool is_outdated(struct workspace *workspace)
 {
+    bool is_any = false;
     for (uint32_t i = 0;
          workspace->fetched_ms > workspace->now_ms && i < workspace->copies_capacity; i++) {
-        if (workspace->copies[i] != NULL && may_expire_between(workspace, workspace->copies[i])) {
-            return !MUTANT(MUT_LATE_KEY_TRUSTED);
+        const struct copy *copy = workspace->copies[i];
+        if (copy != NULL) {
+            workspace->must_fetch |=
+                copy->state == COPY_THERE && copy->due_ms != 0 && copy->due_ms <= workspace->now_ms;
+            is_any |= expires_in_between(workspace, copy) && !MUTANT(MUT_LATE_KEY_TRUSTED);
         }
     }
-    return false;
+    return is_any || workspace->must_fetch;
 }
 
 static void keep_found_keys(const struct workspace *workspace, struct txn_request *request)

@@ -438,9 +438,6 @@ void lanes_split(struct batch *batch)
 {
     struct txns *txns = batch->txns;
     struct batch *rest = batch_new(txns, &txns->batches);
-    uint64_t younger = rest->stamp;
-    rest->stamp = batch->stamp;
-    batch->stamp = younger; /* of two with one age, neither would give way */
     rest->needs_locks = true;
     rest->attempts = batch->attempts;
     rest->longest_run_ms = batch->longest_run_ms;
@@ -465,6 +462,11 @@ void lanes_split(struct batch *batch)
         request->is_stranded = false;
     }
     ASSERT(batch->count > 0);
+    if (rest->count > 0) { /* of two with one age, neither would give way */
+        uint64_t younger = rest->stamp;
+        rest->stamp = batch->stamp;
+        batch->stamp = younger;
+    }
     batch->running =
         batch->running != NULL && batch->running->batch == batch ? batch->running : NULL;
     txns->may_launch = true;
