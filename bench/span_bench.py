@@ -31,9 +31,10 @@ PIPELINED = 16_000
 
 
 @contextlib.contextmanager
-def cluster_of(count: int, program: str = servers.MINIDB) -> Iterator[list[servers.Server]]:
+def cluster_of(count: int, *options: str,
+               program: str = servers.MINIDB) -> Iterator[list[servers.Server]]:
     with tempfile.TemporaryDirectory(prefix="minidb-span-") as directory:
-        nodes = cluster_bench.minidb_cluster(directory, program=program, count=count)
+        nodes = cluster_bench.minidb_cluster(directory, *options, program=program, count=count)
         yield nodes
         for node in nodes:
             node.process.kill()
@@ -62,7 +63,7 @@ def latencies_us(node: servers.Server) -> tuple[float, float]:
 
 def bench_mget(five: list[servers.Server], old: str, slices: int) -> None:
     mget = ["MGET", *["key:__rand_int__"] * 10]
-    with cluster_of(5, old) as theirs:
+    with cluster_of(5, program=old) as theirs:
         for nodes in (five, theirs):
             servers.fill(nodes[0], KEYS)
 

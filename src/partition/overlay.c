@@ -99,6 +99,16 @@ static void spill_answer(struct shard *shard, const struct overlay_request *requ
                 shard->now_ms + SESSION_SPILLED_MS, /* raw= */ true);
 }
 
+static void run_guarded(struct shard *shard, struct overlay_request *request,
+                        struct command_ctx *ctx)
+{
+    struct lock_guard guard = lock_guard_of(shard, request->is_write);
+    shard->effects.guard = locks_may_be(shard) ? &guard.guard : NULL;
+    run_sealed(&shard->standby, ctx);
+    shard->effects.guard = NULL;
+    request->met = guard.met;
+}
+
 /* False: it is abandoned or has met a lock, and has changed the overlay.  *clock_ns moves from its
  * start to its end, which saves reading the clock twice between two requests. */
 static bool run_one(struct shard *shard, struct overlay_request *request, uint64_t *clock_ns)
@@ -129,14 +139,10 @@ static bool run_one(struct shard *shard, struct overlay_request *request, uint64
     effects->fills_versions = true;
     /* It stays the current request while the effects are encoded: a long run is the last one. */
     current_begin(&shard->current, &request->asker, &request->origin, request->argc, request->argv);
-    struct lock_guard guard = lock_guard_of(shard, request->is_write);
-    effects->guard = locks_may_be(shard) ? &guard.guard : NULL;
-    run_sealed(&shard->standby, &ctx);
-    effects->guard = NULL;
+    run_guarded(shard, request, &ctx);
     *clock_ns = io_clock_ns(shard->io);
-    if (UNLIKELY(guard.met.kind != LOCKED_NOTHING)) {
+    if (UNLIKELY(request->met.kind != LOCKED_NOTHING)) {
         reply_end(&reply);
-        request->met = guard.met;
         effects->is_abandoned = effects->is_outside = false;
         effects->versions.size = 0;
         push_soon_take_back(shard->keyspace.push, shown);

@@ -59,10 +59,11 @@ extern const char overlay_outside[];
 uint32_t overlay_home(const struct shard *shard, const struct command *command, uint32_t argc,
                       const struct slice *argv);
 
-/* Runs the first of these requests, logs what they did and sees to their answers.
- * Returns how many: 0 only if the first has met a lock.  Of the others some may be `is_answered` all the same, and their `answer` is the
- * caller's to free.  The group is drained and takes entries; no two requests have the same
- * origin.  *out_rest: NULL, or what remains to be done for the one that has run. */
+/* Runs the first of these requests, logs what they did and sees to their answers.  Returns how
+ * many: 0 only if the first has met a lock.  Of the others some may be `is_answered` all the same,
+ * and their `answer` is the caller's to free.  The group is drained and takes entries; no two
+ * requests have the same origin.  *out_rest: NULL, or what remains to be done for the one that has
+ * run. */
 struct overlay_rest;
 uint32_t overlay_run(struct shard *shard, struct replica *replica, struct overlay_request *requests,
                      uint32_t count, struct overlay_rest **out_rest);

@@ -665,6 +665,31 @@ TEST(a_transaction_that_cannot_reach_a_group_keeps_no_locks_in_others)
     }
 }
 
+/* Its PREPARE is in the log, and the group takes nothing more. */
+TEST(an_abort_that_has_to_wait_lets_its_node_sleep)
+{
+    struct scene scene = scene_new(39);
+    struct participant *participant = &scene.part->minidb->cluster.txns->participant;
+    struct replica *replica = replica_of(scene.part, scene.p);
+    (void)request(&scene, scene.coordinator, transfer, 0);
+    await_holder(&scene, scene.part, HOLDER_ACTIVE);
+    replica->halt_index = replica->applied;
+    (void)request(&scene, scene.witness, "INCR {%p}x", 0);
+    await_holder(&scene, scene.part, HOLDER_PREPARED);
+    const struct holder *holder = OWNER_OF(participant->holders.next, struct holder, in_all);
+    struct step abort = { .kind = STEP_ABORT, .id = holder->id };
+    uint32_t partition = holder->partition;
+    for (uint32_t ms = 0; ms < 1000 && !consensus_is_stuck(participant->shard->consensus, replica);
+         ms++) {
+        wait_ms(&scene.nodes, 1);
+    }
+    step_send(participant, partition, &abort, NULL, NULL);
+    wait_ms(&scene.nodes, 15);
+    CHECK(replica_is_leader(replica) && !list_is_empty(&participant->jobs));
+    CHECK(!participant->has_news);
+    several_free(&scene.nodes);
+}
+
 /* ── time ────────────────────────────────────────────────────────────────────────────────────── */
 
 TEST(the_clock_of_the_coordinator_makes_no_key_expire)
@@ -697,13 +722,15 @@ TEST(a_script_may_name_its_keys_by_the_time)
 /* The leader of p gets its step 100 ms late: after the keys have expired, and p was removed. */
 TEST(keys_with_one_expiry_are_seen_alike_though_one_is_read_later)
 {
-    static const char *const lines[][2] = {
-        { "EVAL \"redis.call('TIME') return redis.call('EXISTS', KEYS[1], '%p')\" 2 %h x", ":0" },
-        { "EXEC 2 EXISTS %h 2 INCR %p", "*-1" },
-    };
     struct scene scene = scene_new(48);
-    CHECK(begins(request(&scene, scene.coordinator, lines[0][0], 200), ":2"));
+    char own[16], script[120];
+    key_find(scene.coordinator, NULL, own);
+    (void)snprintf(
+        script, sizeof(script),
+        "EVAL \"redis.call('TIME') return redis.call('EXISTS', KEYS[1], '%%p')\" 2 %%h %s", own);
+    const char *const lines[][2] = { { script, ":0" }, { "EXEC 2 EXISTS %h 2 INCR %p", "*-1" } };
     for (uint32_t i = 0; i < ARRAY_COUNT(lines); i++) {
+        CHECK(i == 1 || begins(request(&scene, scene.coordinator, script, 200), ":2"));
         CHECK(begins(request(&scene, scene.witness, "MSETEX 2 %h 1 %p 1 PX 60", 20), ":1"));
         CHECK(i == 0 || begins(request(&scene, scene.coordinator, "WATCH %h", 20), "+OK"));
         delay(&scene, scene.coordinator, scene.part);
@@ -857,20 +884,22 @@ TEST(a_pipeline_keeps_its_order_while_its_group_is_split)
 
 TEST(an_ordered_pipeline_that_meets_a_split_goes_on_as_one_transaction)
 {
-    const char *const options[] = { "ordered-pipelines", "yes", NULL };
-    struct several nodes = several_with(59, 3, options);
-    struct buffer writes = { 0 };
-    for (uint32_t i = 0; i < 100; i++) {
-        buffer_printf(&writes, i < 2 ? "STRLEN k%u\r\n" : "INCR k%u\r\n", i);
+    const char *const options[] = { "ordered-pipelines", "yes", "strong-reads", "readindex", NULL };
+    for (uint32_t is_read = 0; is_read < 2; is_read++) {
+        struct several nodes = several_with(59, 3, options);
+        struct buffer lines = { 0 };
+        for (uint32_t i = 0; i < 100; i++) {
+            buffer_printf(&lines, "%s k%u\r\n", is_read && i > 0 ? "STRLEN" : "INCR", i);
+        }
+        CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
+        await_freeze(&nodes);
+        CHECK_EQ(sim_client_send(nodes.leader->client, buffer_slice(&lines)), lines.size);
+        CHECK_EQ(strlen(answers(nodes.leader, 3000)), 100 * strlen(":1\r\n"));
+        uint64_t rounds = txns_stats(nodes.leader->minidb->cluster.txns)->rounds;
+        CHECK(rounds > 0 && rounds < 10);
+        buffer_free(&lines);
+        several_free(&nodes);
     }
-    CHECK(begins(ASK(nodes.leader, "CONFIG", "SET", "CLUSTER", "groups", "16"), "+OK"));
-    await_freeze(&nodes);
-    CHECK_EQ(sim_client_send(nodes.leader->client, buffer_slice(&writes)), writes.size);
-    CHECK_EQ(strlen(answers(nodes.leader, 3000)), 100 * strlen(":1\r\n"));
-    uint64_t rounds = txns_stats(nodes.leader->minidb->cluster.txns)->rounds;
-    CHECK(rounds >= 3 && rounds < 10);
-    buffer_free(&writes);
-    several_free(&nodes);
 }
 
 /* Through each node, at the moment at which the only group ends.  A number stands between

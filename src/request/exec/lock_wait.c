@@ -54,7 +54,7 @@ void lock_wait_free(struct lock_wait *wait)
 
 void lock_wait_meet(struct dispatch *dispatch, struct lock_wait *wait, struct locked_key met)
 {
-    /* The key was not claimed, so its holder may be younger, and may be waiting for a claimed one. */
+    /* The key was not claimed, so its holder may be younger, and waiting for a claimed one. */
     if (!wait->claimed.is_whole || has_lapsed(dispatch, wait)) {
         wait->stamp = txns_stamp(dispatch->txns);
     }

@@ -5,9 +5,9 @@
  * still do not lock the keys that it claims, so its turn comes, and nobody waits in a circle.  It
  * claims only the keys that it is known to use, so it holds up no transaction of other keys.
  *
- * Some requests claim all keys of the group: those that use them all, and a script that keeps coming
- * upon other locked keys.  Such a claim lapses when no lock is released for a while, because the
- * request is then waiting for a transaction that is stuck.  After a longer pause it is made again.
+ * Some requests claim all keys of the group: those that use them all, and a script that keeps
+ * coming upon other locked keys.  Such a claim lapses when no lock is released for a while, because
+ * the request is then waiting for a transaction that is stuck.  After a pause it is made again.
  *
  * Read next: queue.c, txn/holders.c.
  */

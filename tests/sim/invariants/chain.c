@@ -16,6 +16,8 @@
 
 #include <inttypes.h>
 
+enum { FIRSTS_MAX = 1 << 16 };
+
 struct link {
     uint64_t term, hash;
     uint64_t commit_term;
@@ -45,6 +47,12 @@ struct prepared_value {
     uint32_t number;
 };
 
+/* Where a numbered write was logged first. */
+struct first_place {
+    uint64_t key; /* of its origin and partition; 0: free */
+    struct check_place place;
+};
+
 struct check_chain {
     struct sim *sim;
     struct check_configs *configs; /* owned; told of what is committed */
@@ -54,7 +62,8 @@ struct check_chain {
     uint64_t registry_count, registry_capacity;
     struct check_place *places; /* by operation; index 0: it has not taken effect */
     uint64_t places_capacity;
-    struct buffer prepared; /* of struct prepared_value, until their transaction ends */
+    struct first_place *firsts; /* owned: FIRSTS_MAX, of which the newer one wins a collision */
+    struct buffer prepared;     /* of struct prepared_value, until their transaction ends */
     uint64_t entries;
 };
 
@@ -63,6 +72,7 @@ struct check_chain *check_chain_new(struct sim *sim)
     struct check_chain *check = mem_zalloc(sizeof(*check));
     check->sim = sim;
     check->configs = check_configs_new(sim);
+    check->firsts = mem_zalloc(FIRSTS_MAX * sizeof(*check->firsts));
     check->registry_capacity = 1 << 12;
     check->registry = mem_zalloc(check->registry_capacity * sizeof(*check->registry));
     return check;
@@ -82,6 +92,7 @@ void check_chain_free(struct check_chain *check)
     }
     mem_free(check->registry);
     mem_free(check->places);
+    mem_free(check->firsts);
     buffer_free(&check->prepared);
     mem_free(check);
 }
@@ -337,6 +348,36 @@ static void note_effects(struct check_chain *check, struct slice bytes,
     note_values(check, slice_make(plain, (size_t)(end - plain)), place, NULL);
 }
 
+/* A write that is logged again does nothing then.  Its first entry may lack its value, if it ran
+ * over an overlay in which a later write replaced that. */
+static void note_part(struct check_chain *check, struct slice bytes,
+                      const struct check_place *place)
+{
+    struct entry entry;
+    if (entry_decode(bytes, &entry) && (entry.flags & ENTRY_HAS_ORIGIN) != 0) {
+        const uint64_t origin[] = { entry.origin_node, entry.origin_boot, entry.origin_seq,
+                                    entry.group };
+        uint64_t key = hash_bytes(origin, sizeof(origin), 0) | UINT64_C(1) << 63;
+        struct first_place *first = &check->firsts[key % FIRSTS_MAX];
+        *first = first->key == key ? *first : (struct first_place){ key, *place };
+        place = &first->place;
+    }
+    note_effects(check, bytes, place);
+}
+
+static void note_entry(struct check_chain *check, struct slice bytes,
+                       const struct check_place *place)
+{
+    struct entry entry;
+    if (!entry_decode(bytes, &entry) || entry.kind != ENTRY_BATCH) {
+        note_part(check, bytes, place);
+        return;
+    }
+    for (struct slice part; entry_next_part(&entry.body, &part);) {
+        note_part(check, part, place);
+    }
+}
+
 /* With links that are not known. */
 static void chain_extend(struct chain *chain, uint64_t count)
 {
@@ -359,7 +400,7 @@ static void chain_add(struct check_chain *check, uint32_t group, const struct pr
     struct slice bytes = created->bytes;
     if (bytes.size > 0) {
         struct check_place place = { check->sim->turns, chain->count, group, probe->width };
-        note_effects(check, bytes, &place);
+        note_entry(check, bytes, &place);
         check_durable_commit(check->sim, probe, group, chain->count, bytes);
     }
     /* One that was compacted before anybody saw it may have been a configuration. */

@@ -169,8 +169,8 @@ uint32_t route_scope_again(const struct dispatch *dispatch, const struct request
 void route_split_again(struct dispatch *dispatch, const struct request *request, bool may_be_done);
 
 /* Whether the request can become a transaction across groups; whether what follows it has to wait,
- * because its group's leader may turn it away for that (overlay_outside) or its pipeline is ordered;
- * and when it was turned away. */
+ * because its pipeline is ordered or its leader may turn it away for that (overlay_outside); and
+ * when it was turned away. */
 bool span_is_possible(const struct dispatch *dispatch, const struct request *request);
 bool route_may_stray(const struct dispatch *dispatch, const struct request *request);
 void span_strayed(struct dispatch *dispatch, const struct request *request);

@@ -42,7 +42,7 @@ static bool expires_in_between(const struct workspace *workspace, const struct c
            (entry != NULL && kv_entry_expires_between(entry, from_ms, to_ms));
 }
 
-/* Of a large hash only the first expiry is known.  If that has passed, the next attempt fetches it. */
+/* Of a large hash only the first expiry is known.  If that is past, the hash is fetched. */
 static bool is_outdated(struct workspace *workspace)
 {
     bool is_any = false;

@@ -9,7 +9,7 @@
  *   COMMIT    only when the answer names versions: the others say which their keys have got
  *   ABORT     the replies that are still due come in; then the next attempt, or the error
  *
- * Order: sending, ends, leaders that cannot be reached, phases, replies.
+ * Order: sending, ends, phases, replies.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -24,7 +24,6 @@
 
 enum {
     TOUCHES_IN_PATIENCE = 3,
-    UNHEARD_MAX = 3, /* touches: the first finds an idle link, and then two pings go unanswered */
     ATTEMPTS_LEAST = 3,     /* however long they take */
     ATTEMPTS_BY_KEY = 2,    /* the first may only have lacked the newest indexes */
     ATTEMPT_MS_MAX = 60000, /* of fetching and running */
@@ -37,7 +36,6 @@ static const char too_slow[] = "ERR it needs too many rounds between groups; not
                                "Declare its keys, or give them one {tag}";
 
 static void run_on(struct batch *batch);
-static void strand_if_unheard(struct batch *batch);
 
 /* ── sending ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -96,7 +94,7 @@ static uint32_t touch_interval_ms(const struct shard *shard)
 void batch_touch(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
-    strand_if_unheard(batch);
+    strand_if_unheard(batch, touch_interval_ms(shard));
     /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
      * requests that wait for the batch's keys time out. */
     uint64_t timeout_ms = shard->consensus->options.request_timeout_ms;
@@ -128,6 +126,11 @@ static void ask(struct part *part, enum step_kind kind, struct slice body,
     part->batch->awaited++;
     step_send(&part->batch->txns->participant, part->partition, &step,
               &(struct asker){ .kind = ASKER_TAKER, .taker = &part->taker }, origin);
+}
+
+void part_probe(struct part *part)
+{
+    ask(part, STEP_TOUCH, slice_from(""), NULL);
 }
 
 static struct txn_request *first_of(const struct batch *batch)
@@ -275,9 +278,7 @@ static void abort_end(struct batch *batch)
     batch_free(batch);
 }
 
-/* Nothing was decided, and nothing will be.  There is a next attempt, unless batch->failure says
- * otherwise. */
-static void abort_attempt(struct batch *batch)
+void batch_abort(struct batch *batch)
 {
     ASSERT(!batch->may_be_decided);
     for (uint32_t i = 0; batch->has_locks && i < batch->workspace->parts_count; i++) {
@@ -289,25 +290,6 @@ static void abort_attempt(struct batch *batch)
     if (batch->awaited == 0) {
         abort_end(batch);
     }
-}
-
-static bool is_known_to_use(const struct txn_request *request, const struct part *part)
-{
-    if (part == NULL) {
-        return false;
-    }
-    const struct keyspace *keyspace = &part->batch->txns->shard->keyspace;
-    const struct request *record = request->record;
-    bool uses = request->stranded_at == part->partition + 1;
-    for (struct key_walk walk = { 0 };
-         !uses && command_key_next(record->command, record->argc, record->argv, &walk);) {
-        uses = keyspace_partition(keyspace, record->argv[walk.at]) == part->partition;
-    }
-    for (struct wire found = wire_of(buffer_slice(&request->found));
-         !uses && found.left.size > 0;) {
-        uses = keyspace_partition(keyspace, wire_text(&found)) == part->partition;
-    }
-    return uses;
 }
 
 static void stop_with(struct txn_request *request, struct slice resp)
@@ -323,7 +305,7 @@ static uint32_t stop_those_of(struct batch *batch, const struct part *part, stru
     uint32_t stopped = 0;
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
-        if (!request->is_stopped && is_known_to_use(request, part)) {
+        if (!request->is_stopped && request_is_known_to_use(request, part)) {
             stop_with(request, resp);
             stopped++;
         }
@@ -345,99 +327,13 @@ static void abort_some(struct batch *batch, const struct part *part)
     if (stopped > 0 && stopped < batch->count && !MUTANT(MUT_ONE_FAILS_ALL)) {
         batch->failure.size = 0;
     }
-    abort_attempt(batch);
+    batch_abort(batch);
 }
 
 static void abort_with(struct batch *batch, const struct part *part, const char *error)
 {
     buffer_printf(&batch->failure, "-%s\r\n", error);
     abort_some(batch, part);
-}
-
-/* ── leaders that cannot be reached ──────────────────────────────────────────────────────────── */
-
-/* Marks the requests that need the part: all of them, if it is not known which do. */
-static void strand_users(const struct part *part)
-{
-    const struct batch *batch = part->batch;
-    struct txn_request *guessed = batch->running != NULL ? batch->running : part->user;
-    bool is_known = false;
-    guessed = guessed != NULL && !guessed->is_stopped ? guessed : NULL;
-    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
-        if (!request->is_stopped && is_known_to_use(request, part)) {
-            request->is_stranded = is_known = true;
-        }
-    }
-    if (is_known && part->shipped.size == 0) {
-        return;
-    }
-    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
-        if (guessed == NULL || request == guessed) {
-            request->is_stranded = true;
-            request->stranded_at = part->partition + 1;
-        }
-    }
-}
-
-/* The attempt releases its locks, and lets the requests go on that do not need the parts.  It ends
- * when their replies come: an error fails their users, and anything else begins the next one. */
-static void strand(struct batch *batch)
-{
-    ASSERT(batch->awaited > 0);
-    abort_attempt(batch);
-    lanes_split(batch);
-}
-
-/* True: the part's leader is asked whether it is there, and strand has to follow. */
-static bool probe_if_unrouted(struct part *part)
-{
-    if (LIKELY(forward_has_route(part->batch->txns->dispatch->forward, part->partition)) ||
-        MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
-        return false;
-    }
-    strand_users(part);
-    ask(part, STEP_TOUCH, slice_from(""), NULL);
-    return true;
-}
-
-/* Before a round of locks.  True: the attempt is stranded. */
-static bool strand_if_unrouted(struct batch *batch)
-{
-    bool is_unrouted = false;
-    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
-        struct part *part = batch->workspace->parts[i];
-        is_unrouted |= part->is_wanted && probe_if_unrouted(part);
-    }
-    if (UNLIKELY(is_unrouted)) {
-        strand(batch);
-    }
-    return is_unrouted;
-}
-
-static void strand_if_unheard(struct batch *batch)
-{
-    const struct shard *shard = batch->txns->shard;
-    bool may_abort = batch->phase == PHASE_RUN || batch->phase == PHASE_PREPARE;
-    bool is_unheard = false;
-    if (!batch->has_locks || !may_abort || MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
-        return;
-    }
-    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
-        struct part *part = batch->workspace->parts[i];
-        bool is_heard = !part->is_awaited ||
-                        forward_hears_leader(batch->txns->dispatch->forward, part->partition,
-                                             2 * (uint64_t)touch_interval_ms(shard));
-        part->unheard = is_heard ? 0 : part->unheard + 1;
-        if (part->unheard >= UNHEARD_MAX) {
-            strand_users(part);
-            is_unheard = true;
-        }
-    }
-    if (is_unheard) {
-        strand(batch);
-    }
 }
 
 /* ── phases ──────────────────────────────────────────────────────────────────────────────────── */
@@ -618,7 +514,7 @@ static void check_all(struct batch *batch)
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         if (workspace->parts[i]->operations.size > 2 * (size_t)TXN_STEP_BYTES) {
             batch->needs_locks = true;
-            abort_attempt(batch);
+            batch_abort(batch);
             return;
         }
     }
@@ -648,8 +544,7 @@ static bool are_others_prepared(const struct batch *batch)
 static void decide(struct batch *batch)
 {
     ASSERT(batch->phase == PHASE_PREPARE && are_others_prepared(batch));
-    if (probe_if_unrouted(batch->home)) { /* once the decision is sent, the locks have to stay */
-        strand(batch);
+    if (strand_if_home_unrouted(batch)) { /* once the decision is sent, the locks have to stay */
         return;
     }
     TXN_NOTE(batch->txns->shard, "txn_all_prepared", batch->home->partition);
@@ -761,7 +656,7 @@ static bool gives_up(struct batch *batch)
     if (workspace->error != NULL || is_slow) {
         abort_with(batch, NULL, workspace->error != NULL ? workspace->error : too_slow);
     } else {
-        abort_attempt(batch);
+        batch_abort(batch);
     }
     return true;
 }
@@ -822,7 +717,7 @@ void part_take(struct answer_taker *taker, struct slice resp)
 static void lose(struct batch *batch)
 {
     batch->needs_locks = true;
-    abort_attempt(batch);
+    batch_abort(batch);
 }
 
 static bool says(struct slice resp, const char *error)
@@ -898,7 +793,7 @@ static void on_poison(struct part *part)
     struct batch *batch = part->batch;
     stop_poison(part);
     if (batch->phase != PHASE_ABORT && part->step != STEP_DECIDE) {
-        abort_attempt(batch);
+        batch_abort(batch);
     } else if (batch->awaited == 0) {
         abort_end(batch); /* after a DECIDE the others ask the home */
     }
@@ -949,7 +844,7 @@ static void on_repeated(struct part *part, const struct step_reply *reply)
     }
     buffer_append_slice(&batch->failure, reply->body);
     if (reply->status == STEP_REPEATED || part->step == STEP_CHECK) {
-        abort_attempt(batch);
+        batch_abort(batch);
     } else {
         note_seen(batch, first_of(batch));
         abort_end(batch);
@@ -974,7 +869,7 @@ static void on_done(struct part *part, const struct step_reply *reply)
         return;
     }
     if (batch->phase == PHASE_BY_KEY && !by_key_answer(batch)) {
-        abort_attempt(batch);
+        batch_abort(batch);
     } else if (batch->phase == PHASE_RUN) {
         run_on(batch);
     } else if (batch->phase == PHASE_PREPARE) {

@@ -237,6 +237,11 @@ void lanes_deinit(struct txns *txns);
 /* ── coordinator.c ───────────────────────────────────────────────────────────────────────────── */
 
 void batch_attempt(struct batch *batch);
+/* Nothing was decided, and nothing will be.  There is a next attempt, unless batch->failure says
+ * otherwise. */
+void batch_abort(struct batch *batch);
+/* Asks the part's leader for a reply, and nothing else. */
+void part_probe(struct part *part);
 /* The leaders keep the locks of a coordinator that they hear. */
 void batch_touch(struct batch *batch);
 /* Keeps a reply, and puts the part among txns->replied; the second acts on it. */
@@ -245,6 +250,14 @@ void part_on_reply(struct part *part);
 /* An index of the partition's log that was committed before now. */
 uint64_t known_index(const struct txns *txns, uint32_t partition);
 void known_note(struct txns *txns, uint32_t partition, uint64_t applied);
+
+/* ── stranding.c ─────────────────────────────────────────────────────────────────────────────── */
+
+/* Before a round of locks, and before the decision.  True: the attempt is aborted. */
+bool strand_if_unrouted(struct batch *batch);
+bool strand_if_home_unrouted(struct batch *batch);
+/* To be called once in each interval. */
+void strand_if_unheard(struct batch *batch, uint64_t interval_ms);
 
 /* ── clock.c ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -266,6 +279,8 @@ bool by_key_answer(struct batch *batch);
 
 struct workspace *workspace_new(struct batch *batch);
 void workspace_want_declared(struct workspace *workspace, const struct txn_request *request);
+/* By the keys that it declares, or by what its earlier attempts have found.  part may be NULL. */
+bool request_is_known_to_use(const struct txn_request *request, const struct part *part);
 void workspace_free(struct workspace *workspace);
 void workspaces_deinit(struct txns *txns);
 struct part *workspace_part(struct workspace *workspace, uint32_t partition);

@@ -379,7 +379,9 @@ static void cancel_waiting(struct participant *participant, const struct job *jo
     const struct list *jobs = &participant->jobs_of[job->partition];
     for (struct list *at = jobs->next; at != jobs; at = at->next) {
         struct job *other = OWNER_OF(at, struct job, in_partition);
-        if (other->step.kind <= STEP_PREPARE && txn_id_equal(other->step.id, job->step.id)) {
+        if (other->step.kind <= STEP_PREPARE &&
+            (!other->is_cancelled || MUTANT(MUT_CANCELS_AGAIN)) &&
+            txn_id_equal(other->step.id, job->step.id)) {
             other->is_cancelled = participant->has_news = true;
         }
     }

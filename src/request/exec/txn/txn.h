@@ -33,6 +33,7 @@
  *   workspace.c    copies of keys, and a run       operations.c    reading, and calls
  *   shipping.c     calls on keys that stay         two_phase.c     prepare, decide, finish
  *   by_key.c       MGET and its like, both sides   resolver.c      what the coordinator has left
+ *   stranding.c    leaders that cannot be reached
  *   clock.c        the time by which a request runs
  *
  * Read next: step.h (the messages), partition/locks.h, command/prepared.h.

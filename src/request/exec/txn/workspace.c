@@ -408,6 +408,25 @@ void workspace_want_declared(struct workspace *workspace, const struct txn_reque
     }
 }
 
+bool request_is_known_to_use(const struct txn_request *request, const struct part *part)
+{
+    if (part == NULL) {
+        return false;
+    }
+    const struct keyspace *keyspace = &part->batch->txns->shard->keyspace;
+    const struct request *record = request->record;
+    bool uses = request->stranded_at == part->partition + 1;
+    for (struct key_walk walk = { 0 };
+         !uses && command_key_next(record->command, record->argc, record->argv, &walk);) {
+        uses = keyspace_partition(keyspace, record->argv[walk.at]) == part->partition;
+    }
+    for (struct wire found = wire_of(buffer_slice(&request->found));
+         !uses && found.left.size > 0;) {
+        uses = keyspace_partition(keyspace, wire_text(&found)) == part->partition;
+    }
+    return uses;
+}
+
 /* ── partitions as a whole ───────────────────────────────────────────────────────────────────── */
 
 /* A guess would ask for the names of all partitions where SCAN needs those of one.  So each run

@@ -1,0 +1,103 @@
+/*
+ * stranding.c — a batch that needs a leader which it cannot reach (coordinator.h).
+ *
+ * It would keep its locks in other groups until `request-timeout`.  So its attempt is aborted
+ * before a step is sent for which there is no route, and when a leader that owes a reply answers no
+ * pings.  The requests that need that leader are stranded: they wait without locks or claims.
+ */
+#include "request/exec/txn/coordinator.h"
+
+#include "base/assert.h"
+#include "base/mutant.h"
+
+enum { UNHEARD_MAX = 3 }; /* looks: the first finds an idle link, the others a ping unanswered */
+
+/* Marks the requests that need the part: all of them, if it is not known which do. */
+static void strand_users(const struct part *part)
+{
+    const struct batch *batch = part->batch;
+    struct txn_request *guessed = batch->running != NULL ? batch->running : part->user;
+    bool is_known = false;
+    guessed = guessed != NULL && !guessed->is_stopped ? guessed : NULL;
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (!request->is_stopped && request_is_known_to_use(request, part)) {
+            request->is_stranded = is_known = true;
+        }
+    }
+    if (is_known && part->shipped.size == 0) {
+        return;
+    }
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (guessed == NULL || request == guessed) {
+            request->is_stranded = true;
+            request->stranded_at = part->partition + 1;
+        }
+    }
+}
+
+/* The attempt releases its locks, and lets the requests go on that do not need the parts.  It ends
+ * when their replies come: an error fails their users, and anything else begins the next one. */
+static void strand(struct batch *batch)
+{
+    ASSERT(batch->awaited > 0);
+    batch_abort(batch);
+    lanes_split(batch);
+}
+
+/* True: the part's leader is asked whether it is there, and strand has to follow. */
+static bool probe_if_unrouted(struct part *part)
+{
+    if (LIKELY(forward_has_route(part->batch->txns->dispatch->forward, part->partition)) ||
+        MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
+        return false;
+    }
+    strand_users(part);
+    part_probe(part);
+    return true;
+}
+
+bool strand_if_unrouted(struct batch *batch)
+{
+    bool is_unrouted = false;
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        struct part *part = batch->workspace->parts[i];
+        is_unrouted |= part->is_wanted && probe_if_unrouted(part);
+    }
+    if (UNLIKELY(is_unrouted)) {
+        strand(batch);
+    }
+    return is_unrouted;
+}
+
+bool strand_if_home_unrouted(struct batch *batch)
+{
+    bool is_unrouted = probe_if_unrouted(batch->home);
+    if (UNLIKELY(is_unrouted)) {
+        strand(batch);
+    }
+    return is_unrouted;
+}
+
+void strand_if_unheard(struct batch *batch, uint64_t interval_ms)
+{
+    bool may_abort = batch->phase == PHASE_RUN || batch->phase == PHASE_PREPARE;
+    bool is_unheard = false;
+    if (!batch->has_locks || !may_abort || MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
+        return;
+    }
+    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
+        struct part *part = batch->workspace->parts[i];
+        bool is_heard = !part->is_awaited || forward_hears_leader(batch->txns->dispatch->forward,
+                                                                  part->partition, 2 * interval_ms);
+        part->unheard = is_heard ? 0 : part->unheard + 1;
+        if (part->unheard >= UNHEARD_MAX) {
+            strand_users(part);
+            is_unheard = true;
+        }
+    }
+    if (is_unheard) {
+        strand(batch);
+    }
+}
