@@ -125,6 +125,7 @@ enum {
     /* Sessions: exactly-once results of one partition (storage/sessions/sessions.h). */
     SESSIONS_MAX = 1024,               /* nodes */
     SESSION_RESULTS_MAX = 1024,        /* writes of one sender on their way to one partition */
+    SESSION_SEQ_STRIDE = 3,            /* between a node's numbers: a release takes the others */
     SESSION_REPLY_BYTES_MAX = 1024,    /* few answers to writes are larger: those are long */
     SESSION_BYTES_MAX = 32 << 10,      /* short answers of one sender ... */
     SESSIONS_SHARED_BYTES = 2 << 20,   /* ... and more of them while all sessions take less */

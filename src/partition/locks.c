@@ -248,7 +248,9 @@ static bool guard_is_locked(struct effects_guard *base, uint32_t partition,
     if (!locks_still_hold(guard->shard, &used) || MUTANT(MUT_FOUND_KEY_UNGUARDED)) {
         return false;
     }
-    guard->met = guard->met.kind == LOCKED_NOTHING ? used : guard->met;
+    if (!guard->shard->effects.is_outside) { /* else it has met one, or goes across groups */
+        guard->met = used;
+    }
     return true;
 }
 

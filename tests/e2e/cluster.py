@@ -273,7 +273,9 @@ class Cluster:
             if seen[-STEADY_LOOKS:] != [spread] * STEADY_LOOKS:
                 return f"leaders move: {spread}"
             even = sum(spread.values()) / len(spread)
-            return max(spread.values()) <= even * 1.06 + 1 or f"leaders: {spread}"
+            shards = self.running()[0].asked("SHARDS")
+            width = len(shards) // len({shard.get("group", shard["partition"]) for shard in shards})
+            return max(spread.values()) <= even * 1.06 + width or f"leaders: {spread}"
         await_true("leadership is spread", is_even, timeout_s)
 
     def hand_to(self, leader):

@@ -310,7 +310,10 @@ struct writer events_writer(struct slice events)
 static uint64_t client_of_writer(const struct push *push, struct writer writer)
 {
     uint64_t client = client_of_write(push, writer.origin, writer.last);
-    for (uint64_t seq = writer.first; client != 0 && seq < writer.last; seq++) {
+    uint32_t stride = writer.origin == ~push->id
+                          ? 1
+                          : push->forwarded[forwarded_place(writer.origin, writer.last)].stride;
+    for (uint64_t seq = writer.first; client != 0 && seq < writer.last; seq += stride) {
         client = client_of_write(push, writer.origin, seq) == client ? client : 0;
     }
     return client;
@@ -484,11 +487,12 @@ static bool has_noloop(struct conn *conn)
     return subscriber != NULL && subscriber->counts[TOPIC_NOLOOP] > 0;
 }
 
-void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq)
+void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq,
+                         uint32_t stride)
 {
     if (has_noloop(conn)) {
         push->forwarded[forwarded_place(origin, seq)] =
-            (struct push_forwarded){ origin, seq, conn_info(conn)->id };
+            (struct push_forwarded){ origin, seq, conn_info(conn)->id, stride };
     }
 }
 

@@ -11,7 +11,7 @@
  * Turns.  Some input has to be complete before it can shrink: a long request, a transaction, or the
  * pipeline of a client that sends everything before it reads.  One connection at a time, the
  * grower, may receive such input beyond the share.  The others wait in line, and are not read.  One
- * short request at a time passes the line, so an ordinary write does not wait for slow uploads.
+ * short request at a time passes the line, so it does not wait for the uploads of long values.
  *
  * Closing.  Over the target, a connection is closed if slowing it does not help: it has stalled, or
  * messages are pushed to it and it reads none.  Over buffers_limit_bytes the largest is closed

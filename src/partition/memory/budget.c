@@ -14,6 +14,8 @@ enum {
     GUESSED_PART = 32, /* of what is shared goes with each sample */
     GUESSED_QUOTA_MS = 100,
     ANSWER_COPIES = 4,
+    ANSWER_REST_BYTES =
+        64 << 10,         /* kept answers that change by less between samples have no copies */
     ANSWER_FADE_PART = 4, /* of the estimate goes with each sample */
     KEY_EXTRA_BYTES = 8,  /* less than any key takes beside its name and value */
 };
@@ -63,10 +65,14 @@ static uint64_t overhead_of(const struct shard *shard, uint64_t allocated)
 static uint64_t answer_copies_sample(struct budget *budget)
 {
     const struct shard *shard = budget->shard;
-    uint64_t bytes = budget->held.answer_bytes + shard->unlogged_answer_bytes;
+    uint64_t kept = budget->held.answer_bytes;
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
-        bytes += shard->sessions[i].long_bytes;
+        kept += shard->sessions[i].long_bytes;
     }
+    bool are_at_rest = kept < budget->kept_bytes + ANSWER_REST_BYTES &&
+                       budget->kept_bytes < kept + ANSWER_REST_BYTES;
+    uint64_t bytes = (are_at_rest ? 0 : kept) + shard->unlogged_answer_bytes;
+    budget->kept_bytes = kept;
     budget->answer_bytes -= budget->answer_bytes / ANSWER_FADE_PART;
     budget->answer_bytes = bytes > budget->answer_bytes ? bytes : budget->answer_bytes;
     return feature_is_on(shard->keyspace.cluster_version, FEATURE_RELEASE_FRAME)

@@ -33,7 +33,8 @@ struct budget {
     struct shard *shard; /* borrowed */
     uint64_t limit;      /* maxmemory; 0: none */
     uint64_t overhead;
-    uint64_t answer_bytes;    /* of long answers, lately */
+    uint64_t kept_bytes;      /* of long answers, at the last sample */
+    uint64_t answer_bytes;    /* of those that have come and gone lately */
     struct kv_stats held;     /* of all partitions ... */
     uint64_t entries_applied; /* ... when the shard had applied so many */
     bool has_given;           /* quotas: then the others also hear that there is none any more */

@@ -24,21 +24,27 @@ static bool has_lapsed(const struct dispatch *dispatch, const struct lock_wait *
     return wait->claimed.is_whole && dispatch->shard->timer_ms >= wait->lapse_ms;
 }
 
+/* A claim on all keys lapses with those that are there already.  Otherwise requests that keep
+ * coming would keep all keys claimed for one stuck transaction. */
+static uint64_t first_lapse_ms(const struct dispatch *dispatch, const struct list *waits,
+                               const struct lock_wait *wait)
+{
+    for (struct list *at = waits->next; wait->claimed.is_whole && at != waits; at = at->next) {
+        const struct lock_wait *other = OWNER_OF(at, struct lock_wait, in_queue);
+        if (other != wait && other->claimed.is_whole) {
+            return other->lapse_ms;
+        }
+    }
+    return next_lapse_ms(dispatch);
+}
+
 struct lock_wait *lock_wait_new(struct dispatch *dispatch, struct list *waits,
                                 const struct replica *replica, const struct request *request)
 {
     struct lock_wait *wait = mem_alloc(sizeof(*wait));
-    *wait = (struct lock_wait){ .stamp = txns_stamp(dispatch->txns),
-                                .lapse_ms = next_lapse_ms(dispatch) };
+    *wait = (struct lock_wait){ .stamp = txns_stamp(dispatch->txns) };
     leader_wants_keys(dispatch, replica, request, &wait->claimed);
-    /* Or requests that keep coming would keep all keys claimed for one stuck transaction. */
-    for (struct list *at = waits->next; wait->claimed.is_whole && at != waits; at = at->next) {
-        const struct lock_wait *earlier = OWNER_OF(at, struct lock_wait, in_queue);
-        if (earlier->claimed.is_whole) {
-            wait->lapse_ms = earlier->lapse_ms;
-            break;
-        }
-    }
+    wait->lapse_ms = first_lapse_ms(dispatch, waits, wait);
     list_push(waits, &wait->in_queue);
     return wait;
 }
@@ -52,7 +58,8 @@ void lock_wait_free(struct lock_wait *wait)
     }
 }
 
-void lock_wait_meet(struct dispatch *dispatch, struct lock_wait *wait, struct locked_key met)
+void lock_wait_meet(struct dispatch *dispatch, const struct list *waits, struct lock_wait *wait,
+                    struct locked_key met)
 {
     /* The key was not claimed, so its holder may be younger, and waiting for a claimed one. */
     if (!wait->claimed.is_whole || has_lapsed(dispatch, wait)) {
@@ -60,8 +67,8 @@ void lock_wait_meet(struct dispatch *dispatch, struct lock_wait *wait, struct lo
     }
     wait->met = met;
     wait->meetings++;
-    wait->lapse_ms = next_lapse_ms(dispatch);
     wait->claimed.is_whole |= met.kind == LOCKED_PARTITION || wait->meetings >= MEETINGS_MAX;
+    wait->lapse_ms = first_lapse_ms(dispatch, waits, wait);
     hash_set_add(&wait->claimed, met.hash);
     hash_set_sort(&wait->claimed);
 }
@@ -86,7 +93,9 @@ bool lock_waits_claim(const struct dispatch *dispatch, const struct list *waits,
         const struct lock_wait *wait = OWNER_OF(at, struct lock_wait, in_queue);
         struct hash_set claimed = wait->claimed;
         claimed.is_whole &= !has_lapsed(dispatch, wait);
-        if (wait->stamp < stamp &&
+        /* It would wait for younger holders in that partition, so they must not wait for it. */
+        bool claims_nothing = !claimed.is_whole && wait->met.kind == LOCKED_PARTITION;
+        if (wait->stamp < stamp && !claims_nothing &&
             (hash_sets_meet(&claimed, keys, &hash) || MUTANT(MUT_WAITER_CLAIMS_ALL))) {
             return true;
         }

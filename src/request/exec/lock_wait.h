@@ -33,7 +33,8 @@ struct lock_wait *lock_wait_new(struct dispatch *dispatch, struct list *waits,
 /* NULL is allowed. */
 void lock_wait_free(struct lock_wait *wait);
 /* Its run was stopped at this key. */
-void lock_wait_meet(struct dispatch *dispatch, struct lock_wait *wait, struct locked_key met);
+void lock_wait_meet(struct dispatch *dispatch, const struct list *waits, struct lock_wait *wait,
+                    struct locked_key met);
 /* A lock of its group was released. */
 void lock_wait_progress(struct dispatch *dispatch, struct lock_wait *wait);
 /* Whether one that is older than `stamp` claims any of these keys. */

@@ -644,7 +644,7 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
         buffer_free(&requests[i].answer);
         if (UNLIKELY(requests[i].met.kind != LOCKED_NOTHING)) {
             wait_begin(dispatch, replica, items[i]);
-            lock_wait_meet(dispatch, items[i]->wait, requests[i].met);
+            lock_wait_meet(dispatch, &queue->waits, items[i]->wait, requests[i].met);
         }
     }
     if (UNLIKELY(rest != NULL)) {

@@ -171,7 +171,7 @@ static void track(const struct dispatch *dispatch, struct request *request, cons
     }
     if (request->origin_node != 0) {
         push_note_forwarded(dispatch->push, request->conn, request->origin_node,
-                            request->origin_seq);
+                            request->origin_seq, /* stride= */ 1);
     }
     if ((flags & (COMMAND_READ | COMMAND_SCRIPT)) != 0 && call->command->id != COMMAND_ID_watch) {
         tracking_note_read(subscriber, call);

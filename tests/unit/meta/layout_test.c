@@ -337,7 +337,10 @@ static uint32_t count_moved(const struct members *members, struct placement *bef
     targets_follow(&targets, members, PARTITIONS, FACTOR);
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         for (uint32_t r = 0; r < FACTOR; r++) {
-            moved += memchr(before->replicas[p], targets.placement.replicas[p][r], FACTOR) == NULL;
+            uint64_t node = targets.placement.nodes[targets.placement.replicas[p][r]];
+            moved += before->nodes[before->replicas[p][0]] != node &&
+                     before->nodes[before->replicas[p][1]] != node &&
+                     before->nodes[before->replicas[p][2]] != node;
         }
     }
     *before = targets.placement;
@@ -345,12 +348,22 @@ static uint32_t count_moved(const struct members *members, struct placement *bef
     return moved;
 }
 
+static uint32_t count_moved_by_leave(struct members members, struct placement placement,
+                                     uint32_t place)
+{
+    struct buffer body = { 0 };
+    members_change_encode(MEMBER_REMOVE, &members.items[place], &body);
+    apply(&members, &body);
+    return count_moved(&members, &placement);
+}
+
+/* MEASURE=1 prints the figures of docs/PERFORMANCE.md. */
 TEST(a_few_groups_double_and_a_join_moves_about_its_share)
 {
     enum { NAMES = 10 };
     static struct placement placement;
     uint64_t digest = 0;
-    uint32_t moved[MEMBERS_MESH_MAX + 1] = { 0 };
+    uint32_t moved[MEMBERS_MESH_MAX + 1] = { 0 }, left[MEMBERS_MESH_MAX + 1] = { 0 };
     for (uint32_t name = 0; name < NAMES; name++) {
         struct members members = few_of(FACTOR, name);
         (void)count_moved(&members, &placement);
@@ -363,6 +376,9 @@ TEST(a_few_groups_double_and_a_join_moves_about_its_share)
                 regroup(&members, groups);
             }
             moved[nodes] += count_moved(&members, &placement);
+            left[nodes] += nodes > FACTOR + 1
+                               ? count_moved_by_leave(members, placement, (name * 7 + 3) % nodes)
+                               : 0;
             digest = hash_bytes(placement.replicas, PARTITIONS * RAFT_VOTERS_MAX, digest);
             count_shares(&members, groups, leads, holds);
             for (uint32_t i = 0; i < nodes; i++) {
@@ -373,6 +389,10 @@ TEST(a_few_groups_double_and_a_join_moves_about_its_share)
     }
     for (uint32_t nodes = FACTOR + 1; nodes <= MEMBERS_MESH_MAX; nodes++) {
         uint32_t percent = 100 * moved[nodes] * nodes / (NAMES * PARTITIONS * FACTOR);
+        if (getenv("MEASURE") != NULL) {
+            printf("%u nodes: a join moves %u %% of a share, a leave %u %%\n", nodes, percent,
+                   100 * left[nodes] * nodes / (NAMES * PARTITIONS * FACTOR));
+        }
         CHECK(percent <= (nodes == 9 ? 260 : nodes < MEMBERS_MESH_MAX ? 120 : 150));
     }
     CHECK_EQ(digest, UINT64_C(14934331196133244796)); /* nodes of every version must agree */

@@ -6,8 +6,6 @@
  */
 #include "forward_world.h"
 
-#include "request/exec/forward/forward_internal.h"
-
 /* ── single rules ────────────────────────────────────────────────────────────────────────────── */
 
 static struct forward_stats stats(struct world *world, unsigned node)
@@ -399,17 +397,17 @@ TEST(the_floor_is_the_oldest_unsettled_write)
         settle(world);
         CHECK_EQ(world->last.origin.node, 1001);
         CHECK_EQ(world->last.origin.boot, 70);
-        CHECK_EQ(world->last.origin.seq, (i + 2) * SEQ_STRIDE);
-        CHECK_EQ(world->last.origin.floor, SEQ_STRIDE);
+        CHECK_EQ(world->last.origin.seq, (i + 2) * SESSION_SEQ_STRIDE);
+        CHECK_EQ(world->last.origin.floor, SESSION_SEQ_STRIDE);
     }
     leader_apply(world, 1, 0, 1, true);
     world->now_ms += TIMEOUT_MS;
     settle(world); /* all the others are settled by now, too */
     (void)ask(world, 0, 0, true);
     settle(world);
-    CHECK_EQ(world->last.origin.seq, 5 * SEQ_STRIDE);
+    CHECK_EQ(world->last.origin.seq, 5 * SESSION_SEQ_STRIDE);
     CHECK_EQ(world->last.origin.floor,
-             5 * SEQ_STRIDE - 1); /* its own number would say: a client's */
+             5 * SESSION_SEQ_STRIDE - 1); /* its own number would say: a client's */
     world_free(world);
 }
 

@@ -183,7 +183,7 @@ static struct kept *kept_new(struct forward *forward, const struct request *requ
     } else if (has_session && request->is_write) {
         uint64_t self =
             MUTANT(MUT_ORIGIN_BY_NODE) ? forward->node : forward->consensus->options.start;
-        forward->seq += SEQ_STRIDE;
+        forward->seq += SESSION_SEQ_STRIDE;
         kept->request.origin = (struct request_origin){ self, forward->boot, forward->seq, 0, 0 };
         kept->is_numbered = true;
         if (forward->on_numbered != NULL) {

@@ -15,7 +15,6 @@
 enum {
     FORWARD_FRAME_BYTES = 256 << 10, /* a frame is closed when it has so much */
     POP_BUCKETS = 1024,
-    SEQ_STRIDE = 3, /* between two writes: a release takes the numbers in between */
 };
 
 /* A request that is not settled, and what is known of its sendings. */

@@ -8,7 +8,7 @@
  * So this node counts the long answers that it gets from each partition.  When they are worth it,
  * the leader logs an empty write, which raises the floor.  Its number is the one just below that of
  * the group's oldest write that is not settled, and its floor the one below that.  No write has
- * these two (SEQ_STRIDE).  So answers are freed while their pipeline is still running.
+ * these two (SESSION_SEQ_STRIDE).  So answers are freed while their pipeline is still running.
  *
  *   PEER_FRAME_RELEASE   u32 partition, u64 node, u64 boot, u64 seq
  *
@@ -105,7 +105,7 @@ void forward_release_step(struct forward *forward)
         if (release->bytes < WORTH_BYTES) {
             continue;
         }
-        uint64_t unsettled = lowest_seq(&forward->parked, forward->seq + SEQ_STRIDE);
+        uint64_t unsettled = lowest_seq(&forward->parked, forward->seq + SESSION_SEQ_STRIDE);
         uint64_t seq = lowest_seq(forward_group(forward, i), unsettled) - 1;
         if (seq > release->sent_seq && release_send(forward, i, seq)) {
             release->sent_seq = seq;

@@ -42,20 +42,22 @@ static bool expires_in_between(const struct workspace *workspace, const struct c
            (entry != NULL && kv_entry_expires_between(entry, from_ms, to_ms));
 }
 
-/* Of a large hash only the first expiry is known.  If that is past, the hash is fetched. */
-static bool is_outdated(struct workspace *workspace)
+/* Of a large hash only the first expiry is known, and that may be past.  If one more attempt does
+ * not help then, the hash is fetched. */
+static bool is_outdated(struct workspace *workspace, const struct txn_request *request)
 {
     bool is_any = false;
     for (uint32_t i = 0;
          workspace->fetched_ms > workspace->now_ms && i < workspace->copies_capacity; i++) {
         const struct copy *copy = workspace->copies[i];
         if (copy != NULL) {
-            workspace->must_fetch |=
+            bool is_unknown =
                 copy->state == COPY_THERE && copy->due_ms != 0 && copy->due_ms <= workspace->now_ms;
-            is_any |= expires_in_between(workspace, copy) && !MUTANT(MUT_LATE_KEY_TRUSTED);
+            workspace->must_fetch |= is_unknown && request->found.size > 0;
+            is_any |= is_unknown || expires_in_between(workspace, copy);
         }
     }
-    return is_any || workspace->must_fetch;
+    return is_any && !MUTANT(MUT_LATE_KEY_TRUSTED);
 }
 
 static void keep_found_keys(const struct workspace *workspace, struct txn_request *request)
@@ -101,7 +103,7 @@ uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *reques
 {
     const struct txns *txns = workspace->txns;
     if (is_fixed(workspace)) {
-        if (is_outdated(workspace)) {
+        if (is_outdated(workspace, request)) {
             keep_found_keys(workspace, request);
             workspace->must_repeat = true;
             return 0;
