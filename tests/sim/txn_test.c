@@ -758,6 +758,27 @@ TEST(a_pipeline_keeps_its_order_and_shares_commits)
     several_free(&scene.nodes);
 }
 
+TEST(a_new_script_behind_a_transaction_is_cached_outside_of_transactions)
+{
+    struct scene scene = scene_new(53);
+    uint64_t writes = stats_of(&scene)->writes;
+    (void)request(&scene, scene.coordinator, "MSET %h 1 %p 1\r\nEVAL_RO \"return 7\" 0", 0);
+    CHECK(begins(heard(scene.coordinator, 1000), "+OK\r\n:7\r\n"));
+    CHECK_EQ(stats_of(&scene)->writes - writes, 1);
+    several_free(&scene.nodes);
+}
+
+TEST(a_script_that_is_loaded_behind_a_transaction_is_found_by_the_next_request)
+{
+    struct scene scene = scene_new(54);
+    (void)request(&scene, scene.coordinator,
+                  "MSET %h 1 %p 1\r\nEXEC 3 SCRIPT LOAD \"return 1\" 2 INCR %h 2 INCR %p\r\n"
+                  "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 %h",
+                  0);
+    CHECK(strstr(heard(scene.coordinator, 1000), ":2\r\n:2\r\n:1\r\n") != NULL);
+    several_free(&scene.nodes);
+}
+
 TEST(requests_that_fail_do_not_take_the_others_of_their_batch_along)
 {
     struct scene scene = scene_new(54);

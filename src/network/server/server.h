@@ -263,6 +263,7 @@ struct conn_info {
     bool has_flushed_scripts; /* it has sent SCRIPT FLUSH */
     bool wants_rdb;           /* REPLCONF rdb-only: SYNC is for a file, and no replica */
     uint8_t database;         /* SELECT */
+    uint64_t cataloging;      /* the tickets up to its last SCRIPT or FUNCTION command */
     uint64_t subscribing;     /* the tickets up to its last SUBSCRIBE, which others must know of */
     uint32_t selecting;       /* open EXECs that change the connection */
     uint32_t lookups;         /* requests that wait for the code of a script */

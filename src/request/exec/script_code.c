@@ -33,7 +33,7 @@ bool request_call_next(const struct request *request, uint32_t *at, struct call 
     return is_first;
 }
 
-static bool changes_catalog(const struct request *request)
+bool catalog_is_addressed(const struct request *request)
 {
     struct call call;
     for (uint32_t at = 0; request_call_next(request, &at, &call);) {
@@ -49,7 +49,7 @@ bool catalog_is_far(const struct dispatch *dispatch, const struct request *reque
 {
     const struct shard *shard = dispatch->shard;
     if (consensus_whole(shard->consensus) == NULL && span_is_on(dispatch) &&
-        !changes_catalog(request)) {
+        !catalog_is_addressed(request)) {
         return true; /* at a coordinator the catalog would be a key that all have to lock */
     }
     const struct slice *key =

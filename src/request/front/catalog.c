@@ -17,6 +17,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/mutant.h"
 #include "base/seal.h"
 #include "command/calls.h"
 #include "command/catalog/catalog.h"
@@ -257,6 +258,7 @@ static void lookup_begin(struct dispatch *dispatch, struct request *request, boo
 {
     struct lookup *lookup = lookup_new(dispatch, request);
     lookup->is_far = is_far;
+    bool needs_library = false;
     struct words words;
     struct call call;
     words_begin(&words, &dispatch->arena, "exec");
@@ -268,11 +270,17 @@ static void lookup_begin(struct dispatch *dispatch, struct request *request, boo
             words_add(&words, slice_from(need == NEED_CACHE ? "cache" : "show"));
             words_add(&words, call.argv[1]);
             lookup->needs_code |= need != NEED_CACHE;
+            needs_library |= need == NEED_LIBRARY;
             dispatch->front->script_uses.cached_here += need == NEED_CACHE;
         }
     }
+    /* In a transaction with earlier requests it would lock and fetch all scripts. */
+    bool is_unordered = !needs_library && !MUTANT(MUT_LOOKUP_FETCHES_CATALOG) &&
+                        (!conn_awaits(request->conn, conn_info(request->conn)->cataloging) ||
+                         MUTANT(MUT_LOOKUP_PASSES_LOAD));
     struct request question = {
         .conn = request->conn,
+        .is_unordered = is_unordered,
         .command = command_at(COMMAND_ID_exec),
         .argc = words.argc,
         .argv = words.argv,
@@ -349,6 +357,9 @@ bool catalog_takes_any(struct dispatch *dispatch, struct request *request)
             /* Or the next ones would find what it is to remove. */
             conn_await_answers(request->conn);
         }
+    }
+    if (catalog_is_addressed(request)) {
+        conn_info(request->conn)->cataloging = conn_tickets(request->conn) + 1;
     }
     if (!has_scripts ||
         !feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_KEPT_SCRIPTS)) {

@@ -389,7 +389,7 @@ TEST(a_few_groups_double_and_a_join_moves_about_its_share)
     }
     for (uint32_t nodes = FACTOR + 1; nodes <= MEMBERS_MESH_MAX; nodes++) {
         uint32_t percent = 100 * moved[nodes] * nodes / (NAMES * PARTITIONS * FACTOR);
-        if (getenv("MEASURE") != NULL) {
+        if (getenv("MEASURE") != NULL && nodes > FACTOR + 1) {
             printf("%u nodes: a join moves %u %% of a share, a leave %u %%\n", nodes, percent,
                    100 * left[nodes] * nodes / (NAMES * PARTITIONS * FACTOR));
         }
