@@ -95,8 +95,7 @@ void relay_on_numbered(struct relay *relay, const struct asker *asker,
                        const struct request_origin *origin)
 {
     if (relay->push != NULL && UNLIKELY(relay->push->is_in_use)) {
-        push_note_forwarded(relay->push, asker_conn(asker), origin->node, origin->seq,
-                            SESSION_SEQ_STRIDE);
+        push_note_forwarded(relay->push, asker_conn(asker), origin->node, origin->seq);
     }
 }
 

@@ -563,8 +563,11 @@ class Together(Case):
             own.call("CLIENT", "TRACKING", "on", "BCAST", "PREFIX", prefix, "NOLOOP")
             other.send(b"".join(wire.encode("EVAL", write, 1, f"{prefix}other{at}")
                                 for at in range(50)))
+            # The client's numbers must not push the node's own out of the table of writers.
+            numbered = b"".join(wire.encode("ONCE", prefix, seq, "SET", "{loop}", 1)
+                                for seq in range(1, 4096, 40))
             own.send(b"".join(wire.encode("EVAL", write, 1, f"{prefix}own") for _ in range(50))
-                     + wire.encode("ONCE", prefix, 1, "INCR", f"{prefix}own"))
+                     + numbered + wire.encode("ONCE", prefix, 4096, "INCR", f"{prefix}own"))
             told, value = set(), None
             while value != 51:
                 value = own.reply()

@@ -282,13 +282,10 @@ static size_t forwarded_place(uint64_t origin, uint64_t seq)
     return (origin + seq) % PUSH_FORWARDED_MAX;
 }
 
-/* A write without an origin is numbered by the id of its client. */
-static uint64_t client_of_write(const struct push *push, uint64_t origin, uint64_t seq)
+/* 0: it is not known. */
+static uint64_t client_of_write(const struct push_forwarded *table, uint64_t origin, uint64_t seq)
 {
-    const struct push_forwarded *sent = &push->forwarded[forwarded_place(origin, seq)];
-    if (origin == ~push->id) {
-        return seq;
-    }
+    const struct push_forwarded *sent = &table[forwarded_place(origin, seq)];
     return sent->origin == origin && sent->seq == seq ? sent->client : 0;
 }
 
@@ -309,12 +306,15 @@ struct writer events_writer(struct slice events)
 /* The one that has sent all of them; else 0. */
 static uint64_t client_of_writer(const struct push *push, struct writer writer)
 {
-    uint64_t client = client_of_write(push, writer.origin, writer.last);
-    uint32_t stride = writer.origin == ~push->id
-                          ? 1
-                          : push->forwarded[forwarded_place(writer.origin, writer.last)].stride;
+    if (writer.origin == ~push->id) { /* a write without an origin is numbered by its client's id */
+        return writer.first == writer.last ? writer.last : 0;
+    }
+    bool is_forwarded = client_of_write(push->forwarded, writer.origin, writer.last) != 0;
+    const struct push_forwarded *table = is_forwarded ? push->forwarded : push->numbered;
+    uint64_t stride = is_forwarded ? SESSION_SEQ_STRIDE : 1;
+    uint64_t client = client_of_write(table, writer.origin, writer.last);
     for (uint64_t seq = writer.first; client != 0 && seq < writer.last; seq += stride) {
-        client = client_of_write(push, writer.origin, seq) == client ? client : 0;
+        client = client_of_write(table, writer.origin, seq) == client ? client : 0;
     }
     return client;
 }
@@ -487,13 +487,23 @@ static bool has_noloop(struct conn *conn)
     return subscriber != NULL && subscriber->counts[TOPIC_NOLOOP] > 0;
 }
 
-void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq,
-                         uint32_t stride)
+static void note_write(struct push_forwarded *table, struct conn *conn, uint64_t origin,
+                       uint64_t seq)
 {
     if (has_noloop(conn)) {
-        push->forwarded[forwarded_place(origin, seq)] =
-            (struct push_forwarded){ origin, seq, conn_info(conn)->id, stride };
+        table[forwarded_place(origin, seq)] =
+            (struct push_forwarded){ origin, seq, conn_info(conn)->id };
     }
+}
+
+void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq)
+{
+    note_write(push->forwarded, conn, origin, seq);
+}
+
+void push_note_numbered(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq)
+{
+    note_write(push->numbered, conn, origin, seq);
 }
 
 struct writer push_writer(const struct push *push, struct conn *conn, uint64_t origin, uint64_t seq)

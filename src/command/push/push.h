@@ -96,8 +96,8 @@ struct push {
     uint64_t writer;          /* the client of this node that made a change; 0: not known */
     struct push_forwarded {
         uint64_t origin, seq, client;
-        uint32_t stride;             /* between the numbers of that origin */
     } forwarded[PUSH_FORWARDED_MAX]; /* the last writes of clients with NOLOOP, by their number */
+    struct push_forwarded numbered[PUSH_FORWARDED_MAX]; /* those that clients number themselves */
     /* For word of what a script has read elsewhere, which may come behind a change. */
     bool has_sent_scripts;
     uint64_t moment; /* counts such scripts and changes */
@@ -169,8 +169,9 @@ MUST_USE bool event_next(struct slice *events, struct event *out);
 
 /* For NOLOOP: a write of this connection goes to the leader under this origin and number.  `conn`
  * may be NULL. */
-void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq,
-                         uint32_t stride);
+void push_note_forwarded(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq);
+/* The same for a write that its client has numbered. */
+void push_note_numbered(struct push *push, struct conn *conn, uint64_t origin, uint64_t seq);
 /* Who makes the changes of a request, if some client may want to know; else zeros.  `origin` is 0
  * if it has none.  `conn` and `push` may be NULL. */
 struct writer push_writer(const struct push *push, struct conn *conn, uint64_t origin,

@@ -170,8 +170,8 @@ static void track(const struct dispatch *dispatch, struct request *request, cons
         tracking_note_write(subscriber, call);
     }
     if (request->origin_node != 0) {
-        push_note_forwarded(dispatch->push, request->conn, request->origin_node,
-                            request->origin_seq, /* stride= */ 1);
+        push_note_numbered(dispatch->push, request->conn, request->origin_node,
+                           request->origin_seq);
     }
     if ((flags & (COMMAND_READ | COMMAND_SCRIPT)) != 0 && call->command->id != COMMAND_ID_watch) {
         tracking_note_read(subscriber, call);

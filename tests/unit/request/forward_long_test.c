@@ -89,7 +89,7 @@ TEST(more_requests_than_ids_have_slots_wait_for_one)
 
 /* ── long answers ────────────────────────────────────────────────────────────────────────────── */
 
-TEST(a_release_waits_for_the_earlier_writes_of_its_own_group_only)
+TEST(a_release_frees_what_is_below_the_oldest_write_of_its_own_group)
 {
     struct world *world = world_led();
     (void)ask(world, 0, 1, true); /* its group has no leader */
@@ -101,14 +101,15 @@ TEST(a_release_waits_for_the_earlier_writes_of_its_own_group_only)
     settle(world);
     world->now_ms += 200;
     settle(world);
-    CHECK_EQ(world->releases, 0);
+    CHECK_EQ(world->releases, 1);
+    uint64_t floor = world->groups[0].floors[0];
+    CHECK(floor > 2 * SESSION_SEQ_STRIDE && floor < 3 * SESSION_SEQ_STRIDE); /* between the two */
     leader_apply(world, 1, 0, 1, true);
     settle(world);
     CHECK_EQ(world->ops[slow].fate, OP_DONE);
-    world->now_ms = forward_deadline_ms(world->nodes[0].forward);
+    world->now_ms += 200;
     settle(world);
     CHECK_EQ(world->releases, 1);
-    CHECK(world->now_ms < 1000 + TIMEOUT_MS && world->groups[0].floors[0] > 3);
     world_free(world);
 }
 
