@@ -38,8 +38,8 @@ enum {
 };
 
 /* A standard run also has these lives, whose troubles and places are rare among its own. */
-static const uint64_t kept_seeds[] = { 111, 121, 127, 132, 138, 179,  190,  199, 236,
-                                       260, 276, 277, 433, 459, 1333, 1347, 1708 };
+static const uint64_t kept_seeds[] = { 111, 121, 127, 132, 138, 179,  190,  199,  236,
+                                       260, 276, 277, 433, 459, 1333, 1347, 1708, 2278 };
 
 /* ── the heap ────────────────────────────────────────────────────────────────────────────────── */
 

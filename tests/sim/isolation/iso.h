@@ -235,6 +235,7 @@ struct iso {
     uint32_t bystander_count, names_used;
     bool is_ending; /* bystanders begin no further batch */
     bool has_seen_oom;
+    uint64_t catalog_resolved_ns; /* when partition 0 last had to ask a transaction's home */
     uint64_t script_stalled_until_ns[ISO_TAGS]; /* when the last stalled script for a tag ended */
     uint64_t batches, longest_wait_ns;
     struct iso_culprit culprits[ISO_CULPRITS_MAX];

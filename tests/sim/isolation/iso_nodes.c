@@ -185,6 +185,9 @@ static void on_log_event(void *owner, const char *event, const struct log_field 
 {
     struct iso_node *node = owner;
     node->overruns += strcmp(event, "client_overrun") == 0;
+    if (strcmp(event, "transaction_resolved") == 0 && field->number == 0) { /* its partition */
+        node->iso->catalog_resolved_ns = iso_now_ns(node->iso);
+    }
     if (!node->iso->is_traced) {
         return;
     }

@@ -65,6 +65,11 @@ static enum known_case known_wait(const struct iso *iso, struct iso_finding find
         iso->faulty == (1u << finding.node | 1u << iso->tags[0].leader)) {
         return KNOWN_ISOLATION_CATALOG_BEHIND_CUT;
     }
+    if (fault == ISO_LINK_CUT && finding.symptom == ISO_SLOW && plan->is_ordered &&
+        iso_has(bystander->steps, ISO_FCALL) && iso_has(iso->faulty, iso->tags[0].leader) &&
+        iso->catalog_resolved_ns > bystander->sent_ns) {
+        return KNOWN_ISOLATION_CATALOG_PREPARED;
+    }
     return KNOWN_NONE;
 }
 
