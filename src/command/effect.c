@@ -637,8 +637,9 @@ static bool run_pieces(struct kv *kv, uint32_t count, uint64_t version)
 static bool run_transaction(struct kv *kv, const struct effect *effect, uint64_t version)
 {
     struct buffer due = { 0 };
+    uint64_t broken = seals_broken;
     bool is_good =
-        prepared_apply(kv, effect->key, effect->value, version, &due) &&
+        prepared_apply(kv, effect->key, effect->value, version, &due) && seals_broken == broken &&
         (due.size == 0 || run_body(kv, buffer_slice(&due), version, /* is_of_pieces= */ true));
     buffer_free(&due);
     return is_good;

@@ -249,6 +249,7 @@ enum effect_reach effects_take_first(struct slice *body, struct slice *out_key);
 /* The answer in an ENTRY_EFFECT body; size 0: there is none. */
 struct slice effects_read_answer(struct slice body);
 /* Applies an ENTRY_EFFECT body to its partition; false when malformed (nothing more is applied
- * behind the bad place: callers treat it as a fatal inconsistency).  A key that is not what an
- * effect takes it for is spoiled (storage/kv/kv_seal.h). */
+ * behind the bad place: callers treat it as a fatal inconsistency).  Also false, with a broken seal
+ * counted, when pieces or prepared records are damaged: nothing tells then which keys are wrong.  A
+ * key that is not what an effect takes it for is spoiled (storage/kv/kv_seal.h). */
 bool effects_apply(struct kv *kv, struct slice body, uint64_t version);

@@ -28,7 +28,8 @@ static struct txn_id id_read(struct slice bytes)
                : (struct txn_id){ 0 };
 }
 
-/* Values are put as raw text, so they need no scratch. */
+/* Values are put as raw text, so they need no scratch.  A damaged one has failed, and is compared
+ * with the other replicas at once. */
 static struct wire value_of(const struct kv *kv, struct slice key)
 {
     struct kv_scratch scratch;
@@ -39,6 +40,7 @@ static struct wire value_of(const struct kv *kv, struct slice key)
         wire.left = kv_entry_value(entry, &scratch);
     }
     if (UNLIKELY(seals_broken != broken)) {
+        kv_spoil((struct kv *)(uintptr_t)kv, kv_hash(kv, key));
         wire_fail(&wire);
     }
     return wire;
@@ -139,7 +141,8 @@ static void record_write(struct buffer *to, const struct prepared *record)
     buffer_append_sized(to, record->list);
 }
 
-/* Takes a record out, and puts `added` in unless that is NULL.  Returns the chunks that it had. */
+/* Takes a record out, and puts `added` in unless that is NULL.  Returns the chunks that it had.  A
+ * damaged list stays as it is. */
 static uint32_t replace(struct kv *kv, struct txn_id id, bool is_decided,
                         const struct prepared *added, uint64_t version)
 {
@@ -156,8 +159,9 @@ static uint32_t replace(struct kv *kv, struct txn_id id, bool is_decided,
             record_write(&after, &record);
         }
     }
-    if (records.has_failed) { /* nothing tells which keys it stood for */
-        kv_beyond_mending("the list of prepared transactions");
+    if (records.has_failed) {
+        buffer_free(&after);
+        return 0;
     }
     if (added != NULL) {
         record_write(&after, added);
@@ -181,8 +185,7 @@ static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_
     struct slice chunk = wire_text(value);
     struct prepared before;
     uint32_t chunks = prepared_find(kv, id, /* is_decided= */ false, &before) ? before.chunks : 0;
-    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 ||
-        (record.chunks != chunks && !prepared_all(kv).has_failed)) {
+    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 || record.chunks != chunks) {
         return false;
     }
     if (chunk.size > 0) {
@@ -194,8 +197,8 @@ static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_
     return true;
 }
 
-/* due NULL: the chunks are dropped. */
-static void finish(struct kv *kv, struct txn_id id, uint64_t version, struct buffer *due)
+/* due NULL: the chunks are dropped.  False: one is damaged or missing. */
+static bool finish(struct kv *kv, struct txn_id id, uint64_t version, struct buffer *due)
 {
     uint32_t chunks = replace(kv, id, /* is_decided= */ false, NULL, version);
     for (uint32_t i = 0; i < chunks; i++) {
@@ -204,12 +207,14 @@ static void finish(struct kv *kv, struct txn_id id, uint64_t version, struct buf
         if (due != NULL) {
             struct slice chunk = value_of(kv, key).left;
             if (chunk.size == 0) {
-                kv_beyond_mending("the effects of a prepared transaction");
+                seals_broken += 1;
+                return false;
             }
             buffer_append_slice(due, chunk);
         }
         (void)kv_delete(kv, key, kv_hash(kv, key));
     }
+    return true;
 }
 
 bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t version,
@@ -226,8 +231,7 @@ bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t
         return prepare(kv, record.id, &wire, version);
     case COMMIT:
     case ABORT:
-        finish(kv, record.id, version, change == COMMIT ? due : NULL);
-        return true;
+        return finish(kv, record.id, version, change == COMMIT ? due : NULL);
     case DECIDE:
         record.list = wire_text(&wire);
         (void)replace(kv, record.id, /* is_decided= */ true, &record, version);

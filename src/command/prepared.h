@@ -64,6 +64,7 @@ void prepared_append_finish(struct buffer *body, struct txn_id id, bool is_commi
 void prepared_append_decide(struct buffer *body, struct txn_id id, struct slice partitions);
 void prepared_append_forget(struct buffer *body, struct txn_id id);
 
-/* For effect.c.  Effects that are to be applied now are appended to `due`.  False: malformed. */
+/* For effect.c.  Effects that are to be applied now are appended to `due`.  False, or a broken seal
+ * was counted: it is not applied. */
 MUST_USE bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t version,
                              struct buffer *due);

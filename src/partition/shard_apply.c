@@ -262,9 +262,14 @@ static bool run_write(struct shard *shard, const struct shard_stage *stage, stru
         reply_ok(reply);
     }
     io_standby_lend(&shard->standby); /* a few bytes may stand for much */
+    uint64_t broken = seals_broken;
     bool is_good = effects_apply(kv, stage->entry.body, stage->entry.index);
     io_standby_take_back(&shard->standby);
     keyspace_note_prepared(&shard->keyspace, stage->entry.group);
+    if (UNLIKELY(!is_good) && seals_broken != broken && stage->replica != NULL) {
+        spoiled_partition(shard, stage->entry.group, stage->entry.index);
+        return true;
+    }
     return is_good;
 }
 
@@ -410,11 +415,18 @@ static void answer_read(struct shard *shard, const struct replica *replica,
                         struct late_request *late, uint64_t term)
 {
     uint32_t scope = late->is_part ? late->partition : replica->group;
-    if (UNLIKELY(term != replica->applied_term) &&
-        locks_hide(shard, scope, late->command, late->argc, late->argv)) {
-        answer_error(&shard->answers, &late->asker, late->command,
-                     "NOQUORUM the partition's leader changed while the read waited; it was not "
-                     "carried out");
+    const char *error = NULL;
+    if (UNLIKELY(shard->damaged_count > 0) &&
+        shard_unfit_partition(shard, scope, late->command, late->argc, late->argv,
+                              group_is_damaged) != UINT32_MAX) {
+        error = spoiled_try_again;
+    } else if (UNLIKELY(term != replica->applied_term) &&
+               locks_hide(shard, scope, late->command, late->argc, late->argv)) {
+        error = "NOQUORUM the partition's leader changed while the read waited; it was not carried "
+                "out";
+    }
+    if (UNLIKELY(error != NULL)) {
+        answer_error(&shard->answers, &late->asker, late->command, error);
         late_request_free(late);
         return;
     }
@@ -614,6 +626,9 @@ static ALWAYS_INLINE void apply_to_partition(struct shard *shard, struct shard_s
     }
     keyspace_apply_end(&shard->keyspace);
     push_entry_end(shard->keyspace.push, entry->group, entry->index);
+    if (UNLIKELY(group->is_spoiled)) { /* who has cached its keys is not told of their changes */
+        keyspace_report_replaced(&shard->keyspace, entry->group);
+    }
 }
 
 /* The partition has the entry already, or is fetched with it. */
@@ -666,7 +681,12 @@ static void apply_record(struct shard *shard, struct shard_stage *stage)
     ASSERT(stage->entry.index == shard->groups[stage->entry.group].applied + 1);
     shard->entries_applied++;
     replica->applied = replica->commit_index = stage->position;
-    apply_to_partition(shard, stage);
+    if (LIKELY(!shard->groups[stage->entry.group].is_spoiled)) {
+        apply_to_partition(shard, stage);
+    } else {
+        shard->groups[stage->entry.group].applied = stage->entry.index;
+        pass_over(shard, stage);
+    }
     while ((front = pending_front(&replica->pending, stage->position)) != NULL) {
         struct pending pending = *front; /* answering may push */
         replica->pending.head++;
@@ -854,7 +874,7 @@ void shard_adopt(struct shard *shard, uint32_t partition, struct kv *kv, struct 
     group->term = group->base_term = meta->term;
     group->time_ms = meta->time_ms;
     shard->damaged_count -= group->is_damaged;
-    group->is_damaged = false;
+    group->is_damaged = group->is_spoiled = false;
     replica->whole_index = meta->index > replica->whole_index ? meta->index : replica->whole_index;
     replica->any_floor = meta->index > replica->any_floor ? meta->index : replica->any_floor;
     keyspace_report_replaced(&shard->keyspace, partition);

@@ -8,6 +8,9 @@
 #include "base/text.h"
 #include "command/calls.h"
 #include "command/command_table.h"
+#include "io/log.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
 #include "storage/kv/keyspace.h"
 #include "storage/kv/kv_seal.h"
 
@@ -102,4 +105,14 @@ void spoiled_command(const struct command_ctx *ctx)
         (void)spoil(ctx, has_more_seals);
     }
     reply_error(ctx->reply, spoiled_try_again);
+}
+
+void spoiled_partition(struct shard *shard, uint32_t partition, uint64_t index)
+{
+    struct group *group = &shard->groups[partition];
+    group->is_damaged = group->is_spoiled = true;
+    group->missed_index = index;
+    shard->damaged_count++;
+    log_event(shard->consensus->log, LOG_ERROR, "partition_spoiled",
+              LOG_U64("partition", partition), LOG_U64("index", index));
 }

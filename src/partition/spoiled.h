@@ -4,6 +4,10 @@
  * Its reply is taken back, and its keys are spoiled as far as they may be wrong: nobody reads them
  * on this node until they are mended.
  *
+ * Effects that were kept for a later entry (pieces, prepared transactions) may concern any key.  If
+ * they are damaged the whole partition is spoiled: a member fetches it, and a lone node's files
+ * have it at the next start.
+ *
  * Read next: verify.h.
  */
 #pragma once
@@ -12,9 +16,13 @@
 #include "command/command.h"
 #include "io/linux/io_standby.h"
 
+struct shard;
+
 extern const char spoiled_try_again[];
 
 COLD void spoiled_command(const struct command_ctx *ctx);
+/* It could not apply the entry with this index. */
+COLD void spoiled_partition(struct shard *shard, uint32_t partition, uint64_t index);
 
 /* Runs a command on data; nothing that was made of damaged memory is answered.  While one runs
  * that may take long, the standby tells other nodes so. */

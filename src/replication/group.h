@@ -33,6 +33,7 @@ struct group {
     bool wants_snapshot;        /* though nothing may have changed: a file has gone bad */
     bool has_pieces;            /* under way in its group: no key may be removed (pieces.h) */
     bool is_damaged;   /* refused to clients: its files did not verify; a member fetches it */
+    bool is_spoiled;   /* it is damaged, but only in memory (partition/spoiled.h) */
     uint64_t disputed; /* ranges of hashes (bits) about which its replicas do not agree, and no
                           majority does: nothing above ANY is read (repair/anti_entropy/verify.h) */
 };

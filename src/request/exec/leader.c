@@ -20,6 +20,7 @@
 #include "partition/locks.h"
 #include "partition/memory/evict.h"
 #include "partition/overlay.h"
+#include "partition/spoiled.h"
 #include "replication/leader_hints.h"
 
 enum {
@@ -35,7 +36,9 @@ enum {
 
 void leader_reply_unfit(const struct shard *shard, uint32_t partition, struct reply *reply)
 {
-    if (shard->groups[partition].is_damaged) {
+    if (shard->groups[partition].is_spoiled) {
+        reply_error(reply, spoiled_try_again);
+    } else if (shard->groups[partition].is_damaged) {
         reply_errorf(reply,
                      "CLUSTERDOWN partition %u is damaged on disk and not served; see the log and "
                      "minidb --check",

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "io/io.h"
+#include "partition/spoiled.h"
 
 enum { TICK_MS = 10, SCRATCH_KEPT_BYTES = 256 << 10 };
 
@@ -214,12 +215,15 @@ enum job_outcome job_fail(struct participant *participant, const struct job *job
 
 /* ── jobs ────────────────────────────────────────────────────────────────────────────────────── */
 
+static bool reads(enum step_kind kind)
+{
+    return kind == STEP_READ || kind == STEP_LOCK || kind == STEP_CHECK || kind == STEP_BY_KEY;
+}
+
 static bool is_unfit(const struct shard *shard, uint32_t partition, enum step_kind kind)
 {
     const struct group *group = &shard->groups[partition];
-    bool reads =
-        kind == STEP_READ || kind == STEP_LOCK || kind == STEP_CHECK || kind == STEP_BY_KEY;
-    return group_is_damaged(group) || (reads && group_is_disputed(group));
+    return group_is_damaged(group) || (reads(kind) && group_is_disputed(group));
 }
 
 static bool takes_steps(const struct shard *shard, const struct replica *replica)
@@ -241,9 +245,7 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
     }
     if (UNLIKELY(is_unfit(shard, job->partition, job->step.kind))) {
         if (job->step.kind == STEP_DECIDE) { /* an earlier sending of it may be in the log */
-            return job_fail(participant, job,
-                            "UNKNOWN the partition that decides the transaction is damaged; the "
-                            "write may or may not take effect");
+            return job_fail(participant, job, txn_home_damaged);
         }
         leader_reply_unfit(shard, job->partition, answer_begin(&shard->answers, &job->asker));
         answer_end(&shard->answers, &job->asker, NULL);
@@ -275,6 +277,10 @@ static bool job_advance(struct participant *participant, struct job *job)
     }
     if (job->replica->applied < job->index) {
         return true;
+    }
+    if (UNLIKELY(participant->shard->groups[job->partition].is_spoiled) && reads(job->step.kind)) {
+        (void)job_fail(participant, job, spoiled_try_again);
+        return false;
     }
     current_begin(current, &job->asker, /* origin= */ NULL, /* argc= */ 0, NULL);
     halves[job->step.kind].end(participant, job);

@@ -88,7 +88,7 @@ struct participant {
 
 /* ── participant.c ───────────────────────────────────────────────────────────────────────────── */
 
-extern const char step_malformed[], txn_too_large[];
+extern const char step_malformed[], txn_too_large[], txn_home_damaged[];
 
 void participant_init(struct participant *participant, struct dispatch *dispatch,
                       struct shard *shard, struct txn_stats *stats);

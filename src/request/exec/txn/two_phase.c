@@ -16,6 +16,9 @@ enum { ENTRY_EXTRA_BYTES = 4096 }; /* beside the effects, for the disk's room */
 
 const char txn_too_large[] =
     "ERR what it would change is too large for the log; nothing was written";
+const char txn_home_damaged[] =
+    "UNKNOWN the partition that decides the transaction is damaged; the "
+    "write may or may not take effect";
 
 /* ── logging ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -353,6 +356,13 @@ void decide_end(struct participant *participant, struct job *job)
     }
     const struct kv *kv = participant->shard->keyspace.partitions[job->partition];
     bool has_record = prepared_find(kv, holder->id, /* is_decided= */ true, &record);
+    bool is_damaged = group_is_damaged(&participant->shard->groups[job->partition]) ||
+                      prepared_all(kv).has_failed;
+    if (is_damaged && is_numbered_by_client(job)) { /* its record gets a holder when it is mended */
+        holder_free(participant, holder);
+        (void)job_fail(participant, job, txn_home_damaged);
+        return;
+    }
     if (!has_record && is_numbered_by_client(job)) { /* apply has found its number used */
         holder->state = holder->chunks > 0 ? HOLDER_PREPARED : HOLDER_ACTIVE;
         if (!job_answer_again(participant, job, holder)) {
