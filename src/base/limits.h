@@ -218,6 +218,7 @@ enum {
     TXN_ANSWER_BYTES_MAX = 5 << 20, /* that is kept for a client's number */
     TXN_BATCH_REQUESTS_MAX = 128,   /* that share one */
     TXN_PARTS_MAX = 32768,          /* partitions of all that one node runs; further ones wait */
+    TXN_PAUSED_MAX = 64,            /* scripts that wait for a key; further ones run again */
     TXN_REQUESTS_BYTES_MAX = 256 << 20, /* that wait or run; then no client is read any more */
 
     /* Requests whose leader is another node. */

@@ -67,15 +67,15 @@ class Cost(harness.TestCase):
         for one in entries:
             self.assertTrue(one["groups"] == 1 or one["forward"] > 0, one)
 
-    def test_a_function_that_names_new_keys_in_each_run_is_refused(self):
+    def test_a_function_that_names_new_keys_in_each_run_gets_through(self):
         node = self.nodes[3]
         node.command("FUNCTION", "LOAD", """#!lua name=counting
             local n = 0
             redis.register_function('count', function()
                 n = n + 1; redis.call('SET', 'id:' .. n, 1); return redis.call('INCR', 'ids')
             end)""")
-        self.assertRegex(node.command("FCALL", "count", 0), "^ERR the script names other keys")
-        self.assertIsNone(node.command("GET", "ids"))
+        self.assertEqual(node.command("FCALL", "count", 0), 1)
+        self.assertEqual(len(node.command("KEYS", "id:*")), 1)
 
     def test_a_script_across_groups_is_killed_once(self):
         for node in self.nodes:

@@ -3,8 +3,9 @@
  *
  * The coordinator of a transaction across groups runs its commands over a keyspace of its own,
  * which holds copies of the keys that it has fetched.  The overlay tells it of each key before that
- * is looked at or changed.  When one is not there yet, the command goes on as if it were missing;
- * that run is only a guess, which finds out what else to fetch, and is repeated.
+ * is looked at or changed.  When one is not there yet, a script may pause until it is.  Otherwise
+ * the command goes on as if it were missing; that run is only a guess, which finds out what else to
+ * fetch, and is repeated.
  *
  * Read next: request/exec/txn/txn.h.
  */
@@ -31,6 +32,7 @@ struct remote {
     bool is_watch_broken;   /* the conditions of EXEC were looked at where their keys lie */
     bool has_told_time;     /* a script has called TIME ... */
     uint64_t time_us;       /* ... which answers this */
+    bool is_time_behind;    /* that is not fixed yet, and keys have come with a later one */
     uint64_t held_bytes;    /* of names and values that the attempt has gathered */
     uint64_t assured_bytes; /* for those (command/room.h) */
     uint64_t calls;         /* of this run, by scripts */
@@ -69,6 +71,18 @@ static inline void remote_or_here(struct command_ctx *ctx)
     } else {
         ctx->command->run(ctx);
     }
+}
+
+/* What a script has read was not written after the TIME that it is told next.  So one that has
+ * paused runs again, with the time of its keys. */
+static inline uint64_t remote_tell_time(struct remote *remote)
+{
+    if (remote->is_time_behind) {
+        remote->is_guessing = remote->is_halted = true;
+    } else {
+        remote->has_told_time = true;
+    }
+    return remote->time_us;
 }
 
 /* Behind a script's call: true once for each, in the first run in which it was no guess. */

@@ -227,8 +227,7 @@ static void run_time(struct script_run *run, struct command_ctx *inner)
     char digits[TEXT_I64_BYTES_MAX];
     struct remote *remote = remote_of(inner);
     if (remote != NULL) {
-        remote->has_told_time = true;
-        run->time_us = remote->time_us;
+        run->time_us = remote_tell_time(remote);
     } else if (run->time_us == 0) {
         run->time_us =
             inner->host != NULL ? inner->host->time_us(inner->host) : inner->now_ms * 1000;
@@ -282,6 +281,9 @@ static void run_data(lua_State *lua, struct script_engine *engine, struct comman
         effects_reclaim(inner->effects);
     }
     remote_or_here(inner);
+    if (UNLIKELY(engine->run->stop != SCRIPT_GOES_ON)) { /* while it paused */
+        script_stop(lua, SCRIPT_GOES_ON);
+    }
     if (UNLIKELY(seals_broken != broken)) {
         if (engine->node.spoil != NULL) {
             engine->node.spoil(inner);
@@ -314,15 +316,16 @@ static void run_call(lua_State *lua, const struct call *call, struct reply *repl
         .stats = ctx->stats,
         .arena = &engine->arena,
     };
-    if (UNLIKELY(engine->run->tracker.size > 0) && (call->command->flags & COMMAND_READ) != 0) {
-        tracking_script_reads(ctx->keyspace->push, engine->run->tracker, call,
-                              /* is_fetched= */ ctx->effects != NULL &&
-                                  ctx->effects->remote != NULL);
-    }
     if (LIKELY(is_data(call->command))) {
         run_data(lua, engine, &inner);
     } else {
         run_other(engine, &inner);
+    }
+    /* Only now: word of a change while it paused for the key would have used up the tracking. */
+    if (UNLIKELY(engine->run->tracker.size > 0) && (call->command->flags & COMMAND_READ) != 0) {
+        tracking_script_reads(ctx->keyspace->push, engine->run->tracker, call,
+                              /* is_fetched= */ ctx->effects != NULL &&
+                                  ctx->effects->remote != NULL);
     }
 }
 
@@ -386,7 +389,7 @@ static bool call_command(lua_State *lua)
     }
     reply_end(&reply);
     if (UNLIKELY(ctx->effects != NULL && ctx->effects->is_outside)) {
-        script_stop(lua, SCRIPT_OUT_OF_TIME); /* it runs again, later or across groups */
+        script_stop(lua, SCRIPT_RUNS_AGAIN);
     }
     if (LIKELY(remote == NULL) || remote_call_is_news(remote)) {
         count_call(engine, call.command, is_admitted, &reply);
@@ -394,7 +397,7 @@ static bool call_command(lua_State *lua)
             monitor_show(ctx->keyspace, &call, database, "lua", ctx->now_ms * 1000);
         }
     } else if (remote->is_guessing && remote->calls > remote->calls_told + GUESSES_MAX) {
-        script_stop(lua, SCRIPT_OUT_OF_TIME);
+        script_stop(lua, SCRIPT_RUNS_AGAIN);
     }
     if ((call.command->flags & COMMAND_FAST) == 0) {
         script_poll(lua);

@@ -171,6 +171,9 @@ static void reply_stopped(const struct script_engine *engine, const struct scrip
     case SCRIPT_MET_DAMAGE:
         reply_errorf(reply, "TRYAGAIN a key is damaged in the memory of this node. %s", nothing);
         return;
+    case SCRIPT_RUNS_AGAIN:
+        reply_errorf(reply, "TRYAGAIN the script has to run again. %s", nothing);
+        return;
     case SCRIPT_GOES_ON:
         break;
     }
@@ -217,6 +220,7 @@ static bool find_user(struct command_ctx *ctx, struct slice name, struct script_
     if (LIKELY(name.size == 0)) {
         return true;
     }
+    run->user_name = name;
     run->user = host != NULL ? acl_users_find(&host->acl->users, name) : NULL;
     if (run->user == NULL) {
         reply_error(ctx->reply, "NOPERM the user is not known on the node that runs the script");

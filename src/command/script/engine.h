@@ -90,6 +90,17 @@ struct script_library {
 struct script_library *script_library_read(struct script_engine *engine, struct slice code,
                                            struct buffer *error);
 
+/* A script may pause in a command, on a stack of its own, while others run.  It takes the whole
+ * interpreter along, so it shares no global, no variable of a library and no limit with them. */
+struct script_paused;
+/* False: those that have paused hold more than script-memory-limit together. */
+bool script_may_pause(const struct script_engine *engine);
+struct script_paused *script_pause(struct script_engine *engine);
+/* Frees `paused`.  False: the script stops when its command returns, as `must_stop` asks or because
+ * what it began with has changed. */
+MUST_USE bool script_resume(struct script_engine *engine, struct script_paused *paused,
+                            bool must_stop);
+
 /* Frees compiled scripts, or compiled libraries.  Only memory depends on it. */
 void script_forget_scripts(struct script_engine *engine);
 void script_forget_libraries(struct script_engine *engine);

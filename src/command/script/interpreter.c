@@ -1,5 +1,5 @@
 /*
- * interpreter.c — see interpreter.h.  Order: limits, the state, calls, who looks on.
+ * interpreter.c — see interpreter.h.  Order: limits, the state, pauses, calls, who looks on.
  *
  * Limits are looked at every few instructions, after each megabyte that Lua allocates, and where C
  * does a script's work (script_work), which includes Lua's own slow steps (overrides.c).
@@ -8,6 +8,8 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/seal.h"
+#include "command/acl/acl.h"
 #include "command/admin/host.h"
 #include "command/overlay/remote.h"
 #include "command/room.h"
@@ -61,11 +63,12 @@ static void look_at_clock(struct script_engine *engine)
         run->guessed_ns = run->guessed_ns != 0 ? run->guessed_ns : now_ns;
         if (now_ns - run->guessed_ns >
             run->guessed_ns - run->began_ns + GUESS_MS * (uint64_t)NS_PER_MS) {
-            halt(engine, SCRIPT_OUT_OF_TIME); /* on wrong data it may never end */
+            halt(engine, SCRIPT_RUNS_AGAIN); /* on wrong data it may never end */
             return;
         }
     }
-    bool is_busy = engine->limits.busy_ms != 0 && passed_ms >= engine->limits.busy_ms;
+    bool is_busy = engine->limits.busy_ms != 0 &&
+                   (now_ns - run->resumed_ns) / NS_PER_MS >= engine->limits.busy_ms;
     if (UNLIKELY(is_busy) && run->ctx != NULL && engine->node.serve_busy != NULL &&
         now_ns >= run->serve_at_ns) {
         engine->node.serve_busy(engine->node.node, run->name, run->serve_at_ns == 0);
@@ -276,15 +279,74 @@ struct script_engine *script_engine_new(const struct script_node *node)
     return engine;
 }
 
+/* The engine's interpreter and the other one change places. */
+static void state_swap(struct script_engine *engine, struct script_paused *other)
+{
+    struct script_paused was = *other;
+    *other = (struct script_paused){
+        .lua = engine->lua,
+        .run = engine->run,
+        .bytes = engine->bytes,
+        .bytes_max = engine->bytes_max,
+        .collect_at = engine->collect_at,
+        .scratch = engine->scratch,
+        .answer = engine->answer,
+        .arena = engine->arena,
+    };
+    engine->lua = was.lua;
+    engine->run = was.run;
+    engine->bytes = was.bytes;
+    engine->bytes_max = was.bytes_max;
+    engine->collect_at = was.collect_at;
+    engine->scratch = was.scratch;
+    engine->answer = was.answer;
+    engine->arena = was.arena;
+}
+
+static void state_free(struct script_engine *engine)
+{
+    state_close(engine);
+    buffer_free(&engine->scratch);
+    buffer_free(&engine->answer);
+    arena_free(&engine->arena);
+}
+
+static uint64_t held_bytes(const struct script_paused *other)
+{
+    return other->bytes + other->scratch.capacity + other->answer.capacity;
+}
+
+/* One that was never opened, if there is none. */
+static struct script_paused *spare_take(struct script_engine *engine)
+{
+    struct script_paused *spare = engine->spare;
+    if (spare == NULL) {
+        return mem_zalloc(sizeof(*spare));
+    }
+    engine->spare = spare->next_spare;
+    engine->spare_bytes -= held_bytes(spare);
+    return spare;
+}
+
+static void spares_trim(struct script_engine *engine, uint64_t bytes_max)
+{
+    while (engine->spare != NULL && engine->spare_bytes >= bytes_max) {
+        struct script_paused *spare = spare_take(engine);
+        state_swap(engine, spare);
+        state_free(engine);
+        state_swap(engine, spare);
+        mem_free(spare);
+    }
+}
+
 void script_engine_free(struct script_engine *engine)
 {
     if (engine == NULL) {
         return;
     }
-    state_close(engine);
-    buffer_free(&engine->scratch);
-    buffer_free(&engine->answer);
-    arena_free(&engine->arena);
+    ASSERT(engine->paused_bytes == 0);
+    spares_trim(engine, 0);
+    state_free(engine);
     mem_free(engine);
 }
 
@@ -295,12 +357,13 @@ void script_engine_limit(struct script_engine *engine, struct script_limits limi
 
 uint64_t script_engine_bytes(const struct script_engine *engine)
 {
-    return engine != NULL ? engine->bytes : 0;
+    return engine != NULL ? engine->bytes + engine->spare_bytes + engine->paused_bytes : 0;
 }
 
 static void forget(struct script_engine *engine, enum script_slot slot)
 {
     ASSERT(engine->run == NULL);
+    spares_trim(engine, 0);
     if (engine->lua != NULL) {
         lua_newtable(engine->lua);
         slot_set(engine->lua, slot);
@@ -318,6 +381,56 @@ void script_forget_libraries(struct script_engine *engine)
     forget(engine, SLOT_LIBRARIES);
 }
 
+/* ── pauses ──────────────────────────────────────────────────────────────────────────────────── */
+
+bool script_may_pause(const struct script_engine *engine)
+{
+    return engine->run->stop == SCRIPT_GOES_ON &&
+           engine->paused_bytes <= engine->limits.memory_bytes;
+}
+
+struct script_paused *script_pause(struct script_engine *engine)
+{
+    if (UNLIKELY(engine->run->serve_at_ns != 0)) {
+        engine->node.end_busy(engine->node.node);
+        engine->run->serve_at_ns = 0;
+    }
+    struct script_paused *paused = spare_take(engine);
+    state_swap(engine, paused);
+    paused->since_ns = clock_ns(engine);
+    paused->seals_broken = seals_broken;
+    engine->paused_bytes += held_bytes(paused);
+    overrides_engine = NULL;
+    return paused;
+}
+
+/* Damage that others have met meanwhile would be taken for the script's. */
+bool script_resume(struct script_engine *engine, struct script_paused *paused, bool must_stop)
+{
+    ASSERT(engine->run == NULL);
+    struct script_run *run = paused->run;
+    run->resumed_ns = clock_ns(engine);
+    run->began_ns += run->resumed_ns - paused->since_ns;
+    must_stop |= paused->seals_broken != seals_broken;
+    if (run->user != NULL && !must_stop) {
+        run->user = acl_users_find(&engine->node.host->acl->users, run->user_name);
+        must_stop = run->user == NULL;
+    }
+    engine->paused_bytes -= held_bytes(paused);
+    state_swap(engine, paused);
+    paused->next_spare = engine->spare;
+    engine->spare = paused;
+    engine->spare_bytes += held_bytes(paused);
+    spares_trim(engine, SCRIPT_KEPT_BYTES_MAX);
+    engine->bytes_assured = engine->bytes + ROOM_UNASKED_BYTES;
+    engine->allowance = ALLOWANCE_BYTES;
+    overrides_engine = engine;
+    if (must_stop) {
+        halt(engine, SCRIPT_RUNS_AGAIN);
+    }
+    return !must_stop;
+}
+
 /* ── calls ───────────────────────────────────────────────────────────────────────────────────── */
 
 bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_CFunction task,
@@ -330,7 +443,7 @@ bool interpreter_call(struct script_engine *engine, struct script_run *run, lua_
     lua_State *lua = engine->lua;
     lua_pushvalue(lua, AT_TASK);
     lua_pushlightuserdata(lua, argument);
-    run->began_ns = clock_ns(engine);
+    run->began_ns = run->resumed_ns = clock_ns(engine);
     engine->run = run;
     engine->task = task;
     engine->bytes_max = engine->bytes + engine->limits.memory_bytes;

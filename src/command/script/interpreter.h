@@ -39,6 +39,7 @@ enum script_stop {
     SCRIPT_OUT_OF_ROOM, /* the node's memory, not script-memory-limit */
     SCRIPT_TOO_LARGE,   /* its effects: for the log, or for the node's memory */
     SCRIPT_MET_DAMAGE,
+    SCRIPT_RUNS_AGAIN, /* later, or across groups: nobody sees this run */
 };
 
 /* One call of a script or a function, or one compilation. */
@@ -47,8 +48,9 @@ struct script_run {
     uint32_t argc;               /* that the client gave */
     struct slice name;           /* for errors: the SHA-1, or the function's */
     const struct acl_user *user; /* NULL: may do everything */
-    struct slice tracker;        /* who is to learn what it reads (push/tracking.h); or empty */
-    uint32_t flags;              /* enum script_flag */
+    struct slice user_name;
+    struct slice tracker; /* who is to learn what it reads (push/tracking.h); or empty */
+    uint32_t flags;       /* enum script_flag */
     uint32_t database;
     enum protocol protocol; /* in which commands answer the script */
     bool is_function;
@@ -60,7 +62,9 @@ struct script_run {
     uint64_t reply_assured; /* command/room.h */
     uint64_t random;        /* of math.random */
     uint64_t time_us;       /* of TIME; 0: it was not asked for */
-    uint64_t limit_ms, began_ns, serve_at_ns;
+    uint64_t limit_ms, serve_at_ns;
+    uint64_t began_ns;   /* later by the time for which it has paused */
+    uint64_t resumed_ns; /* since then it keeps the node busy */
     uint64_t guessed_ns; /* since when it lacks a key (overlay/remote.h); 0: it does not */
     enum script_stop stop;
     char
@@ -82,9 +86,22 @@ enum script_slot {
     SLOTS,
 };
 
+/* An interpreter that is not the engine's now: its script has paused, or it is spare. */
+struct script_paused {
+    struct script_paused *next_spare;
+    lua_State *lua;
+    struct script_run *run;
+    uint64_t bytes, bytes_max, collect_at;
+    struct buffer scratch, answer;
+    struct arena arena;
+    uint64_t since_ns, seals_broken;
+};
+
 struct script_engine {
     struct script_node node;
     struct script_limits limits;
+    struct script_paused *spare; /* owned list */
+    uint64_t spare_bytes, paused_bytes;
     lua_State *lua;         /* owned; NULL until it is needed */
     struct script_run *run; /* NULL: nothing runs */
     lua_CFunction task;     /* of interpreter_call */

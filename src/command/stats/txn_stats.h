@@ -19,11 +19,12 @@ struct contended_key {
 struct txn_stats {
     /* Requests of this node's clients. */
     uint64_t writes, reads, failures;
-    uint64_t groups;  /* that those writes and reads have spanned, added up */
-    uint64_t time_us; /* from their arrival to their answer, added up */
-    uint64_t rounds;  /* of messages */
-    uint64_t repeats; /* attempts that had to begin again */
-    uint64_t running; /* now */
+    uint64_t groups;       /* that those writes and reads have spanned, added up */
+    uint64_t time_us;      /* from their arrival to their answer, added up */
+    uint64_t rounds;       /* of messages */
+    uint64_t repeats;      /* attempts that had to begin again */
+    uint64_t runs, pauses; /* of requests over their keys; of scripts that wait for one */
+    uint64_t running;      /* now */
     /* In the groups that it leads. */
     uint64_t waits;    /* for a lock, of any request */
     uint64_t wounds;   /* locks that an older transaction has taken away */

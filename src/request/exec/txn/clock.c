@@ -8,6 +8,8 @@
  * value, or a script has asked for TIME.  A key that is found after that is read later than the
  * request's time, and may have expired and gone in between.  So if any key of the attempt expires
  * in between, the attempt begins again, and then asks for the found keys in its first round.
+ *
+ * A run that pauses keeps its time, and is judged in the same way when it has ended.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -102,6 +104,7 @@ static void judge_conditions(struct workspace *workspace, const struct request *
 uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *request)
 {
     const struct txns *txns = workspace->txns;
+    workspace->remote.is_time_behind = false;
     if (is_fixed(workspace)) {
         if (is_outdated(workspace, request)) {
             keep_found_keys(workspace, request);
@@ -119,6 +122,17 @@ uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *reques
         judge_conditions(workspace, request->record);
     }
     return workspace->must_fetch ? 0 : now_ms;
+}
+
+void clock_resume_run(struct workspace *workspace)
+{
+    workspace->remote.is_time_behind =
+        !is_fixed(workspace) && workspace->newest_ms > workspace->now_ms;
+}
+
+bool clock_holds(struct workspace *workspace, const struct txn_request *request)
+{
+    return !is_outdated(workspace, request);
 }
 
 void clock_end_request(struct workspace *workspace)

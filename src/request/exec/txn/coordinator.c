@@ -281,6 +281,7 @@ static void abort_end(struct batch *batch)
 void batch_abort(struct batch *batch)
 {
     ASSERT(!batch->may_be_decided);
+    run_drop(batch->workspace);
     for (uint32_t i = 0; batch->has_locks && i < batch->workspace->parts_count; i++) {
         if (batch->workspace->parts[i]->is_asked) {
             tell(batch->workspace->parts[i], STEP_ABORT);
@@ -663,17 +664,18 @@ static bool gives_up(struct batch *batch)
 
 /* False: it has to run again.  A poison request fails without running, and the home then says
  * whether its number was used before. */
-static bool run_request(struct batch *batch, struct txn_request *request)
+static bool run_unless_poison(struct batch *batch, struct txn_request *request)
 {
     struct current_request *current = &batch->txns->shard->current;
     const struct request *record = request->record;
     if (poison_has(&batch->txns->dispatch->poison, &record->origin)) {
+        run_drop(batch->workspace);
         request->answer.size = 0;
         buffer_printf(&request->answer, "-%s\r\n", poison_error);
         return true;
     }
     current_begin(current, &record->asker, &record->origin, record->argc, record->argv);
-    bool has_run = workspace_run(batch->workspace, request);
+    bool has_run = run_request(batch->workspace, request);
     current_end(current);
     return has_run;
 }
@@ -683,7 +685,7 @@ static void run_next(struct batch *batch)
     struct txn_request *request = batch->running;
     struct io *io = batch->txns->shard->io;
     uint64_t began_ns = io_clock_ns(io);
-    if (request->is_stopped || run_request(batch, request)) {
+    if (request->is_stopped || run_unless_poison(batch, request)) {
         struct list *next = request->in_list.next;
         batch->running =
             next != &batch->requests ? OWNER_OF(next, struct txn_request, in_list) : NULL;

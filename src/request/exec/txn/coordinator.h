@@ -10,6 +10,7 @@
 #include "request/exec/txn/participant.h"
 
 struct batch;
+struct runner;
 
 /* Where a key of a request was asked for (by_key.c). */
 struct key_asked {
@@ -99,9 +100,10 @@ struct workspace {
     struct txns *txns;
     struct batch *batch;
     struct workspace *next_spare;
-    struct kv *kv;   /* owned: the copies of all partitions ... */
-    struct kv **kvs; /* ... or, owned, one for each: batch->is_wide */
-    uint32_t uses;   /* of `kv` */
+    struct runner *runner; /* owned: of the run that is under way, or has paused */
+    struct kv *kv;         /* owned: the copies of all partitions ... */
+    struct kv **kvs;       /* ... or, owned, one for each: batch->is_wide */
+    uint32_t uses;         /* of `kv` */
     struct arena arena;
     struct part **parts; /* owned, and each of them: `parts_count` in use, then spare ones */
     uint32_t parts_count, parts_made;
@@ -111,6 +113,7 @@ struct workspace {
     struct shipment *shipments; /* owned */
     uint32_t shipments_count, shipments_capacity;
     uint32_t first_shipment, next_shipment; /* of the request that runs; in this run */
+    struct buffer patterns; /* sized: all partitions were asked for the names that match these */
     struct buffer messages;
     struct buffer versions; /* that the answer has left open: struct effects_version */
     /* Times of leaders, and 0 until one has replied (clock.c): that of the request that runs, the
@@ -119,6 +122,8 @@ struct workspace {
     uint64_t flushes;
     uint32_t names_allowed, names_wanted; /* partitions, in this run */
     bool is_incomplete;                   /* this run lacks the reply of a shipment */
+    bool is_in_script;                    /* the command that runs is a script's call ... */
+    bool has_matches;                     /* ... or a KEYS whose names are here */
     bool has_shipped_write;               /* the request that runs */
     bool needs_more;                      /* room on the disks: it does more than remove */
     uint32_t depth;                       /* a command is running in parts */
@@ -126,7 +131,8 @@ struct workspace {
     /* The attempt has to begin again: as it is, with batch->fetches_all, with batch->is_wide. */
     bool must_repeat, must_fetch, must_widen;
     uint64_t furthest, stalls; /* calls that a run was sure of; runs since that got no further */
-    const char *error;         /* it cannot go on */
+    uint64_t asks, guesses, calls_repeated; /* of the request that runs: operations, and runs */
+    const char *error;                      /* it cannot go on */
 };
 
 struct batch {
@@ -207,9 +213,9 @@ struct txns {
     uint64_t touch_ms;                                 /* no batch's is earlier */
     uint64_t writes_before, report_ms, quiet_until_ms; /* when the cost was last looked at */
 
-    struct keyspace *keyspace; /* owned: what a run sees; NULL until the first */
-    struct effects effects;
-    struct arena arena;
+    struct runner *spare_runners; /* owned list */
+    uint32_t spare_runners_count;
+    uint32_t paused; /* runs */
     struct buffer scratch;
     struct workspace *spare; /* owned list */
     uint32_t spare_count;
@@ -264,6 +270,10 @@ void strand_if_unheard(struct batch *batch, uint64_t interval_ms);
 /* Before each run: sets its time, and judges the request's WATCH by it.  Returns that time, or 0 if
  * the attempt has to begin again. */
 uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *request);
+/* Keys have come while it paused. */
+void clock_resume_run(struct workspace *workspace);
+/* When a run has ended that has paused.  False: keys have expired meanwhile, and it is repeated. */
+bool clock_holds(struct workspace *workspace, const struct txn_request *request);
 /* The request has run; the next one gets a time of its own. */
 void clock_end_request(struct workspace *workspace);
 
@@ -286,24 +296,39 @@ void workspaces_deinit(struct txns *txns);
 struct part *workspace_part(struct workspace *workspace, uint32_t partition);
 /* False: there is no room for it in this round. */
 bool part_ask(struct part *part, const struct operation *operation);
+struct kv *workspace_kv(const struct workspace *workspace, uint32_t partition);
 /* NULL: the key was not asked for. */
 struct copy *workspace_copy(const struct workspace *workspace, struct slice key);
 /* The entry of a COPY_HERE, expired or not; NULL: the key is missing. */
 const struct kv_entry *workspace_entry(const struct workspace *workspace, const struct copy *copy);
-/* The key's copy, which is asked for if it is new; NULL: not in this round. */
+/* Asks for the key if it is new.  True: it has come. */
+bool workspace_want(struct workspace *workspace, struct slice key);
+/* Likewise, and the run uses it, or is a guess from now on.  NULL: not in this round. */
 struct copy *workspace_need(struct workspace *workspace, struct slice key);
 static inline bool copy_is_there(const struct workspace *workspace, const struct copy *copy)
 {
     return copy->state == COPY_THERE || workspace->next_shipment < copy->here_from;
 }
 void workspace_fetch_whole(struct workspace *workspace, struct copy *copy);
+/* In a wide batch.  True: the names that match have come from all partitions. */
+bool workspace_need_matches(struct workspace *workspace, struct slice pattern);
 /* Those of part->operations.  False: malformed. */
 MUST_USE bool workspace_take(struct workspace *workspace, struct part *part, struct slice results);
 /* Of its copies, or their fields, by the time of its runs. */
 bool workspace_has_expired(const struct workspace *workspace);
-/* True: the request has run, and its effects are with the parts.  Else some parts are wanted, or
- * the workspace says what is to happen. */
-bool workspace_run(struct workspace *workspace, struct txn_request *request);
+
+/* ── runs.c ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* Begins a run, or resumes it.  True: the request has run, and its effects are with the parts. Else
+ * some parts are wanted, or the workspace says what is to happen. */
+bool run_request(struct workspace *workspace, struct txn_request *request);
+/* Within a run.  True: it has paused, and all that it had asked for has come. */
+bool run_await(struct workspace *workspace);
+/* The same, unless a guess is the better way. */
+bool run_await_or_guess(struct workspace *workspace);
+/* Ends a run that has paused, if there is one.  Its request must still be there. */
+void run_drop(struct workspace *workspace);
+void runners_deinit(struct txns *txns);
 
 /* ── shipping.c ──────────────────────────────────────────────────────────────────────────────── */
 

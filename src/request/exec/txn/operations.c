@@ -5,6 +5,7 @@
 #include "request/exec/txn/participant.h"
 
 #include "base/mutant.h"
+#include "base/text.h"
 #include "command/push/push.h"
 #include "command/room.h"
 #include "command/watch.h"
@@ -174,7 +175,16 @@ static bool run_call(struct running *running, const struct operation *operation)
     return ctx.effects == NULL || !ctx.effects->is_outside;
 }
 
-static void run_names(struct running *running)
+/* A pattern that is too hard is given up, and the coordinator's KEYS then says so. */
+static bool may_match(struct slice *pattern, struct slice key)
+{
+    enum text_match match =
+        pattern->size > 0 ? text_glob_match(*pattern, database_bare(key), false) : TEXT_MATCHES;
+    pattern->size = match == TEXT_UNDECIDED ? 0 : pattern->size;
+    return match == TEXT_MATCHES || match == TEXT_UNDECIDED;
+}
+
+static void run_names(struct running *running, struct slice pattern)
 {
     const struct kv_entry *entries[WALK_STEP + KV_SCAN_SLACK];
     struct buffer *names = &running->participant->scratch;
@@ -183,7 +193,8 @@ static void run_names(struct running *running)
     do {
         uint32_t count = kv_scan(running->kv, &position, WALK_STEP, entries, ARRAY_COUNT(entries));
         for (uint32_t i = 0; i < count; i++) {
-            if (!database_is_catalog(kv_entry_key(entries[i])) && kv_entry_check(entries[i]) &&
+            if (!database_is_catalog(kv_entry_key(entries[i])) &&
+                may_match(&pattern, kv_entry_key(entries[i])) && kv_entry_check(entries[i]) &&
                 !kv_entry_is_gone(entries[i], running->participant->shard->now_ms)) {
                 buffer_append_sized(names, kv_entry_key(entries[i]));
                 buffer_append_varint(names, kv_entry_type(entries[i]));
@@ -215,7 +226,7 @@ static bool run_one(struct running *running, const struct operation *operation)
             buffer_append_varint(running->results, kv_database(running->kv, database).keys);
         }
     } else if (operation->kind == OPERATION_NAMES && has_all) {
-        run_names(running);
+        run_names(running, operation->text);
     } else if (operation->kind == OPERATION_READOUT && has_all) {
         buffer_append_varint(running->results,
                              readout_join(&keyspace->readouts, running->kv, running->ctx.partition,

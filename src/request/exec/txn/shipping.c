@@ -1,12 +1,13 @@
 /*
  * shipping.c — calls on large values run where those lie (coordinator.h).
  *
- * The run ends at such a call, or goes on without its reply, and is repeated when that has come.
- * Then the same calls come in the same order, and get the replies that were kept.
+ * A script pauses for the reply.  Any other run ends at such a call, or goes on without the reply,
+ * and is repeated.  Then the same calls come in the same order, and get the replies that were kept.
  *
  * A command over a large key and others is taken apart, where that is simple and where Redis does
- * not look at all of the value.  For any other the value is fetched whole; so it is once the calls
- * on it have cost as much as that would.
+ * not look at all of the value.  Its own code cannot serve, since that needs all its values in one
+ * place.  For any other command the value is fetched whole; so it is once the calls on it have cost
+ * as much as that would.
  *
  * Order: one call, commands in parts, the way in.
  */
@@ -34,6 +35,7 @@ static void halt(struct workspace *workspace, struct reply *reply)
 
 static void fetch_all(struct workspace *workspace, struct command_ctx *ctx)
 {
+    uint64_t asks = workspace->asks;
     for (struct key_walk walk = { 0 };
          command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
         struct copy *copy = workspace_need(workspace, ctx->argv[walk.at]);
@@ -41,7 +43,11 @@ static void fetch_all(struct workspace *workspace, struct command_ctx *ctx)
             workspace_fetch_whole(workspace, copy);
         }
     }
-    halt(workspace, ctx->reply);
+    if (workspace->asks > asks && !workspace->must_fetch && run_await(workspace)) {
+        shipping_run(&workspace->remote, ctx);
+    } else {
+        halt(workspace, ctx->reply);
+    }
 }
 
 static void replay(struct workspace *workspace, struct command_ctx *ctx, struct slice call)
@@ -95,6 +101,11 @@ static void ship(struct workspace *workspace, struct command_ctx *ctx, struct co
     copy->part->shipped.size += sizeof(uint32_t);
     workspace->shipments[workspace->shipments_count++] =
         (struct shipment){ .call = { kept, size } };
+    if (workspace->depth == 0 ? run_await(workspace) : run_await_or_guess(workspace)) {
+        copy->rent += ROUND_COST;
+        replay(workspace, ctx, slice_make(kept, size));
+        return;
+    }
     workspace->next_shipment++;
     copy->rent +=
         workspace->is_incomplete ? REPLAY_COST : ROUND_COST + REPLAY_COST * workspace->remote.calls;
@@ -397,6 +408,10 @@ static void run_in_parts(struct workspace *workspace, struct command_ctx *ctx, p
 static void run_readout(struct workspace *workspace, struct command_ctx *ctx)
 {
     struct remote *remote = &workspace->remote;
+    if (!readout_is_of_all(ctx->argc, ctx->argv) || !workspace->batch->is_wide) {
+        reply_error(ctx->reply, "ERR READOUT cannot be a part of a transaction across groups");
+        return;
+    }
     uint64_t ticket = (workspace->batch->id.process ^ workspace->batch->id.number << 20) >> 1 | 1;
     for (uint32_t p = 0; p < ctx->keyspace->count; p++) {
         (void)remote->need_partition(remote, p, /* database= */ 0, /* needs_names= */ false);
@@ -422,26 +437,39 @@ static bool may_go_whole(const struct command_ctx *ctx)
            command_encode_max(ctx->argc, ctx->argv) <= CALL_BYTES_MAX;
 }
 
-void shipping_run(struct remote *remote, struct command_ctx *ctx)
+/* Only the names that match have to come. */
+static void run_keys(struct workspace *workspace, struct command_ctx *ctx)
 {
-    struct workspace *workspace = (struct workspace *)remote;
-    struct copy *there = NULL;
-    uint32_t keys = 0, together = 0;
-    if (remote->is_halted) {
+    if (!workspace_need_matches(workspace, ctx->argv[1])) {
         halt(workspace, ctx->reply);
         return;
     }
-    if (UNLIKELY(ctx->command->id == COMMAND_ID_readout)) {
-        if (readout_is_of_all(ctx->argc, ctx->argv) && workspace->batch->is_wide) {
-            run_readout(workspace, ctx);
-        } else {
-            reply_error(ctx->reply, "ERR READOUT cannot be a part of a transaction across groups");
-        }
-        return;
-    }
+    workspace->has_matches = true;
+    ctx->command->run(ctx);
+    workspace->has_matches = false;
+}
+
+/* All keys of a script's call are asked for before it pauses. */
+static void await_keys(struct workspace *workspace, const struct command_ctx *ctx)
+{
+    bool are_here = true;
     for (struct key_walk walk = { 0 };
-         (ctx->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) == 0 &&
-         command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);
+         command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);) {
+        are_here &= workspace_want(workspace, ctx->argv[walk.at]);
+    }
+    if (!are_here) {
+        (void)run_await_or_guess(workspace);
+    }
+}
+
+static void run_by_its_keys(struct workspace *workspace, struct command_ctx *ctx)
+{
+    struct copy *there = NULL;
+    uint32_t keys = 0, together = 0;
+    if (ctx->is_scripted) {
+        await_keys(workspace, ctx);
+    }
+    for (struct key_walk walk = { 0 }; command_key_next(ctx->command, ctx->argc, ctx->argv, &walk);
          keys++) {
         struct copy *copy = workspace_need(workspace, ctx->argv[walk.at]);
         if (copy != NULL && copy_is_there(workspace, copy)) {
@@ -449,9 +477,9 @@ void shipping_run(struct remote *remote, struct command_ctx *ctx)
             together += copy->part == there->part;
         }
     }
-    if (LIKELY(there == NULL)) {
+    if (LIKELY(there == NULL && !workspace->remote.is_halted)) {
         ctx->command->run(ctx);
-    } else if (remote->is_guessing) {
+    } else if (there == NULL || workspace->remote.is_guessing) {
         halt(workspace, ctx->reply);
     } else if (together == keys && may_go_whole(ctx)) {
         ship(workspace, ctx, there);
@@ -460,4 +488,23 @@ void shipping_run(struct remote *remote, struct command_ctx *ctx)
     } else {
         fetch_all(workspace, ctx);
     }
+}
+
+void shipping_run(struct remote *remote, struct command_ctx *ctx)
+{
+    struct workspace *workspace = (struct workspace *)remote;
+    bool was_in_script = workspace->is_in_script;
+    workspace->is_in_script = ctx->is_scripted;
+    if (remote->is_halted) {
+        halt(workspace, ctx->reply);
+    } else if ((ctx->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0) {
+        ctx->command->run(ctx);
+    } else if (UNLIKELY(ctx->command->id == COMMAND_ID_readout)) {
+        run_readout(workspace, ctx);
+    } else if (UNLIKELY(ctx->command->id == COMMAND_ID_keys) && workspace->batch->is_wide) {
+        run_keys(workspace, ctx);
+    } else {
+        run_by_its_keys(workspace, ctx);
+    }
+    workspace->is_in_script = was_in_script;
 }

@@ -36,7 +36,7 @@
  *              its WRITER event if it
  *              has one (push.h), seed
  *   PARTITION  -                        the number of keys of each database
- *   NAMES      -                        a text of triples: key, type, expiry
+ *   NAMES      a pattern, or nothing    a text of triples: key, type, expiry
  *   READOUT    ticket                   1 if the partition's view was opened
  *
  * Read next: txn.h.

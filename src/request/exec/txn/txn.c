@@ -34,7 +34,6 @@ void txns_free(struct txns *txns)
     lanes_deinit(txns);
     workspaces_deinit(txns);
     participant_deinit(&txns->participant);
-    arena_free(&txns->arena);
     buffer_free(&txns->scratch);
     mem_free(txns->known);
     mem_free(txns);

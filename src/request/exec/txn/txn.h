@@ -13,7 +13,7 @@
  *   answers the client             COMMIT -----------------------------> apply, and release
  *
  *   - Small values travel to the coordinator.  A large one stays, and calls on it go there.
- *   - A key that nobody declared is found by running: the run is then repeated with it.
+ *   - A key that nobody declared is found by running: the script pauses, or runs again with it.
  *   - The decision is one entry of the home's log.  The home takes it only while it holds the locks
  *     that it gave, so once it has let go of them, "not decided" means "never".
  *   - A prepared partition that hears nothing of the coordinator asks the home.  Locks that are not
@@ -30,9 +30,10 @@
  *   the coordinator's side                         a leader's side
  *   lanes.c        who runs next, and with whom    participant.c   steps that wait, and replies
  *   coordinator.c  the phases                      holders.c       locks: waiting and wounding
- *   workspace.c    copies of keys, and a run       operations.c    reading, and calls
+ *   workspace.c    copies of keys                  operations.c    reading, and calls
  *   shipping.c     calls on keys that stay         two_phase.c     prepare, decide, finish
  *   by_key.c       MGET and its like, both sides   resolver.c      what the coordinator has left
+ *   runs.c         running, guessing and pausing
  *   stranding.c    leaders that cannot be reached
  *   clock.c        the time by which a request runs
  *

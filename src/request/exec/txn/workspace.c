@@ -1,7 +1,7 @@
 /*
- * workspace.c — what an attempt knows of its keys, and a request's run over that (coordinator.h).
+ * workspace.c — what an attempt knows of its keys (coordinator.h).
  *
- * Order: life, keys, partitions as a whole, results, running.
+ * Order: life, keys, partitions as a whole, results.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -11,7 +11,6 @@
 #include "base/text.h"
 #include "base/thresholds.h"
 #include "command/calls.h"
-#include "command/push/push.h"
 #include "command/room.h"
 #include "network/protocol/reply_check.h"
 #include "partition/overlay.h"
@@ -23,7 +22,9 @@ enum {
     COPIES_KEPT = 1024, /* a workspace that has had more is not kept for the next use */
     PARTS_KEPT = 32,
     BUFFER_KEPT_BYTES = 4 << 10,
-    KV_USES_MAX = 256, /* deleted keys stay in its wheel of expiries */
+    PATTERN_BYTES_MAX = 1 << 10,   /* of KEYS; for a longer one all names are fetched ... */
+    PATTERNS_BYTES_MAX = 16 << 10, /* ... and after so many */
+    KV_USES_MAX = 256,             /* deleted keys stay in its wheel of expiries */
 };
 
 static bool need_key(struct remote *remote, struct effects_key key);
@@ -94,6 +95,7 @@ static void workspace_destroy(struct workspace *workspace)
     mem_free(workspace->part_of);
     mem_free(workspace->copies);
     mem_free(workspace->shipments);
+    buffer_free(&workspace->patterns);
     buffer_free(&workspace->messages);
     buffer_free(&workspace->versions);
     arena_free(&workspace->arena);
@@ -117,6 +119,7 @@ static void copies_delete(struct workspace *workspace)
 void workspace_free(struct workspace *workspace)
 {
     struct txns *txns = workspace->txns;
+    run_drop(workspace);
     if (workspace->kvs != NULL || workspace->copies_capacity > COPIES_KEPT ||
         workspace->parts_made > PARTS_KEPT || workspace->uses == KV_USES_MAX ||
         workspace->shipments_capacity > COPIES_KEPT || txns->spare_count == SPARE_MAX) {
@@ -158,8 +161,7 @@ void workspaces_deinit(struct txns *txns)
         txns->spare = workspace->next_spare;
         workspace_destroy(workspace);
     }
-    effects_deinit(&txns->effects);
-    mem_free(txns->keyspace);
+    runners_deinit(txns);
 }
 
 struct part *workspace_part(struct workspace *workspace, uint32_t partition)
@@ -209,6 +211,7 @@ bool part_ask(struct part *part, const struct operation *operation)
     }
     operation_write(&part->operations, operation);
     part->is_wanted = true;
+    part->batch->workspace->asks++;
     return true;
 }
 
@@ -223,7 +226,7 @@ static struct slice arena_copy(struct arena *arena, struct slice bytes)
 
 /* ── keys ────────────────────────────────────────────────────────────────────────────────────── */
 
-static struct kv *kv_of(const struct workspace *workspace, uint32_t partition)
+struct kv *workspace_kv(const struct workspace *workspace, uint32_t partition)
 {
     return workspace->kvs != NULL ? workspace->kvs[partition] : workspace->kv;
 }
@@ -246,7 +249,7 @@ struct copy *workspace_copy(const struct workspace *workspace, struct slice key)
 
 const struct kv_entry *workspace_entry(const struct workspace *workspace, const struct copy *copy)
 {
-    return kv_peek(kv_of(workspace, copy->part->partition), copy->key, copy->hash);
+    return kv_peek(workspace_kv(workspace, copy->part->partition), copy->key, copy->hash);
 }
 
 static void copies_grow(struct workspace *workspace)
@@ -307,13 +310,25 @@ static void part_use(struct workspace *workspace, struct part *part)
     part->is_used = true;
 }
 
-static struct copy *copy_need(struct workspace *workspace, struct slice key, uint64_t hash)
+static struct copy *copy_find(struct workspace *workspace, struct slice key, uint64_t hash)
 {
     uint32_t count = workspace->copies_count;
     struct copy *copy = copy_want(workspace, key, hash);
     if (copy != NULL && workspace->copies_count > count) {
         copy->finder = workspace->batch->running;
     }
+    return copy;
+}
+
+bool workspace_want(struct workspace *workspace, struct slice key)
+{
+    const struct copy *copy =
+        copy_find(workspace, key, keyspace_hash(&workspace->txns->shard->keyspace, key));
+    return copy != NULL && copy->state != COPY_WANTED;
+}
+
+static struct copy *copy_use(struct workspace *workspace, struct copy *copy)
+{
     if (copy == NULL || copy->state == COPY_WANTED) {
         workspace->remote.is_guessing = true;
     } else if (!workspace->remote.is_guessing) {
@@ -324,13 +339,13 @@ static struct copy *copy_need(struct workspace *workspace, struct slice key, uin
 
 struct copy *workspace_need(struct workspace *workspace, struct slice key)
 {
-    return copy_need(workspace, key, keyspace_hash(&workspace->txns->shard->keyspace, key));
+    uint64_t hash = keyspace_hash(&workspace->txns->shard->keyspace, key);
+    return copy_use(workspace, copy_find(workspace, key, hash));
 }
 
 void workspace_fetch_whole(struct workspace *workspace, struct copy *copy)
 {
     struct operation operation = { OPERATION_KEY, copy->key, UINT64_MAX, /* flag= */ true };
-    workspace->remote.is_guessing = true;
     if (copy->state != COPY_THERE) { /* an earlier run has sent a call there in this one's place */
         workspace->must_fetch = true;
     } else if (!copy->is_asked_for) {
@@ -349,14 +364,20 @@ bool workspace_has_expired(const struct workspace *workspace)
     return false;
 }
 
+/* A command may look at keys that it does not name, as MOVE and SORT do.  In a wide batch it may
+ * then hold the entry of a name, which the key would replace, and so it cannot pause. */
 static bool need_key(struct remote *remote, struct effects_key key)
 {
     struct workspace *workspace = (struct workspace *)remote;
-    struct copy *copy = copy_need(workspace, key.name, key.hash);
-    if (UNLIKELY(copy != NULL && copy_is_there(workspace, copy))) {
+    struct copy *copy = copy_find(workspace, key.name, key.hash);
+    if (UNLIKELY(copy != NULL && copy->state == COPY_WANTED) && workspace->kvs == NULL) {
+        (void)run_await_or_guess(workspace);
+    }
+    if (UNLIKELY(copy_use(workspace, copy) != NULL && copy_is_there(workspace, copy))) {
         if (!remote->is_guessing || copy->state == COPY_THERE) {
             workspace_fetch_whole(workspace, copy);
         }
+        remote->is_guessing = true;
     }
     return copy != NULL && copy->state == COPY_HERE;
 }
@@ -429,6 +450,48 @@ bool request_is_known_to_use(const struct txn_request *request, const struct par
 
 /* ── partitions as a whole ───────────────────────────────────────────────────────────────────── */
 
+static void counts_want(struct part *part)
+{
+    if (!part->wants_counts) {
+        part->wants_counts = part_ask(part, &(struct operation){ .kind = OPERATION_PARTITION });
+    }
+}
+
+static bool has_pattern(const struct workspace *workspace, struct slice pattern)
+{
+    for (struct wire all = wire_of(buffer_slice(&workspace->patterns)); all.left.size > 0;) {
+        if (slice_equal(wire_text(&all), pattern)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool workspace_need_matches(struct workspace *workspace, struct slice pattern)
+{
+    const struct keyspace *keyspace = &workspace->txns->shard->keyspace;
+    if (pattern.size > PATTERN_BYTES_MAX || workspace->patterns.size > PATTERNS_BYTES_MAX ||
+        !feature_is_on(keyspace->cluster_version, FEATURE_MATCHED_NAMES)) {
+        pattern = slice_from("");
+    }
+    if (has_pattern(workspace, pattern) || has_pattern(workspace, slice_from(""))) {
+        return !workspace->remote.is_guessing; /* else this run may have asked for them */
+    }
+    bool are_asked = true;
+    for (uint32_t p = 0; p < keyspace->count; p++) {
+        struct part *part = workspace_part(workspace, p);
+        counts_want(part);
+        if (!part->wants_names) {
+            are_asked &= part->wants_counts &&
+                         part_ask(part, &(struct operation){ OPERATION_NAMES, .text = pattern });
+        }
+    }
+    if (are_asked) {
+        buffer_append_sized(&workspace->patterns, pattern);
+    }
+    return are_asked && run_await(workspace);
+}
+
 /* A guess would ask for the names of all partitions where SCAN needs those of one.  So each run
  * asks for twice as many as the last. */
 static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32_t database,
@@ -441,15 +504,14 @@ static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32
     }
     struct part *part = workspace_part(workspace, partition);
     part_use(workspace, part);
-    if (!part->wants_counts) {
-        part->wants_counts = part_ask(part, &(struct operation){ .kind = OPERATION_PARTITION });
-    }
+    counts_want(part);
+    needs_names &= !workspace->has_matches && !part->has_names;
     if (needs_names && part->wants_counts && !part->wants_names &&
         workspace->names_wanted < workspace->names_allowed) {
         workspace->names_wanted++;
         part->wants_names = part_ask(part, &(struct operation){ .kind = OPERATION_NAMES });
     }
-    remote->is_guessing |= !part->has_counts || (needs_names && !part->has_names);
+    remote->is_guessing |= !part->has_counts || needs_names;
     uint64_t here = kv_database(workspace->kvs[partition], database).keys;
     return part->has_counts && part->counts[database] > here ? part->counts[database] - here : 0;
 }
@@ -472,7 +534,7 @@ static void take_key(struct workspace *workspace, const struct operation *operat
 {
     uint64_t hash = keyspace_hash(&workspace->txns->shard->keyspace, operation->text);
     struct copy *copy = *copy_place(workspace, operation->text, hash);
-    struct kv *kv = kv_of(workspace, copy->part->partition);
+    struct kv *kv = workspace_kv(workspace, copy->part->partition);
     uint64_t presence = wire_number(results);
     bool is_there = presence != 0;
     uint64_t version = wire_number(results);
@@ -528,7 +590,6 @@ static void take_names(struct workspace *workspace, struct part *part, struct wi
             kv_put_large(kv, key, hash, items_large_new(type, kv_heap(kv)), expire_ms, 0);
         }
     }
-    part->has_names = true;
 }
 
 static void take_counts(struct workspace *workspace, struct part *part, struct wire *results)
@@ -566,6 +627,7 @@ bool workspace_take(struct workspace *workspace, struct part *part, struct slice
             break;
         case OPERATION_NAMES:
             take_names(workspace, part, &results);
+            part->has_names |= operation.text.size == 0;
             break;
         case OPERATION_READOUT:
             part->has_readout = wire_number(&results) != 0;
@@ -577,179 +639,4 @@ bool workspace_take(struct workspace *workspace, struct part *part, struct slice
     }
     part->operations.size = part->shipped.size = 0;
     return !results.has_failed && results.left.size == 0;
-}
-
-/* ── running ─────────────────────────────────────────────────────────────────────────────────── */
-
-/* The node's settings, with the workspace's keys. */
-static struct keyspace *keyspace_of(const struct workspace *workspace)
-{
-    struct txns *txns = workspace->txns;
-    const struct keyspace *real = &txns->shard->keyspace;
-    if (txns->keyspace == NULL) {
-        txns->keyspace = mem_zalloc(sizeof(*txns->keyspace));
-    }
-    struct keyspace *keyspace = txns->keyspace;
-    for (uint32_t p = 0; p < real->count; p++) {
-        keyspace->partitions[p] = kv_of(workspace, p);
-    }
-    keyspace->count = real->count;
-    keyspace->slot_shift = real->slot_shift;
-    keyspace->hash_seed = real->hash_seed;
-    keyspace->cluster_version = real->cluster_version;
-    keyspace->upgrade_advice = real->upgrade_advice;
-    keyspace->is_lfu = real->is_lfu;
-    keyspace->event_classes = real->event_classes;
-    keyspace->encodings = real->encodings;
-    keyspace->room = real->room;
-    keyspace->push = real->push;
-    keyspace->scripts = real->scripts;
-    return keyspace;
-}
-
-static bool run(struct workspace *workspace, struct txn_request *request, uint64_t now_ms)
-{
-    struct txns *txns = workspace->txns;
-    const struct request *record = request->record;
-    struct reply reply;
-    request->answer.size = 0;
-    request->delta = (struct command_stats_delta){ 0 };
-    reply_begin_kept(&reply, &request->answer);
-    struct command_ctx ctx = {
-        .command = record->command,
-        .argv = record->argv,
-        .argc = record->argc,
-        .reply = &reply,
-        .keyspace = keyspace_of(workspace),
-        .now_ms = now_ms,
-        .seed = request->seed,
-        .stats = &request->delta,
-        .arena = &txns->arena,
-    };
-    effects_reset(&txns->effects, ctx.keyspace);
-    txns->effects.fills_versions = request->answers_versions;
-    txns->effects.remote = &workspace->remote;
-    txns->effects.writer = push_writer(ctx.keyspace->push, record->conn, /* origin= */ 0, 0);
-    io_standby_lend(&txns->shard->standby);
-    if (workspace->remote.is_full && request_needs_memory(record)) {
-        reply_error(&reply, error_out_of_memory);
-    } else if (!request->record->is_write || !command_needs_prepare(ctx.command, ctx.argc) ||
-               command_prepare(&ctx) == 0) {
-        ctx.effects = &txns->effects;
-        shipping_run(&workspace->remote, &ctx);
-    }
-    io_standby_take_back(&txns->shard->standby);
-    reply_end(&reply);
-    arena_reset(&txns->arena);
-    return reply.is_error;
-}
-
-/* What the run has done goes to the parts, and becomes what the next request finds. */
-static bool keep_effects(struct workspace *workspace, const struct txn_request *request)
-{
-    struct effects *effects = &workspace->txns->effects;
-    struct buffer messages = effects->messages;
-    effects->messages = (struct buffer){ 0 };
-    effects->published_bytes = 0;
-    io_standby_lend(&workspace->txns->shard->standby);
-    bool fits = effects_finish(effects);
-    bool is_last = request->in_list.next == &workspace->batch->requests;
-    for (uint32_t i = 0; fits && i < effects->count; i++) {
-        struct slice body = buffer_slice(&effects->parts[i].body);
-        struct part *part = workspace_part(workspace, effects->parts[i].partition);
-        ASSERT(part->is_used && part->grant != 0);
-        buffer_append_slice(&part->effects, body);
-        part->is_written |= body.size > 0;
-        if (!is_last && body.size > 0 && !MUTANT(MUT_BATCH_UNSEEN)) {
-            bool is_good = effects_apply(kv_of(workspace, part->partition), body,
-                                         UINT64_C(1) << 47 | ++workspace->flushes);
-            ASSERT(is_good);
-        }
-    }
-    io_standby_take_back(&workspace->txns->shard->standby);
-    if (fits) {
-        buffer_append_slice(&workspace->messages, buffer_slice(&messages));
-        buffer_append_slice(&workspace->versions, buffer_slice(&effects->versions));
-    }
-    buffer_free(&messages);
-    return fits;
-}
-
-/* Nothing of it may stay.  What it has done elsewhere goes only with the attempt. */
-static bool abandon(struct workspace *workspace, struct txn_request *request, bool is_stopped)
-{
-    request->is_stopped = is_stopped;
-    workspace->must_fetch |= workspace->has_shipped_write && !is_stopped;
-    workspace->must_repeat |= workspace->has_shipped_write;
-    return !workspace->has_shipped_write;
-}
-
-static bool judge(struct workspace *workspace, struct txn_request *request, bool is_error)
-{
-    const struct effects *effects = &workspace->txns->effects;
-    const struct command *command = request->record->command;
-    if (workspace->remote.is_guessing || workspace->is_incomplete) {
-        return false;
-    }
-    if (effects->is_abandoned) {
-        return abandon(workspace, request, /* is_stopped= */ true);
-    }
-    if (workspace->next_shipment != workspace->shipments_count && !effects->is_too_large) {
-        workspace->must_fetch = true; /* it does not do the same each time */
-        return false;
-    }
-    if (is_error && (command->flags & COMMAND_SCRIPT) == 0 && !effects->is_too_large) {
-        return abandon(workspace, request, /* is_stopped= */ false);
-    }
-    workspace->needs_more |= request->record->is_write && (command->flags & COMMAND_FREES) == 0;
-    if (keep_effects(workspace, request)) {
-        return true;
-    }
-    request->answer.size = 0;
-    buffer_printf(&request->answer, "-%s\r\n", effects_refusal(effects));
-    return abandon(workspace, request, /* is_stopped= */ true);
-}
-
-/* Each run gets further than the last, unless a function keeps something from one to the next. */
-static void note_progress(struct workspace *workspace, const struct txn_request *request,
-                          bool has_run)
-{
-    enum { STALLS_OF_SCRIPT = 64, STALLS_OF_TRANSACTION = 4096 }; /* whose other calls add theirs */
-    const struct remote *remote = &workspace->remote;
-    bool is_script = (request->record->command->flags & COMMAND_SCRIPT) != 0;
-    if (has_run || remote->calls == 0 || remote->calls_sure > workspace->furthest) {
-        workspace->furthest = has_run ? 0 : remote->calls_sure;
-        workspace->stalls = 0;
-    } else if (++workspace->stalls > (is_script ? STALLS_OF_SCRIPT : STALLS_OF_TRANSACTION)) {
-        workspace->error = "ERR the script names other keys each time it runs, and across groups "
-                           "it has to run more than once; nothing was written";
-    }
-}
-
-bool workspace_run(struct workspace *workspace, struct txn_request *request)
-{
-    struct remote *remote = &workspace->remote;
-    if (workspace->error == room_lacking) { /* results may have been dropped */
-        return false;
-    }
-    uint64_t now_ms = clock_begin_run(workspace, request);
-    if (now_ms == 0) {
-        return false;
-    }
-    workspace->next_shipment = workspace->first_shipment;
-    workspace->names_allowed += workspace->names_wanted;
-    workspace->names_wanted = 0;
-    remote->is_guessing = remote->is_halted = workspace->is_incomplete = false;
-    remote->calls = remote->calls_sure = 0;
-    remote->calls_told = request->calls_told;
-    bool has_run = judge(workspace, request, run(workspace, request, now_ms));
-    request->calls_told = remote->calls_told;
-    note_progress(workspace, request, has_run);
-    effects_reset(&workspace->txns->effects, workspace->txns->keyspace);
-    if (has_run) {
-        workspace->first_shipment = workspace->next_shipment = workspace->shipments_count;
-        workspace->has_shipped_write = remote->is_watch_broken = false;
-        clock_end_request(workspace);
-    }
-    return has_run;
 }

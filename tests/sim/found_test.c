@@ -1,0 +1,219 @@
+/*
+ * found_test.c — scripts across groups that find their keys by running: how often they run, and
+ * what may happen while they pause (request/exec/txn/runs.c).
+ */
+#include "scene.h"
+
+#include "command/script/engine.h"
+
+/* After this a guess would repeat too much, so the script pauses for the next key that it lacks. */
+#define WORK                                                                                       \
+    "for i = 1, 3 do local n = redis.call('INCR', '{%h}' .. i) .. redis.call('GET', '{%h}x' .. i)" \
+    " end for i = 1, 500 do redis.call('GET', '%h') end "
+
+static const struct txns *txns_of(const struct scene *scene)
+{
+    return scene->coordinator->minidb->cluster.txns;
+}
+
+/* Sends it to the coordinator, whose counts then are those of this request. */
+static const char *counted(const struct scene *scene, const char *line)
+{
+    txns_reset_stats(scene->coordinator->minidb->cluster.txns);
+    return request(scene, scene->coordinator, line, 20000);
+}
+
+static struct scene scene_with_items(uint64_t seed)
+{
+    struct scene scene = scene_new(seed);
+    CHECK(begins(counted(&scene, "MSET {%h}x1 1 {%h}x2 1 {%h}x3 1"), "+OK"));
+    CHECK(begins(counted(&scene, "EVAL \"for i = 1, 1000 do redis.call('SET', 'item:' .. i, i) end "
+                                 "return 1\" 0"),
+                 ":1"));
+    return scene;
+}
+
+/* The script has to begin with WORK.  It gets p after 100 ms. */
+static void pause_at_p(const struct scene *scene, const char *line)
+{
+    delay(scene, scene->coordinator, scene->part);
+    CHECK_EQ(request(scene, scene->coordinator, line, 30)[0], '\0');
+    CHECK_EQ(txns_of(scene)->paused, 1);
+}
+
+/* Through another connection of the coordinator. */
+static void check_beside(const struct scene *scene, const char *line, const char *wanted)
+{
+    struct machine other = *scene->coordinator;
+    other.client = sim_client_connect(other.world, other.node, PORT, NULL);
+    other.answer = (struct buffer){ 0 };
+    wait_ms(&scene->nodes, 2);
+    CHECK(begins(request(scene, &other, line, 20), wanted));
+    sim_client_close(other.client);
+    buffer_free(&other.answer);
+}
+
+/* ── runs and rounds ─────────────────────────────────────────────────────────────────────────── */
+
+TEST(a_script_that_needs_each_value_runs_a_few_times_wherever_it_calls)
+{
+#define GET "redis.call('GET', 'item:' .. i)"
+#define SUM(step) "EVAL \"local s = 0 for i = 1, 1000 do " step " end return s\" 0"
+    static const char *const scripts[] = {
+        SUM("s = s + " GET),
+        SUM("s = s + select(2, pcall(function() return " GET " end))"),
+        SUM("s = s + setmetatable({}, {__index = function() return " GET " end}).x"),
+        SUM("s = s + coroutine.wrap(function() return " GET " end)()"),
+        SUM("string.gsub('a', 'a', function() s = s + " GET " end)"),
+        SUM("local v table.sort({1, 2}, function() v = " GET " end) s = s + v"),
+        SUM("redis.call('COPY', 'item:' .. i, 'item:' .. i, 'DB', 1) redis.call('SELECT', 1) "
+            "s = s + " GET " redis.call('SELECT', 0)"),
+    };
+    struct scene scene = scene_with_items(1);
+    for (uint32_t i = 0; i < ARRAY_COUNT(scripts); i++) {
+        CHECK(begins(counted(&scene, scripts[i]), ":500500\r\n"));
+        CHECK(stats_of(&scene)->runs < 60);
+    }
+    several_free(&scene.nodes);
+}
+
+TEST(keys_that_do_not_depend_on_each_other_come_in_one_round)
+{
+    struct scene scene = scene_with_items(2);
+    CHECK(begins(counted(&scene, "EVAL \"for i = 1, 5000 do redis.call('GET', KEYS[1]) end "
+                                 "for i = 1, 1000 do redis.call('DEL', 'item:' .. i) end "
+                                 "return 1\" 2 %h %p"),
+                 ":1"));
+    CHECK_EQ(stats_of(&scene)->runs, 2);
+    CHECK_EQ(stats_of(&scene)->rounds, 4);
+    several_free(&scene.nodes);
+}
+
+TEST(calls_on_a_large_value_cost_no_further_runs)
+{
+    struct scene scene = scene_new(3);
+    CHECK(begins(counted(&scene, "EVAL \"for i = 1, 30000 do redis.call('RPUSH', KEYS[1], i) end "
+                                 "return 1\" 1 {%p}list"),
+                 ":1"));
+    CHECK(begins(counted(&scene, "EVAL \"local s = 0 for i = 1, 1000 do s = s + redis.call('LPOP', "
+                                 "KEYS[2]) end return redis.call('INCRBY', KEYS[1], s)\" "
+                                 "2 %h {%p}list"),
+                 ":500500\r\n"));
+    CHECK_EQ(stats_of(&scene)->runs, 1);
+    CHECK(stats_of(&scene)->rounds < 200); /* by then it was cheaper to fetch the list */
+    CHECK(begins(counted(&scene, "LINDEX {%p}list 0"), "$4\r\n1001\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(keys_fetches_only_the_names_that_match)
+{
+    struct scene scene = scene_with_items(4);
+    (void)request(&scene, scene.coordinator,
+                  "EVAL \"local k = redis.call('KEYS', 'item:7?') for i = 1, #k do "
+                  "redis.call('DEL', k[i]) end return #k\" 2 %h %p",
+                  0);
+    await_holder(&scene, scene.part, HOLDER_PREPARED);
+    const struct workspace *workspace =
+        OWNER_OF(txns_of(&scene)->batches.next, struct batch, in_list)->workspace;
+    uint64_t keys = 0;
+    for (uint32_t p = 0; p < scene.coordinator->minidb->shard.keyspace.count; p++) {
+        keys += kv_stats(workspace_kv(workspace, p))->keys;
+    }
+    CHECK_EQ(keys, 10 + 2);
+    CHECK(begins(heard(scene.coordinator, 200), ":10\r\n"));
+    CHECK(
+        begins(counted(&scene, "EVAL \"redis.call('SET', 'item:70', 1) redis.call('DEL', 'item:7') "
+                               "return {#redis.call('KEYS', 'item:7*'), "
+                               "#redis.call('KEYS', 'item:?'), redis.call('DBSIZE'), "
+                               "#redis.call('SCAN', 0, 'COUNT', 5000)[2]}\" 0"),
+               "*4\r\n:101\r\n:8\r\n:995\r\n:995\r\n"));
+    several_free(&scene.nodes);
+}
+
+/* ── while it pauses ─────────────────────────────────────────────────────────────────────────── */
+
+TEST(other_scripts_change_nothing_that_a_paused_one_sees)
+{
+    struct scene scene = scene_with_items(5);
+    pause_at_p(&scene,
+               "EVAL \"" WORK "math.randomseed(7) local r = math.random(1e6) "
+               "math.randomseed(7) redis.call('GET', '%p') "
+               "return {ARGV[1], r - math.random(1e6), redis.call('INCR', KEYS[1])}\" 1 %h a");
+    char own[16], line[120];
+    key_find(scene.coordinator, NULL, own);
+    (void)snprintf(line, sizeof(line), "EVAL \"math.random() return ARGV[1]\" 1 %s b", own);
+    check_beside(&scene, line, "$1\r\nb\r\n");
+    (void)snprintf(line, sizeof(line), "EVAL \"return string.rep('x', 2^30)\" 1 %s", own);
+    check_beside(&scene, line, "-ERR Script stopped"); /* which closes its interpreter */
+    script_forget_scripts(scene.coordinator->minidb->shard.keyspace.scripts);
+    CHECK_EQ(txns_of(&scene)->paused, 1);
+    CHECK(begins(heard(scene.coordinator, 500), "*3\r\n$1\r\na\r\n:0\r\n:1\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_pause_does_not_count_against_the_time_limit)
+{
+    struct scene scene = scene_with_items(6);
+    check_beside(&scene, "CONFIG SET script-time-limit 50", "+OK");
+    pause_at_p(&scene,
+               "EVAL \"" WORK "redis.call('GET', '%p') for i = 1, 1000 do end return 1\" 1 %h");
+    CHECK(begins(heard(scene.coordinator, 500), ":1\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_paused_script_that_loses_its_locks_is_done_once)
+{
+    struct scene scene = scene_with_items(7);
+    pause_at_p(&scene, "EVAL \"" WORK "while not pcall(redis.call, 'INCR', '%p') do end "
+                       "return redis.call('INCR', '%h')\" 1 %h");
+    sim_node_crash(scene.part->node, /* power_loss= */ false);
+    CHECK(begins(heard(scene.coordinator, 3 * SETTLED_MS), ":1\r\n"));
+    CHECK(stats_of(&scene)->repeats > 0);
+    check_both(&scene, 1);
+    several_free(&scene.nodes);
+}
+
+TEST(a_node_may_end_while_a_script_pauses)
+{
+    struct scene scene = scene_with_items(8);
+    pause_at_p(&scene, "EVAL \"" WORK "while true do pcall(redis.call, 'INCR', '%p') end\" 1 %h");
+    sim_node_crash(scene.coordinator->node, /* power_loss= */ false);
+    several_free(&scene.nodes);
+}
+
+TEST(the_user_of_a_paused_script_may_be_deleted)
+{
+    struct scene scene = scene_with_items(9);
+    CHECK(begins(counted(&scene, "ACL SETUSER ada on nopass ~* +@all -flushall"), "+OK"));
+    CHECK(begins(counted(&scene, "AUTH ada x"), "+OK"));
+    pause_at_p(&scene, "EVAL \"" WORK "redis.call('INCR', '%p') redis.call('INCR', '%h')\" 1 %h");
+    check_beside(&scene, "ACL DELUSER ada", "");
+    wait_ms(&scene.nodes, 500);
+    CHECK_EQ(txns_of(&scene)->paused, 0);
+    check_both(&scene, 0);
+    several_free(&scene.nodes);
+}
+
+TEST(keys_with_one_expiry_are_seen_alike_across_a_pause)
+{
+    struct scene scene = scene_with_items(10);
+    CHECK(begins(request(&scene, scene.witness, "MSETEX 2 %h 1 %p 1 PX 60", 20), ":1"));
+    pause_at_p(&scene, "EVAL \"" WORK "return redis.call('EXISTS', '%h', '%p')\" 1 %h");
+    CHECK(begins(heard(scene.coordinator, 500), ":0\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(time_is_not_before_what_a_script_has_paused_for)
+{
+#define NOW "local t = redis.call('TIME') local now = t[1] * 1000 + math.floor(t[2] / 1000) "
+    struct scene scene = scene_with_items(11);
+    pause_at_p(&scene, "EVAL \"" WORK "local was = redis.call('GET', '%p') " NOW
+                       "return was + 0 > 0 and now >= was + 0\" 1 %h");
+    CHECK(begins(request(&scene, scene.witness,
+                         "EVAL \"" NOW "return redis.call('SET', KEYS[1], now)\" 1 %p", 30),
+                 "+OK"));
+    CHECK(begins(heard(scene.coordinator, 500), ":1\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST_MAIN
