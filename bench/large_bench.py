@@ -8,7 +8,7 @@ usage: bench/large_bench.py [--elements N] PART ...
   redis     the memory of the same in redis-server, and of small hashes in both
   slow      what is still done in one step
   move      a list of N elements of 100 bytes goes to a node that joins
-  changes   long strings are set, and large values renamed, on a lone node and through a follower
+  changes   long strings and elements are set, large values renamed; alone and through a follower
   hits      a Zipf load with about a tenth of the keys in memory, beside redis-server
 
 The pause is the longest that a client waits who sends PING to each node every millisecond.
@@ -231,6 +231,9 @@ def change(node: Server, nodes: Sequence[Server]) -> None:
     timed("BITOP NOT not 200MiB")
     timed("SET 512MiB", os.urandom(1 << 20) * 512)
     timed("RENAME 512MiB other")
+    timed("FLUSHALL")
+    for line in "SET text", "RPUSH list", "HSET hash f", "SADD set", "XADD stream * f", "PUBLISH c":
+        timed(line, os.urandom(1 << 20) * 128)
 
 
 def changes(directory: str, _count: int) -> None:

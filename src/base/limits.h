@@ -5,12 +5,13 @@
 
 enum {
     /* Protocol: what one client may make us hold. */
-    VALUE_BYTES_MAX = 8 << 20,    /* an element, or an argument in a log entry, which stays whole in
-                                  memory, in a Raft message and in a frame between nodes */
-    STRING_BYTES_MAX = 512 << 20, /* Redis's bound, 2^32 bits */
-    REQUEST_BYTES_MAX = 1 << 30,  /* and a transaction: Redis's client-query-buffer-limit */
-    SPLIT_BYTES_MAX = 128 << 20,  /* of many keys (DEL of a million): an entry a partition */
-    REQUEST_ARGS_MAX = 1 << 20,   /* Redis's own bound on a multibulk count */
+    VALUE_BYTES_MAX = 8 << 20,     /* an argument in a log entry, which stays whole in memory, in a
+                                  Raft message and in a frame between nodes */
+    STRING_BYTES_MAX = 512 << 20,  /* Redis's bound, 2^32 bits */
+    ELEMENT_BYTES_MAX = 520 << 20, /* a field with its value, an entry, a commit's messages */
+    REQUEST_BYTES_MAX = 1 << 30,   /* and a transaction: Redis's client-query-buffer-limit */
+    SPLIT_BYTES_MAX = 128 << 20,   /* of many keys (DEL of a million): an entry a partition */
+    REQUEST_ARGS_MAX = 1 << 20,    /* Redis's own bound on a multibulk count */
     REQUEST_NOAUTH_BYTES_MAX = 16 << 10, /* before AUTH: nobody's memory for nobody's request */
     REQUEST_NOAUTH_ARGS_MAX = 10,
     INLINE_BYTES_MAX = 64 << 10,            /* an inline command line (Redis: 64 KiB) */
@@ -250,6 +251,7 @@ enum {
     PUSH_NODES_MAX = NODES_KNOWN_MAX,
     KEY_MESSAGES_BYTES_MAX = 64 << 20, /* keyspace events of one commit: a link takes them */
     RELAY_BYTES_MAX = 128 << 20,       /* that wait for a link, or behind a commit */
+    RELAY_LONG_BYTES_MAX = 1 << 30,    /* likewise, while a long message is among them */
     RELAY_BACKLOG_BYTES = 16 << 20,    /* messages of commits, for nodes that have missed them */
     RELAY_LINKS_MS = 2000,  /* missing links are waited for: more than between two dials */
     RELAY_LEADER_MS = 500,  /* a message of one of several groups waits for its leader */
@@ -300,6 +302,8 @@ enum {
 
 _Static_assert(KEY_MESSAGES_BYTES_MAX + 2 * ENTRY_BYTES_MAX < RELAY_BYTES_MAX,
                "one item of a link");
+_Static_assert(KEY_MESSAGES_BYTES_MAX + ELEMENT_BYTES_MAX < RELAY_LONG_BYTES_MAX, "a long one");
+_Static_assert(ELEMENT_BYTES_MAX < TRANSFER_BLOCK_BYTES_MAX, "an element that is not cut");
 _Static_assert(ENTRY_BYTES_MAX < AOF_SEGMENT_BYTES, "an entry fits into one segment");
 _Static_assert(AOF_PENDING_BYTES_MAX > 2 * ENTRY_BYTES_MAX, "one entry never blocks the log");
 _Static_assert(PEER_LINKS_MAX - PEER_LINKS_INBOUND_MAX >=

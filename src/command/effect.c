@@ -14,6 +14,7 @@
 #include "storage/collections/items_change.h"
 #include "storage/collections/items_large.h"
 #include "storage/collections/packed.h"
+#include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
 
 /* Stand in the log: never renumber. */
@@ -40,6 +41,7 @@ enum effect_kind {
     EFFECT_TRANSACTION = 30,
     EFFECT_DRAFT_TEXT = 40,
     EFFECT_ADOPT = 41,
+    EFFECT_ADOPT_ITEMS = 42,
 };
 
 struct effect {
@@ -51,7 +53,8 @@ struct effect {
     bool is_large;
     uint32_t part, bits; /* CLEAR_DATABASE */
     uint64_t size;       /* RANGES, DRAFT_TEXT; PIECES: how many; ADOPT: which */
-    uint64_t offset;     /* DRAFT_TEXT */
+    uint64_t offset;     /* DRAFT_TEXT; ADOPT_ITEMS: the first draft, of `size` */
+    bool is_new;         /* ADOPT_ITEMS */
 };
 
 enum { TYPE_IS_LARGE = 128, PART_BITS_MAX = 16 };
@@ -153,6 +156,16 @@ void effect_append_key(struct buffer *body, enum key_effect which, struct slice 
     append_head(body, which == KEY_TAKE ? EFFECT_TAKE : EFFECT_PLACE, key);
 }
 
+static void append_items(struct buffer *body, enum effect_kind kind, const struct kv_entry *entry,
+                         struct slice text)
+{
+    bool is_large = kv_entry_large(entry) != NULL;
+    append_head(body, kind, kv_entry_key(entry));
+    buffer_append_varint(body, kv_entry_expire_ms(entry));
+    buffer_append_byte(body, (char)(kv_entry_type(entry) | (is_large ? TYPE_IS_LARGE : 0)));
+    buffer_append_sized(body, text);
+}
+
 void effect_append_items(struct buffer *body, enum items_effect which, const struct kv_entry *entry,
                          struct slice text)
 {
@@ -162,12 +175,16 @@ void effect_append_items(struct buffer *body, enum items_effect which, const str
         [ITEMS_CHANGE] = EFFECT_CHANGE_ITEMS,
         [ITEMS_CHANGE_GROUPS] = EFFECT_CHANGE_GROUPS,
     };
-    bool is_large = kv_entry_large(entry) != NULL;
-    append_head(body, kinds[which], kv_entry_key(entry));
-    buffer_append_varint(body, kv_entry_expire_ms(entry));
-    buffer_append_byte(body, (char)(kv_entry_type(entry) | (is_large ? TYPE_IS_LARGE : 0)));
-    buffer_append_varint(body, text.size);
-    buffer_append_slice(body, text);
+    append_items(body, kinds[which], entry, text);
+}
+
+void effect_append_adopt_items(struct buffer *body, const struct kv_entry *entry,
+                               struct slice change, bool is_new, uint32_t first, uint32_t count)
+{
+    append_items(body, EFFECT_ADOPT_ITEMS, entry, change);
+    buffer_append_varint(body, first);
+    buffer_append_varint(body, count);
+    buffer_append_byte(body, (char)is_new);
 }
 
 void effect_append_ranges(struct buffer *body, const struct kv_entry *entry, struct slice ranges)
@@ -245,7 +262,8 @@ static const char *read_items(const char *at, const char *end, struct effect *ou
     type &= ~(unsigned)TYPE_IS_LARGE;
     at = read_slice(at, end, &out->value);
     out->type = (enum kv_type)type;
-    if (out->kind == EFFECT_CHANGE_ITEMS || out->kind == EFFECT_CHANGE_GROUPS) {
+    if (out->kind == EFFECT_CHANGE_ITEMS || out->kind == EFFECT_CHANGE_GROUPS ||
+        out->kind == EFFECT_ADOPT_ITEMS) {
         return type > KV_STRING && type <= KV_TYPE_LAST && out->is_large ? at : NULL;
     }
     bool is_good =
@@ -254,6 +272,19 @@ static const char *read_items(const char *at, const char *end, struct effect *ou
         (out->is_large || (out->type != KV_STREAM && out->value.size <= ITEMS_SMALL_BYTES_MAX &&
                            out->kind == EFFECT_ITEMS && !packed_has_expiries(out->value)));
     return is_good ? at : NULL;
+}
+
+static const char *read_adopt_items(const char *at, const char *end, struct effect *out)
+{
+    at = read_items(at, end, out);
+    at = at == NULL ? NULL : varint_read(at, end, &out->offset);
+    at = at == NULL ? NULL : varint_read(at, end, &out->size);
+    if (at == NULL || at == end || (unsigned char)*at > 1 || out->size > ITEMS_LENT_MAX ||
+        out->offset > INT32_MAX - out->size || database_is_piece(out->key)) {
+        return NULL;
+    }
+    out->is_new = *at != 0;
+    return at + 1;
 }
 
 static const char *read_part(const char *at, const char *end, struct effect *out)
@@ -305,7 +336,7 @@ static const char *read_draft_text(const char *at, const char *end, struct effec
     at = at == NULL ? NULL : varint_read(at, end, &out->offset);
     at = at == NULL ? NULL : read_slice(at, end, &out->value);
     bool is_good = database_is_piece(out->key) && out->size > KV_INLINE_VALUE_MAX &&
-                   out->size <= STRING_BYTES_MAX && out->offset < out->size;
+                   out->size <= ELEMENT_BYTES_MAX && out->offset < out->size;
     return is_good ? at : NULL;
 }
 
@@ -342,6 +373,8 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
                        (!database_is_piece(out->key) || database_is_answer(out->key))
                    ? at
                    : NULL;
+    case EFFECT_ADOPT_ITEMS:
+        return read_adopt_items(at, end, out);
     case EFFECT_PIECES:
         at = varint_read(at, end, &out->size);
         return out->key.size == 0 && out->size <= UINT32_MAX ? at : NULL;
@@ -402,14 +435,15 @@ static bool run_more_items(struct kv *kv, const struct effect *effect, uint64_t 
     return true;
 }
 
-static bool run_change(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version)
+static bool run_change(struct kv *kv, const struct effect *effect, uint64_t hash, uint64_t version,
+                       const struct items_lent *lent)
 {
     const struct kv_entry *entry = kv_find(kv, effect->key, hash, /* now_ms= */ 0);
     if (!is_collection(entry, effect->type)) {
         return false;
     }
     bool has_expiry = kv_entry_expire_ms(entry) == effect->expire_ms;
-    bool is_good = items_change_apply(kv_edit_begin(kv, effect->key, hash), effect->value);
+    bool is_good = items_change_apply(kv_edit_begin(kv, effect->key, hash), effect->value, lent);
     bool is_quiet = effect->kind == EFFECT_CHANGE_GROUPS;
     (is_quiet ? kv_edit_end_quietly : kv_edit_end)(kv, effect->key, hash, version);
     return is_good &&
@@ -481,6 +515,50 @@ static bool run_adopt(struct kv *kv, const struct effect *effect, uint64_t hash,
     return draft != NULL;
 }
 
+static bool run_new_items(struct kv *kv, const struct effect *effect, uint64_t hash,
+                          uint64_t version, const struct items_lent *lent)
+{
+    struct items_large *large = items_large_new(effect->type, kv_heap(kv));
+    if (!items_change_apply(large, effect->value, lent)) {
+        items_large_unref(large);
+        return false;
+    }
+    kv_put_large(kv, effect->key, hash, large, effect->expire_ms, version);
+    return true;
+}
+
+/* A share of the draft's text, which is removed; NULL: there is no such long one. */
+static struct kv_block *draft_take(struct kv *kv, uint32_t number)
+{
+    char room[PIECE_KEY_BYTES];
+    struct slice key = database_draft_key(room, number);
+    const struct kv_entry *draft = kv_find(kv, key, kv_hash(kv, key), /* now_ms= */ 0);
+    struct kv_block *block = draft == NULL ? NULL : kv_entry_block(draft);
+    block = block != NULL && block->size > TREE_LONG_BYTES && block->lazy == NULL ? block : NULL;
+    if (block != NULL) {
+        block->shared.refs += 1;
+    }
+    (void)kv_delete(kv, key, kv_hash(kv, key));
+    return block;
+}
+
+static bool run_adopt_items(struct kv *kv, const struct effect *effect, uint64_t hash,
+                            uint64_t version)
+{
+    struct items_lent lent;
+    lent.count = 0;
+    for (uint32_t i = 0; i < effect->size; i++) {
+        lent.blocks[lent.count] = draft_take(kv, (uint32_t)effect->offset + i);
+        lent.count += lent.blocks[lent.count] != NULL;
+    }
+    bool is_good = lent.count == effect->size &&
+                   (effect->is_new ? run_new_items : run_change)(kv, effect, hash, version, &lent);
+    for (uint32_t i = 0; i < lent.count; i++) {
+        kv_block_unref(lent.blocks[i]);
+    }
+    return is_good;
+}
+
 static void run_evict_volatile(struct kv *kv, const struct effect *effect, uint64_t hash)
 {
     const struct kv_entry *entry = kv_peek(kv, effect->key, hash);
@@ -535,7 +613,9 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
         return run_more_items(kv, effect, hash, version);
     case EFFECT_CHANGE_ITEMS:
     case EFFECT_CHANGE_GROUPS:
-        return run_change(kv, effect, hash, version);
+        return run_change(kv, effect, hash, version, NULL);
+    case EFFECT_ADOPT_ITEMS:
+        return run_adopt_items(kv, effect, hash, version);
     case EFFECT_RANGES:
         return run_ranges(kv, effect, hash, version);
     case EFFECT_DRAFT_TEXT:
@@ -570,7 +650,7 @@ enum effect_reach effects_take_first(struct slice *body, struct slice *out_key)
     *out_key = effect.key;
     if (at == NULL || effect.kind == EFFECT_ANSWER || effect.kind == EFFECT_PIECES ||
         effect.kind == EFFECT_TRANSACTION || effect.kind == EFFECT_ADOPT ||
-        effect.kind == EFFECT_DRAFT_TEXT) {
+        effect.kind == EFFECT_ADOPT_ITEMS || effect.kind == EFFECT_DRAFT_TEXT) {
         return REACH_TOO_FAR;
     }
     bool is_of_all = effect.kind == EFFECT_CLEAR || effect.kind == EFFECT_CLEAR_DATABASE ||

@@ -34,6 +34,9 @@
  * varint offset, varint size, bytes; offset 0 begins it anew).  A part of a draft that is gone does
  * nothing.  ADOPT (varint expiry, varint the draft's number) moves it to its key.
  *
+ * The long texts of a collection's items are drafts, too.  ADOPT_ITEMS is a CHANGE_ITEMS, then
+ * varint its first draft, varint how many, and u8 1 if it begins with an empty collection.
+ *
  * TRANSACTION (as key an id, varint size, bytes) keeps effects back until a transaction across
  * groups is decided (prepared.h).
  *

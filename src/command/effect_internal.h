@@ -26,4 +26,7 @@ char *effect_append_draft_text(struct buffer *body, struct effect_draft draft, s
 void effect_append_draft_items(struct buffer *body, struct effect_draft draft, enum kv_type type,
                                bool is_first, struct slice text);
 void effect_append_adopt(struct buffer *body, const struct kv_entry *entry, uint32_t number);
+/* is_new: the change is that of an empty collection. */
+void effect_append_adopt_items(struct buffer *body, const struct kv_entry *entry,
+                               struct slice change, bool is_new, uint32_t first, uint32_t count);
 void effect_append_transaction(struct buffer *body, struct slice id, struct slice change);

@@ -36,15 +36,48 @@ static bool is_oversized(const struct command *command, uint32_t argc, const str
     return command_encode_max(argc, argv) > most || sizes_of(argc, argv).longest > VALUE_BYTES_MAX;
 }
 
-static const char *call_trouble(const struct command *command, uint32_t argc,
-                                const struct slice *argv, bool has_pieces)
+static bool has_elements(const struct command *command)
 {
+    return is_of(command, "list") || is_of(command, "hash") || is_of(command, "set") ||
+           is_of(command, "sorted-set") || is_of(command, "geo");
+}
+
+/* No less than the largest element that a command for a collection makes. */
+static size_t element_bytes(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    enum { SIZE_BYTES_MAX = 5 }; /* before each word of an entry */
+    if (command->id == COMMAND_ID_xadd) {
+        return sizes_of(argc, argv).sum + (size_t)argc * SIZE_BYTES_MAX;
+    }
+    size_t most = 0;
+    for (uint32_t i = 3; is_of(command, "hash") && i < argc; i++) {
+        size_t pair = argv[i - 1].size + argv[i].size;
+        most = pair > most ? pair : most;
+    }
+    return most;
+}
+
+static const char *call_trouble(const struct command *command, uint32_t argc,
+                                const struct slice *argv, uint8_t cluster_version)
+{
+    bool has_pieces = feature_is_on(cluster_version, FEATURE_LARGE_REQUESTS);
+    bool has_long = feature_is_on(cluster_version, FEATURE_LONG_ELEMENTS);
     if (!is_oversized(command, argc, argv)) {
         return NULL;
     }
     if (command->id == COMMAND_ID_publish || command->id == COMMAND_ID_spublish) {
+        if (has_long) {
+            return argv[1].size <= VALUE_BYTES_MAX ? NULL : sizes_too_large;
+        }
         return "ERR a message exceeds maximum allowed size (8 MiB): store it under a key, and "
                "publish the key's name (nothing was published)";
+    }
+    if (has_long && (command->flags & COMMAND_BLOCKING) == 0 &&
+        (has_elements(command) || command->id == COMMAND_ID_xadd)) {
+        return element_bytes(command, argc, argv) <= ELEMENT_BYTES_MAX
+                   ? NULL
+                   : "ERR a field with its value, or an entry, exceeds maximum allowed size (520 "
+                     "MiB)";
     }
     bool is_script = (command->flags & COMMAND_SCRIPT) != 0;
     /* An entry of a stream is one element.  Others tell their arguments to other nodes. */
@@ -56,8 +89,9 @@ static const char *call_trouble(const struct command *command, uint32_t argc,
         return sizes_too_large;
     }
     bool takes_strings = is_of(command, "string") || command->id == COMMAND_ID_restore || is_script;
-    return takes_strings || sizes_of(argc, argv).longest <= VALUE_BYTES_MAX
-               ? NULL
+    return takes_strings || sizes_of(argc, argv).longest <= VALUE_BYTES_MAX ? NULL
+           : has_long
+               ? "ERR an argument exceeds maximum allowed size (8 MiB)"
                : "ERR an argument exceeds maximum allowed size (8 MiB): only a string may be "
                  "longer";
 }
@@ -67,14 +101,14 @@ const char *sizes_trouble(const struct command *command, uint32_t argc, const st
 {
     bool has_pieces = feature_is_on(cluster_version, FEATURE_LARGE_REQUESTS);
     if (command->id != COMMAND_ID_exec) {
-        return call_trouble(command, argc, argv, has_pieces);
+        return call_trouble(command, argc, argv, cluster_version);
     }
     const char *trouble =
         !has_pieces && sizes_of(argc, argv).sum + argc > VALUE_BYTES_MAX ? calls_too_large : NULL;
     struct call call;
     for (uint32_t at = 1; trouble == NULL && calls_next(argc, argv, &at, &call);) {
         if (call.command != NULL) {
-            trouble = call_trouble(call.command, call.argc, call.argv, has_pieces);
+            trouble = call_trouble(call.command, call.argc, call.argv, cluster_version);
         }
     }
     return trouble;

@@ -2,8 +2,8 @@
  * sizes.h — which requests may be larger than an entry of the log.
  *
  * A write is logged as it is, and an entry takes 8 MiB.  An *oversized* one runs over an overlay
- * instead, and its effects go in pieces (partition/pieces.h).  Only a string may be longer
- * than VALUE_BYTES_MAX: an element of a collection is never cut.
+ * instead, and its effects go in pieces (partition/pieces.h).  Only data may be longer than
+ * VALUE_BYTES_MAX: a string, and from cluster version 0.4 on an element or a message.
  */
 #pragma once
 

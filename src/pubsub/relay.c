@@ -280,6 +280,7 @@ struct relay_node *relay_node_of(struct relay *relay, uint64_t number, bool may_
 void relay_send(struct relay *relay, struct relay_stream *stream, const struct relay_item *item)
 {
     if (stream->link != 0 || stream->is_open) {
+        stream->has_long = (stream->has_long && stream->out.size > 0) || relay_item_is_long(item);
         relay_item_append(&stream->out, item);
         relay->is_due = true;
     }
@@ -388,7 +389,8 @@ static void stream_send(struct relay *relay, struct relay_node *node, struct rel
         }
         stream->sent += size;
     }
-    if (stream->out.size - stream->sent > RELAY_BYTES_MAX && stream == &node->to) {
+    if (stream->out.size - stream->sent > relay_bytes_max(stream->has_long) &&
+        stream == &node->to) {
         stream->wants_sync = true; /* it has missed them */
         stream_close(relay, node, stream, "the node does not take its messages");
     } else if (stream->sent > stream->out.size / 2) {

@@ -281,6 +281,7 @@ bool relay_receive(struct relay *relay, struct relay_node *node, const struct re
         receive_changes(relay, item);
     } else if (node->held.size > 0 || !take_in_order(relay, node, item)) {
         node->held_ms = node->held.size > 0 ? node->held_ms : relay_now_ms(relay);
+        node->holds_long = (node->holds_long && node->held.size > 0) || relay_item_is_long(item);
         relay_item_append(&node->held, item);
         if (type == RELAY_LED) { /* word of it counts at once */
             commits_take(relay,
@@ -296,8 +297,8 @@ bool relay_receive(struct relay *relay, struct relay_node *node, const struct re
 /* True: it has got on. */
 static bool release_node(struct relay *relay, struct relay_node *node)
 {
-    bool is_over =
-        node->held.size > RELAY_BYTES_MAX || relay_now_ms(relay) >= node->held_ms + RELAY_BEHIND_MS;
+    bool is_over = node->held.size > relay_bytes_max(node->holds_long) ||
+                   relay_now_ms(relay) >= node->held_ms + RELAY_BEHIND_MS;
     struct slice left = buffer_slice(&node->held);
     struct slice behind = left;
     for (struct relay_item item; relay_item_next(&behind, &item) == RELAY_READ_ITEM;

@@ -22,7 +22,8 @@ struct relay_stream {
     uint64_t asked, synced; /* rounds */
     uint64_t opened;        /* in this round of the node that is listened to */
     bool wants_sync;
-    bool is_open; /* the listener's first SYNC has been answered: all its counts are known */
+    bool has_long; /* a long message has come into `out` since that was empty */
+    bool is_open;  /* the listener's first SYNC has been answered: all its counts are known */
 };
 
 struct relay_node {
@@ -31,6 +32,7 @@ struct relay_node {
     struct relay_stream to;    /* it listens to us */
     struct relay_stream from;  /* we listen to it */
     struct buffer held;        /* items of `from` that wait behind an AFTER or SYNC, with it */
+    bool holds_long;           /* as has_long of a stream */
     uint64_t held_ms;          /* since when that one is the first */
     struct node_set passed_to; /* that a MISSED of this one is on its way to */
     uint64_t passed_round;
@@ -105,6 +107,16 @@ struct relay {
 };
 
 /* ── relay.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+static inline bool relay_item_is_long(const struct relay_item *item)
+{
+    return item->bytes.size > ENTRY_BYTES_MAX;
+}
+
+static inline size_t relay_bytes_max(bool has_long)
+{
+    return has_long ? RELAY_LONG_BYTES_MAX : RELAY_BYTES_MAX;
+}
 
 /* It may have subscribers, and this node has no link to tell them anything. */
 static inline bool relay_lacks_listener(const struct relay_node *node)

@@ -30,7 +30,7 @@ enum relay_read relay_item_next(struct slice *stream, struct relay_item *out)
     }
     size_t size = load_u32(stream->data);
     const char *at = stream->data + SIZE_BYTES;
-    if (size == 0 || size > RELAY_BYTES_MAX || *at < RELAY_SYNC || *at > RELAY_LED) {
+    if (size == 0 || size > RELAY_LONG_BYTES_MAX || *at < RELAY_SYNC || *at > RELAY_LED) {
         return RELAY_READ_MALFORMED;
     }
     if (size > stream->size - SIZE_BYTES) {

@@ -18,7 +18,7 @@ enum {
     IID_ROWS = 4, /* that an idempotent id becomes */
     IDMP_DURATION_S_MAX = 86400,
     IDMP_SIZE_MAX = 10000,
-    PART_BYTES_MAX = 128 << 20, /* of an entry or a name: trees and listpacks take this much */
+    PART_0_3_BYTES_MAX = 128 << 20, /* of an entry or a name */
     FLAG_DELETED = 1,
     FLAG_SAME_NAMES = 2,
     NODE_ENTRIES = 100,                /* as Redis has them; below 128 */
@@ -77,7 +77,8 @@ static bool take_fields(struct reading *reading, uint32_t *out)
 /* What a collection costs when it is restored (rdb_value.h). */
 static bool charge(struct rdb_reader *reader, uint64_t bytes)
 {
-    if (bytes > PART_BYTES_MAX || bytes + RDB_ITEM_BYTES > reader->bytes_left) {
+    if (bytes > (reader->is_0_3 ? PART_0_3_BYTES_MAX : ELEMENT_BYTES_MAX) ||
+        bytes + RDB_ITEM_BYTES > reader->bytes_left) {
         reader->is_too_large = true;
         return false;
     }
@@ -350,7 +351,9 @@ static bool take_producer(struct reading *reading)
         struct slice iid;
         struct stream_id id;
         if (!rdb_take_string(reader, &reading->room[1], &iid) || !take_id(&reader->rest, &id) ||
-            producer.size == 0 || iid.size == 0 || producer.size + iid.size > VALUE_BYTES_MAX ||
+            producer.size == 0 || iid.size == 0 ||
+            producer.size + iid.size >
+                (reading->reader->is_0_3 ? VALUE_BYTES_MAX : ELEMENT_BYTES_MAX) ||
             !charge(reader, IID_ROWS * (producer.size + iid.size + RDB_ITEM_BYTES))) {
             return false;
         }

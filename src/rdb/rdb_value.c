@@ -134,7 +134,9 @@ static bool add_item(struct reading *reading, const struct item *item)
     struct rdb_reader *reader = reading->reader;
     struct items *items = reading->items;
     uint64_t size = item->member.size + item->value.size;
-    if (size > VALUE_BYTES_MAX || size + RDB_ITEM_BYTES > reader->bytes_left) {
+    if (size > (reader->is_0_3 ? VALUE_BYTES_MAX : ELEMENT_BYTES_MAX) ||
+        item->member.size > STRING_BYTES_MAX || item->value.size > STRING_BYTES_MAX ||
+        size + RDB_ITEM_BYTES > reader->bytes_left) {
         reader->is_too_large = true;
         return false;
     }

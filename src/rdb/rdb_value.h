@@ -23,7 +23,7 @@
 enum rdb_result {
     RDB_OK,
     RDB_MALFORMED,
-    RDB_TOO_LARGE,   /* more than reader->bytes_left, or one item of more than VALUE_BYTES_MAX */
+    RDB_TOO_LARGE,   /* more than reader->bytes_left, or than one item may have */
     RDB_UNSUPPORTED, /* rdb_form_lack */
 };
 

@@ -166,16 +166,15 @@ class LargeRequests:
             self.assertEqual(client.call("CONFIG", "SET", "proto-max-bulk-len", "1gb"), b"OK")
 
     def test_what_stays_whole(self):
-        """An element, an entry of a stream and a message take 8 MiB, but not an MSET."""
+        """A request that waits, or has long words that are no data, takes 8 MiB; not an MSET."""
         words = [word for i in range(12) for word in (f"{{tag}}{i}", b"v" * self.MIB)]
         long = b"v" * (8 * self.MIB + 1)
         with wire.Client(self.port) as client:
-            for refused in (("XADD", "k", "*", *words), ("BLPOP", *[b"k" * 60000] * 200, 1),
-                            ("HSET", "k", "f", long), ("PUBLISH", "c", long), ("ECHO", long),
-                            ("EXEC", 3, "SET", "k", "v", 3, "RPUSH", "k", long),
-                            ("EVAL", "return redis.call('SADD', 'k', ARGV[1])", 0, long)):
+            for refused in (("XACK", "k", "g", *words), ("BLPOP", *[b"k" * 60000] * 200, 1),
+                            ("PFADD", "k", long), ("PUBLISH", long, "m"), ("ECHO", long),
+                            ("EXEC", 3, "SET", "k", "v", 3, "PFADD", "k", long),
+                            ("EVAL", "return redis.call('PFADD', 'k', ARGV[1])", 0, long)):
                 self.assertRegex(str(client.call(*refused)), "^-ERR .*8 MiB")
-            self.assertRegex(str(client.call("PUBLISH", "c", long)), "publish the key's name")
             self.assertEqual(client.call("EXISTS", "k"), 0)
             self.assertEqual(client.call("MSET", *words), b"OK")
             self.assertEqual(client.call("EXISTS", *words[::2]), 12)

@@ -57,8 +57,9 @@ class Strings(harness.TestCase):
                 client.call("SETRANGE", "k", len(LONG) - 3, "new")
                 self.check(slow.reply(), LONG)
                 client.call("SADD", "set", "k")
-                self.assertRegex(str(client.call("SORT", "set", "BY", "no", "GET", "*", "STORE",
-                                                 "list")), "an element of a list")
+                self.assertEqual(client.call("SORT", "set", "BY", "no", "GET", "*", "STORE",
+                                             "list"), 1)
+                self.check(client.call("LPOP", "list"), LONG[:-3] + b"new")
                 self.assertEqual(client.call("SAVE"), b"OK")
             node.kill()
             node.start()

@@ -280,7 +280,7 @@ class HostileBytes(LimitCase):
 
     def test_value_over_the_limit(self):
         value = b"x" * (9 << 20)
-        self.assertRegex(self.server.command("LPUSH", "k", value), rb"^-ERR an argument exceeds")
+        self.assertRegex(self.server.command("PFADD", "k", value), rb"^-ERR an argument exceeds")
         self.assertIsNone(self.server.command("GET", "k"))
         value = b"x" * ((8 << 20) - 100)
         self.assertEqual(self.server.command("SET", "k", value), b"OK")

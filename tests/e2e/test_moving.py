@@ -238,7 +238,7 @@ class Import(harness.TestCase):
     def test_what_has_no_place_is_named(self):
         with harness.Server(kind="redis") as redis:
             redis.command("SET", "before", 1)
-            redis.command("RPUSH", "long", "x" * (9 << 20))
+            redis.command("RPUSH", "long" * 20000, "x")
             redis.command("SET", "behind", 2)
             redis.command("SAVE")
             file = os.path.join(redis.directory, "dump.rdb")
@@ -246,7 +246,7 @@ class Import(harness.TestCase):
                 ask("FLUSHALL")
                 status, out, err = run(NODES[0].port, "import", source)
                 self.assertEqual((status, err), (1, ""))
-                self.assertRegex(out, 'not taken: 1 keys, the first is "long"')
+                self.assertRegex(out, 'not taken: 1 keys, the first is "long')
                 self.assertEqual(ask("MGET", "before", "behind"), [b"1", b"2"])
 
     def test_keys_that_exist(self):

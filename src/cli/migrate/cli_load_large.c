@@ -312,7 +312,7 @@ bool load_large(struct cli_load *load, const struct rdb_record *record)
     }
     buffer_free(&large.body);
     if (is_done && read != RDB_OK) {
-        const char *why = read == RDB_TOO_LARGE ? "an item of more than 8 MiB" : "malformed";
+        const char *why = read == RDB_TOO_LARGE ? "an item of more than 512 MiB" : "malformed";
         cli_load_refuse(load, slice_from(why), record->key);
     }
     return next != STOP;

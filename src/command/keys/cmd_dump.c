@@ -139,7 +139,10 @@ static bool restore_expire_ms(struct command_ctx *ctx, const struct restore_opti
 static enum rdb_result check_value(const struct command_ctx *ctx, struct slice value, bool is_0_2,
                                    uint64_t bytes)
 {
-    struct rdb_reader reader = { .rest = value, .bytes_left = bytes, .is_0_2 = is_0_2 };
+    struct rdb_reader reader = { .rest = value,
+                                 .bytes_left = bytes,
+                                 .is_0_3 = !command_has(ctx, FEATURE_LONG_ELEMENTS),
+                                 .is_0_2 = is_0_2 };
     struct rdb_form form;
     enum rdb_result result = rdb_take_form(&reader, &form);
     if (result == RDB_OK && form.type == KV_STRING) {

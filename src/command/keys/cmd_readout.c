@@ -191,6 +191,29 @@ static bool put_piece(struct readout_part *part, struct buffer *out, uint32_t *k
     return true;
 }
 
+/* The same, and one with a long item is handed out in several. */
+static bool next_piece(struct readout_part *part, struct buffer *out, uint32_t *keys)
+{
+    if (LIKELY(part->rest.size == 0)) {
+        bool has_more = put_piece(part, out, keys);
+        if (LIKELY(out->size <= ENTRY_BYTES_MAX + 2 * READOUT_PIECE_BYTES)) {
+            return has_more;
+        }
+        part->rest = *out;
+        part->rest_sent = 0;
+        part->has_ended = !has_more;
+        *out = (struct buffer){ 0 };
+    }
+    size_t left = part->rest.size - part->rest_sent;
+    size_t size = left < READOUT_PIECE_BYTES ? left : READOUT_PIECE_BYTES;
+    buffer_append(out, part->rest.data + part->rest_sent, size);
+    part->rest_sent += size;
+    if (size == left) {
+        buffer_free(&part->rest);
+    }
+    return size < left || !part->has_ended;
+}
+
 static struct readout *begin(struct command_ctx *ctx, struct kv *const *kvs, uint32_t first,
                              uint32_t count)
 {
@@ -259,7 +282,7 @@ void readout_command(struct command_ctx *ctx)
     part->piece += 1;
     readout->used_ms = ctx->now_ms;
     uint64_t broken = seals_broken;
-    if (!put_piece(part, &piece, &keys) || seals_broken != broken) {
+    if (!next_piece(part, &piece, &keys) || seals_broken != broken) {
         readout_end_part(&ctx->keyspace->readouts, readout, partition);
         ticket = 0;
     }

@@ -360,7 +360,8 @@ static void sort_answer(struct sort *sort)
         bytes += answers[i].value.size;
         longest = answers[i].value.size > longest ? answers[i].value.size : longest;
     }
-    if (sort->request.store != 0 && longest > VALUE_BYTES_MAX) {
+    if (sort->request.store != 0 && longest > VALUE_BYTES_MAX &&
+        !command_has(sort->ctx, FEATURE_LONG_ELEMENTS)) {
         reply_errorf(sort->ctx->reply, "ERR an element of a list has at most %d bytes",
                      VALUE_BYTES_MAX);
     } else if (items_reply_fits(sort->ctx, count, bytes)) {

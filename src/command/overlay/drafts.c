@@ -44,7 +44,7 @@ static struct items_large *items_share(const struct items_large *large, struct t
     return share;
 }
 
-uint32_t drafts_add(struct effects *effects, uint32_t partition, const struct kv_entry *entry)
+static uint32_t add(struct effects *effects, struct draft draft)
 {
     if (effects->drafts == NULL) {
         effects->drafts = mem_zalloc(sizeof(struct drafts));
@@ -54,17 +54,26 @@ uint32_t drafts_add(struct effects *effects, uint32_t partition, const struct kv
         drafts->capacity = drafts->capacity == 0 ? 4 : 2 * drafts->capacity;
         drafts->list = mem_realloc(drafts->list, drafts->capacity * sizeof(struct draft));
     }
-    struct draft *draft = &drafts->list[drafts->count];
-    *draft = (struct draft){ .partition = partition, .text = kv_entry_block(entry) };
-    if (draft->text != NULL) {
-        draft->text->shared.refs += 1;
-        draft->size = draft->text->size;
-    } else {
-        ASSERT(!effects->has_seen_all);
-        draft->items = items_share(kv_entry_large(entry), effects_heap(effects));
-        draft->size = items_large_count(draft->items);
-    }
+    drafts->list[drafts->count] = draft;
     return drafts->count++;
+}
+
+uint32_t drafts_add_text(struct effects *effects, uint32_t partition, struct kv_block *text)
+{
+    text->shared.refs += 1;
+    return add(effects, (struct draft){ .partition = partition, .text = text, .size = text->size });
+}
+
+uint32_t drafts_add(struct effects *effects, uint32_t partition, const struct kv_entry *entry)
+{
+    if (kv_entry_block(entry) != NULL) {
+        return drafts_add_text(effects, partition, kv_entry_block(entry));
+    }
+    ASSERT(!effects->has_seen_all);
+    struct items_large *items = items_share(kv_entry_large(entry), effects_heap(effects));
+    return add(
+        effects,
+        (struct draft){ .partition = partition, .items = items, .size = items_large_count(items) });
 }
 
 void drafts_detach(struct effects *effects)

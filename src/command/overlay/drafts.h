@@ -4,7 +4,8 @@
  * In the place of such a value, effects_finish keeps a copy-on-write share of it here, and writes
  * an ADOPT (command/effect.h).  The parts are ordinary effects on a hidden key, the value's draft,
  * so each replica builds the value as they are committed.  ADOPT then gives it its name in constant
- * time.  The keyspace may change meanwhile.
+ * time.  The keyspace may change meanwhile.  The long text of an element is drafted like a string,
+ * and ADOPT_ITEMS makes it part of its collection.
  *
  * Read next: partition/pieces.h.
  */
@@ -22,6 +23,8 @@ static inline uint64_t drafts_cost(uint64_t bytes, uint64_t items)
 
 /* For effects_finish: the number of the draft for a long string or a large collection. */
 uint32_t drafts_add(struct effects *effects, uint32_t partition, const struct kv_entry *entry);
+/* The same for the long text of an item. */
+uint32_t drafts_add_text(struct effects *effects, uint32_t partition, struct kv_block *text);
 /* Behind the last one: takes from the overlay what has to outlive it. */
 void drafts_detach(struct effects *effects);
 void drafts_free(struct drafts *drafts); /* NULL is allowed */

@@ -550,7 +550,9 @@ void effects_delete(struct effects *effects, struct effects_key key)
 
 struct tree_heap *effects_heap(struct effects *effects)
 {
-    return kv_heap(overlay_of(effects)->trees);
+    struct tree_heap *heap = kv_heap(overlay_of(effects)->trees);
+    heap->spool = effects->spool;
+    return heap;
 }
 
 void effects_edit_begin(struct effects *effects, struct effects_key key,
@@ -559,7 +561,8 @@ void effects_edit_begin(struct effects *effects, struct effects_key key,
     const struct layer *layer = layer_look(effects, key.partition);
     items->is_new =
         layer == NULL || layer->kv == NULL || kv_peek(layer->kv, key.name, key.hash) != entry;
-    items->large = items->is_new ? items_large_copy(kv_entry_large(entry), effects_heap(effects))
+    struct tree_heap *heap = effects_heap(effects);
+    items->large = items->is_new ? items_large_copy(kv_entry_large(entry), heap)
                                  : kv_edit_begin(layer->kv, key.name, key.hash);
 }
 

@@ -212,27 +212,87 @@ void effect_append_value(struct buffer *body, const struct kv_entry *entry)
     buffer_free(&text);
 }
 
+/* logging->text is a change with these long texts. */
+static void log_adoption(struct logging *logging, const struct kv_entry *entry, bool is_new,
+                         const struct items_lent *lent)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < lent->count; i++) {
+        bytes += lent->blocks[i]->size;
+    }
+    logging->drafted_bytes += bytes;
+    logging->effects->is_too_large |= bytes > room_left(logging);
+    logging->room -= logging->effects->is_too_large ? 0 : bytes;
+    if (!may_append(logging, logging->text.size) || logging->effects->is_too_large) {
+        return;
+    }
+    uint32_t end = 0;
+    for (uint32_t i = 0; i < lent->count; i++) {
+        end = drafts_add_text(logging->effects, logging->partition, lent->blocks[i]) + 1;
+    }
+    effect_append_adopt_items(logging->body, entry, buffer_slice(&logging->text), is_new,
+                              end - lent->count, lent->count);
+}
+
+static bool may_draft_items(const struct logging *logging)
+{
+    return logging->may_draft &&
+           feature_is_on(logging->effects->keyspace->cluster_version, FEATURE_LONG_ELEMENTS);
+}
+
+/* False: the change is longer than the collection, or than there is room for. */
+static bool log_change(struct logging *logging, const struct kv_entry *entry,
+                       const struct items_large *before, bool is_quiet)
+{
+    const struct items_large *large = kv_entry_large(entry);
+    uint64_t bytes = items_large_bytes(large);
+    uint64_t room = room_left(logging);
+    struct items_lent lent;
+    lent.count = 0;
+    logging->text.size = 0;
+    if (!items_change_write(before, large, bytes < room && !is_quiet ? bytes : room,
+                            may_draft_items(logging) && !is_quiet ? &lent : NULL, &logging->text)) {
+        return false;
+    }
+    if (UNLIKELY(lent.count > 0)) {
+        log_adoption(logging, entry, /* is_new= */ false, &lent);
+    } else {
+        effect_append_items(logging->body, is_quiet ? ITEMS_CHANGE_GROUPS : ITEMS_CHANGE, entry,
+                            buffer_slice(&logging->text));
+    }
+    return true;
+}
+
+/* A whole collection with a long item, which no part of its draft could take. */
+static void log_with_long(struct logging *logging, const struct kv_entry *entry)
+{
+    const struct items_large *large = kv_entry_large(entry);
+    struct items_large *empty = items_large_new(large->type, large->heap);
+    struct items_lent lent;
+    lent.count = 0;
+    logging->text.size = 0;
+    if (items_change_write(empty, large, room_left(logging), &lent, &logging->text)) {
+        log_adoption(logging, entry, /* is_new= */ true, &lent);
+    } else {
+        logging->effects->is_too_large = true;
+    }
+    items_large_unref(empty);
+}
+
 static void log_large(struct logging *logging, const struct kv_entry *entry,
                       const struct kv_entry *origin, bool is_touched)
 {
     const struct items_large *large = kv_entry_large(entry);
     const struct items_large *before = origin == NULL ? NULL : kv_entry_large(origin);
-    struct buffer *text = &logging->text;
-    uint64_t bytes = items_large_bytes(large);
-    uint64_t room = room_left(logging);
-    bool is_quiet = !is_touched && logging->has_parts;
-    text->size = 0;
-    if (before != NULL &&
-        items_change_write(before, large, bytes < room && !is_quiet ? bytes : room, text)) {
-        effect_append_items(logging->body, is_quiet ? ITEMS_CHANGE_GROUPS : ITEMS_CHANGE, entry,
-                            buffer_slice(text));
+    if (before != NULL && log_change(logging, entry, before, !is_touched && logging->has_parts)) {
         return;
     }
-    if (log_draft(logging, entry, items_large_count(large))) {
-        return;
-    }
-    if (may_append(logging, bytes)) {
-        append_all_items(logging->body, entry, text);
+    if (may_draft_items(logging) &&
+        (tree_has_long(&large->ranked) || tree_has_long(&large->members))) {
+        log_with_long(logging, entry);
+    } else if (!log_draft(logging, entry, items_large_count(large)) &&
+               may_append(logging, items_large_bytes(large))) {
+        append_all_items(logging->body, entry, &logging->text);
     }
 }
 

@@ -82,7 +82,8 @@ void effects_add_message(struct effects *effects, const struct event *event)
     size_t before = effects->messages.size;
     event_append(&effects->messages, event);
     effects->published_bytes += is_published ? effects->messages.size - before : 0;
-    if (effects->published_bytes > ENTRY_BYTES_MAX ||
+    bool may_be_long = feature_is_on(effects->keyspace->cluster_version, FEATURE_LONG_ELEMENTS);
+    if (effects->published_bytes > (may_be_long ? ELEMENT_BYTES_MAX : ENTRY_BYTES_MAX) ||
         (key_messages_bytes(effects) > KEY_MESSAGES_BYTES_MAX &&
          !effects_drop_key_messages(effects))) {
         effects->is_too_large = true;

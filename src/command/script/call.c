@@ -158,11 +158,12 @@ static const char *write_trouble(const struct script_engine *engine, const struc
 
 static const char *size_trouble(const struct script_engine *engine, const struct call *call)
 {
-    size_t longest = 0;
+    size_t longest = 0, sum = 0;
     for (uint32_t i = 1; i < call->argc; i++) {
+        sum += call->argv[i].size;
         longest = call->argv[i].size > longest ? call->argv[i].size : longest;
     }
-    if (LIKELY(longest <= VALUE_BYTES_MAX) || call->command == NULL) {
+    if (LIKELY(longest <= VALUE_BYTES_MAX && sum <= STRING_BYTES_MAX) || call->command == NULL) {
         return NULL;
     }
     return longest > STRING_BYTES_MAX

@@ -104,10 +104,14 @@ static void pop_first(struct command_ctx *ctx, enum kv_type type, bool is_last)
         uint64_t count = items_count(&items);
         if (count > 0) {
             uint64_t rank = is_last ? count - 1 : 0;
-            struct item item = items_get(&items, rank);
+            struct item item = items_get_lazily(&items, rank);
+            if (!items_reply_fits_text(ctx, item.member)) {
+                db_items_end(ctx, key, &items);
+                return;
+            }
             reply_array(ctx->reply, type == KV_ZSET ? 3 : 2);
             reply_bulk(ctx->reply, database_bare(key));
-            reply_bulk(ctx->reply, item.member);
+            items_reply_text(ctx->reply, &items, item.member);
             if (type == KV_ZSET) {
                 reply_score(ctx, item.score);
             }

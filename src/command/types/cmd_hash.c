@@ -182,8 +182,8 @@ void hget_command(struct command_ctx *ctx)
     if (!db_items(ctx, ctx->argv[1], KV_HASH, &hash)) {
         return;
     }
-    if (items_find(&hash, ctx->argv[2], &item)) {
-        reply_bulk(ctx->reply, item.value);
+    if (items_find_lazily(&hash, ctx->argv[2], &item)) {
+        items_reply_read(ctx, &hash, item.value);
     } else {
         reply_null(ctx->reply);
     }
@@ -199,8 +199,8 @@ void hmget_command(struct command_ctx *ctx)
     }
     reply_array(ctx->reply, ctx->argc - 2);
     for (uint32_t i = 2; i < ctx->argc; i++) {
-        if (items_find(&hash, ctx->argv[i], &item)) {
-            reply_bulk(ctx->reply, item.value);
+        if (items_find_lazily(&hash, ctx->argv[i], &item)) {
+            items_reply_read(ctx, &hash, item.value);
         } else {
             reply_null(ctx->reply);
         }
@@ -212,7 +212,7 @@ void hstrlen_command(struct command_ctx *ctx)
     struct items hash;
     struct item item;
     if (db_items(ctx, ctx->argv[1], KV_HASH, &hash)) {
-        bool is_there = items_find(&hash, ctx->argv[2], &item);
+        bool is_there = items_find_lazily(&hash, ctx->argv[2], &item);
         reply_integer(ctx->reply, is_there ? (int64_t)item.value.size : 0);
     }
 }
@@ -222,7 +222,7 @@ void hexists_command(struct command_ctx *ctx)
     struct items hash;
     struct item item;
     if (db_items(ctx, ctx->argv[1], KV_HASH, &hash)) {
-        reply_integer(ctx->reply, items_find(&hash, ctx->argv[2], &item));
+        reply_integer(ctx->reply, items_find_lazily(&hash, ctx->argv[2], &item));
     }
 }
 

@@ -428,9 +428,9 @@ void hpersist_command(struct command_ctx *ctx)
 static bool reply_field(struct command_ctx *ctx, const struct items *hash, struct slice field)
 {
     struct item item;
-    bool is_there = items_find(hash, field, &item);
+    bool is_there = items_find_lazily(hash, field, &item);
     if (is_there) {
-        reply_bulk(ctx->reply, item.value);
+        items_reply_text(ctx->reply, hash, item.value);
     } else {
         reply_null(ctx->reply);
     }

@@ -17,6 +17,7 @@
 #include "command/types/items_range.h"
 #include "command/types/items_reply.h"
 #include "command/types/ranks.h"
+#include "storage/kv/kv_block.h"
 
 enum end { LEFT, RIGHT };
 
@@ -104,8 +105,11 @@ static void pop_many(struct command_ctx *ctx, struct items *list, enum end end, 
 static void pop_one(struct command_ctx *ctx, struct items *list, enum end end)
 {
     uint64_t rank = end == LEFT ? 0 : items_count(list) - 1;
-    reply_bulk(ctx->reply, items_get(list, rank).member);
-    items_remove_range(list, rank, 1);
+    struct slice element = items_get_lazily(list, rank).member;
+    if (items_reply_fits_text(ctx, element)) {
+        items_reply_text(ctx->reply, list, element);
+        items_remove_range(list, rank, 1);
+    }
 }
 
 static bool pop_count(struct command_ctx *ctx, int64_t *out)
@@ -246,7 +250,10 @@ static void take_and_put(struct command_ctx *ctx, struct slice key, const enum e
         items_remove_range(&list, *take == LEFT ? 0 : items_count(&list) - 1, 1);
     }
     if (put != NULL) {
+        struct kv_block *block = tree_text_is_long(element) ? tree_text_block(element) : NULL;
+        tree_lend(list.heap, &block, block != NULL);
         push_one(&list, *put, element);
+        tree_lend(list.heap, NULL, 0);
     }
     db_items_end(ctx, key, &list);
 }
@@ -266,11 +273,19 @@ static void move(struct command_ctx *ctx, enum end from, enum end to)
     if (!db_items(ctx, ctx->argv[2], KV_LIST, &target)) {
         return;
     }
-    struct item item = items_get(&source, from == LEFT ? 0 : count - 1);
+    struct slice element = items_get_lazily(&source, from == LEFT ? 0 : count - 1).member;
+    if (!items_reply_fits_text(ctx, element)) {
+        return;
+    }
+    items_reply_text(ctx->reply, &source, element);
     /* It must outlive the place that it is taken from. */
-    char *copy = mem_alloc(item.member.size + 1);
-    struct slice element = { copy, item.member.size };
-    memcpy(copy, item.member.data, item.member.size);
+    char *copy = NULL;
+    if (tree_text_is_long(element)) {
+        tree_text_block(element)->shared.refs += 1;
+    } else {
+        copy = mem_alloc(element.size + 1);
+        element.data = memcpy(copy, element.data, element.size);
+    }
     if (slice_equal(ctx->argv[1], ctx->argv[2])) {
         take_and_put(ctx, ctx->argv[1], &from, &to, element);
     } else {
@@ -279,7 +294,9 @@ static void move(struct command_ctx *ctx, enum end from, enum end to)
     }
     notify(ctx, to == LEFT ? NOTIFY_LPUSH : NOTIFY_RPUSH, ctx->argv[2]);
     notify_removal(ctx, from == LEFT ? NOTIFY_LPOP : NOTIFY_RPOP, ctx->argv[1]);
-    reply_bulk(ctx->reply, element);
+    if (copy == NULL) {
+        kv_block_unref(tree_text_block(element));
+    }
     mem_free(copy);
 }
 
@@ -368,8 +385,8 @@ void lindex_command(struct command_ctx *ctx)
     if (count > 0 && !args_i64(ctx, 2, &index)) {
         return;
     }
-    if (index_to_rank(index, count, &rank) && items_at(&list, rank, &item)) {
-        reply_bulk(ctx->reply, item.member);
+    if (index_to_rank(index, count, &rank) && items_at_lazily(&list, rank, &item)) {
+        items_reply_read(ctx, &list, item.member);
     } else {
         reply_null(ctx->reply);
     }

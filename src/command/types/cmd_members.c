@@ -164,7 +164,7 @@ void spop_command(struct command_ctx *ctx)
             reply_null(ctx->reply);
         }
         for (uint64_t i = 0; i < chosen.count; i++) {
-            reply_bulk(ctx->reply, items_get(&set, chosen.at[i]).member);
+            items_reply_text(ctx->reply, &set, items_get_lazily(&set, chosen.at[i]).member);
         }
         ranks_remove(&chosen, &set);
     }

@@ -272,6 +272,13 @@ static void claim_idle(struct claim *claim)
     struct stream_id *gone = mem_alloc((limit + 1) * sizeof(*gone));
     while (looks-- > 0 && claim->count + gone_count < limit && bytes < REPLY_VALUES_BYTES_MAX / 2 &&
            !is_over && stream_pending_from(stream, &claim->group, 0, next.id, &next)) {
+        uint64_t with_next = bytes;
+        if (bytes > 0 && UNLIKELY(items_large_bytes(stream) > REPLY_VALUES_BYTES_MAX)) {
+            stream_measure(stream, stream_rank(stream, next.id), 1, &with_next);
+        }
+        if (with_next > REPLY_VALUES_BYTES_MAX) {
+            break;
+        }
         enum claimed claimed = claim_one(claim, next.id);
         if (claimed == CLAIM_GONE) {
             gone[gone_count++] = next.id;

@@ -303,13 +303,13 @@ static void pop(struct command_ctx *ctx, bool is_max)
         return;
     }
     struct zset_span span = end_span(&items, is_max, count);
-    bool is_one = ctx->argc == 2 && items_at(&items, span.begin, &item);
-    bool is_answered = true;
-    if (is_one) {
+    bool is_one = ctx->argc == 2 && items_at_lazily(&items, span.begin, &item);
+    bool is_answered = is_one && items_reply_fits_text(ctx, item.member);
+    if (is_answered) {
         reply_array(ctx->reply, 2);
-        reply_bulk(ctx->reply, item.member);
+        items_reply_text(ctx->reply, &items, item.member);
         reply_score(ctx, item.score);
-    } else {
+    } else if (!is_one) {
         is_answered = zset_span_reply(ctx, &items, span, is_max, /* with_scores= */ ctx->argc > 2);
     }
     if (is_answered) {

@@ -30,8 +30,10 @@ static void cursor_begin(struct cursor *cursor, struct reply *reply, const struc
     cursor->range = range;
     if (range.form == RANGE_ENTRIES) {
         stream_walk_begin(&cursor->entries, items->large, from - range.is_reverse);
+        cursor->entries.tree.is_lazy = true;
     } else {
         items_walk_begin(&cursor->items, items, from);
+        cursor->items.is_lazy = true;
     }
     if (range.form == RANGE_SET) {
         reply_set(reply, (uint32_t)range.count);
@@ -63,7 +65,7 @@ static void write_elements(struct cursor *cursor, struct reply *reply)
     uint32_t count = items_next_elements(&cursor->items, most, elements);
     ASSERT(count > 0);
     for (uint32_t i = 0; i < count; i++) {
-        reply_bulk(reply, elements[i]);
+        items_reply_text(reply, cursor->items.items, elements[i]);
     }
     cursor->range.count -= count;
 }
@@ -80,9 +82,9 @@ static void write_item(struct cursor *cursor, struct reply *reply)
     } else if (form == RANGE_NESTED) {
         reply_array(reply, 2);
     }
-    reply_bulk(reply, form == RANGE_VALUES ? item.value : item.member);
+    items_reply_text(reply, cursor->items.items, form == RANGE_VALUES ? item.value : item.member);
     if (form == RANGE_MAP) {
-        reply_bulk(reply, item.value);
+        items_reply_text(reply, cursor->items.items, item.value);
     } else if (form == RANGE_SCORED || form == RANGE_NESTED) {
         reply_score_as(reply, item.score, cursor->range.has_short_scores);
     }
@@ -109,11 +111,36 @@ struct frozen_range {
     struct reply reply;
     struct cursor cursor;
     struct items items; /* its `large` is owned */
+
+    /* Long texts leave gaps of their own in `reply`.  What follows the first one waits here. */
+    struct buffer waiting;
+    size_t waiting_at, waiting_sent; /* where it stood in the slice; how much of it has gone */
 };
+
+/* A slice of the first inner gap, and behind its last one what stands before the next. */
+static enum gap_result inner_fill(struct frozen_range *frozen, struct buffer *out)
+{
+    struct gap *inner = frozen->reply.gaps;
+    enum gap_result result = inner->fill(inner, out);
+    if (result != GAP_DONE) {
+        return result;
+    }
+    const struct gap *next = frozen->reply.gaps = inner->next;
+    inner->release(inner);
+    size_t end = next != NULL ? next->at - frozen->waiting_at : frozen->waiting.size;
+    if (end > frozen->waiting_sent) {
+        buffer_append(out, frozen->waiting.data + frozen->waiting_sent, end - frozen->waiting_sent);
+    }
+    frozen->waiting_sent = end;
+    return next != NULL || frozen->cursor.range.count > 0 ? GAP_MORE : GAP_DONE;
+}
 
 static enum gap_result frozen_fill(struct gap *gap, struct buffer *out)
 {
     struct frozen_range *frozen = (struct frozen_range *)gap;
+    if (UNLIKELY(frozen->reply.gaps != NULL)) {
+        return inner_fill(frozen, out);
+    }
     struct cursor *cursor = &frozen->cursor;
     size_t begin = out->size;
     size_t end = begin + GAP_SLICE_BYTES;
@@ -124,8 +151,11 @@ static enum gap_result frozen_fill(struct gap *gap, struct buffer *out)
         cursor_begin(cursor, &frozen->reply, &frozen->items, cursor->range);
     }
     frozen->reply.out = out;
-    for (uint32_t i = 0;
-         i < thresholds.gap_slice_items && cursor->range.count > 0 && out->size < end; i++) {
+    frozen->reply.start = begin;
+    frozen->reply.gaps_left = REPLY_GAPS_MAX;
+    for (uint32_t i = 0; i < thresholds.gap_slice_items && cursor->range.count > 0 &&
+                         out->size < end && frozen->reply.gaps == NULL;
+         i++) {
         cursor_write(cursor, &frozen->reply);
     }
     if (UNLIKELY(seals_broken != broken)) {
@@ -133,16 +163,26 @@ static enum gap_result frozen_fill(struct gap *gap, struct buffer *out)
         out->size = begin;
         return GAP_LOST;
     }
-    if (cursor->range.count > 0) {
-        return GAP_MORE;
+    if (cursor->range.count == 0) {
+        reply_end(&frozen->reply);
     }
-    reply_end(&frozen->reply);
-    return GAP_DONE;
+    if (LIKELY(frozen->reply.gaps == NULL)) {
+        return cursor->range.count > 0 ? GAP_MORE : GAP_DONE;
+    }
+    size_t cut = begin + frozen->reply.gaps->at;
+    frozen->waiting_at = frozen->reply.gaps->at;
+    frozen->waiting.size = frozen->waiting_sent = 0;
+    buffer_append(&frozen->waiting, out->data + cut, out->size - cut);
+    out->size = cut;
+    return inner_fill(frozen, out);
 }
 
 static void frozen_release(struct gap *gap)
 {
-    items_large_thaw(((struct frozen_range *)gap)->items.large);
+    struct frozen_range *frozen = (struct frozen_range *)gap;
+    gaps_release(frozen->reply.gaps);
+    buffer_free(&frozen->waiting);
+    items_large_thaw(frozen->items.large);
     mem_free(gap);
 }
 
@@ -165,11 +205,12 @@ static struct gap *frozen_new(const struct items *items, struct items_range rang
 /* By the mean size of the items, which is known without a look at them. */
 static bool is_long(const struct items_large *large, uint64_t count)
 {
-    if (large == NULL || count < 2 || count > UINT32_MAX) {
+    if (large == NULL || count == 0 || count > UINT32_MAX) {
         return false;
     }
-    return count >= thresholds.gap_items ||
-           tree_bytes(&large->ranked) / tree_count(&large->ranked) * count >= GAP_BYTES_MIN;
+    uint64_t bytes = tree_bytes(&large->ranked) / tree_count(&large->ranked) * count;
+    return count == 1 ? bytes > TREE_LONG_BYTES
+                      : count >= thresholds.gap_items || bytes >= GAP_BYTES_MIN;
 }
 
 bool items_range_is_gap(const struct reply *reply, const struct items_large *large, uint64_t count)

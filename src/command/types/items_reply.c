@@ -46,6 +46,7 @@ bool items_reply_fits_range(struct command_ctx *ctx, const struct items *items, 
     struct items_walk walk;
     struct item item;
     items_walk_begin(&walk, items, rank);
+    walk.is_lazy = true;
     for (uint64_t i = 0; i < count && bytes <= REPLY_VALUES_BYTES_MAX && items_next(&walk, &item);
          i++) {
         bytes += item.member.size + item.value.size;
@@ -56,13 +57,16 @@ bool items_reply_fits_range(struct command_ctx *ctx, const struct items *items, 
 bool items_reply_fits_members(struct command_ctx *ctx, const struct items *items,
                               const struct slice *members, uint32_t count)
 {
-    if (LIKELY(count <= REPLY_VALUES_BYTES_MAX / VALUE_BYTES_MAX)) {
+    /* A read measures long values one by one (items_reply_read). */
+    bool may_be_long =
+        (ctx->command->flags & COMMAND_WRITE) != 0 && items_bytes(items) > VALUE_BYTES_MAX;
+    if (LIKELY(count <= REPLY_VALUES_BYTES_MAX / VALUE_BYTES_MAX && !may_be_long)) {
         return true;
     }
     uint64_t bytes = 0;
     struct item item;
     for (uint32_t i = 0; i < count && bytes <= REPLY_VALUES_BYTES_MAX; i++) {
-        bytes += items_find(items, members[i], &item) ? item.value.size : 0;
+        bytes += items_find_lazily(items, members[i], &item) ? item.value.size : 0;
     }
     return items_reply_fits(ctx, count, bytes);
 }
@@ -75,12 +79,20 @@ struct item items_get(const struct items *items, uint64_t rank)
     return item;
 }
 
+struct item items_get_lazily(const struct items *items, uint64_t rank)
+{
+    struct item item;
+    bool is_there = items_at_lazily(items, rank, &item);
+    ASSERT(is_there);
+    return item;
+}
+
 bool items_reply_fits_ranks(struct command_ctx *ctx, const struct items *items,
                             const struct ranks *ranks)
 {
     uint64_t bytes = 0;
     for (uint64_t i = 0; i < ranks->count && bytes <= REPLY_VALUES_BYTES_MAX; i++) {
-        struct item item = items_get(items, ranks->at[i]);
+        struct item item = items_get_lazily(items, ranks->at[i]);
         bytes += item.member.size + item.value.size;
     }
     return items_reply_fits(ctx, 2 * ranks->count, bytes);

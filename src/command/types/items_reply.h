@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "command/command.h"
 #include "command/types/ranks.h"
+#include "command/types/text_reply.h"
 
 enum { ITEM_FRAME_BYTES = 8 }; /* around an element, about */
 
@@ -28,6 +29,34 @@ MUST_USE bool items_reply_fits_members(struct command_ctx *ctx, const struct ite
                                        const struct slice *members, uint32_t count);
 /* The item of a rank that there is. */
 struct item items_get(const struct items *items, uint64_t rank);
+struct item items_get_lazily(const struct items *items, uint64_t rank);
+
+/* For a write that answers with one element.  Every replica says the same. */
+MUST_USE static inline bool items_reply_fits_text(struct command_ctx *ctx, struct slice text)
+{
+    return !tree_text_is_long(text) || items_reply_fits(ctx, 1, text.size);
+}
+
+/* A member or a value, which may have been read lazily, in a reply that has been measured. */
+static inline void items_reply_text(struct reply *reply, const struct items *items,
+                                    struct slice text)
+{
+    if (tree_text_is_long(text)) {
+        text_reply_block(reply, items->large, tree_text_block(text), text);
+    } else {
+        reply_bulk(reply, text);
+    }
+}
+
+/* The same for a read that has not measured long ones: an error may take its place. */
+static inline void items_reply_read(struct command_ctx *ctx, const struct items *items,
+                                    struct slice text)
+{
+    if (!tree_text_is_long(text) || ctx->reply->gaps_left > 0 ||
+        items_reply_fits(ctx, 1, reply_size(ctx->reply) + text.size)) {
+        items_reply_text(ctx->reply, items, text);
+    }
+}
 
 /* A score's text (no NUL).  Integers up to 2^62 are their digits; with is_short only up to 2^52,
  * as before FEATURE_SCORE_DIGITS. */

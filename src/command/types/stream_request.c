@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "command/command_table.h"
 #include "command/types/items_range.h"
+#include "command/types/text_reply.h"
 
 enum { ID_TEXT_MAX = 2 * TEXT_I64_BYTES_MAX + 1, FIELD_FRAME_BYTES = 8, ENTRY_FRAME_BYTES = 48 };
 
@@ -256,7 +257,11 @@ void reply_stream_pairs(struct reply *reply, struct stream_entry *entry)
         struct slice value;
         stream_entry_next(entry, &name, &value);
         reply_bulk(reply, name);
-        reply_bulk(reply, value);
+        if (entry->lazy != NULL && tree_text_is_long(value)) {
+            text_reply_block(reply, entry->stream, entry->lazy, value);
+        } else {
+            reply_bulk(reply, value);
+        }
     }
 }
 
@@ -275,6 +280,7 @@ bool reply_stream_entry(struct reply *reply, const struct items_large *stream, s
     struct stream_walk walk;
     struct stream_entry entry;
     stream_walk_begin(&walk, stream, stream_rank(stream, id));
+    walk.tree.is_lazy = true;
     if (!stream_next(&walk, &entry) || stream_id_compare(entry.id, id) != 0) {
         return false;
     }
@@ -288,6 +294,7 @@ void stream_measure(const struct items_large *stream, uint64_t rank, uint64_t co
     struct stream_walk walk;
     struct stream_entry entry;
     stream_walk_begin(&walk, stream, rank);
+    walk.tree.is_lazy = true;
     for (uint64_t i = 0;
          i < count && *bytes <= REPLY_VALUES_BYTES_MAX && stream_next(&walk, &entry); i++) {
         *bytes += ENTRY_FRAME_BYTES + entry.names.size + entry.rest.size +

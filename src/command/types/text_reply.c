@@ -8,6 +8,7 @@
 #include "command/types/items_reply.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
+#include "storage/collections/items_large.h"
 #include "storage/kv/kv_block.h"
 #include "storage/kv/kv_seal.h"
 
@@ -78,22 +79,46 @@ static void frozen_release(struct gap *gap)
     mem_free(gap);
 }
 
-static struct frozen_text *freeze(const struct command_ctx *ctx, const struct kv_entry *entry,
-                                  size_t begin, size_t size)
+static struct frozen_text *freeze_block(struct kv *kv, uint64_t hash, struct kv_block *block,
+                                        size_t begin, size_t size)
 {
     struct frozen_text *frozen = mem_alloc(sizeof(*frozen));
     *frozen = (struct frozen_text){
         .gap = { .fill = frozen_fill, .release = frozen_release, .bytes = size },
-        .block = kv_entry_block(entry),
+        .block = block,
         .begin = begin,
         .at = begin,
         .end = begin + size,
-        .kv = ctx->keyspace->partitions[keyspace_partition(ctx->keyspace, kv_entry_key(entry))],
-        .hash = keyspace_hash(ctx->keyspace, kv_entry_key(entry)),
+        .kv = kv,
+        .hash = hash,
     };
     kv_heap(frozen->kv)->frozen += 1;
     frozen->block->shared.refs += 1;
     return frozen;
+}
+
+static struct frozen_text *freeze(const struct command_ctx *ctx, const struct kv_entry *entry,
+                                  size_t begin, size_t size)
+{
+    const struct keyspace *keyspace = ctx->keyspace;
+    struct slice key = kv_entry_key(entry);
+    return freeze_block(keyspace->partitions[keyspace_partition(keyspace, key)],
+                        keyspace_hash(keyspace, key), kv_entry_block(entry), begin, size);
+}
+
+void text_reply_block(struct reply *reply, const struct items_large *large, struct kv_block *block,
+                      struct slice part)
+{
+    size_t begin = (size_t)(part.data - block->bytes);
+    if (reply->is_sink) {
+        reply_null(reply);
+    } else if (reply->gaps_left > 0) {
+        reply_gap(reply,
+                  &freeze_block(kv_of_large(large), large->key_hash, block, begin, part.size)->gap);
+    } else {
+        kv_block_check(block, begin, part.size);
+        reply_bulk(reply, part);
+    }
 }
 
 bool text_reply_payload(struct command_ctx *ctx, const struct kv_entry *entry)

@@ -35,6 +35,7 @@ struct reading {
     uint64_t asker;
     uint64_t giver; /* who may mend it */
     enum reading_state state;
+    bool cuts_items; /* kv_entry_contents */
     uint64_t until_ms;
     uint32_t child;                    /* VERIFY_SUMS: which is being read */
     uint64_t from;                     /* the next hash */
@@ -132,6 +133,8 @@ void reader_begin(struct reader *reader, const struct verify_look *look, uint64_
     }
     struct reading *reading = mem_zalloc(sizeof(*reading));
     reading->look = *look;
+    reading->cuts_items =
+        feature_is_on(reader->shard->keyspace.cluster_version, FEATURE_LONG_ELEMENTS);
     reading->asker = asker;
     reading->giver = asker;
     reading->until_ms = reader->shard->timer_ms + PATIENCE_MS;
@@ -146,7 +149,8 @@ static void add_entry(void *context, uint64_t hash, const struct kv_entry *entry
 {
     struct reading *reading = context;
     uint64_t broken = seals_broken;
-    uint64_t contents = kv_entry_contents(entry, reading->look.salt, &reading->cost);
+    uint64_t contents =
+        kv_entry_contents(entry, reading->look.salt, reading->cuts_items, &reading->cost);
     uint64_t digest = kv_entry_digest(entry, hash) + (seals_broken != broken); /* not as written */
     uint64_t whole = digest + contents;
     uint32_t child = reading->child % REPAIR_CHILDREN;

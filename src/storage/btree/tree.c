@@ -43,6 +43,9 @@ void tree_node_drop(struct tree_heap *heap, struct tree_node *node)
     ASSERT(node->refs > 0);
     node->refs -= 1;
     if (node->refs == 0) {
+        if (node->level == 0 && tree_leaf_is_long(tree_leaf_of(node))) {
+            tree_leaf_long_empty(heap, node);
+        }
         ((struct tree_trash *)node)->next = heap->trash;
         heap->trash = node;
     }
@@ -152,24 +155,34 @@ static bool way_to_key(struct tree_walk *way, const struct tree *tree, uint64_t 
     return is_there || (way_was_astray(way) && way_to_key(way, tree, order, key));
 }
 
-static uint32_t way_item(const struct tree_walk *way, struct tree_item *out_item)
+static uint32_t way_item(const struct tree_walk *way, bool is_lazy, struct tree_item *out_item)
 {
     uint32_t last = way->depth - 1;
     uint32_t size =
         tree_leaf_item(tree_leaf_of(way->nodes[last]), way->at[last], way->offset, out_item);
-    tree_leaf_check(out_item);
+    tree_leaf_check(out_item, is_lazy);
     return size;
 }
 
-bool tree_find(const struct tree *tree, uint64_t order, struct slice key,
-               struct tree_item *out_item)
+bool tree_find_lazily(const struct tree *tree, uint64_t order, struct slice key,
+                      struct tree_item *out_item)
 {
     struct tree_walk way;
     if (tree->root == NULL || !way_to_key(&way, tree, order, key)) {
         return false;
     }
-    (void)way_item(&way, out_item);
+    (void)way_item(&way, /* is_lazy= */ true, out_item);
     return true;
+}
+
+bool tree_find(const struct tree *tree, uint64_t order, struct slice key,
+               struct tree_item *out_item)
+{
+    bool is_there = tree_find_lazily(tree, order, key, out_item);
+    if (is_there) {
+        tree_item_check(out_item);
+    }
+    return is_there;
 }
 
 uint64_t tree_rank(const struct tree *tree, uint64_t order, struct slice key)
@@ -189,15 +202,41 @@ uint64_t tree_rank(const struct tree *tree, uint64_t order, struct slice key)
     return rank;
 }
 
-bool tree_at(const struct tree *tree, uint64_t rank, struct tree_item *out_item)
+bool tree_at_lazily(const struct tree *tree, uint64_t rank, struct tree_item *out_item)
 {
     struct tree_walk walk;
     tree_walk_begin(&walk, tree, rank);
     if (walk.depth == 0) {
         return false;
     }
-    (void)way_item(&walk, out_item);
+    (void)way_item(&walk, /* is_lazy= */ true, out_item);
     return true;
+}
+
+bool tree_at(const struct tree *tree, uint64_t rank, struct tree_item *out_item)
+{
+    bool is_there = tree_at_lazily(tree, rank, out_item);
+    if (is_there) {
+        tree_item_check(out_item);
+    }
+    return is_there;
+}
+
+static bool node_has_long(const struct tree_node *node)
+{
+    if (node_sums(node).bytes <= TREE_LONG_BYTES) {
+        return false;
+    }
+    bool has_long = node->level == 0;
+    for (uint32_t at = 0; !has_long && at < node->count; at++) {
+        has_long = node_has_long(tree_inner_of(node)->branches[at].node);
+    }
+    return has_long;
+}
+
+bool tree_has_long(const struct tree *tree)
+{
+    return tree->root != NULL && node_has_long(tree->root);
 }
 
 /* ── walking ─────────────────────────────────────────────────────────────────────────────────── */
@@ -205,6 +244,7 @@ bool tree_at(const struct tree *tree, uint64_t rank, struct tree_item *out_item)
 void tree_walk_begin(struct tree_walk *walk, const struct tree *tree, uint64_t rank)
 {
     walk->depth = 0;
+    walk->is_lazy = false;
     if (rank < tree_count(tree)) {
         way_to_rank(walk, tree, rank, /* before= */ 0);
         uint32_t last = walk->depth - 1;
@@ -260,7 +300,7 @@ bool tree_next(struct tree_walk *walk, struct tree_item *out_item)
     if (walk->depth == 0) {
         return false;
     }
-    walk_pass(walk, 1, way_item(walk, out_item));
+    walk_pass(walk, 1, way_item(walk, walk->is_lazy, out_item));
     return true;
 }
 
@@ -270,6 +310,12 @@ uint32_t tree_next_keys(struct tree_walk *walk, uint32_t max, struct slice *out_
         return 0;
     }
     const struct tree_leaf *leaf = tree_leaf_of(walk->nodes[walk->depth - 1]);
+    if (tree_leaf_is_long(leaf)) {
+        struct tree_item item;
+        walk_pass(walk, 1, way_item(walk, walk->is_lazy, &item));
+        out_keys[0] = item.key;
+        return 1;
+    }
     uint32_t at = walk->at[walk->depth - 1];
     uint32_t count = leaf->node.count - at < max ? leaf->node.count - at : max;
     walk_pass(walk, count, tree_leaf_keys(leaf, at, walk->offset, count, out_keys));
@@ -281,7 +327,7 @@ bool tree_previous(struct tree_walk *walk, struct tree_item *out_item)
     if (walk->depth == 0) {
         return false;
     }
-    (void)way_item(walk, out_item);
+    (void)way_item(walk, walk->is_lazy, out_item);
     uint32_t last = walk->depth - 1;
     if (walk->at[last] > 0) {
         walk->at[last] -= 1;
@@ -495,7 +541,7 @@ bool tree_put(struct tree_heap *heap, struct tree *tree, const struct tree_item 
     bool is_there = way_to_key(&way, tree, item->order, item->key);
     if (is_there && item->value.size == 0) { /* a member of a set: nothing may have to change */
         struct tree_item old;
-        (void)way_item(&way, &old);
+        (void)way_item(&way, /* is_lazy= */ true, &old);
         if (old.value.size == 0) {
             return false;
         }

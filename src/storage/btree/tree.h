@@ -16,16 +16,28 @@
  *
  * Each item has a seal, which is checked whenever the item is read (base/seal.h).
  *
+ * The key and the value of a *long* item stand in blocks (storage/kv/kv_block.h), which it may
+ * share with a request, a draft or a reply.  Who reads *lazily* gets long texts unchecked and
+ * perhaps not yet in memory, and has to check what it uses of them.
+ *
  * Deterministic; no clock, no I/O.  Owned by one data thread.
  */
 #pragma once
 
 #include "base/compiler.h"
+#include "base/limits.h"
 #include "base/slice.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
+enum {
+    TREE_LONG_BYTES = VALUE_BYTES_MAX, /* a text or an item of more is long */
+    TREE_ITEM_BYTES_MAX = 1 << 30,     /* sums of a few stay below 32 bits */
+};
+
+struct kv_block;
+struct spool;
 struct tree_node; /* tree.c */
 struct stale;     /* stale.c */
 
@@ -36,7 +48,20 @@ struct tree_heap {
     struct tree_node *trash; /* nodes that nobody points to any more */
     struct stale *stale;     /* what sorted sets have yet to sweep */
     uint64_t frozen; /* values that replies still read (items_large_freeze): it has to stay */
+
+    struct spool *spool; /* borrowed, or NULL: long texts that lie in it are not copied at once */
+    struct kv_block *const *lent; /* tree_lend */
+    uint32_t lent_count;
+    bool has_long_texts;          /* from a draft, or in parts (items_long.h) */
+    struct kv_block *arriving[2]; /* owned (items_long.h) */
 };
+
+/* Until the next call, a long item that is put shares those of the blocks that are its texts. */
+static inline void tree_lend(struct tree_heap *heap, struct kv_block *const *blocks, uint32_t count)
+{
+    heap->lent = blocks;
+    heap->lent_count = count;
+}
 
 enum tree_kind { TREE_LIST, TREE_SORTED };
 
@@ -52,6 +77,40 @@ struct tree_item {
     struct slice value; /* TREE_SORTED: goes with the key, and is not compared */
 };
 
+/* ── long texts: keys and values that a tree has returned ────────────────────────────────────── */
+
+static inline bool tree_text_is_long(struct slice text)
+{
+    return UNLIKELY(text.size > TREE_LONG_BYTES);
+}
+
+static inline bool tree_item_has_long_text(const struct tree_item *item)
+{
+    return tree_text_is_long(item->key) || tree_text_is_long(item->value);
+}
+
+/* Both are for either text of a long item. */
+struct kv_block *tree_text_block(struct slice text);
+void tree_text_check_part(struct slice text, size_t offset, size_t size);
+
+/* Checks the first bytes of any text that was read lazily. */
+static inline void tree_text_check(struct slice text, size_t size)
+{
+    if (tree_text_is_long(text)) {
+        tree_text_check_part(text, 0, size);
+    }
+}
+
+/* Checks all that was left out of an item that was read lazily. */
+static inline void tree_item_check(const struct tree_item *item)
+{
+    tree_text_check(item->key, item->key.size);
+    tree_text_check(item->value, item->value.size);
+}
+
+/* Whether an item is long.  It looks only at nodes with so many bytes below them. */
+bool tree_has_long(const struct tree *tree);
+
 /* ── reading: slices are valid until the tree changes ────────────────────────────────────────── */
 
 uint64_t tree_count(const struct tree *tree);
@@ -61,6 +120,8 @@ uint64_t tree_memory(const struct tree *tree); /* of its nodes, shared or not */
 /* TREE_SORTED only. */
 MUST_USE bool tree_find(const struct tree *tree, uint64_t order, struct slice key,
                         struct tree_item *out_item);
+MUST_USE bool tree_find_lazily(const struct tree *tree, uint64_t order, struct slice key,
+                               struct tree_item *out_item);
 /* Fetches the memory that finding these items is going to need.  They wait for it together. */
 enum { TREE_PREFETCH_MAX = 32 };
 struct tree_wanted {
@@ -74,6 +135,7 @@ void tree_prefetch(const struct tree_wanted *wanted, uint32_t count);
 uint64_t tree_rank(const struct tree *tree, uint64_t order, struct slice key);
 /* False: there are not so many. */
 MUST_USE bool tree_at(const struct tree *tree, uint64_t rank, struct tree_item *out_item);
+MUST_USE bool tree_at_lazily(const struct tree *tree, uint64_t rank, struct tree_item *out_item);
 
 enum { TREE_DEPTH_MAX = 16 };
 /* Goes from item to item in either direction.  The tree must not change meanwhile. */
@@ -82,6 +144,7 @@ struct tree_walk {
     uint32_t at[TREE_DEPTH_MAX];
     uint32_t depth; /* 0: at an end */
     uint32_t offset;
+    bool is_lazy; /* may be set after tree_walk_begin */
 };
 /* A walk stands on an item, or has ended.  Both ways return this item and go on to the next one in
  * their direction.  rank >= count: ended. */

@@ -65,6 +65,10 @@ uint32_t tree_leaf_offset(const struct tree_leaf *leaf, uint32_t at)
 uint32_t tree_leaf_item(const struct tree_leaf *leaf, uint32_t at, uint32_t offset,
                         struct tree_item *out_item)
 {
+    if (tree_leaf_is_long(leaf)) {
+        tree_leaf_long_item(leaf, out_item);
+        return leaf->bytes;
+    }
     uint32_t key_size = leaf_size(leaf, LEAF_KEY_SIZES, at);
     uint32_t value_size = leaf_size(leaf, LEAF_VALUE_SIZES, at);
     uint32_t size = key_size + value_size + TREE_SEAL_BYTES;
@@ -82,9 +86,13 @@ static inline void check(uint64_t order, const char *key, size_t size)
     }
 }
 
-void tree_leaf_check(const struct tree_item *item)
+void tree_leaf_check(const struct tree_item *item, bool is_lazy)
 {
-    check(item->order, item->key.data, item->key.size + item->value.size);
+    if (tree_item_is_long(item)) {
+        tree_leaf_long_check(item, is_lazy);
+    } else {
+        check(item->order, item->key.data, item->key.size + item->value.size);
+    }
 }
 
 /* A search that a damaged item has led astray ends beside that item. */
@@ -94,7 +102,7 @@ static void check_neighbours(const struct tree_leaf *leaf, uint32_t place)
     for (uint32_t offset = tree_leaf_offset(leaf, at); at <= place && at < leaf->node.count; at++) {
         struct tree_item item;
         offset += tree_leaf_item(leaf, at, offset, &item);
-        tree_leaf_check(&item);
+        tree_leaf_check(&item, /* is_lazy= */ true);
     }
 }
 
@@ -157,7 +165,7 @@ bool tree_leaf_find(const struct tree_leaf *leaf, uint64_t order, struct slice k
         struct tree_item item;
         uint32_t offset = tree_leaf_offset(leaf, at);
         (void)tree_leaf_item(leaf, at, offset, &item);
-        int difference = tree_key_compare(item.key, key);
+        int difference = tree_key_compare_lazy(item.key, key);
         if (difference == 0) {
             *out_at = at;
             *out_offset = offset;
@@ -262,7 +270,7 @@ static bool column_takes(const struct tree_leaf *leaf, unsigned column, size_t s
 bool tree_leaf_replace(struct tree_leaf *leaf, uint32_t at, uint32_t offset,
                        const struct tree_item *item)
 {
-    bool fits = leaf_size(leaf, LEAF_KEY_SIZES, at) == item->key.size &&
+    bool fits = !tree_leaf_is_long(leaf) && leaf_size(leaf, LEAF_KEY_SIZES, at) == item->key.size &&
                 leaf_size(leaf, LEAF_VALUE_SIZES, at) == item->value.size;
     if (fits) {
         leaf_write(leaf, at, offset, item);
@@ -306,7 +314,7 @@ bool tree_leaf_change(struct tree_leaf *leaf, uint32_t at, uint32_t removed,
 void tree_leaf_verify(const struct tree_leaf *leaf)
 {
     ASSERT(leaf->node.count > 0);
-    ASSERT(leaf->node.size == kv_size_class(leaf->node.size));
+    ASSERT(tree_leaf_is_long(leaf) || leaf->node.size == kv_size_class(leaf->node.size));
     ASSERT(leaf_used(leaf) + leaf->slack <= leaf->node.size);
     ASSERT(leaf->node.count == 1 || leaf->node.size <= TREE_LEAF_BYTES);
     uint32_t offset = 0;

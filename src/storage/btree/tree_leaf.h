@@ -34,15 +34,25 @@ static inline const struct tree_leaf *tree_leaf_of(const struct tree_node *node)
     return (const struct tree_leaf *)node;
 }
 
+static inline bool tree_leaf_is_long(const struct tree_leaf *leaf)
+{
+    return UNLIKELY(leaf->bytes > TREE_LONG_BYTES + TREE_SEAL_BYTES);
+}
+
+static inline bool tree_item_is_long(const struct tree_item *item)
+{
+    return UNLIKELY(item->key.size + item->value.size > TREE_LONG_BYTES);
+}
+
 /* Bytes of the items before this one: its offset. */
 uint32_t tree_leaf_offset(const struct tree_leaf *leaf, uint32_t at);
 /* Returns the item's size. */
 uint32_t tree_leaf_item(const struct tree_leaf *leaf, uint32_t at, uint32_t offset,
                         struct tree_item *out_item);
-/* Checks the seal of an item that tree_leaf_item has returned. */
-void tree_leaf_check(const struct tree_item *item);
+/* Checks the seals of an item that tree_leaf_item has returned. */
+void tree_leaf_check(const struct tree_item *item, bool is_lazy);
 /* The keys of `count` items from `at` on, which has this offset; returns the items' size.  Their
- * seals are checked. */
+ * seals are checked.  Not of a long leaf. */
 uint32_t tree_leaf_keys(const struct tree_leaf *leaf, uint32_t at, uint32_t offset, uint32_t count,
                         struct slice *out_keys);
 uint32_t tree_leaf_item_size(const struct tree_leaf *leaf, uint32_t at);
@@ -82,10 +92,25 @@ struct tree_node *tree_leaf_join(struct tree_heap *heap, struct tree_node *left,
                                  struct tree_node *right);
 void tree_leaf_verify(const struct tree_leaf *leaf);
 
+/* tree_leaf_long.c */
+struct tree_node *tree_leaf_long_new(struct tree_heap *heap, uint8_t order_width,
+                                     const struct tree_item *item);
+/* Lets go of its blocks, when nobody points to it any more. */
+void tree_leaf_long_empty(struct tree_heap *heap, struct tree_node *node);
+void tree_leaf_long_item(const struct tree_leaf *leaf, struct tree_item *out_item);
+void tree_leaf_long_check(const struct tree_item *item, bool is_lazy);
+
 /* Keys and values are compared as unsigned bytes. */
 static inline int tree_key_compare(struct slice a, struct slice b)
 {
     size_t common = a.size < b.size ? a.size : b.size;
     int order = common == 0 ? 0 : memcmp(a.data, b.data, common);
     return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+}
+
+/* The same for a key that was read lazily, and any other. */
+static inline int tree_key_compare_lazy(struct slice lazy, struct slice key)
+{
+    tree_text_check(lazy, key.size);
+    return tree_key_compare(lazy, key);
 }

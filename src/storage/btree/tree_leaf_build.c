@@ -8,10 +8,7 @@
 #include "storage/btree/tree_leaf_bytes.h"
 #include "storage/kv/kv_entry.h"
 
-enum {
-    ITEM_BYTES_MAX = 1 << 30, /* sums of a few stay below 32 bits */
-    GROW_BYTES = 1024,        /* a smaller leaf doubles: it will hardly stay so small */
-};
+enum { GROW_BYTES = 1024 }; /* a smaller leaf doubles: it will hardly stay so small */
 
 /* A run of a leaf's items, or a new item. */
 struct run {
@@ -190,6 +187,10 @@ static struct tree_node *part_build(struct tree_heap *heap, const struct part *p
 {
     struct shape shape;
     size_t used = part_shape(part, &shape);
+    if (UNLIKELY(shape.bytes > TREE_LONG_BYTES + TREE_SEAL_BYTES)) {
+        ASSERT(shape.items == 1 && part->runs[0].leaf == NULL); /* an old one is never copied */
+        return tree_leaf_long_new(heap, part->order_width, part->runs[0].item);
+    }
     size_t size = used + room <= TREE_LEAF_BYTES ? used + room : used;
     struct tree_node *node = shape_build(heap, &shape, size);
     struct tree_leaf *leaf = as_leaf(node);
@@ -212,7 +213,7 @@ static struct tree_node *part_build(struct tree_heap *heap, const struct part *p
 struct tree_node *tree_leaf_new(struct tree_heap *heap, enum tree_kind kind,
                                 const struct tree_item *item)
 {
-    ASSERT(item->key.size + item->value.size <= ITEM_BYTES_MAX);
+    ASSERT(item->key.size + item->value.size <= TREE_ITEM_BYTES_MAX);
     struct part part = { .order_width = kind == TREE_SORTED ? 8 : 0 };
     part_add_item(&part, item);
     return part_build(heap, &part, /* room= */ 0);
@@ -221,7 +222,10 @@ struct tree_node *tree_leaf_new(struct tree_heap *heap, enum tree_kind kind,
 struct tree_node *tree_leaf_fill(struct tree_heap *heap, enum tree_kind kind,
                                  const struct tree_item *items, uint32_t count)
 {
-    ASSERT(count > 0 && items[0].key.size + items[0].value.size <= ITEM_BYTES_MAX);
+    ASSERT(count > 0 && items[0].key.size + items[0].value.size <= TREE_ITEM_BYTES_MAX);
+    if (tree_item_is_long(&items[0])) {
+        return tree_leaf_new(heap, kind, &items[0]);
+    }
     struct shape shape = shape_empty(kind == TREE_SORTED ? 8 : 0);
     for (uint32_t i = 0; i < count; i++) {
         struct shape more = shape;
@@ -245,6 +249,9 @@ static void leaf_release(struct tree_heap *heap, struct tree_node *node)
 {
     node->refs -= 1;
     if (node->refs == 0) {
+        if (tree_leaf_is_long(tree_leaf_of(node))) {
+            tree_leaf_long_empty(heap, node);
+        }
         tree_node_free(heap, node);
     }
 }
@@ -358,7 +365,7 @@ void tree_leaf_splice(struct tree_heap *heap, struct tree_node *node, uint32_t a
 {
     struct tree_leaf *leaf = as_leaf(node);
     ASSERT(at <= node->count && removed <= node->count - at);
-    ASSERT(item == NULL || item->key.size + item->value.size <= ITEM_BYTES_MAX);
+    ASSERT(item == NULL || item->key.size + item->value.size <= TREE_ITEM_BYTES_MAX);
     *out = (struct tree_row){ .count = 0 };
     if (node->refs == 1 && tree_leaf_change(leaf, at, removed, item)) {
         out->nodes[out->count++] = node;

@@ -184,11 +184,11 @@ uint64_t items_bytes(const struct items *items)
     return items->large != NULL ? items_large_bytes(items->large) : items->text.size;
 }
 
-bool items_find(const struct items *items, struct slice member, struct item *out_item)
+bool items_find_lazily(const struct items *items, struct slice member, struct item *out_item)
 {
     ASSERT(items->type != KV_LIST);
     if (items->large != NULL) {
-        return items_large_find(items->large, member, out_item) && !is_due(items, out_item);
+        return items_large_find_lazily(items->large, member, out_item) && !is_due(items, out_item);
     }
     struct spot spot;
     bool is_found = small_find(items, member, &spot);
@@ -196,20 +196,38 @@ bool items_find(const struct items *items, struct slice member, struct item *out
     return is_found;
 }
 
-bool items_at(const struct items *items, uint64_t rank, struct item *out_item)
+bool items_find(const struct items *items, struct slice member, struct item *out_item)
+{
+    bool is_there = items_find_lazily(items, member, out_item);
+    if (is_there) {
+        tree_text_check(out_item->value, out_item->value.size);
+    }
+    return is_there;
+}
+
+bool items_at_lazily(const struct items *items, uint64_t rank, struct item *out_item)
 {
     if (rank >= items_count(items)) {
         return false;
     }
     if (items->large != NULL) {
         struct tree_item found;
-        bool is_found = tree_at(&items->large->ranked, rank, &found);
+        bool is_found = tree_at_lazily(&items->large->ranked, rank, &found);
         ASSERT(is_found);
         *out_item = items_large_item(items->large, &found);
     } else {
         *out_item = small_at(items, rank).item;
     }
     return true;
+}
+
+bool items_at(const struct items *items, uint64_t rank, struct item *out_item)
+{
+    bool is_there = items_at_lazily(items, rank, out_item);
+    if (is_there) {
+        tree_item_check(&(struct tree_item){ .key = out_item->member, .value = out_item->value });
+    }
+    return is_there;
 }
 
 uint64_t items_rank(const struct items *items, double score, struct slice member)
@@ -230,6 +248,7 @@ void items_walk_begin(struct items_walk *walk, const struct items *items, uint64
     walk->items = items;
     walk->rank = rank;
     walk->direction = 0;
+    walk->is_lazy = false;
 }
 
 /* Reads the small collection's item of this rank, having noted where all of them stand. */
@@ -257,6 +276,7 @@ static void large_turn(struct items_walk *walk, int direction, uint64_t rank)
         walk->direction = direction;
         tree_walk_begin(&walk->tree, rank < others ? &large->members : &large->ranked,
                         rank < others ? rank : rank - others);
+        walk->tree.is_lazy = walk->is_lazy;
     }
 }
 

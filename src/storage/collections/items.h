@@ -75,6 +75,10 @@ uint64_t items_bytes(const struct items *items);
 MUST_USE bool items_find(const struct items *items, struct slice member, struct item *out_item);
 /* False: there are not so many. */
 MUST_USE bool items_at(const struct items *items, uint64_t rank, struct item *out_item);
+/* The same two, with long texts unchecked (storage/btree/tree.h). */
+MUST_USE bool items_find_lazily(const struct items *items, struct slice member,
+                                struct item *out_item);
+MUST_USE bool items_at_lazily(const struct items *items, uint64_t rank, struct item *out_item);
 /* Sorted sets: how many stand before this score and member (which may be missing).  With an empty
  * member: how many have a lower score. */
 uint64_t items_rank(const struct items *items, double score, struct slice member);
@@ -84,6 +88,7 @@ struct items_walk {
     const struct items *items;
     uint64_t rank;         /* of the item that items_next returns */
     int direction;         /* large: where `tree` goes; small: 1 when `at` is right */
+    bool is_lazy;          /* may be set after items_walk_begin */
     const char *at;        /* small: the item of this rank */
     struct tree_walk tree; /* large */
     uint16_t offsets[ITEMS_SMALL_MAX + 1]; /* small: of each item, once it was gone back */

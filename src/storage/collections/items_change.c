@@ -9,10 +9,13 @@
 #include "storage/btree/tree_leaf.h"
 #include "storage/collections/fields.h"
 #include "storage/collections/stream_text.h"
+#include "storage/kv/kv_block.h"
 
 #include <math.h>
 
 enum { ROW_IS_MEMBER = 1, ROW_GOES = 2, ROW_FLAGS = 4 };
+
+static const uint64_t LENT_FIRST = UINT64_C(1) << 32;
 
 /* ── writing ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -22,6 +25,18 @@ struct side {
     struct tree_item item;
     bool has_item;
 };
+
+static void walk_begin(struct tree_walk *walk, const struct tree *tree, uint64_t rank)
+{
+    tree_walk_begin(walk, tree, rank);
+    walk->is_lazy = true;
+}
+
+/* Long ones count as different unless they are one: that costs only a row too many. */
+static bool is_same(struct slice one, struct slice other)
+{
+    return tree_text_is_long(one) ? one.data == other.data : slice_equal(one, other);
+}
 
 static void side_read(struct side *side)
 {
@@ -36,8 +51,11 @@ static int side_compare(const struct side *a, const struct side *b)
     }
     uint64_t left = a->item.order;
     uint64_t right = b->item.order;
-    return left != right ? (left > right) - (left < right)
-                         : tree_key_compare(a->item.key, b->item.key);
+    if (left != right || a->item.key.data == b->item.key.data) {
+        return (left > right) - (left < right);
+    }
+    tree_text_check(b->item.key, a->item.key.size);
+    return tree_key_compare_lazy(a->item.key, b->item.key);
 }
 
 struct writing {
@@ -45,7 +63,21 @@ struct writing {
     struct buffer *out;
     size_t size_max;
     const struct items_large *to;
+    struct items_lent *lent;
 };
+
+static void put_text(const struct writing *writing, struct slice text)
+{
+    struct items_lent *lent = writing->lent;
+    if (tree_text_is_long(text) && text.size <= ELEMENT_BYTES_MAX && lent != NULL &&
+        lent->count < ITEMS_LENT_MAX) {
+        buffer_append_varint(writing->out, LENT_FIRST + lent->count);
+        lent->blocks[lent->count++] = tree_text_block(text);
+    } else {
+        tree_text_check(text, text.size);
+        buffer_append_sized(writing->out, text);
+    }
+}
 
 static void put_row(const struct writing *writing, unsigned flags, const struct tree_item *item)
 {
@@ -55,9 +87,9 @@ static void put_row(const struct writing *writing, unsigned flags, const struct 
     }
     buffer_append_byte(writing->out, (char)flags);
     buffer_append_varint(writing->out, has_order ? item->order : 0);
-    buffer_append_sized(writing->out, item->key);
+    put_text(writing, item->key);
     if ((flags & ROW_GOES) == 0) {
-        buffer_append_sized(writing->out, item->value);
+        put_text(writing, item->value);
     }
 }
 
@@ -66,6 +98,9 @@ static void put_difference(const struct writing *writing, unsigned flags,
                            const struct tree_item *item)
 {
     struct item now;
+    if (writing->type == KV_ZSET && (flags & ROW_GOES) != 0) {
+        tree_text_check(item->key, item->key.size);
+    }
     if (writing->type != KV_ZSET) {
         put_row(writing, flags, item);
     } else if ((flags & ROW_GOES) == 0 || !items_large_find(writing->to, item->key, &now)) {
@@ -80,8 +115,8 @@ static void write_sorted(const struct writing *writing, unsigned flags, const st
 {
     struct side old = { .has_item = false };
     struct side new = { .has_item = false };
-    tree_walk_begin(&old.walk, from, 0);
-    tree_walk_begin(&new.walk, to, 0);
+    walk_begin(&old.walk, from, 0);
+    walk_begin(&new.walk, to, 0);
     while (writing->out->size <= writing->size_max) {
         while (!old.has_item && !new.has_item && tree_skip_shared(&old.walk, &new.walk) > 0) {
         }
@@ -93,7 +128,7 @@ static void write_sorted(const struct writing *writing, unsigned flags, const st
         int order = side_compare(&old, &new);
         if (order < 0) {
             put_difference(writing, flags | ROW_GOES, &old.item);
-        } else if (order > 0 || !slice_equal(old.item.value, new.item.value)) {
+        } else if (order > 0 || !is_same(old.item.value, new.item.value)) {
             put_difference(writing, flags, &new.item);
         }
         old.has_item = old.has_item && order > 0;
@@ -109,13 +144,13 @@ static uint64_t count_same(const struct tree *from, uint64_t old_rank, const str
     struct tree_walk new;
     struct tree_item items[2];
     uint64_t same = 0;
-    tree_walk_begin(&old, from, old_rank - !is_forward);
-    tree_walk_begin(&new, to, new_rank - !is_forward);
+    walk_begin(&old, from, old_rank - !is_forward);
+    walk_begin(&new, to, new_rank - !is_forward);
     while (same < most) {
         bool are_there = is_forward
                              ? tree_next(&old, &items[0]) && tree_next(&new, &items[1])
                              : tree_previous(&old, &items[0]) && tree_previous(&new, &items[1]);
-        if (!are_there || !slice_equal(items[0].key, items[1].key)) {
+        if (!are_there || !is_same(items[0].key, items[1].key)) {
             break;
         }
         same += 1;
@@ -145,9 +180,9 @@ static void write_hunk(const struct writing *writing, const struct tree *from,
     buffer_append_varint(writing->out, hunk->kept + before);
     buffer_append_varint(writing->out, hunk->gone - before - behind);
     buffer_append_varint(writing->out, come);
-    tree_walk_begin(&walk, to, hunk->new_rank + before);
+    walk_begin(&walk, to, hunk->new_rank + before);
     while (come-- > 0 && writing->out->size <= writing->size_max && tree_next(&walk, &item)) {
-        buffer_append_sized(writing->out, item.key);
+        put_text(writing, item.key);
     }
     *hunk = (struct hunk){ .old_rank = old_end, .new_rank = new_end, .kept = behind };
 }
@@ -173,9 +208,9 @@ static void write_list(const struct writing *writing, const struct tree *from,
 }
 
 bool items_change_write(const struct items_large *from, const struct items_large *to,
-                        size_t size_max, struct buffer *out)
+                        size_t size_max, struct items_lent *lent, struct buffer *out)
 {
-    const struct writing writing = { from->type, out, size_max, to };
+    const struct writing writing = { from->type, out, size_max, to, lent };
     ASSERT(from->type == to->type);
     if (from->type == KV_LIST) {
         write_list(&writing, &from->ranked, &to->ranked);
@@ -190,10 +225,16 @@ bool items_change_write(const struct items_large *from, const struct items_large
 
 /* ── applying ────────────────────────────────────────────────────────────────────────────────── */
 
-static const char *read_slice(const char *from, const char *end, struct slice *out)
+static const char *read_slice(const struct tree_heap *heap, const char *from, const char *end,
+                              struct slice *out)
 {
     uint64_t size = 0;
     from = varint_read_only(from, end, &size);
+    if (UNLIKELY(size - LENT_FIRST < heap->lent_count)) {
+        const struct kv_block *block = heap->lent[size - LENT_FIRST];
+        *out = slice_make(block->bytes, block->size);
+        return from;
+    }
     if (from == NULL || size > (size_t)(end - from)) {
         return NULL;
     }
@@ -218,7 +259,7 @@ static const char *apply_hunk(struct items_large *list, const char *at, const ch
     tree_remove(list->heap, &list->ranked, *rank, gone);
     for (; at != NULL && come > 0; come--) {
         struct slice element;
-        at = read_slice(at, end, &element);
+        at = read_slice(list->heap, at, end, &element);
         if (at != NULL) {
             tree_insert(list->heap, &list->ranked, (*rank)++, element);
         }
@@ -263,7 +304,7 @@ static bool apply_expiry(struct items_large *hash, unsigned flags, const struct 
     }
     if (!goes) {
         expire_ms = load_u64(row->value.data);
-        if (expire_ms > KV_U48_MAX || !items_large_find(hash, row->key, &field)) {
+        if (expire_ms > KV_U48_MAX || !items_large_find_lazily(hash, row->key, &field)) {
             return false;
         }
     }
@@ -309,11 +350,12 @@ static bool apply_rows(struct items_large *large, struct slice text)
         struct tree_item row = { .value = { "", 0 } };
         unsigned flags = (unsigned char)*at++;
         at = varint_read_only(at, end, &row.order);
-        at = read_slice(at, end, &row.key);
+        at = read_slice(large->heap, at, end, &row.key);
         if (at != NULL && (flags & ROW_GOES) == 0) {
-            at = read_slice(at, end, &row.value);
+            at = read_slice(large->heap, at, end, &row.value);
         }
         if (at == NULL || flags >= ROW_FLAGS ||
+            row.key.size + row.value.size > TREE_ITEM_BYTES_MAX ||
             !(large->type == KV_STREAM ? apply_stream_row : apply_member)(large, flags, &row)) {
             return false;
         }
@@ -321,8 +363,13 @@ static bool apply_rows(struct items_large *large, struct slice text)
     return true;
 }
 
-bool items_change_apply(struct items_large *large, struct slice text)
+bool items_change_apply(struct items_large *large, struct slice text, const struct items_lent *lent)
 {
+    if (lent != NULL) {
+        tree_lend(large->heap, lent->blocks, lent->count);
+        large->heap->has_long_texts = true;
+    }
     bool is_good = large->type == KV_LIST ? apply_list(large, text) : apply_rows(large, text);
+    tree_lend(large->heap, NULL, 0);
     return is_good && items_large_count(large) > 0;
 }

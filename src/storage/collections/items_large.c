@@ -136,6 +136,7 @@ struct item items_large_item(const struct items_large *large, const struct tree_
     if (large->type == KV_STREAM) {
         memcpy(&item.score, &from->order, sizeof(item.score));
     } else if (fields_expire(large)) {
+        tree_text_check(from->key, from->key.size);
         item.expire_ms = fields_deadline(large, from->key);
     }
     return item;
@@ -147,11 +148,12 @@ struct tree_wanted items_large_wanted(const struct items_large *large, struct sl
     return (struct tree_wanted){ .tree = tree, .order = order_of_member(member), .key = member };
 }
 
-bool items_large_find(const struct items_large *large, struct slice member, struct item *out_item)
+bool items_large_find_lazily(const struct items_large *large, struct slice member,
+                             struct item *out_item)
 {
     struct tree_item found;
     struct tree_wanted wanted = items_large_wanted(large, member);
-    if (!tree_find(wanted.tree, wanted.order, member, &found) || stale_is(large, &found)) {
+    if (!tree_find_lazily(wanted.tree, wanted.order, member, &found) || stale_is(large, &found)) {
         return false;
     }
     *out_item = (struct item){ .member = found.key, .value = found.value };
@@ -163,6 +165,16 @@ bool items_large_find(const struct items_large *large, struct slice member, stru
         out_item->expire_ms = fields_deadline(large, member);
     }
     return true;
+}
+
+/* The member has been checked when it was compared. */
+bool items_large_find(const struct items_large *large, struct slice member, struct item *out_item)
+{
+    bool is_there = items_large_find_lazily(large, member, out_item);
+    if (is_there) {
+        tree_text_check(out_item->value, out_item->value.size);
+    }
+    return is_there;
 }
 
 uint64_t items_large_rank(const struct items_large *large, double score, struct slice member)
@@ -229,7 +241,7 @@ bool items_large_remove(struct items_large *large, struct slice member)
     ASSERT(large->shared.refs == 1);
     ASSERT(large->type != KV_LIST);
     struct item old;
-    if (!items_large_find(large, member, &old)) {
+    if (!items_large_find_lazily(large, member, &old)) {
         return false;
     }
     uint64_t order = order_of_member(member);
@@ -298,7 +310,10 @@ uint32_t items_large_write(const struct items_large *large, uint64_t rank, size_
     size_t start = out->size;
     bool has_expiries = fields_expire(large);
     tree_walk_begin(&walk, &large->ranked, rank);
-    while (count < ITEMS_SMALL_MAX && out->size - start < bytes_target && tree_next(&walk, &from)) {
+    walk.is_lazy = true;
+    while (count < ITEMS_SMALL_MAX && out->size - start < bytes_target && tree_next(&walk, &from) &&
+           (count == 0 || !tree_item_has_long_text(&from))) {
+        tree_item_check(&from);
         struct item item = items_large_item(large, &from);
         if (count == 0) {
             buffer_append_byte(out, 0);

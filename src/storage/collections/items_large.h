@@ -48,6 +48,9 @@ uint64_t items_large_memory(const struct items_large *large); /* with its trees 
 void items_large_measure(struct items_large *large);
 
 bool items_large_find(const struct items_large *large, struct slice member, struct item *out_item);
+/* Long texts are not checked (tree.h). */
+bool items_large_find_lazily(const struct items_large *large, struct slice member,
+                             struct item *out_item);
 /* What items_large_find looks for, to fetch it ahead (tree_prefetch). */
 struct tree_wanted items_large_wanted(const struct items_large *large, struct slice member);
 struct item items_large_item(const struct items_large *large, const struct tree_item *from);
@@ -63,7 +66,7 @@ void items_large_remove_range(struct items_large *large, uint64_t rank, uint64_t
 /* ── pieces ──────────────────────────────────────────────────────────────────────────────────── */
 
 /* Appends packed text of the items from this rank on, not much more than bytes_target unless one
- * alone is; returns how many: 0 at the end. */
+ * alone is; returns how many: 0 at the end.  One with a long text can only be the first. */
 uint32_t items_large_write(const struct items_large *large, uint64_t rank, size_t bytes_target,
                            struct buffer *out);
 /* Puts the items of checked text behind those there are. */

@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "base/varint.h"
 #include "storage/collections/stream_rows.h"
+#include "storage/kv/kv_block.h"
 
 /* So long a slot stays taken without a new row; a power of two. */
 enum { NAMES_LEASE_MS = 1 << 16 };
@@ -134,7 +135,7 @@ bool stream_has(const struct items_large *stream, struct stream_id id)
 {
     char room[STREAM_NUMBER_BYTES_MAX];
     struct tree_item row;
-    return tree_find(&stream->ranked, id.ms, seq_key(room, id), &row);
+    return tree_find_lazily(&stream->ranked, id.ms, seq_key(room, id), &row);
 }
 
 static struct stream_id id_of(const struct tree_item *row)
@@ -147,7 +148,7 @@ static struct stream_id id_of(const struct tree_item *row)
 static struct stream_id id_at(const struct items_large *stream, uint64_t rank)
 {
     struct tree_item row;
-    return tree_at(&stream->ranked, rank, &row) ? id_of(&row) : (struct stream_id){ 0 };
+    return tree_at_lazily(&stream->ranked, rank, &row) ? id_of(&row) : (struct stream_id){ 0 };
 }
 
 struct stream_id stream_first(const struct items_large *stream)
@@ -213,11 +214,15 @@ static struct slice names_of(struct stream_walk *walk, unsigned slot)
 static void entry_of(struct stream_walk *walk, const struct tree_item *row,
                      struct stream_entry *out)
 {
+    tree_text_check(row->value, 1 + VARINT_BYTES_MAX);
     unsigned slot = (unsigned char)row->value.data[0];
     *out = (struct stream_entry){
         .id = id_of(row),
         .has_names = slot == 0,
         .rest = slice_make(row->value.data + 1, row->value.size - 1),
+        .stream = walk->stream,
+        .lazy = walk->tree.is_lazy && tree_text_is_long(row->value) ? tree_text_block(row->value)
+                                                                    : NULL,
     };
     out->names = slot == 0 ? (struct slice){ "", 0 } : names_of(walk, slot);
     out->fields = take_count(slot == 0 ? &out->rest : &out->names);
@@ -243,7 +248,10 @@ bool stream_next(struct stream_walk *walk, struct stream_entry *out)
 bool stream_next_id(struct stream_walk *walk, struct stream_id *out)
 {
     struct tree_item row;
+    bool was_lazy = walk->tree.is_lazy;
+    walk->tree.is_lazy = true;
     bool is_there = tree_next(&walk->tree, &row);
+    walk->tree.is_lazy = was_lazy;
     if (is_there) {
         *out = id_of(&row);
     }
@@ -260,10 +268,27 @@ bool stream_previous(struct stream_walk *walk, struct stream_entry *out)
     return is_there;
 }
 
+/* The next of `rest`. */
+static struct slice take_own(struct stream_entry *entry, bool may_stay_unchecked)
+{
+    const struct kv_block *block = entry->lazy;
+    if (LIKELY(block == NULL)) {
+        return take(&entry->rest);
+    }
+    size_t at = block->size - entry->rest.size;
+    kv_block_check(block, at, VARINT_BYTES_MAX);
+    struct slice text = take(&entry->rest);
+    if (!may_stay_unchecked || !tree_text_is_long(text)) {
+        kv_block_check(block, at, block->size - entry->rest.size - at);
+    }
+    return text;
+}
+
 void stream_entry_next(struct stream_entry *entry, struct slice *out_name, struct slice *out_value)
 {
-    *out_name = take(entry->has_names ? &entry->rest : &entry->names);
-    *out_value = take(&entry->rest);
+    *out_name =
+        entry->has_names ? take_own(entry, /* may_stay_unchecked= */ false) : take(&entry->names);
+    *out_value = take_own(entry, /* may_stay_unchecked= */ true);
 }
 
 /* ── changing entries ────────────────────────────────────────────────────────────────────────── */
@@ -335,6 +360,32 @@ static unsigned slot_for(struct items_large *stream, struct stream_id id, const 
     return slot;
 }
 
+/* The place of the longest value, if that is long and lies in the heap's spool; else 0. */
+static uint32_t borrowed_word(const struct tree_heap *heap, const struct slice *words,
+                              uint32_t fields)
+{
+    uint32_t longest = 1;
+    for (uint32_t i = 3; heap->spool != NULL && i < 2 * fields; i += 2) {
+        longest = words[i].size > words[longest].size ? i : longest;
+    }
+    return tree_text_is_long(words[longest]) && spool_holds(heap->spool, words[longest]) ? longest
+                                                                                         : 0;
+}
+
+/* The row's value lacks `word`, which belongs at this place. */
+static void put_borrowing(struct items_large *stream, struct tree_item row, size_t at,
+                          struct slice word)
+{
+    struct kv_block *block =
+        kv_block_borrow_between(stream->heap->spool, slice_make(row.value.data, at), word,
+                                slice_make(row.value.data + at, row.value.size - at));
+    row.value = slice_make(block->bytes, block->size);
+    tree_lend(stream->heap, &block, 1);
+    tree_put_last(stream->heap, &stream->ranked, &row);
+    tree_lend(stream->heap, NULL, 0);
+    kv_block_unref(block);
+}
+
 void stream_append(struct items_large *stream, struct stream_id id, const struct slice *words,
                    uint32_t fields)
 {
@@ -346,9 +397,11 @@ void stream_append_behind(struct items_large *stream, struct stream_head head, s
 {
     ASSERT(stream->shared.refs == 1 && stream_id_compare(id, head.last) > 0 && fields > 0);
     unsigned slot = slot_for(stream, id, words, fields);
+    uint32_t borrowed = borrowed_word(stream->heap, words, fields);
+    size_t borrowed_at = 0;
     size_t most = 1 + VARINT_BYTES_MAX;
     for (uint32_t i = 0; i < 2 * fields; i++) {
-        most += VARINT_BYTES_MAX + words[i].size;
+        most += VARINT_BYTES_MAX + (i == borrowed && i > 0 ? 0 : words[i].size);
     }
     struct buffer value = { .data = mem_alloc(most), .capacity = most };
     buffer_append_byte(&value, (char)slot);
@@ -359,13 +412,22 @@ void stream_append_behind(struct items_large *stream, struct stream_head head, s
         if (slot == 0) {
             buffer_append_sized(&value, words[2 * i]);
         }
-        buffer_append_sized(&value, words[2 * i + 1]);
+        if (UNLIKELY(2 * i + 1 == borrowed)) {
+            buffer_append_varint(&value, words[borrowed].size);
+            borrowed_at = value.size;
+        } else {
+            buffer_append_sized(&value, words[2 * i + 1]);
+        }
     }
     char room[STREAM_NUMBER_BYTES_MAX];
     struct tree_item row = { .order = id.ms,
                              .key = seq_key(room, id),
                              .value = buffer_slice(&value) };
-    tree_put_last(stream->heap, &stream->ranked, &row);
+    if (UNLIKELY(borrowed != 0)) {
+        put_borrowing(stream, row, borrowed_at, words[borrowed]);
+    } else {
+        tree_put_last(stream->heap, &stream->ranked, &row);
+    }
     buffer_free(&value);
     head.last = id;
     head.added += 1;

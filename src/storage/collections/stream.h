@@ -68,6 +68,9 @@ struct stream_entry {
     bool has_names;     /* in `rest`, a name before each value */
     struct slice names; /* else: those that are left */
     struct slice rest;
+    const struct items_large *stream;
+    struct kv_block *lazy; /* of a long one that was read lazily: only its long values are unchecked
+                              when stream_entry_next returns them; else NULL */
 };
 /* In either direction from the entry of this rank on, as tree_next and tree_previous. */
 struct stream_walk {

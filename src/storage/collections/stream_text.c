@@ -51,8 +51,10 @@ uint32_t stream_write(const struct items_large *stream, uint64_t rank, size_t by
     } else {
         tree_walk_begin(&walk, &stream->ranked, rank - others);
     }
+    walk.is_lazy = true;
     while (count < ITEMS_SMALL_MAX && out->size - start < bytes_target &&
-           tree_next(&walk, &row.item)) {
+           tree_next(&walk, &row.item) && (count == 0 || !tree_item_has_long_text(&row.item))) {
+        tree_item_check(&row.item);
         if (count == 0) {
             buffer_append_byte(out, 0);
         }

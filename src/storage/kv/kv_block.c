@@ -13,6 +13,7 @@ struct kv_lazy {
     struct kv_block *origin; /* a share of one that is not lazy, and not longer; NULL: none */
     struct spool *spool;     /* a share, in the place of an origin ... */
     struct slice text;       /* ... and what is copied from it */
+    size_t text_at;          /* ... to this place; all pages before it are made */
     size_t made_count;
     uint64_t made[]; /* a bit for each page that the block has room for */
 };
@@ -114,10 +115,11 @@ static uint16_t page_read(const struct kv_block *block, size_t page, const struc
                           char *to)
 {
     struct slice text = from != NULL ? slice_make(from->bytes, from->size) : block->lazy->text;
-    size_t left = text.size > page * PAGE_BYTES ? text.size - page * PAGE_BYTES : 0;
+    size_t at = page * PAGE_BYTES - (from != NULL ? 0 : block->lazy->text_at);
+    size_t left = text.size > at ? text.size - at : 0;
     size_t size = left < PAGE_BYTES ? left : PAGE_BYTES;
     if (size > 0) {
-        memcpy(to, text.data + page * PAGE_BYTES, size);
+        memcpy(to, text.data + at, size);
     }
     memset(to + size, 0, page_size(block, page) - size);
     return size > 0 && from != NULL ? page_check(from, page) : 0;
@@ -148,6 +150,7 @@ struct kv_block *kv_block_fork(struct kv_block *block, size_t size)
     if (is_lazy) {
         copy->lazy->spool = spool_share(block->lazy->spool);
         copy->lazy->text = block->lazy->text;
+        copy->lazy->text_at = block->lazy->text_at;
     }
     for (size_t page = 0; is_lazy && (page = next_made(block, page)) < pages_of(block->size);
          page++) {
@@ -161,6 +164,21 @@ struct kv_block *kv_block_borrow(struct spool *spool, struct slice text)
     struct kv_block *block = kv_block_fork(NULL, text.size);
     block->lazy->spool = spool_share(spool);
     block->lazy->text = text;
+    return block;
+}
+
+struct kv_block *kv_block_borrow_between(struct spool *spool, struct slice before,
+                                         struct slice text, struct slice behind)
+{
+    size_t copied = pages_of(before.size) * PAGE_BYTES - before.size; /* fills their last page */
+    ASSERT(text.size > copied);
+    struct kv_block *block = kv_block_fork(NULL, before.size + text.size + behind.size);
+    kv_block_write(block, 0, before);
+    kv_block_write(block, before.size, slice_make(text.data, copied));
+    block->lazy->spool = spool_share(spool);
+    block->lazy->text = slice_make(text.data + copied, text.size - copied);
+    block->lazy->text_at = before.size + copied;
+    kv_block_write(block, before.size + text.size, behind);
     return block;
 }
 

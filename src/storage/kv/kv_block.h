@@ -33,6 +33,9 @@ struct kv_block *kv_block_new(struct slice text);
 struct kv_block *kv_block_copy(struct kv_block *block);
 /* A lazy one, of a text that lies in the spool. */
 struct kv_block *kv_block_borrow(struct spool *spool, struct slice text);
+/* The same with `before` and `behind` around the text, which are copied. */
+struct kv_block *kv_block_borrow_between(struct spool *spool, struct slice before,
+                                         struct slice text, struct slice behind);
 /* A lazy copy, with zeros behind the text up to `size`.  `block` NULL: only zeros. */
 struct kv_block *kv_block_fork(struct kv_block *block, size_t size);
 /* Makes all pages: it is lazy no more. */

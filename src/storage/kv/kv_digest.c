@@ -17,7 +17,8 @@
 enum {
     WINDOW_BYTES = 1 << 20, /* of a long text, read at a time: some hundred microseconds */
     WINDOW_ITEMS = 4096,    /* of a large collection, likewise */
-    BYTES_AS_ENTRY = 1024,  /* take as long to read as an entry does */
+    LONG_ITEM_WINDOW_BYTES = 128 << 10, /* of each long text among them */
+    BYTES_AS_ENTRY = 1024,              /* take as long to read as an entry does */
     ITEMS_AS_ENTRY = 4,
 };
 
@@ -71,7 +72,20 @@ static uint64_t text_contents(const struct kv_entry *entry, uint64_t salt, uint3
     return hash_bytes(text.data + offset, size, 0);
 }
 
-static uint64_t items_contents(const struct kv_entry *entry, uint64_t salt, uint32_t *cost)
+static uint64_t item_text_contents(struct slice text, uint64_t salt, bool cuts, uint32_t *cost)
+{
+    if (tree_text_is_long(text)) {
+        size_t size = cuts ? LONG_ITEM_WINDOW_BYTES : text.size;
+        size_t offset = salt % (text.size - size + 1);
+        tree_text_check_part(text, offset, size);
+        text = slice_make(text.data + offset, size);
+        *cost += (uint32_t)(size / BYTES_AS_ENTRY);
+    }
+    return hash_bytes(text.data, text.size, 0);
+}
+
+static uint64_t items_contents(const struct kv_entry *entry, uint64_t salt, bool cuts,
+                               uint32_t *cost)
 {
     struct items items;
     items_of(&items, entry);
@@ -82,18 +96,20 @@ static uint64_t items_contents(const struct kv_entry *entry, uint64_t salt, uint
     struct items_walk walk;
     struct item item;
     items_walk_begin(&walk, &items, rank);
+    walk.is_lazy = true;
     for (; seen < WINDOW_ITEMS && items_next(&walk, &item); seen++) {
         uint64_t score = 0;
         memcpy(&score, &item.score, sizeof(score));
-        sum = fold(sum ^ hash_bytes(item.member.data, item.member.size, 0),
+        sum = fold(sum ^ item_text_contents(item.member, salt, cuts, cost),
                    UINT64_C(0x589965cc75374cc3) ^ score ^
-                       hash_bytes(item.value.data, item.value.size, 0));
+                       item_text_contents(item.value, salt, cuts, cost));
     }
     *cost += seen / ITEMS_AS_ENTRY;
     return sum;
 }
 
-uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, uint32_t *cost)
+uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, bool cuts_items,
+                           uint32_t *cost)
 {
     uint32_t sum = kv_entry_sum(entry);
     if (UNLIKELY(entry->seal != seal_16(sum))) {
@@ -106,7 +122,7 @@ uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, uint32_t
     uint64_t broken = seals_broken;
     uint64_t more = 0;
     if (kv_entry_large(entry) != NULL) {
-        more = items_contents(entry, salt, cost);
+        more = items_contents(entry, salt, cuts_items, cost);
     } else if ((kv_entry_flags(entry) & KV_ENTRY_SHARED) != 0) {
         more = text_contents(entry, salt, cost);
     } else {

@@ -29,8 +29,10 @@ uint64_t kv_entry_digest(const struct kv_entry *entry, uint64_t hash);
 #define kv_entry_digest(entry, hash) ((void)(entry), (void)(hash), UINT64_C(0))
 #endif
 /* Of what the entry holds now; its seals are checked.  Of a very large value a part, chosen by
- * `salt`: the same on every replica.  Adds to *cost how many usual entries took as long. */
-uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, uint32_t *cost);
+ * `salt`: the same on every replica.  Adds to *cost how many usual entries took as long.
+ * cuts_items: also of a long item a part (FEATURE_LONG_ELEMENTS). */
+uint64_t kv_entry_contents(const struct kv_entry *entry, uint64_t salt, bool cuts_items,
+                           uint32_t *cost);
 
 /* Hands the entries with *from <= hash <= last to `fn`, in the order of their hashes: `budget`, and
  * those with the same hash.  False: that was the last of them; else *from is where to go on. */

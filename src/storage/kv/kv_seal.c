@@ -61,9 +61,14 @@ void kv_spoil(struct kv *kv, uint64_t hash)
     kv->spoiled |= UINT64_C(1) << (hash >> (64 - KV_DIGEST_BITS));
 }
 
+struct kv *kv_of_large(const struct items_large *large)
+{
+    return (struct kv *)((char *)large->heap - offsetof(struct kv, heap));
+}
+
 void kv_spoil_large(const struct items_large *large)
 {
-    kv_spoil((struct kv *)((char *)large->heap - offsetof(struct kv, heap)), large->key_hash);
+    kv_spoil(kv_of_large(large), large->key_hash);
 }
 
 uint64_t kv_take_spoiled(struct kv *kv)

@@ -46,6 +46,8 @@ void kv_entry_spoil(const struct kv_entry *entry);
 void kv_spoil(struct kv *kv, uint64_t hash);
 /* The same for the key that this collection, or the one it is a copy of, was put under. */
 void kv_spoil_large(const struct items_large *large);
+/* Where that key is. */
+struct kv *kv_of_large(const struct items_large *large);
 /* The ranges (kv_digest.h; a bit each) that were noted since the last call. */
 uint64_t kv_take_spoiled(struct kv *kv);
 

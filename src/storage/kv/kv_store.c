@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "storage/collections/items_large.h"
+#include "storage/collections/items_long.h"
 #include "storage/collections/stale.h"
 #include "storage/kv/kv_internal.h"
 
@@ -65,6 +66,7 @@ void kv_free(struct kv *kv)
     table_give_up(kv);
     while (kv_reclaim(kv, UINT32_MAX)) {
     }
+    items_long_forget(&kv->heap);
     kv_expiry_deinit(kv);
     mem_free(kv->databases);
     kv_table_deinit(&kv->table);

@@ -22,6 +22,7 @@ static void readout_end(struct readouts *readouts, struct readout *readout)
     for (uint32_t i = 0; i < readout->count; i++) {
         if (readout->parts[i].view != NULL) {
             kv_view_end(readout->parts[i].view);
+            buffer_free(&readout->parts[i].rest);
         }
     }
     mem_free(readout->parts);
@@ -149,6 +150,7 @@ void readout_end_part(struct readouts *readouts, struct readout *readout, uint32
     struct readout_part *part = readout_part(readout, partition);
     kv_view_end(part->view);
     part->view = NULL;
+    buffer_free(&part->rest);
     if (--readout->open == 0) {
         readout_end(readouts, readout);
     }

@@ -13,6 +13,7 @@
  */
 #pragma once
 
+#include "base/buffer.h"
 #include "base/compiler.h"
 #include "base/limits.h"
 
@@ -26,6 +27,9 @@ struct readout_part {
     struct kv_view *view; /* owned; NULL: it was read to its end, or left out */
     uint64_t piece;       /* the number of the next one */
     uint32_t database;    /* of the last key that was written */
+    struct buffer rest;   /* owned: of a piece that a long item has made too large */
+    size_t rest_sent;
+    bool has_ended; /* with that piece */
 };
 
 struct readout {

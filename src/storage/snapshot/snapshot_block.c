@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "storage/collections/items_large.h"
+#include "storage/collections/items_long.h"
 #include "storage/collections/packed.h"
 #include "storage/kv/kv_digest.h"
 #include "storage/kv/kv_seal.h"
@@ -25,17 +26,25 @@ static void write_entry(const struct kv_entry *entry, struct slice value, bool g
     out->size += size;
 }
 
-/* Writes more of a large collection, from *rank on; false: there was nothing left. */
-static bool write_items(const struct kv_entry *entry, uint64_t *rank, struct buffer *out)
+/* Writes more of a large collection, from *place on; false: there was nothing left.  The entry that
+ * puts its first item is the one that does not go on. */
+static bool write_items(const struct kv_entry *entry, uint64_t *place, struct buffer *out)
 {
+    enum { RANK_BITS = 34 }; /* above them: the offset in a long item */
+    const struct items_large *large = kv_entry_large(entry);
     struct buffer text = { 0 };
-    uint32_t count = items_large_write(kv_entry_large(entry), *rank, PART_BYTES, &text);
-    if (count > 0) {
-        write_entry(entry, buffer_slice(&text), *rank > 0, out);
-        *rank += count;
+    uint64_t rank = *place & ((UINT64_C(1) << RANK_BITS) - 1);
+    uint32_t offset = (uint32_t)(*place >> RANK_BITS);
+    uint32_t count = offset > 0 || items_long_is_at(large, rank)
+                         ? items_long_write(large, rank, &offset, &text)
+                         : items_large_write(large, rank, PART_BYTES, &text);
+    bool has_written = text.size > 0;
+    if (has_written) {
+        write_entry(entry, buffer_slice(&text), rank > 0 || count == 0, out);
+        *place = (rank + count) | (uint64_t)offset << RANK_BITS;
     }
     buffer_free(&text);
-    return count > 0;
+    return has_written;
 }
 
 /* A string that no argument can be. */
@@ -209,10 +218,16 @@ static bool load_items(struct kv *kv, const struct snapshot_entry *entry)
     uint64_t hash = kv_hash(kv, entry->key);
     enum kv_type type = (enum kv_type)entry->type;
     bool is_small = !entry->is_raw;
-    if (!packed_is_good(type, entry->value) ||
-        (is_small &&
-         (entry->goes_on || type == KV_STREAM || entry->value.size > ITEMS_SMALL_BYTES_MAX ||
-          packed_has_expiries(entry->value)))) {
+    bool is_long = !is_small && items_long_is_part(entry->value);
+    if (is_long) {
+        enum long_read read = items_long_read(kv_heap(kv), type, entry->value);
+        if (read != LONG_WHOLE) {
+            return read == LONG_MORE && entry->goes_on;
+        }
+    } else if (!packed_is_good(type, entry->value) ||
+               (is_small &&
+                (entry->goes_on || type == KV_STREAM || entry->value.size > ITEMS_SMALL_BYTES_MAX ||
+                 packed_has_expiries(entry->value)))) {
         return false;
     }
     if (is_small) {
@@ -221,7 +236,7 @@ static bool load_items(struct kv *kv, const struct snapshot_entry *entry)
     }
     if (!entry->goes_on) {
         struct items_large *large = items_large_new(type, kv_heap(kv));
-        items_large_read(large, entry->value);
+        (is_long ? items_long_put : items_large_read)(large, entry->value);
         kv_put_large(kv, entry->key, hash, large, entry->expire_ms, entry->version);
         return true;
     }
@@ -230,7 +245,8 @@ static bool load_items(struct kv *kv, const struct snapshot_entry *entry)
         kv_entry_version(begun) != entry->version) {
         return false;
     }
-    items_large_read(kv_edit_begin(kv, entry->key, hash), entry->value);
+    (is_long ? items_long_put : items_large_read)(kv_edit_begin(kv, entry->key, hash),
+                                                  entry->value);
     kv_edit_end(kv, entry->key, hash, entry->version);
     return true;
 }
@@ -258,7 +274,7 @@ static bool load_text_part(struct kv *kv, const struct snapshot_entry *entry)
     struct slice part =
         slice_make(entry->value.data + sizeof(uint32_t), entry->value.size - sizeof(uint32_t));
     size_t end = offset + part.size;
-    if (kv_entry_value_size(begun) == 0 && end > VALUE_BYTES_MAX && end <= STRING_BYTES_MAX) {
+    if (kv_entry_value_size(begun) == 0 && end > VALUE_BYTES_MAX && end <= ELEMENT_BYTES_MAX) {
         kv_put_blank(kv, entry->key, hash, end, kv_entry_expiry(begun), entry->version);
     }
     return kv_fill(kv, entry->key, hash, offset, part, entry->version);

@@ -124,9 +124,9 @@ static void check_changes(enum kv_type type)
             change(&items, &prng);
         }
         text.size = 0;
-        CHECK(items_change_write(old.large, items.large, SIZE_MAX, &text));
+        CHECK(items_change_write(old.large, items.large, SIZE_MAX, NULL, &text));
         CHECK(text.size <= 6 + changes * 200 || type == KV_LIST);
-        CHECK(items_change_apply(other.large, buffer_slice(&text)));
+        CHECK(items_change_apply(other.large, buffer_slice(&text), NULL));
         check_same(&items, &other);
         items_large_unref(old.large);
         items_large_unref(other.large);
@@ -189,9 +189,9 @@ TEST(ends_of_a_list)
         if (ends == 2 || ends == 3) {
             items_insert(&list, ends == 2 ? 0 : items_count(&list), slice_from("the same"));
         }
-        CHECK(items_change_write(old, list.large, SIZE_MAX, &text));
+        CHECK(items_change_write(old, list.large, SIZE_MAX, NULL, &text));
         CHECK(text.size < 20);
-        CHECK(items_change_apply(old, buffer_slice(&text)));
+        CHECK(items_change_apply(old, buffer_slice(&text), NULL));
         CHECK_EQ(items_large_count(old), items_count(&list));
         items_large_unref(old);
         items_drop(&list);
@@ -230,7 +230,7 @@ TEST(malformed_changes_are_refused)
         struct items_large *large = items_large_new(rows[i].type, &heap);
         (void)items_large_put(large,
                               &(struct item){ .member = slice_from("a"), .value = { "", 0 } });
-        CHECK(!items_change_apply(large, slice_make(rows[i].text, rows[i].size)));
+        CHECK(!items_change_apply(large, slice_make(rows[i].text, rows[i].size), NULL));
         items_large_unref(large);
     }
     while (tree_reclaim(&heap, UINT32_MAX)) {

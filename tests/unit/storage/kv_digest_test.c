@@ -26,7 +26,7 @@ static void add(void *context, uint64_t hash, const struct kv_entry *entry)
     struct sums *sums = context;
     uint32_t cost = 0;
     sums->digests[hash >> (64 - KV_DIGEST_BITS)] += kv_entry_digest(entry, hash);
-    sums->contents += kv_entry_contents(entry, /* salt= */ 7, &cost);
+    sums->contents += kv_entry_contents(entry, /* salt= */ 7, /* cuts_items= */ true, &cost);
     sums->is_ordered = sums->is_ordered && (sums->entries == 0 || hash >= sums->last);
     sums->last = hash;
     sums->entries++;
