@@ -286,6 +286,20 @@ void relay_send(struct relay *relay, struct relay_stream *stream, const struct r
     }
 }
 
+void relay_send_ahead(struct relay *relay, const struct relay_stream *stream,
+                      const struct relay_item *word)
+{
+    if (stream->link == 0 || peers_hello(relay->peers, stream->link) == NULL ||
+        stream->out.size - stream->sent + peers_queued_bytes(relay->peers, stream->link) <
+            QUEUED_BYTES_MAX ||
+        !feature_is_on(relay->shard->keyspace.cluster_version, FEATURE_AHEAD_FRAME)) {
+        return;
+    }
+    relay_item_append(relay_scratch(&relay->scratch), word);
+    (void)peers_frame_send(relay->peers, stream->link, PEER_FRAME_PUSH_AHEAD,
+                           buffer_slice(&relay->scratch));
+}
+
 static void send_missed(struct relay *relay, struct relay_node *to, const struct relay_node *about,
                         uint64_t teller, uint64_t round)
 {
@@ -499,10 +513,21 @@ static void on_frame(struct relay *relay, struct relay_node *node, struct relay_
     }
 }
 
+static void on_ahead(struct relay *relay, struct relay_node *node, struct relay_stream *stream,
+                     struct slice body)
+{
+    struct relay_item word;
+    if (stream != &node->from || relay_item_next(&body, &word) != RELAY_READ_ITEM ||
+        word.type != RELAY_COMMITTED || !relay_receive(relay, node, &word)) {
+        stream_close(relay, node, stream, "an item is malformed");
+    }
+}
+
 bool relay_on_event(struct relay *relay, const struct peer_event *event)
 {
     bool is_frame = event->kind == PEER_EVENT_FRAME;
-    if (LIKELY(is_frame && event->frame_kind != PEER_FRAME_PUSH)) {
+    if (LIKELY(is_frame && event->frame_kind != PEER_FRAME_PUSH &&
+               event->frame_kind != PEER_FRAME_PUSH_AHEAD)) {
         return false;
     }
     struct relay_node *node = relay_node_of(relay, event->number, event->kind == PEER_EVENT_UP);
@@ -519,7 +544,8 @@ bool relay_on_event(struct relay *relay, const struct peer_event *event)
     } else if (!is_frame) {
         stream_end(relay, node, stream);
     } else if (relay_begin(relay)) {
-        on_frame(relay, node, stream, event->body);
+        (event->frame_kind == PEER_FRAME_PUSH ? on_frame : on_ahead)(relay, node, stream,
+                                                                     event->body);
     } else {
         peers_close(relay->peers, event->link); /* it begins anew on the next one */
     }

@@ -342,6 +342,9 @@ static void chain_add(struct relay *relay, const struct replica *replica,
         } else if (is_fed || (leads && i != RELAY_SELF && node->to.is_open)) {
             relay_send(relay, &node->to, &word);
         }
+        if (leads && node->to.is_open) {
+            relay_send_ahead(relay, &node->to, &word);
+        }
     }
     commits_take(relay, is_led && (leads || !commits_group(relay, group)->is_unled) ? &word : item);
     relay->is_due |= is_led;

@@ -130,6 +130,9 @@ void relay_follow_listening(struct relay *relay);
 uint64_t relay_now_ms(const struct relay *relay);
 /* Nothing happens on a link that is down. */
 void relay_send(struct relay *relay, struct relay_stream *stream, const struct relay_item *item);
+/* A COMMITTED that has to arrive before the writer's answer, though the stream is backed up. */
+void relay_send_ahead(struct relay *relay, const struct relay_stream *stream,
+                      const struct relay_item *word);
 /* Empties a buffer for its next use. */
 struct buffer *relay_scratch(struct buffer *scratch);
 /* Of a number that another node has sent. */

@@ -5,14 +5,15 @@
  *
  *   u32 size of the rest, u8 type, three varints, bytes
  *
- * and which of the numbers count depends on its type.
+ * and which of the numbers count depends on its type.  A PUSH_AHEAD frame is one COMMITTED that
+ * passes the stream.
  */
 #pragma once
 
 #include "base/buffer.h"
 #include "base/compiler.h"
 
-enum { PEER_FRAME_PUSH = 80 }; /* CLIENT channel */
+enum { PEER_FRAME_PUSH = 80, PEER_FRAME_PUSH_AHEAD = 81 }; /* CLIENT channel */
 
 /* The records of one append share their index.  A position is the index, shifted by this, plus the
  * number of records with the same index before it. */
