@@ -34,7 +34,8 @@ OWN_COMMANDS = [
     ("Back up", "BACKUP.md", "snapshot, readout"),
     ("Recover", "RECOVERY.md#partitions-have-lost-their-majority", "cluster recover"),
     ("Check and repair", "REPAIR.md", "scrub, verify, repair, merkle"),
-    ("Scripts", "SCRIPTS.md#where-scripts-are-kept", "script cache, script touch, function show"),
+    ("Scripts", "SCRIPTS.md#where-scripts-are-kept",
+     "script cache, script touch, script revision, function show"),
     ("Inject faults", "FAULTS.md", "fault"),
 ]
 TEXT = r'"(?:[^"\\]|\\.)*"'

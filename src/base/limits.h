@@ -55,6 +55,8 @@ enum {
     SCRIPT_CACHED_BYTES_MAX = 1 << 20, /* one of those: it shares an entry with what it writes */
     LIBRARIES_BYTES_MAX = 7 << 20,     /* what FUNCTION DUMP answers fits into an argument */
     FUNCTION_NAME_BYTES_MAX = 1024,    /* likewise of a library */
+    CATALOG_COPIED_MAX = 4096,         /* scripts, functions and libraries in one node's copy */
+    CATALOG_COPIED_BYTES_MAX = 24 << 20,
 
     /* Handshakes of TLS (io/tls/io_tls.h): each holds about 50 KiB, and costs a signature. */
     TLS_HANDSHAKE_MS = 10000,

@@ -32,6 +32,7 @@
 #include "request/exec/forward/forward.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
+#include "request/front/front.h"
 
 enum { NS_PER_MS = 1000000 };
 
@@ -113,8 +114,10 @@ static void on_client_event(struct cluster *cluster, const struct peer_event *ev
     case PEER_EVENT_FRAME:
         /* A lease is looked up at a time after the request arrived. */
         consensus_set_clock(cluster->consensus, io_clock_ns(cluster->io));
-        if (!asks_on_frame(cluster->asks, cluster->dispatch, event) &&
-            !quorum_on_frame(cluster->quorum, event, cluster_has_asked_around(cluster))) {
+        if (event->frame_kind == PEER_FRAME_CATALOG) {
+            catalog_peers_on_frame(&cluster->dispatch->front->catalog, event);
+        } else if (!asks_on_frame(cluster->asks, cluster->dispatch, event) &&
+                   !quorum_on_frame(cluster->quorum, event, cluster_has_asked_around(cluster))) {
             forward_on_frame(cluster->forward, cluster->dispatch, event,
                              cluster->consensus->now_ms);
         }

@@ -329,6 +329,7 @@ void node_open_pipeline(struct node *node)
         };
         dispatch->push->tracked_keys_max = node->config->tracking_table_max_keys;
         dispatch->block = block_new(dispatch);
+        catalog_peers_init(&node->front.catalog, &node->shard);
         rates_set(&node->front.rates, node->config);
         host_init(node);
         host_users_init(node);

@@ -30,7 +30,6 @@ struct request {
     struct key_place place;           /* of its first key */
     enum consistency consistency;     /* as the request names it */
     bool by_slots;                    /* it came by the slot port */
-    bool is_unordered;                /* it may pass its connection's transactions across groups */
     bool has_marked_keys;             /* its arguments were rewritten to name their database */
 
     /* Its reply. */

@@ -277,13 +277,14 @@ void catalog_load_script(struct command_ctx *ctx, struct slice sha, struct slice
 /* ── the use of cached scripts ───────────────────────────────────────────────────────────────── */
 
 /* The clock advances by one for a new script, and for a large one by its share of the cache.
- * A script is fresh if it was added or moved in the present period.  CATALOG_CACHE_USE is missing
- * until the cache has held a period's worth of scripts, and until then all count as fresh. */
+ * A script is fresh if it was added or moved in the present period.  CATALOG_CACHE_USE has at most
+ * the revision until the cache has held a period's worth of scripts, and so long all are fresh. */
 enum {
     PERIOD_TICKS = SCRIPTS_CACHED_MAX / 10,
     TICK_BYTES = SCRIPTS_CACHED_BYTES_MAX / SCRIPTS_CACHED_MAX,
 };
-static const char clock_field[] = "clock", evicted_field[] = "evicted";
+static const char clock_field[] = "clock", evicted_field[] = "evicted",
+                  revision_field[] = "revision";
 
 static uint64_t counter_get(const struct command_ctx *ctx, const char *field)
 {
@@ -309,6 +310,23 @@ uint64_t catalog_evicted(struct keyspace *keyspace)
     return counter_get(&(struct command_ctx){ .keyspace = keyspace }, evicted_field);
 }
 
+uint64_t catalog_revision(const struct command_ctx *ctx)
+{
+    return counter_get(ctx, revision_field);
+}
+
+/* It follows the time, so that it also grows after CLUSTER RECOVER has lost the last changes. */
+void catalog_revise(struct command_ctx *ctx)
+{
+    if (command_has(ctx, FEATURE_CATALOG_REVISION)) {
+        uint64_t next = catalog_revision(ctx) + 1;
+        struct edit use;
+        edit_begin(ctx, CATALOG_CACHE_USE, &use);
+        counter_set(&use.items, revision_field, next > ctx->now_ms ? next : ctx->now_ms);
+        db_items_end(ctx, use.key, &use.items);
+    }
+}
+
 /* The script has just been cached, and so many others have made way for it. */
 static void clock_advance(struct command_ctx *ctx, struct slice sha, size_t size, uint64_t evicted)
 {
@@ -320,6 +338,7 @@ static void clock_advance(struct command_ctx *ctx, struct slice sha, size_t size
     }
     uint64_t after = before + 1 + size / TICK_BYTES;
     evicted += counter_get(ctx, evicted_field);
+    uint64_t revision = catalog_revision(ctx);
     if (after / PERIOD_TICKS != before / PERIOD_TICKS) {
         catalog_clear(ctx, CATALOG_CACHE_USE);
     }
@@ -327,6 +346,7 @@ static void clock_advance(struct command_ctx *ctx, struct slice sha, size_t size
     edit_begin(ctx, CATALOG_CACHE_USE, &use);
     counter_set(&use.items, clock_field, after);
     counter_set(&use.items, evicted_field, evicted);
+    counter_set(&use.items, revision_field, revision);
     (void)items_set(&use.items, sha, slice_from(""));
     db_items_end(ctx, use.key, &use.items);
     ctx->effects->touched_script = 0;
@@ -338,7 +358,7 @@ static bool is_stale(const struct command_ctx *ctx, struct slice text, char out[
     struct items use;
     struct item item;
     catalog_read(ctx, CATALOG_CACHE_USE, &use);
-    return items_count(&use) > 0 && sha_read(text, out) &&
+    return items_count(&use) > 1 && sha_read(text, out) &&
            catalog_find(ctx, CATALOG_CACHED, sha, &item.value) && !items_find(&use, sha, &item);
 }
 
@@ -434,6 +454,18 @@ bool catalog_function(struct command_ctx *ctx, struct slice argument, struct cat
     }
     out->name = argument;
     return detach(&out->name, out->sha, &out->code);
+}
+
+bool catalog_code(struct keyspace *keyspace, enum catalog_kind kind, struct slice name,
+                  struct catalog_function *out)
+{
+    struct command_ctx ctx = { .keyspace = keyspace };
+    struct slice library;
+    uint64_t broken = seals_broken;
+    bool is_there = kind == CATALOG_FUNCTION
+                        ? catalog_find_function(&ctx, name, out, &library)
+                        : sha_read(name, out->sha) && body_find(&ctx, out->sha, &out->code);
+    return is_there && seals_broken == broken;
 }
 
 /* ── what both commands answer ───────────────────────────────────────────────────────────────── */

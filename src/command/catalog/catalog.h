@@ -9,6 +9,9 @@
  * A group that does not own partition 0 cannot look there.  A call for it comes with its code
  * attached to the first argument (request/front/catalog.c).
  *
+ * Whatever replaces or removes code, except for an eviction, raises the revision.  By that a node
+ * tells whether its copy is still good (catalog_copy.h).
+ *
  * The cache of EVAL evicts the script that has been unused for longest.  Its order is replicated,
  * and must not change with every call.  So the cache has a clock that only new scripts advance, and
  * a use moves a script to the end of the order once in a period of that clock.
@@ -47,6 +50,13 @@ struct catalog_function {
 /* The function that FCALL means by its first argument.  False: there is none. */
 MUST_USE bool catalog_function(struct command_ctx *ctx, struct slice argument,
                                struct catalog_function *out);
+
+enum catalog_kind { CATALOG_SCRIPT, CATALOG_FUNCTION };
+/* Either of them, in this node's replica.  False also if its memory is damaged. */
+MUST_USE bool catalog_code(struct keyspace *keyspace, enum catalog_kind kind, struct slice name,
+                           struct catalog_function *out);
+/* 0 until the first change at cluster version 0.4. */
+uint64_t catalog_revision(const struct command_ctx *ctx);
 
 /* The first argument of EVALSHA or FCALL together with the code that it means and that code's
  * SHA-1 (zeros: there is none); in the arena. */

@@ -15,7 +15,7 @@ enum catalog_table {
     CATALOG_LIBRARIES,   /* name -> code */
     CATALOG_CONTENTS,    /* a library's name -> its functions (cmd_function.c) */
     CATALOG_FUNCTIONS,   /* name in lower case -> the SHA-1 of its library's code, and its name */
-    CATALOG_CACHE_USE,   /* the SHA-1s that are fresh, and the cache's counters (catalog.c) */
+    CATALOG_CACHE_USE,   /* the SHA-1s that are fresh, the cache's counters, and the revision */
 };
 
 /* Opens one for reading; an empty one when it is missing. */
@@ -37,6 +37,9 @@ MUST_USE bool catalog_find_function(const struct command_ctx *ctx, struct slice 
                                     struct catalog_function *out, struct slice *out_library);
 /* Makes a cached script, or a new one, stay. */
 void catalog_load_script(struct command_ctx *ctx, struct slice sha, struct slice body);
+
+/* Code has been replaced or removed, or a function added. */
+void catalog_revise(struct command_ctx *ctx);
 
 /* Appends it in lower case; returns all of `to`. */
 struct slice catalog_lower(struct buffer *to, struct slice name);

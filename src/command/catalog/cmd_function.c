@@ -264,6 +264,7 @@ static bool batch_install(struct command_ctx *ctx, struct batch *batch)
     for (uint32_t i = 0; i < batch->count; i++) {
         library_add(ctx, batch->all[i].library, batch->all[i].code);
     }
+    catalog_revise(ctx);
     return true;
 }
 
@@ -339,6 +340,7 @@ void function_restore_command(struct command_ctx *ctx)
 void function_delete_command(struct command_ctx *ctx)
 {
     if (library_remove(ctx, ctx->argv[2])) {
+        catalog_revise(ctx);
         reply_ok(ctx->reply);
     } else {
         reply_error(ctx->reply, "ERR Library not found");
@@ -351,6 +353,7 @@ void function_flush_command(struct command_ctx *ctx)
         reply_too_many(ctx);
     } else if (catalog_flush_is_good(ctx, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option")) {
         libraries_clear(ctx);
+        catalog_revise(ctx);
         reply_ok(ctx->reply);
     }
 }

@@ -1,5 +1,5 @@
 /*
- * cmd_script.c — SCRIPT LOAD, CACHE, EXISTS, SHOW, TOUCH, FLUSH and DEBUG.
+ * cmd_script.c — SCRIPT LOAD, CACHE, EXISTS, SHOW, TOUCH, REVISION, FLUSH and DEBUG.
  *
  * They are data commands over the catalog: those that change it run once, in effects mode.
  */
@@ -45,8 +45,9 @@ void script_load_command(struct command_ctx *ctx)
 void script_cache_command(struct command_ctx *ctx)
 {
     char sha[CATALOG_SHA_DIGITS];
-    if (body_is_good(ctx)) {
-        script_sha(ctx->argv[2], sha);
+    struct slice known;
+    script_sha(ctx->argv[2], sha);
+    if (catalog_find_script(ctx, slice_make(sha, sizeof(sha)), &known) || body_is_good(ctx)) {
         catalog_note_script(ctx, sha, ctx->argv[2]);
         reply_bulk(ctx->reply, slice_make(sha, sizeof(sha)));
     }
@@ -83,12 +84,20 @@ void script_touch_command(struct command_ctx *ctx)
     reply_integer(ctx->reply, moved);
 }
 
+void script_revision_command(struct command_ctx *ctx)
+{
+    if (!command_lacks(ctx, FEATURE_CATALOG_REVISION)) {
+        reply_integer(ctx->reply, (int64_t)catalog_revision(ctx));
+    }
+}
+
 void script_flush_command(struct command_ctx *ctx)
 {
     if (catalog_flush_is_good(ctx, "ERR SCRIPT FLUSH only support SYNC|ASYNC option")) {
         catalog_clear(ctx, CATALOG_LOADED);
         catalog_clear(ctx, CATALOG_CACHED);
         catalog_clear(ctx, CATALOG_CACHE_ORDER);
+        catalog_revise(ctx);
         script_forget_scripts(ctx->keyspace->scripts);
         reply_ok(ctx->reply);
     }

@@ -258,15 +258,13 @@ struct conn_info {
     bool has_rested;             /* conn_rest is over; whoever asked for it clears this */
     const struct acl_user *user; /* borrowed; NULL: default */
     bool no_evict, no_touch, read_only, is_blocked;
-    bool by_slots;            /* came by the slot port: wants to be told where a key's leader is */
-    uint8_t parking;          /* enum conn_parking */
-    bool has_flushed_scripts; /* it has sent SCRIPT FLUSH */
-    bool wants_rdb;           /* REPLCONF rdb-only: SYNC is for a file, and no replica */
-    uint8_t database;         /* SELECT */
-    uint64_t cataloging;      /* the tickets up to its last SCRIPT or FUNCTION command */
-    uint64_t subscribing;     /* the tickets up to its last SUBSCRIBE, which others must know of */
-    uint32_t selecting;       /* open EXECs that change the connection */
-    uint32_t lookups;         /* requests that wait for the code of a script */
+    bool by_slots;        /* came by the slot port: wants to be told where a key's leader is */
+    uint8_t parking;      /* enum conn_parking */
+    bool wants_rdb;       /* REPLCONF rdb-only: SYNC is for a file, and no replica */
+    uint8_t database;     /* SELECT */
+    uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
+    uint32_t selecting;   /* open EXECs that change the connection */
+    uint32_t lookups;     /* requests that wait for the code of a script */
     enum conn_reply_mode reply_mode; /* CLIENT REPLY; SKIP_NEXT becomes SKIP at the next request */
     enum consistency consistency;    /* CONSISTENCY command; DEFAULT: the node's */
     uint64_t created_ms, active_ms;

@@ -5,9 +5,12 @@
 
 #include "base/seal.h"
 #include "base/text.h"
-#include "command/catalog/catalog.h"
 #include "command/script/engine.h"
+#include "io/io.h"
+#include "network/protocol/reply_check.h"
 #include "request/exec/executors.h"
+#include "request/exec/read/seen.h"
+#include "request/exec/sources.h"
 
 enum script_need script_need_of(const struct call *call, bool is_far)
 {
@@ -61,20 +64,266 @@ bool catalog_is_far(const struct dispatch *dispatch, const struct request *reque
                consensus_replica(shard->consensus, 0);
 }
 
-struct slice script_attached(struct arena *arena, const struct call *call, enum script_need need,
-                             const struct slice *code)
+/* ── asking the catalog ──────────────────────────────────────────────────────────────────────── */
+
+void catalog_words_add(struct words *words, const char *container, const char *command,
+                       struct slice argument)
 {
-    char sha[CATALOG_SHA_DIGITS] = { 0 };
-    struct slice argument = call->argv[1];
-    if (code != NULL && need == NEED_LIBRARY) {
-        script_sha(*code, sha);
-    }
-    for (size_t i = 0; code != NULL && need == NEED_SCRIPT && i < argument.size && i < sizeof(sha);
-         i++) {
-        sha[i] = text_lower(argument.data[i]);
-    }
-    return catalog_attach(arena, argument, sha, code != NULL ? *code : slice_from(""));
+    words_add_number(words, 3);
+    words_add(words, slice_from(container));
+    words_add(words, slice_from(command));
+    words_add(words, argument);
 }
+
+void catalog_ask(struct dispatch *dispatch, const struct words *words, struct answer_taker *taker)
+{
+    struct request request = {
+        .command = command_resolve(words->argc, words->argv),
+        .argc = words->argc,
+        .argv = words->argv,
+        .has_asker = true,
+        .asker = { .kind = ASKER_TAKER, .taker = taker },
+        .wire_bytes = command_encode_max(words->argc, words->argv),
+        .scope = consensus_replica(dispatch->shard->consensus, 0)->group,
+        .source = SOURCE_NODE,
+    };
+    request.is_write =
+        (command_effect(request.command, request.argc, request.argv) & COMMAND_WRITE) != 0;
+    request.level = request.is_write ? CONSISTENCY_DEFAULT : CONSISTENCY_STRONG;
+    if (dispatch->forward != NULL) { /* forwarding, also to itself, needs no connection */
+        route_not_now(dispatch, &request);
+    } else {
+        route_one(dispatch, &request);
+    }
+}
+
+uint64_t catalog_ask_revision(struct dispatch *dispatch, struct answer_taker *taker)
+{
+    uint64_t asked_ns = io_clock_ns(dispatch->io);
+    struct words words;
+    words_begin(&words, &dispatch->arena, "script");
+    words_add(&words, slice_from("revision"));
+    catalog_ask(dispatch, &words, taker);
+    return asked_ns;
+}
+
+/* Takes the first line off an answer; what follows its type. */
+static struct slice line_take(struct slice *rest)
+{
+    const char *end = rest->size > 0 ? memchr(rest->data, '\n', rest->size) : NULL;
+    size_t size = end != NULL ? (size_t)(end + 1 - rest->data) : 0;
+    struct slice line = size >= 3 ? slice_make(rest->data + 1, size - 3) : slice_from("");
+    *rest = slice_make(rest->data + size, rest->size - size);
+    return line;
+}
+
+bool catalog_take_revision(struct catalog_peers *peers, struct slice answer, uint64_t asked_ns)
+{
+    uint64_t revision = 0;
+    bool is_told =
+        answer.size > 0 && answer.data[0] == ':' && text_to_u64(line_take(&answer), &revision);
+    if (is_told && catalog_peers_are_on(peers)) {
+        catalog_peers_learn(peers, revision, asked_ns);
+    }
+    return is_told;
+}
+
+/* ── attaching code ──────────────────────────────────────────────────────────────────────────── */
+
+/* With copies an EVAL needs nothing: script_uses.h has seen to its body. */
+static enum script_need need_of(const struct call *call, const struct code_search *search)
+{
+    enum script_need need = script_need_of(call, search->is_far);
+    return need == NEED_CACHE && search->has_copies ? NEED_NOTHING : need;
+}
+
+static enum catalog_kind kind_of(enum script_need need)
+{
+    return need == NEED_LIBRARY ? CATALOG_FUNCTION : CATALOG_SCRIPT;
+}
+
+/* Without copies only scripts are found, since they never change. */
+static bool script_find(struct dispatch *dispatch, const struct request *request,
+                        const struct code_search *search, struct slice sha,
+                        struct catalog_function *out)
+{
+    struct shard *shard = dispatch->shard;
+    const struct replica *replica = consensus_replica(shard->consensus, 0);
+    struct catalog_copied copied = { .fresh_until_ms = 0 };
+    /* A request in the catalog's group may find its script evicted by one that is under way. One
+     * for another group takes the code along, and SCRIPT FLUSH is a barrier. */
+    if ((search->is_far ? seen_is_applied : seen_may_read)(replica, request->conn)) {
+        return !shard_lacks_partition(shard, replica) &&
+               catalog_code(&shard->keyspace, CATALOG_SCRIPT, sha, out);
+    }
+    bool is_found = (search->is_far || replica->is_vacant) &&
+                    catalog_copy_find(search->peers->copy, CATALOG_SCRIPT, sha, &copied) &&
+                    shard->timer_ms < copied.fresh_until_ms;
+    *out = copied.found;
+    return is_found &&
+           (replica->is_vacant || catalog_code(&shard->keyspace, CATALOG_SCRIPT, sha, out));
+}
+
+static bool code_find(struct dispatch *dispatch, const struct request *request,
+                      const struct code_search *search, const struct call *call,
+                      struct catalog_function *out)
+{
+    enum script_need need = need_of(call, search);
+    char digits[CATALOG_SHA_DIGITS];
+    struct slice name = call->argv[1];
+    if (search->has_copies) {
+        return catalog_peers_find(search->peers, kind_of(need), name, out);
+    }
+    if (need == NEED_CACHE) {
+        script_sha(name, digits);
+        name = slice_make(digits, sizeof(digits));
+    }
+    return need != NEED_LIBRARY && script_find(dispatch, request, search, name, out);
+}
+
+/* `found` NULL attaches the fact that there is no code.  *argv: the request's new arguments. */
+static void attach(struct arena *arena, const struct request *request, struct slice **argv,
+                   const struct call *call, const struct catalog_function *found)
+{
+    static const struct catalog_function none = { .code = { "", 0 } };
+    if (*argv == NULL) {
+        *argv = arena_alloc(arena, request->argc * sizeof(**argv));
+        memcpy(*argv, request->argv, request->argc * sizeof(**argv));
+    }
+    found = found != NULL ? found : &none;
+    (*argv)[call->argv + 1 - request->argv] =
+        catalog_attach(arena, call->argv[1], found->sha, found->code);
+}
+
+static void argv_take(struct request *request, const struct slice *argv)
+{
+    if (argv != NULL) {
+        request->argv = argv;
+        request->wire_bytes = command_encode_max(request->argc, argv);
+    }
+}
+
+/* `may_lack`: a script that is not found counts as unknown, and its client sends the body. */
+static bool attach_found(struct dispatch *dispatch, struct request *request,
+                         const struct code_search *search, bool may_lack)
+{
+    struct slice *argv = NULL;
+    size_t added = 0; /* many calls may each name a long script */
+    struct call call;
+    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
+        enum script_need need = need_of(&call, search);
+        struct catalog_function found;
+        if (need == NEED_NOTHING) {
+            continue;
+        }
+        if (search->has_copies && !catalog_peers_lease(search->peers, search->arrived_ns)) {
+            return false;
+        }
+        bool is_found = code_find(dispatch, request, search, &call, &found);
+        if ((!is_found && !(may_lack && need == NEED_SCRIPT)) || added > VALUE_BYTES_MAX) {
+            return false;
+        }
+        if (need != NEED_CACHE) {
+            attach(&dispatch->arena, request, &argv, &call, is_found ? &found : NULL);
+            added += is_found ? found.code.size : 0;
+        }
+    }
+    argv_take(request, argv);
+    return true;
+}
+
+bool code_attach(struct dispatch *dispatch, struct request *request,
+                 const struct code_search *search)
+{
+    return attach_found(dispatch, request, search, /* may_lack= */ false);
+}
+
+uint64_t code_seek(const struct request *request, struct catalog_peers *peers, bool settles)
+{
+    struct call call;
+    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
+        enum script_need need = script_need_of(&call, /* is_far= */ true);
+        struct catalog_function found;
+        if (need > NEED_CACHE && !catalog_peers_find(peers, kind_of(need), call.argv[1], &found)) {
+            catalog_peers_want(peers, kind_of(need), call.argv[1]);
+        }
+    }
+    return catalog_peers_ask(peers, settles);
+}
+
+void code_fetch(struct dispatch *dispatch, const struct request *request,
+                struct code_search *search, struct answer_taker *taker)
+{
+    struct words words;
+    struct call call;
+    words_begin(&words, &dispatch->arena, "exec");
+    search->fresh_until_ms = dispatch->shard->timer_ms + CATALOG_LEASE_MS;
+    if (catalog_peers_are_on(search->peers)) {
+        search->asked_ns = io_clock_ns(dispatch->io);
+        words_add_number(&words, 2);
+        words_add(&words, slice_from("script"));
+        words_add(&words, slice_from("revision"));
+    }
+    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
+        enum script_need need = need_of(&call, search);
+        if (need != NEED_NOTHING) {
+            catalog_words_add(&words, need == NEED_LIBRARY ? "function" : "script",
+                              need == NEED_CACHE ? "cache" : "show", call.argv[1]);
+        }
+    }
+    catalog_ask(dispatch, &words, taker);
+}
+
+/* Takes one value off an answer; false: it is no text. */
+static bool text_take(struct slice *rest, struct slice *out)
+{
+    struct slice value = slice_make(rest->data, rest->size > 0 ? reply_value_size(*rest) : 0);
+    *rest = slice_make(rest->data + value.size, rest->size - value.size);
+    bool is_text = value.size > 0 && value.data[0] == '$';
+    (void)line_take(&value);
+    *out = slice_make(value.data, value.size >= 2 ? value.size - 2 : 0);
+    return is_text && value.size >= 2;
+}
+
+bool code_attach_fetched(struct dispatch *dispatch, struct request *request,
+                         const struct code_search *search, struct slice answer)
+{
+    struct catalog_peers *peers = search->peers;
+    bool has_failed = answer.data[0] != '*';
+    if (has_failed && search->has_copies) {
+        return attach_found(dispatch, request, search, /* may_lack= */ true);
+    }
+    (void)line_take(&answer);
+    bool is_current = !catalog_peers_are_on(peers);
+    if (search->asked_ns != 0) {
+        uint64_t revision = 0;
+        (void)catalog_take_revision(peers, answer, search->asked_ns);
+        is_current = text_to_u64(line_take(&answer), &revision) && revision == peers->revision;
+    }
+    struct slice *argv = NULL;
+    struct call call;
+    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
+        enum script_need need = need_of(&call, search);
+        struct catalog_function found;
+        if (need > NEED_CACHE && has_failed) {
+            return false;
+        }
+        bool is_text = need != NEED_NOTHING && text_take(&answer, &found.code);
+        if (is_text && is_current && (search->has_copies || need != NEED_LIBRARY)) {
+            catalog_copy_put(peers->copy, kind_of(need), call.argv[1],
+                             need == NEED_CACHE ? call.argv[1] : found.code,
+                             search->fresh_until_ms);
+        }
+        if (need > NEED_CACHE) {
+            script_sha(found.code, found.sha);
+            attach(&dispatch->arena, request, &argv, &call, is_text ? &found : NULL);
+        }
+    }
+    argv_take(request, argv);
+    return true;
+}
+
+/* ── behind a split ──────────────────────────────────────────────────────────────────────────── */
 
 bool catalog_is_missed(const struct dispatch *dispatch, const struct request *request)
 {
@@ -91,24 +340,20 @@ bool catalog_is_missed(const struct dispatch *dispatch, const struct request *re
 
 void catalog_attach_own(struct dispatch *dispatch, struct request *request)
 {
-    struct command_ctx ctx = { .keyspace = &dispatch->shard->keyspace };
-    struct slice *argv = arena_alloc(&dispatch->arena, request->argc * sizeof(*argv));
+    struct keyspace *keyspace = &dispatch->shard->keyspace;
+    struct slice *argv = NULL;
     uint64_t broken = seals_broken;
     struct call call;
-    memcpy(argv, request->argv, request->argc * sizeof(*argv));
-    size_t added = 0; /* many calls may each name a long script */
+    size_t added = 0;
     for (uint32_t at = 0; added <= VALUE_BYTES_MAX && request_call_next(request, &at, &call);) {
         enum script_need need = script_need_of(&call, /* is_far= */ true);
         struct catalog_function found;
         if (need > NEED_CACHE && !catalog_is_attached(call.argv[1])) {
-            bool is_there = need == NEED_LIBRARY
-                                ? catalog_function(&ctx, call.argv[1], &found)
-                                : catalog_script(&ctx, call.argv[1], found.sha, &found.code);
-            argv[call.argv + 1 - request->argv] =
-                script_attached(&dispatch->arena, &call, need, is_there ? &found.code : NULL);
+            bool is_there = catalog_code(keyspace, kind_of(need), call.argv[1], &found);
+            attach(&dispatch->arena, request, &argv, &call, is_there ? &found : NULL);
             added += is_there ? found.code.size : 0;
         }
     }
-    bool fits = command_encode_max(request->argc, argv) <= VALUE_BYTES_MAX;
+    bool fits = argv != NULL && command_encode_max(request->argc, argv) <= VALUE_BYTES_MAX;
     request->argv = fits && seals_broken == broken ? argv : request->argv;
 }

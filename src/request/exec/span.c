@@ -64,8 +64,7 @@ bool span_takes(struct dispatch *dispatch, const struct request *sent)
         kept.conn = NULL; /* SYNC's is owed no answer, so it may be freed meanwhile */
     }
     bool is_behind = span_holds(request->conn);
-    if (!span_is_on(dispatch) || request->by_slots || request->is_unordered ||
-        (goes_in_parts(request) && !is_behind)) {
+    if (!span_is_on(dispatch) || request->by_slots || (goes_in_parts(request) && !is_behind)) {
         return false;
     }
     bool spans = request->scope == SCOPE_NONE ||

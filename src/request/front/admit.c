@@ -98,7 +98,8 @@ static ALWAYS_INLINE void run(struct dispatch *dispatch, struct request *request
         return;
     }
     if (pubsub_takes(dispatch, request) ||
-        (block_is_for(command) && block_takes(dispatch->block, request))) {
+        (block_is_for(command) && block_takes(dispatch->block, request)) ||
+        catalog_runs(dispatch, request)) {
         return;
     }
     if (LIKELY(command->id != COMMAND_ID_sync) || !sync_takes(dispatch, request)) {

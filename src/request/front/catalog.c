@@ -1,241 +1,89 @@
 /*
- * catalog.c — calls of scripts that cannot reach the catalog from where they run.
+ * catalog.c — calls of scripts that cannot reach the catalog from where they run, and the commands
+ * that have to mind the other nodes' copies of it.
  *
- * The catalog belongs to the group of partition 0 (command/catalog/catalog.h).  A write in that
- * group looks there, and caches its script there, by itself.  For other requests the client's node
- * does it first, with one transaction of its own:
+ * The catalog belongs to the group of partition 0 (command/catalog/catalog.h).  With one group a
+ * write looks there by itself.  Otherwise the client's node attaches the code to EVALSHA and FCALL,
+ * from its replica or its copy (partition/catalog_peers.h).  The body of an EVAL goes into the
+ * copy, and to the catalog later (script_uses.h).  What cannot go on at once takes these stages,
+ * while its connection's later requests wait:
  *
- *   EVAL in another group, EVAL_RO anywhere   SCRIPT CACHE
- *   EVALSHA in another group                  SCRIPT SHOW: the body is attached to the call
- *   FCALL in another group                    FUNCTION SHOW: likewise its library
+ *   a call without code or lease    SEEK, SEEK_AGAIN, FETCH, FETCHED; it runs as soon as it can
+ *   SCRIPT EXISTS, SCRIPT SHOW      SETTLE
+ *   a change that revises           SETTLE, CHANGED, REVISED, SPREAD
  *
- * Meanwhile the connection's later requests wait.  A script never changes, so one that this node's
- * own replica has needs no such step; nor, for a second, does one that the catalog has just shown.
- * The catalog hears of such uses later (script_uses.h).
+ * Before cluster version 0.4, and for EVAL_RO with one group, a call begins at FETCH.  It does
+ * without if this node's replica has its script, or if the catalog has just shown that.
  */
 #include "request/front/front_internal.h"
 
-#include "base/hash.h"
 #include "base/mem.h"
 #include "base/mutant.h"
-#include "base/seal.h"
-#include "command/calls.h"
-#include "command/catalog/catalog.h"
-#include "command/script/engine.h"
-#include "network/protocol/reply_check.h"
-#include "request/exec/read/seen.h"
+#include "config/config.h"
+#include "io/io.h"
 #include "request/exec/replies.h"
 #include "request/exec/script_code.h"
 
-/* A request that waits for the catalog's answer. */
+enum stage {
+    STAGE_PUT_OFF,    /* it runs when somebody else has answered */
+    STAGE_SEEK,       /* the members are asked for the code, and for a lease */
+    STAGE_SEEK_AGAIN, /* and to save their scripts, so that the catalog can say no */
+    STAGE_FETCH,      /* it waits for earlier requests, which may load the code */
+    STAGE_FETCHED,    /* the catalog has answered */
+    STAGE_SETTLE,     /* the members save their scripts */
+    STAGE_CHANGED,    /* the change has been answered */
+    STAGE_REVISED,    /* the catalog has told its revision */
+    STAGE_SPREAD,     /* the members learn that revision */
+};
+
+/* While it waits for an answer it is on no list, and belongs to whoever answers. */
 struct lookup {
     struct answer_taker taker;
     struct lookup *next;
     struct dispatch *dispatch;
     struct request *request; /* owned */
-    uint32_t shift;          /* of the groups when it began */
-    bool is_far;
-    bool needs_code; /* else it runs whatever the answer is */
-    struct buffer answer;
+    enum stage stage;
+    struct code_search search;
+    uint32_t shift; /* of the groups when it began */
+    uint64_t round_ns, asked_ns, until_ms;
+    struct catalog_spreading spreading;
+    struct buffer answer, reply; /* the latest answer; that to the change */
 };
 
-enum { RECENT_SCRIPTS = 64, RECENT_MS = 1000, RECENT_BYTES_MAX = 256 << 10 };
+enum { LOOK_MS = 10, ASK_AGAIN_NS = 100 * 1000 * 1000 };
 
-struct recent_script {
-    char sha[CATALOG_SHA_DIGITS];
-    struct buffer body;
-    uint64_t until_ms;
-};
+/* ── lookups ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* ── scripts that were seen lately ───────────────────────────────────────────────────────────── */
-
-static struct recent_script *recent_place(struct dispatch *dispatch, const char *sha)
+static void lookup_list(struct lookup *lookup)
 {
-    if (dispatch->front->recent_scripts == NULL) {
-        dispatch->front->recent_scripts = mem_zalloc(RECENT_SCRIPTS * sizeof(struct recent_script));
-    }
-    return &dispatch->front
-                ->recent_scripts[hash_bytes(sha, CATALOG_SHA_DIGITS, 0) % RECENT_SCRIPTS];
-}
-
-static void recent_note(struct dispatch *dispatch, struct slice body)
-{
-    char sha[CATALOG_SHA_DIGITS];
-    if (body.size <= RECENT_BYTES_MAX) {
-        script_sha(body, sha);
-        struct recent_script *recent = recent_place(dispatch, sha);
-        memcpy(recent->sha, sha, sizeof(sha));
-        recent->body.size = 0;
-        buffer_append_slice(&recent->body, body);
-        recent->until_ms = dispatch->shard->timer_ms + RECENT_MS;
-    }
-}
-
-static bool recent_find(struct dispatch *dispatch, struct slice sha, struct slice *out_body)
-{
-    const struct recent_script *recent =
-        sha.size == CATALOG_SHA_DIGITS ? recent_place(dispatch, sha.data) : NULL;
-    if (recent == NULL || dispatch->shard->timer_ms >= recent->until_ms ||
-        memcmp(recent->sha, sha.data, sha.size) != 0) {
-        return false;
-    }
-    *out_body = buffer_slice(&recent->body);
-    return true;
-}
-
-static void recent_forget(struct dispatch *dispatch)
-{
-    for (uint32_t i = 0; dispatch->front->recent_scripts != NULL && i < RECENT_SCRIPTS; i++) {
-        buffer_free(&dispatch->front->recent_scripts[i].body);
-    }
-    mem_free(dispatch->front->recent_scripts);
-    dispatch->front->recent_scripts = NULL;
-}
-
-/* ── running with the answer ─────────────────────────────────────────────────────────────────── */
-
-/* Takes one value off an answer; false: it is no text. */
-static bool text_take(struct slice *rest, struct slice *out)
-{
-    if (rest->size == 0) {
-        return false;
-    }
-    struct slice value = slice_make(rest->data, reply_value_size(*rest));
-    *rest = slice_make(rest->data + value.size, rest->size - value.size);
-    const char *line_end = memchr(value.data, '\n', value.size);
-    size_t head = line_end != NULL ? (size_t)(line_end + 1 - value.data) : value.size;
-    if (value.size < head + 2 || value.data[0] != '$') {
-        return false;
-    }
-    *out = slice_make(value.data + head, value.size - head - 2);
-    return true;
-}
-
-/* `values`: one for each call that needs something. */
-static void attach_all(struct arena *arena, struct request *request, struct slice values)
-{
-    struct slice *argv = arena_alloc(arena, request->argc * sizeof(*argv));
-    struct call call;
-    memcpy(argv, request->argv, request->argc * sizeof(*argv));
-    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
-        enum script_need need = script_need_of(&call, /* is_far= */ true);
-        struct slice code;
-        bool is_text = need != NEED_NOTHING && text_take(&values, &code);
-        if (need == NEED_SCRIPT || need == NEED_LIBRARY) {
-            argv[call.argv + 1 - request->argv] =
-                script_attached(arena, &call, need, is_text ? &code : NULL);
-        }
-    }
-    request->argv = argv;
-    request->wire_bytes = command_encode_max(request->argc, argv);
-}
-
-static void note_all(struct dispatch *dispatch, const struct request *request, bool is_far,
-                     struct slice values)
-{
-    struct call call;
-    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
-        enum script_need need = script_need_of(&call, is_far);
-        struct slice text;
-        if (need != NEED_NOTHING && text_take(&values, &text) && need != NEED_LIBRARY) {
-            recent_note(dispatch, need == NEED_CACHE ? call.argv[1] : text);
-        }
-    }
+    lookup->next = lookup->dispatch->front->lookups;
+    lookup->dispatch->front->lookups = lookup;
 }
 
 static void lookup_free(struct lookup *lookup)
 {
     request_free(lookup->request);
     buffer_free(&lookup->answer);
+    buffer_free(&lookup->reply);
     mem_free(lookup);
 }
-
-static void lookup_finish(struct dispatch *dispatch, struct lookup *lookup)
-{
-    struct request *request = lookup->request;
-    struct slice answer = buffer_slice(&lookup->answer);
-    conn_info(request->conn)->lookups--;
-    conn_wake(request->conn);
-    if (lookup->needs_code && answer.data[0] != '*') {
-        request_note_rejected(dispatch, request);
-        request_replay(dispatch, request, answer);
-        return;
-    }
-    const char *first = (const char *)memchr(answer.data, '\n', answer.size) + 1;
-    struct slice values = slice_make(first, answer.size - (size_t)(first - answer.data));
-    if (answer.data[0] == '*') {
-        note_all(dispatch, request, lookup->is_far, values);
-    }
-    if (lookup->needs_code) {
-        attach_all(&dispatch->arena, request, values);
-    }
-    front_run(dispatch, request);
-    arena_reset(&dispatch->arena);
-}
-
-/* After a split, what its connection sent before it may be parked, and must not be overtaken. */
-static bool may_finish(const struct lookup *lookup)
-{
-    return lookup->shift == lookup->dispatch->shard->consensus->shift ||
-           asker_has_its_turn(&lookup->request->asker);
-}
-
-bool catalog_has_work(const struct dispatch *dispatch)
-{
-    const struct lookup *lookup = dispatch->front->lookups;
-    while (lookup != NULL && !may_finish(lookup)) {
-        lookup = lookup->next;
-    }
-    return lookup != NULL && dispatch->holds == 0;
-}
-
-void catalog_resume(struct dispatch *dispatch)
-{
-    while (catalog_has_work(dispatch)) {
-        struct lookup **at = &dispatch->front->lookups;
-        while (!may_finish(*at)) {
-            at = &(*at)->next;
-        }
-        struct lookup *lookup = *at;
-        *at = lookup->next;
-        lookup_finish(dispatch, lookup);
-        lookup_free(lookup);
-        backpressure_check(dispatch);
-    }
-}
-
-static void lookup_drop(struct lookup *lookup)
-{
-    answer_drop(&lookup->request->asker);
-    lookup_free(lookup);
-}
-
-void catalog_free(struct dispatch *dispatch)
-{
-    recent_forget(dispatch);
-    buffer_free(&dispatch->front->script_uses.shas);
-    while (dispatch->front->lookups != NULL) {
-        struct lookup *lookup = dispatch->front->lookups;
-        dispatch->front->lookups = lookup->next;
-        lookup_drop(lookup);
-    }
-}
-
-/* ── asking ──────────────────────────────────────────────────────────────────────────────────── */
 
 static void answer_take(struct answer_taker *taker, struct slice resp)
 {
     struct lookup *lookup = (struct lookup *)taker;
     if (resp.size == 0) {
-        lookup_drop(lookup);
+        answer_drop(&lookup->request->asker);
+        lookup_free(lookup);
         return;
     }
-    buffer_append_slice(&lookup->answer, resp);
-    lookup->next = lookup->dispatch->front->lookups;
-    lookup->dispatch->front->lookups = lookup;
+    struct buffer *to = lookup->stage == STAGE_CHANGED ? &lookup->reply : &lookup->answer;
+    to->size = 0;
+    buffer_append_slice(to, resp);
+    lookup_list(lookup);
 }
 
-static struct lookup *lookup_new(struct dispatch *dispatch, struct request *request)
+static struct lookup *lookup_new(struct dispatch *dispatch, struct request *request,
+                                 enum stage stage)
 {
     struct lookup *lookup = mem_alloc(sizeof(*lookup));
     (void)request_defer(dispatch, request);
@@ -243,101 +91,255 @@ static struct lookup *lookup_new(struct dispatch *dispatch, struct request *requ
         .taker = { .take = answer_take },
         .dispatch = dispatch,
         .request = request_copy(request),
+        .stage = stage,
         .shift = dispatch->shard->consensus->shift,
     };
     conn_info(request->conn)->lookups++;
     return lookup;
 }
 
+/* `go_on` runs the request; NULL: it is answered with `resp`. */
+static void lookup_end(struct lookup *lookup, void (*go_on)(struct dispatch *, struct request *),
+                       struct slice resp)
+{
+    conn_info(lookup->request->conn)->lookups--;
+    conn_wake(lookup->request->conn);
+    if (go_on != NULL) {
+        go_on(lookup->dispatch, lookup->request);
+    } else {
+        request_replay(lookup->dispatch, lookup->request, resp);
+    }
+    lookup_free(lookup);
+}
+
 struct asker catalog_put_off(struct dispatch *dispatch, struct request *request)
 {
-    return (struct asker){ .kind = ASKER_TAKER, .taker = &lookup_new(dispatch, request)->taker };
+    struct lookup *lookup = lookup_new(dispatch, request, STAGE_PUT_OFF);
+    return (struct asker){ .kind = ASKER_TAKER, .taker = &lookup->taker };
 }
 
-static void lookup_begin(struct dispatch *dispatch, struct request *request, bool is_far)
+/* After a split, what its connection sent before it may be parked, and must not be overtaken. */
+static bool may_go_on(const struct lookup *lookup)
 {
-    struct lookup *lookup = lookup_new(dispatch, request);
-    lookup->is_far = is_far;
-    bool needs_library = false;
-    struct words words;
-    struct call call;
-    words_begin(&words, &dispatch->arena, "exec");
-    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
-        enum script_need need = script_need_of(&call, is_far);
-        if (need != NEED_NOTHING) {
-            words_add_number(&words, 3);
-            words_add(&words, slice_from(need == NEED_LIBRARY ? "function" : "script"));
-            words_add(&words, slice_from(need == NEED_CACHE ? "cache" : "show"));
-            words_add(&words, call.argv[1]);
-            lookup->needs_code |= need != NEED_CACHE;
-            needs_library |= need == NEED_LIBRARY;
-            dispatch->front->script_uses.cached_here += need == NEED_CACHE;
-        }
-    }
-    /* In a transaction with earlier requests it would lock and fetch all scripts. */
-    bool is_unordered = !needs_library && !MUTANT(MUT_LOOKUP_FETCHES_CATALOG) &&
-                        (!conn_awaits(request->conn, conn_info(request->conn)->cataloging) ||
-                         MUTANT(MUT_LOOKUP_PASSES_LOAD));
-    struct request question = {
-        .conn = request->conn,
-        .is_unordered = is_unordered,
-        .command = command_at(COMMAND_ID_exec),
-        .argc = words.argc,
-        .argv = words.argv,
-        .has_asker = true,
-        .asker = { .kind = ASKER_TAKER, .taker = &lookup->taker },
-        .wire_bytes = command_encode_max(words.argc, words.argv),
-    };
-    front_run(dispatch, &question);
+    bool is_alone = (lookup->stage == STAGE_FETCH && !MUTANT(MUT_LOOKUP_PASSES_LOAD)) ||
+                    lookup->stage == STAGE_SETTLE;
+    return lookup->dispatch->holds == 0 &&
+           ((!is_alone && lookup->shift == lookup->dispatch->shard->consensus->shift) ||
+            asker_has_its_turn(&lookup->request->asker));
 }
 
-/* Writes what the catalog would answer.  False: this node's replica cannot tell. */
-static bool answer_here(struct dispatch *dispatch, const struct request *request, bool is_far,
-                        struct buffer *values)
+/* ── calls ───────────────────────────────────────────────────────────────────────────────────── */
+
+/* Here and below, true: the lookup has ended, or waits for an answer. */
+static bool seek(struct dispatch *dispatch, struct lookup *lookup)
 {
-    struct shard *shard = dispatch->shard;
-    struct replica *replica = consensus_replica(shard->consensus, 0);
-    if (!replica->is_vacant && shard_lacks_partition(shard, replica)) {
-        return false;
+    struct catalog_peers *peers = lookup->search.peers;
+    bool is_again = lookup->stage == STAGE_SEEK_AGAIN;
+    if (code_attach(dispatch, lookup->request, &lookup->search)) {
+        lookup_end(lookup, front_run, slice_from(""));
+        return true;
     }
-    /* A request in the catalog's group may find its script evicted by one that is under way. One
-     * for another group takes the code along, and SCRIPT FLUSH is a barrier. */
-    bool is_current = (is_far ? seen_is_applied : seen_may_read)(replica, request->conn);
-    /* A replica that is behind may lack a flush, so the script must also have been shown lately. */
-    bool trusts_recent =
-        replica->is_vacant || (is_far && !conn_info(request->conn)->has_flushed_scripts);
-    struct command_ctx ctx = { .keyspace = &shard->keyspace };
-    struct call call;
-    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
-        enum script_need need = script_need_of(&call, is_far);
-        if (need == NEED_NOTHING) {
-            continue;
-        }
-        char digits[CATALOG_SHA_DIGITS];
-        char sha[CATALOG_SHA_DIGITS];
-        struct slice name = call.argv[1];
-        struct slice body = { 0 };
-        uint64_t broken = seals_broken;
-        if (need == NEED_CACHE) {
-            script_sha(call.argv[1], digits);
-            name = slice_make(digits, sizeof(digits));
-        }
-        bool is_found = need != NEED_LIBRARY &&
-                        (is_current || (trusts_recent && recent_find(dispatch, name, &body))) &&
-                        (replica->is_vacant || catalog_script(&ctx, name, sha, &body));
-        if (!is_found || seals_broken != broken || values->size > VALUE_BYTES_MAX) {
-            return false;
-        }
-        if (need == NEED_CACHE) {
-            script_uses_note(dispatch, name);
-        }
-        struct reply reply;
-        reply_begin_kept(&reply, values);
-        reply_bulk(&reply, need == NEED_SCRIPT ? body : name);
-        reply_end(&reply);
+    if (catalog_peers_have_answered(peers, lookup->round_ns, is_again)) {
+        lookup->stage = is_again ? STAGE_FETCH : STAGE_SEEK_AGAIN;
+        lookup->round_ns = is_again ? 0 : code_seek(lookup->request, peers, /* settles= */ true);
+    }
+    return false;
+}
+
+static bool fetched(struct dispatch *dispatch, struct lookup *lookup)
+{
+    struct slice answer = buffer_slice(&lookup->answer);
+    if (code_attach_fetched(dispatch, lookup->request, &lookup->search, answer)) {
+        lookup_end(lookup, front_run, answer);
+    } else {
+        request_note_rejected(dispatch, lookup->request);
+        lookup_end(lookup, NULL, answer);
     }
     return true;
 }
+
+/* ── the catalog's own commands ──────────────────────────────────────────────────────────────── */
+
+static bool revises(const struct command *command)
+{
+    return command->run == script_flush_command ||
+           (command_container(command)->id == COMMAND_ID_function &&
+            (command->flags & COMMAND_WRITE) != 0);
+}
+
+static bool sees_scripts(const struct command *command)
+{
+    return command->run == script_flush_command || command->run == script_exists_command ||
+           command->run == script_show_command || command->run == evalsha_command;
+}
+
+static bool has_call(const struct request *request, bool (*is_such)(const struct command *))
+{
+    struct call call;
+    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
+        if (call.command != NULL && is_such(call.command)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool catalog_runs_any(struct dispatch *dispatch, struct request *request)
+{
+    struct catalog_peers *peers = &dispatch->front->catalog;
+    if (dispatch->forward == NULL || !catalog_is_addressed(request)) {
+        return false;
+    }
+    bool settles = catalog_peers_are_on(peers) && has_call(request, sees_scripts) &&
+                   !MUTANT(MUT_CATALOG_UNSETTLED);
+    if (!settles && !has_call(request, revises)) { /* copies may come into use while that runs */
+        return false;
+    }
+    struct lookup *lookup = lookup_new(dispatch, request, STAGE_SETTLE);
+    lookup->round_ns = settles ? catalog_peers_ask(peers, /* settles= */ true) : 0;
+    lookup_list(lookup);
+    return true;
+}
+
+static bool settle(struct dispatch *dispatch, struct lookup *lookup)
+{
+    if (lookup->round_ns != 0 &&
+        !catalog_peers_have_answered(&dispatch->front->catalog, lookup->round_ns, true)) {
+        return false;
+    }
+    if (!has_call(lookup->request, revises)) {
+        lookup_end(lookup, dispatch_run, slice_from(""));
+        return true;
+    }
+    struct request change = *lookup->request;
+    change.asker = (struct asker){ .kind = ASKER_TAKER, .taker = &lookup->taker };
+    lookup->taker.conn = change.conn;
+    lookup->stage = STAGE_CHANGED;
+    dispatch_run(dispatch, &change);
+    return true;
+}
+
+/* A refusal waits too: "already exists" may be the first word of a change that was in doubt. */
+static bool changed(struct dispatch *dispatch, struct lookup *lookup)
+{
+    struct slice reply = buffer_slice(&lookup->reply);
+    bool is_on = catalog_peers_are_on(&dispatch->front->catalog);
+    if (!is_on) {
+        catalog_copy_clear(dispatch->front->catalog.copy);
+    }
+    if (!is_on ||
+        (reply.data[0] == '-' && (reply.size < 4 || memcmp(reply.data, "-ERR", 4) != 0))) {
+        lookup_end(lookup, NULL, reply);
+        return true;
+    }
+    lookup->stage = STAGE_REVISED;
+    lookup->until_ms =
+        dispatch->shard->timer_ms + dispatch->config->request_timeout + 2 * CATALOG_LEASE_MS;
+    lookup->taker.conn = NULL;
+    lookup->asked_ns = catalog_ask_revision(dispatch, &lookup->taker);
+    return true;
+}
+
+static bool spread(struct dispatch *dispatch, struct lookup *lookup)
+{
+    struct catalog_peers *peers = &dispatch->front->catalog;
+    bool is_late = dispatch->shard->timer_ms >= lookup->until_ms;
+    if (lookup->stage == STAGE_REVISED &&
+        catalog_take_revision(peers, buffer_slice(&lookup->answer), lookup->asked_ns)) {
+        lookup->stage = STAGE_SPREAD;
+        lookup->spreading.revision = peers->revision;
+        /* The replicas are to have the code, should the leader of partition 0 fail next. */
+        lookup->round_ns = lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ true);
+    }
+    if (lookup->stage == STAGE_SPREAD &&
+        catalog_peers_have_spread(peers, dispatch->hints, &lookup->spreading) &&
+        catalog_peers_have_answered(peers, lookup->round_ns, /* settles= */ true)) {
+        lookup_end(lookup, NULL, buffer_slice(&lookup->reply));
+        return true;
+    }
+    if (lookup->stage == STAGE_REVISED || is_late) {
+        lookup_end(lookup, NULL,
+                   slice_from("-UNKNOWN the change was carried out, but nodes that cannot be "
+                              "reached may still run the old code\r\n"));
+        return true;
+    }
+    if (io_clock_ns(dispatch->io) >= lookup->asked_ns + ASK_AGAIN_NS) {
+        lookup->asked_ns = catalog_peers_ask(peers, /* settles= */ false);
+    }
+    return false;
+}
+
+/* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool lookup_step(struct dispatch *dispatch, struct lookup *lookup)
+{
+    switch (lookup->stage) {
+    case STAGE_PUT_OFF:
+        lookup_end(lookup, front_run, slice_from(""));
+        return true;
+    case STAGE_SEEK:
+    case STAGE_SEEK_AGAIN:
+        return seek(dispatch, lookup);
+    case STAGE_FETCH:
+        lookup->stage = STAGE_FETCHED;
+        code_fetch(dispatch, lookup->request, &lookup->search, &lookup->taker);
+        return true;
+    case STAGE_FETCHED:
+        return fetched(dispatch, lookup);
+    case STAGE_SETTLE:
+        return settle(dispatch, lookup);
+    case STAGE_CHANGED:
+        return changed(dispatch, lookup);
+    case STAGE_REVISED:
+    case STAGE_SPREAD:
+        break;
+    }
+    return spread(dispatch, lookup);
+}
+
+void catalog_resume(struct dispatch *dispatch)
+{
+    struct lookup *next = dispatch->front->lookups;
+    dispatch->front->lookups = NULL;
+    for (struct lookup *lookup = next; lookup != NULL; lookup = next) {
+        next = lookup->next;
+        if (!may_go_on(lookup) || !lookup_step(dispatch, lookup)) {
+            lookup_list(lookup);
+        }
+        arena_reset(&dispatch->arena);
+        backpressure_check(dispatch);
+    }
+    if (!dispatch->front->is_loading) {
+        script_uses_send(dispatch);
+        catalog_peers_step(&dispatch->front->catalog);
+    }
+}
+
+uint64_t catalog_deadline_ms(const struct dispatch *dispatch)
+{
+    uint64_t deadline_ms = script_uses_deadline_ms(dispatch);
+    uint64_t look_ms = dispatch->shard->timer_ms + LOOK_MS;
+    for (const struct lookup *at = dispatch->front->lookups; at != NULL; at = at->next) {
+        bool is_in_round =
+            at->round_ns != 0 && at->stage != STAGE_CHANGED && at->stage != STAGE_REVISED;
+        uint64_t due_ms = !may_go_on(at) ? UINT64_MAX : is_in_round ? look_ms : 0;
+        deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
+    }
+    return catalog_peers_have_work(&dispatch->front->catalog) ? 0 : deadline_ms;
+}
+
+void catalog_free(struct dispatch *dispatch)
+{
+    buffer_free(&dispatch->front->script_uses.shas);
+    while (dispatch->front->lookups != NULL) {
+        struct lookup *lookup = dispatch->front->lookups;
+        dispatch->front->lookups = lookup->next;
+        answer_take(&lookup->taker, slice_make(NULL, 0));
+    }
+    catalog_peers_deinit(&dispatch->front->catalog);
+}
+
+/* ── a request comes ─────────────────────────────────────────────────────────────────────────── */
 
 bool catalog_takes_any(struct dispatch *dispatch, struct request *request)
 {
@@ -351,44 +353,29 @@ bool catalog_takes_any(struct dispatch *dispatch, struct request *request)
             return true;
         }
         if (call.command != NULL && call.command->run == script_flush_command) {
-            recent_forget(dispatch);
-            conn_info(request->conn)->has_flushed_scripts = true;
             (void)request_defer(dispatch, request);
             /* Or the next ones would find what it is to remove. */
             conn_await_answers(request->conn);
         }
     }
-    if (catalog_is_addressed(request)) {
-        conn_info(request->conn)->cataloging = conn_tickets(request->conn) + 1;
-    }
     if (!has_scripts ||
         !feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_KEPT_SCRIPTS)) {
         return false;
     }
-    bool is_far = catalog_is_far(dispatch, request);
-    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
-        if (script_need_of(&call, /* is_far= */ true) == NEED_SCRIPT &&
-            (is_far || call.command->id == COMMAND_ID_evalsha_ro)) {
-            script_uses_note(dispatch, call.argv[1]);
-        }
-    }
-    if (!is_far && dispatch->pause_until_ms != 0) {
-        return false; /* a read goes on while writes are paused */
-    }
-    bool has_needs = false;
-    for (uint32_t at = 0; !has_needs && request_call_next(request, &at, &call);) {
-        has_needs = script_need_of(&call, is_far) != NEED_NOTHING;
-    }
-    if (LIKELY(!has_needs)) {
+    struct catalog_peers *peers = &dispatch->front->catalog;
+    struct code_search search = { .peers = peers, .is_far = catalog_is_far(dispatch, request) };
+    search.has_copies = search.is_far && catalog_peers_are_on(peers);
+    search.arrived_ns = search.has_copies ? io_clock_ns(dispatch->io) : 0;
+    script_uses_note(dispatch, request, &search);
+    /* A read goes on while writes are paused. */
+    if ((!search.is_far && dispatch->pause_until_ms != 0) ||
+        LIKELY(code_attach(dispatch, request, &search))) {
         return false;
     }
-    struct buffer values = { 0 };
-    bool is_known = answer_here(dispatch, request, is_far, &values);
-    if (!is_known) {
-        lookup_begin(dispatch, request, is_far);
-    } else if (is_far) {
-        attach_all(&dispatch->arena, request, buffer_slice(&values));
-    }
-    buffer_free(&values);
-    return !is_known;
+    struct lookup *lookup =
+        lookup_new(dispatch, request, search.has_copies ? STAGE_SEEK : STAGE_FETCH);
+    lookup->search = search;
+    lookup->round_ns = search.has_copies ? code_seek(request, peers, /* settles= */ false) : 0;
+    lookup_list(lookup);
+    return true;
 }

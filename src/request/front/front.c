@@ -43,7 +43,6 @@ void front_resume(struct dispatch *dispatch)
     backpressure_lift(dispatch);
     block_step(dispatch->block);
     catalog_resume(dispatch);
-    script_uses_send(dispatch);
     flush_resume(dispatch);
     if (dispatch->txns != NULL) {
         txns_step(dispatch->txns);
@@ -55,8 +54,7 @@ void front_resume(struct dispatch *dispatch)
 uint64_t front_deadline_ms(const struct dispatch *dispatch)
 {
     /* The log may drain within aof_flush, after this iteration's resume: no event will tell. */
-    if (backpressure_ended(dispatch) != 0 || catalog_has_work(dispatch) ||
-        flush_has_work(dispatch)) {
+    if (backpressure_ended(dispatch) != 0 || flush_has_work(dispatch)) {
         return 0;
     }
     const uint64_t due_ms[] = {
@@ -66,7 +64,7 @@ uint64_t front_deadline_ms(const struct dispatch *dispatch)
         sync_deadline_ms(dispatch),
         block_deadline_ms(dispatch->block),
         queues_deadline_ms(dispatch),
-        script_uses_deadline_ms(&dispatch->front->script_uses),
+        catalog_deadline_ms(dispatch),
     };
     uint64_t first_ms = UINT64_MAX;
     for (size_t i = 0; i < ARRAY_COUNT(due_ms); i++) {

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "partition/catalog_peers.h"
 #include "request/exec/dispatch.h"
 #include "request/front/rates.h"
 #include "request/front/script_uses.h"
@@ -21,7 +22,7 @@ struct busy_elsewhere {
     bool is_killed; /* a client of this node wants that */
 };
 
-/* Begins with zeros. */
+/* Begins with zeros, and catalog_peers_init. */
 struct front {
     bool is_loading; /* the data is not there yet, so only commands that need none run */
     struct busy_elsewhere busy;
@@ -29,8 +30,8 @@ struct front {
     struct arena names;    /* scratch: the keys of a batch with their database */
     struct request *reads; /* owned: single reads that wait to form a batch (intake.c) */
     uint32_t reads_count;
-    struct lookup *lookups;               /* owned list: the catalog has answered them */
-    struct recent_script *recent_scripts; /* owned (catalog.c); NULL: none */
+    struct lookup *lookups;       /* owned list: requests that catalog.c holds back */
+    struct catalog_peers catalog; /* owned */
     struct script_uses script_uses;
     struct sync *syncs; /* list: RDB files on their way to clients */
 };

@@ -49,7 +49,14 @@ static inline bool catalog_takes(struct dispatch *dispatch, struct request *requ
 }
 /* The request goes to front_run again when this asker has been answered. */
 struct asker catalog_put_off(struct dispatch *dispatch, struct request *request);
-bool catalog_has_work(const struct dispatch *dispatch);
+/* True: a request with SCRIPT or FUNCTION goes to dispatch_run when the other nodes are ready. */
+bool catalog_runs_any(struct dispatch *dispatch, struct request *request);
+static inline bool catalog_runs(struct dispatch *dispatch, struct request *request)
+{
+    return UNLIKELY((request->command->flags & COMMAND_NOSCRIPT) != 0) &&
+           catalog_runs_any(dispatch, request);
+}
+uint64_t catalog_deadline_ms(const struct dispatch *dispatch);
 void catalog_resume(struct dispatch *dispatch);
 void catalog_free(struct dispatch *dispatch);
 

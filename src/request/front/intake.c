@@ -80,7 +80,6 @@ static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct 
         request->origin_node = parsed.client.size == 0 ? 0 : session_of_client(parsed.client);
         request->origin_seq = parsed.seq;
         request->by_slots = by_slots;
-        request->is_unordered = false;
         request->has_asker = false;
         request->has_run = false;
         request->is_rejected = false;

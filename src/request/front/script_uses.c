@@ -4,12 +4,16 @@
 #include "request/front/script_uses.h"
 
 #include "base/list.h"
-#include "command/calls.h"
-#include "command/catalog/catalog.h"
-#include "request/exec/sources.h"
+#include "command/script/engine.h"
+#include "io/io.h"
+#include "request/exec/script_code.h"
 #include "request/front/front_internal.h"
 
-enum { QUIET_MS = 250 }; /* after a touch that has moved nothing */
+enum {
+    QUIET_MS = 250, /* after a touch that has moved nothing, and after a failure */
+    BATCH_MS = 20,
+    BATCH_BYTES = 1 << 20,
+};
 
 static bool has_catalog(const struct dispatch *dispatch)
 {
@@ -21,7 +25,7 @@ static bool is_full(const struct script_uses *uses)
     return uses->shas.size >= (size_t)SCRIPTS_CACHED_MAX * CATALOG_SHA_DIGITS;
 }
 
-void script_uses_note(struct dispatch *dispatch, struct slice sha)
+static void touch_note(struct dispatch *dispatch, struct slice sha)
 {
     struct keyspace *keyspace = &dispatch->shard->keyspace;
     struct script_uses *uses = &dispatch->front->script_uses;
@@ -38,63 +42,125 @@ void script_uses_note(struct dispatch *dispatch, struct slice sha)
     buffer_append_slice(&uses->shas, sha);
 }
 
-static void answer_take(struct answer_taker *taker, struct slice resp)
+/* The catalog may have evicted a body that it had a second ago, so that is saved again. */
+static void body_note(struct dispatch *dispatch, struct slice body, bool has_copies)
 {
-    struct script_uses *uses = OWNER_OF(taker, struct script_uses, taker);
-    uses->is_under_way = false;
-    if (resp.size > 1 && resp.data[0] == ':' && resp.data[1] != '0') {
-        uses->quiet_until_ms = 0;
+    struct catalog_copy *copy = dispatch->front->catalog.copy;
+    struct catalog_copied copied;
+    struct buffer error = { 0 };
+    char digits[CATALOG_SHA_DIGITS];
+    struct slice sha = slice_make(digits, sizeof(digits));
+    script_sha(body, digits);
+    bool is_known = has_copies && catalog_copy_find(copy, CATALOG_SCRIPT, sha, &copied);
+    if (!has_copies ||
+        (is_known && (copied.is_unsaved || dispatch->shard->timer_ms < copied.fresh_until_ms))) {
+        touch_note(dispatch, sha);
+    } else if (is_known || script_check(dispatch->shard->keyspace.scripts, body, &error)) {
+        catalog_copy_put_unsaved(copy, sha, body);
+    }
+    buffer_free(&error);
+}
+
+void script_uses_note(struct dispatch *dispatch, const struct request *request,
+                      const struct code_search *search)
+{
+    struct call call;
+    for (uint32_t at = 0; request_call_next(request, &at, &call);) {
+        if (script_need_of(&call, search->is_far) == NEED_CACHE) {
+            body_note(dispatch, call.argv[1], search->has_copies);
+        } else if (script_need_of(&call, /* is_far= */ true) == NEED_SCRIPT &&
+                   (search->is_far || call.command->id == COMMAND_ID_evalsha_ro)) {
+            touch_note(dispatch, call.argv[1]);
+        }
     }
 }
 
-static void touch_send(struct dispatch *dispatch, struct script_uses *uses)
+static void answer_take(struct answer_taker *taker, struct slice resp)
 {
+    struct front *front = OWNER_OF(taker, struct front, script_uses.taker);
+    struct script_uses *uses = &front->script_uses;
+    uses->is_under_way = false;
+    uses->has_failed = resp.size == 0 || resp.data[0] == '-';
+    if (uses->has_failed) {
+        uses->rest_until_ms = uses->sent_ms + QUIET_MS;
+    } else if (uses->asked_ns != 0) {
+        (void)catalog_take_revision(&front->catalog, resp, uses->asked_ns);
+    } else {
+        /* A new revision may be a flush that has removed the bodies again. */
+        bool are_kept = uses->revision == front->catalog.revision;
+        catalog_copy_saved(front->catalog.copy, uses->saves,
+                           are_kept ? uses->sent_ms + CATALOG_LEASE_MS : 0);
+        const char *moved = memchr(resp.data, ':', resp.size);
+        uses->quiet_until_ms = moved != NULL && moved[1] != '0' ? 0 : uses->quiet_until_ms;
+    }
+}
+
+static void uses_send(struct dispatch *dispatch, struct script_uses *uses)
+{
+    struct slice bodies[SCRIPTS_CACHED_MAX];
+    uint32_t count =
+        catalog_copy_unsaved(dispatch->front->catalog.copy, BATCH_BYTES, bodies, &uses->saves);
     struct words words;
-    words_begin(&words, &dispatch->arena, "script");
-    words_add(&words, slice_from("touch"));
+    words_begin(&words, &dispatch->arena, "exec");
+    if (uses->shas.size > 0) {
+        words_add_number(&words, (uint32_t)(2 + uses->shas.size / CATALOG_SHA_DIGITS));
+        words_add(&words, slice_from("script"));
+        words_add(&words, slice_from("touch"));
+        uses->quiet_until_ms = uses->sent_ms + QUIET_MS;
+    }
     for (size_t at = 0; at < uses->shas.size; at += CATALOG_SHA_DIGITS) {
         words_add(&words, slice_make(uses->shas.data + at, CATALOG_SHA_DIGITS));
     }
-    struct request request = {
-        .command = command_resolve(words.argc, words.argv),
-        .argc = words.argc,
-        .argv = words.argv,
-        .has_asker = true,
-        .asker = { .kind = ASKER_TAKER, .taker = &uses->taker },
-        .wire_bytes = command_encode_max(words.argc, words.argv),
-        .scope = consensus_replica(dispatch->shard->consensus, 0)->group,
-        .is_write = true,
-        .source = SOURCE_NODE,
-    };
-    if (request_may_begin(dispatch, &request) && write_refusal_here(dispatch, &request) == NULL) {
-        uses->taker.take = answer_take;
-        uses->is_under_way = true;
-        if (dispatch->forward != NULL) { /* forwarding, also to itself, needs no connection */
-            route_not_now(dispatch, &request);
-        } else {
-            route_one(dispatch, &request);
-        }
+    for (uint32_t i = 0; i < count; i++) {
+        catalog_words_add(&words, "script", "cache", bodies[i]);
+        uses->rest_until_ms = uses->sent_ms + BATCH_MS;
     }
+    uses->revision = dispatch->front->catalog.revision;
+    catalog_ask(dispatch, &words, &uses->taker);
     uses->shas.size = 0;
-    arena_reset(&dispatch->arena);
+}
+
+uint64_t script_uses_deadline_ms(const struct dispatch *dispatch)
+{
+    const struct script_uses *uses = &dispatch->front->script_uses;
+    const struct catalog_peers *peers = &dispatch->front->catalog;
+    if (uses->is_under_way) {
+        return UINT64_MAX;
+    }
+    if (catalog_peers_need_revision(peers) || !catalog_copy_is_saved(peers->copy, UINT64_MAX)) {
+        return peers->is_awaited && !uses->has_failed ? 0 : uses->rest_until_ms;
+    }
+    return uses->shas.size > 0 ? uses->quiet_until_ms : UINT64_MAX;
 }
 
 void script_uses_send(struct dispatch *dispatch)
 {
     struct shard *shard = dispatch->shard;
     struct script_uses *uses = &dispatch->front->script_uses;
-    if (LIKELY(uses->shas.size == 0) || uses->is_under_way) {
+    (void)catalog_peers_are_on(&dispatch->front->catalog);
+    uint64_t due_ms = script_uses_deadline_ms(dispatch);
+    if (LIKELY(due_ms == UINT64_MAX)) {
         return;
     }
-    uint64_t clock = has_catalog(dispatch) ? catalog_clock(&shard->keyspace) : uses->cached_here;
-    if (shard->timer_ms >= uses->quiet_until_ms || clock != uses->clock) {
-        uses->clock = clock;
-        uses->quiet_until_ms = shard->timer_ms + QUIET_MS;
-        touch_send(dispatch, uses);
+    uint64_t clock = has_catalog(dispatch) ? catalog_clock(&shard->keyspace) : 0;
+    if (shard->timer_ms < due_ms && (uses->shas.size == 0 || clock == uses->clock)) {
+        return;
     }
-}
-
-uint64_t script_uses_deadline_ms(const struct script_uses *uses)
-{
-    return uses->shas.size == 0 || uses->is_under_way ? UINT64_MAX : uses->quiet_until_ms;
+    struct request write = { .command = command_at(COMMAND_ID_exec), .is_write = true };
+    uses->taker.take = answer_take;
+    uses->clock = clock;
+    uses->sent_ms = shard->timer_ms;
+    uses->is_under_way = true;
+    uses->asked_ns = 0;
+    if (catalog_peers_need_revision(&dispatch->front->catalog)) {
+        uses->asked_ns = io_clock_ns(dispatch->io);
+        (void)catalog_ask_revision(dispatch, &uses->taker);
+    } else if (request_may_begin(dispatch, &write) &&
+               write_refusal_here(dispatch, &write) == NULL) {
+        uses_send(dispatch, uses);
+    } else {
+        uses->shas.size = 0;
+        answer_take(&uses->taker, slice_from(""));
+    }
+    arena_reset(&dispatch->arena);
 }

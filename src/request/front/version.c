@@ -25,7 +25,9 @@ static bool call_is_too_new(struct dispatch *dispatch, const struct call *call, 
         .arena = &dispatch->arena,
     };
     if (command_lacks(&ctx, feature_of(KIND_COMMAND, command_container(command)->opcode)) ||
-        (command->run == script_touch_command && command_lacks(&ctx, FEATURE_SCRIPT_USES))) {
+        (command->run == script_touch_command && command_lacks(&ctx, FEATURE_SCRIPT_USES)) ||
+        (command->run == script_revision_command &&
+         command_lacks(&ctx, FEATURE_CATALOG_REVISION))) {
         return true;
     }
     return command_needs_prepare(command, call->argc) && command_prepare(&ctx) != 0 &&

@@ -29,7 +29,6 @@ enum {
     ISO_CULPRITS_MAX = 12,
     ISO_REPLIES_MAX = 32, /* of a bystander's batch */
     ISO_ANSWER_WITHIN_MS = 1000,
-    ISO_STALLED_MS = 500, /* a script that takes so long can make others miss that time */
     ISO_MIB = 1 << 20,
 };
 
@@ -175,9 +174,8 @@ struct iso_bystander {
     /* The batch that is under way. */
     uint64_t sent_ns;
     uint32_t step_count;
-    uint32_t steps;    /* a set */
-    uint32_t used;     /* a set of tags */
-    uint32_t scripted; /* those of them that its scripts use */
+    uint32_t steps; /* a set */
+    uint32_t used;  /* a set of tags */
     uint32_t replies_due, replies_seen;
     struct buffer expected[ISO_REPLIES_MAX]; /* how each reply begins */
     bool is_in_doubt;                        /* a reply was wrong, so the counters are unknown */
@@ -227,16 +225,12 @@ struct iso {
     char script_sha[41];
 
     uint32_t culprit_node, near_tag, far_tag;
-    uint32_t faulty;           /* the set of nodes that have the fault; of a cut link, both ends */
-    uint64_t trouble_began_ns; /* 0: not yet */
-    uint64_t trouble_ended_ns; /* 0: not yet, or never, because nodes were killed */
+    uint32_t faulty; /* the set of nodes that have the fault; of a cut link, both ends */
 
     struct iso_bystander bystanders[ISO_NODES_MAX * ISO_BYSTANDERS_PER_NODE];
     uint32_t bystander_count, names_used;
     bool is_ending; /* bystanders begin no further batch */
     bool has_seen_oom;
-    uint64_t catalog_resolved_ns; /* when partition 0 last had to ask a transaction's home */
-    uint64_t script_stalled_until_ns[ISO_TAGS]; /* when the last stalled script for a tag ended */
     uint64_t batches, longest_wait_ns;
     struct iso_culprit culprits[ISO_CULPRITS_MAX];
     uint32_t culprit_count;

@@ -105,7 +105,6 @@ static void one_key_add(struct iso *iso, struct iso_bystander *bystander, enum i
     char key[32];
     (void)snprintf(key, sizeof(key), "@1c%u.%u", bystander->name, which);
     bystander->used |= 1u << tag;
-    bystander->scripted |= iso_has(ISO_SCRIPTS, step) ? 1u << tag : 0;
     if (step == ISO_GET_STORED) {
         iso_encode(out, name, NULL, "GET @1stored%u", iso_draw(iso, ISO_STORED_KEYS));
         stored_reply(expect(bystander));
@@ -137,7 +136,7 @@ static void batch_begin(struct iso *iso, struct iso_bystander *bystander, uint32
 {
     bystander->sent_ns = iso_now_ns(iso);
     bystander->step_count = step_count;
-    bystander->steps = bystander->used = bystander->scripted = 0;
+    bystander->steps = bystander->used = 0;
     bystander->replies_due = bystander->replies_seen = 0;
     bystander->conn.wake_ns = UINT64_MAX;
 }
@@ -276,11 +275,6 @@ static void batch_end(struct iso *iso, struct iso_bystander *bystander)
         iso_report(iso, (struct iso_finding){ ISO_SLOW, bystander->conn.node, bystander },
                    "%u of %u replies took %" PRIu64 " ms", bystander->replies_seen,
                    bystander->replies_due, waited_ns / ISO_MS);
-    }
-    for (uint32_t tag = 0; tag < ISO_TAGS && waited_ns > ISO_STALLED_MS * ISO_MS; tag++) {
-        if (iso_has(bystander->scripted, tag)) {
-            iso->script_stalled_until_ns[tag] = iso_now_ns(iso);
-        }
     }
     iso->batches += 1;
     iso->longest_wait_ns = waited_ns > iso->longest_wait_ns ? waited_ns : iso->longest_wait_ns;

@@ -185,9 +185,6 @@ static void on_log_event(void *owner, const char *event, const struct log_field 
 {
     struct iso_node *node = owner;
     node->overruns += strcmp(event, "client_overrun") == 0;
-    if (strcmp(event, "transaction_resolved") == 0 && field->number == 0) { /* its partition */
-        node->iso->catalog_resolved_ns = iso_now_ns(node->iso);
-    }
     if (!node->iso->is_traced) {
         return;
     }
@@ -402,11 +399,6 @@ static void disk_delay_set(struct iso *iso, uint32_t node, bool is_on)
 void iso_fault_set(struct iso *iso, bool is_on)
 {
     enum iso_fault fault = iso->plan.trouble->fault;
-    if (is_on) {
-        iso->trouble_began_ns = iso_now_ns(iso);
-    } else if (fault != ISO_NO_MAJORITY || !iso->plan.kills) {
-        iso->trouble_ended_ns = iso_now_ns(iso);
-    }
     for (uint32_t i = 0; i < iso->plan.nodes; i++) {
         if (!iso_has(iso->faulty, i)) {
             continue;

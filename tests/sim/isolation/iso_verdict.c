@@ -22,63 +22,11 @@ static const char *const symptom_texts[ISO_SYMPTOMS] = {
     [ISO_SETUP] = "the cluster does not work",
 };
 
-/* ── waiting for what one does not need ──────────────────────────────────────────────────────── */
-
-/* The tags for which a bystander's script was stalled during this batch. */
-static uint32_t stalled_scripts(const struct iso *iso, const struct iso_bystander *bystander)
-{
-    uint32_t tags = 0;
-    for (uint32_t tag = 0; tag < ISO_TAGS; tag++) {
-        tags |= iso->script_stalled_until_ns[tag] > bystander->sent_ns ? 1u << tag : 0;
-    }
-    for (uint32_t i = 0; i < iso->bystander_count; i++) {
-        const struct iso_bystander *other = &iso->bystanders[i];
-        if (other->replies_due > 0 && iso_now_ns(iso) - other->sent_ns > ISO_STALLED_MS * ISO_MS) {
-            tags |= other->scripted;
-        }
-    }
-    return tags;
-}
-
-/* True if the batch overlaps the trouble, or the time in which the trouble's requests expire. */
-static bool overlaps_trouble(const struct iso *iso, const struct iso_bystander *bystander)
-{
-    return iso->trouble_began_ns != 0 &&
-           (iso->trouble_ended_ns == 0 ||
-            bystander->sent_ns < iso->trouble_ended_ns + ISO_REQUEST_TIMEOUT_MS * ISO_MS);
-}
-
-static enum known_case known_wait(const struct iso *iso, struct iso_finding finding)
-{
-    const struct iso_plan *plan = &iso->plan;
-    const struct iso_bystander *bystander = finding.bystander;
-    enum iso_fault fault = plan->trouble->fault;
-    uint32_t stalled = stalled_scripts(iso, bystander);
-    bool has_scripts = bystander->scripted != 0;
-    bool uses_shared_key = iso_has(bystander->steps, ISO_SHARED_KEY);
-    /* An ordered pipeline keeps its keys locked while one of its scripts waits. */
-    if (!iso_spares_tag(iso, 0) && (fault == ISO_NO_MAJORITY || finding.symptom == ISO_SLOW) &&
-        (has_scripts || (plan->is_ordered && uses_shared_key && stalled != 0))) {
-        return KNOWN_ISOLATION_PARTITION_ZERO;
-    }
-    if (fault == ISO_LINK_CUT && finding.symptom == ISO_SLOW && has_scripts && plan->groups > 1 &&
-        iso->faulty == (1u << finding.node | 1u << iso->tags[0].leader)) {
-        return KNOWN_ISOLATION_CATALOG_BEHIND_CUT;
-    }
-    if (fault == ISO_LINK_CUT && finding.symptom == ISO_SLOW && plan->is_ordered &&
-        iso_has(bystander->steps, ISO_FCALL) && iso_has(iso->faulty, iso->tags[0].leader) &&
-        iso->catalog_resolved_ns > bystander->sent_ns) {
-        return KNOWN_ISOLATION_CATALOG_PREPARED;
-    }
-    return KNOWN_NONE;
-}
-
+/* Here belongs the condition of each row of known.def. */
 static enum known_case known_case_of(const struct iso *iso, struct iso_finding finding)
 {
-    enum iso_symptom symptom = finding.symptom;
-    if (symptom == ISO_SLOW || symptom == ISO_UNAVAILABLE) {
-        return overlaps_trouble(iso, finding.bystander) ? known_wait(iso, finding) : KNOWN_NONE;
-    }
+    (void)iso;
+    (void)finding;
     return KNOWN_NONE;
 }
 

@@ -1,0 +1,287 @@
+/*
+ * catalog_test.c — scripts and functions on four nodes with several groups: every node finds what
+ * was acknowledged, and never older code, whatever happens to partition 0 or to the node.
+ */
+#include "several.h"
+
+#include "command/command_table.h"
+#include "command/script/engine.h"
+
+static const char one_sha[] = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"; /* of "return 1" */
+
+/* `leader`, `first` and `second` hold partition 0, and `outsider` does not. */
+static struct several sharded(const char *option_name, const char *value)
+{
+    struct several nodes = several_with(1, 4, (const char *const[]){ option_name, value, NULL });
+    wait_ms(&nodes, 20000);
+    nodes.partition = 0;
+    nodes.leader = nodes.first = nodes.second = nodes.outsider = NULL;
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        const struct replica *replica = replica_on(&nodes, nodes.machines[i]);
+        *(replica_is_leader(replica) ? &nodes.leader
+          : replica->is_vacant       ? &nodes.outsider
+          : nodes.first == NULL      ? &nodes.first
+                                     : &nodes.second) = nodes.machines[i];
+    }
+    ASSERT(nodes.outsider != NULL &&
+           consensus_whole(nodes.leader->minidb->shard.consensus) == NULL);
+    return nodes;
+}
+
+static struct several sharded_plainly(void)
+{
+    return sharded("ordered-pipelines", "yes");
+}
+
+/* A key of a group that both nodes hold. */
+static void key_shared(const struct machine *one, const struct machine *other, char out[16])
+{
+    for (uint32_t i = 0; i < 1000; i++) {
+        (void)snprintf(out, 16, "k%u", i);
+        uint32_t partition = keyspace_partition(&one->minidb->shard.keyspace, slice_from(out));
+        if (!consensus_replica(one->minidb->shard.consensus, partition)->is_vacant &&
+            !consensus_replica(other->minidb->shard.consensus, partition)->is_vacant) {
+            return;
+        }
+    }
+    UNREACHABLE();
+}
+
+static void key_led(const struct machine *leader, char out[16])
+{
+    const struct shard *shard = &leader->minidb->shard;
+    for (uint32_t i = 0; i < 1000; i++) {
+        (void)snprintf(out, 16, "k%u", i);
+        uint32_t partition = keyspace_partition(&shard->keyspace, slice_from(out));
+        if (replica_is_leader(consensus_replica(shard->consensus, partition))) {
+            return;
+        }
+    }
+    UNREACHABLE();
+}
+
+static const char *load(struct machine *machine, uint32_t value)
+{
+    char code[128];
+    (void)snprintf(code, sizeof(code),
+                   "#!lua name=lib\nredis.register_function('f', function() return %u end)", value);
+    return ASK(machine, "FUNCTION", "LOAD", "REPLACE", code);
+}
+
+static void restart(const struct several *nodes, struct machine *machine)
+{
+    stop(machine);
+    start(machine);
+    wait_ms(nodes, 1000);
+}
+
+static uint64_t now_ms(const struct several *nodes)
+{
+    return sim_world_now_ns(nodes->world) / (SECOND / 1000);
+}
+
+TEST(every_node_sees_a_change_as_soon_as_it_is_acknowledged)
+{
+    for (uint32_t variant = 0; variant < 2; variant++) {
+        struct several nodes = sharded("ordered-pipelines", variant == 0 ? "yes" : "no");
+        for (uint32_t i = 0; i < 16; i++) {
+            struct machine *writer = nodes.machines[i / 4];
+            struct machine *reader = nodes.machines[i % 4];
+            uint64_t began_ms = now_ms(&nodes);
+            CHECK(begins(load(writer, i), "$3"));
+            CHECK_EQ(number_of(ASK(reader, "FCALL", "F", "1", "k")), i);
+            CHECK(begins(ASK(writer, "FUNCTION", "DELETE", "lib"), "+OK"));
+            CHECK(begins(ASK(reader, "FCALL", "f", "1", "k"), "-ERR Function not found"));
+            CHECK(begins(i % 3 == 0 ? ASK(writer, "SCRIPT", "LOAD", "return 1")
+                                    : ASK(writer, "EVAL", "return 1", "1", "k"),
+                         i % 3 == 0 ? "$40" : ":1"));
+            CHECK(begins(ASK(reader, "EVALSHA", one_sha, "1", "k"), ":1"));
+            CHECK(begins(ASK(writer, "SCRIPT", "FLUSH"), "+OK"));
+            CHECK(begins(ASK(reader, "EVALSHA", one_sha, "1", "k"), "-NOSCRIPT"));
+            CHECK(now_ms(&nodes) - began_ms < CATALOG_LEASE_MS); /* no lease was waited out */
+        }
+        several_free(&nodes);
+    }
+}
+
+/* The second body of a node waits for its batch. */
+TEST(a_body_that_is_not_saved_yet_is_seen_and_flushed_from_other_nodes)
+{
+    struct several nodes = sharded_plainly();
+    const struct catalog_copy *copy = nodes.outsider->minidb->front.catalog.copy;
+    for (uint32_t i = 0; i < 3; i++) {
+        nodes.outsider->minidb->front.script_uses.rest_until_ms = UINT64_MAX;
+        CHECK(begins(ASK(nodes.outsider, "EVAL", "return 1", "1", "k"), ":1"));
+        CHECK(!catalog_copy_is_saved(copy, UINT64_MAX));
+        CHECK(i != 0 || begins(ASK(nodes.first, "EVALSHA", one_sha, "1", "k"), ":1"));
+        CHECK(i != 1 || begins(ASK(nodes.first, "SCRIPT", "EXISTS", one_sha), "*1\r\n:1"));
+        CHECK(begins(ASK(nodes.second, "SCRIPT", "FLUSH"), "+OK"));
+        for (uint32_t at = 0; at < nodes.count; at++) {
+            CHECK(begins(ASK(nodes.machines[at], "EVALSHA", one_sha, "1", "k"), "-NOSCRIPT"));
+        }
+    }
+    CHECK(begins(ASK(nodes.outsider, "EVAL", "return (", "1", "k"), "-ERR Error compiling"));
+    CHECK(catalog_copy_is_saved(copy, UINT64_MAX));
+    several_free(&nodes);
+}
+
+TEST(calls_go_on_while_partition_0_has_no_majority)
+{
+    struct several nodes = sharded_plainly();
+    char key[16];
+    char sha[SCRIPT_SHA_DIGITS + 1] = "";
+    key_shared(nodes.first, nodes.outsider, key);
+    script_sha(slice_from("return 2"), sha);
+    CHECK(begins(ASK(nodes.second, "SCRIPT", "LOAD", "return 1"), "$40"));
+    CHECK(begins(load(nodes.leader, 7), "$3"));
+    cut_off(&nodes, nodes.leader);
+    cut_off(&nodes, nodes.second);
+    wait_ms(&nodes, 3000);
+    for (uint32_t i = 0; i < 6; i++) {
+        struct machine *machine = i % 2 == 0 ? nodes.outsider : nodes.first;
+        uint64_t began_ms = now_ms(&nodes);
+        CHECK(begins(ASK(machine, "FCALL", "f", "1", key), ":7"));
+        CHECK(begins(ASK(machine, "EVALSHA", one_sha, "1", key), ":1"));
+        CHECK(begins(i == 0 ? ASK(machine, "EVAL", "return 2", "1", key)
+                            : ASK(machine, "EVALSHA", sha, "1", key),
+                     ":2"));
+        CHECK(now_ms(&nodes) - began_ms < 200);
+        wait_ms(&nodes, 3000);
+    }
+    CHECK(begins(ASK(nodes.first, "EVALSHA", "0123456789012345678901234567890123456789", "1", key),
+                 "-NOSCRIPT"));
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 10000);
+    restart(&nodes, nodes.outsider);
+    CHECK(begins(ASK(nodes.outsider, "EVALSHA", sha, "1", key), ":2"));
+    several_free(&nodes);
+}
+
+/* The code is chosen while the outsider is cut off, and would run when it is back. */
+static const char *call_and_heal(const struct several *nodes)
+{
+    send_text(nodes->outsider, "FCALL f 1 k\r\n");
+    CHECK_EQ(strlen(answers(nodes->outsider, 200)), 0);
+    sim_net_heal(nodes->world);
+    return answers(nodes->outsider, 5000);
+}
+
+TEST(a_node_that_is_cut_off_does_not_run_a_replaced_library)
+{
+    struct several nodes = sharded_plainly();
+    CHECK(begins(load(nodes.leader, 1), "$3"));
+    CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", "k"), ":1"));
+    cut_off(&nodes, nodes.outsider);
+    CHECK(begins(load(nodes.second, 2), "$3"));
+    CHECK(begins(call_and_heal(&nodes), ":2"));
+    several_free(&nodes);
+}
+
+/* The outsider misses the change.  All that it reaches then is a member that knew of the change,
+ * and has forgotten it. */
+TEST(a_restarted_node_gives_no_lease_before_it_has_read_the_revision)
+{
+    struct several nodes = sharded_plainly();
+    CHECK(begins(load(nodes.leader, 1), "$3"));
+    CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", "k"), ":1"));
+    cut_off(&nodes, nodes.outsider);
+    block(&nodes, nodes.first, nodes.leader, true); /* so its replica stays behind */
+    forbid_relays(&nodes);
+    CHECK(begins(load(nodes.second, 2), "$3"));
+    cut_off(&nodes, nodes.first);
+    restart(&nodes, nodes.first);
+    block(&nodes, nodes.first, nodes.outsider, false);
+    wait_ms(&nodes, 3000);
+    CHECK(begins(call_and_heal(&nodes), ":2"));
+    several_free(&nodes);
+}
+
+TEST(a_change_that_too_few_nodes_hear_of_is_in_doubt)
+{
+    struct several nodes = sharded_plainly();
+    cut_off(&nodes, nodes.outsider);
+    cut_off(&nodes, nodes.first);
+    CHECK(begins(load(nodes.leader, 1), "-UNKNOWN the change was carried out"));
+    sim_net_heal(nodes.world);
+    wait_ms(&nodes, 3000);
+    CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", "k"), ":1"));
+    several_free(&nodes);
+}
+
+TEST(a_replica_that_is_behind_does_not_run_its_old_library)
+{
+    struct several nodes = sharded_plainly();
+    CHECK(begins(load(nodes.leader, 1), "$3"));
+    char key[16];
+    key_led(nodes.outsider, key);
+    forbid_relays(&nodes);
+    block(&nodes, nodes.first, nodes.leader, true);
+    CHECK(begins(load(nodes.second, 2), "$3"));
+    CHECK(begins(ASK(nodes.first, "FCALL", "f", "1", key), ":2"));
+    CHECK(replica_on(&nodes, nodes.first)->applied < replica_on(&nodes, nodes.leader)->applied);
+    several_free(&nodes);
+}
+
+TEST(a_newcomer_finds_the_code_and_hears_of_changes)
+{
+    struct several nodes = sharded_plainly();
+    CHECK(begins(load(nodes.leader, 1), "$3"));
+    CHECK(begins(ASK(nodes.outsider, "EVAL", "return 1", "1", "k"), ":1"));
+    struct machine *newcomer = member_start(nodes.world, 5, (const char *const[]){ NULL });
+    wait_ms(&nodes, 5000);
+    sim_client_close(newcomer->client);
+    newcomer->client = sim_client_connect(nodes.world, newcomer->node, PORT, NULL);
+    wait_ms(&nodes, 100);
+    CHECK(begins(ASK(newcomer, "EVALSHA", one_sha, "1", "k"), ":1"));
+    CHECK(begins(ASK(newcomer, "FCALL", "f", "1", "k"), ":1"));
+    CHECK(begins(load(nodes.first, 2), "$3"));
+    CHECK(begins(ASK(newcomer, "FCALL", "f", "1", "k"), ":2"));
+    machine_remove(newcomer);
+    several_free(&nodes);
+}
+
+TEST(calls_and_new_bodies_cost_partition_0_little)
+{
+    enum { CALLS = 200 };
+    struct several nodes = sharded_plainly();
+    const struct meter *meter = nodes.leader->minidb->shard.meter;
+    char key[16];
+    key_shared(nodes.outsider, nodes.outsider, key);
+    CHECK(begins(load(nodes.leader, 1), "$3"));
+    uint64_t execs = meter->commands[COMMAND_ID_exec].calls;
+    uint64_t applied = replica_on(&nodes, nodes.leader)->applied;
+    uint64_t began_ms = now_ms(&nodes);
+    for (uint32_t i = 0; i < CALLS; i++) {
+        char body[32];
+        (void)snprintf(body, sizeof(body), "return %u", i);
+        CHECK_EQ(number_of(ASK(nodes.outsider, "EVAL", body, "1", key)), i);
+        CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", key), ":1"));
+    }
+    applied = replica_on(&nodes, nodes.leader)->applied - applied;
+    CHECK(applied < CALLS / 2 && applied <= 2 + (now_ms(&nodes) - began_ms) / 10);
+    CHECK(meter->commands[COMMAND_ID_exec].calls - execs <= applied); /* it was read by none */
+    several_free(&nodes);
+}
+
+TEST(a_pipeline_sees_its_own_changes_in_order)
+{
+    static const char *const versions[] = { "0.3", "0.4" };
+    for (uint32_t variant = 0; variant < 8; variant++) {
+        struct several nodes = sharded("initial-cluster-version", versions[variant / 4]);
+        struct machine *machine = nodes.machines[variant % 4];
+        CHECK(begins(ASK(machine, "CONFIG", "SET", "ordered-pipelines", "yes"), "+OK"));
+        CHECK(begins(load(machine, 1), "$3"));
+        send_text(machine,
+                  "MSET a 1 b 1\r\nFCALL f 1 k\r\nFUNCTION FLUSH\r\nFCALL f 1 k\r\n"
+                  "MULTI\r\nSELECT 1\r\nSCRIPT LOAD \"return 1\"\r\nEXEC\r\n"
+                  "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 k\r\nSCRIPT FLUSH\r\n"
+                  "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 k\r\n");
+        CHECK(begins(answers(machine, 1000),
+                     "+OK\r\n:1\r\n+OK\r\n-ERR Function not found\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n"
+                     "*2\r\n+OK\r\n$40\r\ne0e1f9fabfc9d4800c877a703b823ac0578ff8db\r\n"
+                     ":1\r\n+OK\r\n-NOSCRIPT"));
+        several_free(&nodes);
+    }
+}
+
+TEST_MAIN
