@@ -263,6 +263,37 @@ TEST(calls_and_new_bodies_cost_partition_0_little)
     several_free(&nodes);
 }
 
+/* Each of them writes a key that it has not declared. */
+TEST(new_bodies_in_an_ordered_pipeline_share_their_commits)
+{
+    enum { BODIES = 64 };
+    struct several nodes = sharded_plainly();
+    struct buffer text = { 0 };
+    struct buffer wanted = { 0 };
+    char key[16];
+    key_led(nodes.outsider, key);
+    uint32_t partition =
+        keyspace_partition(&nodes.outsider->minidb->shard.keyspace, slice_from(key));
+    const struct replica *replica =
+        consensus_replica(nodes.outsider->minidb->shard.consensus, partition);
+    uint64_t applied = replica->applied;
+    for (uint32_t i = 1; i <= BODIES; i++) {
+        buffer_printf(&text,
+                      "EVAL \"redis.call('SET', KEYS[1], %u) return redis.call('INCR', 'n')\" 1 %s"
+                      "\r\n",
+                      i, key);
+        buffer_printf(&wanted, ":%u\r\n", i);
+    }
+    buffer_printf(&text, "INCR n\r\n%c", 0);
+    buffer_printf(&wanted, ":%u\r\n%c", BODIES + 1, 0);
+    send_text(nodes.first, text.data);
+    CHECK(begins(answers(nodes.first, 3000), wanted.data));
+    CHECK(replica->applied - applied < BODIES / 2);
+    buffer_free(&text);
+    buffer_free(&wanted);
+    several_free(&nodes);
+}
+
 TEST(a_pipeline_sees_its_own_changes_in_order)
 {
     static const char *const versions[] = { "0.3", "0.4" };

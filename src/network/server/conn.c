@@ -603,10 +603,14 @@ static const char *taken_forget(const struct conn *conn, uint32_t count)
     UNREACHABLE();
 }
 
+bool conn_has_input(const struct conn *conn)
+{
+    return conn->fresh.size > 0 || conn->input.size != conn->input_at;
+}
+
 bool conn_may_wait(const struct conn *conn)
 {
-    bool is_taken_up = conn->fresh.size == 0 && conn->input.size == conn->input_at;
-    return is_taken_up && !conn->is_borrowing && conn->malformed == MALFORMED_NOT &&
+    return !conn_has_input(conn) && !conn->is_borrowing && conn->malformed == MALFORMED_NOT &&
            conn->socket != NULL && !conn->is_closing;
 }
 

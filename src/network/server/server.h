@@ -145,6 +145,8 @@ void server_stop_accepting(struct server *server);
  * be taken before the first is answered; they must be answered or deferred in the order taken.
  * After false it may be called again: answers can make way for more. */
 bool conn_next_request(struct conn *conn, struct parsed_request *out_request);
+/* True when more has arrived than was taken. */
+bool conn_has_input(const struct conn *conn);
 /* True when nothing is left to take and what was taken stays where it is: the pass may stay open
  * while events are handled and other connections read. */
 bool conn_may_wait(const struct conn *conn);

@@ -43,6 +43,12 @@ static bool strays(struct dispatch *dispatch, const struct request *request)
         (command->flags & COMMAND_SCRIPT) != 0 ? txns_habit(dispatch->txns, request->argv[1])
         : command_names_its_keys(command, request->argc, request->argv) ? SCRIPT_STAYS
                                                                         : SCRIPT_IS_NEW;
+    /* What follows it goes to the coordinator anyway, and can share its transaction there. */
+    if (habit == SCRIPT_IS_NEW && (command->flags & COMMAND_SCRIPT) != 0 &&
+        span_keeps_order(dispatch, request) &&
+        (conn_has_input(request->conn) || span_holds(request->conn))) {
+        return true;
+    }
     if (habit == SCRIPT_IS_NEW) {
         conn_await_answers(request->conn);
     }
