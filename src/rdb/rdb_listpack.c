@@ -29,7 +29,7 @@ size_t rdb_listpack_begin(struct buffer *out)
 static void put_size(struct buffer *out, size_t size, bool is_short)
 {
     unsigned bytes = rdb_back_length_bytes(size, is_short);
-    ASSERT(size < 268435455);
+    ASSERT(size <= UINT32_MAX);
     for (unsigned left = bytes; left-- > 0;) {
         buffer_append_byte(out, (char)((size >> 7 * left & 127) | (left + 1 < bytes ? 128 : 0)));
     }

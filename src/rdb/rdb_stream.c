@@ -460,9 +460,28 @@ static uint32_t put_names(struct buffer *out, struct stream_entry entry, bool is
     return fields + 2;
 }
 
-/* A node of the entries from this rank on.  is_short: of its back lengths. */
+/* How many entries the node takes that begins at this rank, if there are so many.  Where one of
+ * NODE_ENTRIES is long each has its own, because the size of a node has 32 bits. */
+static uint32_t node_entries(const struct items_large *stream, uint64_t rank)
+{
+    struct tree_walk walk;
+    struct tree_item row;
+    if (rank % NODE_ENTRIES != 0 || tree_bytes(&stream->ranked) <= TREE_LONG_BYTES) {
+        return rank % NODE_ENTRIES != 0 ? 1 : NODE_ENTRIES;
+    }
+    tree_walk_begin(&walk, &stream->ranked, rank);
+    walk.is_lazy = true;
+    for (uint32_t i = 0; i < NODE_ENTRIES && tree_next(&walk, &row); i++) {
+        if (tree_item_has_long_text(&row)) {
+            return 1;
+        }
+    }
+    return NODE_ENTRIES;
+}
+
+/* A node of up to `most` entries from this rank on.  is_short: of its back lengths. */
 static void put_node(struct buffer *out, const struct items_large *stream, uint64_t rank,
-                     bool is_short)
+                     uint32_t most, bool is_short)
 {
     struct buffer node = { 0 };
     struct stream_walk walk;
@@ -482,7 +501,7 @@ static void put_node(struct buffer *out, const struct items_large *stream, uint6
         bool is_same = entries == 0 || (!entry.has_names && slice_equal(entry.names, first.names));
         words += put_entry(&node, first.id, entry, !is_same, is_short);
         entries += 1;
-    } while (entries < NODE_ENTRIES && stream_next(&walk, &entry));
+    } while (entries < most && stream_next(&walk, &entry));
     node.data[count_at] = (char)entries;
     rdb_listpack_end(&node, begin, words);
     rdb_put_length(out, ID_BYTES);
@@ -558,18 +577,27 @@ static void put_rest(struct buffer *out, const struct items_large *stream,
 
 uint64_t rdb_stream_nodes(const struct items_large *stream)
 {
-    return (stream_length(stream) + NODE_ENTRIES - 1) / NODE_ENTRIES;
+    if (!tree_has_long(&stream->ranked)) {
+        return (stream_length(stream) + NODE_ENTRIES - 1) / NODE_ENTRIES;
+    }
+    uint64_t nodes = 0;
+    for (uint64_t rank = 0; rank < stream_length(stream); rank += node_entries(stream, rank)) {
+        nodes += 1;
+    }
+    return nodes;
 }
 
 uint64_t rdb_put_stream(struct buffer *out, const struct items_large *stream, uint64_t rank,
                         size_t bytes, const struct rdb_dialect *dialect)
 {
     size_t before = out->size;
-    for (; rank < stream_length(stream); rank += NODE_ENTRIES) {
+    while (rank < stream_length(stream)) {
         if (out->size - before >= bytes) {
             return rank;
         }
-        put_node(out, stream, rank, dialect->has_short_back_lengths);
+        uint32_t entries = node_entries(stream, rank);
+        put_node(out, stream, rank, entries, dialect->has_short_back_lengths);
+        rank += entries;
     }
     put_rest(out, stream, dialect->streams);
     return items_large_count(stream);

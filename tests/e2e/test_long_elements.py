@@ -88,13 +88,15 @@ class AsRedis(harness.TestCase):
     def test_dumps_go_both_ways(self) -> None:
         with harness.Server() as server, wire.Client(server.port) as client:
             with wire.Client(self.redis.port) as witness:
-                witness.pipeline([WRITES[1], WRITES[4]])
+                witness.pipeline([WRITES[1], WRITES[4], *[("XADD", "stream", f"{i}-1", "a", i)
+                                                          for i in range(2, 250)]])
                 for key in "hash", "stream":
                     self.assertEqual(client.call("RESTORE", key, 0, witness.call("DUMP", key)),
                                      b"OK")
                     self.assertEqual(
                         witness.call("RESTORE", key, 0, client.call("DUMP", key), "REPLACE"), b"OK")
                 self.check(witness.call("HGET", "hash", "b"), LONG)
+                self.assertEqual(witness.call("XLEN", "stream"), 249)
             self.compare(server.port, READS)
 
     def test_through_a_follower_while_another_is_away_or_damaged(self) -> None:

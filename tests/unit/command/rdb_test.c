@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/text.h"
+#include "rdb/rdb_listpack.h"
 #include "rdb/rdb_payload.h"
 #include "rdb/rdb_value.h"
 #include "storage/collections/items_large.h"
@@ -360,6 +361,18 @@ TEST(a_stream_with_a_name_of_more_than_128_mib_is_refused_before_version_0_4)
     memset(buffer_reserve(&value, size + 4), 0, size + 4);
     value.size += size + 4;
     CHECK_EQ(check_stream_5_0(&value), RDB_TOO_LARGE);
+}
+
+TEST(a_listpack_takes_a_text_whose_back_length_has_five_bytes)
+{
+    const size_t size = 1 << 28;
+    char *text = calloc(size, 1);
+    struct buffer out = { 0 };
+    rdb_listpack_put(&out, slice_make(text, size), /* has_short_back_length= */ true);
+    /* 2^28 + 5, in groups of seven bits. */
+    CHECK(out.size == size + 10 && memcmp(out.data + size + 5, "\x01\x80\x80\x80\x85", 5) == 0);
+    buffer_free(&out);
+    free(text);
 }
 
 TEST_MAIN
