@@ -8,9 +8,8 @@
 #include "base/seal.h"
 #include "base/thresholds.h"
 #include "command/overlay/drafts.h"
+#include "partition/locks.h"
 #include "replication/replica.h"
-
-#include <stdlib.h>
 
 enum {
     SMALL_BODY_BYTES = 128, /* stays as it is, also in all partitions at once */
@@ -21,8 +20,7 @@ struct pieces {
     struct shard *shard;
     struct change_listener listener;
     uint32_t first, width; /* the group's partitions */
-    uint64_t *keys;        /* owned: the hashes of those that are held, in order; NULL: all are */
-    uint32_t keys_count;
+    struct hash_set held;  /* of all of them */
     bool is_void;
 
     struct drafts *drafts; /* owned; they go first.  NULL: none */
@@ -51,26 +49,13 @@ bool pieces_are_needed(const struct effects *effects, size_t answers_bytes)
 
 /* ── the keys that are held ──────────────────────────────────────────────────────────────────── */
 
-static int hash_compare(const void *one, const void *other)
-{
-    uint64_t a = *(const uint64_t *)one;
-    uint64_t b = *(const uint64_t *)other;
-    return (a > b) - (a < b);
-}
-
-static bool is_held(const struct pieces *pieces, uint64_t hash)
-{
-    return pieces->keys == NULL ||
-           bsearch(&hash, pieces->keys, pieces->keys_count, sizeof(hash), hash_compare) != NULL;
-}
-
 bool pieces_hold(const struct pieces *pieces, const struct command *command, uint32_t argc,
                  const struct slice *argv)
 {
-    bool holds = pieces->keys == NULL || command->spread == SPREAD_EVERYWHERE ||
+    bool holds = pieces->held.is_whole || command->spread == SPREAD_EVERYWHERE ||
                  (command_effect(command, argc, argv) & COMMAND_KEYSPACE) != 0;
     for (struct key_walk walk = { 0 }; !holds && command_key_next(command, argc, argv, &walk);) {
-        holds = is_held(pieces, keyspace_hash(&pieces->shard->keyspace, argv[walk.at]));
+        holds = hash_set_has(&pieces->held, keyspace_hash(&pieces->shard->keyspace, argv[walk.at]));
     }
     return holds;
 }
@@ -80,7 +65,7 @@ static void on_change(void *context, const struct key_change *change)
     struct pieces *pieces = context;
     bool has_key = change->kind != CHANGE_FLUSHED && change->kind != CHANGE_REPLACED;
     pieces->is_void |= change->partition - pieces->first < pieces->width &&
-                       (!has_key || is_held(pieces, change->hash));
+                       (!has_key || hash_set_has(&pieces->held, change->hash));
 }
 
 static void mark_all(const struct pieces *pieces, bool has_pieces)
@@ -94,16 +79,15 @@ static void hold(struct pieces *pieces, const struct effects *effects)
 {
     changes_listen(&pieces->shard->keyspace.changes, &pieces->listener);
     if (effects->has_seen_all || effects->seen_count == 0) {
+        pieces->held.is_whole = true;
         mark_all(pieces, /* has_pieces= */ true);
         return;
     }
-    pieces->keys_count = effects->seen_count;
-    pieces->keys = mem_alloc(pieces->keys_count * sizeof(pieces->keys[0]));
-    for (uint32_t i = 0; i < pieces->keys_count; i++) {
-        pieces->keys[i] = effects->seen[i].hash;
+    for (uint32_t i = 0; i < effects->seen_count; i++) {
+        hash_set_add(&pieces->held, effects->seen[i].hash);
         pieces->shard->groups[effects->seen[i].partition].has_pieces = true;
     }
-    qsort(pieces->keys, pieces->keys_count, sizeof(pieces->keys[0]), hash_compare);
+    hash_set_sort(&pieces->held);
     for (uint32_t i = 0; i < pieces->count; i++) {
         pieces->shard->groups[pieces->parts[i].partition].has_pieces = true;
     }
@@ -147,7 +131,7 @@ void pieces_end(struct pieces *pieces)
     }
     drafts_free(pieces->drafts);
     buffer_free(&pieces->bodies);
-    mem_free(pieces->keys);
+    buffer_free(&pieces->held.hashes);
     mem_free(pieces->parts);
     mem_free(pieces->counts);
     mem_free(pieces);
