@@ -11,6 +11,8 @@
     "for i = 1, 3 do local n = redis.call('INCR', '{%h}' .. i) .. redis.call('GET', '{%h}x' .. i)" \
     " end for i = 1, 500 do redis.call('GET', '%h') end "
 
+#define NOW "local t = redis.call('TIME') local now = t[1] * 1000 + math.floor(t[2] / 1000) "
+
 static const struct txns *txns_of(const struct scene *scene)
 {
     return scene->coordinator->minidb->cluster.txns;
@@ -29,6 +31,15 @@ static struct scene scene_with_items(uint64_t seed)
     CHECK(begins(counted(&scene, "MSET {%h}x1 1 {%h}x2 1 {%h}x3 1"), "+OK"));
     CHECK(begins(counted(&scene, "EVAL \"for i = 1, 1000 do redis.call('SET', 'item:' .. i, i) end "
                                  "return 1\" 0"),
+                 ":1"));
+    return scene;
+}
+
+static struct scene scene_with_list(uint64_t seed)
+{
+    struct scene scene = scene_with_items(seed);
+    CHECK(begins(counted(&scene, "EVAL \"for i = 1, 30000 do redis.call('RPUSH', KEYS[1], i) end "
+                                 "return 1\" 1 {%p}list"),
                  ":1"));
     return scene;
 }
@@ -91,10 +102,7 @@ TEST(keys_that_do_not_depend_on_each_other_come_in_one_round)
 
 TEST(calls_on_a_large_value_cost_no_further_runs)
 {
-    struct scene scene = scene_new(3);
-    CHECK(begins(counted(&scene, "EVAL \"for i = 1, 30000 do redis.call('RPUSH', KEYS[1], i) end "
-                                 "return 1\" 1 {%p}list"),
-                 ":1"));
+    struct scene scene = scene_with_list(3);
     CHECK(begins(counted(&scene, "EVAL \"local s = 0 for i = 1, 1000 do s = s + redis.call('LPOP', "
                                  "KEYS[2]) end return redis.call('INCRBY', KEYS[1], s)\" "
                                  "2 %h {%p}list"),
@@ -108,6 +116,7 @@ TEST(calls_on_a_large_value_cost_no_further_runs)
 TEST(keys_fetches_only_the_names_that_match)
 {
     struct scene scene = scene_with_items(4);
+    wait_ms(&scene.nodes, 100); /* no holder is left of the items */
     (void)request(&scene, scene.coordinator,
                   "EVAL \"local k = redis.call('KEYS', 'item:7?') for i = 1, #k do "
                   "redis.call('DEL', k[i]) end return #k\" 2 %h %p",
@@ -127,6 +136,66 @@ TEST(keys_fetches_only_the_names_that_match)
                                "#redis.call('KEYS', 'item:?'), redis.call('DBSIZE'), "
                                "#redis.call('SCAN', 0, 'COUNT', 5000)[2]}\" 0"),
                "*4\r\n:101\r\n:8\r\n:995\r\n:995\r\n"));
+    several_free(&scene.nodes);
+}
+
+/* ── jobs of a queue ─────────────────────────────────────────────────────────────────────────── */
+
+TEST(scripts_of_one_batch_share_the_rounds_for_their_keys_and_calls)
+{
+    struct scene scene = scene_with_list(12);
+    struct buffer pipeline = { 0 }, wanted = { 0 };
+    for (uint32_t i = 1; i <= 30; i++) {
+        buffer_printf(&pipeline,
+                      "EVAL \"local id = redis.call('INCR', KEYS[1]) "
+                      "local n = redis.call('GET', 'item:' .. id) + 100 "
+                      "redis.call('RPUSH', KEYS[2], id) return redis.call('INCR', 'item:' .. n)\" "
+                      "2 %s {%s}list\r\n",
+                      scene.h, scene.p);
+        buffer_printf(&wanted, ":%u\r\n", i + 101);
+    }
+    buffer_append_byte(&pipeline, '\0');
+    buffer_append_byte(&wanted, '\0');
+    txns_reset_stats(scene.coordinator->minidb->cluster.txns);
+    send_text(scene.coordinator, pipeline.data);
+    CHECK(begins(answers(scene.coordinator, 500), wanted.data));
+    CHECK(stats_of(&scene)->rounds < 30); /* and not three for each */
+    CHECK(stats_of(&scene)->runs <= 4 * (uint64_t)30);
+    CHECK(begins(counted(&scene, "LRANGE {%p}list 30028 -1"), "*2\r\n$2\r\n29\r\n$2\r\n30\r\n"));
+    buffer_free(&pipeline);
+    buffer_free(&wanted);
+    several_free(&scene.nodes);
+}
+
+TEST(a_deferred_call_that_fails_ends_its_script_there)
+{
+    struct scene scene = scene_with_list(13);
+    CHECK(begins(counted(&scene,
+                         "EVAL \"redis.call('RPUSH', KEYS[2], 'a') redis.call('INCR', KEYS[2]) "
+                         "redis.call('INCR', KEYS[1])\" 2 %h {%p}list"),
+                 "-WRONGTYPE"));
+    check_both(&scene, 0);
+    CHECK(begins(counted(&scene, "LLEN {%p}list"), ":30001\r\n"));
+    several_free(&scene.nodes);
+}
+
+/* The second script has a later time, and the call of the first is still to be sent. */
+TEST(a_deferred_call_goes_by_the_time_of_its_script)
+{
+    struct scene scene = scene_with_list(14);
+    CHECK(begins(counted(&scene, "COPY {%p}list {%h}list"), ":1"));
+    static const char lines[] =
+        "EVAL \"local n = redis.call('LLEN', KEYS[2]) redis.call('RPUSH', KEYS[1], n)\" "
+        "2 {%h}list {%p}list\r\nEVAL \"return 1\" 2 {%h}list {%p}list";
+    (void)request(&scene, scene.coordinator, lines, 0); /* known scripts share a batch */
+    (void)heard(scene.coordinator, 200);
+    CHECK(begins(counted(&scene, "PEXPIRE {%h}list 60"), ":1"));
+    (void)request(&scene, scene.coordinator, lines, 0);
+    await_holder(&scene, scene.part, HOLDER_ACTIVE);
+    delay(&scene, scene.coordinator, scene.part);
+    CHECK_EQ(OWNER_OF(txns_of(&scene)->batches.next, struct batch, in_list)->count, 2);
+    CHECK(begins(heard(scene.coordinator, 500), "$-1\r\n:1\r\n"));
+    CHECK(begins(counted(&scene, "EXISTS {%h}list"), ":0\r\n")); /* no new list, without expiry */
     several_free(&scene.nodes);
 }
 
@@ -205,7 +274,6 @@ TEST(keys_with_one_expiry_are_seen_alike_across_a_pause)
 
 TEST(time_is_not_before_what_a_script_has_paused_for)
 {
-#define NOW "local t = redis.call('TIME') local now = t[1] * 1000 + math.floor(t[2] / 1000) "
     struct scene scene = scene_with_items(11);
     pause_at_p(&scene, "EVAL \"" WORK "local was = redis.call('GET', '%p') " NOW
                        "return was + 0 > 0 and now >= was + 0\" 1 %h");

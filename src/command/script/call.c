@@ -18,6 +18,7 @@
 #include "command/push/monitor.h"
 #include "command/push/tracking.h"
 #include "command/script/convert.h"
+#include "command/script/overrides.h"
 #include "command/sizes.h"
 
 #include <math.h>
@@ -384,6 +385,9 @@ static bool call_command(lua_State *lua)
     const struct command_ctx *ctx = engine->run->ctx;
     struct remote *remote = remote_of(ctx);
     uint32_t database = engine->run->database;
+    if (UNLIKELY(remote != NULL)) {
+        remote->is_reply_unused = overrides_is_result_unused(lua);
+    }
     bool is_admitted = admit(lua, &call, argv, &reply);
     if (is_admitted) {
         run_call(lua, &call, &reply);

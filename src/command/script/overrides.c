@@ -21,8 +21,8 @@ _Thread_local struct script_engine *overrides_engine;
 
 /* ── what Lua does not publish ───────────────────────────────────────────────────────────────── */
 
-/* These three mirror Lua's TString and the first fields of its global_State and lua_State.  They
- * have not changed since 5.1.0, and 5.1.5 of 2012 is the last release. */
+/* These mirror Lua's TString and the first fields of its global_State, CallInfo and lua_State.
+ * They have not changed since 5.1.0, and 5.1.5 of 2012 is the last release. */
 struct lua_string {
     struct lua_string *next; /* in its bucket */
     uint8_t type, marks, keyword;
@@ -40,11 +40,18 @@ struct lua_shared {
     uint8_t new_white;
 };
 
+struct lua_frame {
+    void *base, *function, *top;
+    const void *instruction;
+    int results; /* that its caller takes */
+};
+
 struct lua_thread {
     void *next;
     uint8_t type, marks, status;
     void *top, *base;
     struct lua_shared *shared;
+    const struct lua_frame *frame;
 };
 
 _Static_assert(LUA_VERSION_NUM == 501, "the structs above are those of Lua 5.1");
@@ -74,12 +81,19 @@ void overrides_check(lua_State *lua)
     void *engine = NULL;
     lua_Alloc allocate = lua_getallocf(lua, &engine);
     ASSERT(shared->allocate == allocate && shared->engine == engine);
+    const struct lua_thread *thread = (struct lua_thread *)(void *)lua;
+    ASSERT(thread->frame->base == thread->base);
     /* Lua itself has marked its keywords, and reads the size from where override_string put it. */
     const struct lua_string *keyword = override_string(lua, "and", strlen("and"));
     lua_pushliteral(lua, "and");
     ASSERT(keyword->keyword == 1 && lua_tostring(lua, -1) == keyword->bytes);
     ASSERT(lua_objlen(lua, -1) == keyword->size);
     lua_pop(lua, 1);
+}
+
+bool overrides_is_result_unused(lua_State *lua)
+{
+    return ((struct lua_thread *)(void *)lua)->frame->results == 0;
 }
 
 /* ── making strings ──────────────────────────────────────────────────────────────────────────── */

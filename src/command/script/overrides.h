@@ -16,6 +16,7 @@
 #pragma once
 
 #include <lua5.1/lua.h>
+#include <stdbool.h>
 
 struct script_engine;
 
@@ -24,3 +25,5 @@ extern _Thread_local struct script_engine *overrides_engine;
 
 /* Asserts that a new state is laid out as overrides.c expects. */
 void overrides_check(lua_State *lua);
+/* In a function of C: it was called as a statement. */
+bool overrides_is_result_unused(lua_State *lua);

@@ -408,7 +408,8 @@ static bool is_open(const struct round *round, const struct query *query, const 
     bool lags = step_is(step, "dbsize") ||
                 (query->form == FORM_WATCHED && step == query->steps && step_is(step, "hgetall"));
     return query->fate != FATE_DONE || step_is_of_catalog(step) ||
-           (lags && round->event == EVENT_TICK) || value_cluster_error(&step->reply) != NULL ||
+           value_is_error(&step->reply, "UNHEARD") || (lags && round->event == EVENT_TICK) ||
+           value_cluster_error(&step->reply) != NULL ||
            (step_is_among(step, " get getv ") && step_has_word(step, "ANY") &&
             nodes_count(round->life->nodes) > 1) ||
            (step_is_among(step, " keys scan dbsize randomkey ") && sees_moments) ||

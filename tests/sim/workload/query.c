@@ -162,17 +162,24 @@ void words_encode(uint32_t argc, const struct slice *argv, struct buffer *out)
     finish(&text, out);
 }
 
-/* return {redis.pcall(ARGV[2], ARGV[3]), ...}: the arguments are the same as RUN_CALLS takes. */
+/* return {redis.pcall(ARGV[2], ARGV[3]), ...}: the arguments are the same as RUN_CALLS takes.
+ * Some writes are statements, which a transaction across groups may defer. */
 static void put_body(struct command_text *text, const struct query *query)
 {
     struct buffer body = { 0 };
     buffer_append_text(&body, "return {");
     for (uint32_t i = 0, at = 1; i < query->count; i++) {
+        const struct step *step = &query->steps[i];
+        bool is_unheard =
+            i > 0 && step->serial % 2 == 0 &&
+            step_is_among(step, " set append incr del pexpire persist lpush rpush lpop "
+                                "lset ltrim lrem sadd srem hset hdel zadd zrem xadd ");
+        buffer_append_text(&body, is_unheard ? "(function() " : "");
         at++;
         for (uint32_t word = 0; word < query->steps[i].argc; word++) {
             buffer_printf(&body, word == 0 ? "redis.pcall(ARGV[%u]" : ", ARGV[%u]", at++);
         }
-        buffer_append_text(&body, "), ");
+        buffer_append_text(&body, is_unheard ? ") return {err = 'UNHEARD reply'} end)(), " : "), ");
     }
     buffer_printf(&body, "} -- %u", query->steps[0].serial);
     put(text, buffer_slice(&body));

@@ -113,6 +113,10 @@ uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *reques
         }
         return workspace->now_ms;
     }
+    if (workspace->deferred > 0 && workspace->now_ms != workspace->newest_ms &&
+        !MUTANT(MUT_DEFERRED_LATER)) {
+        return 0; /* they go first, by the time of their scripts */
+    }
     workspace->now_ms = workspace->newest_ms;
     uint64_t now_ms = workspace->now_ms != 0 ? workspace->now_ms : txns->shard->now_ms;
     workspace->remote.has_told_time = false;

@@ -318,8 +318,7 @@ static uint32_t stop_those_of(struct batch *batch, const struct part *part, stru
  * NULL: it is about the one that runs. */
 static void abort_some(struct batch *batch, const struct part *part)
 {
-    struct txn_request *guessed =
-        batch->running != NULL || part == NULL ? batch->running : part->user;
+    struct txn_request *guessed = part != NULL ? part_suspect(part) : batch->running;
     uint32_t stopped = stop_those_of(batch, part, buffer_slice(&batch->failure));
     if (stopped == 0 && guessed != NULL && !guessed->is_stopped) {
         stop_with(guessed, buffer_slice(&batch->failure));
@@ -685,10 +684,14 @@ static void run_next(struct batch *batch)
     struct txn_request *request = batch->running;
     struct io *io = batch->txns->shard->io;
     uint64_t began_ns = io_clock_ns(io);
-    if (request->is_stopped || run_unless_poison(batch, request)) {
+    bool has_run = request->is_stopped || run_unless_poison(batch, request);
+    if (has_run) {
         struct list *next = request->in_list.next;
         batch->running =
             next != &batch->requests ? OWNER_OF(next, struct txn_request, in_list) : NULL;
+    }
+    if (!has_run || batch->running == NULL) {
+        shipping_send_deferred(batch->workspace);
     }
     uint32_t took_ms = (uint32_t)((io_clock_ns(io) - began_ns) / 1000000);
     batch->longest_run_ms = took_ms > batch->longest_run_ms ? took_ms : batch->longest_run_ms;
@@ -754,6 +757,11 @@ static void on_error(struct part *part)
         lose(batch);
         return;
     }
+    if (batch->workspace->deferred > 0 && part->shipped.size > 0) { /* to learn whose call it is */
+        batch->defers_nothing = true;
+        lose(batch);
+        return;
+    }
     if (is_error) {
         buffer_append_slice(&batch->failure, resp);
     }
@@ -768,12 +776,13 @@ static void on_error(struct part *part)
     }
 }
 
-/* The step has ended its leader.  If it carried calls, they were those of the request that runs.
- * Otherwise any request of the batch may be the cause. */
+/* The step has ended its leader.  If it carried calls, they were those of the request that runs,
+ * unless some were deferred.  Otherwise any request of the batch may be the cause. */
 static void stop_poison(struct part *part)
 {
     struct batch *batch = part->batch;
-    const struct txn_request *cause = part->shipped.size > 0 ? batch->running : NULL;
+    const struct txn_request *cause =
+        part->shipped.size > 0 && batch->workspace->deferred == 0 ? batch->running : NULL;
     bool are_all_stopped = true;
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);

@@ -40,6 +40,7 @@ struct txn_request {
     struct buffer answer;    /* RESP3 */
     struct command_stats_delta delta;
     uint64_t seed, calls_told;
+    uint32_t previews;        /* runs before its turn (runs.c) */
     struct key_asked *places; /* in the workspace's arena: by argument */
     uint32_t groups;          /* that it has used */
 };
@@ -62,6 +63,7 @@ struct copy {
 /* A call that was sent to where its keys lie. */
 struct shipment {
     struct slice call, reply, messages; /* in the arena; reply.size 0: it is under way */
+    bool is_deferred; /* its script has gone on as if it had succeeded, and it has not come back */
 };
 
 /* A partition of the workspace. */
@@ -83,11 +85,12 @@ struct part {
     uint32_t unheard;    /* at so many touches in a row nothing had come from its leader */
     bool is_used, is_written;
     bool wants_counts, has_counts, wants_names, has_names, has_readout;
-    struct txn_request *user; /* the last one */
-    struct buffer operations; /* of this round */
-    struct buffer shipped;    /* u32 numbers of the shipments among them */
-    struct buffer resp;       /* the reply as it came */
-    struct buffer results;    /* of one that comes in parts */
+    struct txn_request *user;   /* the last one */
+    struct txn_request *finder; /* whose run has last asked it for something */
+    struct buffer operations;   /* of this round */
+    struct buffer shipped;      /* u32 numbers of the shipments among them */
+    struct buffer resp;         /* the reply as it came */
+    struct buffer results;      /* of one that comes in parts */
     struct buffer effects;
     size_t sent, sending; /* of those */
     uint64_t leader;      /* by_key.c: it stands for all partitions of this node; or 0 */
@@ -112,6 +115,7 @@ struct workspace {
     uint32_t copies_count, copies_capacity;
     struct shipment *shipments; /* owned */
     uint32_t shipments_count, shipments_capacity;
+    uint32_t deferred;                      /* of those */
     uint32_t first_shipment, next_shipment; /* of the request that runs; in this run */
     struct buffer patterns; /* sized: all partitions were asked for the names that match these */
     struct buffer messages;
@@ -124,6 +128,7 @@ struct workspace {
     bool is_incomplete;                   /* this run lacks the reply of a shipment */
     bool is_in_script;                    /* the command that runs is a script's call ... */
     bool has_matches;                     /* ... or a KEYS whose names are here */
+    bool is_preview;                      /* it is not this request's turn yet */
     bool has_shipped_write;               /* the request that runs */
     bool needs_more;                      /* room on the disks: it does more than remove */
     uint32_t depth;                       /* a command is running in parts */
@@ -148,6 +153,7 @@ struct batch {
     bool has_locks, needs_locks; /* this attempt; the next */
     bool is_wide;                /* it looks at partitions as a whole */
     bool must_part;              /* there is no room for what some of its requests write */
+    bool defers_nothing;         /* a deferred call has failed */
     bool fetches_all;            /* no call is sent away */
     uint64_t stamp;
     uint32_t attempts;
@@ -268,7 +274,7 @@ void strand_if_unheard(struct batch *batch, uint64_t interval_ms);
 /* ── clock.c ─────────────────────────────────────────────────────────────────────────────────── */
 
 /* Before each run: sets its time, and judges the request's WATCH by it.  Returns that time, or 0 if
- * the attempt has to begin again. */
+ * the attempt has to begin again, or deferred calls have to be sent. */
 uint64_t clock_begin_run(struct workspace *workspace, struct txn_request *request);
 /* Keys have come while it paused. */
 void clock_resume_run(struct workspace *workspace);
@@ -297,6 +303,8 @@ struct part *workspace_part(struct workspace *workspace, uint32_t partition);
 /* False: there is no room for it in this round. */
 bool part_ask(struct part *part, const struct operation *operation);
 struct kv *workspace_kv(const struct workspace *workspace, uint32_t partition);
+/* The request on whose behalf it is being asked, or was last used; NULL: that is not known. */
+struct txn_request *part_suspect(const struct part *part);
 /* NULL: the key was not asked for. */
 struct copy *workspace_copy(const struct workspace *workspace, struct slice key);
 /* The entry of a COPY_HERE, expired or not; NULL: the key is missing. */
@@ -333,3 +341,5 @@ void runners_deinit(struct txns *txns);
 /* ── shipping.c ──────────────────────────────────────────────────────────────────────────────── */
 
 void shipping_run(struct remote *remote, struct command_ctx *ctx);
+/* The calls that were deferred go with the next round. */
+void shipping_send_deferred(struct workspace *workspace);

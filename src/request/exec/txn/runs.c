@@ -9,9 +9,12 @@
  * a callback of table.sort.  It guesses only when the calls that it would repeat are few for the
  * keys that it has asked for, which keeps all its runs together linear.
  *
+ * Requests of a batch that call the same script mostly lack keys at the same place, as the jobs of
+ * a queue do.  So a guess goes on through them, as a *preview*, and one round serves them all.
+ *
  * A paused run is dropped when its attempt ends: it is resumed, and its script stops at once.
  *
- * Order: runners, pausing, what a run comes to, the way in.
+ * Order: runners, pausing, previews, what a run comes to, the way in.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -26,6 +29,7 @@
 enum {
     GUESSES_FREE = 2,  /* of a request in an attempt, whatever they repeat */
     CALLS_FOR_ASK = 4, /* that further ones may repeat, for each key or call that it has sent for */
+    PREVIEWS_MAX = 3,  /* of a request */
     RUNNERS_SPARE_MAX = 16,
 };
 
@@ -239,6 +243,49 @@ void run_drop(struct workspace *workspace)
     }
 }
 
+/* ── previews ────────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_same_script(const struct request *one, const struct request *other)
+{
+    return (one->command->flags & COMMAND_SCRIPT) != 0 && one->command == other->command &&
+           slice_equal(one->argv[1], other->argv[1]);
+}
+
+/* Over what the guess has written.  Only the keys that they ask for are left of them. */
+static void preview_others(struct workspace *workspace)
+{
+    struct runner *runner = workspace->runner;
+    struct batch *batch = workspace->batch;
+    struct remote *remote = &workspace->remote;
+    struct txn_request *guessed = batch->running;
+    uint64_t asks = workspace->asks;
+    bool has_told_time = remote->has_told_time;
+    if (workspace->must_widen || workspace->must_fetch || workspace->must_repeat) {
+        return;
+    }
+    workspace->is_preview = true;
+    runner->is_on_fiber = false;
+    for (struct list *at = guessed->in_list.next;
+         at != &batch->requests && !runner->effects.is_abandoned && !runner->effects.is_too_large &&
+         workspace->error == NULL;
+         at = at->next) {
+        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        if (!request->is_stopped && request->previews < PREVIEWS_MAX &&
+            is_same_script(guessed->record, request->record)) {
+            request->previews++;
+            workspace->txns->stats.runs++;
+            batch->running = runner->request = request;
+            remote->is_halted = false;
+            remote->calls = remote->calls_told = 0;
+            runner_go_on(runner);
+        }
+    }
+    batch->running = guessed;
+    workspace->is_preview = workspace->must_widen = false;
+    workspace->asks = asks;
+    remote->has_told_time = has_told_time;
+}
+
 /* ── what a run comes to ─────────────────────────────────────────────────────────────────────── */
 
 /* What the run has done goes to the parts, and becomes what the next request finds. */
@@ -361,6 +408,7 @@ bool run_request(struct workspace *workspace, struct txn_request *request)
     }
     struct runner *runner = workspace->runner;
     ASSERT(runner->request == request);
+    uint32_t copies = workspace->copies_count;
     runner_go_on(runner);
     request->calls_told = remote->calls_told;
     if (runner->is_paused) {
@@ -370,6 +418,9 @@ bool run_request(struct workspace *workspace, struct txn_request *request)
     runner->answer = (struct buffer){ 0 };
     bool has_run = judge(workspace, request, runner->is_error);
     note_progress(workspace, request, has_run);
+    if (remote->is_guessing && workspace->copies_count > copies) {
+        preview_others(workspace);
+    }
     runner_give_back(workspace);
     if (has_run) {
         workspace->first_shipment = workspace->next_shipment = workspace->shipments_count;

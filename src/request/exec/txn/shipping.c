@@ -4,6 +4,9 @@
  * A script pauses for the reply.  Any other run ends at such a call, or goes on without the reply,
  * and is repeated.  Then the same calls come in the same order, and get the replies that were kept.
  *
+ * A write whose reply a script does not take is *deferred*: the script goes on, and the call goes
+ * with the next round.  If it fails there, the attempt begins again and defers nothing.
+ *
  * A command over a large key and others is taken apart, where that is simple and where Redis does
  * not look at all of the value.  Its own code cannot serve, since that needs all its values in one
  * place.  For any other command the value is fetched whole; so it is once the calls on it have cost
@@ -65,6 +68,40 @@ static void replay(struct workspace *workspace, struct command_ctx *ctx, struct 
     }
 }
 
+/* Keyspace events would have to stand between those of the script's other calls. */
+static bool may_defer(const struct workspace *workspace, const struct command_ctx *ctx)
+{
+    return ctx->is_scripted && workspace->remote.is_reply_unused && workspace->depth == 0 &&
+           (ctx->command->flags & COMMAND_WRITE) != 0 && !workspace->batch->defers_nothing &&
+           ctx->keyspace->event_classes == 0;
+}
+
+void shipping_send_deferred(struct workspace *workspace)
+{
+    for (uint32_t i = 0; workspace->deferred > 0 && i < workspace->parts_count; i++) {
+        workspace->parts[i]->is_wanted |= workspace->parts[i]->shipped.size > 0;
+    }
+}
+
+/* NULL: there is no room for it in this round. */
+static struct shipment *shipment_add(struct workspace *workspace, const struct command_ctx *ctx,
+                                     struct part *part, struct slice call)
+{
+    if (!part_ask(part, &(struct operation){ OPERATION_CALL, call, ctx->seed, ctx->is_scripted })) {
+        return NULL;
+    }
+    if (workspace->shipments_count == workspace->shipments_capacity) {
+        workspace->shipments_capacity = 2 * workspace->shipments_capacity + 8;
+        workspace->shipments = mem_realloc(workspace->shipments,
+                                           workspace->shipments_capacity * sizeof(struct shipment));
+    }
+    call.data = memcpy(arena_alloc(&workspace->arena, call.size), call.data, call.size);
+    store_u32(buffer_reserve(&part->shipped, sizeof(uint32_t)), workspace->shipments_count);
+    part->shipped.size += sizeof(uint32_t);
+    workspace->shipments[workspace->shipments_count] = (struct shipment){ .call = call };
+    return &workspace->shipments[workspace->shipments_count++];
+}
+
 static void ship(struct workspace *workspace, struct command_ctx *ctx, struct copy *copy)
 {
     struct buffer *call = &workspace->txns->scratch;
@@ -74,7 +111,6 @@ static void ship(struct workspace *workspace, struct command_ctx *ctx, struct co
     call->size = size;
     if (UNLIKELY(ctx->effects->writer.origin != 0)) {
         event_append_writer(call, ctx->effects->writer);
-        size = call->size;
     }
     if (workspace->next_shipment < workspace->shipments_count) {
         replay(workspace, ctx, buffer_slice(call));
@@ -84,26 +120,24 @@ static void ship(struct workspace *workspace, struct command_ctx *ctx, struct co
         fetch_all(workspace, ctx);
         return;
     }
-    struct operation operation = { OPERATION_CALL, buffer_slice(call), ctx->seed,
-                                   ctx->is_scripted };
-    if (!part_ask(copy->part, &operation)) {
+    bool was_wanted = copy->part->is_wanted;
+    struct shipment *shipment = shipment_add(workspace, ctx, copy->part, buffer_slice(call));
+    if (shipment == NULL) {
         halt(workspace, ctx->reply);
         return;
     }
-    if (workspace->shipments_count == workspace->shipments_capacity) {
-        workspace->shipments_capacity = 2 * workspace->shipments_capacity + 8;
-        workspace->shipments = mem_realloc(workspace->shipments,
-                                           workspace->shipments_capacity * sizeof(struct shipment));
+    if (may_defer(workspace, ctx)) {
+        shipment->is_deferred = workspace->has_shipped_write = true;
+        shipment->reply = slice_from("_\r\n");
+        workspace->deferred++;
+        copy->part->is_wanted = was_wanted || copy->part->operations.size > TXN_STEP_BYTES / 2;
+        copy->rent += REPLAY_COST;
+        replay(workspace, ctx, shipment->call);
+        return;
     }
-    char *kept = arena_alloc(&workspace->arena, size);
-    memcpy(kept, call->data, size);
-    store_u32(buffer_reserve(&copy->part->shipped, sizeof(uint32_t)), workspace->shipments_count);
-    copy->part->shipped.size += sizeof(uint32_t);
-    workspace->shipments[workspace->shipments_count++] =
-        (struct shipment){ .call = { kept, size } };
     if (workspace->depth == 0 ? run_await(workspace) : run_await_or_guess(workspace)) {
         copy->rent += ROUND_COST;
-        replay(workspace, ctx, slice_make(kept, size));
+        replay(workspace, ctx, shipment->call);
         return;
     }
     workspace->next_shipment++;
@@ -462,6 +496,22 @@ static void await_keys(struct workspace *workspace, const struct command_ctx *ct
     }
 }
 
+/* A guess sends no call.  A preview shows what the calls are going to cost. */
+static void guess_at(struct workspace *workspace, struct command_ctx *ctx, struct copy *there)
+{
+    if (ctx->is_scripted && workspace->remote.is_reply_unused && workspace->depth == 0) {
+        reply_null(ctx->reply);
+        return;
+    }
+    if (workspace->is_preview && there->state == COPY_THERE) {
+        there->rent += ROUND_COST;
+        if (there->rent >= there->cost) {
+            workspace_fetch_whole(workspace, there);
+        }
+    }
+    halt(workspace, ctx->reply);
+}
+
 static void run_by_its_keys(struct workspace *workspace, struct command_ctx *ctx)
 {
     struct copy *there = NULL;
@@ -477,10 +527,12 @@ static void run_by_its_keys(struct workspace *workspace, struct command_ctx *ctx
             together += copy->part == there->part;
         }
     }
-    if (LIKELY(there == NULL && !workspace->remote.is_halted)) {
-        ctx->command->run(ctx);
-    } else if (there == NULL || workspace->remote.is_guessing) {
+    if (UNLIKELY(workspace->remote.is_halted)) {
         halt(workspace, ctx->reply);
+    } else if (LIKELY(there == NULL)) {
+        ctx->command->run(ctx);
+    } else if (workspace->remote.is_guessing) {
+        guess_at(workspace, ctx, there);
     } else if (together == keys && may_go_whole(ctx)) {
         ship(workspace, ctx, there);
     } else if (keys > 1 && workspace->depth == 0 && together != keys && parts_of(ctx) != NULL) {

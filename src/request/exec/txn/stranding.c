@@ -16,7 +16,7 @@ enum { UNHEARD_MAX = 3 }; /* looks: the first finds an idle link, the others a p
 static void strand_users(const struct part *part)
 {
     const struct batch *batch = part->batch;
-    struct txn_request *guessed = batch->running != NULL ? batch->running : part->user;
+    struct txn_request *guessed = part_suspect(part);
     bool is_known = false;
     guessed = guessed != NULL && !guessed->is_stopped ? guessed : NULL;
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {

@@ -212,7 +212,16 @@ bool part_ask(struct part *part, const struct operation *operation)
     operation_write(&part->operations, operation);
     part->is_wanted = true;
     part->batch->workspace->asks++;
+    part->finder = part->batch->workspace->runner != NULL ? part->batch->running : NULL;
     return true;
+}
+
+struct txn_request *part_suspect(const struct part *part)
+{
+    const struct batch *batch = part->batch;
+    return batch->phase == PHASE_RUN && part->finder != NULL ? part->finder
+           : batch->running != NULL                          ? batch->running
+                                                             : part->user;
 }
 
 static struct slice arena_copy(struct arena *arena, struct slice bytes)
@@ -563,10 +572,15 @@ static void take_call(struct workspace *workspace, struct part *part, size_t nth
     shipment->reply = arena_copy(&workspace->arena, wire_text(results));
     shipment->messages = arena_copy(&workspace->arena, wire_text(results));
     part->is_written |= has_written;
-    workspace->has_shipped_write |= has_written;
     if (shipment->reply.size == 0 || reply_value_size(shipment->reply) != shipment->reply.size) {
         wire_fail(results);
+    } else if (!shipment->is_deferred) {
+        workspace->has_shipped_write |= has_written;
+    } else if (shipment->reply.data[0] == '-' || shipment->messages.size > 0) {
+        workspace->must_repeat = workspace->batch->defers_nothing = !MUTANT(MUT_DEFERRED_UNCHECKED);
     }
+    workspace->deferred -= shipment->is_deferred;
+    shipment->is_deferred = false;
 }
 
 /* Each stands there with its type and expiry, and no value, until it is fetched. */
