@@ -315,4 +315,35 @@ TEST(a_pipeline_sees_its_own_changes_in_order)
     }
 }
 
+TEST(copies_come_into_use_with_the_upgrade)
+{
+    struct several nodes = sharded("initial-cluster-version", "0.3");
+    char key[16];
+    key_shared(nodes.first, nodes.outsider, key);
+    CHECK(begins(load(nodes.leader, 1), "$3"));
+    CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", key), ":1"));
+    CHECK(begins(load(nodes.leader, 2), "$3"));
+    CHECK(begins(ASK(nodes.leader, "SCRIPT", "REVISION"), "-ERR SCRIPT REVISION needs cluster"));
+    CHECK(begins(ASK(nodes.leader, "CLUSTER", "UPGRADE"), "+"));
+    CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", key), ":2"));
+    CHECK(begins(load(nodes.second, 3), "$3"));
+    wait_ms(&nodes, 1000);
+    cut_off(&nodes, nodes.leader);
+    cut_off(&nodes, nodes.second);
+    wait_ms(&nodes, 3000);
+    CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", key), ":3"));
+    several_free(&nodes);
+}
+
+TEST(with_one_group_a_change_waits_for_no_lease)
+{
+    struct several nodes = several_new(1, 3);
+    cut_off(&nodes, nodes.second);
+    uint64_t began_ms = now_ms(&nodes);
+    CHECK(begins(load(nodes.first, 1), "$3"));
+    CHECK(begins(ASK(nodes.first, "SCRIPT", "FLUSH"), "+OK"));
+    CHECK(now_ms(&nodes) - began_ms < 200);
+    several_free(&nodes);
+}
+
 TEST_MAIN
