@@ -24,6 +24,7 @@ RUNAWAYS = [
     VALUE + "redis.call('SET', KEYS[1], s) "
             "for i = 1, 2000 do redis.call('COPY', KEYS[1], KEYS[1] .. i) end",
 ]
+PUBLISHER = ["EVAL", VALUE + "while true do redis.call('PUBLISH', 'c', s) end", 0]
 
 
 def confine(test, node, spare_bytes):
@@ -100,8 +101,7 @@ class Room(Confined):
 
     def test_what_a_script_holds_besides(self):
         client = self.lone("--script-memory-limit", "1gb")
-        publish = ["EVAL", VALUE + "while true do redis.call('PUBLISH', 'c', s) end", 0]
-        self.assert_refused(client, publish, error="too large for the log")
+        self.assert_refused(client, PUBLISHER)
         self.assertEqual(client.call("SET", "k", b"v" * MIB), b"OK")
         for code in (VALUE + "local t = {} for i = 1, 1e9 do t[i] = s .. i end",
                      "return ('x'):rep(4e8)",
@@ -110,7 +110,13 @@ class Room(Confined):
         self.assert_refused(client, ["EVAL", "redis.call('MGET', unpack(ARGV))", 0, *["k"] * 250],
                             error="^-OOM .*no room")
         self.assert_refused(client, ["MULTI"], ["SET", "half", 1], *[["GET", "k"]] * 250, ["EXEC"])
-        self.assert_refused(client, publish, error="too large for the log|no room")
+        self.assert_refused(client, PUBLISHER)
+
+    def test_messages_have_a_bound_where_there_is_room(self):
+        self.assert_refused(self.lone(spare_bytes=4000 * MIB), PUBLISHER,
+                            error="too large for the log")
+        self.assert_refused(self.lone("--initial-cluster-version", "0.3"), PUBLISHER,
+                            error="too large for the log")
 
     def test_maxmemory_bounds_what_the_data_grows_by(self):
         client = self.lone("--maxmemory", "60mb", spare_bytes=1000 * MIB)

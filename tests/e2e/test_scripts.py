@@ -128,7 +128,7 @@ class Sandbox(Lone):
                 ("return assert(loadstring(('('):rep(1e4)))", "too many syntax levels"),
                 ("return assert(loadstring(('='):rep(9e6)))", "too large"),   # CVE-2025-46819
                 ("table.insert({}, -2^31, 1)", "out of bounds"),
-                ("redis.call('SADD', 'k', ('x'):rep(9e6))", "exceeds maximum"),
+                ("redis.call('EXPIRE', 'k', ('1'):rep(9e6))", "exceeds maximum"),
                 ("redis.call('SET', ('x'):rep(7e4), 1)", "exceeds maximum"),
                 ("error({})", "unknown error"), ("error()", "ERR nil")]:
             self.assertIn(error, says(self.run_script(code)), code)
