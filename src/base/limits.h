@@ -253,7 +253,7 @@ enum {
     PUSH_NODES_MAX = NODES_KNOWN_MAX,
     KEY_MESSAGES_BYTES_MAX = 64 << 20, /* keyspace events of one commit: a link takes them */
     RELAY_BYTES_MAX = 128 << 20,       /* that wait for a link, or behind a commit */
-    RELAY_LONG_BYTES_MAX = 1 << 30,    /* likewise, while a long message is among them */
+    RELAY_LONG_BYTES_MAX = 1 << 30,    /* likewise, of long messages beside those */
     RELAY_BACKLOG_BYTES = 16 << 20,    /* messages of commits, for nodes that have missed them */
     RELAY_LINKS_MS = 2000,  /* missing links are waited for: more than between two dials */
     RELAY_LEADER_MS = 500,  /* a message of one of several groups waits for its leader */

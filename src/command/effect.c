@@ -42,6 +42,7 @@ enum effect_kind {
     EFFECT_DRAFT_TEXT = 40,
     EFFECT_ADOPT = 41,
     EFFECT_ADOPT_ITEMS = 42,
+    EFFECT_ADOPT_MESSAGES = 43,
 };
 
 struct effect {
@@ -52,7 +53,7 @@ struct effect {
     enum kv_type type;
     bool is_large;
     uint32_t part, bits; /* CLEAR_DATABASE */
-    uint64_t size;       /* RANGES, DRAFT_TEXT; PIECES: how many; ADOPT: which */
+    uint64_t size;       /* RANGES, DRAFT_TEXT; PIECES: how many; ADOPT, ADOPT_MESSAGES: which */
     uint64_t offset;     /* DRAFT_TEXT; ADOPT_ITEMS: the first draft, of `size` */
     bool is_new;         /* ADOPT_ITEMS */
 };
@@ -137,6 +138,12 @@ void effect_append_messages(struct buffer *body, struct slice messages)
     append_head(body, EFFECT_MESSAGES, (struct slice){ NULL, 0 });
     buffer_append_varint(body, messages.size);
     buffer_append_slice(body, messages);
+}
+
+void effect_append_adopt_messages(struct buffer *body, uint32_t number)
+{
+    append_head(body, EFFECT_ADOPT_MESSAGES, (struct slice){ NULL, 0 });
+    buffer_append_varint(body, number);
 }
 
 void effect_append_transaction(struct buffer *body, struct slice id, struct slice change)
@@ -375,6 +382,9 @@ static const char *effect_read(const char *at, const char *end, struct effect *o
                    : NULL;
     case EFFECT_ADOPT_ITEMS:
         return read_adopt_items(at, end, out);
+    case EFFECT_ADOPT_MESSAGES:
+        at = varint_read(at, end, &out->size);
+        return out->key.size == 0 && out->size <= INT32_MAX ? at : NULL;
     case EFFECT_PIECES:
         at = varint_read(at, end, &out->size);
         return out->key.size == 0 && out->size <= UINT32_MAX ? at : NULL;
@@ -629,12 +639,13 @@ static bool effect_run(struct kv *kv, const struct effect *effect, uint64_t hash
         return run_place(kv, effect, hash, version, taken);
     case EFFECT_MESSAGES:
         if (!MUTANT(MUT_MESSAGES_DROPPED)) {
-            kv_report_messages(kv, effect->value);
+            kv_report_messages(kv, effect->value, /* block= */ NULL);
         }
         break;
     case EFFECT_ANSWER:
         break; /* the session's */
     case EFFECT_PIECES:
+    case EFFECT_ADOPT_MESSAGES:
     case EFFECT_TRANSACTION:
         UNREACHABLE();
     }
@@ -650,7 +661,8 @@ enum effect_reach effects_take_first(struct slice *body, struct slice *out_key)
     *out_key = effect.key;
     if (at == NULL || effect.kind == EFFECT_ANSWER || effect.kind == EFFECT_PIECES ||
         effect.kind == EFFECT_TRANSACTION || effect.kind == EFFECT_ADOPT ||
-        effect.kind == EFFECT_ADOPT_ITEMS || effect.kind == EFFECT_DRAFT_TEXT) {
+        effect.kind == EFFECT_ADOPT_ITEMS || effect.kind == EFFECT_ADOPT_MESSAGES ||
+        effect.kind == EFFECT_DRAFT_TEXT) {
         return REACH_TOO_FAR;
     }
     bool is_of_all = effect.kind == EFFECT_CLEAR || effect.kind == EFFECT_CLEAR_DATABASE ||
@@ -714,6 +726,20 @@ static bool run_pieces(struct kv *kv, uint32_t count, uint64_t version)
     return is_good;
 }
 
+/* False, as for pieces: their draft is missing or damaged. */
+static bool run_adopt_messages(struct kv *kv, uint32_t number)
+{
+    uint64_t broken = seals_broken;
+    struct kv_block *block = draft_take(kv, number);
+    if (block == NULL) {
+        seals_broken += 1;
+        return false;
+    }
+    kv_report_messages(kv, kv_block_text(block), block);
+    kv_block_unref(block);
+    return seals_broken == broken;
+}
+
 static bool run_transaction(struct kv *kv, const struct effect *effect, uint64_t version)
 {
     struct buffer due = { 0 };
@@ -742,6 +768,8 @@ static bool run_body(struct kv *kv, struct slice body, uint64_t version, bool is
             is_good = !is_of_pieces && run_pieces(kv, (uint32_t)effect.size, version);
         } else if (is_good && effect.kind == EFFECT_TRANSACTION) {
             is_good = !is_of_pieces && run_transaction(kv, &effect, version);
+        } else if (is_good && effect.kind == EFFECT_ADOPT_MESSAGES) {
+            is_good = run_adopt_messages(kv, (uint32_t)effect.size);
         } else if (is_good) {
             run_checked(kv, &effect, version, &taken);
         }

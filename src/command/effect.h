@@ -35,7 +35,8 @@
  * nothing.  ADOPT (varint expiry, varint the draft's number) moves it to its key.
  *
  * The long texts of a collection's items are drafts, too.  ADOPT_ITEMS is a CHANGE_ITEMS, then
- * varint its first draft, varint how many, and u8 1 if it begins with an empty collection.
+ * varint its first draft, varint how many, and u8 1 if it begins with an empty collection.  Long
+ * messages are one draft together: ADOPT_MESSAGES (no key, varint its number) is their MESSAGES.
  *
  * TRANSACTION (as key an id, varint size, bytes) keeps effects back until a transaction across
  * groups is decided (prepared.h).
@@ -90,6 +91,11 @@ struct effects {
     struct overlay *overlay; /* owned; NULL until something is */
     struct buffer messages;  /* owned: what was published, in order (push/push.h) */
     size_t published_bytes;  /* of those, but for keyspace events (push/key_messages.h) */
+    struct {
+        struct slice text;   /* size 0: there is none */
+        struct spool *spool; /* borrowed: where it lies */
+        size_t end;          /* of its event, which stands in `messages` without a text */
+    } long_message;          /* one that is not copied, if may_draft is set before the run */
     bool has_gap;            /* keyspace events are left out */
     uint64_t touched_script; /* the first digits of one that needs no touch (catalog/catalog.h) */
     struct spool *spool;     /* set by who runs a command: where its arguments lie; or NULL */

@@ -29,4 +29,5 @@ void effect_append_adopt(struct buffer *body, const struct kv_entry *entry, uint
 /* is_new: the change is that of an empty collection. */
 void effect_append_adopt_items(struct buffer *body, const struct kv_entry *entry,
                                struct slice change, bool is_new, uint32_t first, uint32_t count);
+void effect_append_adopt_messages(struct buffer *body, uint32_t number);
 void effect_append_transaction(struct buffer *body, struct slice id, struct slice change);

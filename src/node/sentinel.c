@@ -20,7 +20,8 @@ void sentinel_tick(struct node *node)
         struct buffer text = { 0 };
         buffer_printf(&text, "%s %s %u %s %u", node->config->sentinel_master_name, last->host,
                       last->port, leader->host, leader->port);
-        struct event event = { EVENT_MESSAGE, slice_from("+switch-master"), buffer_slice(&text) };
+        struct event event = { EVENT_MESSAGE, slice_from("+switch-master"),
+                               .text = buffer_slice(&text) };
         push_announce(node->dispatch.push, &event);
         buffer_free(&text);
     }

@@ -290,7 +290,6 @@ static const char *log_effects(struct shard *shard, struct replica *replica,
 {
     struct effects *effects = &shard->effects;
     uint64_t broken = seals_broken;
-    effects->may_draft = requests[0].voided < 2; /* without them damage is found at once */
     io_standby_lend(&shard->standby);
     bool is_whole = effects_finish(effects);
     io_standby_take_back(&shard->standby);
@@ -377,6 +376,7 @@ static bool run_all(struct shard *shard, const struct replica *replica,
     uint32_t fetched = 0;
     size_t bytes = 0;
     effects_reset(&shard->effects, &shard->keyspace);
+    shard->effects.may_draft = requests[0].voided < 2; /* without them damage is found at once */
     if (replica->width < shard->keyspace.count) {
         shard->effects.range.first = replica->first;
         shard->effects.range.count = replica->width;

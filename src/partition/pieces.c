@@ -78,7 +78,7 @@ static void mark_all(const struct pieces *pieces, bool has_pieces)
 static void hold(struct pieces *pieces, const struct effects *effects)
 {
     changes_listen(&pieces->shard->keyspace.changes, &pieces->listener);
-    if (effects->has_seen_all || effects->seen_count == 0) {
+    if (effects->has_seen_all) {
         pieces->held.is_whole = true;
         mark_all(pieces, /* has_pieces= */ true);
         return;

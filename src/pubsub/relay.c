@@ -5,12 +5,14 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/seal.h"
 #include "io/log.h"
 #include "meta/members.h"
 #include "network/peer/peers.h"
 #include "network/server/server.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "storage/kv/kv_block.h"
 
 enum {
     FRAME_BYTES = 256 << 10,
@@ -84,7 +86,10 @@ static bool relay_begin(struct relay *relay)
 static void stream_reset(struct relay_stream *stream)
 {
     buffer_free(&stream->in);
-    buffer_free(&stream->out);
+    relay_queue_free(&stream->out);
+    if (stream->arriving.block != NULL) {
+        kv_block_unref(stream->arriving.block);
+    }
     *stream = (struct relay_stream){ .link = 0 };
 }
 
@@ -105,7 +110,7 @@ void relay_free(struct relay *relay)
     for (uint32_t i = 0; i < relay->nodes_count; i++) {
         stream_reset(&relay->nodes[i].to);
         stream_reset(&relay->nodes[i].from);
-        buffer_free(&relay->nodes[i].held);
+        relay_queue_free(&relay->nodes[i].held);
     }
     size_t count = 0;
     const struct relay_waiter *waiters = waiters_of(relay, &count);
@@ -280,8 +285,7 @@ struct relay_node *relay_node_of(struct relay *relay, uint64_t number, bool may_
 void relay_send(struct relay *relay, struct relay_stream *stream, const struct relay_item *item)
 {
     if (stream->link != 0 || stream->is_open) {
-        stream->has_long = (stream->has_long && stream->out.size > 0) || relay_item_is_long(item);
-        relay_item_append(&stream->out, item);
+        relay_queue_add(&stream->out, item);
         relay->is_due = true;
     }
 }
@@ -290,7 +294,7 @@ void relay_send_ahead(struct relay *relay, const struct relay_stream *stream,
                       const struct relay_item *word)
 {
     if (stream->link == 0 || peers_hello(relay->peers, stream->link) == NULL ||
-        stream->out.size - stream->sent + peers_queued_bytes(relay->peers, stream->link) <
+        relay_queue_size(&stream->out) + peers_queued_bytes(relay->peers, stream->link) <
             QUEUED_BYTES_MAX ||
         !feature_is_on(relay->shard->keyspace.cluster_version, FEATURE_AHEAD_FRAME)) {
         return;
@@ -337,7 +341,7 @@ static void stream_end(struct relay *relay, struct relay_node *node, struct rela
     uint32_t position = (uint32_t)(node - relay->nodes);
     bool is_missed = false;
     if (stream == &node->from) {
-        buffer_free(&node->held); /* it was not answered: if its sender lives, it tells */
+        relay_queue_free(&node->held); /* it was not answered: if its sender lives, it tells */
         if (relay->push != NULL && stream->is_open) { /* word of what they have read is lost */
             relay->push->is_flushed |= relay->push->has_sent_scripts;
         }
@@ -366,7 +370,7 @@ static void stream_close(struct relay *relay, struct relay_node *node, struct re
 /* Whether it has room for more. */
 static bool stream_may_send(const struct relay *relay, const struct relay_stream *stream)
 {
-    return stream->sent < stream->out.size && peers_hello(relay->peers, stream->link) != NULL &&
+    return relay_queue_size(&stream->out) > 0 && peers_hello(relay->peers, stream->link) != NULL &&
            peers_queued_bytes(relay->peers, stream->link) < QUEUED_BYTES_MAX;
 }
 
@@ -381,35 +385,23 @@ static void stream_ask(struct relay *relay, struct relay_stream *stream)
     }
 }
 
-/* Drops the first `used` bytes. */
-static void stream_buffer_drop(struct buffer *buffer, size_t used)
-{
-    if (used == buffer->size && buffer->capacity > KEPT_BYTES_MAX) {
-        buffer_free(buffer);
-    } else if (used > 0) {
-        buffer_consume(buffer, used);
-    }
-}
-
 static void stream_send(struct relay *relay, struct relay_node *node, struct relay_stream *stream)
 {
+    uint64_t broken = seals_broken;
     stream_ask(relay, stream);
     while (stream_may_send(relay, stream)) {
-        size_t left = stream->out.size - stream->sent;
-        size_t size = left < FRAME_BYTES ? left : FRAME_BYTES;
-        if (!peers_frame_send(relay->peers, stream->link, PEER_FRAME_PUSH,
-                              slice_make(stream->out.data + stream->sent, size))) {
+        struct slice bytes = relay_queue_bytes(&stream->out, FRAME_BYTES);
+        if (UNLIKELY(seals_broken != broken) ||
+            !peers_frame_send(relay->peers, stream->link, PEER_FRAME_PUSH, bytes)) {
             break;
         }
-        stream->sent += size;
+        relay_queue_drop(&stream->out, bytes.size);
     }
-    if (stream->out.size - stream->sent > relay_bytes_max(stream->has_long) &&
-        stream == &node->to) {
+    if (seals_broken != broken || (relay_queue_is_overfull(&stream->out) && stream == &node->to)) {
         stream->wants_sync = true; /* it has missed them */
-        stream_close(relay, node, stream, "the node does not take its messages");
-    } else if (stream->sent > stream->out.size / 2) {
-        stream_buffer_drop(&stream->out, stream->sent);
-        stream->sent = 0;
+        stream_close(relay, node, stream,
+                     seals_broken != broken ? "a message was damaged in memory"
+                                            : "the node does not take its messages");
     }
 }
 
@@ -493,23 +485,66 @@ static bool on_item(struct relay *relay, struct relay_node *node, struct relay_s
         on_missed(relay, node, item->numbers[1], item->numbers[2]);
         return true;
     }
-    return relay_receive(relay, node, item);
+    if (!relay_receive(relay, node, item)) {
+        return false;
+    }
+    commits_note_streamed(relay, node, item);
+    return true;
+}
+
+/* Takes off `bytes` what belongs to the long item that is arriving.  False: it is malformed. */
+static bool take_long(struct relay *relay, struct relay_node *node, struct relay_stream *stream,
+                      struct slice *bytes)
+{
+    struct relay_item item = stream->arriving;
+    size_t missing = item.bytes.size - stream->arrived;
+    size_t size = bytes->size < missing ? bytes->size : missing;
+    kv_block_write(item.block, stream->arrived, slice_make(bytes->data, size));
+    stream->arrived += size;
+    *bytes = slice_make(bytes->data + size, bytes->size - size);
+    if (size < missing) {
+        return true;
+    }
+    stream->arriving.block = NULL;
+    kv_block_complete(item.block);
+    bool is_good = on_item(relay, node, stream, &item);
+    kv_block_unref(item.block);
+    return is_good;
+}
+
+/* Takes whole items off `bytes`, and the beginning of a long one.  False: one is malformed. */
+static bool take_items(struct relay *relay, struct relay_node *node, struct relay_stream *stream,
+                       struct slice *bytes)
+{
+    struct relay_item item;
+    enum relay_read read = relay_item_next(bytes, &item);
+    while (read == RELAY_READ_ITEM && on_item(relay, node, stream, &item)) {
+        read = relay_item_next(bytes, &item);
+    }
+    size_t head = read == RELAY_READ_MORE ? relay_item_head(*bytes, &item) : 0;
+    if (LIKELY(head == 0 || !relay_item_is_long(&item))) {
+        return read == RELAY_READ_MORE;
+    }
+    item.block = kv_block_fork(NULL, item.bytes.size);
+    item.bytes = kv_block_text(item.block);
+    stream->arriving = item;
+    stream->arrived = 0;
+    *bytes = slice_make(bytes->data + head, bytes->size - head);
+    return take_long(relay, node, stream, bytes);
 }
 
 static void on_frame(struct relay *relay, struct relay_node *node, struct relay_stream *stream,
                      struct slice body)
 {
+    bool is_good = stream->arriving.block == NULL || take_long(relay, node, stream, &body);
     buffer_append_slice(&stream->in, body);
     struct slice left = buffer_slice(&stream->in);
-    struct relay_item item;
-    enum relay_read read = relay_item_next(&left, &item);
-    while (read == RELAY_READ_ITEM && on_item(relay, node, stream, &item)) {
-        read = relay_item_next(&left, &item);
-    }
-    if (read == RELAY_READ_MORE) {
-        stream_buffer_drop(&stream->in, stream->in.size - left.size);
-    } else {
+    if (!is_good || !take_items(relay, node, stream, &left)) {
         stream_close(relay, node, stream, "an item is malformed");
+    } else if (left.size == 0 && stream->in.capacity > KEPT_BYTES_MAX) {
+        buffer_free(&stream->in);
+    } else {
+        buffer_consume(&stream->in, stream->in.size - left.size);
     }
 }
 
@@ -520,6 +555,8 @@ static void on_ahead(struct relay *relay, struct relay_node *node, struct relay_
     if (stream != &node->from || relay_item_next(&body, &word) != RELAY_READ_ITEM ||
         word.type != RELAY_COMMITTED || !relay_receive(relay, node, &word)) {
         stream_close(relay, node, stream, "an item is malformed");
+    } else {
+        commits_note_ahead(relay, node, &word);
     }
 }
 
@@ -544,6 +581,7 @@ bool relay_on_event(struct relay *relay, const struct peer_event *event)
     } else if (!is_frame) {
         stream_end(relay, node, stream);
     } else if (relay_begin(relay)) {
+        stream->heard_ms = relay_now_ms(relay);
         (event->frame_kind == PEER_FRAME_PUSH ? on_frame : on_ahead)(relay, node, stream,
                                                                      event->body);
     } else {
@@ -622,7 +660,9 @@ static void follow_links(struct relay *relay)
 
 static void send_count(struct relay *relay, struct relay_node *node, const struct topic *topic)
 {
-    struct relay_item item = { RELAY_COUNT, { topic->kind, topic->here }, topic_name(topic) };
+    struct relay_item item = { RELAY_COUNT,
+                               { topic->kind, topic->here },
+                               .bytes = topic_name(topic) };
     relay_send(relay, &node->from, &item);
 }
 
@@ -658,12 +698,12 @@ static void loop_back(struct relay *relay)
 {
     struct relay_node *self = &relay->nodes[RELAY_SELF];
     stream_ask(relay, &self->to);
-    struct slice left = buffer_slice(&self->to.out);
-    for (struct relay_item item; relay_item_next(&left, &item) == RELAY_READ_ITEM;) {
+    struct relay_item item;
+    for (size_t size = 0; (size = relay_queue_item(&self->to.out, &item)) > 0;) {
         bool is_good = relay_receive(relay, self, &item);
         ASSERT(is_good);
+        relay_queue_drop(&self->to.out, size);
     }
-    stream_buffer_drop(&self->to.out, self->to.out.size);
 }
 
 void relay_flush(struct relay *relay)
@@ -687,12 +727,15 @@ void relay_flush(struct relay *relay)
     bool is_behind = commits_step(relay);
     relay_release(relay);
     relay->is_waiting = is_behind || relay->waking_until_ms != 0 || relay->commits.is_behind ||
-                        relay->state != RELAY_READY || relay->nodes[RELAY_SELF].held.size > 0;
+                        relay->state != RELAY_READY ||
+                        relay_queue_size(&relay->nodes[RELAY_SELF].held) > 0;
     for (uint32_t i = RELAY_SELF + 1; i < relay->nodes_count; i++) {
         struct relay_node *node = &relay->nodes[i];
         stream_send(relay, node, &node->to);
         stream_send(relay, node, &node->from);
-        relay->is_waiting |= node->held.size + node->to.out.size + node->from.out.size > 0;
+        relay->is_waiting |= relay_queue_size(&node->held) + relay_queue_size(&node->to.out) +
+                                 relay_queue_size(&node->from.out) >
+                             0;
     }
     relay->round++;
     relay->is_due = false;

@@ -103,7 +103,7 @@ void commits_take(struct relay *relay, const struct relay_item *item)
         (void)commits_have_come(relay, group, position);
     } else if (position > lowest) {
         positions_raise(delivered, group, position);
-        push_deliver_all(relay->push, item->bytes);
+        push_deliver_all(relay->push, item->bytes, item->block);
     }
 }
 
@@ -143,19 +143,24 @@ void commits_send_afters(struct relay *relay, struct relay_node *node, uint32_t 
     node->told_heard = relay->commits.heard_count;
 }
 
-/* Those that the node has subscribers for. */
-static struct slice messages_for(struct relay *relay, const struct relay_node *node,
-                                 struct slice messages)
+/* Leaves the messages that the node has subscribers for.  Beside a long one all stay, which saves a
+ * copy. */
+static void keep_wanted(struct relay *relay, const struct relay_node *node, struct relay_item *item)
 {
     uint32_t place = (uint32_t)(node - relay->nodes);
     struct buffer *wanted = relay_scratch(&relay->scratch);
+    struct slice messages = item->bytes;
     for (struct event event; event_next(&messages, &event);) {
         struct audience audience = push_audience(relay->push, &event);
         if (place == RELAY_SELF ? audience.is_here : node_set_has(&audience.nodes, place)) {
+            if (UNLIKELY(event_is_long(&event))) {
+                return;
+            }
             event_append(wanted, &event);
         }
     }
-    return buffer_slice(wanted);
+    item->bytes = buffer_slice(wanted);
+    item->block = NULL;
 }
 
 static void say(struct relay *relay, struct relay_node *node, struct relay_item item)
@@ -163,7 +168,7 @@ static void say(struct relay *relay, struct relay_node *node, struct relay_item 
     if (node == &relay->nodes[RELAY_SELF]) {
         commits_take(relay, &item);
     } else {
-        item.bytes = messages_for(relay, node, item.bytes);
+        keep_wanted(relay, node, &item);
         relay_send(relay, &node->to, &item);
     }
 }
@@ -171,7 +176,7 @@ static void say(struct relay *relay, struct relay_node *node, struct relay_item 
 static void say_as_leader(struct relay *relay, struct relay_node *node, struct relay_item entry)
 {
     entry.type = RELAY_LED;
-    entry.bytes = messages_for(relay, node, entry.bytes);
+    keep_wanted(relay, node, &entry);
     if (entry.bytes.size > 0) {
         commits_send_afters(relay, node, /* except= */ (uint32_t)entry.numbers[0]);
     }
@@ -301,8 +306,7 @@ static struct slice backlog_behind(const struct relay_commits *commits, uint32_t
 
 void commits_answer(struct relay *relay, struct relay_node *node, uint32_t group, uint64_t from)
 {
-    if (node != &relay->nodes[RELAY_SELF] &&
-        node->to.out.size - node->to.sent > ANSWERS_BYTES_MAX) {
+    if (node != &relay->nodes[RELAY_SELF] && relay_queue_size(&node->to.out) > ANSWERS_BYTES_MAX) {
         return;
     }
     for (struct slice left = backlog_behind(&relay->commits, group, from); left.size > 0;) {
@@ -354,7 +358,7 @@ static void chain_add(struct relay *relay, const struct replica *replica,
 }
 
 void commits_applied(struct relay *relay, const struct replica *replica, uint64_t position,
-                     struct slice messages)
+                     struct slice messages, struct kv_block *block)
 {
     const struct positions *last = &relay->commits.last;
     uint64_t before = positions_highest(last, replica->group);
@@ -370,8 +374,9 @@ void commits_applied(struct relay *relay, const struct replica *replica, uint64_
         }
         at += group_width(part);
     }
-    chain_add(relay, replica,
-              &(struct relay_item){ RELAY_ENTRY, { replica->group, position, before }, messages });
+    chain_add(
+        relay, replica,
+        &(struct relay_item){ RELAY_ENTRY, { replica->group, position, before }, messages, block });
 }
 
 void commits_skipped(struct relay *relay, const struct replica *replica, uint64_t index)
@@ -385,6 +390,37 @@ void commits_skipped(struct relay *relay, const struct replica *replica, uint64_
 }
 
 /* ── what is missing ─────────────────────────────────────────────────────────────────────────── */
+
+void commits_note_ahead(struct relay *relay, const struct relay_node *node,
+                        const struct relay_item *word)
+{
+    struct relay_group *of = commits_group(relay, (uint32_t)word->numbers[0]);
+    of->ahead.streamed = of->ahead.link == node->from.link ? of->ahead.streamed : 0;
+    of->ahead.node = (uint32_t)(node - relay->nodes);
+    of->ahead.link = node->from.link;
+    of->ahead.position = word->numbers[1];
+}
+
+void commits_note_streamed(struct relay *relay, const struct relay_node *node,
+                           const struct relay_item *item)
+{
+    if (item->type == RELAY_ENTRY || item->type == RELAY_LED || item->type == RELAY_COMMITTED) {
+        struct relay_group *of = commits_group(relay, (uint32_t)item->numbers[0]);
+        if (of->ahead.link == node->from.link) {
+            of->ahead.streamed = item->numbers[1];
+        }
+    }
+}
+
+bool commits_are_under_way(const struct relay *relay, uint32_t group)
+{
+    const struct relay_group *of = commits_group(relay, group);
+    const struct relay_stream *stream = &relay->nodes[of->ahead.node].from;
+    uint64_t delivered = positions_lowest(&relay->commits.delivered, group);
+    return delivered < of->ahead.position && of->ahead.streamed <= delivered &&
+           stream->link == of->ahead.link &&
+           relay_now_ms(relay) < stream->heard_ms + RELAY_BEHIND_MS;
+}
 
 /* Where the group's first partition stands that is behind; UINT64_MAX: none is. */
 static uint64_t missing_from(const struct relay_commits *commits, const struct replica *replica)
@@ -418,6 +454,11 @@ static bool catch_up(struct relay *relay, const struct replica *replica, uint64_
 {
     struct relay_group *of = commits_group(relay, replica->group);
     uint64_t from = missing_from(&relay->commits, replica);
+    const struct relay_node *leader = &relay->nodes[of->held_by];
+    if (from != UINT64_MAX && (commits_are_under_way(relay, replica->group) ||
+                               (leader->awaits_stream && relay_queue_size(&leader->held) > 0))) {
+        passed_ms = 0;
+    }
     if (has_several_groups(relay) && !of->is_unled && from != UINT64_MAX) {
         of->stuck_ms = from + 1 == of->stuck_before ? of->stuck_ms + passed_ms : 0;
         of->stuck_before = from + 1;

@@ -5,12 +5,7 @@
 
 #include "partition/shard.h"
 #include "replication/consensus.h"
-
-static bool is_message(const struct event *event)
-{
-    return event->kind == EVENT_MESSAGE || event->kind == EVENT_SHARD_MESSAGE ||
-           event->kind == EVENT_GAP;
-}
+#include "storage/kv/kv_block.h"
 
 /* ── PUBLISH ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -25,8 +20,13 @@ static struct audience send_event(struct relay *relay, const struct event *event
     if (node_set_is_empty(&audience.nodes)) {
         return audience;
     }
-    event_append(relay_scratch(&relay->scratch), event);
-    struct relay_item item = { RELAY_EVENTS, .bytes = buffer_slice(&relay->scratch) };
+    struct relay_item item = { RELAY_EVENTS, .block = event->block };
+    if (UNLIKELY(event->block != NULL)) {
+        item.bytes = kv_block_text(event->block);
+    } else {
+        event_append(relay_scratch(&relay->scratch), event);
+        item.bytes = buffer_slice(&relay->scratch);
+    }
     NODE_SET_EACH (i, &audience.nodes) {
         if (!relay->nodes[i].to.is_open) {
             node_set_remove(&audience.nodes, i);
@@ -122,7 +122,7 @@ static struct slice events_select(struct relay *relay, struct slice events, bool
 {
     struct buffer *selected = relay_scratch(&relay->selected);
     for (struct event event; event_next(&events, &event);) {
-        if (is_message(&event) == are_messages) {
+        if (event_is_message(&event) == are_messages) {
             event_append(selected, &event);
         }
     }
@@ -133,7 +133,9 @@ static void pass_changes(struct relay *relay, const struct replica *replica, uin
                          struct slice changes)
 {
     uint64_t since = commits_group(relay, replica->group)->skipped;
-    struct relay_item item = { RELAY_CHANGES, { replica->group, position, since }, changes };
+    struct relay_item item = { RELAY_CHANGES,
+                               { replica->group, position, since },
+                               .bytes = changes };
     struct audience audience = push_audience(relay->push, &(struct event){ .kind = EVENT_FLUSH });
     NODE_SET_EACH (i, &audience.nodes) {
         struct relay_node *node = &relay->nodes[i];
@@ -144,7 +146,7 @@ static void pass_changes(struct relay *relay, const struct replica *replica, uin
 }
 
 void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t index,
-                      struct slice events)
+                      struct slice events, struct kv_block *long_messages)
 {
     struct relay *relay = OWNER_OF(router, struct relay, router);
     const struct replica *replica = consensus_replica(relay->shard->consensus, partition);
@@ -152,14 +154,14 @@ void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t i
     uint64_t position =
         of->applied >> RELAY_RECORD_BITS == index ? of->applied + 1 : index << RELAY_RECORD_BITS;
     of->applied = position;
-    if (LIKELY(events.size == 0)) {
+    if (LIKELY(events.size == 0 && long_messages == NULL)) {
         return;
     }
     /* A newcomer may apply entries from before its time, and parts of others. */
     bool is_holder = roles_of(replica, &relay->nodes[RELAY_SELF]) != 0 &&
                      replica_is_whole(replica) && !shard_lacks_partition(relay->shard, replica);
     struct slice changes = events_select(relay, events, /* are_messages= */ false);
-    push_deliver_all(relay->push, changes);
+    push_deliver_all(relay->push, changes, /* block= */ NULL);
     if (!is_holder) {
         commits_skipped(relay, replica, index);
         return;
@@ -167,10 +169,13 @@ void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t i
     if (changes.size > 0) {
         pass_changes(relay, replica, position, changes);
     }
-    if (changes.size < events.size) {
+    if (UNLIKELY(long_messages != NULL)) {
+        commits_applied(relay, replica, position, kv_block_text(long_messages), long_messages);
+    } else if (changes.size < events.size) {
         commits_applied(relay, replica, position,
                         changes.size == 0 ? events
-                                          : events_select(relay, events, /* are_messages= */ true));
+                                          : events_select(relay, events, /* are_messages= */ true),
+                        /* block= */ NULL);
     }
 }
 
@@ -203,7 +208,7 @@ static void receive_changes(struct relay *relay, const struct relay_item *item)
         of->doubtful = item->numbers[2];
     }
     if (position > of->changed || position <= of->doubtful) {
-        push_deliver_all(relay->push, item->bytes);
+        push_deliver_all(relay->push, item->bytes, item->block);
     }
     of->changed = position > of->changed ? position : of->changed;
 }
@@ -245,7 +250,7 @@ static bool take_in_order(struct relay *relay, struct relay_node *node,
         return commits_take_led(relay, item);
     }
     if (item->type == RELAY_EVENTS) {
-        push_deliver_all(relay->push, item->bytes);
+        push_deliver_all(relay->push, item->bytes, item->block);
     } else if (item->type == RELAY_MISSED) {
         pass_missed(relay, node, item);
     } else if (node == &relay->nodes[RELAY_SELF]) {
@@ -279,11 +284,12 @@ bool relay_receive(struct relay *relay, struct relay_node *node, const struct re
         commits_take(relay, item);
     } else if (type == RELAY_CHANGES) {
         receive_changes(relay, item);
-    } else if (node->held.size > 0 || !take_in_order(relay, node, item)) {
-        node->held_ms = node->held.size > 0 ? node->held_ms : relay_now_ms(relay);
-        node->holds_long = (node->holds_long && node->held.size > 0) || relay_item_is_long(item);
-        relay_item_append(&node->held, item);
+    } else if (relay_queue_size(&node->held) > 0 || !take_in_order(relay, node, item)) {
+        node->held_ms = relay_queue_size(&node->held) > 0 ? node->held_ms : relay_now_ms(relay);
+        relay_queue_add(&node->held, item);
         if (type == RELAY_LED) { /* word of it counts at once */
+            commits_group(relay, (uint32_t)item->numbers[0])->held_by =
+                (uint32_t)(node - relay->nodes);
             commits_take(relay,
                          &(struct relay_item){ RELAY_COMMITTED,
                                                .numbers = { item->numbers[0], item->numbers[1] } });
@@ -294,36 +300,43 @@ bool relay_receive(struct relay *relay, struct relay_node *node, const struct re
 
 /* ── what is held ────────────────────────────────────────────────────────────────────────────── */
 
+/* Of an item that has waited too long. */
+static void take_anyway(struct relay *relay, struct relay_node *node, const struct relay_item *item)
+{
+    if (item->type == RELAY_AFTER) {
+        relay_disconnect(relay, "this node has fallen behind");
+    } else if (item->type == RELAY_LED) {
+        commits_take(relay, item);
+    } else {
+        node->passed_to = (struct node_set){ 0 };
+        (void)take_in_order(relay, node, item);
+    }
+}
+
 /* True: it has got on. */
 static bool release_node(struct relay *relay, struct relay_node *node)
 {
-    bool is_over = node->held.size > relay_bytes_max(node->holds_long) ||
-                   relay_now_ms(relay) >= node->held_ms + RELAY_BEHIND_MS;
-    struct slice left = buffer_slice(&node->held);
-    struct slice behind = left;
-    for (struct relay_item item; relay_item_next(&behind, &item) == RELAY_READ_ITEM;
-         left = behind) {
-        if (take_in_order(relay, node, &item)) {
-            continue;
+    bool is_overfull = relay_queue_is_overfull(&node->held);
+    bool is_late = relay_now_ms(relay) >= node->held_ms + RELAY_BEHIND_MS;
+    bool has_got_on = false;
+    struct relay_item item;
+    node->awaits_stream = false;
+    for (size_t size = 0; (size = relay_queue_item(&node->held, &item)) > 0;) {
+        if (!take_in_order(relay, node, &item)) {
+            node->awaits_stream =
+                item.type == RELAY_AFTER && commits_are_under_way(relay, (uint32_t)item.numbers[0]);
+            if (node->awaits_stream) {
+                node->held_ms = relay_now_ms(relay);
+                is_late = false;
+            }
+            if (!is_overfull && !is_late) {
+                break;
+            }
+            take_anyway(relay, node, &item);
         }
-        if (!is_over) {
-            break;
-        }
-        if (item.type == RELAY_AFTER) {
-            relay_disconnect(relay, "this node has fallen behind");
-        } else if (item.type == RELAY_LED) {
-            commits_take(relay, &item);
-        } else {
-            node->passed_to = (struct node_set){ 0 };
-            (void)take_in_order(relay, node, &item);
-        }
-    }
-    bool has_got_on = left.size < node->held.size;
-    if (left.size == 0) {
-        buffer_free(&node->held);
-    } else if (has_got_on) {
-        buffer_consume(&node->held, node->held.size - left.size);
+        relay_queue_drop(&node->held, size);
         node->held_ms = relay_now_ms(relay);
+        has_got_on = true;
     }
     return has_got_on;
 }
@@ -334,7 +347,8 @@ void relay_release(struct relay *relay)
     for (bool has_got_on = true; has_got_on;) {
         has_got_on = false;
         for (uint32_t i = 0; i < relay->nodes_count; i++) {
-            has_got_on |= relay->nodes[i].held.size > 0 && release_node(relay, &relay->nodes[i]);
+            has_got_on |= relay_queue_size(&relay->nodes[i].held) > 0 &&
+                          release_node(relay, &relay->nodes[i]);
         }
     }
 }

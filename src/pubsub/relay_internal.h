@@ -10,30 +10,32 @@
 #include "base/node_index.h"
 #include "pubsub/positions.h"
 #include "pubsub/relay.h"
-#include "pubsub/relay_wire.h"
+#include "pubsub/relay_queue.h"
 
 struct replica;
 
 /* One link, in both directions. */
 struct relay_stream {
-    uint64_t link;          /* 0: it is down */
-    struct buffer in, out;  /* the beginning of an item; what the link has not taken */
-    size_t sent;            /* of `out` */
-    uint64_t asked, synced; /* rounds */
-    uint64_t opened;        /* in this round of the node that is listened to */
+    uint64_t link;              /* 0: it is down */
+    struct buffer in;           /* the beginning of a short item */
+    struct relay_item arriving; /* a long one; its block is owned.  NULL: there is none */
+    size_t arrived;             /* of its bytes */
+    uint64_t heard_ms;          /* when the last frame came */
+    struct relay_queue out;     /* what the link has not taken */
+    uint64_t asked, synced;     /* rounds */
+    uint64_t opened;            /* in this round of the node that is listened to */
     bool wants_sync;
-    bool has_long; /* a long message has come into `out` since that was empty */
-    bool is_open;  /* the listener's first SYNC has been answered: all its counts are known */
+    bool is_open; /* the listener's first SYNC has been answered: all its counts are known */
 };
 
 struct relay_node {
-    uint64_t number;           /* 0: the place is free */
-    uint64_t id;               /* its push->id; 0: not known */
-    struct relay_stream to;    /* it listens to us */
-    struct relay_stream from;  /* we listen to it */
-    struct buffer held;        /* items of `from` that wait behind an AFTER or SYNC, with it */
-    bool holds_long;           /* as has_long of a stream */
-    uint64_t held_ms;          /* since when that one is the first */
+    uint64_t number;          /* 0: the place is free */
+    uint64_t id;              /* its push->id; 0: not known */
+    struct relay_stream to;   /* it listens to us */
+    struct relay_stream from; /* we listen to it */
+    struct relay_queue held;  /* items of `from` that wait behind an AFTER or SYNC, with it */
+    uint64_t held_ms;         /* since when that one is the first */
+    bool awaits_stream;       /* it is an AFTER whose commit is under way (commits_are_under_way) */
     struct node_set passed_to; /* that a MISSED of this one is on its way to */
     uint64_t passed_round;
     struct {
@@ -53,9 +55,16 @@ struct relay_group {
     uint64_t doubtful;  /* up to here CHANGES may have been left out by who sent the next */
     uint64_t stuck_before, stuck_ms; /* the position that is waited for, and how long */
     struct list in_heard;
-    uint64_t heard;  /* commits.heard_count when `committed` last rose; 0: never */
-    uint32_t number; /* set then */
-    bool is_unled;   /* its leader's messages do not all come: any holder's will do */
+    uint64_t heard;   /* commits.heard_count when `committed` last rose; 0: never */
+    uint32_t number;  /* set then */
+    bool is_unled;    /* its leader's messages do not all come: any holder's will do */
+    uint32_t held_by; /* the place of the node whose LED was held last */
+    struct {
+        uint32_t node;     /* the place of the sender */
+        uint64_t link;     /* 0: there has been none */
+        uint64_t position; /* that it named */
+        uint64_t streamed; /* the last position that the stream of this link has named since */
+    } ahead;               /* the last PUSH_AHEAD */
 };
 
 struct relay_commits {
@@ -108,16 +117,6 @@ struct relay {
 
 /* ── relay.c ─────────────────────────────────────────────────────────────────────────────────── */
 
-static inline bool relay_item_is_long(const struct relay_item *item)
-{
-    return item->bytes.size > ENTRY_BYTES_MAX;
-}
-
-static inline size_t relay_bytes_max(bool has_long)
-{
-    return has_long ? RELAY_LONG_BYTES_MAX : RELAY_BYTES_MAX;
-}
-
 /* It may have subscribers, and this node has no link to tell them anything. */
 static inline bool relay_lacks_listener(const struct relay_node *node)
 {
@@ -153,7 +152,7 @@ void relay_disconnect(struct relay *relay, const char *reason);
 /* ── relay_events.c ──────────────────────────────────────────────────────────────────────────── */
 
 void relay_on_applied(struct push_router *router, uint32_t partition, uint64_t index,
-                      struct slice events);
+                      struct slice events, struct kv_block *long_messages);
 void relay_on_soon(struct push_router *router, const struct event *event);
 void relay_on_skipped(struct push_router *router, uint32_t partition);
 bool relay_send_to(struct push_router *router, uint64_t id, const struct event *event);
@@ -173,9 +172,10 @@ bool relay_will_apply(const struct relay *relay, uint32_t group);
 void commits_init(struct relay_commits *commits, uint32_t partitions);
 void commits_deinit(struct relay_commits *commits);
 struct relay_group *commits_group(const struct relay *relay, uint32_t group);
-/* This node has applied a record with these messages; will never apply those up to this index. */
+/* This node has applied a record with these messages, which may be the text of a block; will never
+ * apply those up to this index. */
 void commits_applied(struct relay *relay, const struct replica *replica, uint64_t position,
-                     struct slice messages);
+                     struct slice messages, struct kv_block *block);
 void commits_skipped(struct relay *relay, const struct replica *replica, uint64_t index);
 /* An ENTRY, QUIET or COMMITTED. */
 void commits_take(struct relay *relay, const struct relay_item *item);
@@ -186,6 +186,14 @@ bool commits_take_led(struct relay *relay, const struct relay_item *item);
 void commits_send_afters(struct relay *relay, struct relay_node *node, uint32_t except);
 /* Whether all up to the position have been delivered.  If not, they are seen to. */
 bool commits_have_come(struct relay *relay, uint32_t group, uint64_t position);
+/* A COMMITTED has passed the node's stream; an ENTRY, LED or COMMITTED has come in it. */
+void commits_note_ahead(struct relay *relay, const struct relay_node *node,
+                        const struct relay_item *word);
+void commits_note_streamed(struct relay *relay, const struct relay_node *node,
+                           const struct relay_item *item);
+/* Whether the group's next messages are in a stream that is backed up, but moves.  They are not
+ * missing then, however long they take. */
+bool commits_are_under_way(const struct relay *relay, uint32_t group);
 /* The first items for a node that begins to listen; those for one that asks. */
 void commits_say_reached(struct relay *relay, struct relay_node *node);
 void commits_answer(struct relay *relay, struct relay_node *node, uint32_t group, uint64_t from);

@@ -12,6 +12,9 @@
 
 #include "base/buffer.h"
 #include "base/compiler.h"
+#include "base/limits.h"
+
+struct kv_block;
 
 enum { PEER_FRAME_PUSH = 80, PEER_FRAME_PUSH_AHEAD = 81 }; /* CLIENT channel */
 
@@ -44,9 +47,20 @@ struct relay_item {
     enum relay_type type;
     uint64_t numbers[3];
     struct slice bytes;
+    struct kv_block *block; /* borrowed: its text is `bytes` (command/push/push.h); or NULL */
 };
 
+static inline bool relay_item_is_long(const struct relay_item *item)
+{
+    return item->bytes.size > ENTRY_BYTES_MAX;
+}
+
 void relay_item_append(struct buffer *out, const struct relay_item *item);
+/* All but its bytes. */
+void relay_item_append_head(struct buffer *out, const struct relay_item *item);
+/* Reads the head of the first item of untrusted bytes, and returns its size; 0: it is incomplete or
+ * malformed.  out->bytes may reach beyond the stream. */
+size_t relay_item_head(struct slice stream, struct relay_item *out);
 
 enum relay_read { RELAY_READ_ITEM, RELAY_READ_MORE, RELAY_READ_MALFORMED };
 /* Takes the first item off untrusted bytes. */

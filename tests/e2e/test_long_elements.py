@@ -3,6 +3,7 @@
 
 import base64
 import contextlib
+import json
 import os
 import random
 import subprocess
@@ -85,6 +86,24 @@ class AsRedis(harness.TestCase):
             self.check([base64.b64decode(answer[0]["base64"]), answer[1]], [LONG, "last"])
             self.publish(node.port, [node.port])
 
+    def test_messages_among_others(self) -> None:
+        script = "redis.call('PUBLISH', 'c', ARGV[1] .. '!') redis.call('PUBLISH', 'c', 'then')"
+        writes: Commands = [
+            ("CONFIG", "SET", "notify-keyspace-events", "K$"), ("MULTI",), ("SET", "a", 1),
+            ("PUBLISH", "c", "first"), ("PUBLISH", "c", LONG), ("SET", "a", 2),
+            ("PUBLISH", "d", OTHER), ("EXEC",), ("EVAL", script, 0, LONG), ("MULTI",),
+            ("FLUSHALL",), ("PUBLISH", "c", OTHER), ("EXEC",), ("PUBLISH", "c", "last")]
+
+        def heard(port: int) -> list[object]:
+            with wire.Client(port) as client, wire.Client(port) as subscriber:
+                client.call("CONFIG", "SET", "client-output-buffer-limit", "pubsub 0 0 0")
+                subscriber.call("PSUBSCRIBE", "*")
+                client.pipeline(writes)
+                return [subscriber.reply() for _ in range(9)]
+
+        with harness.Server() as server:
+            self.check(heard(server.port), heard(self.redis.port))
+
     def test_dumps_go_both_ways(self) -> None:
         with harness.Server() as server, wire.Client(server.port) as client:
             with wire.Client(self.redis.port) as witness:
@@ -139,6 +158,33 @@ class Bounds(harness.TestCase):
                           ("EVAL", "return redis.call('SADD', 'k', ARGV[1])", 0, LONG)):
                 self.assertRegex(str(client.call(*words)), "^-ERR .*8 MiB")
             self.assertEqual(client.call("DBSIZE"), 0)
+
+    def test_subscribers_share_a_message(self) -> None:
+        with contextlib.ExitStack() as stack, harness.Server() as server:
+            *silent, in_json, client = (stack.enter_context(wire.Client(server.port))
+                                        for _ in range(22))
+            for subscriber in silent:
+                subscriber.call("SUBSCRIBE", "result")
+            in_json.send(b'{"type": "CLIENT", "args": ["SUBSCRIBE", "result"]}\n')
+            while b"push" not in in_json.file.readline():
+                pass
+            client.pipeline([("PUBLISH", "result", OTHER), *RESULT])
+            resident = client.call("INFO", "memory").partition(b"used_memory_rss:")[2].split()[0]
+            self.assertLess(int(resident), len(silent) * len(LONG))
+            self.assertTrue([silent[0].reply()[2] for _ in range(2)] == [OTHER, LONG])
+            while b"base64" not in (line := in_json.file.readline()):
+                self.assertTrue(line)
+            self.assertTrue(base64.b64decode(json.loads(line)["push"][2]["base64"]) == OTHER)
+
+    def test_messages_add_up_for_a_subscriber_that_does_not_read(self) -> None:
+        with (harness.Server("--client-output-buffer-limit", "pubsub 20mb 0 0") as server,
+              wire.Client(server.port) as subscriber, wire.Client(server.port) as client):
+            subscriber.call("SUBSCRIBE", "c")
+            for _ in range(4):
+                self.assertEqual(client.call("PUBLISH", "c", LONG), 1)
+                self.assertEqual(len(subscriber.reply()[2]), len(LONG))
+            client.pipeline([("PUBLISH", "c", LONG)] * 4)
+            self.assertLess(len(subscriber.rest()), 2 * len(LONG))
 
     def test_a_subscriber_with_a_lower_limit_is_disconnected(self) -> None:
         with (harness.Server("--client-output-buffer-limit", "pubsub 8mb 0 0") as server,

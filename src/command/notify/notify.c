@@ -23,7 +23,7 @@ static const struct {
 static void publish(const struct keyspace *keyspace, const struct command_ctx *ctx,
                     struct slice channel, struct slice text)
 {
-    struct event event = { EVENT_MESSAGE, channel, text };
+    struct event event = { EVENT_MESSAGE, channel, .text = text };
     if (ctx == NULL) {
         push_with_entry(keyspace, &event);
     } else if (ctx->effects != NULL || ctx->version != 0) {

@@ -234,7 +234,7 @@ static void log_adoption(struct logging *logging, const struct kv_entry *entry, 
                               end - lent->count, lent->count);
 }
 
-static bool may_draft_items(const struct logging *logging)
+static bool may_draft_texts(const struct logging *logging)
 {
     return logging->may_draft &&
            feature_is_on(logging->effects->keyspace->cluster_version, FEATURE_LONG_ELEMENTS);
@@ -251,7 +251,7 @@ static bool log_change(struct logging *logging, const struct kv_entry *entry,
     lent.count = 0;
     logging->text.size = 0;
     if (!items_change_write(before, large, bytes < room && !is_quiet ? bytes : room,
-                            may_draft_items(logging) && !is_quiet ? &lent : NULL, &logging->text)) {
+                            may_draft_texts(logging) && !is_quiet ? &lent : NULL, &logging->text)) {
         return false;
     }
     if (UNLIKELY(lent.count > 0)) {
@@ -287,7 +287,7 @@ static void log_large(struct logging *logging, const struct kv_entry *entry,
     if (before != NULL && log_change(logging, entry, before, !is_touched && logging->has_parts)) {
         return;
     }
-    if (may_draft_items(logging) &&
+    if (may_draft_texts(logging) &&
         (tree_has_long(&large->ranked) || tree_has_long(&large->members))) {
         log_with_long(logging, entry);
     } else if (!log_draft(logging, entry, items_large_count(large)) &&
@@ -422,12 +422,48 @@ static void log_partition(struct logging *logging, uint32_t partition)
     logging->earlier_bytes += logging->body->size;
 }
 
-/* With the last part: who gets one finds all that was written. */
-static void log_messages(struct effects *effects)
+/* Takes the messages out of the effects.  The block is lazy, and the caller has its reference. */
+static struct kv_block *messages_block(struct effects *effects)
 {
-    struct buffer *body = effects->count > 0 ? &effects->parts[effects->count - 1].body
-                                             : body_of(effects, effects->range.first);
-    effect_append_messages(body, buffer_slice(&effects->messages));
+    struct buffer *messages = &effects->messages;
+    struct slice text = effects->long_message.text;
+    if (text.size == 0) {
+        struct spool *spool = spool_new(messages);
+        struct kv_block *block = kv_block_borrow(spool, buffer_slice(&spool->bytes));
+        spool_drop(spool);
+        return block;
+    }
+    size_t end = effects->long_message.end;
+    struct buffer before = { 0 };
+    buffer_append(&before, messages->data, end - varint_size(0));
+    buffer_append_varint(&before, text.size);
+    struct kv_block *block =
+        kv_block_borrow_between(effects->long_message.spool, buffer_slice(&before), text,
+                                slice_make(messages->data + end, messages->size - end));
+    buffer_free(&before);
+    buffer_free(messages);
+    return block;
+}
+
+/* With the last part: who gets one finds all that was written. */
+static void log_messages(const struct logging *logging)
+{
+    struct effects *effects = logging->effects;
+    uint32_t partition =
+        effects->count > 0 ? effects->parts[effects->count - 1].partition : effects->range.first;
+    struct buffer *body = body_of(effects, partition);
+    if (LIKELY(effects->published_bytes + effects->long_message.text.size <= VALUE_BYTES_MAX)) {
+        effect_append_messages(body, buffer_slice(&effects->messages));
+        return;
+    }
+    struct kv_block *block = messages_block(effects);
+    if (may_draft_texts(logging) && block->size <= ELEMENT_BYTES_MAX) {
+        effect_append_adopt_messages(body, drafts_add_text(effects, partition, block));
+    } else {
+        kv_block_complete(block);
+        effect_append_messages(body, kv_block_text(block));
+    }
+    kv_block_unref(block);
 }
 
 bool effects_finish(struct effects *effects)
@@ -437,6 +473,7 @@ bool effects_finish(struct effects *effects)
         .effects = effects,
         .room = effects_bytes_max(effects),
         .has_parts = feature_is_on(effects->keyspace->cluster_version, FEATURE_SMALL_EFFECTS),
+        .may_draft = effects->may_draft,
     };
     effects->assured.memory_bytes = 0; /* a script may have taken more since */
     for (uint32_t i = 0; overlay != NULL && i < overlay->used_count && !effects->is_too_large;
@@ -444,7 +481,7 @@ bool effects_finish(struct effects *effects)
         log_partition(&logging, overlay->used[i]);
     }
     if (effects->messages.size > 0 && effects_have_room(effects, /* bytes= */ 0)) {
-        log_messages(effects);
+        log_messages(&logging);
     }
     for (uint32_t i = 0; i < effects->count && !logging.has_parts; i++) { /* nor any pieces */
         effects->is_too_large |= effects->parts[i].body.size > ENTRY_BYTES_MAX;

@@ -168,7 +168,8 @@ void publish_command(struct command_ctx *ctx)
 struct event event_published(const struct command *command, const struct slice *argv)
 {
     bool is_shard = command->id == COMMAND_ID_spublish;
-    return (struct event){ is_shard ? EVENT_SHARD_MESSAGE : EVENT_MESSAGE, argv[1], argv[2] };
+    return (struct event){ is_shard ? EVENT_SHARD_MESSAGE : EVENT_MESSAGE, argv[1],
+                           .text = argv[2] };
 }
 
 /* ── PUBSUB ──────────────────────────────────────────────────────────────────────────────────── */

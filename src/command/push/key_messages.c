@@ -3,6 +3,8 @@
  */
 #include "command/push/key_messages.h"
 
+#include "base/spool.h"
+
 static const char *const prefixes[] = { "__keyspace@", "__keyevent@" };
 enum { PREFIX_BYTES = 11 };
 
@@ -43,10 +45,14 @@ static void make_gap(struct effects *effects)
 {
     struct buffer kept = { 0 };
     struct slice left = buffer_slice(&effects->messages);
+    size_t long_end = effects->long_message.end;
     event_append(&kept, &(struct event){ .kind = EVENT_GAP });
     for (struct event event; event_next(&left, &event);) {
         if (!key_message_is(&event)) {
             event_append(&kept, &event);
+        }
+        if (effects->messages.size - left.size == long_end) {
+            effects->long_message.end = kept.size;
         }
     }
     buffer_free(&effects->messages);
@@ -80,10 +86,19 @@ void effects_add_message(struct effects *effects, const struct event *event)
         return;
     }
     size_t before = effects->messages.size;
-    event_append(&effects->messages, event);
+    if (UNLIKELY(event_is_long(event)) && is_published && effects->may_draft &&
+        effects->long_message.text.size == 0 && spool_holds(effects->spool, event->text)) {
+        event_append(&effects->messages, &(struct event){ event->kind, .name = event->name });
+        effects->long_message.text = event->text;
+        effects->long_message.spool = effects->spool;
+        effects->long_message.end = effects->messages.size;
+    } else {
+        event_append(&effects->messages, event);
+    }
     effects->published_bytes += is_published ? effects->messages.size - before : 0;
     bool may_be_long = feature_is_on(effects->keyspace->cluster_version, FEATURE_LONG_ELEMENTS);
-    if (effects->published_bytes > (may_be_long ? ELEMENT_BYTES_MAX : ENTRY_BYTES_MAX) ||
+    if (effects->published_bytes + effects->long_message.text.size >
+            (may_be_long ? ELEMENT_BYTES_MAX : ENTRY_BYTES_MAX) ||
         (key_messages_bytes(effects) > KEY_MESSAGES_BYTES_MAX &&
          !effects_drop_key_messages(effects))) {
         effects->is_too_large = true;
@@ -92,8 +107,10 @@ void effects_add_message(struct effects *effects, const struct event *event)
 }
 
 /* The buffer grows by doubling, and is copied into the last body.  Key messages may be so many that
- * they are logged in pieces, which are joined and copied again when they are applied. */
+ * they are logged in pieces, which are joined and copied again when they are applied.  A text that
+ * stays in its request is built once, as a draft. */
 uint64_t effects_messages_cost(const struct effects *effects)
 {
-    return 3 * ((uint64_t)effects->messages.size + key_messages_bytes(effects));
+    return 3 * ((uint64_t)effects->messages.size + key_messages_bytes(effects)) +
+           effects->long_message.text.size;
 }

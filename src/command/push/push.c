@@ -6,13 +6,16 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/seal.h"
 #include "base/text.h"
 #include "base/varint.h"
 #include "command/push/key_messages.h"
 #include "command/push/monitor.h"
 #include "command/push/tentative.h"
 #include "command/push/tracking.h"
+#include "command/types/text_reply.h"
 #include "network/server/server.h"
+#include "storage/kv/kv_block.h"
 #include "storage/wal/entry.h"
 
 enum { SCRATCH_BYTES_MAX = 64 << 10 }; /* a larger buffer is not kept */
@@ -84,18 +87,30 @@ bool push_restricts(const struct conn_info *info)
     return info->protocol == PROTOCOL_RESP2 && subscriber_has_channels(info->subscriber);
 }
 
+/* `out` is empty.  Returns the gaps that the value has left, at most so many. */
+static struct gap *encode(enum protocol protocol, const struct push_value *value, uint32_t gaps,
+                          struct buffer *out)
+{
+    struct reply reply;
+    buffer_append_text(out, protocol == PROTOCOL_JSON ? "{\"push\":" : "");
+    reply_begin_bare(&reply, protocol, out);
+    reply.gaps_left = gaps;
+    value->write(&reply, value->what);
+    reply_end(&reply);
+    buffer_append_text(out, protocol == PROTOCOL_JSON ? "}\n" : "");
+    for (struct gap *gap = reply.gaps; gap != NULL; gap = gap->next) {
+        gap->at += reply.start;
+    }
+    return reply.gaps;
+}
+
 struct slice push_encode(const struct subscriber *to, struct push_value *value)
 {
     enum protocol protocol = to->info->protocol;
     struct buffer *encoded = &to->push->encoded[protocol];
     if ((value->encoded >> protocol & 1) == 0) {
-        struct reply reply;
         encoded->size = 0;
-        buffer_append_text(encoded, protocol == PROTOCOL_JSON ? "{\"push\":" : "");
-        reply_begin_bare(&reply, protocol, encoded);
-        value->write(&reply, value->what);
-        reply_end(&reply);
-        buffer_append_text(encoded, protocol == PROTOCOL_JSON ? "}\n" : "");
+        (void)encode(protocol, value, /* gaps= */ 0, encoded);
         value->encoded |= 1U << protocol;
     }
     return buffer_slice(encoded);
@@ -142,6 +157,20 @@ void event_append(struct buffer *events, const struct event *event)
     buffer_append_sized(events, event->text);
 }
 
+void event_borrow(struct event *event, struct spool *spool)
+{
+    if (LIKELY(!event_is_long(event)) || !spool_holds(spool, event->text)) {
+        return;
+    }
+    struct buffer head = { 0 };
+    buffer_append_byte(&head, (char)event->kind);
+    buffer_append_sized(&head, event->name);
+    buffer_append_varint(&head, event->text.size);
+    event->block = kv_block_borrow_between(spool, buffer_slice(&head), event->text, slice_from(""));
+    event->text.data = event->block->bytes + head.size;
+    buffer_free(&head);
+}
+
 bool event_next(struct slice *events, struct event *out)
 {
     if (events->size == 0 || events->data[0] < EVENT_MESSAGE || events->data[0] > EVENT_GAP) {
@@ -149,6 +178,7 @@ bool event_next(struct slice *events, struct event *out)
     }
     struct slice rest = slice_make(events->data + 1, events->size - 1);
     out->kind = (enum event_kind)events->data[0];
+    out->block = NULL;
     if (!take_sized(&rest, &out->name) || !take_sized(&rest, &out->text)) {
         return false;
     }
@@ -265,7 +295,29 @@ static void message_write(struct reply *reply, const void *what)
         reply_text(reply, message->topic->kind == TOPIC_CHANNEL ? "message" : "smessage");
     }
     reply_bulk(reply, message->event->name);
-    reply_bulk(reply, message->event->text);
+    if (UNLIKELY(message->event->block != NULL)) {
+        text_reply_block(reply, /* large= */ NULL, message->event->block, message->event->text);
+    } else {
+        reply_bulk(reply, message->event->text);
+    }
+}
+
+/* Its text leaves a gap.  A subscriber whose transaction is open gets a copy. */
+static void send_long(const struct subscription *to, struct push_value *value)
+{
+    struct buffer bytes = { 0 };
+    uint64_t broken = seals_broken;
+    if (to->subscriber->tentative == NULL) {
+        struct gap *gap = encode(to->subscriber->info->protocol, value, /* gaps= */ 1, &bytes);
+        conn_push_with_gap(to->subscriber->conn, buffer_slice(&bytes), gap);
+    } else {
+        (void)encode(to->subscriber->info->protocol, value, /* gaps= */ 0, &bytes);
+        tentative_keep(to->subscriber, to->fate, buffer_slice(&bytes));
+    }
+    if (UNLIKELY(seals_broken != broken)) {
+        (void)conn_drop(to->subscriber->conn);
+    }
+    buffer_free(&bytes);
 }
 
 static void deliver_to(const struct topic *topic, const struct event *event)
@@ -273,7 +325,11 @@ static void deliver_to(const struct topic *topic, const struct event *event)
     struct message message = { event, topic };
     struct push_value value = { .write = message_write, .what = &message };
     for (const struct subscription *at = NULL; (at = topic_next(topic, at)) != NULL;) {
-        send_by(at->subscriber, at->fate, &value);
+        if (UNLIKELY(event->block != NULL)) {
+            send_long(at, &value);
+        } else {
+            send_by(at->subscriber, at->fate, &value);
+        }
     }
 }
 
@@ -389,9 +445,10 @@ void push_announce(struct push *push, const struct event *event)
     }
 }
 
-void push_deliver_all(struct push *push, struct slice events)
+void push_deliver_all(struct push *push, struct slice events, struct kv_block *block)
 {
     for (struct event event; event_next(&events, &event);) {
+        event.block = event_is_long(&event) ? block : NULL;
         push_deliver(push, &event);
     }
     push->writer = 0;
@@ -456,10 +513,59 @@ void push_with_commit(const struct command_ctx *ctx, const struct event *event)
     }
 }
 
-static void on_messages(void *context, struct slice messages)
+static bool has_message(struct slice events)
+{
+    for (struct event event; event_next(&events, &event);) {
+        if (event_is_message(&event)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* For a record that has other messages, too. */
+static void join_long_messages(struct push *push)
+{
+    struct kv_block *block = push->long_messages;
+    uint64_t broken = seals_broken;
+    kv_block_check(block, 0, block->size);
+    if (seals_broken == broken) {
+        buffer_append_slice(&push->events, kv_block_text(block));
+    }
+    push->gap_disconnects += seals_broken == broken ? 0 : push_disconnect_all(push);
+    kv_block_unref(block);
+    push->long_messages = NULL;
+}
+
+/* Checks the seals of all but the long texts.  False: one is broken. */
+static bool check_all_but_long_texts(const struct kv_block *block)
+{
+    uint64_t broken = seals_broken;
+    struct slice left = kv_block_text(block);
+    size_t from = 0;
+    for (struct event event; event_next(&left, &event);) {
+        if (event_is_long(&event)) {
+            kv_block_check(block, from, (size_t)(event.text.data - block->bytes) - from);
+            from = block->size - left.size;
+        }
+    }
+    kv_block_check(block, from, block->size - from);
+    return seals_broken == broken;
+}
+
+static void on_messages(void *context, struct slice messages, struct kv_block *block)
 {
     struct push *push = context;
-    buffer_append_slice(&push->events, messages);
+    if (UNLIKELY(push->long_messages != NULL)) {
+        join_long_messages(push);
+    }
+    if (UNLIKELY(block != NULL)) {
+        push->long_messages = check_all_but_long_texts(block) ? kv_block_share(block) : NULL;
+    } else if (UNLIKELY(messages.size > ENTRY_BYTES_MAX)) {
+        push->long_messages = kv_block_new(messages);
+    } else {
+        buffer_append_slice(&push->events, messages);
+    }
 }
 
 static void on_change(void *context, const struct key_change *change)
@@ -540,10 +646,22 @@ void push_entry_by(struct push *push, const struct entry *entry, struct conn *co
 void push_entry_events(struct push *push, uint32_t partition, uint64_t index)
 {
     struct slice events = buffer_slice(&push->events);
-    if (push->router == NULL) {
-        push_deliver_all(push, events);
+    if (UNLIKELY(push->long_messages != NULL) && has_message(events)) {
+        join_long_messages(push);
+        events = buffer_slice(&push->events);
+    }
+    struct kv_block *block = push->long_messages;
+    if (push->router != NULL) {
+        push->router->on_applied(push->router, partition, index, events, block);
     } else {
-        push->router->on_applied(push->router, partition, index, events);
+        push_deliver_all(push, events, /* block= */ NULL);
+        if (UNLIKELY(block != NULL)) {
+            push_deliver_all(push, kv_block_text(block), block);
+        }
+    }
+    if (UNLIKELY(block != NULL)) {
+        kv_block_unref(block);
+        push->long_messages = NULL;
     }
     push->events.size = 0;
     push->has_gap = false;

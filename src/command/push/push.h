@@ -11,6 +11,10 @@
  * This folder knows one node's connections, and how many subscribers other nodes have.
  * pubsub/relay.h carries both between nodes.
  *
+ * A long message is not copied.  Its encoded events stand in a block (storage/kv/kv_block.h), which
+ * links and subscribers share and send in slices.  Whoever reads a long text there checks it first;
+ * all else in such a block may be read as it is.
+ *
  * Read next: topics.h (who subscribes to what), tracking.h, monitor.h.
  */
 #pragma once
@@ -22,6 +26,7 @@
 
 struct acl;
 struct entry;
+struct kv_block;
 struct server;
 
 enum { PUSH_FORWARDED_MAX = 4096, PUSH_CHANGED_MAX = 4096 };
@@ -47,7 +52,19 @@ struct event {
     enum event_kind kind;
     struct slice name; /* the channel, or the key */
     struct slice text;
+    struct kv_block *block; /* borrowed: the text is long and lies in it; else NULL */
 };
+
+static inline bool event_is_message(const struct event *event)
+{
+    return event->kind == EVENT_MESSAGE || event->kind == EVENT_SHARD_MESSAGE ||
+           event->kind == EVENT_GAP;
+}
+
+static inline bool event_is_long(const struct event *event)
+{
+    return event->text.size > VALUE_BYTES_MAX;
+}
 
 /* Encoded: three u64. */
 struct addressed {
@@ -58,9 +75,10 @@ enum { ADDRESSED_BYTES = 24 };
 
 /* How a member of a cluster takes over what concerns other nodes.  Stands inside of its owner. */
 struct push_router {
-    /* An entry was applied, with or without events; delivering them here is up to the router. */
+    /* An entry was applied, with or without events; delivering them here is up to the router.  If
+     * there are long_messages, `events` has no message. */
     void (*on_applied)(struct push_router *router, uint32_t partition, uint64_t index,
-                       struct slice events);
+                       struct slice events, struct kv_block *long_messages);
     /* An event for the subscribers of all nodes, this one included. */
     void (*on_soon)(struct push_router *router, const struct event *event);
     /* There is a subscriber, and entries have been applied without a call of on_applied. */
@@ -87,13 +105,14 @@ struct push {
     bool keeps_listening;     /* though no subscriber is known */
     bool has_unheard_entries; /* and the router was not told: on_listening */
     struct change_listener listener;
-    struct buffer events;     /* of the entry that is being applied */
-    bool has_gap;             /* among those */
-    uint32_t gap_disconnects; /* of subscribers; the node logs and clears it */
-    struct buffer soon;       /* push_soon */
-    uint64_t tentative_bytes; /* that all subscribers keep (tentative.h) */
-    uint64_t soon_sent;       /* bytes, before those */
-    uint64_t writer;          /* the client of this node that made a change; 0: not known */
+    struct buffer events;           /* of the entry that is being applied */
+    bool has_gap;                   /* among those */
+    struct kv_block *long_messages; /* a share: all of its messages; NULL: they are in `events` */
+    uint32_t gap_disconnects;       /* of subscribers; the node logs and clears it */
+    struct buffer soon;             /* push_soon */
+    uint64_t tentative_bytes;       /* that all subscribers keep (tentative.h) */
+    uint64_t soon_sent;             /* bytes, before those */
+    uint64_t writer;                /* the client of this node that made a change; 0: not known */
     struct push_forwarded {
         uint64_t origin, seq, client;
     } forwarded[PUSH_FORWARDED_MAX]; /* the last writes of clients with NOLOOP, by their number */
@@ -146,8 +165,8 @@ void push_announce(struct push *push, const struct event *event);
 /* Clients of Sentinel believe what they hear on these channels, so no client may publish there. */
 bool push_is_reserved(struct slice channel);
 extern const char push_reserved_error[];
-/* As push_deliver, with encoded events. */
-void push_deliver_all(struct push *push, struct slice events);
+/* As push_deliver, with encoded events.  block: they lie in it; or NULL. */
+void push_deliver_all(struct push *push, struct slice events, struct kv_block *block);
 /* To channels or patterns, on this node. */
 bool push_has_subscribers(const struct push *push);
 
@@ -162,6 +181,9 @@ struct audience push_audience(const struct push *push, const struct event *event
 /* Of PUBLISH or SPUBLISH. */
 struct event event_published(const struct command *command, const struct slice *argv);
 void event_append(struct buffer *events, const struct event *event);
+/* An event whose text is long and lies in the spool moves into a block of its own, without a copy.
+ * The caller then has the reference. */
+void event_borrow(struct event *event, struct spool *spool);
 /* Takes the first one off untrusted bytes; false: there is none, or it is malformed. */
 MUST_USE bool event_next(struct slice *events, struct event *out);
 

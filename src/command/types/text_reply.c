@@ -16,7 +16,7 @@ struct frozen_text {
     struct gap gap;
     struct kv_block *block; /* a share: whoever writes the key makes a copy */
     size_t begin, at, end;
-    struct kv *kv; /* counts it as frozen, and stays */
+    struct kv *kv; /* counts it as frozen, and stays; NULL: it is a message */
     uint64_t hash; /* of the key */
 
     struct buffer slice; /* of a payload: owned; at first what stands before the text */
@@ -32,7 +32,9 @@ static struct slice frozen_next(struct frozen_text *frozen, size_t most)
     uint64_t broken = seals_broken;
     kv_block_check(frozen->block, frozen->at, next.size);
     if (UNLIKELY(seals_broken != broken)) {
-        kv_spoil(frozen->kv, frozen->hash);
+        if (frozen->kv != NULL) {
+            kv_spoil(frozen->kv, frozen->hash);
+        }
         return (struct slice){ 0 };
     }
     frozen->at += next.size;
@@ -47,7 +49,7 @@ static enum gap_result frozen_fill(struct gap *gap, struct buffer *out)
     if (next.data == NULL) {
         return GAP_LOST;
     }
-    reply_bulk_slice(out, gap->protocol, next, offset, gap->bytes);
+    reply_bulk_slice(out, gap->protocol, next, offset, frozen->end - frozen->begin);
     return frozen->at < frozen->end ? GAP_MORE : GAP_DONE;
 }
 
@@ -73,7 +75,9 @@ static enum gap_result payload_fill(struct gap *gap, struct buffer *out)
 static void frozen_release(struct gap *gap)
 {
     struct frozen_text *frozen = (struct frozen_text *)gap;
-    kv_heap(frozen->kv)->frozen -= 1;
+    if (frozen->kv != NULL) {
+        kv_heap(frozen->kv)->frozen -= 1;
+    }
     kv_block_unref(frozen->block);
     buffer_free(&frozen->slice);
     mem_free(gap);
@@ -85,15 +89,16 @@ static struct frozen_text *freeze_block(struct kv *kv, uint64_t hash, struct kv_
     struct frozen_text *frozen = mem_alloc(sizeof(*frozen));
     *frozen = (struct frozen_text){
         .gap = { .fill = frozen_fill, .release = frozen_release, .bytes = size },
-        .block = block,
+        .block = kv_block_share(block),
         .begin = begin,
         .at = begin,
         .end = begin + size,
         .kv = kv,
         .hash = hash,
     };
-    kv_heap(frozen->kv)->frozen += 1;
-    frozen->block->shared.refs += 1;
+    if (kv != NULL) {
+        kv_heap(kv)->frozen += 1;
+    }
     return frozen;
 }
 
@@ -113,8 +118,9 @@ void text_reply_block(struct reply *reply, const struct items_large *large, stru
     if (reply->is_sink) {
         reply_null(reply);
     } else if (reply->gaps_left > 0) {
-        reply_gap(reply,
-                  &freeze_block(kv_of_large(large), large->key_hash, block, begin, part.size)->gap);
+        struct kv *kv = large != NULL ? kv_of_large(large) : NULL;
+        uint64_t hash = large != NULL ? large->key_hash : 0;
+        reply_gap(reply, &freeze_block(kv, hash, block, begin, part.size)->gap);
     } else {
         kv_block_check(block, begin, part.size);
         reply_bulk(reply, part);

@@ -16,8 +16,8 @@ static inline uint64_t text_bytes_max(const struct command_ctx *ctx)
 
 /* `part`: of the entry's text, not checked yet. */
 COLD void text_reply_long(struct command_ctx *ctx, const struct kv_entry *entry, struct slice part);
-/* The same for a part of the block of a long item (storage/btree/tree.h).  If the reply takes no
- * gap it has been measured. */
+/* The same for a part of the block of a long item (storage/btree/tree.h), or with `large` NULL
+ * of a message.  If the reply takes no gap it has been measured. */
 COLD void text_reply_block(struct reply *reply, const struct items_large *large,
                            struct kv_block *block, struct slice part);
 /* For a write that answers with the string it changes.  False: no reply takes it, and that was

@@ -31,6 +31,7 @@ struct gap {
     /* The rest is up to whoever has the gap. */
     enum protocol protocol; /* stays from the first slice on */
     bool is_after;          /* in a slot: it belongs to an answer that follows the slot's own */
+    bool is_pushed;         /* it counts as unsent output, and `bytes` shrinks as it is filled */
     size_t at;              /* bytes before it, in the reply or the buffer where that is now */
     struct conn *conn;      /* NULL until a connection has it */
     struct gap *next;

@@ -170,6 +170,7 @@ struct conn {
     bool is_filling;     /* in server->filling */
     bool is_slice_last;
     uint64_t gaps_bytes;
+    uint64_t pushed_gaps_bytes;   /* of those */
     struct gap *gaps, *gaps_last; /* owned: those in `output` */
     struct buffer slice;          /* of the first */
     size_t slice_sent;
@@ -343,7 +344,7 @@ struct gap *conn_gaps_adopt(struct conn *conn, struct gap *gaps, size_t before, 
 /* What surrounds them is in the output now, behind so many bytes; before_after for is_after. */
 void conn_gaps_queue(struct conn *conn, struct gap *gaps, size_t before, size_t before_after);
 void conn_gaps_release(struct conn *conn, struct gap **list);
-/* What the gaps hold, if the client has stopped reading; else 0. */
+/* What the gaps hold, if the client has stopped reading; else what those of pushes do. */
 uint64_t conn_gaps_stalled_bytes(const struct conn *conn);
 /* Sends what it can up to the end of the last gap; false when the connection broke. */
 bool conn_gaps_send(struct conn *conn);

@@ -19,6 +19,7 @@ struct gap *conn_gaps_adopt(struct conn *conn, struct gap *gaps, size_t before, 
         gap->is_after = is_after;
         conn->gaps_count += 1;
         conn->gaps_bytes += gap->bytes;
+        conn->pushed_gaps_bytes += gap->is_pushed ? gap->bytes : 0;
         conn->server->gaps_count += 1;
     }
     return gaps;
@@ -39,6 +40,7 @@ static void first_release(struct conn *conn, struct gap **list)
     *list = gap->next;
     conn->gaps_count -= 1;
     conn->gaps_bytes -= gap->bytes;
+    conn->pushed_gaps_bytes -= gap->is_pushed ? gap->bytes : 0;
     conn->server->gaps_count -= 1;
     gap->release(gap);
 }
@@ -54,7 +56,7 @@ uint64_t conn_gaps_stalled_bytes(const struct conn *conn)
 {
     bool is_stalled =
         conn->is_send_blocked && conn->server->now_ms >= conn->info.active_ms + GAP_STALLED_MS;
-    return is_stalled ? conn->gaps_bytes : 0;
+    return is_stalled ? conn->gaps_bytes : conn->pushed_gaps_bytes;
 }
 
 /* ── sending ─────────────────────────────────────────────────────────────────────────────────── */
@@ -90,6 +92,13 @@ void conn_gap_fill(struct conn *conn)
     conn->is_filling = false;
     conn->info.active_ms = conn->server->now_ms;
     enum gap_result result = conn->gaps->fill(conn->gaps, &conn->slice);
+    if (conn->gaps->is_pushed) {
+        uint64_t filled =
+            conn->slice.size < conn->gaps->bytes ? conn->slice.size : conn->gaps->bytes;
+        conn->gaps->bytes -= filled;
+        conn->gaps_bytes -= filled;
+        conn->pushed_gaps_bytes -= filled;
+    }
     if (result == GAP_LOST) {
         conn_kill(conn); /* no protocol can take back the beginning of a reply */
     } else if (result != GAP_WAITS) {

@@ -369,7 +369,7 @@ static const char *limit_in_the_way(struct conn *conn, size_t size, uint64_t of_
 {
     struct server *server = conn->server;
     const struct server_options *options = &server->options;
-    size_t queued = conn_queued_bytes(conn) + size;
+    size_t queued = conn_queued_bytes(conn) + conn->pushed_gaps_bytes + size;
     if (LIKELY(queued < SPARE_BYTES)) {
         return NULL;
     }
@@ -397,29 +397,40 @@ bool conn_may_keep(struct conn *conn, size_t size, uint64_t all)
     return !conn->is_closing;
 }
 
-void conn_push(struct conn *conn, struct slice bytes)
+void conn_push_with_gap(struct conn *conn, struct slice bytes, struct gap *gap)
 {
     ASSERT(conn->server->reply_conn != conn);
-    if (UNLIKELY(conn->socket == NULL || conn->is_closing)) {
+    size_t size = bytes.size + (UNLIKELY(gap != NULL) ? gap->bytes : 0);
+    if (UNLIKELY(conn->socket == NULL || !conn_may_keep(conn, size, size))) {
+        gaps_release(gap);
         return;
     }
-    if (UNLIKELY(!conn_may_keep(conn, bytes.size, bytes.size))) {
-        return;
+    if (UNLIKELY(gap != NULL)) {
+        gap->is_pushed = true;
     }
     struct buffer *out = &conn->output;
     if (conn->slots_head != conn->slots_tail &&
         (conn_awaits(conn, conn->info.pushes_behind) || conn_awaits(conn, conn->pushed_behind))) {
+        struct slot *last = slot_at(conn, conn->slots_tail - 1);
         out = &conn->later;
-        slot_at(conn, conn->slots_tail - 1)->after += bytes.size;
+        *gaps_end(&last->gaps) = conn_gaps_adopt(conn, gap, last->after, /* is_after= */ true);
+        last->after += bytes.size;
         conn->pushed_behind = conn->slots_tail;
+    } else if (UNLIKELY(gap != NULL)) {
+        conn_gaps_queue(conn, conn_gaps_adopt(conn, gap, 0, /* is_after= */ false), out->size, 0);
     }
     buffer_equip(conn->server, out);
     buffer_append_slice(out, bytes);
-    conn->pushed_bytes += bytes.size;
+    conn->pushed_bytes += size;
     conn_mark_dirty(conn);
-    if (UNLIKELY(bytes.size >= SPARE_BYTES)) {
+    if (UNLIKELY(size >= SPARE_BYTES)) {
         conn_count(conn);
     }
+}
+
+void conn_push(struct conn *conn, struct slice bytes)
+{
+    conn_push_with_gap(conn, bytes, NULL);
 }
 
 /* ── sending ─────────────────────────────────────────────────────────────────────────────────── */

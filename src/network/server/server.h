@@ -211,6 +211,8 @@ bool conn_awaits(const struct conn *conn, uint64_t tickets);
  * They pass answers that are missing, but for those below conn_info.pushes_behind.  A connection
  * for which that is too much is dropped. */
 void conn_push(struct conn *conn, struct slice bytes);
+/* The same with one gap in the bytes, which it takes. */
+void conn_push_with_gap(struct conn *conn, struct slice bytes, struct gap *gap);
 /* For pushes that are kept elsewhere, `size` bytes of this connection and `all` of the node.
  * False: that is too much, and it is dropped. */
 bool conn_may_keep(struct conn *conn, size_t size, uint64_t all);

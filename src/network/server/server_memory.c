@@ -351,7 +351,8 @@ static struct conn *furthest_behind(const struct server *server, uint64_t silent
     for (struct conn *conn = server->clogged.first; conn != NULL;
          conn = conn->links[CONN_LIST_CLOGGED].next) {
         bool counts = stalled_ms(conn) >= silent_ms;
-        uint64_t bytes = counts ? least(conn->pushed_bytes, conn_queued_bytes(conn)) : 0;
+        uint64_t unsent = conn_queued_bytes(conn) + conn->pushed_gaps_bytes;
+        uint64_t bytes = counts ? least(conn->pushed_bytes, unsent) : 0;
         all += bytes;
         if (bytes > furthest_bytes) {
             furthest = conn;

@@ -10,6 +10,7 @@
 #include "io/io.h"
 #include "network/server/transaction.h"
 #include "pubsub/relay.h"
+#include "storage/kv/kv_block.h"
 
 static const char cut_off[] =
     "NOQUORUM this node reaches less than half of the cluster (nothing was done)";
@@ -55,6 +56,7 @@ static void publish(struct dispatch *dispatch, struct request *request)
     struct event event = event_published(request->command, request->argv);
     uint64_t start_ns = io_clock_ns(dispatch->io);
     const struct asker *asker = answer_first(request);
+    event_borrow(&event, request->spool);
     if (dispatch->relay != NULL) {
         relay_publish(dispatch->relay, &event, asker);
     } else {
@@ -66,6 +68,9 @@ static void publish(struct dispatch *dispatch, struct request *request)
         struct reply *reply = request_reply_begin(dispatch, request);
         reply_integer(reply, push_audience(dispatch->push, &event).count);
         request_reply_end(dispatch, request, reply);
+    }
+    if (UNLIKELY(event.block != NULL)) {
+        kv_block_unref(event.block);
     }
 }
 

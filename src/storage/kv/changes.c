@@ -79,12 +79,12 @@ void kv_report_flush(const struct kv *kv, uint32_t database)
     }
 }
 
-void kv_report_messages(const struct kv *kv, struct slice messages)
+void kv_report_messages(const struct kv *kv, struct slice messages, struct kv_block *block)
 {
     const struct change_listener *at = kv->report_to != NULL ? kv->report_to->listeners : NULL;
     for (; at != NULL; at = at->next) {
         if (at->on_messages != NULL) {
-            at->on_messages(at->context, messages);
+            at->on_messages(at->context, messages, block);
         }
     }
 }

@@ -16,6 +16,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct kv_block;
+
 enum change_kind {
     CHANGE_WRITTEN, /* created, or its value or expiry has changed; fields of it have expired */
     CHANGE_DELETED,
@@ -41,7 +43,7 @@ struct change_listener {
     void (*on_change)(void *context, const struct key_change *change);
     void *context;
     /* What the entry publishes (command/push/push.h); may be NULL. */
-    void (*on_messages)(void *context, struct slice messages);
+    void (*on_messages)(void *context, struct slice messages, struct kv_block *block);
     struct change_listener *next; /* the keyspace's */
 };
 

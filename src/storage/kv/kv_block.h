@@ -42,6 +42,18 @@ struct kv_block *kv_block_fork(struct kv_block *block, size_t size);
 void kv_block_complete(struct kv_block *block);
 void kv_block_unref(struct kv_block *block);
 
+static inline struct kv_block *kv_block_share(struct kv_block *block)
+{
+    block->shared.refs += 1;
+    return block;
+}
+
+/* Not checked. */
+static inline struct slice kv_block_text(const struct kv_block *block)
+{
+    return slice_make(block->bytes, block->size);
+}
+
 /* Checks the seals of these bytes, as far as the text has them.  Only then may they be read. */
 void kv_block_check(const struct kv_block *block, size_t offset, size_t size);
 /* Writes over part of the text or behind it, zeros in between; its memory has room for that.  The

@@ -86,8 +86,8 @@ void kv_prefetch(const struct kv_wanted *keys, uint32_t count);
 /* Fetches the counts and the digest that a change of this key goes into. */
 void kv_prefetch_sums(const struct kv *kv, uint64_t hash);
 
-/* Passes on what the entry publishes; nothing of it is kept. */
-void kv_report_messages(const struct kv *kv, struct slice messages);
+/* Passes on what the entry publishes; nothing of it is kept.  block: it is the text; or NULL. */
+void kv_report_messages(const struct kv *kv, struct slice messages, struct kv_block *block);
 
 /* About so many keys are going to be put into an empty kv. */
 void kv_reserve(struct kv *kv, uint64_t keys);

@@ -9,9 +9,9 @@
 #include "test.h"
 
 static const struct event events[] = {
-    { EVENT_MESSAGE, { "news", 4 }, { "a\0b", 3 } },
-    { EVENT_FLUSH, { "", 0 }, { "", 0 } },
-    { EVENT_CHANGE, { "key", 3 }, { "", 0 } },
+    { EVENT_MESSAGE, { "news", 4 }, { "a\0b", 3 }, NULL },
+    { EVENT_FLUSH, { "", 0 }, { "", 0 }, NULL },
+    { EVENT_CHANGE, { "key", 3 }, { "", 0 }, NULL },
 };
 
 static void stream_write(struct buffer *stream)
@@ -20,8 +20,9 @@ static void stream_write(struct buffer *stream)
     for (size_t i = 0; i < ARRAY_COUNT(events); i++) {
         event_append(&encoded, &events[i]);
     }
-    relay_item_append(stream, &(struct relay_item){
-                                  RELAY_ENTRY, { 7, UINT64_MAX, 300 }, buffer_slice(&encoded) });
+    relay_item_append(
+        stream,
+        &(struct relay_item){ RELAY_ENTRY, { 7, UINT64_MAX, 300 }, buffer_slice(&encoded), NULL });
     buffer_free(&encoded);
 }
 
