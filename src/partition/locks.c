@@ -110,6 +110,13 @@ void locks_remove(struct shard *shard, struct lock *lock)
     shard->locks_count--;
 }
 
+void locks_set_staged(struct shard *shard, uint32_t partition, const struct hash_set *keys)
+{
+    struct group *group = &shard->groups[partition];
+    shard->locks_count += (uint32_t)(keys != NULL) - (uint32_t)(group->staged != NULL);
+    group->staged = keys;
+}
+
 /* ── who waits ───────────────────────────────────────────────────────────────────────────────── */
 
 /* hash NULL: any key. */
@@ -124,7 +131,11 @@ static bool is_held(const struct shard *shard, uint32_t partition, const uint64_
     if (!is_write && MUTANT(MUT_PREPARED_READ)) {
         return false;
     }
-    const struct list *locks = shard->locks_count > 0 ? &shard->locks[partition] : NULL;
+    const struct hash_set *staged = shard->groups[partition].staged;
+    if (UNLIKELY(staged != NULL) && is_write && covers(staged, hash)) {
+        return true;
+    }
+    const struct list *locks = shard->locks != NULL ? &shard->locks[partition] : NULL;
     for (struct list *at = locks != NULL ? locks->next : NULL; at != locks; at = at->next) {
         const struct lock *lock = OWNER_OF(at, struct lock, in_partition);
         if ((is_write || lock->hides) && covers(&lock->keys, hash)) {

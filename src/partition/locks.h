@@ -1,8 +1,9 @@
 /*
- * locks.h — the keys that transactions across groups hold, and who has to wait for them.
+ * locks.h — the keys that transactions across groups and large changes hold, and who has to wait.
  *
  * A lock stands in the memory of the group's leader from when it is taken, and in the partition
  * itself from when its transaction is prepared (command/prepared.h).  Both count here.
+ * A large change (pieces.h) locks its keys on the leader until its last entry is logged.
  *
  *   a write   waits for every lock on its keys; so does expiry, and eviction
  *   a read    waits for a prepared write, which may have been committed elsewhere already.  One of
@@ -53,6 +54,9 @@ struct lock {
 struct list *locks_of(struct shard *shard, uint32_t partition);
 void locks_add(struct shard *shard, uint32_t partition, struct lock *lock);
 void locks_remove(struct shard *shard, struct lock *lock);
+/* The lock of the partition's one large change, which hides nothing.  It borrows `keys`, and NULL
+ * releases it. */
+void locks_set_staged(struct shard *shard, uint32_t partition, const struct hash_set *keys);
 
 static inline bool locks_may_be(const struct shard *shard)
 {

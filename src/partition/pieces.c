@@ -49,17 +49,6 @@ bool pieces_are_needed(const struct effects *effects, size_t answers_bytes)
 
 /* ── the keys that are held ──────────────────────────────────────────────────────────────────── */
 
-bool pieces_hold(const struct pieces *pieces, const struct command *command, uint32_t argc,
-                 const struct slice *argv)
-{
-    bool holds = pieces->held.is_whole || command->spread == SPREAD_EVERYWHERE ||
-                 (command_effect(command, argc, argv) & COMMAND_KEYSPACE) != 0;
-    for (struct key_walk walk = { 0 }; !holds && command_key_next(command, argc, argv, &walk);) {
-        holds = hash_set_has(&pieces->held, keyspace_hash(&pieces->shard->keyspace, argv[walk.at]));
-    }
-    return holds;
-}
-
 static void on_change(void *context, const struct key_change *change)
 {
     struct pieces *pieces = context;
@@ -68,28 +57,21 @@ static void on_change(void *context, const struct key_change *change)
                        (!has_key || hash_set_has(&pieces->held, change->hash));
 }
 
-static void mark_all(const struct pieces *pieces, bool has_pieces)
-{
-    for (uint32_t i = 0; i < pieces->width; i++) {
-        pieces->shard->groups[pieces->first + i].has_pieces = has_pieces;
-    }
-}
-
 static void hold(struct pieces *pieces, const struct effects *effects)
 {
-    changes_listen(&pieces->shard->keyspace.changes, &pieces->listener);
-    if (effects->has_seen_all) {
-        pieces->held.is_whole = true;
-        mark_all(pieces, /* has_pieces= */ true);
-        return;
+    struct shard *shard = pieces->shard;
+    changes_listen(&shard->keyspace.changes, &pieces->listener);
+    pieces->held.is_whole = effects->has_seen_all;
+    for (uint32_t i = 0; pieces->held.is_whole && i < pieces->width; i++) {
+        locks_set_staged(shard, pieces->first + i, &pieces->held);
     }
-    for (uint32_t i = 0; i < effects->seen_count; i++) {
+    for (uint32_t i = 0; !pieces->held.is_whole && i < effects->seen_count; i++) {
         hash_set_add(&pieces->held, effects->seen[i].hash);
-        pieces->shard->groups[effects->seen[i].partition].has_pieces = true;
+        locks_set_staged(shard, effects->seen[i].partition, &pieces->held);
     }
     hash_set_sort(&pieces->held);
     for (uint32_t i = 0; i < pieces->count; i++) {
-        pieces->shard->groups[pieces->parts[i].partition].has_pieces = true;
+        locks_set_staged(shard, pieces->parts[i].partition, &pieces->held);
     }
 }
 
@@ -124,7 +106,9 @@ struct pieces *pieces_begin(struct shard *shard, struct effects *effects)
 
 void pieces_end(struct pieces *pieces)
 {
-    mark_all(pieces, /* has_pieces= */ false);
+    for (uint32_t i = 0; i < pieces->width; i++) {
+        locks_set_staged(pieces->shard, pieces->first + i, NULL);
+    }
     changes_unlisten(&pieces->shard->keyspace.changes, &pieces->listener);
     for (uint32_t i = 0; i < pieces->count; i++) {
         buffer_free(&pieces->parts[i].body);

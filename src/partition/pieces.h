@@ -10,8 +10,8 @@
  * (command/effect.h).  The last append applies them in all partitions at once; a leader that never
  * gets there has done nothing.
  *
- * The effects hold only for the keys as the command has seen them.  So writes to those have to wait
- * meanwhile (pieces_hold), and nothing expires or is evicted in their partitions.  Should one
+ * The effects hold only for the keys as the command has seen them.  So those are locked
+ * meanwhile (locks.h), and nothing expires or is evicted in their partitions.  Should one
  * change all the same, the pieces are void.  Other writes may go on: then the group is never
  * drained, and pieces_are_ready says when a step is due.
  *
@@ -29,9 +29,6 @@ bool pieces_are_needed(const struct effects *effects, size_t answers_bytes);
 struct pieces *pieces_begin(struct shard *shard, struct effects *effects);
 void pieces_end(struct pieces *pieces);
 
-/* Whether a write has to wait. */
-bool pieces_hold(const struct pieces *pieces, const struct command *command, uint32_t argc,
-                 const struct slice *argv);
 /* The next step is taken only by a group that is drained. */
 bool pieces_need_drain(const struct pieces *pieces);
 bool pieces_are_ready(const struct pieces *pieces, const struct replica *replica);

@@ -232,7 +232,7 @@ bool shard_may_remove(const struct shard *shard, uint32_t partition)
     if (UNLIKELY(aof_is_full(shard->aof)) && aof_room_to_free(shard->aof, 0) != AOF_ROOM_READY) {
         return false;
     }
-    if (UNLIKELY(shard->groups[partition].has_pieces || shard->groups[partition].is_damaged)) {
+    if (UNLIKELY(shard->groups[partition].staged != NULL || shard->groups[partition].is_damaged)) {
         return false;
     }
     const struct replica *replica = consensus_replica(shard->consensus, partition);

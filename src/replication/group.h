@@ -13,6 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct hash_set;
+
 struct group {
     uint64_t term;
     uint64_t last_index; /* newest entry proposed */
@@ -31,9 +33,10 @@ struct group {
     uint64_t snapshot_sequence; /* the snapshot holds every record of the group up to here */
     uint64_t needed_sequence;   /* UINT64_MAX: the log is not needed for this group */
     bool wants_snapshot;        /* though nothing may have changed: a file has gone bad */
-    bool has_pieces;            /* under way in its group: no key may be removed (pieces.h) */
-    bool is_damaged;   /* refused to clients: its files did not verify; a member fetches it */
-    bool is_spoiled;   /* it is damaged, but only in memory (partition/spoiled.h) */
+    bool is_damaged; /* refused to clients: its files did not verify; a member fetches it */
+    bool is_spoiled; /* it is damaged, but only in memory (partition/spoiled.h) */
+    const struct hash_set *staged; /* borrowed: the keys that a large change has locked while it is
+                                      logged; no key may be removed then (pieces.h).  NULL: none */
     uint64_t disputed; /* ranges of hashes (bits) about which its replicas do not agree, and no
                           majority does: nothing above ANY is read (repair/anti_entropy/verify.h) */
 };

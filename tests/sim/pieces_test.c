@@ -32,7 +32,7 @@ static void begin_with(const struct several *nodes, struct machine *asked, const
         pass(asked, SECOND / 50000, /* until_answer= */ false);
     }
     CHECK(pieces_on(nodes, nodes->second) > 0 && !holds(nodes, nodes->leader, "{k}ones"));
-    CHECK(nodes->leader->minidb->shard.groups[nodes->partition].has_pieces);
+    CHECK(nodes->leader->minidb->shard.groups[nodes->partition].staged != NULL);
 }
 
 static void begin(const struct several *nodes, struct machine *asked)
@@ -89,12 +89,22 @@ TEST(only_the_writes_to_its_keys_wait)
     several_free(&nodes);
 }
 
-TEST(a_script_that_changes_the_source_comes_first)
+TEST(a_script_that_comes_upon_the_source_waits)
 {
     struct several nodes = renaming(7);
     CHECK(begins(ASK(nodes.second, "EVAL", "return redis.call('SADD', 'tmp', 'x')", "0"), ":1"));
     check_answer(nodes.first, "+OK");
-    CHECK(begins(ASK(nodes.first, "SCARD", "{k}ones"), ":40001"));
+    CHECK(begins(ASK(nodes.first, "SCARD", "{k}ones"), ":40000"));
+    CHECK(begins(ASK(nodes.first, "SCARD", "tmp"), ":1\r\n"));
+    several_free(&nodes);
+}
+
+TEST(a_script_on_other_keys_goes_on)
+{
+    struct several nodes = renaming(12);
+    CHECK(begins(ASK(nodes.second, "EVAL", "return redis.call('INCR', '{k}n')", "0"), ":1"));
+    CHECK(begins(ASK(nodes.second, "EXISTS", "{k}ones"), ":0"));
+    check_answer(nodes.first, "+OK");
     several_free(&nodes);
 }
 
@@ -217,7 +227,7 @@ TEST(pieces_of_which_nobody_knows_expire)
     wait_ms(&nodes, 10000);
     CHECK_EQ(pieces_on(&nodes, nodes.second), 0);
     CHECK(begins(ASK(nodes.first, "DBSIZE"), ":1\r\n"));
-    CHECK(!nodes.leader->minidb->shard.groups[nodes.partition].has_pieces);
+    CHECK(nodes.leader->minidb->shard.locks_count == 0);
     several_free(&nodes);
 }
 

@@ -18,10 +18,10 @@
  *
  * A request times out when none that came before it has run for `request-timeout`.
  *
- * A request whose effects go in pieces stays here until the last step.  It holds back the writes to
- * its keys, other large changes, and what follows any of those on a connection.  All others go on.
+ * A request whose effects go in pieces stays here until the last step, with its keys locked.  Other
+ * large changes wait for it.
  *
- * A request whose keys a transaction across groups has locked waits here too (partition/locks.h).
+ * A request whose keys are locked waits here too (partition/locks.h).
  * It is blocked, and so is what follows it on its connection.  Younger transactions wait for the
  * keys that it claims (lock_wait.h), and for all requests that are not blocked: those need only a
  * log that drains.
@@ -59,7 +59,7 @@ struct queued {
     bool is_guest;    /* of the next overlay */
     bool is_declined; /* as a guest: it has to run by itself */
     bool has_run;     /* over the overlay of which the queue has the rest */
-    bool is_held;     /* until that has ended */
+    bool is_large;    /* it does not run until that has ended */
     bool is_locked;   /* when it was last looked at */
     bool is_blocked;  /* at the last review */
     bool is_done;
@@ -70,10 +70,10 @@ struct queued {
 
 struct request_queue {
     struct queued *first, *last; /* owned */
-    uint32_t unheld;             /* of them: are not held */
-    uint32_t overlaid;           /* of those: need the overlay */
-    uint32_t direct;             /* came from their clients, not by way of forward.c */
-    uint64_t term;               /* in which this node led when they came */
+    uint32_t count;
+    uint32_t overlaid; /* of them: need the overlay, and are not large */
+    uint32_t direct;   /* came from their clients, not by way of forward.c */
+    uint64_t term;     /* in which this node led when they came */
     uint64_t retry_ms;
     bool has_locked; /* that is why it is tried again */
     /* The age of the requests that are not blocked; 0: it was not needed since the first of them
@@ -85,11 +85,9 @@ struct request_queue {
     struct sources *costly;           /* owned: they have made runs end early; NULL: none has */
     bool spares_costly;               /* the next run leaves them out */
     struct overlay_rest *rest;        /* owned; NULL: there is none */
-    struct sources *held;             /* owned, with `rest` */
     uint64_t progress_ms;             /* its last step */
 };
 
-static void judge(struct request_queue *queue, struct queued *item);
 static void review(struct dispatch *dispatch, uint32_t slot);
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
@@ -169,20 +167,16 @@ void queue_add(struct dispatch *dispatch, const struct replica *replica,
     queue->last = item;
     queue->retry_ms = queue->has_locked ? 0 : queue->retry_ms;
     queue->is_all_blocked = false;
-    queue->unheld += 1;
+    queue->count += 1;
     queue->overlaid += needs_overlay;
     queue->direct += is_direct(item);
-    if (UNLIKELY(queue->rest != NULL)) {
-        judge(queue, item);
-    }
 }
 
-static void set_held(struct request_queue *queue, struct queued *item, bool is_held)
+/* It has begun its pieces, or has to wait for those of another. */
+static void set_large(struct request_queue *queue, struct queued *item, bool is_large)
 {
-    uint32_t change = (uint32_t)item->is_held - (uint32_t)is_held;
-    queue->unheld += change;
-    queue->overlaid += item->needs_overlay ? change : 0;
-    item->is_held = is_held;
+    queue->overlaid += (uint32_t)item->is_large - (uint32_t)is_large;
+    item->is_large = is_large;
 }
 
 /* The one that has run is done, or else is to run again. */
@@ -192,11 +186,12 @@ static void rest_end(struct request_queue *queue, bool is_done)
         item->is_done |= item->has_run && is_done;
         item->voided += item->has_run;
         item->has_run = false;
-        set_held(queue, item, /* is_held= */ false);
+        set_large(queue, item, /* is_large= */ false);
     }
     overlay_rest_free(queue->rest);
-    mem_free(queue->held);
     queue->rest = NULL;
+    queue->retry_ms = 0;
+    queue->has_released = queue->has_blocked;
 }
 
 /* Frees what is done; a queue that is empty then leaves its place in `busy` to the last one. */
@@ -220,7 +215,8 @@ static void queue_sweep(struct dispatch *dispatch, uint32_t place)
         if (item->is_done) {
             has_moved |= !item->is_given_up;
             *at = item->next;
-            set_held(queue, item, /* is_held= */ true); /* it counts no more */
+            queue->count -= 1;
+            queue->overlaid -= item->needs_overlay && !item->is_large;
             queue->direct -= is_direct(item);
             item_free(queues, item);
         } else {
@@ -341,14 +337,14 @@ static bool may_be_guest(const struct shard *shard, const struct queued *item)
 static uint32_t guests_mark(struct dispatch *dispatch, struct request_queue *queue)
 {
     const struct shard *shard = dispatch->shard;
-    if (queue->overlaid == queue->unheld || queue->rest != NULL ||
+    if (queue->overlaid == queue->count || queue->rest != NULL ||
         shard->damaged_count + shard->disputed_count > 0 || MUTANT(MUT_NO_GUESTS)) {
         return 0;
     }
-    struct queued **items = arena_alloc(&dispatch->arena, queue->unheld * sizeof(struct queued *));
+    struct queued **items = arena_alloc(&dispatch->arena, queue->count * sizeof(struct queued *));
     uint32_t count = 0, guests = 0;
     for (struct queued *item = queue->first; item != NULL; item = item->next) {
-        ASSERT(count < queue->unheld); /* without a rest none is held */
+        ASSERT(count < queue->count);
         items[count++] = item;
     }
     struct sources hosts = { 0 };
@@ -368,37 +364,13 @@ static uint32_t guests_mark(struct dispatch *dispatch, struct request_queue *que
  * it. */
 static bool takes_turn(struct sources *waiting, const struct queued *item, bool is_its_kind)
 {
-    if (is_its_kind && !item->is_held &&
+    if (is_its_kind && !item->is_large &&
         (!item->request->follows_writes || !sources_have(waiting, item->source) ||
          MUTANT(MUT_QUEUE_OVERTAKEN))) {
         return true;
     }
     sources_add(waiting, item->source);
     return false;
-}
-
-/* While there is a rest, for each request in order. */
-static void judge(struct request_queue *queue, struct queued *item)
-{
-    const struct request *request = item->request;
-    if (item->is_held || (request->follows_writes && sources_have(queue->held, item->source)) ||
-        (request->is_write && pieces_hold(overlay_pieces(queue->rest), request->command,
-                                          request->argc, request->argv))) {
-        set_held(queue, item, /* is_held= */ true);
-        sources_add(queue->held, item->source);
-    }
-}
-
-/* One of them has turned out to be large. */
-static void judge_all(struct request_queue *queue, struct queued *large)
-{
-    set_held(queue, large, /* is_held= */ true);
-    *queue->held = (struct sources){ 0 };
-    for (struct queued *item = queue->first; item != NULL; item = item->next) {
-        if (!item->is_done) {
-            judge(queue, item);
-        }
-    }
 }
 
 /* ── locks ───────────────────────────────────────────────────────────────────────────────────── */
@@ -649,11 +621,10 @@ static void run_overlaid(struct dispatch *dispatch, struct replica *replica,
     }
     if (UNLIKELY(rest != NULL)) {
         queue->rest = rest;
-        queue->held = mem_alloc(sizeof(*queue->held));
         items[0]->has_run = true;
     }
     if (UNLIKELY(is_large)) {
-        judge_all(queue, items[0]);
+        set_large(queue, items[0], /* is_large= */ true);
     }
 }
 
@@ -718,6 +689,10 @@ static void run(struct dispatch *dispatch, struct replica *replica, struct reque
     if (!is_rest_first && UNLIKELY(rest_is_ready(queue, replica))) {
         run_rest(dispatch, replica, queue);
     }
+    if (UNLIKELY(queue->rest != NULL)) { /* its steps and new requests do not wait for this */
+        queue->has_locked = true;
+        queue->retry_ms = dispatch->shard->timer_ms + RETRY_MS;
+    }
 }
 
 /* ── the loop ────────────────────────────────────────────────────────────────────────────────── */
@@ -738,7 +713,7 @@ static bool expire(struct dispatch *dispatch, struct request_queue *queue)
          item = item->next) {
         if (!leader_answer_again(dispatch, item->request)) {
             request_fail(dispatch, item->request,
-                         item->is_locked && locks_may_be(dispatch->shard)
+                         item->is_locked && locks_may_be(dispatch->shard) && queue->rest == NULL
                              ? "NOQUORUM a transaction across groups has kept one of its "
                                "keys locked; the request was not carried out"
                              : "NOQUORUM the writes before it were not acknowledged in "
@@ -756,10 +731,16 @@ static bool is_ready(const struct dispatch *dispatch, uint32_t slot)
     if (replica->has_transfer) {
         return false;
     }
-    if ((queue->overlaid > 0 && !MUTANT(MUT_OVERLAY_UNDRAINED)) || rest_needs_drain(queue)) {
-        return replica_is_drained(replica);
-    }
-    return queue->unheld > 0 || rest_is_ready(queue, replica);
+    bool needs_drain =
+        (queue->overlaid > 0 && !MUTANT(MUT_OVERLAY_UNDRAINED)) || rest_needs_drain(queue);
+    return !needs_drain || replica_is_drained(replica);
+}
+
+/* When a queue that is ready runs. */
+static uint64_t run_ms(const struct dispatch *dispatch, uint32_t slot)
+{
+    const struct request_queue *queue = &dispatch->queues.of[slot];
+    return rest_is_ready(queue, replica_in(dispatch, slot)) ? 0 : queue->retry_ms;
 }
 
 void queues_resume(struct dispatch *dispatch)
@@ -772,7 +753,7 @@ void queues_resume(struct dispatch *dispatch)
     for (uint32_t i = queues->count; i-- > 0;) {
         uint32_t slot = queues->busy[i];
         struct request_queue *queue = &queues->of[slot];
-        if (is_ready(dispatch, slot) && dispatch->shard->timer_ms >= queue->retry_ms) {
+        if (is_ready(dispatch, slot) && dispatch->shard->timer_ms >= run_ms(dispatch, slot)) {
             run(dispatch, replica_in(dispatch, slot), queue);
             if (UNLIKELY(queue->has_locked)) {
                 (void)expire(dispatch, queue);
@@ -799,7 +780,7 @@ uint64_t queues_deadline_ms(const struct dispatch *dispatch)
         uint32_t slot = dispatch->queues.busy[i];
         const struct request_queue *queue = &dispatch->queues.of[slot];
         uint64_t due_ms = is_stale(dispatch, slot)   ? 0
-                          : is_ready(dispatch, slot) ? queue->retry_ms
+                          : is_ready(dispatch, slot) ? run_ms(dispatch, slot)
                                                      : expiry_ms(dispatch, queue, queue->first);
         deadline_ms = due_ms < deadline_ms ? due_ms : deadline_ms;
     }

@@ -200,7 +200,7 @@ enum job_outcome lock_begin(struct participant *participant, struct job *job)
     uint64_t hash = 0;
     if (is_more &&
         (is_held_by_others(participant, job, &hash) || must_yield(participant, job, &hash) ||
-         shard->groups[job->partition].has_pieces)) {
+         shard->groups[job->partition].staged != NULL)) {
         note_wait(participant, job, hash);
         return JOB_WAITS;
     }

@@ -128,10 +128,12 @@ void txns_leave_groups(struct txns *txns)
 
 uint64_t txns_stamp(struct txns *txns)
 {
-    return ++txns->participant.clock;
+    return txns != NULL ? ++txns->participant.clock : 0;
 }
 
 void txns_note_wait(struct txns *txns, struct slice key)
 {
-    txn_stats_note_wait(&txns->stats, key);
+    if (txns != NULL) {
+        txn_stats_note_wait(&txns->stats, key);
+    }
 }

@@ -94,7 +94,8 @@ void txns_follow_leaders(struct txns *txns);
 void txns_leave_groups(struct txns *txns);
 /* How long a transaction may be silent, unless it asks for more. */
 uint32_t txn_patience_ms(const struct shard *shard);
-/* An age that is younger than that of every holder of a lock. */
+/* An age that is younger than that of every holder of a lock.  In these two `txns` may be NULL: a
+ * standalone node has only the locks of large changes. */
 uint64_t txns_stamp(struct txns *txns);
 /* A request has to wait for this key. */
 void txns_note_wait(struct txns *txns, struct slice key);
