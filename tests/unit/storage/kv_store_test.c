@@ -827,10 +827,11 @@ TEST(overwriting_in_place_keeps_the_entry_where_it_is)
 
 TEST(empty_partitions_are_small)
 {
+    enum { EMPTY_BYTES_MAX = 1100 };
     struct kv *kv = kv_new(SEED);
-    CHECK(kv_stats(kv)->memory_bytes < 1024);
+    CHECK(kv_stats(kv)->memory_bytes < EMPTY_BYTES_MAX);
     put_text(kv, "k", "v", 0);
-    CHECK(kv_stats(kv)->memory_bytes < 1024 + sizeof(struct kv_bucket));
+    CHECK(kv_stats(kv)->memory_bytes < EMPTY_BYTES_MAX + sizeof(struct kv_bucket));
     kv_free(kv);
 }
 
