@@ -232,7 +232,7 @@ def change(node: Server, nodes: Sequence[Server]) -> None:
     timed("SET 512MiB", os.urandom(1 << 20) * 512)
     timed("RENAME 512MiB other")
     timed("FLUSHALL")
-    for line in "SET text", "RPUSH list", "HSET hash f", "SADD set", "XADD stream * f":
+    for line in "SET text", "RPUSH list", "HSET hash f", "SADD set", "XADD stream * f", "PUBLISH c":
         timed(line, os.urandom(1 << 20) * 128)
 
 
