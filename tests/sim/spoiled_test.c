@@ -144,6 +144,25 @@ TEST(a_large_change_is_committed_whichever_replica_has_lost_a_piece)
     }
 }
 
+TEST(a_replica_that_has_lost_the_draft_of_a_message_is_repaired)
+{
+    struct several nodes = several_new(11, 3);
+    char room[PIECE_KEY_BYTES];
+    struct slice key = database_draft_key(room, /* number= */ 0);
+    struct kv *kv = kv_of(nodes.first, "k");
+    stop_background_reads(&nodes);
+    nodes.second->answer.size = 0;
+    send_text(nodes.second, "EVAL \"redis.call('PUBLISH', 'c', string.rep('x', 9e6)) "
+                            "return redis.call('SET', KEYS[1], 'new')\" 1 k\r\n");
+    for (uint32_t i = 0; i < 100000 && !kv_delete(kv, key, kv_hash(kv, key)); i++) {
+        pass(nodes.second, MS / 200, /* until_answer= */ false);
+    }
+    CHECK(begins(heard(nodes.second, 3000), "+OK"));
+    CHECK(kv_of(nodes.first, "k") != kv); /* it was fetched */
+    check_repaired(&nodes, "k", slice_from("new"));
+    several_free(&nodes);
+}
+
 TEST(a_standalone_node_that_has_lost_a_piece_serves_the_rest_until_its_restart)
 {
     struct machine *machine = machine_make(10);
