@@ -114,6 +114,12 @@ void conn_push(struct conn *conn, struct slice bytes)
     (void)bytes;
 }
 
+void conn_push_with_gap(struct conn *conn, struct slice bytes, struct gap *gap)
+{
+    (void)gap;
+    conn_push(conn, bytes);
+}
+
 bool conn_may_keep(struct conn *conn, size_t size, uint64_t all)
 {
     (void)conn;
