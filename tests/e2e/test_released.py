@@ -170,6 +170,8 @@ class ClusterOfTheThird(Cluster):
 
     def test_transactions_in_doubt_end_whole(self) -> None:
         nodes, was = self.members("doubt"), self.contents["doubt"]
+        for node in nodes.nodes:    # as they ran: else a new boot of the machine is a power loss
+            node.options += ["--appendfsync", "always"]
         self.start(nodes, *was["options"], *MOVED)
         found = [int(one) for one in cluster.ask_until(nodes, "MGET", *released.ACCOUNTS)]
         for source, target, acknowledged in zip(found[::2], found[1::2], was["acknowledged"]):
