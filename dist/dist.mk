@@ -25,7 +25,7 @@ to_api   = $(DESTDIR)$(PREFIX)/include/minidb/minidb.h
 to_doc   = $(DESTDIR)$(PREFIX)/share/doc/minidb
 
 manual = README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
-         $(wildcard docs/*.* examples/*.* examples/*/*.*)
+         $(wildcard docs/*.* docs/*/*.* examples/*.* examples/*/*.*)
 
 with_paths = sed 's|@BINDIR@|$(PREFIX)/bin|g; s|@CONFDIR@|$(CONFDIR)|g; s|@STATEDIR@|$(STATEDIR)|g'
 write      = install -D -m 644 /dev/stdin

@@ -74,11 +74,20 @@ def table(heading: list[str], lines: list[list[str]]) -> str:
     return line(heading) + "|---" * len(heading) + "|\n" + "".join(map(line, lines))
 
 
+def link(text: str, target: str) -> str:
+    """From a page of docs/reference to PAGE.md#heading, in whichever folder that page is."""
+    page, mark, heading = target.partition("#")
+    paths = glob.glob(f"docs/*/{page}", root_dir=ROOT)
+    if not paths:
+        sys.exit(f"{text} refers to {page}, which is in no folder of docs/")
+    return f"[{text}]({os.path.relpath(paths[0], 'docs/reference')}{mark}{heading})"
+
+
 def events() -> str:
     parts = re.split(r"^/\* ── (.*?) ─+ \*/$", read(EVENTS), flags=re.M)
     return "\n".join(
         f"## {title}\n\n" + table(["event", "meaning", "alert"], [
-            [f"[`{name}`]({page})" if page else f"`{name}`", meaning, "yes" * (rank == "ALERT")]
+            [link(f"`{name}`", page) if page else f"`{name}`", meaning, "yes" * (rank == "ALERT")]
             for name, rank, page, meaning in rows(text, "EVENT")])
         for title, text in zip(parts[1::2], parts[2::2]))
 
@@ -92,7 +101,7 @@ def commands() -> str:
         names = [name for wanted in listed.split(", ")
                  for name in [one for one in known if one.startswith(wanted + " ")
                               and not one.endswith(" help")] or [wanted]]
-        sections.append(f"## {title}\n\nSee [{page.partition('#')[0]}]({page}).\n\n" + table(
+        sections.append(f"## {title}\n\nSee {link(page.partition('#')[0], page)}.\n\n" + table(
             ["command", "what it does"],
             [[f"`{name.upper()} {known[name][0]}".strip() + "`", known[name][1]]
              for name in names]))
@@ -114,8 +123,8 @@ def options() -> Optional[str]:
 
 
 PAGES: dict[str, Callable[[], Optional[str]]] = {
-    "docs/COMMANDS.md": commands, "docs/CONSISTENCY.md": order, "docs/EVENTS.md": events,
-    "docs/OPTIONS.md": options}
+    "docs/reference/COMMANDS.md": commands, "docs/applications/CONSISTENCY.md": order,
+    "docs/reference/EVENTS.md": events, "docs/reference/OPTIONS.md": options}
 
 
 def event_problems() -> Iterator[str]:

@@ -51,7 +51,7 @@ BANNED = [
     (r"\bconsensus [!=]= NULL", STRICT, set(), "its replicas: a lone node has them, too"),
 ]
 
-# The seam between a lone node and a member (docs/ARCHITECTURE.md): file -> how often it asks.
+# The seam between a lone node and a member (ARCHITECTURE.md): file -> how often it asks.
 SEAM = {
     "src/partition/shard_propose.c": 3,
     "src/partition/shard_apply.c": 1,

@@ -1,4 +1,4 @@
-# What somebody has to look at.  "page": now; "ticket": today.  docs/EVENTS.md says what to do.
+# What somebody has to look at.  "page": now; "ticket": today.  docs/reference/EVENTS.md says what to do.
 #
 #   promtool check rules alerts.yml && promtool test rules alerts_test.yml
 

@@ -15,7 +15,7 @@
  *   MINIDB_NOT_DONE  it was not, and never will be
  *   MINIDB_UNKNOWN   nobody answered in time: it may have been carried out or may still be, once
  *
- * Writes are numbered (ONCE in docs/PROTOCOL.md), so that they can be sent again, to any node,
+ * Writes are numbered (ONCE in PROTOCOL.md), so that they can be sent again, to any node,
  * until they are answered.  A pipeline keeps its order within a partition: what is refused while
  * later requests are under way is reported instead of repeated behind them.  Only when a connection
  * breaks before that was heard can it take effect behind later ones.
@@ -52,7 +52,7 @@ struct minidb_options {
 
 enum minidb_outcome { MINIDB_DONE, MINIDB_NOT_DONE, MINIDB_UNKNOWN };
 
-/* Who answers a read, and what that promises: docs/CONSISTENCY.md. */
+/* Who answers a read, and what that promises: docs/applications/CONSISTENCY.md. */
 enum minidb_level {
     MINIDB_DEFAULT, /* the node's setting: STRONG, if nobody changed it */
     MINIDB_ANY,     /* the node that is asked.  Never goes back, until another node is asked */

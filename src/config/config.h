@@ -3,7 +3,7 @@
  *
  * config_table.def holds a row an option: name, type, range, default, help.  From the rows come the
  * command-line flags (--port 7001), the environment (MINIDB_PORT), the file (port 7001), --help,
- * CONFIG GET, SET and REWRITE, the commented minidb.conf, and the table in docs/OPTIONS.md.  The
+ * CONFIG GET, SET and REWRITE, the commented minidb.conf, and the table in OPTIONS.md.  The
  * strongest source wins: flag, then environment, then file, then default.  Values land in plain
  * typed fields below, which the program reads directly.
  *

@@ -1,5 +1,5 @@
 /*
- * config_help.c — the table of options as text: --help, the table in docs/OPTIONS.md, minidb.conf.
+ * config_help.c — the table of options as text: --help, the table in OPTIONS.md, minidb.conf.
  *
  * The manual page and the completion of shells are made from --help (dist/).
  */

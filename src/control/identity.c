@@ -9,7 +9,7 @@
  * A log that votes alone has no majority to ask.  It elects itself only when the other members have
  * had their say: after a moment, or, if it is known to be a copy, however long that takes.
  *
- * Read next: storage/data_dir.h, network/peer/peer_witness.c, docs/CONSISTENCY.md.
+ * Read next: storage/data_dir.h, network/peer/peer_witness.c, docs/applications/CONSISTENCY.md.
  */
 #include "control/cluster.h"
 

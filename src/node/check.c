@@ -9,7 +9,7 @@
  * snapshot nor in the log.  (A member's log may replace its end, and begin anew behind a snapshot
  * that another node sent: consensus.h.)
  *
- * Read next: aof_reader.h, snapshot.h, storage/data_dir.h, docs/FORMAT-DISK.md.
+ * Read next: aof_reader.h, snapshot.h, storage/data_dir.h, docs/internals/FORMAT-DISK.md.
  */
 #include "node/check.h"
 

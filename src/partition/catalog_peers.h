@@ -18,7 +18,7 @@
  *
  * Times are those of io_clock_ns, and a round goes by the time at which it began.
  *
- * Read next: request/front/catalog.c, docs/FORMAT-WIRE.md.
+ * Read next: request/front/catalog.c, docs/internals/FORMAT-WIRE.md.
  */
 #pragma once
 

@@ -100,7 +100,7 @@ struct consensus {
     struct buffer *users;
     struct log *log;
     struct consensus_options options;
-    bool is_lone;           /* only the seam asks (docs/ARCHITECTURE.md) */
+    bool is_lone;           /* only the seam asks (docs/internals/ARCHITECTURE.md) */
     size_t batch_bytes_max; /* of a command that is logged in parts, all or nothing */
 
     struct replica **replicas;  /* owned, and each of them: by partitions, then the meta group */

@@ -21,7 +21,7 @@
  * off comes back several times over when somebody leaves.
  *
  * When a member comes or goes little more moves than it takes over or leaves behind.  Measured
- * (docs/PERFORMANCE.md) against a plain ring, bounded loads and rendezvous hashing, each of which
+ * (PERFORMANCE.md) against a plain ring, bounded loads and rendezvous hashing, each of which
  * is less even or moves more.
  *
  * The meta group bears no load that counts: it is placed by the walk alone, as if it stood where

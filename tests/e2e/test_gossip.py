@@ -1,7 +1,7 @@
 """test_gossip.py - who is there, as real nodes see it: deaths, returns, farewells, strangers.
 
 Only bounds are asserted, generous ones: how fast a death is found is measured in simulation
-(tests/unit/cluster/membership_test.c) and shown in docs/PERFORMANCE.md.
+(tests/unit/cluster/membership_test.c) and shown in docs/reference/PERFORMANCE.md.
 """
 import os
 import signal

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """What `make install` and `make deb` make: programs, manual, completion, service, packages."""
 
+import glob
 import os
 import re
 import shutil
@@ -24,7 +25,7 @@ FILES = {
 }
 DOC = "usr/local/share/doc/minidb/"
 MANUAL = {"README.md", "CHANGELOG.md", "examples/monitoring/alerts.yml",
-          *("docs/" + name for name in os.listdir(os.path.join(harness.ROOT, "docs")))}
+          *glob.glob("docs/**/*.*", root_dir=harness.ROOT, recursive=True)}
 SERVER_FILES = {
     "etc/minidb/minidb.conf", "lib/systemd/system/minidb.service", "usr/bin/minidb",
     "usr/lib/sysusers.d/minidb.conf", "usr/lib/tmpfiles.d/minidb.conf",
@@ -161,7 +162,7 @@ class Files(Installed):
         self.assertEqual(self.complete("minidb", "--appendfsync", ""), {"always", "everysec", "no"})
         self.assertEqual(self.complete("minidb", "--appendfsync", "=", "e"), {"everysec"})
         self.assertEqual(self.complete("minidb", "--port", ""), set())
-        self.assertEqual(self.complete("minidb", "--check", "docs/OPT"), {"docs/OPTIONS.md"})
+        self.assertEqual(self.complete("minidb", "--check", "tools/tid"), {"tools/tidy.py"})
         for program in ("minidb", "minidb-cli"):
             self.assertEqual(self.complete(program, "-"), self.options(program))
         self.assertEqual(self.complete("minidb-cli", "--raw", "INCRB"), {"INCRBY", "INCRBYFLOAT"})

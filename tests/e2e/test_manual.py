@@ -18,7 +18,8 @@ import unittest
 import harness
 
 UNSHARE = ["unshare", "--user", "--map-root-user", "--net"]
-PAGES = ["docs/CLI.md", "docs/CLUSTER.md", "docs/TRANSACTIONS.md", "docs/RATE-LIMITS.md",
+PAGES = ["docs/reference/CLI.md", "docs/operations/CLUSTER.md",
+         "docs/applications/TRANSACTIONS.md", "docs/operations/RATE-LIMITS.md",
          "README.md"]   # the last, because it kills a node
 
 

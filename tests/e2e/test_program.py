@@ -51,7 +51,7 @@ class Options(harness.TestCase):
 
     def test_the_documentation_has_the_options(self):
         table = run("--help=markdown").stdout
-        with open(os.path.join(harness.ROOT, "docs", "OPTIONS.md"), encoding="utf-8") as file:
+        with open(f"{harness.ROOT}/docs/reference/OPTIONS.md", encoding="utf-8") as file:
             self.assertIn(table.strip(), file.read())
 
     def test_port_in_use(self):

@@ -15,7 +15,7 @@ SMALL = ("--partitions", "16")
 
 def manual_rules(pattern):
     """The rules that the manual gives at this place."""
-    with open(os.path.join(harness.ROOT, "docs", "USERS.md"), encoding="utf-8") as file:
+    with open(os.path.join(harness.ROOT, "docs/operations/USERS.md"), encoding="utf-8") as file:
         return re.findall(pattern, file.read())[0].split()
 
 
@@ -165,7 +165,7 @@ class Passwords(harness.TestCase):
                     ("CONFIG SET requirepass old", "old"),
                     ("CONFIG SET requirepass-also also", "old also"),
                     ("ACL SETUSER default reset on ~* &* +@all >new", "new"),
-                    # The steps of docs/SECURITY.md
+                    # The steps of docs/operations/SECURITY.md
                     ("CONFIG SET requirepass-also newer", "new newer"),
                     ("CONFIG SET requirepass newer requirepass-also new", "new newer"),
                     ("CONFIG SET requirepass-also ", "newer"),

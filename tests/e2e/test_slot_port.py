@@ -409,7 +409,7 @@ class Failover(harness.TestCase):
         self.node_js("redis")
 
     def test_redis_py(self):
-        """Its version 4.3 does not outlive the only master (docs/PROTOCOL.md)."""
+        """Its version 4.3 does not outlive the only master (docs/reference/PROTOCOL.md)."""
         self.begin(is_sharded=True)
         logging.disable()       # it prints every MOVED
         workers = [PyWorker(self.ports, i, self.SECONDS) for i in range(8)]

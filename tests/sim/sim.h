@@ -186,7 +186,7 @@ void sim_machine_seeds_set(struct sim_machine *machine);
 /* Boots and starts the node; when that fails it is tried again later. */
 void sim_machine_start(struct sim_machine *machine);
 /* With a relaxed appendfsync only node1 loses its power: if a majority forgets at once, what was
- * acknowledged may be gone (docs/RECOVERY.md says so). */
+ * acknowledged may be gone (docs/operations/RECOVERY.md says so). */
 bool sim_machine_may_lose_power(const struct sim_machine *machine);
 void sim_machine_crash(struct sim_machine *machine, bool power_loss);
 /* One iteration of the node's loop, then the checks. */

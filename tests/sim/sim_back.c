@@ -8,7 +8,7 @@
  * Or a running machine is cloned, with its name, at another address.  The clone must end by itself,
  * and nobody else notice.
  *
- * What can be known (docs/CONSISTENCY.md) bounds what is tried: every other member is up and is
+ * What can be known (CONSISTENCY.md) bounds what is tried: every other member is up and is
  * heard, so that somebody remembers, and nothing else fails until the machine has been told.
  */
 #include "base/mem.h"

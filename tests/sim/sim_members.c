@@ -4,7 +4,7 @@
  *
  * A change is begun by a fault (sim_members_change) and driven to its end by the operator, who
  * looks a few times a second (sim_members_step), whatever else fails meanwhile.  The operator keeps
- * to docs/CLUSTER.md: one removal at a time, and none that would leave fewer than three members;
+ * to CLUSTER.md: one removal at a time, and none that would leave fewer than three members;
  * of what a group's majority needs only one machine is ever gone for good.
  *
  *   JOIN      a machine is added and asks the members it knows; several may be at it at once

@@ -7,7 +7,7 @@
  * A key that is gone or there again, with counts and sums to match, stands for a mistake of this
  * program.  A replica cannot know of that by itself, and serves it until replicas are compared.  So
  * while clients read, a leader's bytes alone change, and one kind of read may be wrong: that of a
- * key which a follower has lost, through that follower (docs/REPAIR.md).
+ * key which a follower has lost, through that follower (docs/operations/REPAIR.md).
  */
 #include "base/assert.h"
 #include "invariants/checks.h"

@@ -5,7 +5,7 @@
  * The machine must report it when it reads the file, take no part in votes of the groups that may
  * have lost something, and get everything back from its peers.  What may go bad is what a majority
  * of intact copies can make good, and what can be told from a crash or a compaction
- * (docs/RECOVERY.md, Damage): not the end of the log, not the whole of its oldest file, and one
+ * (RECOVERY.md, Damage): not the end of the log, not the whole of its oldest file, and one
  * of the two meta files at most.
  *
  * Under a node that runs on anything may go bad, and on all machines at once: the scrub mends it.

@@ -1,6 +1,6 @@
 /*
  * zone_test.c — 200 nodes, of which a zone loses its power.  It prints the figures of
- * docs/PERFORMANCE.md, in simulated time.  NODES, PARTITIONS and SEED change the cluster.
+ * docs/reference/PERFORMANCE.md, in simulated time.  NODES, PARTITIONS and SEED change the cluster.
  */
 #include "many.h"
 

@@ -3,7 +3,7 @@
 
 A script calls every command and subcommand of minidb that Valkey has too.  Whether it is refused is
 compared with scriptable/valkey-9.1.txt, and with a running Valkey if $VALKEY_SERVER names it.
-docs/SCRIPTS.md has to name each exception.
+docs/applications/SCRIPTS.md has to name each exception.
 
     VALKEY_SERVER=valkey-server tests/spec/scriptable.py --record    # writes valkey-9.1.txt anew
 """
@@ -21,7 +21,7 @@ import wire                                                        # noqa: E402
 
 NAME, ARITY, FLAGS, SUBCOMMANDS = 0, 1, 2, 9
 RECORDED = os.path.join(HERE, "scriptable", "valkey-9.1.txt")
-MANUAL = os.path.join(HERE, "..", "..", "docs", "SCRIPTS.md")
+MANUAL = os.path.join(HERE, "..", "..", "docs/applications/SCRIPTS.md")
 REFUSED_HERE = {"cluster|forget", "cluster|meet", "migrate"}
 
 

@@ -2,7 +2,7 @@
  * catalog_tables.h — the keys of the catalog, for the files that read and change them.
  *
  * Each is a hash, but for CATALOG_CACHE_ORDER.  Their numbers and contents stand in logs and
- * snapshots (docs/FORMAT-DISK.md).
+ * snapshots (docs/internals/FORMAT-DISK.md).
  */
 #pragma once
 

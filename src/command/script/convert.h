@@ -1,5 +1,5 @@
 /*
- * convert.h — replies as Lua's values and back, by Redis's rules (docs/SCRIPTS.md has them).
+ * convert.h — replies as Lua's values and back, by Redis's rules (SCRIPTS.md has them).
  */
 #pragma once
 

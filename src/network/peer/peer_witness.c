@@ -12,7 +12,7 @@
  *
  * The memory lives as long as this process: where all who knew have died, nobody can tell.
  *
- * Read next: peer_greet.c, docs/CONSISTENCY.md.
+ * Read next: peer_greet.c, docs/applications/CONSISTENCY.md.
  */
 #include "network/peer/peer_link.h"
 

@@ -8,7 +8,7 @@
  *
  * Layout: one allocation per entry; an extendible hash table of 4 KiB segments in the order of the
  * top bits of hash_key(key, seed), so that growing splits one segment in place, and iteration,
- * scans and views all walk the same order (docs/ARCHITECTURE.md, storage).
+ * scans and views all walk the same order (docs/internals/ARCHITECTURE.md, storage).
  *
  * Owned by one data thread.
  */

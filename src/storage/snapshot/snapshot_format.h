@@ -16,7 +16,7 @@
  * The value of a collection is packed text (packed.h).  A large one has as many entries as it
  * takes, one behind the other, all but the first with the flag 64.
  *
- * Read next: snapshot_writer.c, snapshot_reader.c, docs/FORMAT-DISK.md.
+ * Read next: snapshot_writer.c, snapshot_reader.c, docs/internals/FORMAT-DISK.md.
  */
 #pragma once
 

@@ -31,7 +31,7 @@
  * Any write or sync error but ENOSPC is final: aof_failure says so and the process must end
  * (fsync errors cannot be retried: Rebello et al., ATC 2020).  ENOSPC is a state that heals.
  *
- * Read next: aof_reader.h (recovery), docs/FORMAT-DISK.md.
+ * Read next: aof_reader.h (recovery), docs/internals/FORMAT-DISK.md.
  */
 #pragma once
 

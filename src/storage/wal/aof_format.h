@@ -18,7 +18,7 @@
  * record's offset, so a record of an older use of the file, or one that the disk wrote to the wrong
  * place, never looks valid (CRC is a bijection of its starting value).
  *
- * Read next: aof.h (the record's layout), docs/FORMAT-DISK.md.
+ * Read next: aof.h (the record's layout), docs/internals/FORMAT-DISK.md.
  */
 #pragma once
 

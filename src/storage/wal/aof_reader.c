@@ -20,7 +20,7 @@
  *
  * All of it depends on nothing but the bytes.
  *
- * Read next: aof.h, aof_format.h, docs/FORMAT-DISK.md (how the log is read).
+ * Read next: aof.h, aof_format.h, docs/internals/FORMAT-DISK.md (how the log is read).
  */
 #include "storage/wal/aof_reader.h"
 

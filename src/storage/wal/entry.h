@@ -2,7 +2,7 @@
  * entry.h — one log entry: the unit of replication, of the AOF and of apply.
  *
  * The encoded bytes are made once, by the leader; the same bytes go into its AOF, into the
- * followers' AOFs and through apply.  Layout (little-endian, docs/FORMAT-DISK.md):
+ * followers' AOFs and through apply.  Layout (little-endian, docs/internals/FORMAT-DISK.md):
  *
  *    0 u64 index     8 u64 term     16 u64 time_ms     24 u8 kind   25 u8 flags   26 u16 group
  *   28 u32 seed     [32 u64 node, u64 boot, u64 seq, u64 floor: ENTRY_HAS_ORIGIN]     body ...

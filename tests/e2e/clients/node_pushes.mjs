@@ -74,7 +74,7 @@ async function cache() {
         await reader.set("own", String(number));
         assert.equal(await reader.get("own"), String(number));
     });
-    // A late replica may invalidate once more what the last read has seen (docs/PUBSUB.md).
+    // A late replica may invalidate once more what the last read has seen (PUBSUB.md).
     const hits = reader.clientSideCache.stats().hitCount;
     for (let reads = 0; reads < 3; reads++) {
         await reader.get("own");

@@ -2,7 +2,7 @@
  * effects.c — I11 and I13, by the numbers that values carry: an acknowledged write is in the
  * committed chain; a write that was refused is in it never; every value that a read shows, at any
  * level, is committed; ANY reads of one connection see what it wrote, and do not go back.  I39: the
- * writes of a connection take effect in their order, wherever docs/CONSISTENCY.md promises that.
+ * writes of a connection take effect in their order, wherever CONSISTENCY.md promises that.
  *
  * (That an unanswered write takes effect at most once, and a repeated one of a session exactly
  * once, is for the linearizability of appends and counters to show: I9, I12.)

@@ -201,7 +201,7 @@ static void on_log_event(void *owner, const char *event, const struct log_field 
 }
 
 /* With maxmemory alone, only the node's memory bounds what subscribers hold in their first 200 ms
- * of silence (docs/MEMORY.md).  Such a life gets a small machine. */
+ * of silence (docs/operations/MEMORY.md).  Such a life gets a small machine. */
 static bool has_burst(const struct iso_plan *plan)
 {
     return plan->trouble->kind == ISO_SUBSCRIBER && !plan->is_paced &&
@@ -326,10 +326,10 @@ enum {
     /* What is on its way between nodes belongs to no client: log entries that a replica or the disk
      * still needs, and the queues of links (PEER_*_QUEUE_BYTES_MAX). */
     IN_TRANSIT_MIB = 16,
-    OVERSHOOT_MIB = 24, /* docs/MEMORY.md: by so much a node may exceed maxmemory */
+    OVERSHOOT_MIB = 24, /* docs/operations/MEMORY.md: by so much a node may exceed maxmemory */
 };
 
-/* No limit counts the log entries that wait for a slow disk (docs/MEMORY.md).  They are held for
+/* No limit counts the log entries that wait for a slow disk (MEMORY.md).  They are held for
  * the replicas, and in a buffer for the file that grows by doubling. */
 static uint64_t backlog_bytes(const struct iso *iso)
 {

@@ -320,7 +320,7 @@ static bool run_spop(struct model *model, const struct step *step)
            (count < wanted && !is_there(model, model->selected, name_at(model, step, 1)));
 }
 
-/* A pop that waits for several keys looks at them at different moments (docs/QUEUES.md).  So it is
+/* A pop that waits for several keys looks at them at different moments (QUEUES.md).  So it is
  * judged by one key: that of its reply, for an error one of another type, or else the first. */
 static struct slice key_waited_for(const struct model *model, const struct step *step)
 {

@@ -3,7 +3,7 @@
  * called dead, and nothing that is not fresh, ours and meant for us changes anything.
  *
  * MEMBERSHIP_MINUTES=n: how long the clusters without a death live (default 10 simulated minutes).
- * MEMBERSHIP_MEASURE=1: prints what docs/PERFORMANCE.md shows.
+ * MEMBERSHIP_MEASURE=1: prints what docs/reference/PERFORMANCE.md shows.
  */
 #include "membership_world.h"
 

@@ -357,7 +357,7 @@ static uint32_t count_moved_by_leave(struct members members, struct placement pl
     return count_moved(&members, &placement);
 }
 
-/* MEASURE=1 prints the figures of docs/PERFORMANCE.md. */
+/* MEASURE=1 prints the figures of docs/reference/PERFORMANCE.md. */
 TEST(a_few_groups_double_and_a_join_moves_about_its_share)
 {
     enum { NAMES = 10 };

@@ -457,7 +457,7 @@ TEST(settings_change_together)
     members_found(&members, &a);
     struct buffer body = { 0 };
     members_settings_encode(both, 2, &body);
-    CHECK_EQ(body.size, 20); /* docs/FORMAT-WIRE.md */
+    CHECK_EQ(body.size, 20); /* docs/internals/FORMAT-WIRE.md */
     for (size_t size = 0; size < body.size; size++) {
         struct members cut = members;
         bool is_one = size == 11; /* the first of them: an entry of its own */

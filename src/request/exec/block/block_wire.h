@@ -13,7 +13,7 @@
  *
  * The lower half of an id is its slot, which a node uses again only after LEAVE.
  *
- * Pure.  The bytes: docs/FORMAT-WIRE.md.
+ * Pure.  The bytes: docs/internals/FORMAT-WIRE.md.
  */
 #pragma once
 
