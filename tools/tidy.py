@@ -6,7 +6,7 @@
   - every C file begins with a comment that says what it is
   - calls that belong to one place (the heap, the clock, the disk) occur nowhere else
   - no mutable statics at file scope
-  - links between documents resolve
+  - links between documents resolve, and their prose has at most 120 columns
 
 Exceptions are named in the tables below, each with its reason.
 """
@@ -15,6 +15,8 @@ import os
 import re
 import subprocess
 import sys
+
+import wrap
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 LINE_COLUMNS_MAX = 100
@@ -202,6 +204,14 @@ def check_links(tidy, path):
                 tidy.report(path, number, f"link to #{place}, which {name or path} does not have")
 
 
+def check_prose(tidy, path):
+    lines = [(is_prose, line) for is_prose, block in wrap.blocks(read(path)) for line in block]
+    for number, (is_prose, line) in enumerate(lines, 1):
+        if is_prose and len(line) > wrap.COLUMNS_MAX:
+            tidy.report(path, number, f"{len(line)} columns, at most {wrap.COLUMNS_MAX}: "
+                        f"run tools/wrap.py {path}")
+
+
 def main():
     tidy = Tidy()
     files = repository_files()
@@ -212,6 +222,7 @@ def main():
             check_lines(tidy, path, read(path))
         elif path.endswith(".md"):
             check_links(tidy, path)
+            check_prose(tidy, path)
     print(f"tidy: {len(files)} files, {tidy.problems} problems")
     return 1 if tidy.problems else 0
 
