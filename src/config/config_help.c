@@ -126,6 +126,18 @@ static void markdown_append(struct buffer *out, const char *text)
     }
 }
 
+/* A node changes these defaults when it becomes a member (control/cluster.c). */
+static const char *member_default(const struct config_option *option)
+{
+    if (option == config_option_at(CONFIG_ID_appendfsync)) {
+        return "; in a cluster `always`";
+    }
+    if (option == config_option_at(CONFIG_ID_strong_reads)) {
+        return "; in a cluster on virtual machines `readindex`";
+    }
+    return "";
+}
+
 static void docs_row(struct buffer *out, const struct config_option *option)
 {
     struct buffer values = { 0 };
@@ -134,8 +146,9 @@ static void docs_row(struct buffer *out, const struct config_option *option)
     buffer_printf(out, "| `%s` | ", option->name);
     markdown_append(out, values.data);
     buffer_free(&values);
-    buffer_printf(out, option->initial[0] != '\0' ? " | `%s` | %s | " : " | %s | %s | ",
-                  option->initial, (option->flags & CONFIG_MUTABLE) != 0 ? "yes" : "");
+    buffer_printf(out, option->initial[0] != '\0' ? " | `%s`%s | %s | " : " | %s%s | %s | ",
+                  option->initial, member_default(option),
+                  (option->flags & CONFIG_MUTABLE) != 0 ? "yes" : "");
     markdown_append(out, option->help);
     buffer_append_text(out, " |\n");
 }
