@@ -118,6 +118,7 @@ struct config {
     uint32_t migrate_rate;       /* MiB a second; 0: no limit */
     uint32_t request_timeout;    /* milliseconds */
     enum config_strong_reads strong_reads;
+    uint16_t sentinel_port, replica_port; /* 0: none */
     char *sentinel_master_name;
     enum config_client_list client_list;
     uint32_t heartbeat_ms, election_timeout_ms;

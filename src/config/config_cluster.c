@@ -151,6 +151,22 @@ bool config_seeds_ok(struct slice value, struct buffer *error)
 
 /* ── what must fit together ──────────────────────────────────────────────────────────────────── */
 
+static bool is_used_twice(const struct config *config, uint16_t port)
+{
+    const uint32_t ports[] = { config->port,
+                               config->tls_port,
+                               config->slot_port,
+                               config->sentinel_port,
+                               config->replica_port,
+                               config->metrics_port,
+                               config_cluster_port(config) };
+    uint32_t uses = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(ports); i++) {
+        uses += ports[i] == port;
+    }
+    return port != 0 && uses > 1;
+}
+
 static const char *cluster_trouble(const struct config *config)
 {
     if (config->election_timeout_ms < 2 * config->heartbeat_ms) {
@@ -167,6 +183,12 @@ static const char *cluster_trouble(const struct config *config)
     if (config->slot_port != 0 &&
         (config->slot_port == config->port || config->slot_port == config_cluster_port(config))) {
         return "slot-port: must differ from port and cluster-port";
+    }
+    if (is_used_twice(config, config->sentinel_port)) {
+        return "sentinel-port: must differ from the node's other ports";
+    }
+    if (is_used_twice(config, config->replica_port)) {
+        return "replica-port: must differ from the node's other ports";
     }
     if (!config_wants_cluster(config)) {
         return NULL;

@@ -197,6 +197,41 @@ static int listen_failed(const char *host, uint16_t port, int status, char *erro
     return status;
 }
 
+static uint16_t port_of(const struct config *config, enum port_kind kind)
+{
+    const uint16_t ports[PORT_KINDS] = {
+        [PORT_PLAIN] = config->port,           [PORT_TLS] = config->tls_port,
+        [PORT_SLOTS] = config->slot_port,      [PORT_SENTINEL] = config->sentinel_port,
+        [PORT_REPLICA] = config->replica_port,
+    };
+    return ports[kind];
+}
+
+static bool has_port(const struct config *config, enum port_kind kind)
+{
+    return kind == PORT_PLAIN ? config_has_plain_port(config) : port_of(config, kind) != 0;
+}
+
+static void listening_log(struct node *node, enum port_kind kind, const char *host)
+{
+    uint16_t port = kind == PORT_PLAIN ? server_port(node->server) : port_of(node->config, kind);
+    if (kind == PORT_PLAIN) {
+        log_event(node->log, LOG_INFO, "listening", LOG_STR("host", host), LOG_U64("port", port));
+    } else if (kind == PORT_TLS) {
+        log_event(node->log, LOG_INFO, "listening_tls", LOG_STR("host", host),
+                  LOG_U64("port", port));
+    } else if (kind == PORT_SLOTS) {
+        log_event(node->log, LOG_INFO, "listening_slots", LOG_STR("host", host),
+                  LOG_U64("port", port));
+    } else if (kind == PORT_SENTINEL) {
+        log_event(node->log, LOG_INFO, "listening_sentinel", LOG_STR("host", host),
+                  LOG_U64("port", port));
+    } else {
+        log_event(node->log, LOG_INFO, "listening_replica", LOG_STR("host", host),
+                  LOG_U64("port", port));
+    }
+}
+
 int node_listen(struct node *node, char *error, size_t error_size)
 {
     const struct config *config = node->config;
@@ -211,31 +246,15 @@ int node_listen(struct node *node, char *error, size_t error_size)
     node->cluster.server = node->server;
     container_limit_clients(node);
     server_limit_arguments(node->server, config->proto_max_bulk_len);
-    for (uint32_t i = 0; config_has_plain_port(config) && i < config->host.count; i++) {
-        int status = server_listen(node->server, config->host.items[i], config->port);
-        if (status < 0) {
-            return listen_failed(config->host.items[i], config->port, status, error, error_size);
+    for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
+        for (uint32_t i = 0; has_port(config, kind) && i < config->host.count; i++) {
+            const char *host = config->host.items[i];
+            int status = server_listen(node->server, kind, host, port_of(config, kind));
+            if (status < 0) {
+                return listen_failed(host, port_of(config, kind), status, error, error_size);
+            }
+            listening_log(node, kind, host);
         }
-        log_event(node->log, LOG_INFO, "listening", LOG_STR("host", config->host.items[i]),
-                  LOG_U64("port", server_port(node->server)));
-    }
-    for (uint32_t i = 0; config->tls_port != 0 && i < config->host.count; i++) {
-        int status = server_listen_tls(node->server, config->host.items[i], config->tls_port);
-        if (status < 0) {
-            return listen_failed(config->host.items[i], config->tls_port, status, error,
-                                 error_size);
-        }
-        log_event(node->log, LOG_INFO, "listening_tls", LOG_STR("host", config->host.items[i]),
-                  LOG_U64("port", config->tls_port));
-    }
-    for (uint32_t i = 0; config->slot_port != 0 && i < config->host.count; i++) {
-        int status = server_listen_slots(node->server, config->host.items[i], config->slot_port);
-        if (status < 0) {
-            return listen_failed(config->host.items[i], config->slot_port, status, error,
-                                 error_size);
-        }
-        log_event(node->log, LOG_INFO, "listening_slots", LOG_STR("host", config->host.items[i]),
-                  LOG_U64("port", config->slot_port));
     }
     return monitor_listen(node, error, error_size);
 }
@@ -259,13 +278,13 @@ static int probe_port(struct node *node, uint16_t port, char *error, size_t erro
 static int probe_clients_ports(struct node *node, char *error, size_t error_size)
 {
     const struct config *config = node->config;
-    int status = probe_port(node, config->port, error, error_size);
-    if (status == 0 && config->tls_port != 0) {
-        status = probe_port(node, config->tls_port, error, error_size);
+    int status = 0;
+    for (enum port_kind kind = 0; status == 0 && kind < PORT_KINDS; kind++) {
+        if (has_port(config, kind)) {
+            status = probe_port(node, port_of(config, kind), error, error_size);
+        }
     }
-    return status < 0 || config->slot_port == 0
-               ? status
-               : probe_port(node, config->slot_port, error, error_size);
+    return status;
 }
 
 static void make_run_id(struct node *node)

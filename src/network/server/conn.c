@@ -26,7 +26,7 @@ static const struct parse_limits limits_noauth = {
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
-void conn_open(struct server *server, struct io_socket *socket, bool by_slots)
+void conn_open(struct server *server, struct io_socket *socket, enum port_kind kind)
 {
     struct conn *conn = mem_zalloc(sizeof(*conn));
     conn->server = server;
@@ -34,7 +34,8 @@ void conn_open(struct server *server, struct io_socket *socket, bool by_slots)
     conn->info.id = ++server->next_id;
     conn->info.authenticated = !server->options.auth_required;
     conn->info.is_checked = server->options.is_default_checked;
-    conn->info.by_slots = by_slots;
+    conn->info.by_slots = kind == PORT_SLOTS;
+    conn->info.port_kind = (uint8_t)kind;
     conn->info.created_ms = server->now_ms;
     conn->info.active_ms = server->now_ms;
     conn->info.descriptor = io_socket_descriptor(server->io, socket);

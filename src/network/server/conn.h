@@ -52,7 +52,7 @@
 #include "network/server/server.h"
 
 enum {
-    SERVER_LISTENERS_MAX = 48,  /* three for each address */
+    SERVER_LISTENERS_MAX = 80,  /* five for each address */
     SERVER_SPARES_MAX = 64,     /* output buffers kept for reuse */
     SPARE_BYTES = 16 << 10,     /* a fresh output buffer, while there are spares */
     CROWDED_BYTES = 1 << 10,    /* a fresh one when more connections answer than that */
@@ -202,7 +202,7 @@ struct server {
     bool is_held, is_stopping;
     struct io_socket *listeners[SERVER_LISTENERS_MAX];
     uint32_t listeners_count;
-    struct io_socket *slot_listener; /* the first for cluster-aware clients, of listeners */
+    uint16_t ports[PORT_KINDS]; /* 0: it has no such listener */
 
     struct conn_list open; /* in order of id */
     struct conn_list detached;
@@ -261,7 +261,7 @@ void conn_table_free(struct server *server);
 /* ── conn.c ──────────────────────────────────────────────────────────────────────────────────── */
 
 /* Takes an accepted socket. */
-void conn_open(struct server *server, struct io_socket *socket, bool by_slots);
+void conn_open(struct server *server, struct io_socket *socket, enum port_kind kind);
 /* Frees a detached connection when nothing keeps it any more: no pass, no answer, no ticket. */
 void conn_release(struct conn *conn);
 /* Frees the memory of a connection that is in no list. */

@@ -42,39 +42,20 @@ void server_limit_arguments(struct server *server, uint64_t bytes)
     };
 }
 
-static int listen_for(struct server *server, const char *host, uint16_t port, void *owner,
-                      enum io_role role)
+int server_listen(struct server *server, enum port_kind kind, const char *host, uint16_t port)
 {
     if (server->listeners_count == SERVER_LISTENERS_MAX) {
         return -ENOSPC;
     }
     struct io_socket *listener = NULL;
-    int status = io_listen(server->io, host, port, owner, &listener);
+    int status = io_listen(server->io, host, port, &server->ports[kind], &listener);
     if (status < 0) {
         return status;
     }
-    io_socket_role(server->io, listener, role);
+    io_socket_role(server->io, listener, kind == PORT_TLS ? IO_ROLE_CLIENT_TLS : IO_ROLE_CLIENT);
+    server->ports[kind] = io_socket_port(server->io, listener);
     server->listeners[server->listeners_count++] = listener;
     return 0;
-}
-
-int server_listen(struct server *server, const char *host, uint16_t port)
-{
-    return listen_for(server, host, port, server, IO_ROLE_CLIENT);
-}
-
-int server_listen_tls(struct server *server, const char *host, uint16_t port)
-{
-    return listen_for(server, host, port, server, IO_ROLE_CLIENT_TLS);
-}
-
-int server_listen_slots(struct server *server, const char *host, uint16_t port)
-{
-    int status = listen_for(server, host, port, &server->slot_listener, IO_ROLE_CLIENT);
-    if (status == 0 && server->slot_listener == NULL) {
-        server->slot_listener = server->listeners[server->listeners_count - 1];
-    }
-    return status;
 }
 
 uint16_t server_port(const struct server *server)
@@ -84,7 +65,7 @@ uint16_t server_port(const struct server *server)
 
 uint16_t server_slot_port(const struct server *server)
 {
-    return server->slot_listener == NULL ? 0 : io_socket_port(server->io, server->slot_listener);
+    return server->ports[PORT_SLOTS];
 }
 
 void server_stop_accepting(struct server *server)
@@ -93,7 +74,7 @@ void server_stop_accepting(struct server *server)
         io_close(server->io, server->listeners[i]);
     }
     server->listeners_count = 0;
-    server->slot_listener = NULL;
+    memset(server->ports, 0, sizeof(server->ports));
     server->is_stopping = true;
 }
 
@@ -134,10 +115,10 @@ const struct server_stats *server_stats(const struct server *server)
 
 /* ── events ──────────────────────────────────────────────────────────────────────────────────── */
 
-/* The two owners of listeners: the server, and for cluster-aware clients its slot_listener. */
+/* The owner of a listener is its element of server->ports. */
 static bool is_listener(const struct server *server, const void *owner)
 {
-    return owner == server || owner == &server->slot_listener;
+    return (uintptr_t)owner - (uintptr_t)server->ports < sizeof(server->ports);
 }
 
 static void server_accept(struct server *server, const struct io_event *event)
@@ -148,7 +129,8 @@ static void server_accept(struct server *server, const struct io_event *event)
         return;
     }
     if (server->stats.clients < server->options.clients_max) {
-        conn_open(server, event->socket, /* by_slots= */ event->owner != server);
+        const uint16_t *port = event->owner;
+        conn_open(server, event->socket, (enum port_kind)(port - server->ports));
         return;
     }
     server->stats.connections_rejected += 1;

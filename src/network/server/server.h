@@ -79,15 +79,12 @@ struct server *server_new(struct io *io, const struct server_options *options);
 void server_free(struct server *server);
 /* STRING_BYTES_MAX at first, and at most. */
 void server_limit_arguments(struct server *server, uint64_t bytes);
+/* The ports for clients.  A connection remembers which one it came by. */
+enum port_kind { PORT_PLAIN, PORT_TLS, PORT_SLOTS, PORT_SENTINEL, PORT_REPLICA, PORT_KINDS };
 /* May be called for several addresses.  port 0: the kernel chooses, see server_port (of the first).
  * < 0: -errno. */
-int server_listen(struct server *server, const char *host, uint16_t port);
+int server_listen(struct server *server, enum port_kind kind, const char *host, uint16_t port);
 uint16_t server_port(const struct server *server);
-/* The same for clients that must speak TLS. */
-int server_listen_tls(struct server *server, const char *host, uint16_t port);
-/* The same for cluster-aware clients: their connections are marked (conn_by_slots).  After the
- * first server_listen. */
-int server_listen_slots(struct server *server, const char *host, uint16_t port);
 uint16_t server_slot_port(const struct server *server);       /* 0: none */
 struct server_options *server_options(struct server *server); /* CONFIG SET changes them in place */
 const struct server_stats *server_stats(const struct server *server);
@@ -263,6 +260,7 @@ struct conn_info {
     const struct acl_user *user; /* borrowed; NULL: default */
     bool no_evict, no_touch, read_only, is_blocked;
     bool by_slots;        /* came by the slot port: wants to be told where a key's leader is */
+    uint8_t port_kind;    /* enum port_kind */
     uint8_t parking;      /* enum conn_parking */
     bool wants_rdb;       /* REPLCONF rdb-only: SYNC is for a file, and no replica */
     uint8_t database;     /* SELECT */
@@ -291,6 +289,7 @@ struct conn_info {
     bool is_subscribed;            /* it is never idle */
     bool has_channels;             /* it is in the class pubsub of client-output-buffer-limit */
     uint64_t stopped_ms;    /* since when its next request waits (request/front/order.h); or 0 */
+    uint64_t census_round;  /* that its INFO waits for (control/census.h); 0: none */
     struct conn_seen *seen; /* owned; CONN_SEEN of them, or NULL: nothing yet */
 };
 
@@ -332,6 +331,11 @@ static inline bool conn_is_checked(const struct conn *conn)
 static inline bool conn_by_slots(const struct conn *conn)
 {
     return conn_state(conn)->by_slots;
+}
+/* Scripts and other nodes have no connection: NULL counts as the plain port. */
+static inline enum port_kind conn_port_kind(const struct conn *conn)
+{
+    return conn != NULL ? (enum port_kind)conn_state(conn)->port_kind : PORT_PLAIN;
 }
 /* Whose keys the next command means; between MULTI and EXEC a queued SELECT counts. */
 uint32_t conn_database(const struct conn *conn);

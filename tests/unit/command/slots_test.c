@@ -52,6 +52,7 @@ static void begin_three(struct fixture *f)
     f->fake.member_count = 3;
     f->fake.host.partition = plan_partition;
     f->conn->info.by_slots = true;
+    f->conn->info.port_kind = PORT_SLOTS;
     for (uint32_t i = 0; i < 3; i++) {
         member_set(f, i, 9000 + i, "ALIVE");
     }

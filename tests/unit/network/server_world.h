@@ -182,7 +182,7 @@ static struct world *world_new(uint32_t clients_max)
     struct world *world = calloc(1, sizeof(*world));
     struct server_options options = { .clients_max = clients_max, .now_ms = 1000 };
     world->server = server_new(&world->io, &options);
-    CHECK_EQ(server_listen(world->server, "127.0.0.1", 0), 0);
+    CHECK_EQ(server_listen(world->server, PORT_PLAIN, "127.0.0.1", 0), 0);
     CHECK_EQ(server_port(world->server), 7001);
     world->batch = PIPELINE_BATCH;
     world->listener = world->server->listeners[0];
