@@ -124,7 +124,7 @@ def throughput(run: Run, systems: list[System], figure: str, test: Test, pipelin
                       / 1000 for i in range(len(systems))])
         times.append([(servers.cpu_of(system) - begun) * 1e6 / requests
                       for system, begun in zip(systems, before)])
-    run.say(f"{figure}, pipeline {pipeline}: µs of processor time", times)
+    run.say(f"{figure}, pipeline {pipeline}: µs of CPU time", times)
     run.say(f"{figure}, pipeline {pipeline}: thousands a second", rates, more_is_better=True)
 
 
@@ -273,7 +273,7 @@ def mixed_on(run: Run, systems: list[System], figure: str, rounds: int) -> None:
                       for i in range(len(systems))])
         times.append([(servers.cpu_of(system) - begun) * 1e6 / (4 * rounds)
                       for system, begun in zip(systems, before)])
-    run.say(f"{figure}: µs of processor time", times)
+    run.say(f"{figure}: µs of CPU time", times)
     run.say(f"{figure}: thousands a second", rates, more_is_better=True)
     end(systems)
 

@@ -1,5 +1,9 @@
 /*
  * outbox.c — see outbox.h.
+ *
+ * Holding frames back while the log waits, or while each turn brings more, saves frames but no CPU
+ * time: it causes more context switches.  With hundreds of groups, letting spare followers sync
+ * later costs more CPU time, too.
  */
 #include "replication/outbox.h"
 

@@ -23,6 +23,9 @@
  * A new leader knows what is committed only when an entry of its own term is (pitfall 4).  Numbers
  * of rounds and attempts are never used twice, not even by the next process (pitfall 5): a late
  * echo proves something about the past only.
+ *
+ * Questions for the read index are not spaced out to collect more reads: a pause of 0.3 ms saves no
+ * CPU time, and costs a tenth of the throughput.
  */
 #include "cluster/raft/raft_internal.h"
 

@@ -24,6 +24,9 @@
  * that follows it, when everything the loop had to send is sent: by the loop's own thread when it
  * has nothing else to do, else by a worker.  After a slow one a worker begins at once.
  *
+ * io_uring would not be cheaper: a bare server for GETs takes the same CPU time with multishot
+ * receives and batched sends as with epoll.
+ *
  * Read next: io_worker.c, io_in_place.h, io_file.c.
  */
 #include "io/io_backend.h"

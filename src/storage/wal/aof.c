@@ -17,6 +17,9 @@
  *   - synced_sequence <= written_sequence <= next_sequence;
  *   - with AOF_SYNC_ALWAYS no write goes to a segment while the one before it is not synced.
  *
+ * There is no pause between two writes: it saves syncs, but its wake-ups cost more.  Batches go
+ * through the page cache, because O_DIRECT gains nothing and costs 5 % under pipelines.
+ *
  * Read next: aof_segments.h (the files), aof_reader.c.
  */
 #include "storage/wal/aof.h"

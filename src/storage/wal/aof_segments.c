@@ -4,6 +4,9 @@
  * Idea: what to do next is computed from the state (choose), never remembered in a call stack;
  * each step has one operation (start) and one consequence (finish).
  *
+ * Zeroing a segment in smaller writes makes no sync cheaper.  With everysec, zeros and full
+ * segments stay in the page cache: the loop would otherwise have to get fresh pages for them.
+ *
  * Read next: aof_segments.h (the rules), aof.c.
  */
 #include "storage/wal/aof_segments.h"
