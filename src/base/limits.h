@@ -115,6 +115,12 @@ enum {
     EFFECTS_KEYS_SEEN_MAX = 4096,     /* that a large change holds; with more it holds all writes */
     EFFECTS_PIECE_BYTES = 1 << 20,    /* of effects that are too large for one entry */
 
+    /* The audit trail: refused logins that a node logs in one period. */
+    AUDIT_PERIOD_MS = 60000,
+    AUDIT_REFUSALS_MAX = 30,
+    AUDIT_ADDRESS_REFUSALS_MAX = 10, /* from one address */
+    AUDIT_SCRIPT_CALLS_MAX = 64,     /* flushes that one run of a script logs */
+
     /* Snapshot. */
     SNAPSHOT_BLOCK_BYTES = 128 << 10,
     SNAPSHOT_GENERATIONS = 2,

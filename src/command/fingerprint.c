@@ -7,6 +7,7 @@
 #include "command/calls.h"
 #include "command/catalog/catalog.h"
 #include "command/command_table.h"
+#include "command/script/caller.h"
 
 static bool is_script(const struct call *call)
 {
@@ -16,16 +17,20 @@ static bool is_script(const struct call *call)
 /* Adds the call's arguments, without its name. */
 static uint64_t hash_call(const struct call *call, enum fingerprint_form form, uint64_t hash)
 {
-    uint32_t database = 0;
-    bool drops_caller = form == FINGERPRINT_PLAIN && is_script(call);
+    struct script_caller caller = is_script(call) ? script_caller_of(call->argc, call->argv)
+                                                  : (struct script_caller){ .argc = call->argc };
     bool drops_code = form != FINGERPRINT_AS_ROUTED && is_script(call) &&
                       call->command->id != COMMAND_ID_eval &&
                       call->command->id != COMMAND_ID_eval_ro;
-    uint32_t argc = drops_caller ? command_scope(call->argc, call->argv, &database) : call->argc;
+    uint32_t argc = caller.argc;
     for (uint32_t i = 1; i < argc; i++) {
         hash = hash_key(i == 1 && drops_code ? catalog_name(call->argv[i]) : call->argv[i], hash);
     }
-    if (argc < call->argc && database_must_mark(database, call->argv[argc - 1])) {
+    if (form != FINGERPRINT_PLAIN && caller.tracker.size + caller.user.size > 0) {
+        /* No form includes the address, which the repetition does not share. */
+        size_t size = DATABASE_MARK_BYTES + 1 + caller.tracker.size + caller.user.size;
+        hash = hash_key(slice_make(call->argv[argc].data, size), hash);
+    } else if (argc < call->argc && database_must_mark(caller.database, call->argv[argc - 1])) {
         hash = hash_key(slice_make(call->argv[argc].data, DATABASE_MARK_BYTES), hash);
     }
     return hash;

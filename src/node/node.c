@@ -491,6 +491,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     trace_tick(shard->answers.tracer, now_ns);
     node_sample_memory(node);
     vitals_step(&node->cluster);
+    audit_tick(&node->audit, shard->now_ms);
     note_disk_full(node);
     note_faults(node);
     upgrade_step(&node->cluster);
@@ -653,6 +654,7 @@ void node_deinit(struct node *node)
     if (node->server != NULL) {
         server_free(node->server);
     }
+    audit_tick(&node->audit, UINT64_MAX);
     acl_free(node->acl);
     buffer_free(&node->users_followed);
     buffer_free(&node->cluster.users);

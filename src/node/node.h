@@ -18,6 +18,7 @@
 
 #include "answer/meter.h"
 #include "command/admin/host.h"
+#include "command/audit/audit.h"
 #include "config/config.h"
 #include "control/cluster.h"
 #include "node/container.h"
@@ -60,6 +61,7 @@ struct node {
     struct sentinel sentinel;
     struct snapshots snapshots;
     struct scrub scrub;
+    struct audit audit;
     struct acl *acl;              /* owned */
     struct buffer users_followed; /* the cluster's text that it was made of ... */
     struct change_listener notify_listener;

@@ -351,6 +351,8 @@ void node_open_pipeline(struct node *node)
         catalog_peers_init(&node->front.catalog, &node->shard);
         rates_set(&node->front.rates, node->config);
         host_init(node);
+        node->audit.log = node->log;
+        node->host.audit = &node->audit;
         host_users_init(node);
         host_scripts_init(node);
     }

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "command/acl/check.h"
 #include "command/admin/admin.h"
+#include "command/audit/audit.h"
 #include "command/push/topics.h"
 
 struct acl_reading acl_reading_of(const struct acl *acl, bool is_stored)
@@ -64,14 +65,17 @@ bool acl_is_open(const struct host *host)
 /* A name that is no user's, or of one who is off, leaves the connection as it is. */
 static void log_in_by_certificate(void *owner, struct conn *conn, struct slice name)
 {
-    bool is_in = acl_log_in_named(owner, conn, name);
-    (void)is_in;
+    struct host *host = owner;
+    if (!acl_log_in_named(host, conn, name) && acl_users_find(&host->acl->users, name) != NULL) {
+        audit_login_refused(host, conn, name, "certificate", host->time_us(host) / 1000);
+    }
 }
 
 void acl_follow_options(struct host *host)
 {
     struct server_options *options = server_options(host->server);
     options->on_named = host->acl->takes_certificates ? log_in_by_certificate : NULL;
+    options->on_tagged_reply = audit_reply;
     options->owner = host;
     options->auth_required = !acl_is_open(host);
     options->is_default_checked = !acl_user_is_almighty(host->acl->default_user);
@@ -194,6 +198,7 @@ bool acl_log_in(struct host *host, struct conn *conn, struct slice name, struct 
     if (!is_in) {
         struct acl_denial denial = { .reason = ACL_DENIED_AUTH, .object = slice_from("AUTH") };
         host->auth_failures++;
+        audit_login_refused(host, conn, name, "password", now_ms);
         acl_denials_note(&host->acl->denials, &denial, name, conn, now_ms);
     }
     return is_in;

@@ -41,6 +41,7 @@
 
 struct acl;
 struct acl_users;
+struct audit;
 struct faults;
 struct server;
 struct conn;
@@ -258,6 +259,7 @@ struct host {
     struct command_stats *command_stats; /* command_rows() of them */
     struct error_stats *error_stats;
     struct acl *acl;
+    struct audit *audit; /* NULL: nothing is audited */
     struct slowlog *slowlog;
     struct samples *samples;
     struct latency *latency;

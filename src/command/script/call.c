@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
+#include "command/audit/audit.h"
 #include "command/effect.h"
 #include "command/overlay/remote.h"
 #include "command/push/monitor.h"
@@ -358,6 +359,23 @@ static void count_call(const struct script_engine *engine, const struct command 
     }
 }
 
+/* Every run logs its flushes, since any run may be the one that commits. */
+static void audit_write(const struct script_engine *engine, const struct call *call)
+{
+    struct script_run *run = engine->run;
+    if ((call->command->flags & COMMAND_WRITE) == 0 ||
+        (call->command->flags & COMMAND_KEYSPACE) == 0 || run->audited == AUDIT_SCRIPT_CALLS_MAX) {
+        return;
+    }
+    struct audit_actor actor = {
+        .user = run->user_name.size > 0 ? run->user_name : slice_from("default"),
+        .address = run->address,
+        .via = "script",
+    };
+    run->audited++;
+    run->audit_id = audit_call(engine->node.host, &actor, call, run->audit_id);
+}
+
 /* Pushes the reply; true when it is an error. */
 static bool call_command(lua_State *lua)
 {
@@ -395,6 +413,10 @@ static bool call_command(lua_State *lua)
     reply_end(&reply);
     if (UNLIKELY(ctx->effects != NULL && ctx->effects->is_outside)) {
         script_stop(lua, SCRIPT_RUNS_AGAIN);
+    }
+    if (audit_may_cover(call.command) && !reply.is_error &&
+        (remote == NULL || !remote->is_guessing)) {
+        audit_write(engine, &call);
     }
     if (LIKELY(remote == NULL) || remote_call_is_news(remote)) {
         count_call(engine, call.command, is_admitted, &reply);

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
+#include "command/audit/audit.h"
 #include "command/catalog/catalog.h"
 #include "command/effect.h"
 #include "command/script/api.h"
@@ -242,6 +243,7 @@ static bool begin(struct command_ctx *ctx, struct evaluation *evaluation, bool i
         .flags = may_write ? 0 : SCRIPT_NO_WRITES,
         .database = caller.database,
         .tracker = caller.tracker,
+        .address = caller.address,
         .protocol = PROTOCOL_RESP2,
         .is_function = is_function,
         .random = ctx->seed,
@@ -271,6 +273,9 @@ static void evaluate(struct command_ctx *ctx, struct evaluation *evaluation)
         reply_failed(run, &error, ctx->reply);
     } else {
         reply_stopped(engine, run, ctx->reply);
+        if (run->audit_id != 0) {
+            audit_failed(engine->node.host, run->audit_id, slice_from("STOPPED"));
+        }
         /* Too much may be the doing of others in the same overlay: who logs it finds that out. */
         if (ctx->effects != NULL && run->stop != SCRIPT_TOO_LARGE) {
             ctx->effects->is_abandoned = true;

@@ -49,6 +49,9 @@ struct script_run {
     struct slice name;           /* for errors: the SHA-1, or the function's */
     const struct acl_user *user; /* NULL: may do everything */
     struct slice user_name;
+    struct slice address; /* of the client; empty: not known */
+    uint32_t audit_id;    /* command/audit/audit.h; 0: no call was audited */
+    uint32_t audited;     /* calls */
     struct slice tracker; /* who is to learn what it reads (push/tracking.h); or empty */
     uint32_t flags;       /* enum script_flag */
     uint32_t database;

@@ -12,6 +12,7 @@
 #include "base/database.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "command/command.h"
 #include "command/secrets.h"
 
 #include <stdio.h>
@@ -149,13 +150,23 @@ static void drop_oldest(struct slowlog *log)
     log->count--;
 }
 
+/* Whether the last argument is the node's own: a database, or the caller of a script. */
+static bool ends_with_scope(const struct slice *argv, uint32_t argc)
+{
+    if (argc < 2 || !database_is_marked(argv[argc - 1])) {
+        return false;
+    }
+    const struct command *command = command_lookup(argv[0]);
+    return database_bare(argv[argc - 1]).size == 0 ||
+           (command != NULL && (command->flags & COMMAND_SCRIPT) != 0);
+}
+
 /* Trims as Redis does: the 32nd of more arguments becomes "... (n more arguments)", an argument of
  * more than 128 bytes ends in "... (n more bytes)".  Keys are shown without their database, and an
  * argument that only names the database is left out. */
 struct slowlog_args *slowlog_args_new(const struct slice *argv, uint32_t argc)
 {
-    argc -=
-        argc > 1 && database_is_marked(argv[argc - 1]) && database_bare(argv[argc - 1]).size == 0;
+    argc -= ends_with_scope(argv, argc);
     uint32_t kept = argc < SLOWLOG_ARGS_MAX ? argc : SLOWLOG_ARGS_MAX;
     size_t room = sizeof(struct slowlog_args) + kept * sizeof(struct slice);
     for (uint32_t i = 0; i < kept; i++) {

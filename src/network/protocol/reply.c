@@ -243,6 +243,19 @@ void reply_null_array(struct reply *reply)
     reply_nothing(reply, "*-1\r\n");
 }
 
+bool reply_is_null(const struct reply *reply)
+{
+    size_t size = reply_size(reply);
+    if (size < 3 || reply->is_error) {
+        return false;
+    }
+    const char *bytes = reply->out->data + reply->start;
+    if (is_json(reply)) {
+        return size >= 4 && memcmp(bytes + size - 4, "null", 4) == 0;
+    }
+    return bytes[0] == '_' || memcmp(bytes, "*-1", 3) == 0 || memcmp(bytes, "$-1", 3) == 0;
+}
+
 void reply_boolean(struct reply *reply, bool value)
 {
     if (!value_begin(reply)) {

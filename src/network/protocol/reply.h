@@ -122,3 +122,5 @@ void reply_replay_named(struct reply *reply, struct slice resp, uint32_t count);
 /* The text of the last error written ("ERR no such key"); valid until the next write.  Of a JSON
  * reply in JSON's escapes.  Empty when there was none. */
 struct slice reply_error_text(const struct reply *reply);
+/* Whether the whole reply is null.  To be asked before reply_end. */
+bool reply_is_null(const struct reply *reply);

@@ -65,7 +65,8 @@ struct slot {
     struct buffer bytes; /* the answer, when it came before its turn */
     struct gap *gaps;    /* owned: of the answer, then of those after it */
     char *id;            /* owned: JSON id to echo */
-    size_t id_size;
+    uint32_t id_size;
+    uint32_t tag;            /* conn_info.reply_tag */
     size_t after;            /* bytes of `later` that follow this answer */
     size_t request_bytes;    /* conn_weigh */
     uint32_t reserved_bytes; /* of the connection's window (conn_window.c) */

@@ -147,6 +147,14 @@ static void answer_settle(struct conn *conn)
     }
 }
 
+static void tag_report(const struct server *server, uint32_t *tag)
+{
+    if (UNLIKELY(*tag != 0)) {
+        server->options.on_tagged_reply(server->options.owner, *tag, &server->reply);
+        *tag = 0;
+    }
+}
+
 static enum protocol conn_protocol(const struct conn *conn)
 {
     ASSERT(conn->info.protocol != PROTOCOL_UNKNOWN);
@@ -178,6 +186,7 @@ void conn_reply_end(struct conn *conn)
         conn->info.reply_mode = CONN_REPLY_ON;
     }
     const struct buffer *out = conn->server->reply.out;
+    tag_report(conn->server, &conn->info.reply_tag);
     size_t size = answer_end(conn, is_silent);
     if (UNLIKELY(conn->server->reply.gaps != NULL)) {
         answer_place_gaps(conn, conn->slots_tail - 1);
@@ -214,11 +223,12 @@ uint64_t conn_defer(struct conn *conn, struct slice id)
     }
     uint64_t ticket = conn->slots_tail++;
     struct slot *slot = slot_at(conn, ticket);
-    *slot = (struct slot){ .protocol = conn_protocol(conn) };
+    *slot = (struct slot){ .protocol = conn_protocol(conn), .tag = conn->info.reply_tag };
+    conn->info.reply_tag = 0;
     slots_fetch(conn, ticket);
     if (UNLIKELY(id.size > 0)) {
         slot->id = mem_alloc(id.size);
-        slot->id_size = id.size;
+        slot->id_size = (uint32_t)id.size;
         memcpy(slot->id, id.data, id.size);
     }
     if (UNLIKELY(conn->info.reply_mode != CONN_REPLY_ON)) {
@@ -296,6 +306,7 @@ void conn_deferred_end(struct conn *conn, uint64_t ticket)
     if (slot->reserved_bytes > 0) {
         conn_window_release(conn, slot, &conn->server->reply);
     }
+    tag_report(conn->server, &slot->tag);
     size_t size = answer_end(conn, /* is_silent= */ false);
     if (UNLIKELY(conn->server->reply.gaps != NULL)) {
         answer_place_gaps(conn, ticket);

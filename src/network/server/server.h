@@ -60,6 +60,8 @@ struct server_options {
     uint64_t idle_timeout_s;      /* 0: none */
     /* Before the first request of a connection whose certificate has a name.  May be NULL. */
     void (*on_named)(void *owner, struct conn *conn, struct slice name);
+    /* The reply to a request with conn_info.reply_tag is complete, even if nobody reads it. */
+    void (*on_tagged_reply)(void *owner, uint32_t tag, const struct reply *reply);
     void *owner;
     /* A connection with conn_info.subscriber is closed. */
     void (*on_subscriber_gone)(struct subscriber *subscriber);
@@ -266,6 +268,7 @@ struct conn_info {
     uint8_t database;     /* SELECT */
     uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
     uint32_t selecting;   /* open EXECs that change the connection */
+    uint32_t reply_tag;   /* of the request that is answered or deferred next; 0: none */
     uint32_t lookups;     /* requests that wait for the code of a script */
     enum conn_reply_mode reply_mode; /* CLIENT REPLY; SKIP_NEXT becomes SKIP at the next request */
     enum consistency consistency;    /* CONSISTENCY command; DEFAULT: the node's */

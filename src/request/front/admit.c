@@ -124,6 +124,7 @@ void admit_and_run(struct dispatch *dispatch, struct request *request, uint64_t 
     if ((LIKELY(!dispatch->front->is_loading) && LIKELY(is_usual(dispatch, request))) ||
         admit(dispatch, request)) {
         conn_note_command(request->conn, request->command->full_name);
+        admit_audit(dispatch, request);
         bool is_busy = UNLIKELY(dispatch->front->busy.number != 0) && busy_takes(dispatch, request);
         if (!is_busy && !catalog_takes(dispatch, request)) {
             run(dispatch, request);

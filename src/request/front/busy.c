@@ -103,6 +103,7 @@ static void answer(struct dispatch *dispatch, struct request *request)
                    ? script_busy_error(script_is_function(dispatch->shard->keyspace.scripts))
                    : "NOAUTH Authentication required.");
     } else if (!conn_is_checked(request->conn) || acl_admits(dispatch, request)) {
+        admit_audit(dispatch, request);
         run_aside(dispatch, request);
     }
 }

@@ -10,49 +10,24 @@
 #include "request/front/front_internal.h"
 
 #include "base/text.h"
-#include "command/acl/acl.h"
-#include "command/admin/host.h"
 #include "command/calls.h"
 #include "command/command_table.h"
-#include "command/push/tracking.h"
-#include "network/server/transaction.h"
+#include "command/script/caller.h"
 
 static bool looks_at_all(const struct command *command)
 {
     return (command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0;
 }
 
-/* What a script needs to know of who sent it (command/script/caller.h); empty: nothing.  A user who
- * may do everything may have lost that when its transaction runs. */
-static struct slice caller_of(struct dispatch *dispatch, const struct request *request)
-{
-    struct conn_info *info = conn_info(request->conn);
-    bool is_named = info->is_checked || transaction_is_open(info);
-    if ((!is_named && info->subscriber == NULL) ||
-        ((request->command->flags & COMMAND_SCRIPT) == 0 &&
-         request->command->id != COMMAND_ID_exec)) {
-        return slice_from("");
-    }
-    struct slice user = slice_from(is_named ? acl_user_of(dispatch->host->acl, info)->name : "");
-    char *bytes = arena_alloc(&dispatch->front->names, 1 + TRACKER_BYTES + user.size);
-    /* The repetition of a numbered request has to be the same request. */
-    size_t size =
-        request->origin_node == 0 ? tracking_name_tracker(info->subscriber, bytes + 1) : 0;
-    bytes[0] = (char)size;
-    memcpy(bytes + 1 + size, user.data, user.size);
-    return slice_make(bytes, size + user.size > 0 ? 1 + size + user.size : 0);
-}
-
 /* True when nothing has to change in database 0. */
-__attribute__((noinline)) static bool stays(const struct request *request)
+__attribute__((noinline)) static bool stays(const struct host *host, const struct request *request)
 {
     const struct command *command = request->command;
     if (command->id == COMMAND_ID_exec) {
         return request->argc == 1;
     }
-    const struct conn_info *info = conn_info(request->conn);
     if ((command->flags & COMMAND_SCRIPT) != 0 &&
-        (info->is_checked || info->subscriber != NULL || transaction_is_open(info))) {
+        script_needs_caller(host, request->conn, command)) {
         return false;
     }
     for (struct key_walk walk = { 0 };
@@ -155,13 +130,19 @@ void database_enter(struct dispatch *dispatch, struct request *request)
         request->command->last_key == 1 && (request->command->flags & COMMAND_MOVABLE_KEYS) == 0;
     if (LIKELY(database == 0 &&
                (has_one_key ? request->argc < 2 || !database_is_marked(request->argv[1])
-                            : stays(request)))) {
+                            : stays(dispatch->host, request)))) {
         return;
     }
     request->has_marked_keys = true;
+    struct slice caller = slice_from("");
+    if ((request->command->flags & COMMAND_SCRIPT) != 0 ||
+        request->command->id == COMMAND_ID_exec) {
+        caller = script_caller_write(dispatch->host, request->conn, request->origin_node != 0,
+                                     &dispatch->front->names);
+    }
     if (request->command->id == COMMAND_ID_exec) {
-        enter_calls(&dispatch->front->names, request, database, caller_of(dispatch, request));
+        enter_calls(&dispatch->front->names, request, database, caller);
     } else {
-        enter_one(&dispatch->front->names, request, database, caller_of(dispatch, request));
+        enter_one(&dispatch->front->names, request, database, caller);
     }
 }

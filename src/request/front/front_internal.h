@@ -3,6 +3,7 @@
  */
 #pragma once
 
+#include "command/audit/audit.h"
 #include "command/push/push.h"
 #include "request/exec/executors.h"
 #include "request/front/front.h"
@@ -13,6 +14,14 @@
  * which it is traced. */
 void admit_and_run(struct dispatch *dispatch, struct request *request, uint64_t now_ns,
                    uint32_t traced_batch);
+
+static inline void admit_audit(const struct dispatch *dispatch, const struct request *request)
+{
+    if (audit_may_cover(request->command)) {
+        struct call call = { request->command, .argc = request->argc, .argv = request->argv };
+        audit_request(dispatch->host, request->conn, &call, /* via= */ NULL);
+    }
+}
 /* The second half of that, for a request that was put together or has waited in the front. */
 void front_run(struct dispatch *dispatch, struct request *request);
 

@@ -181,6 +181,9 @@ static bool add_call(struct dispatch *dispatch, const struct request *request,
         add_answer(dispatch, request, call, &exec->words);
         return true;
     }
+    if (audit_may_cover(command)) {
+        audit_request(dispatch->host, request->conn, call, "multi");
+    }
     words_add_number(&exec->words, call->argc);
     for (uint32_t i = 0; i < call->argc; i++) {
         words_add(&exec->words, call->argv[i]);
