@@ -115,6 +115,11 @@ enum {
     EFFECTS_KEYS_SEEN_MAX = 4096,     /* that a large change holds; with more it holds all writes */
     EFFECTS_PIECE_BYTES = 1 << 20,    /* of effects that are too large for one entry */
 
+    /* Collections that are scanned in one page: those that Redis keeps in a listpack by default. */
+    ONE_PAGE_FIELDS_MAX = 512,
+    ONE_PAGE_MEMBERS_MAX = 128,
+    ONE_PAGE_ITEM_BYTES_MAX = 64,
+
     /* The audit trail: refused logins that a node logs in one period. */
     AUDIT_PERIOD_MS = 60000,
     AUDIT_REFUSALS_MAX = 30,

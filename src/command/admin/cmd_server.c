@@ -186,7 +186,7 @@ void waitaof_command(struct command_ctx *ctx)
 static const char no_replicas[] = "ERR minidb takes no replicas; redis-cli --rdb (6.2 or later) "
                                   "and minidb-cli backup get its keys";
 
-/* What `redis-cli --rdb` says before SYNC. */
+/* What `redis-cli --rdb` and `--functions-rdb` say before SYNC. */
 void replconf_command(struct command_ctx *ctx)
 {
     if (ctx->argc % 2 == 0) {
@@ -194,7 +194,17 @@ void replconf_command(struct command_ctx *ctx)
         return;
     }
     for (uint32_t i = 1; i < ctx->argc; i += 2) {
-        if (!admin_word(ctx, i, "capa") && !admin_word(ctx, i, "rdb-only")) {
+        if (admin_word(ctx, i, "rdb-filter-only") && ctx->conn != NULL) {
+            if (!admin_word(ctx, i + 1, "functions")) {
+                reply_errorf(ctx->reply, "ERR Unrecognized rdb-filter-only option: %.*s",
+                             ADMIN_QUOTED(ctx->argv[i + 1]));
+                return;
+            }
+            if (command_lacks(ctx, FEATURE_KEPT_FUNCTIONS)) {
+                return;
+            }
+            conn_info(ctx->conn)->wants_no_keys = true;
+        } else if (!admin_word(ctx, i, "capa") && !admin_word(ctx, i, "rdb-only")) {
             reply_error(ctx->reply, no_replicas);
             return;
         }

@@ -202,13 +202,47 @@ int scan_items_prepare(struct command_ctx *ctx)
     return request.only_names && command_lacks(ctx, FEATURE_SCAN_NAMES) ? 1 : 0;
 }
 
-/* As items_scan; a set of integers comes whole and in order. */
+/* The options of OBJECT ENCODING do not count, since every replica has to give the same reply. */
+static bool fits_one_page(const struct items *items)
+{
+    struct items_walk walk;
+    struct item item;
+    if (items_count(items) >
+        (items->type == KV_HASH ? ONE_PAGE_FIELDS_MAX : ONE_PAGE_MEMBERS_MAX)) {
+        return false;
+    }
+    for (items_walk_begin(&walk, items, 0); items_next(&walk, &item);) {
+        if (item.member.size > ONE_PAGE_ITEM_BYTES_MAX ||
+            item.value.size > ONE_PAGE_ITEM_BYTES_MAX) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static uint64_t scan_page(const struct command_ctx *ctx, const struct items *items,
+                          struct found *found)
+{
+    const struct scan_request *request = found->request;
+    if (request->cursor != 0 || !command_has(ctx, FEATURE_ONE_PAGE_SCANS) ||
+        !fits_one_page(items)) {
+        return items_scan(items, request->cursor, request->count, found_take, found);
+    }
+    struct items_walk walk;
+    struct item item;
+    for (items_walk_begin(&walk, items, 0); items_next(&walk, &item);) {
+        found_take(found, &item);
+    }
+    return 0;
+}
+
+/* As items_scan; a small collection comes whole, and a set of integers also in order. */
 static uint64_t scan_on(const struct command_ctx *ctx, const struct items *items,
                         struct found *found)
 {
     struct slices members;
     if (!members_in_order(ctx, items, &members)) {
-        return items_scan(items, found->request->cursor, found->request->count, found_take, found);
+        return scan_page(ctx, items, found);
     }
     for (uint64_t i = 0; i < members.count; i++) {
         found_take(found, &(struct item){ .member = members.at[i] });

@@ -265,6 +265,7 @@ struct conn_info {
     uint8_t port_kind;    /* enum port_kind */
     uint8_t parking;      /* enum conn_parking */
     bool wants_rdb;       /* REPLCONF rdb-only: SYNC is for a file, and no replica */
+    bool wants_no_keys;   /* REPLCONF rdb-filter-only functions */
     uint8_t database;     /* SELECT */
     uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
     uint32_t selecting;   /* open EXECs that change the connection */

@@ -8,6 +8,7 @@
  * All partitions are of one moment; before FEATURE_TRANSACTIONS, those of a group.  They are held
  * back until they are whole or large, so that they can be begun anew when their leader changes.
  * Later than that nothing can be taken back, and the connection is closed.
+ * For `--functions-rdb` the file has one piece: the records of FUNCTION DUMP.
  *
  * Read next: command/keys/cmd_readout.c.
  */
@@ -17,6 +18,8 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "rdb/rdb_file.h"
+#include "rdb/rdb_payload.h"
+#include "request/exec/script_code.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -30,7 +33,7 @@ struct sync {
     struct sync *next;
     bool is_listed, has_gap, is_asking;
     bool is_wanted; /* the client has taken all there was */
-    bool is_lost;
+    bool is_lost, has_no_keys;
     char mark[MARK_BYTES + 1];
     uint32_t partition, partitions;
     uint32_t first, end;    /* the partitions of the readout */
@@ -84,6 +87,10 @@ static void held_let_go(struct sync *sync)
 {
     sync->crc = crc64(sync->crc, sync->held.data, sync->held.size);
     buffer_append_slice(&sync->ready, buffer_slice(&sync->held));
+    if (sync->partition == sync->partitions) {
+        rdb_put_end(&sync->ready, sync->crc);
+        buffer_append(&sync->ready, sync->mark, MARK_BYTES);
+    }
     sync->held.size = 0;
     sync->is_wanted = false;
     gap_wake(&sync->gap);
@@ -159,10 +166,18 @@ static bool piece_take(struct sync *sync, struct slice resp)
         sync->ticket = 0;
         sync->failures = 0;
     }
-    if (sync->partition == sync->partitions) {
-        rdb_put_end(&sync->ready, sync->crc);
-        buffer_append(&sync->ready, sync->mark, MARK_BYTES);
+    return true;
+}
+
+static bool functions_take(struct sync *sync, struct slice resp)
+{
+    uint64_t size = 0;
+    if (!line_behind(&resp, "$", &size) || size > resp.size || size < RDB_FOOTER_BYTES) {
+        return false;
     }
+    buffer_append(&sync->held, resp.data, size - RDB_FOOTER_BYTES);
+    sync->partition = sync->partitions;
+    held_let_go(sync);
     return true;
 }
 
@@ -170,8 +185,11 @@ static void answer_take(struct answer_taker *taker, struct slice resp)
 {
     struct sync *sync = (struct sync *)(void *)((char *)taker - offsetof(struct sync, taker));
     sync->is_asking = false;
+    bool (*take)(struct sync *, struct slice) = sync->has_no_keys  ? functions_take
+                                                : sync->asks_group ? group_take
+                                                                   : piece_take;
     if (sync->has_gap && resp.size > 0 &&
-        (resp.data[0] != '%' || !(sync->asks_group ? group_take : piece_take)(sync, resp))) {
+        (resp.data[0] != (sync->has_no_keys ? '$' : '%') || !take(sync, resp))) {
         failure_take(sync, resp);
     }
     sync_release(sync);
@@ -232,6 +250,7 @@ bool sync_takes(struct dispatch *dispatch, struct request *request)
         .next = dispatch->front->syncs,
         .is_listed = true,
         .has_gap = true,
+        .has_no_keys = conn_info(request->conn)->wants_no_keys,
         .partitions = dispatch->shard->keyspace.count,
     };
     dispatch->front->syncs = sync;
@@ -272,6 +291,10 @@ void sync_resume(struct dispatch *dispatch)
         if (sync->has_failed) {
             sync->has_failed = false;
             sync->not_before_ms = now_ms + PAUSE_MS;
+        } else if (due_ms(sync) <= now_ms && sync->has_no_keys) {
+            struct slice argv[] = { slice_from("function"), slice_from("dump") };
+            sync->is_asking = true;
+            catalog_ask(dispatch, &(struct words){ .argc = 2, .argv = argv }, &sync->taker);
         } else if (due_ms(sync) <= now_ms) {
             piece_ask(dispatch, sync);
         }
