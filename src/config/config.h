@@ -183,6 +183,7 @@ struct config {
     uint32_t latency_monitor_threshold; /* milliseconds; 0: off */
     uint32_t hz;
     uint16_t metrics_port; /* 0: none */
+    bool slot_port_per_node;
     bool metrics_name_keys;
     char *notify_keyspace_events; /* as event_classes_write has them */
     /* names of encodings */

@@ -285,6 +285,7 @@ static void apply_options(struct node *node)
     node->host.consistency_default = config->consistency;
     node->host.sentinel_master_name = config->sentinel_master_name;
     node->host.lists_all_clients = config->client_list == CLIENT_LIST_CLUSTER;
+    node->host.slots_per_node = node->dispatch.push->slots_per_node = config->slot_port_per_node;
     aof_set_sync(node->shard.aof, config->appendfsync);
     node_tell_keyspace(config, &node->shard.keyspace);
     host_notify_follow(node);

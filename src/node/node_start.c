@@ -353,6 +353,8 @@ void node_open_pipeline(struct node *node)
         host_init(node);
         node->audit.log = node->log;
         node->host.audit = &node->audit;
+        node->host.slots_per_node = dispatch->push->slots_per_node =
+            node->config->slot_port_per_node;
         host_users_init(node);
         host_scripts_init(node);
     }

@@ -46,8 +46,9 @@ struct relay *relay_new(struct shard *shard, struct peers *peers, const struct m
                         struct log *log)
 {
     struct relay *relay = mem_zalloc(sizeof(*relay));
-    relay->router = (struct push_router){ relay_on_applied, relay_on_soon, relay_on_listening,
-                                          relay_on_skipped, relay_send_to, node_of_client };
+    relay->router =
+        (struct push_router){ relay_on_applied, relay_on_soon, relay_on_listening, relay_on_skipped,
+                              relay_reports,    relay_send_to, node_of_client };
     relay->shard = shard;
     relay->peers = peers;
     relay->members = members;

@@ -103,7 +103,9 @@ void commits_take(struct relay *relay, const struct relay_item *item)
         (void)commits_have_come(relay, group, position);
     } else if (position > lowest) {
         positions_raise(delivered, group, position);
+        relay->commits.delivering = item;
         push_deliver_all(relay->push, item->bytes, item->block);
+        relay->commits.delivering = NULL;
     }
 }
 

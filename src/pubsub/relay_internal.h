@@ -68,9 +68,10 @@ struct relay_group {
 };
 
 struct relay_commits {
-    struct positions delivered; /* messages up to here have had their turn on this node */
-    struct positions wanted;    /* there may be some up to here */
-    struct positions last;      /* link of the chain that this node makes by applying */
+    const struct relay_item *delivering; /* the entry whose messages go out now; or NULL */
+    struct positions delivered;          /* messages up to here have had their turn on this node */
+    struct positions wanted;             /* there may be some up to here */
+    struct positions last;               /* link of the chain that this node makes by applying */
     struct buffer backlog;      /* of that chain: ENTRYs and QUIETs, each followed by u32 size */
     struct relay_group *groups; /* owned, by group_row */
     struct list heard;          /* groups, by their `heard` */
@@ -200,3 +201,7 @@ void commits_answer(struct relay *relay, struct relay_node *node, uint32_t group
 void relay_on_listening(struct push_router *router);
 /* Asks for what is missing.  True: it has to be called again soon. */
 bool commits_step(struct relay *relay);
+
+/* ── reporter.c ──────────────────────────────────────────────────────────────────────────────── */
+
+bool relay_reports(struct push_router *router, const struct event *event);

@@ -276,6 +276,17 @@ static void take_hint(struct replica *replica)
     }
 }
 
+/* A term begins with the leader's empty entry.  A leader that succeeds itself keeps its range. */
+static void note_led(struct replica *replica)
+{
+    uint64_t last = raft_last_index(replica->raft);
+    if (replica->led.term != replica->term && last != replica->led.last + 1) {
+        replica->led.first = last;
+    }
+    replica->led.term = replica->term;
+    replica->led.last = last;
+}
+
 void replica_refresh(struct replica *replica)
 {
     const struct raft *raft = replica->raft;
@@ -287,6 +298,9 @@ void replica_refresh(struct replica *replica)
     replica->commit_index = raft_commit_index(raft);
     replica->is_vacant = is_vacant(raft);
     replica->is_vacated = replica->is_vacated && replica->is_vacant;
+    if (replica->role == RAFT_LEADER) {
+        note_led(replica);
+    }
     take_hint(replica);
     replica->is_lease_known = false;
     replica->has_transfer = raft_has_transfer(raft) || replica->is_frozen;

@@ -79,6 +79,10 @@ struct replica {
     bool is_lease_known;
     uint64_t lease_ms; /* is_lease_known: raft_lease_until_ms */
 
+    struct {
+        uint64_t term, first, last;
+    } led; /* the entries that this node has appended when it last led; term 0: it never has */
+
     uint64_t sent_read_id; /* read points were asked for up to here */
 
     struct raft_persist persisted; /* scratch: the last output of a durable batch; id 0: none */

@@ -64,6 +64,8 @@ uint64_t admin_synced_sequence(const struct host_facts *facts);
 /* A node's id as CLUSTER shows it: forty hex digits made of its number (host_member). */
 enum { ADMIN_SLOT_ID_BYTES = 41 };
 void admin_slot_id(uint64_t number, char out[ADMIN_SLOT_ID_BYTES]);
+/* For each partition: whether SCAN and DBSIZE cover it on this node's slot port. */
+void slots_counted(struct command_ctx *ctx, bool *out);
 /* Position of the member with this id, its own or that of cluster-aware clients; -1: none. */
 int32_t admin_member_find(struct host *host, struct slice id);
 const char *consistency_name(enum consistency level);

@@ -14,6 +14,8 @@
  * clients to wait and passes the latter's requests on.  A node's id is made of its number, so that
  * all nodes name it alike.
  *
+ * With slot-port-per-node a replica appears only under its one master, whose keys it scans.
+ *
  * Read next: front/slots.c (MOVED), host.h.
  */
 #include "base/assert.h"
@@ -493,7 +495,7 @@ static uint32_t master_of(const struct slot_map *map, uint32_t member)
 
 /* Who leads nothing is a replica of the master with which it shares most.  (Dead ones that lead
  * nothing are masters that failed, as they were.) */
-static void map_replicas(struct slot_map *map)
+static void map_replicas(struct slot_map *map, bool has_one_master)
 {
     struct node_set leading = { 0 };
     for (uint32_t at = 0; at < map->partitions; at++) {
@@ -506,7 +508,7 @@ static void map_replicas(struct slot_map *map)
     }
     for (uint32_t at = 0; at < map->partitions; at++) {
         NODE_SET_EACH (i, &map->replicas[at]) {
-            if (!is_replica(map, i)) {
+            if (!is_replica(map, i) || (has_one_master && map->masters[i] != map->owners[at])) {
                 node_set_remove(&map->replicas[at], i);
             }
         }
@@ -534,8 +536,18 @@ static struct slot_map *map_new(struct command_ctx *ctx)
     for (uint32_t at = 0; at < map->partitions; at++) {
         map_partition(map, host, at);
     }
-    map_replicas(map);
+    map_replicas(map, /* has_one_master= */ host->slots_per_node);
     return map;
+}
+
+void slots_counted(struct command_ctx *ctx, bool *out)
+{
+    struct slot_map *map = map_new(ctx);
+    uint32_t master = ctx->host->slots_per_node ? map->masters[map->self] : map->self;
+    for (uint32_t at = 0; at < map->partitions; at++) {
+        out[at] = map->owners[at] == master;
+    }
+    mem_free(map);
 }
 
 /* The end of the partitions that follow `at` and belong to the same nodes. */

@@ -268,6 +268,7 @@ struct host {
     const char *password_also; /* as good; likewise */
     const char *sentinel_master_name;
     bool lists_all_clients; /* client-list cluster */
+    bool slots_per_node;    /* slot-port-per-node */
     enum consistency consistency_default;
     enum host_debug debug;
     struct faults *faults;           /* NULL: the node was not started with `chaos yes` */

@@ -109,7 +109,8 @@ static void libraries_clear(struct command_ctx *ctx)
 
 /* ── libraries that come together ────────────────────────────────────────────────────────────── */
 
-enum policy { POLICY_APPEND, POLICY_REPLACE, POLICY_FLUSH };
+/* MERGE is APPEND, but accepts a library that exists with the same code (fan_out.h). */
+enum policy { POLICY_APPEND, POLICY_MERGE, POLICY_REPLACE, POLICY_FLUSH };
 
 struct batch {
     enum policy policy;
@@ -190,10 +191,13 @@ static bool batch_add(struct command_ctx *ctx, struct batch *batch, struct slice
 }
 
 /* Here and below, false: batch->error. */
-static bool name_is_free(const struct command_ctx *ctx, struct batch *batch, struct slice name)
+static bool name_is_free(const struct command_ctx *ctx, struct batch *batch,
+                         const struct newcomer *newcomer)
 {
+    struct slice name = newcomer->library->name;
     struct slice code;
-    if (!catalog_find(ctx, CATALOG_LIBRARIES, name, &code)) {
+    if (!catalog_find(ctx, CATALOG_LIBRARIES, name, &code) ||
+        (batch->policy == POLICY_MERGE && slice_equal(code, newcomer->code))) {
         return true;
     }
     const char *quote = ctx->command->run == function_load_command ? "'" : "";
@@ -226,7 +230,7 @@ static bool batch_has_room(const struct command_ctx *ctx, struct batch *batch)
     if (batch->policy != POLICY_FLUSH) {
         bytes += catalog_bytes(ctx, CATALOG_LIBRARIES) + catalog_bytes(ctx, CATALOG_CONTENTS);
     }
-    for (uint32_t i = 0; batch->policy == POLICY_REPLACE && i < batch->count; i++) {
+    for (uint32_t i = 0; batch->policy != POLICY_FLUSH && i < batch->count; i++) {
         struct slice old;
         if (catalog_find(ctx, CATALOG_LIBRARIES, batch->all[i].library->name, &old)) {
             bytes -= old.size;
@@ -242,8 +246,9 @@ static bool batch_has_room(const struct command_ctx *ctx, struct batch *batch)
 /* All or nothing. */
 static bool batch_install(struct command_ctx *ctx, struct batch *batch)
 {
-    for (uint32_t i = 0; batch->policy == POLICY_APPEND && i < batch->count; i++) {
-        if (!name_is_free(ctx, batch, batch->all[i].library->name)) {
+    bool only_adds = batch->policy == POLICY_APPEND || batch->policy == POLICY_MERGE;
+    for (uint32_t i = 0; only_adds && i < batch->count; i++) {
+        if (!name_is_free(ctx, batch, &batch->all[i])) {
             return false;
         }
     }
@@ -270,17 +275,26 @@ static bool batch_install(struct command_ctx *ctx, struct batch *batch)
 
 /* ── changing ────────────────────────────────────────────────────────────────────────────────── */
 
-/* FUNCTION LOAD [REPLACE] code */
+static bool says_merge(struct command_ctx *ctx, uint32_t at)
+{
+    return ctx->argc == 4 && args_is(ctx, at, "merge") &&
+           command_has(ctx, FEATURE_MERGED_LIBRARIES);
+}
+
+/* FUNCTION LOAD [REPLACE | MERGE] code */
 void function_load_command(struct command_ctx *ctx)
 {
-    for (uint32_t i = 2; i + 1 < ctx->argc; i++) {
+    enum policy policy = says_merge(ctx, 2) ? POLICY_MERGE
+                         : ctx->argc > 3    ? POLICY_REPLACE
+                                            : POLICY_APPEND;
+    for (uint32_t i = 2; policy == POLICY_REPLACE && i + 1 < ctx->argc; i++) {
         if (!args_is(ctx, i, "replace")) {
             reply_errorf(ctx->reply, "ERR Unknown option given: %.*s", quoted(ctx->argv[i]),
                          ctx->argv[i].data);
             return;
         }
     }
-    struct batch batch = batch_new(ctx, ctx->argc > 3 ? POLICY_REPLACE : POLICY_APPEND);
+    struct batch batch = batch_new(ctx, policy);
     if (batch_add(ctx, &batch, ctx->argv[ctx->argc - 1]) && batch_install(ctx, &batch)) {
         reply_bulk(ctx->reply, batch.all[0].library->name);
     } else {
@@ -300,6 +314,8 @@ static bool policy_read(struct command_ctx *ctx, enum policy *out)
         *out = POLICY_APPEND;
     } else if (args_is(ctx, 3, "replace")) {
         *out = POLICY_REPLACE;
+    } else if (says_merge(ctx, 3)) {
+        *out = POLICY_MERGE;
     } else if (args_is(ctx, 3, "flush")) {
         *out = POLICY_FLUSH;
     } else {
@@ -310,7 +326,7 @@ static bool policy_read(struct command_ctx *ctx, enum policy *out)
     return true;
 }
 
-/* FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE] */
+/* FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE | MERGE] */
 void function_restore_command(struct command_ctx *ctx)
 {
     enum policy policy = POLICY_APPEND;

@@ -174,18 +174,20 @@ struct event event_published(const struct command *command, const struct slice *
 
 /* ── PUBSUB ──────────────────────────────────────────────────────────────────────────────────── */
 
-static uint32_t subscribers_of(const struct topic *topic)
+static uint32_t subscribers_of(const struct command_ctx *ctx, const struct topic *topic)
 {
-    return topic == NULL ? 0 : topic->here + topic->elsewhere;
+    bool is_per_node = push_is_per_node(ctx->keyspace->push, ctx->conn);
+    return topic == NULL ? 0 : topic->here + (is_per_node ? 0 : topic->elsewhere);
 }
 
 /* Counts the topics that have subscribers and match, and names them if there is a reply. */
-static uint32_t list_topics(const struct topics *topics, enum topic_kind kind,
+static uint32_t list_topics(const struct command_ctx *ctx, enum topic_kind kind,
                             const struct slice *pattern, struct reply *reply)
 {
+    const struct topics *topics = &ctx->keyspace->push->topics;
     uint32_t count = 0;
     for (const struct topic *at = NULL; (at = topics_next(topics, kind, at)) != NULL;) {
-        if (subscribers_of(at) == 0 ||
+        if (subscribers_of(ctx, at) == 0 ||
             (pattern != NULL && !text_glob(*pattern, topic_name(at), /* ignore_case= */ false))) {
             continue;
         }
@@ -199,7 +201,6 @@ static uint32_t list_topics(const struct topics *topics, enum topic_kind kind,
 
 static void channels_reply(struct command_ctx *ctx, enum topic_kind kind)
 {
-    const struct topics *topics = &ctx->keyspace->push->topics;
     const struct slice *pattern = ctx->argc > 2 ? &ctx->argv[2] : NULL;
     if (ctx->argc > 3) {
         reply_errorf(ctx->reply,
@@ -210,8 +211,8 @@ static void channels_reply(struct command_ctx *ctx, enum topic_kind kind)
         reply_errorf(ctx->reply, "ERR pattern exceeds maximum allowed size (%d bytes)",
                      TEXT_GLOB_SURE_BYTES);
     } else {
-        reply_array(ctx->reply, list_topics(topics, kind, pattern, NULL));
-        (void)list_topics(topics, kind, pattern, ctx->reply);
+        reply_array(ctx->reply, list_topics(ctx, kind, pattern, NULL));
+        (void)list_topics(ctx, kind, pattern, ctx->reply);
     }
 }
 
@@ -221,7 +222,7 @@ static void numsub_reply(struct command_ctx *ctx, enum topic_kind kind)
     reply_array(ctx->reply, 2 * (ctx->argc - 2));
     for (uint32_t i = 2; i < ctx->argc; i++) {
         reply_bulk(ctx->reply, ctx->argv[i]);
-        reply_integer(ctx->reply, subscribers_of(topics_find(topics, kind, ctx->argv[i])));
+        reply_integer(ctx->reply, subscribers_of(ctx, topics_find(topics, kind, ctx->argv[i])));
     }
 }
 
@@ -248,5 +249,5 @@ void pubsub_shardnumsub_command(struct command_ctx *ctx)
 void pubsub_numpat_command(struct command_ctx *ctx)
 {
     reply_integer(ctx->reply,
-                  (int64_t)topics_subscribed(&ctx->keyspace->push->topics, TOPIC_PATTERN));
+                  (int64_t)push_topics_count(ctx->keyspace->push, ctx->conn, TOPIC_PATTERN));
 }

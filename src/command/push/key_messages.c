@@ -26,6 +26,20 @@ bool key_message_is(const struct event *event)
     return event->kind == EVENT_MESSAGE && is_key_channel(event->name);
 }
 
+bool key_message_read(const struct event *event, struct key_message *out)
+{
+    struct slice channel = event->name;
+    const char *colon = key_message_is(event) ? memchr(channel.data, ':', channel.size) : NULL;
+    if (colon == NULL || event->text.size > KEY_BYTES_MAX) {
+        return false;
+    }
+    struct slice rest = slice_make(colon + 1, channel.size - (size_t)(colon + 1 - channel.data));
+    bool is_by_key = memcmp(channel.data, prefixes[0], PREFIX_BYTES) == 0;
+    out->key = is_by_key ? rest : event->text;
+    out->name = is_by_key ? event->text : rest;
+    return true;
+}
+
 /* A pattern is judged by what stands before its first special character. */
 bool key_messages_may_reach(const struct topic *topic)
 {

@@ -17,6 +17,11 @@
 
 /* Whether it is a message on a channel of keyspace events, no matter who has published it. */
 bool key_message_is(const struct event *event);
+struct key_message {
+    struct slice key, name; /* the key without its database; the event, such as "expired" */
+};
+/* False: it does not have the form of a keyspace event. */
+bool key_message_read(const struct event *event, struct key_message *out);
 /* Whether the subscribers of a channel or pattern might receive such a message. */
 bool key_messages_may_reach(const struct topic *topic);
 

@@ -82,6 +82,17 @@ uint32_t push_disconnect_all(struct push *push)
     return count;
 }
 
+bool push_is_per_node(const struct push *push, const struct conn *conn)
+{
+    return push->slots_per_node && conn != NULL && conn_by_slots(conn);
+}
+
+uint64_t push_topics_count(const struct push *push, const struct conn *conn, enum topic_kind kind)
+{
+    return push_is_per_node(push, conn) ? push->topics.counts[kind].topics_here
+                                        : topics_subscribed(&push->topics, kind);
+}
+
 bool push_restricts(const struct conn_info *info)
 {
     return info->protocol == PROTOCOL_RESP2 && subscriber_has_channels(info->subscriber);
@@ -320,11 +331,21 @@ static void send_long(const struct subscription *to, struct push_value *value)
     buffer_free(&bytes);
 }
 
+static bool is_left_to_another_node(const struct subscriber *to, const struct event *event)
+{
+    struct push_router *router = to->push->router;
+    return push_is_per_node(to->push, to->conn) && router != NULL &&
+           !router->reports(router, event);
+}
+
 static void deliver_to(const struct topic *topic, const struct event *event)
 {
     struct message message = { event, topic };
     struct push_value value = { .write = message_write, .what = &message };
     for (const struct subscription *at = NULL; (at = topic_next(topic, at)) != NULL;) {
+        if (is_left_to_another_node(at->subscriber, event)) {
+            continue;
+        }
         if (UNLIKELY(event->block != NULL)) {
             send_long(at, &value);
         } else {

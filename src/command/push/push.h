@@ -85,6 +85,8 @@ struct push_router {
     void (*on_listening)(struct push_router *router);
     /* Entries of the partition will never be applied here. */
     void (*on_skipped)(struct push_router *router, uint32_t partition);
+    /* Whether subscribers with push_is_per_node get this message from this node. */
+    bool (*reports)(struct push_router *router, const struct event *event);
     /* Here nodes are meant by their push->id.  False: there is no link to it. */
     bool (*send_to)(struct push_router *router, uint64_t node, const struct event *event);
     /* The other node whose clients have such ids; 0: none. */
@@ -125,6 +127,7 @@ struct push {
         uint64_t moment_of_other; /* of the last by another writer */
     } changed[PUSH_CHANGED_MAX];  /* by the hash of the key */
     uint64_t flushed_at;
+    bool slots_per_node;       /* slot-port-per-node */
     bool is_subscribing;       /* a command does so by itself, not in a transaction */
     bool is_flushed;           /* tracking clients have yet to be told */
     uint64_t tracked_keys_max; /* 0: no limit */
@@ -228,6 +231,12 @@ struct subscriber *push_subscriber(struct push *push, struct conn *conn);
 void push_settle(struct subscriber *subscriber);
 /* RESET: it subscribes to nothing, and is told nothing.  NULL is allowed. */
 void push_reset(struct subscriber *subscriber);
+
+/* Whether the client asks every node and adds up, and so sees only this node's subscribers and
+ * keyspace events.  `conn` may be NULL. */
+bool push_is_per_node(const struct push *push, const struct conn *conn);
+/* How many topics of the kind have subscribers, as that client sees it. */
+uint64_t push_topics_count(const struct push *push, const struct conn *conn, enum topic_kind kind);
 
 /* In RESP2 a subscriber cannot tell replies from messages, and may send only few commands. */
 bool push_restricts(const struct conn_info *info);

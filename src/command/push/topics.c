@@ -215,6 +215,7 @@ void topics_subscribe(struct topics *topics, struct subscriber *subscriber, enum
     list_push(&topic->subscriptions, &subscription->of_topic);
     list_push(&subscriber->subscriptions[kind], &subscription->of_subscriber);
     topic->here++;
+    topics->counts[topic->kind].topics_here += topic->here == 1;
     subscriber->counts[kind]++;
     topics->counts[kind].subscriptions++;
     topics->counts[kind].bytes += subscription_bytes(topic);
@@ -228,6 +229,7 @@ void topics_unsubscribe(struct topics *topics, struct subscription *subscription
     list_remove(&subscription->of_topic);
     list_remove(&subscription->of_subscriber);
     topic->here--;
+    topics->counts[topic->kind].topics_here -= topic->here == 0;
     subscription->subscriber->counts[topic->kind]--;
     topics->counts[topic->kind].subscriptions--;
     topics->counts[topic->kind].bytes -= subscription_bytes(topic);

@@ -103,6 +103,7 @@ struct topics {
     struct list of_kind[TOPIC_KINDS];
     struct topics_count {
         uint64_t topics;        /* also those of other nodes */
+        uint64_t topics_here;   /* that have a subscriber on this node */
         uint64_t subscriptions; /* of this node */
         uint64_t bytes;         /* that those take, each with its name */
     } counts[TOPIC_KINDS];

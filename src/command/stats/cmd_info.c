@@ -295,13 +295,14 @@ static struct topics_count topics_of(const struct info *info, enum topic_kind ki
     return info->ctx->keyspace->push->topics.counts[kind];
 }
 
-/* Channels and patterns are the cluster's. */
+/* Channels and patterns are counted as PUBSUB counts them. */
 static void lines_of_push(struct info *info)
 {
-    const struct topics *topics = &info->ctx->keyspace->push->topics;
-    line_number(info, "pubsub_channels", topics_subscribed(topics, TOPIC_CHANNEL));
-    line_number(info, "pubsub_patterns", topics_subscribed(topics, TOPIC_PATTERN));
-    line_number(info, "pubsubshard_channels", topics_subscribed(topics, TOPIC_SHARD_CHANNEL));
+    const struct push *push = info->ctx->keyspace->push;
+    const struct conn *conn = info->ctx->conn;
+    line_number(info, "pubsub_channels", push_topics_count(push, conn, TOPIC_CHANNEL));
+    line_number(info, "pubsub_patterns", push_topics_count(push, conn, TOPIC_PATTERN));
+    line_number(info, "pubsubshard_channels", push_topics_count(push, conn, TOPIC_SHARD_CHANNEL));
     line_number(info, "tracking_total_keys", topics_of(info, TOPIC_KEY).topics);
     line_number(info, "tracking_total_items", topics_of(info, TOPIC_KEY).subscriptions);
     line_number(info, "tracking_total_prefixes", topics_of(info, TOPIC_PREFIX).topics);

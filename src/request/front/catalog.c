@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "command/catalog/fan_out.h"
 #include "config/config.h"
 #include "io/io.h"
 #include "request/exec/replies.h"
@@ -184,6 +185,14 @@ static bool has_call(const struct request *request, bool (*is_such)(const struct
     return false;
 }
 
+/* The client may send the same change to other masters. */
+static bool fans_out(const struct dispatch *dispatch, const struct request *request)
+{
+    return request->by_slots && dispatch->config->slot_port_per_node && request->origin_node == 0 &&
+           consensus_whole(dispatch->shard->consensus) == NULL &&
+           feature_is_on(dispatch->shard->keyspace.cluster_version, FEATURE_MERGED_LIBRARIES);
+}
+
 bool catalog_runs_any(struct dispatch *dispatch, struct request *request)
 {
     struct catalog_peers *peers = &dispatch->front->catalog;
@@ -194,6 +203,9 @@ bool catalog_runs_any(struct dispatch *dispatch, struct request *request)
                    !MUTANT(MUT_CATALOG_UNSETTLED);
     if (!settles && !has_call(request, revises)) { /* copies may come into use while that runs */
         return false;
+    }
+    if (fans_out(dispatch, request)) {
+        fan_out_rewrite(request->command, &request->argc, &request->argv, &dispatch->arena);
     }
     struct lookup *lookup = lookup_new(dispatch, request, STAGE_SETTLE);
     lookup->round_ns = settles ? catalog_peers_ask(peers, /* settles= */ true) : 0;
@@ -222,6 +234,9 @@ static bool settle(struct dispatch *dispatch, struct lookup *lookup)
 /* A refusal waits too: "already exists" may be the first word of a change that was in doubt. */
 static bool changed(struct dispatch *dispatch, struct lookup *lookup)
 {
+    if (fans_out(dispatch, lookup->request)) {
+        fan_out_forgive(&lookup->reply);
+    }
     struct slice reply = buffer_slice(&lookup->reply);
     bool is_on = catalog_peers_are_on(&dispatch->front->catalog);
     if (!is_on) {

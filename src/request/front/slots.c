@@ -11,6 +11,7 @@
  *                              clients see no error
  *   a leader without slot port passed on, as on the plain port
  *   KEYS, SCAN, DBSIZE ...     what this node leads: such clients ask all nodes and add up
+ *                              (with slot-port-per-node a replica answers for its master)
  *
  * Read next: command/admin/cmd_slots.c, exec/route.c.
  */
@@ -19,6 +20,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
+#include "command/admin/admin.h"
 #include "command/command_table.h"
 #include "config/config.h"
 #include "meta/members.h"
@@ -93,6 +95,11 @@ static void route_over_shown(struct dispatch *dispatch, struct request *request)
     bool shown[PARTITIONS_MAX];
     for (uint32_t i = 0; i < shard->keyspace.count; i++) {
         shown[i] = is_shown_here(dispatch, consensus_replica(shard->consensus, i));
+    }
+    if (dispatch->config->slot_port_per_node &&
+        memchr(shown, true, shard->keyspace.count) == NULL) {
+        slots_counted(&(struct command_ctx){ .host = dispatch->host, .conn = request->conn },
+                      shown);
     }
     route_keyspace(dispatch, request, shown);
 }
