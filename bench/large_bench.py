@@ -177,8 +177,8 @@ def move(directory: str, count: int) -> None:
         nonlocal peak
         peak = max(peak, first.rss())
         with socket.create_connection(("127.0.0.1", port)) as link:
-            link.sendall(b"CONSISTENCY EVENTUAL\r\nINFO keyspace\r\nQUIT\r\n")
-            return b"keys=1" in link.makefile("rb").read() and used(second) > 100 * count
+            link.sendall(b"CONSISTENCY EVENTUAL\r\nINFO partitions\r\nQUIT\r\n")
+            return b"keys_held:1" in link.makefile("rb").read() and used(second) > 100 * count
     with paused("the list moves: who sends", first):
         second = Server("n4", elastic_bench.node_line([first], directory, port), port)
         with paused("who receives", second):

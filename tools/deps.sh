@@ -23,7 +23,7 @@ test_packages="clang clang-format clang-tidy flake8 mypy python3-typeshed shellc
                git openssl strace redis-server redis-tools python3 python3-redis libhiredis-dev
                python3-django-redis python3-channels-redis python3-limits
                php-cli php-redis php-illuminate-queue php-illuminate-redis php-illuminate-events
-               python3-celery python3-rq ruby-sidekiq
+               php-predis python3-celery python3-rq ruby-sidekiq
                $sandbox_packages"
 container_packages="buildah mmdebstrap etcd-server openssl $sandbox_packages"
 bench_packages="redis-server redis-tools libhiredis-dev python3 etcd-server"

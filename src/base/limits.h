@@ -157,9 +157,11 @@ enum {
     SESSION_CLIENTS_LONG_BYTES_MAX = 1 << 20, /* long answers beside that, likewise */
 
     /* Nodes of a cluster. */
-    MEMBERS_MAX = 256,     /* a byte names a member by its place in the list */
-    MEMBERS_MESH_MAX = 16, /* so many are all linked to each other; the most before version 0.3 */
-    META_VOTERS_MAX = 5,   /* of a cluster that has had more than that: a zone may fail */
+    CENSUS_WAIT_MS = 250,    /* INFO waits so long for the leaders' counts of keys */
+    SHARED_WAITS_MAX = 1024, /* WAITs of a node that share a count, when no other is free */
+    MEMBERS_MAX = 256,       /* a byte names a member by its place in the list */
+    MEMBERS_MESH_MAX = 16,   /* so many are all linked to each other; the most before version 0.3 */
+    META_VOTERS_MAX = 5,     /* of a cluster that has had more than that: a zone may fail */
     NODES_KNOWN_MAX = MEMBERS_MAX + 16, /* all members, and some that come or go */
 
     /* Raft: one replica of one group (src/cluster). */

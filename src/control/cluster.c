@@ -21,6 +21,7 @@
 #include "base/version.h"
 #include "cluster/raft/confchange.h"
 #include "config/config_tls.h"
+#include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
@@ -102,6 +103,7 @@ static void hello_make(const struct cluster *cluster, struct peer_hello *out)
         .cluster_port = self.cluster_port,
         .port = self.port,
         .slot_port = self.slot_port,
+        .ports = coordinator_ports(cluster, self.number),
         .weight = self.weight,
         .heartbeat_ms = (uint16_t)cluster->config->heartbeat_ms,
         .election_timeout_ms = (uint16_t)cluster->config->election_timeout_ms,
@@ -555,6 +557,7 @@ void cluster_end(struct cluster *cluster)
     reports_free(cluster->reports);
     coordinator_free(cluster->coordinator);
     wait_replicas_free(cluster->acks);
+    census_free(cluster->census);
     rebalance_free(cluster->moves);
     quorum_free(cluster->quorum);
     leader_hints_free(cluster->hints);

@@ -38,6 +38,7 @@
 
 struct asks;
 struct wait_replicas;
+struct census;
 struct config;
 struct consensus;
 struct coordinator;
@@ -103,6 +104,7 @@ struct cluster {
     struct removal *removal;
     struct trouble *trouble;
     struct quorum_loss *loss;
+    struct census *census; /* NULL until INFO needs it */
     struct vitals *vitals; /* of a lone node, too */
     struct seek seek;
     struct disk_watch disk;

@@ -164,6 +164,16 @@ uint64_t coordinator_uptime_ms(const struct cluster *cluster, uint64_t number)
     return watch->hello.uptime_ms + (cluster->consensus->now_ms - watch->heard_ms);
 }
 
+struct peer_ports coordinator_ports(const struct cluster *cluster, uint64_t number)
+{
+    const struct config *config = cluster->config;
+    if (number == members_number(cluster->meta.node_id)) {
+        return (struct peer_ports){ config->tls_port, config->sentinel_port, config->replica_port };
+    }
+    const struct node_watch *watch = watch_of(cluster, number);
+    return watch != NULL ? watch->hello.ports : (struct peer_ports){ 0 };
+}
+
 const char *coordinator_version(const struct cluster *cluster, uint64_t number)
 {
     const struct node_watch *watch = watch_of(cluster, number);

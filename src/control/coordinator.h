@@ -19,6 +19,7 @@
 
 #include "base/compiler.h"
 #include "meta/members.h"
+#include "network/peer/protocol_peer.h"
 
 struct coordinator;
 struct cluster;
@@ -59,6 +60,8 @@ uint64_t coordinator_alive_ms(const struct cluster *cluster, uint64_t number);
 uint64_t coordinator_uptime_ms(const struct cluster *cluster, uint64_t number);
 /* What a member said of itself in its last HELLO; "" when it has said nothing yet. */
 const char *coordinator_version(const struct cluster *cluster, uint64_t number);
+/* From the member's last HELLO, or this node's options.  All 0 if it has never been linked. */
+struct peer_ports coordinator_ports(const struct cluster *cluster, uint64_t number);
 
 /* A member as its last HELLO showed it; false: it has said nothing yet. */
 bool coordinator_heard_at(const struct cluster *cluster, const struct member *listed,

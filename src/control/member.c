@@ -12,6 +12,7 @@
 #include "control/cluster.h"
 
 #include "answer/trace.h"
+#include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/join.h"
@@ -116,7 +117,8 @@ static void on_client_event(struct cluster *cluster, const struct peer_event *ev
         consensus_set_clock(cluster->consensus, io_clock_ns(cluster->io));
         if (event->frame_kind == PEER_FRAME_CATALOG) {
             catalog_peers_on_frame(&cluster->dispatch->front->catalog, event);
-        } else if (!asks_on_frame(cluster->asks, cluster->dispatch, event) &&
+        } else if (!census_on_frame(cluster, event) &&
+                   !asks_on_frame(cluster->asks, cluster->dispatch, event) &&
                    !quorum_on_frame(cluster->quorum, event, cluster_has_asked_around(cluster))) {
             forward_on_frame(cluster->forward, cluster->dispatch, event,
                              cluster->consensus->now_ms);
@@ -242,6 +244,7 @@ static void send_all(struct cluster *cluster)
     local_reads_flush(cluster->dispatch);
     quorum_flush(cluster->quorum, cluster_has_asked_around(cluster));
     forward_flush(cluster->forward, cluster->consensus->now_ms);
+    census_step(cluster);
     asks_step(cluster->asks, cluster->consensus->now_ms);
     consensus_flush(cluster->consensus); /* requests that waited for this node to lead */
     consensus_send(cluster->consensus);

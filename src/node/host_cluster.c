@@ -9,6 +9,7 @@
  */
 #include "base/assert.h"
 #include "base/version.h"
+#include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
 #include "control/trouble.h"
@@ -126,6 +127,7 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
     const struct member *member = &node->cluster.members.items[at];
     bool has_left = member->state == MEMBER_LEFT;
     uint64_t leader = consensus_replica(node->cluster.consensus, GROUP_META)->leader;
+    struct peer_ports ports = coordinator_ports(&node->cluster, member->number);
     *out = (struct host_member){
         .role = member->number == leader ? "leader" : "follower",
         .state = has_left
@@ -139,6 +141,9 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
         .number = member->number,
         .port = member->port,
         .slot_port = member->slot_port,
+        .tls_port = ports.tls,
+        .sentinel_port = ports.sentinel,
+        .replica_port = ports.replica,
         .cluster_port = member->cluster_port,
         .partitions_led = groups_led_by(node, member->number),
         .partitions_held = groups_held_by(node, member->number),
@@ -254,6 +259,17 @@ static void host_partition(struct host *host, uint32_t partition, struct host_pa
 }
 
 /* ── facts ───────────────────────────────────────────────────────────────────────────────────── */
+
+static bool host_census_awaits(struct host *host, struct conn *conn)
+{
+    return census_awaits(&node_of(host)->cluster, conn);
+}
+
+static struct kv_database host_census_count(struct host *host, uint32_t partition,
+                                            uint32_t database)
+{
+    return census_count(&node_of(host)->cluster, partition, database);
+}
 
 static uint64_t follower_lag(const struct replica *replica, uint64_t self)
 {
@@ -394,6 +410,8 @@ void host_cluster_init(struct host *host)
     host->member_count = host_member_count;
     host->member = host_member;
     host->partition = host_partition;
+    host->census_awaits = host_census_awaits;
+    host->census_count = host_census_count;
     host->ring_count = host_ring_count;
     host->ring_point = host_ring_point;
     host->failover = host_failover;

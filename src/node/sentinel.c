@@ -3,29 +3,100 @@
  */
 #include "node/sentinel.h"
 
+#include "command/admin/roles.h"
 #include "command/push/push.h"
+#include "control/coordinator.h"
+#include "network/peer/peers.h"
 #include "node/node.h"
 #include "replication/consensus.h"
+
+static struct sentinel_address address_of(const struct node *node, const struct member *member,
+                                          bool as_replica)
+{
+    struct peer_ports more = coordinator_ports(&node->cluster, member->number);
+    struct sentinel_address address = { .ports = { member->port,
+                                                   more.tls != 0 ? more.tls : member->port } };
+    if (as_replica && more.replica != 0) {
+        address.ports[0] = address.ports[1] = more.replica;
+    }
+    _Static_assert(sizeof(address.host) == sizeof(member->host), "a host fits");
+    memcpy(address.host, member->host, sizeof(address.host));
+    return address;
+}
+
+static bool names_plain(const struct conn *conn)
+{
+    return !sentinel_names_tls(conn);
+}
+
+/* Frees the text. */
+static void publish(struct node *node, const char *channel, struct buffer *text, bool is_tls,
+                    bool on_all_ports)
+{
+    struct event event = { EVENT_MESSAGE, slice_from(channel), .text = buffer_slice(text) };
+    push_sentinel_event(node->dispatch.push, &event, on_all_ports,
+                        is_tls ? sentinel_names_tls : names_plain);
+    buffer_free(text);
+}
+
+static void master_follow(struct node *node, const struct member *leader)
+{
+    struct sentinel_address *last = &node->sentinel.master;
+    struct sentinel_address now = address_of(node, leader, /* as_replica= */ false);
+    for (uint32_t tls = 0; last->ports[0] != 0 && tls < 2; tls++) {
+        if (now.ports[tls] != last->ports[tls] || strcmp(now.host, last->host) != 0) {
+            struct buffer text = { 0 };
+            buffer_printf(&text, "%s %s %u %s %u", node->config->sentinel_master_name, last->host,
+                          last->ports[tls], now.host, now.ports[tls]);
+            publish(node, "+switch-master", &text, tls, /* on_all_ports= */ true);
+        }
+    }
+    *last = now;
+}
+
+static void replica_publish(struct node *node, const struct member *member, const char *channel)
+{
+    const struct sentinel_address *master = &node->sentinel.master;
+    struct sentinel_address replica = address_of(node, member, /* as_replica= */ true);
+    for (uint32_t tls = 0; tls < 2; tls++) {
+        struct buffer text = { 0 };
+        buffer_printf(&text, strchr(replica.host, ':') != NULL ? "slave [%s]:%u" : "slave %s:%u",
+                      replica.host, replica.ports[tls]);
+        buffer_printf(&text, " %s %u @ %s %s %u", replica.host, replica.ports[tls],
+                      node->config->sentinel_master_name, master->host, master->ports[tls]);
+        publish(node, channel, &text, tls, /* on_all_ports= */ false);
+    }
+}
+
+static void replicas_follow(struct node *node, const struct member *leader)
+{
+    const struct cluster *cluster = &node->cluster;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        bool is_up = member->number == cluster->consensus->options.node ||
+                     peers_is_there(cluster->peers, member->number);
+        bool is_new = node->sentinel.members[i].number != member->number;
+        if (is_new ? !is_up : member == leader || is_up == node->sentinel.members[i].is_up) {
+            continue;
+        }
+        if (member != leader) {
+            replica_publish(node, member, is_new ? "+slave" : is_up ? "-sdown" : "+sdown");
+        }
+        node->sentinel.members[i].number = member->number;
+        node->sentinel.members[i].is_up = is_up;
+    }
+}
 
 void sentinel_tick(struct node *node)
 {
     const struct consensus *consensus = node->cluster.consensus;
     const struct member *leader =
         members_find(&node->cluster.members, consensus_replica(consensus, 0)->leader);
-    struct sentinel *last = &node->sentinel;
-    if (leader == NULL || (leader->port == last->port && strcmp(leader->host, last->host) == 0)) {
+    if (leader == NULL) {
         return;
     }
-    if (last->port != 0) {
-        struct buffer text = { 0 };
-        buffer_printf(&text, "%s %s %u %s %u", node->config->sentinel_master_name, last->host,
-                      last->port, leader->host, leader->port);
-        struct event event = { EVENT_MESSAGE, slice_from("+switch-master"),
-                               .text = buffer_slice(&text) };
-        push_announce(node->dispatch.push, &event);
-        buffer_free(&text);
+    master_follow(node, leader);
+    if (node->config->sentinel_port != 0 && node->cluster.members.count > 1) {
+        replicas_follow(node, leader);
     }
-    _Static_assert(sizeof(last->host) == sizeof(leader->host), "a host fits");
-    memcpy(last->host, leader->host, sizeof(last->host));
-    last->port = leader->port;
 }

@@ -1,19 +1,30 @@
 /*
- * sentinel.h — tells this node's subscribers when SENTINEL has another master to name.
+ * sentinel.h — publishes Sentinel's events to this node's subscribers: +switch-master on every
+ * port, and on the Sentinel port +slave, +sdown and -sdown of replicas.
  *
  * Read next: command/admin/cmd_sentinel.c.
  */
 #pragma once
 
+#include "base/limits.h"
+
+#include <stdbool.h>
 #include <stdint.h>
 
 struct node;
 
-/* The last leader that this node has known of; port 0: none yet. */
-struct sentinel {
+struct sentinel_address {
     char host[64];
-    uint32_t port;
+    uint32_t ports[2]; /* for clients without TLS, and with it */
 };
 
-/* Publishes +switch-master if the first partition has got another leader. */
+/* What subscribers have last been told. */
+struct sentinel {
+    struct sentinel_address master; /* ports 0: none yet */
+    struct {
+        uint64_t number;
+        bool is_up;
+    } members[MEMBERS_MAX]; /* by their place in the list */
+};
+
 void sentinel_tick(struct node *node);

@@ -15,10 +15,11 @@
 #include "replication/replica.h"
 
 enum {
-    WAITS_MAX = 64,     /* of our clients at a time */
-    WATCHES_MAX = 256,  /* of all nodes: each 8 bytes a group */
-    WATCH_MS = 1000,    /* a watch ends unless it is asked for again ... */
-    ASK_AGAIN_MS = 250, /* ... which those do who still wait */
+    WAITS_MAX = 65,         /* of our clients at a time */
+    SHARED = WAITS_MAX - 1, /* the wait that counts for all clients that have found no other */
+    WATCHES_MAX = 256,      /* of all nodes: each 8 bytes a group */
+    WATCH_MS = 1000,        /* a watch ends unless it is asked for again ... */
+    ASK_AGAIN_MS = 250,     /* ... which those do who still wait */
     ASK_BYTES = 12,
     TELL_HEAD_BYTES = 12,
     TELL_BYTES_MAX = TELL_HEAD_BYTES + (PARTITIONS_MAX + 8) / 8,
@@ -55,6 +56,7 @@ struct wait_replicas {
     struct ack_wait waits[WAITS_MAX];
     struct ack_watch watches[WATCHES_MAX];
     uint32_t waits_count, watches_count;
+    uint32_t sharing, queued; /* such clients: that came before the shared wait began, and after */
     uint64_t last_id;
     uint64_t stepped_ms;
 };
@@ -135,28 +137,64 @@ static struct ack_wait *wait_find(struct wait_replicas *acks, uint64_t id)
     return NULL;
 }
 
+static uint64_t wait_begin(struct wait_replicas *acks, struct ack_wait *wait)
+{
+    *wait =
+        (struct ack_wait){ .id = ++acks->last_id, .covered = mem_zalloc(PARTITIONS_MAX / 8 + 1) };
+    acks->waits_count++;
+    ask(acks, wait);
+    return wait->id;
+}
+
+static void wait_end(struct wait_replicas *acks, struct ack_wait *wait)
+{
+    ask_all(acks, wait->id, /* for_ms= */ 0);
+    wait_free(acks, wait);
+}
+
+/* A wait that begins later vouches for earlier clients, too. */
+static void shared_renew(struct wait_replicas *acks)
+{
+    if (acks->waits[SHARED].id != 0) {
+        wait_end(acks, &acks->waits[SHARED]);
+    }
+    acks->sharing += acks->queued;
+    acks->queued = 0;
+    if (acks->sharing > 0) {
+        (void)wait_begin(acks, &acks->waits[SHARED]);
+    }
+}
+
 uint64_t wait_replicas_begin(struct wait_replicas *acks)
 {
-    for (uint32_t i = 0; acks != NULL && i < WAITS_MAX; i++) {
-        struct ack_wait *wait = &acks->waits[i];
-        if (wait->id != 0) {
-            continue;
+    for (uint32_t i = 0; acks != NULL && i < SHARED; i++) {
+        if (acks->waits[i].id == 0) {
+            return wait_begin(acks, &acks->waits[i]);
         }
-        *wait = (struct ack_wait){ .id = ++acks->last_id,
-                                   .covered = mem_zalloc(PARTITIONS_MAX / 8 + 1) };
-        acks->waits_count++;
-        ask(acks, wait);
-        return wait->id;
     }
-    return 0;
+    if (acks == NULL || acks->sharing + acks->queued == SHARED_WAITS_MAX) {
+        return 0;
+    }
+    uint64_t id = ++acks->last_id;
+    acks->queued++;
+    if (acks->sharing == 0) {
+        shared_renew(acks);
+    }
+    return id;
 }
 
 void wait_replicas_end(struct wait_replicas *acks, uint64_t id)
 {
+    if (id == 0) {
+        return;
+    }
     struct ack_wait *wait = wait_find(acks, id);
     if (wait != NULL) {
-        ask_all(acks, id, /* for_ms= */ 0);
-        wait_free(acks, wait);
+        wait_end(acks, wait);
+    } else if (id > acks->waits[SHARED].id) {
+        acks->queued--;
+    } else if (--acks->sharing == 0) {
+        shared_renew(acks);
     }
 }
 
@@ -201,6 +239,9 @@ uint32_t wait_replicas_count(struct wait_replicas *acks, uint64_t id)
     uint32_t least = UINT32_MAX;
     if (acks == NULL) {
         return 0;
+    }
+    if (wait == NULL && id != 0 && id < acks->waits[SHARED].id) {
+        wait = &acks->waits[SHARED];
     }
     struct consensus *consensus = acks->consensus;
     for (uint32_t slot = 0; slot + 1 < consensus->count; slot++) { /* not the meta group */
@@ -344,6 +385,9 @@ void wait_replicas_step(struct wait_replicas *acks)
         return;
     }
     acks->stepped_ms = now_ms;
+    if (acks->queued > 0 && now_ms >= acks->waits[SHARED].ask_again_ms) {
+        shared_renew(acks); /* one client may wait for more replicas than there are */
+    }
     for (uint32_t i = 0; acks->waits_count > 0 && i < WAITS_MAX; i++) {
         if (acks->waits[i].id != 0 && now_ms >= acks->waits[i].ask_again_ms) {
             ask(acks, &acks->waits[i]);

@@ -212,7 +212,8 @@ def keep_half(test, servers):
     with emptied(servers, "allkeys-lru") as clients:
         fill(clients[0], "k", 40_000)
         harness.await_true("all have them", lambda: (
-            sum(figure(client, "db0:keys") for client in clients) == min(len(servers), 3) * 40_000))
+            sum(figure(client, "keys_held") for client in clients)
+            == min(len(servers), 3) * 40_000))
         # All of them before any is set: the first limit makes the others' data shrink, too.
         limits = [figure(client, "maxmemory_used") - figure(client, "used_memory_dataset") // 2
                   for client in clients]

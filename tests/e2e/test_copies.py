@@ -265,7 +265,8 @@ class Copies(harness.TestCase):
             nodes[0].start()
             nodes.wait_settled()
             keys = write(nodes[0], "key", 500)
-            await_true("n2 has them", lambda: "keys=1000," in nodes[1].command("INFO", "keyspace"))
+            await_true("n2 has them",
+                       lambda: "keys_held:1000\r" in nodes[1].command("INFO", "partitions"))
             nodes[0].stop()
             put_back(nodes[0], copy)
             for _ in range(2):
@@ -384,7 +385,8 @@ class Copies(harness.TestCase):
     def test_an_older_copy_in_the_majority(self):
         with cluster.Cluster(3) as nodes:
             write(nodes[0], "first", 500)
-            await_true("n2 has them", lambda: "keys=500," in nodes[1].command("INFO", "keyspace"))
+            await_true("n2 has them",
+                       lambda: "keys_held:500\r" in nodes[1].command("INFO", "partitions"))
             nodes[1].stop()
             copy = nodes[1].directory + ".old"
             shutil.copytree(nodes[1].directory, copy)

@@ -39,7 +39,7 @@ def await_held(node, count):
     """Until the node's own replicas have so many keys.  DBSIZE at ANY would not tell: where a
     replica is known to be behind, its leader answers."""
     def held():
-        return sum(map(int, re.findall(r"keys=(\d+)", node.command("INFO", "keyspace"))))
+        return int(re.findall(r"keys_held:(\d+)", node.command("INFO", "partitions"))[0])
     harness.await_true(f"n{node.number} holds {count} keys", lambda: held() == count)
 
 

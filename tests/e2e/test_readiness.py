@@ -46,7 +46,7 @@ class Readiness(harness.TestCase):
                 self.assertEqual(client.command("SET", f"k{i}", LARGE), "OK")
 
     def assert_counts(self, node: cluster.Node, keys: int) -> None:
-        self.assertIn(f"db0:keys={keys},", node.command("INFO", "keyspace"))
+        self.assertIn(f"keys_held:{keys}\r", node.command("INFO", "partitions"))
         roles = {one["id"]: one["role"] for one in node.asked("REPLICAS k")}
         self.assertIn(roles.get(f"n{node.number}"), ("leader", "follower"))
 

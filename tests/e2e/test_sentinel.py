@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Every node answers as a Sentinel, and can list the clients of all.  Libraries that find their
-server this way: test_applications.py."""
+server this way: test_client_modes.py, test_applications.py."""
 
 import os
+import re
 import subprocess
 import tempfile
 
@@ -25,7 +26,9 @@ class OneNode(harness.TestCase):
     @harness.needs("redis-server")
     def test_it_describes_itself_as_redis_sentinel_describes_it(self):
         directory = self.enterContext(tempfile.TemporaryDirectory())
-        server = self.enterContext(harness.Server("--sentinel-master-name", "jobs"))
+        own_port = harness.free_port()
+        server = self.enterContext(harness.Server("--sentinel-master-name", "jobs",
+                                                  "--sentinel-port", str(own_port)))
         port, path = harness.free_port(), os.path.join(directory, "sentinel.conf")
         with open(path, "w", encoding="ascii") as conf:
             conf.write(f"port {port}\nbind 127.0.0.1\ndir {directory}\n"
@@ -46,6 +49,38 @@ class OneNode(harness.TestCase):
         for name in set(mine) - {b"runid", b"config-epoch", b"flags"}:
             self.assertEqual(mine[name], real[name], name)
         self.assertEqual(mine[b"flags"], b"master")
+
+        ours = self.enterContext(wire.Client(own_port))
+        for line in ("ROLE", "PING", "GET k", "SET k v", "SELECT 1", "MULTI", "CONFIG GET port",
+                     "ONCE c 1 SET k v", "SSUBSCRIBE c", "CLIENT SETNAME me",
+                     "SENTINEL GET-MASTER-ADDR-BY-NAME jobs"):
+            self.assertEqual(ours.call(*line.split()), theirs.call(*line.split()), line)
+        told = rb"(?m)^(?:# |redis_mode|sentinel_masters|master0).*"
+        self.assertEqual(*[re.findall(told, one.call("INFO")) for one in (ours, theirs)])
+        for name in b"mode", b"role":
+            self.assertEqual(*[fields(one.call("HELLO", 2)).get(name) for one in (ours, theirs)])
+        for new, old, *name in (("PRIMARIES", "MASTERS"), ("PRIMARY", "MASTER", "jobs"),
+                                ("GET-PRIMARY-ADDR-BY-NAME", "GET-MASTER-ADDR-BY-NAME", "jobs")):
+            self.assertEqual(ours.call("SENTINEL", new, *name), ours.call("SENTINEL", old, *name))
+        for line in "SUBSCRIBE a", "PSUBSCRIBE *", "PING", "UNSUBSCRIBE", "PUNSUBSCRIBE", "PING":
+            self.assertEqual(ours.call(*line.split()), theirs.call(*line.split()), line)
+
+    def test_the_other_ports_want_the_password(self):
+        ports = [harness.free_port(), harness.free_port()]
+        with harness.Server("--requirepass", "secret", "--sentinel-port", str(ports[0]),
+                            "--replica-port", str(ports[1])):
+            for port, role in zip(ports, (b"sentinel", b"slave")):
+                client = self.enterContext(wire.Client(port))
+                self.assertIn("NOAUTH", str(client.call("ROLE")))
+                client.call("AUTH", "secret")
+                self.assertEqual(client.call("ROLE")[0], role)
+
+    def test_a_port_has_one_purpose(self):
+        port = str(harness.free_port())
+        for option in "sentinel-port", "replica-port":
+            ended = subprocess.run([harness.MINIDB, "--port", port, f"--{option}", port],
+                                   capture_output=True, text=True, timeout=60, check=False)
+            self.assertIn(f"{option}: must differ", ended.stderr)
 
     def test_a_client_is_told_the_port_that_it_came_by(self):
         port = harness.free_port()
@@ -74,6 +109,8 @@ class ThreeNodes(harness.TestCase):
         [master] = [node for node in nodes if node.port == master_port(nodes[0])]
         alive = [node for node in nodes if node is not master]
         self.assertEqual(master.command("ROLE")[0], "master")
+        self.assertEqual(alive[0].command("ROLE")[:3], ["slave", "127.0.0.1", master.port])
+        self.assertIn("role:master", alive[0].command("INFO", "replication"))
         for what, named in (("REPLICAS", alive), ("SENTINELS", [master, alive[1]])):
             said = [fields(one) for one in alive[0].command("SENTINEL", what, "jobs")]
             self.assertCountEqual([int(one["port"]) for one in said], [node.port for node in named])

@@ -106,16 +106,16 @@ static bool may_keep_listening(const struct acl *acl, const struct acl_user *bef
                                const struct acl_user *user, const struct subscriber *subscriber)
 {
     static const char *const commands[] = {
-        [TOPIC_CHANNEL] = "subscribe",
-        [TOPIC_SHARD_CHANNEL] = "ssubscribe",
-        [TOPIC_PATTERN] = "psubscribe",
-        [TOPIC_MONITOR] = "monitor",
+        [TOPIC_CHANNEL] = "subscribe",          [TOPIC_SHARD_CHANNEL] = "ssubscribe",
+        [TOPIC_PATTERN] = "psubscribe",         [TOPIC_MONITOR] = "monitor",
+        [TOPIC_SENTINEL_CHANNEL] = "subscribe", [TOPIC_SENTINEL_PATTERN] = "psubscribe",
     };
     if (subscriber == NULL || acl_user_is_almighty(user)) {
         return true;
     }
     for (enum topic_kind kind = 0; kind < ARRAY_COUNT(commands); kind++) {
-        for (const struct subscription *at = NULL; (at = subscriber_next(subscriber, kind, at));) {
+        for (const struct subscription *at = NULL;
+             commands[kind] != NULL && (at = subscriber_next(subscriber, kind, at));) {
             if (!may_send(acl, user, commands[kind], topic_name(at->topic))) {
                 return false;
             }

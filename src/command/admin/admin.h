@@ -57,6 +57,8 @@ enum admin_client_type admin_client_type_of(const struct conn_info *info);
 void admin_client_name_set(struct conn_info *info, struct slice name);
 /* One line of CLIENT LIST, with Redis's names in Redis's order (tools parse it). */
 void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms);
+/* True: this INFO needs counts from other nodes first, and the connection is suspended. */
+bool info_waits(struct host *host, struct conn *conn, uint32_t argc, const struct slice *argv);
 /* False with appendonly no: nothing is kept on disk. */
 bool admin_has_log(struct host *host);
 /* The newest record that is on the platter with all before it; 0: none. */

@@ -293,9 +293,11 @@ void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_m
     bool is_open = transaction_is_open(info);
     buffer_printf(
         out, " db=%u sub=%u psub=%u ssub=%u multi=%d qbuf=%u qbuf-free=0 argv-mem=%u",
-        info->database, subscriptions_of(info, TOPIC_CHANNEL),
-        subscriptions_of(info, TOPIC_PATTERN), subscriptions_of(info, TOPIC_SHARD_CHANNEL),
-        is_open ? (int)transaction->calls : -1, info->queued_input_bytes, info->waiting_bytes);
+        info->database,
+        subscriptions_of(info, TOPIC_CHANNEL) + subscriptions_of(info, TOPIC_SENTINEL_CHANNEL),
+        subscriptions_of(info, TOPIC_PATTERN) + subscriptions_of(info, TOPIC_SENTINEL_PATTERN),
+        subscriptions_of(info, TOPIC_SHARD_CHANNEL), is_open ? (int)transaction->calls : -1,
+        info->queued_input_bytes, info->waiting_bytes);
     buffer_printf(out, " multi-mem=%zu rbs=0 rbp=0 obl=0 oll=%u omem=%u tot-mem=%" PRIu64,
                   transaction == NULL ? 0 : transaction->queue.capacity, info->owed,
                   info->queued_output_bytes,

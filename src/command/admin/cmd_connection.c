@@ -8,7 +8,7 @@
  */
 #include "base/text.h"
 #include "command/acl/acl.h"
-#include "command/admin/admin.h"
+#include "command/admin/roles.h"
 #include "command/push/push.h"
 #include "network/server/transaction.h"
 
@@ -213,13 +213,17 @@ static bool hello_parse(struct command_ctx *ctx, struct hello_options *out)
 static void hello_reply(struct command_ctx *ctx)
 {
     const struct conn_info *info = conn_info(ctx->conn);
-    reply_map(ctx->reply, 8);
+    bool has_role = info->port_kind != PORT_SENTINEL;
+    reply_map(ctx->reply, has_role ? 8 : 7);
     reply_field_text(ctx->reply, "server", "redis");
     reply_field_text(ctx->reply, "version", REDIS_VERSION);
     reply_field_integer(ctx->reply, "proto", info->protocol == PROTOCOL_RESP3 ? 3 : 2);
     reply_field_integer(ctx->reply, "id", info->id);
-    reply_field_text(ctx->reply, "mode", info->by_slots ? "cluster" : "standalone");
-    reply_field_text(ctx->reply, "role", "master");
+    reply_field_text(ctx->reply, "mode", roles_mode(ctx->conn));
+    if (has_role) {
+        struct master_address master;
+        reply_field_text(ctx->reply, "role", roles_is_replica(ctx, &master) ? "replica" : "master");
+    }
     reply_text(ctx->reply, "modules");
     reply_array(ctx->reply, 0);
     reply_field_text(ctx->reply, "minidb_version", ctx->host->version);

@@ -8,15 +8,17 @@
  * itself: it names nobody, and clients ask the next one.  All other members are both replicas and
  * sentinels.
  *
- * Nodes do not know each other's ports for TLS.  So a client that has come by another port than the
- * announced one is told of this node alone, with the port that it came by.
+ * A member is named with the port that fits its part and the client: see port_of.  A client of the
+ * slot port is told of this node alone.
  *
- * Read next: node/sentinel.h (+switch-master).
+ * Read next: roles.h, node/sentinel.h (events).
  */
 #include "base/text.h"
-#include "command/admin/admin.h"
+#include "command/admin/roles.h"
 
 #include <stdio.h>
+
+enum part { PART_MASTER, PART_REPLICA, PART_SENTINEL };
 
 /* The cluster as one client is told of it. */
 struct view {
@@ -24,6 +26,8 @@ struct view {
     struct host_member members[HOST_REPLICAS_MAX];
     uint32_t self, master;
     bool is_down; /* the master would be this node, which cannot serve */
+    bool names_tls;
+    enum port_kind came_by;
     uint64_t term;
 };
 
@@ -32,23 +36,55 @@ static bool is_wildcard(const char *host)
     return host[0] == '\0' || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
 }
 
-/* Makes this node's address one that the client can use; false: it has come by another port. */
-static bool address_fit(struct host_member *self, const struct conn_info *info)
+/* A node that does not know its own address has the one that the client has reached it by. */
+static void host_fit(struct host_member *self, const struct conn_info *info)
 {
     const char *local = info->local_address;
     const char *colon = strrchr(local, ':');
-    uint64_t port = self->port;
-    if (colon == NULL || !text_to_u64(slice_from(colon + 1), &port)) {
-        return true;
-    }
-    if (is_wildcard(self->host)) {
+    if (colon != NULL && is_wildcard(self->host)) {
         int brackets = local[0] == '[';
         (void)snprintf(self->host, sizeof(self->host), "%.*s", (int)(colon - local) - 2 * brackets,
                        local + brackets);
     }
-    bool is_announced = port == self->port;
-    self->port = (uint32_t)port;
-    return is_announced;
+}
+
+bool sentinel_names_tls(const struct conn *conn)
+{
+    enum port_kind kind = conn_port_kind(conn);
+    return kind == PORT_TLS ||
+           ((kind == PORT_SENTINEL || kind == PORT_REPLICA) && conn_is_encrypted(conn));
+}
+
+/* The port at which a member plays a part; 0: it is not named as that. */
+static uint32_t port_of(const struct view *view, uint32_t at, enum part part)
+{
+    const struct host_member *member = &view->members[at];
+    const struct host_member *self = &view->members[view->self];
+    if ((part == PART_REPLICA && at == view->master) ||
+        (part == PART_SENTINEL && at == view->self)) {
+        return 0;
+    }
+    if (part == PART_REPLICA && (member->replica_port != 0 || self->replica_port != 0)) {
+        return member->replica_port;
+    }
+    if (part == PART_SENTINEL && view->came_by == PORT_SENTINEL) {
+        return member->sentinel_port;
+    }
+    if (view->came_by == PORT_SLOTS) {
+        return member->slot_port;
+    }
+    /* Nodes without a plain port have their TLS port in the list of members. */
+    bool is_listed = member->tls_port == 0 && self->port == self->tls_port;
+    return view->names_tls && !is_listed ? member->tls_port : member->port;
+}
+
+static uint32_t count_of(const struct view *view, enum part part)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        count += port_of(view, i, part) != 0;
+    }
+    return count;
 }
 
 static void view_take(const struct command_ctx *ctx, struct view *view)
@@ -56,7 +92,10 @@ static void view_take(const struct command_ctx *ctx, struct view *view)
     struct host *host = ctx->host;
     struct host_partition first;
     host->partition(host, 0, &first);
-    *view = (struct view){ .master = UINT32_MAX, .term = first.term };
+    *view = (struct view){ .master = UINT32_MAX,
+                           .term = first.term,
+                           .names_tls = sentinel_names_tls(ctx->conn),
+                           .came_by = conn_port_kind(ctx->conn) };
     uint32_t count = host->member_count(host);
     for (uint32_t at = 0; at < count && view->count < HOST_REPLICAS_MAX; at++) {
         struct host_member *member = &view->members[view->count];
@@ -67,13 +106,20 @@ static void view_take(const struct command_ctx *ctx, struct view *view)
         }
         /* Of a large cluster some are named, and two places are kept: for self and the master. */
         bool has_room = count <= HOST_REPLICAS_MAX || view->count + 2 < HOST_REPLICAS_MAX;
+        bool is_known = count <= HOST_REPLICAS_MAX || view->came_by != PORT_SENTINEL ||
+                        member->sentinel_port != 0;
         view->count += member->is_self || view->master == view->count ||
-                       (has_room && strcmp(member->state, "LEFT") != 0);
+                       (has_room && is_known && strcmp(member->state, "LEFT") != 0);
     }
     struct host_member *self = &view->members[view->self];
     view->is_down = view->master == UINT32_MAX && self->no_majority_since[0] != '\0';
-    view->master = view->master == UINT32_MAX ? view->self : view->master;
-    if (!address_fit(self, conn_info(ctx->conn))) {
+    if (view->master == UINT32_MAX || port_of(view, view->master, PART_MASTER) == 0) {
+        view->master = view->self;
+    }
+    if (ctx->conn != NULL) {
+        host_fit(self, conn_info(ctx->conn));
+    }
+    if (view->came_by == PORT_SLOTS) {
         view->members[0] = *self;
         view->count = 1;
         view->self = view->master = 0;
@@ -113,15 +159,15 @@ static void field_number(struct reply *reply, const char *name, uint64_t value)
 }
 
 /* The fields that all kinds have; `more` follow. */
-static void instance_begin(struct reply *reply, const struct host_member *member, const char *name,
-                           const char *flags, uint32_t more)
+static void instance_begin(struct reply *reply, const struct host_member *member, uint32_t port,
+                           const char *name, const char *flags, uint32_t more)
 {
     char id[ADMIN_SLOT_ID_BYTES];
     admin_slot_id(member->number, id);
     reply_map(reply, 5 + more);
     reply_field_text(reply, "name", name != NULL ? name : id);
     reply_field_text(reply, "ip", member->host);
-    field_number(reply, "port", member->port);
+    field_number(reply, "port", port);
     reply_field_text(reply, "runid", id);
     reply_field_text(reply, "flags", flags);
 }
@@ -129,12 +175,13 @@ static void instance_begin(struct reply *reply, const struct host_member *member
 static void reply_master(struct command_ctx *ctx, const struct view *view)
 {
     struct reply *reply = ctx->reply;
-    instance_begin(reply, &view->members[view->master], ctx->host->sentinel_master_name,
+    instance_begin(reply, &view->members[view->master], port_of(view, view->master, PART_MASTER),
+                   ctx->host->sentinel_master_name,
                    view->is_down ? "s_down,o_down,master" : "master", 5);
     reply_field_text(reply, "role-reported", "master");
     field_number(reply, "config-epoch", view->term);
-    field_number(reply, "num-slaves", view->count - 1);
-    field_number(reply, "num-other-sentinels", view->count - 1);
+    field_number(reply, "num-slaves", count_of(view, PART_REPLICA));
+    field_number(reply, "num-other-sentinels", count_of(view, PART_SENTINEL));
     field_number(reply, "quorum", majority_of(view));
 }
 
@@ -166,7 +213,8 @@ void sentinel_address_command(struct command_ctx *ctx)
     char port[TEXT_I64_BYTES_MAX];
     reply_array(ctx->reply, 2);
     reply_text(ctx->reply, master->host);
-    reply_bulk(ctx->reply, slice_make(port, text_from_u64(master->port, port)));
+    reply_bulk(ctx->reply,
+               slice_make(port, text_from_u64(port_of(&view, view.master, PART_MASTER), port)));
 }
 
 void sentinel_replicas_command(struct command_ctx *ctx)
@@ -177,16 +225,21 @@ void sentinel_replicas_command(struct command_ctx *ctx)
     }
     struct reply *reply = ctx->reply;
     const struct host_member *master = &view.members[view.master];
-    reply_array(reply, view.count - 1);
+    reply_array(reply, count_of(&view, PART_REPLICA));
     for (uint32_t i = 0; i < view.count; i++) {
         const struct host_member *member = &view.members[i];
-        if (i != view.master) {
-            instance_begin(reply, member, member->address,
+        uint32_t port = port_of(&view, i, PART_REPLICA);
+        if (port != 0) {
+            char name[sizeof(member->address)];
+            (void)snprintf(name, sizeof(name),
+                           strchr(member->host, ':') != NULL ? "[%s]:%u" : "%s:%u", member->host,
+                           port);
+            instance_begin(reply, member, port, name,
                            member->is_linked ? "slave" : "s_down,slave,disconnected", 4);
             reply_field_text(reply, "role-reported", "slave");
             reply_field_text(reply, "master-link-status", member->is_linked ? "ok" : "err");
             reply_field_text(reply, "master-host", master->host);
-            field_number(reply, "master-port", master->port);
+            field_number(reply, "master-port", port_of(&view, view.master, PART_MASTER));
         }
     }
 }
@@ -197,11 +250,12 @@ void sentinel_sentinels_command(struct command_ctx *ctx)
     if (!view_of_named(ctx, &view)) {
         return;
     }
-    reply_array(ctx->reply, view.count - 1);
+    reply_array(ctx->reply, count_of(&view, PART_SENTINEL));
     for (uint32_t i = 0; i < view.count; i++) {
         const struct host_member *member = &view.members[i];
-        if (i != view.self) {
-            instance_begin(ctx->reply, member, NULL,
+        uint32_t port = port_of(&view, i, PART_SENTINEL);
+        if (port != 0) {
+            instance_begin(ctx->reply, member, port, NULL,
                            member->is_linked ? "sentinel" : "s_down,sentinel,disconnected", 0);
         }
     }
@@ -234,4 +288,46 @@ void sentinel_ckquorum_command(struct command_ctx *ctx)
     char text[64];
     (void)snprintf(text, sizeof(text), "OK %u usable Sentinels, which are a majority", usable);
     reply_status(ctx->reply, text);
+}
+
+/* ── other commands ──────────────────────────────────────────────────────────────────────────── */
+
+bool sentinel_knows(const struct command *command)
+{
+    static const uint32_t known[] = {
+        COMMAND_ID_sentinel,     COMMAND_ID_ping,        COMMAND_ID_info,
+        COMMAND_ID_role,         COMMAND_ID_auth,        COMMAND_ID_hello,
+        COMMAND_ID_quit,         COMMAND_ID_client,      COMMAND_ID_command,
+        COMMAND_ID_subscribe,    COMMAND_ID_unsubscribe, COMMAND_ID_psubscribe,
+        COMMAND_ID_punsubscribe,
+    };
+    for (size_t i = 0; command != NULL && i < ARRAY_COUNT(known); i++) {
+        if (command_container(command)->id == known[i]) {
+            /* CLIENT may neither watch keys nor act on the clients of other ports. */
+            return known[i] != COMMAND_ID_client || ((command->flags & COMMAND_ADMIN) == 0 &&
+                                                     command->run != client_tracking_command);
+        }
+    }
+    return false;
+}
+
+bool sentinel_master(const struct command_ctx *ctx, struct master_address *out)
+{
+    struct view view;
+    view_take(ctx, &view);
+    *out = (struct master_address){ .port = port_of(&view, view.master, PART_MASTER),
+                                    .is_up = !view.is_down };
+    memcpy(out->host, view.members[view.master].host, sizeof(out->host));
+    return view.came_by == PORT_REPLICA ||
+           (view.master != view.self && view.members[view.self].replica_port == 0);
+}
+
+void sentinel_info(const struct command_ctx *ctx, struct buffer *out)
+{
+    struct view view;
+    view_take(ctx, &view);
+    buffer_printf(out, "master0:name=%s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n",
+                  ctx->host->sentinel_master_name, view.is_down ? "odown" : "ok",
+                  view.members[view.master].host, port_of(&view, view.master, PART_MASTER),
+                  count_of(&view, PART_REPLICA), count_of(&view, PART_SENTINEL) + 1);
 }

@@ -14,7 +14,7 @@
 
 static bool snapshot_begin(struct command_ctx *ctx, const char *busy);
 
-/* ── time and role ───────────────────────────────────────────────────────────────────────────── */
+/* ── time ────────────────────────────────────────────────────────────────────────────────────── */
 
 /* Clients make ids of it, and limiters: no two get the same. */
 void time_command(struct command_ctx *ctx)
@@ -24,16 +24,6 @@ void time_command(struct command_ctx *ctx)
     reply_array(ctx->reply, 2);
     reply_bulk(ctx->reply, slice_make(digits, text_from_u64(now_us / 1000000, digits)));
     reply_bulk(ctx->reply, slice_make(digits, text_from_u64(now_us % 1000000, digits)));
-}
-
-void role_command(struct command_ctx *ctx)
-{
-    struct host_facts facts = { .now_ms = 0 };
-    ctx->host->facts(ctx->host, &facts);
-    reply_array(ctx->reply, 3);
-    reply_text(ctx->reply, "master");
-    reply_integer(ctx->reply, (int64_t)facts.aof_sequence);
-    reply_array(ctx->reply, 0);
 }
 
 /* ── snapshots ───────────────────────────────────────────────────────────────────────────────── */

@@ -23,7 +23,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/acl/acl.h"
-#include "command/admin/admin.h"
+#include "command/admin/roles.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -538,6 +538,17 @@ static struct slot_map *map_new(struct command_ctx *ctx)
     }
     map_replicas(map, /* has_one_master= */ host->slots_per_node);
     return map;
+}
+
+bool slots_master(struct command_ctx *ctx, struct master_address *out)
+{
+    struct slot_map *map = map_new(ctx);
+    const struct host_member *master = &map->members[map->masters[map->self]];
+    *out = (struct master_address){ .port = master->slot_port, .is_up = master->is_linked };
+    memcpy(out->host, master->host, sizeof(out->host));
+    bool has_master = is_replica(map, map->self);
+    mem_free(map);
+    return has_master;
 }
 
 void slots_counted(struct command_ctx *ctx, bool *out)

@@ -167,10 +167,11 @@ struct host_facts {
 /* One node of the cluster as NODES and the routing commands show it. */
 struct host_member {
     char id[HOST_ID_MAX];
-    char address[80];         /* host:port for clients */
-    char host[64];            /* its host alone; "": not known */
-    uint64_t number;          /* of the id; never 0 */
-    uint32_t port, slot_port; /* slot_port 0: not for cluster-aware clients */
+    char address[80];                               /* host:port for clients */
+    char host[64];                                  /* its host alone; "": not known */
+    uint64_t number;                                /* of the id; never 0 */
+    uint32_t port, slot_port;                       /* slot_port 0: not for cluster-aware clients */
+    uint32_t tls_port, sentinel_port, replica_port; /* 0: none, or not known */
     char zone[HOST_ID_MAX];
     const char *role;       /* "leader" or "follower" of the cluster (the meta group) */
     const char *state;      /* "ALIVE", "SUSPECT", "DEAD", "LEFT" */
@@ -321,6 +322,9 @@ struct host {
     uint32_t (*member_count)(struct host *host);
     void (*member)(struct host *host, uint32_t at, struct host_member *out);
     void (*partition)(struct host *host, uint32_t partition, struct host_partition *out);
+    /* The keys of any partition, held here or not: see control/census.h. */
+    bool (*census_awaits)(struct host *host, struct conn *conn);
+    struct kv_database (*census_count)(struct host *host, uint32_t partition, uint32_t database);
     /* Hands leadership of a partition (or HOST_META, HOST_ALL) to a member; -1: to whoever is best
      * placed. */
     enum host_failover (*failover)(struct host *host, uint32_t partition, int32_t member);

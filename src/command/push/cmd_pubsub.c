@@ -14,10 +14,15 @@
 
 /* ── subscribing ─────────────────────────────────────────────────────────────────────────────── */
 
-static enum topic_kind kind_of(const struct command *command)
+static enum topic_kind kind_of(const struct command_ctx *ctx)
 {
+    const struct command *command = ctx->command;
+    bool is_sentinel = conn_port_kind(ctx->conn) == PORT_SENTINEL;
     if (command->id == COMMAND_ID_psubscribe || command->id == COMMAND_ID_punsubscribe) {
-        return TOPIC_PATTERN;
+        return is_sentinel ? TOPIC_SENTINEL_PATTERN : TOPIC_PATTERN;
+    }
+    if (is_sentinel) {
+        return TOPIC_SENTINEL_CHANNEL;
     }
     bool is_shard = command->id == COMMAND_ID_ssubscribe || command->id == COMMAND_ID_sunsubscribe;
     return is_shard ? TOPIC_SHARD_CHANNEL : TOPIC_CHANNEL;
@@ -47,10 +52,12 @@ static void confirmation_write(struct reply *reply, const void *what)
 static void confirm(const struct command_ctx *ctx, struct subscriber *subscriber,
                     const struct slice *name, uint32_t ending)
 {
-    uint32_t count = kind_of(ctx->command) == TOPIC_SHARD_CHANNEL
+    uint32_t count = kind_of(ctx) == TOPIC_SHARD_CHANNEL
                          ? tentative_count(subscriber, TOPIC_SHARD_CHANNEL)
                          : tentative_count(subscriber, TOPIC_CHANNEL) +
-                               tentative_count(subscriber, TOPIC_PATTERN);
+                               tentative_count(subscriber, TOPIC_PATTERN) +
+                               subscriber->counts[TOPIC_SENTINEL_CHANNEL] +
+                               subscriber->counts[TOPIC_SENTINEL_PATTERN];
     bool is_alone = subscriber->push->is_subscribing;
     struct confirmation confirmation = { ctx->command->name, name, count - ending,
                                          .is_reply = !is_alone && ctx->reply->owed > 0 };
@@ -67,12 +74,12 @@ static void confirm(const struct command_ctx *ctx, struct subscriber *subscriber
 /* False: the error has been written. */
 static bool names_fit(struct command_ctx *ctx, enum topic_kind kind)
 {
-    size_t size_max = kind == TOPIC_PATTERN ? TEXT_GLOB_SURE_BYTES : KEY_BYTES_MAX;
+    size_t size_max = topic_is_pattern(kind) ? TEXT_GLOB_SURE_BYTES : KEY_BYTES_MAX;
     uint64_t bytes = ctx->keyspace->push->topics.counts[kind].bytes;
     for (uint32_t i = 1; i < ctx->argc; i++) {
         if (ctx->argv[i].size > size_max) {
             reply_errorf(ctx->reply, "ERR %s exceeds maximum allowed size (%zu bytes)",
-                         kind == TOPIC_PATTERN ? "pattern" : "channel", size_max);
+                         topic_is_pattern(kind) ? "pattern" : "channel", size_max);
             return false;
         }
         bytes += sizeof(struct subscription) + sizeof(struct topic) + ctx->argv[i].size;
@@ -85,7 +92,7 @@ static bool names_fit(struct command_ctx *ctx, enum topic_kind kind)
 
 void subscribe_command(struct command_ctx *ctx)
 {
-    enum topic_kind kind = kind_of(ctx->command);
+    enum topic_kind kind = kind_of(ctx);
     if (command_lacks(ctx, FEATURE_PUSH_FRAME) || !names_fit(ctx, kind)) {
         return;
     }
@@ -116,7 +123,7 @@ static void leave(struct push *push, struct subscription *subscription)
 
 void unsubscribe_command(struct command_ctx *ctx)
 {
-    enum topic_kind kind = kind_of(ctx->command);
+    enum topic_kind kind = kind_of(ctx);
     struct push *push = ctx->keyspace->push;
     struct subscriber *subscriber = push_subscriber(push, ctx->conn);
     for (uint32_t i = 1; i < ctx->argc; i++) {

@@ -297,13 +297,13 @@ static void message_write(struct reply *reply, const void *what)
         monitor_write(reply, message->event->text);
         return;
     }
-    if (message->topic->kind == TOPIC_PATTERN) {
+    if (topic_is_pattern(message->topic->kind)) {
         reply_push(reply, 4);
         reply_text(reply, "pmessage");
         reply_bulk(reply, topic_name(message->topic));
     } else {
         reply_push(reply, 3);
-        reply_text(reply, message->topic->kind == TOPIC_CHANNEL ? "message" : "smessage");
+        reply_text(reply, message->topic->kind == TOPIC_SHARD_CHANNEL ? "smessage" : "message");
     }
     reply_bulk(reply, message->event->name);
     if (UNLIKELY(message->event->block != NULL)) {
@@ -437,16 +437,37 @@ bool push_is_reserved(struct slice channel)
     return false;
 }
 
-/* A node of an earlier release still passes on what its clients publish on reserved channels. */
-void push_deliver(struct push *push, const struct event *event)
+void push_sentinel_event(struct push *push, const struct event *event, bool on_all_ports,
+                         bool (*is_for)(const struct conn *conn))
 {
-    if (event->kind != EVENT_MESSAGE || !push_is_reserved(event->name)) {
-        push_announce(push, event);
+    static const enum topic_kind kinds[] = { TOPIC_SENTINEL_CHANNEL, TOPIC_SENTINEL_PATTERN,
+                                             TOPIC_CHANNEL, TOPIC_PATTERN };
+    for (size_t i = 0; i < (on_all_ports ? ARRAY_COUNT(kinds) : 2); i++) {
+        bool is_pattern = topic_is_pattern(kinds[i]);
+        const struct topic *topic = is_pattern ? topics_next(&push->topics, kinds[i], NULL)
+                                               : topics_find(&push->topics, kinds[i], event->name);
+        for (; topic != NULL;
+             topic = is_pattern ? topics_next(&push->topics, kinds[i], topic) : NULL) {
+            if (is_pattern &&
+                !text_glob(topic_name(topic), event->name, /* ignore_case= */ false)) {
+                continue;
+            }
+            struct message message = { event, topic };
+            struct push_value value = { .write = message_write, .what = &message };
+            for (const struct subscription *at = NULL; (at = topic_next(topic, at)) != NULL;) {
+                if (is_for(at->subscriber->conn)) {
+                    send_by(at->subscriber, at->fate, &value);
+                }
+            }
+        }
     }
 }
 
-void push_announce(struct push *push, const struct event *event)
+void push_deliver(struct push *push, const struct event *event)
 {
+    if (event->kind == EVENT_MESSAGE && push_is_reserved(event->name)) {
+        return; /* a node of an earlier release still passes on what its clients publish there */
+    }
     const struct topic *topic = topic_of(push, event);
     if (event->kind == EVENT_CHANGE) {
         tracking_changed(push, event->name);
@@ -726,7 +747,10 @@ void push_free(struct push *push)
 
 void push_refresh(struct push *push)
 {
-    bool has_topics = push->topics.by_name.count > 0;
+    /* No write concerns the subscribers of the Sentinel port. */
+    bool has_topics =
+        push->topics.by_name.count > push->topics.counts[TOPIC_SENTINEL_CHANNEL].topics +
+                                         push->topics.counts[TOPIC_SENTINEL_PATTERN].topics;
     push->is_in_use = has_topics || !list_is_empty(&push->subscribers) || push->publishing > 0;
     /* A connection may be closed in the middle of an entry: push_flush ends the listening. */
     if ((has_topics || push->keeps_listening) && !push->is_listening) {

@@ -163,8 +163,10 @@ static inline void push_soon_take_back(struct push *push, uint64_t mark)
 }
 /* To this node's subscribers, now.  Not while a reply to one of them is being written. */
 void push_deliver(struct push *push, const struct event *event);
-/* The same for the node's own message on a channel of Sentinel, which push_deliver drops. */
-void push_announce(struct push *push, const struct event *event);
+/* The same for the node's own message on a channel of Sentinel, which push_deliver drops: to the
+ * subscribers of the Sentinel port, or of all ports, whose connections `is_for` accepts. */
+void push_sentinel_event(struct push *push, const struct event *event, bool on_all_ports,
+                         bool (*is_for)(const struct conn *conn));
 /* Clients of Sentinel believe what they hear on these channels, so no client may publish there. */
 bool push_is_reserved(struct slice channel);
 extern const char push_reserved_error[];

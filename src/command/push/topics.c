@@ -265,7 +265,9 @@ bool subscriber_has_channels(const struct subscriber *subscriber)
 {
     return subscriber != NULL &&
            (subscriber->counts[TOPIC_CHANNEL] > 0 || subscriber->counts[TOPIC_SHARD_CHANNEL] > 0 ||
-            subscriber->counts[TOPIC_PATTERN] > 0);
+            subscriber->counts[TOPIC_PATTERN] > 0 ||
+            subscriber->counts[TOPIC_SENTINEL_CHANNEL] > 0 ||
+            subscriber->counts[TOPIC_SENTINEL_PATTERN] > 0);
 }
 
 /* ── other nodes ─────────────────────────────────────────────────────────────────────────────── */

@@ -30,11 +30,18 @@ enum topic_kind {
     TOPIC_NOLOOP,   /* likewise: who makes them */
     TOPIC_KEY,      /* from here on they are this node's alone */
     TOPIC_PREFIX,
-    TOPIC_CLIENT,      /* the u64 id of a connection that other nodes tell things */
-    TOPIC_CHANGED_KEY, /* has no subscribers: it waits to be broadcast */
+    TOPIC_CLIENT,           /* the u64 id of a connection that other nodes tell things */
+    TOPIC_CHANGED_KEY,      /* has no subscribers: it waits to be broadcast */
+    TOPIC_SENTINEL_CHANNEL, /* of the Sentinel port, which no client's message reaches */
+    TOPIC_SENTINEL_PATTERN,
     TOPIC_KINDS,
     TOPIC_SHARED_KINDS = TOPIC_KEY,
 };
+
+static inline bool topic_is_pattern(enum topic_kind kind)
+{
+    return kind == TOPIC_PATTERN || kind == TOPIC_SENTINEL_PATTERN;
+}
 
 struct hash_node {
     struct hash_node *next;

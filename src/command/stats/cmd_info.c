@@ -9,7 +9,7 @@
  */
 #include "base/sort.h"
 #include "command/acl/acl.h"
-#include "command/admin/admin.h"
+#include "command/admin/roles.h"
 #include "command/catalog/catalog.h"
 #include "command/push/push.h"
 #include "command/script/engine.h"
@@ -21,6 +21,7 @@ struct info {
     struct command_ctx *ctx;
     struct host_facts facts;
     struct host_member self;
+    int32_t self_at; /* its position among the members */
     struct kv_stats kv;
     struct buffer text;
 };
@@ -88,6 +89,7 @@ static void info_tls(struct info *info);
 static void info_gossip(struct info *info);
 static void info_partitions(struct info *info);
 static void info_keyspace(struct info *info);
+static void info_sentinel(struct info *info);
 
 static const struct {
     const char *name, *title;
@@ -112,6 +114,7 @@ static const struct {
     { "gossip", "Gossip", info_gossip, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "tls", "TLS", info_tls, INFO_ALL | INFO_EVERYTHING },
     { "partitions", "Partitions", info_partitions, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
+    { "sentinel", "Sentinel", info_sentinel, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
     { "keyspace", "Keyspace", info_keyspace, INFO_DEFAULT | INFO_ALL | INFO_EVERYTHING },
 };
 
@@ -144,12 +147,33 @@ static void info_begin(struct info *info, struct command_ctx *ctx)
         host->member(host, i, &member);
         if (member.is_self) {
             info->self = member;
+            info->self_at = (int32_t)i;
         }
     }
 }
 
+bool info_waits(struct host *host, struct conn *conn, uint32_t argc, const struct slice *argv)
+{
+    struct command_ctx ctx = { .conn = conn, .argc = argc, .argv = argv };
+    for (uint32_t i = 0; conn_is_authenticated(conn) && i < ARRAY_COUNT(info_sections); i++) {
+        if (info_sections[i].write == info_keyspace && section_wanted(&ctx, i)) {
+            return host->census_awaits(host, conn);
+        }
+    }
+    return false;
+}
+
+static bool port_has_section(enum port_kind kind, void (*lines)(struct info *info))
+{
+    return lines == info_server || lines == info_clients || lines == info_stats ||
+           lines == info_cpu || (lines == info_sentinel) == (kind == PORT_SENTINEL);
+}
+
 static bool section_wanted(const struct command_ctx *ctx, uint32_t section)
 {
+    if (!port_has_section(conn_port_kind(ctx->conn), info_sections[section].write)) {
+        return false;
+    }
     uint32_t when = ctx->argc == 1 ? INFO_DEFAULT : 0;
     for (uint32_t i = 1; i < ctx->argc; i++) {
         when |= admin_word(ctx, i, "default") ? INFO_DEFAULT : 0;
@@ -242,8 +266,7 @@ static void info_server(struct info *info)
     line_text(info, "redis_git_sha1", facts->git_revision);
     line_number(info, "redis_git_dirty", 0);
     line_text(info, "redis_build_id", facts->build_id);
-    bool by_slots = info->ctx->conn != NULL && conn_info(info->ctx->conn)->by_slots;
-    line_text(info, "redis_mode", by_slots ? "cluster" : "standalone");
+    line_text(info, "redis_mode", roles_mode(info->ctx->conn));
     line_text(info, "server_name", "minidb");
     info_versions(info);
     line_text(info, "minidb_node_id", facts->node_id);
@@ -517,19 +540,29 @@ static void info_stats(struct info *info)
     line_number(info, "protocol_errors", stats->protocol_errors);
 }
 
-/* To Redis's eyes every node is a master, and the others that are alive are its replicas: what
- * replicates here is Raft, below. */
+static void info_sentinel(struct info *info)
+{
+    line_number(info, "sentinel_masters", 1);
+    line_zeros(info, "sentinel_tilt sentinel_running_scripts sentinel_scripts_queue_length "
+                     "sentinel_simulate_failure_flags");
+    sentinel_info(info->ctx, &info->text);
+}
+
+/* In Redis's words (admin/roles.h).  What replicates here is Raft, below. */
 static void info_replication(struct info *info)
 {
-    struct host *host = info->ctx->host;
-    uint32_t others = 0;
-    for (uint32_t i = 0; i < host->member_count(host); i++) {
-        struct host_member member = { .is_self = false };
-        host->member(host, i, &member);
-        others += !member.is_self && strcmp(member.state, "ALIVE") == 0;
+    struct master_address master;
+    bool is_replica = roles_is_replica(info->ctx, &master);
+    line_text(info, "role", is_replica ? "slave" : "master");
+    if (is_replica) {
+        line_text(info, "master_host", master.host);
+        line_number(info, "master_port", master.port);
+        line_text(info, "master_link_status", master.is_up ? "up" : "down");
+        line_number(info, "slave_repl_offset", info->facts.aof_sequence);
+        line_zeros(info, "master_sync_in_progress slave_read_only");
     }
-    line_text(info, "role", "master");
-    line_number(info, "connected_slaves", others);
+    line_number(info, "connected_slaves",
+                is_replica ? 0 : roles_replica_count(info->ctx->host, info->facts.groups));
     line_text(info, "master_failover_state", "no-failover");
     line_text(info, "master_replid", info->facts.run_id);
     line_text(info, "master_replid2", "0000000000000000000000000000000000000000");
@@ -740,12 +773,35 @@ static void info_gossip(struct info *info)
     info_gossip_packets(info);
 }
 
+/* This node's share of the keys, in all databases. */
+static void lines_of_share(struct info *info)
+{
+    struct host *host = info->ctx->host;
+    uint32_t width = host->keyspace->count / (info->facts.groups > 0 ? info->facts.groups : 1);
+    uint64_t held = 0;
+    uint64_t led = 0;
+    struct host_partition group = { .leader = -1 };
+    for (uint32_t at = 0; at < host->keyspace->count; at++) {
+        if (at % width == 0) {
+            host->partition(host, at, &group);
+        }
+        for (uint32_t i = 0; i < DATABASES; i++) {
+            uint64_t keys = kv_database(host->keyspace->partitions[at], i).keys;
+            held += keys;
+            led += group.leader == info->self_at ? keys : 0;
+        }
+    }
+    line_number(info, "keys_held", held);
+    line_number(info, "keys_led", led);
+}
+
 static void info_partitions(struct info *info)
 {
     line_number(info, "partitions", info->ctx->host->keyspace->count);
     line_number(info, "groups", info->facts.groups);
     line_number(info, "partitions_held", info->self.partitions_held);
     line_number(info, "partitions_led", info->self.partitions_led);
+    lines_of_share(info);
     line_number(info, "partitions_damaged", info->facts.damaged_partitions);
     line_number(info, "partitions_disputed", info->facts.disputed_partitions);
     line_number(info, "verify_comparisons", info->facts.verify_rounds);
@@ -758,10 +814,33 @@ static void info_partitions(struct info *info)
     line_number(info, "session_refused_writes", info->facts.sessions_refused);
 }
 
+static struct kv_database database_count(struct host *host, const bool *counted, uint32_t database)
+{
+    struct kv_database sum = { 0 };
+    for (uint32_t i = 0; i < host->keyspace->count; i++) {
+        if (counted[i]) {
+            struct kv_database one = host->census_count(host, i, database);
+            sum.keys += one.keys;
+            sum.volatile_keys += one.volatile_keys;
+            sum.expire_ms_sum += one.expire_ms_sum;
+        }
+    }
+    return sum;
+}
+
+/* What DBSIZE counts on this port.  A script or another node has not waited for a census, and gets
+ * what this node holds. */
 static void info_keyspace(struct info *info)
 {
+    struct command_ctx *ctx = info->ctx;
+    bool counted[PARTITIONS_MAX];
+    memset(counted, true, sizeof(counted));
+    if (conn_port_kind(ctx->conn) == PORT_SLOTS) {
+        slots_counted(ctx, counted);
+    }
     for (uint32_t i = 0; i < DATABASES; i++) {
-        struct kv_database one = keyspace_database(info->ctx->host->keyspace, i);
+        struct kv_database one = ctx->conn != NULL ? database_count(ctx->host, counted, i)
+                                                   : keyspace_database(ctx->host->keyspace, i);
         if (one.keys == 0) {
             continue;
         }

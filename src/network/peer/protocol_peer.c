@@ -55,6 +55,9 @@ static bool may_be_missing(const struct hello_member *member)
            member->offset == offsetof(struct peer_hello, start) ||
            member->offset == offsetof(struct peer_hello, log) ||
            member->offset == offsetof(struct peer_hello, uptime_ms) ||
+           member->offset == offsetof(struct peer_hello, ports.tls) ||
+           member->offset == offsetof(struct peer_hello, ports.sentinel) ||
+           member->offset == offsetof(struct peer_hello, ports.replica) ||
            member->offset == offsetof(struct peer_hello, tunnel_from) ||
            member->offset == offsetof(struct peer_hello, tunnel_to);
 }
@@ -63,6 +66,9 @@ static const struct hello_member hello_shorts[] = {
     { "cluster_port", offsetof(struct peer_hello, cluster_port), sizeof(uint16_t) },
     { "port", offsetof(struct peer_hello, port), sizeof(uint16_t) },
     { "slot_port", offsetof(struct peer_hello, slot_port), sizeof(uint16_t) },
+    { "tls_port", offsetof(struct peer_hello, ports.tls), sizeof(uint16_t) },
+    { "sentinel_port", offsetof(struct peer_hello, ports.sentinel), sizeof(uint16_t) },
+    { "replica_port", offsetof(struct peer_hello, ports.replica), sizeof(uint16_t) },
     { "weight", offsetof(struct peer_hello, weight), sizeof(uint16_t) },
     { "heartbeat", offsetof(struct peer_hello, heartbeat_ms), sizeof(uint16_t) },
     { "election_timeout", offsetof(struct peer_hello, election_timeout_ms), sizeof(uint16_t) },
@@ -139,8 +145,10 @@ size_t peer_hello_encode(const struct peer_hello *hello, char *out)
         }
     }
     for (size_t i = 0; i < ARRAY_COUNT(hello_shorts); i++) {
-        member_set(object, hello_shorts[i].name,
-                   json_integer(load_u16(base + hello_shorts[i].offset)));
+        uint16_t number = load_u16(base + hello_shorts[i].offset);
+        if (number != 0 || !may_be_missing(&hello_shorts[i])) {
+            member_set(object, hello_shorts[i].name, json_integer(number));
+        }
     }
     member_set(object, "features", json_array());
     size_t size = line_write(object, out, PEER_HELLO_BYTES_MAX - CRC_MEMBER_BYTES - 1) - 1;

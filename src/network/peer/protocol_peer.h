@@ -57,6 +57,11 @@ const char *peer_channel_name(enum peer_channel channel);
 
 /* ── HELLO ───────────────────────────────────────────────────────────────────────────────────── */
 
+/* Ports for clients that the list of members does not have; 0: none. */
+struct peer_ports {
+    uint16_t tls, sentinel, replica;
+};
+
 /* Who a node is.  Texts are NUL-terminated UTF-8. */
 struct peer_hello {
     char node[64];        /* its id */
@@ -69,15 +74,16 @@ struct peer_hello {
     uint64_t epoch;       /* of the list of members it knows; 0: of none */
     uint64_t tunnel_from, tunnel_to; /* who dials PEER_RELAY names the two ends; else 0 */
     char cluster[33];                /* the 16-byte cluster id as 32 hex digits; "": has none yet */
-    uint8_t channel;              /* enum peer_channel: what the dialing side opens the link for */
-    char host[64];                /* where it can be reached: an address or a name */
-    uint16_t cluster_port;        /* by nodes */
-    uint16_t port;                /* by clients */
-    uint16_t slot_port;           /* by cluster-aware clients; 0: not at all */
-    uint16_t weight;              /* how much it takes, beside others; 0: not said */
-    uint16_t heartbeat_ms;        /* as its options say; 0: not said */
-    uint16_t election_timeout_ms; /* likewise */
-    uint16_t cluster_version;     /* base/features.h; 0: it belongs to no cluster yet */
+    uint8_t channel;       /* enum peer_channel: what the dialing side opens the link for */
+    char host[64];         /* where it can be reached: an address or a name */
+    uint16_t cluster_port; /* by nodes */
+    uint16_t port;         /* by clients */
+    uint16_t slot_port;    /* by cluster-aware clients; 0: not at all */
+    struct peer_ports ports;
+    uint16_t weight;                   /* how much it takes, beside others; 0: not said */
+    uint16_t heartbeat_ms;             /* as its options say; 0: not said */
+    uint16_t election_timeout_ms;      /* likewise */
+    uint16_t cluster_version;          /* base/features.h; 0: it belongs to no cluster yet */
     uint16_t version_min, version_max; /* the cluster versions that its program can run at */
     char version[32];                  /* of the program: for people */
     char zone[64];                     /* "": none */

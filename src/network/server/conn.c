@@ -52,6 +52,12 @@ void conn_open(struct server *server, struct io_socket *socket, enum port_kind k
     io_socket_own(server->io, socket, conn);
 }
 
+bool conn_is_encrypted(const struct conn *conn)
+{
+    return conn->socket != NULL &&
+           io_socket_security(conn->server->io, conn->socket, NULL).is_encrypted;
+}
+
 struct spool *conn_spool(struct conn *conn)
 {
     ASSERT(conn->is_in_pass && conn->input_at > 0);

@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/prefetch.h"
+#include "command/admin/roles.h"
 #include "command/fetch.h"
 #include "command/once.h"
 #include "io/io.h"
@@ -42,6 +43,10 @@ COLD static void once_unwrap(struct request *request)
 static ALWAYS_INLINE void stage(struct dispatch *dispatch, struct request *request)
 {
     request->command = command_resolve(request->argc, request->argv);
+    if (UNLIKELY(conn_info(request->conn)->port_kind == PORT_SENTINEL) &&
+        !sentinel_knows(request->command)) {
+        request->command = NULL;
+    }
     if (UNLIKELY(request->command != NULL && request->command->id == COMMAND_ID_once)) {
         once_unwrap(request);
     }

@@ -4,6 +4,7 @@
 #include "request/front/order.h"
 
 #include "base/mutant.h"
+#include "command/admin/admin.h"
 #include "network/server/transaction.h"
 #include "partition/memory/evict.h"
 #include "request/exec/block/block.h"
@@ -163,6 +164,10 @@ static bool waits_for_node(struct dispatch *dispatch, const struct request *requ
     uint32_t flags = request->command->flags;
     if (UNLIKELY((flags & COMMAND_NOAUTH) != 0)) {
         return acl_login_waits(dispatch, request);
+    }
+    if (UNLIKELY(request->command->id == COMMAND_ID_info)) {
+        return !dispatch->front->is_loading && dispatch->front->busy.number == 0 &&
+               info_waits(dispatch->host, request->conn, request->argc, request->argv);
     }
     if (is_pubsub(request, info)) {
         info->has_rested = false; /* only a login may count a rest as its delay */

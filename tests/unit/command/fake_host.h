@@ -75,6 +75,12 @@ const struct conn_info *conn_info_measured(struct conn *conn)
     return &conn->info;
 }
 
+bool conn_is_encrypted(const struct conn *conn)
+{
+    (void)conn;
+    return false;
+}
+
 struct server *conn_server(struct conn *conn)
 {
     return conn->server;
@@ -254,6 +260,12 @@ static void fake_partition(struct host *host, uint32_t partition, struct host_pa
     *out = fake_of(host)->partition;
 }
 
+static struct kv_database fake_census_count(struct host *host, uint32_t partition,
+                                            uint32_t database)
+{
+    return kv_database(host->keyspace->partitions[partition], database);
+}
+
 static enum host_failover fake_failover(struct host *host, uint32_t partition, int32_t member)
 {
     fake_of(host)->failover_partition = partition;
@@ -379,6 +391,7 @@ static inline void fake_host_functions(struct host *host)
     host->member_count = fake_member_count;
     host->member = fake_member;
     host->partition = fake_partition;
+    host->census_count = fake_census_count;
     host->failover = fake_failover;
     host->leads_cluster = fake_leads_cluster;
     host->forget = fake_forget;

@@ -1,0 +1,39 @@
+/*
+ * roles.h — the part that a node plays for clients that know masters, replicas and Sentinels.
+ *
+ * Every node takes writes, so the role depends on the port that a client came by.  Clients of one
+ * address refuse to write to what INFO or HELLO calls a replica: on the plain port these two always
+ * say master.  The replica port always says replica, and the slot port what CLUSTER NODES says.
+ *
+ * Read next: cmd_sentinel.c, cmd_slots.c.
+ */
+#pragma once
+
+#include "command/admin/admin.h"
+
+struct master_address {
+    char host[64];
+    uint32_t port;
+    bool is_up;
+};
+
+/* "standalone", "cluster" or "sentinel".  NULL is allowed. */
+const char *roles_mode(const struct conn *conn);
+/* Whether the port that the client came by is a replica's; then `out` is its master. */
+bool roles_is_replica(struct command_ctx *ctx, struct master_address *out);
+/* The living followers of the group that has fewest: WAIT reaches so many. */
+uint32_t roles_replica_count(struct host *host, uint32_t groups);
+
+/* cmd_sentinel.c: */
+/* Whether the Sentinel port knows the command.  NULL is allowed. */
+bool sentinel_knows(const struct command *command);
+/* Whether the client is told of tls-port in the place of port. */
+bool sentinel_names_tls(const struct conn *conn);
+/* The master that SENTINEL names.  True: it names the client's own port as a replica. */
+bool sentinel_master(const struct command_ctx *ctx, struct master_address *out);
+/* The line of INFO sentinel that describes the master. */
+void sentinel_info(const struct command_ctx *ctx, struct buffer *out);
+
+/* cmd_slots.c: */
+/* Whether CLUSTER NODES shows this node as a replica; then `out` is its master. */
+bool slots_master(struct command_ctx *ctx, struct master_address *out);
