@@ -58,6 +58,14 @@ enum {
     CATALOG_COPIED_MAX = 4096,         /* scripts, functions and libraries in one node's copy */
     CATALOG_COPIED_BYTES_MAX = 24 << 20,
 
+    /* Users, as the text of ACL LIST (command/acl/users.h). */
+    USERS_MAX = 100000,
+    USERS_BYTES_MAX = 7 << 20,       /* ACL LOAD passes them to the leader as one argument */
+    USERS_0_3_BYTES_MAX = 120 << 10, /* before cluster version 0.4 */
+    USERS_STORED_BYTES_MAX = USERS_BYTES_MAX + USERS_MAX + 64, /* all `off`, and a revision */
+    USER_BYTES_MAX = 128 << 10,    /* by ACL SETUSER: each new rule is compared with all others */
+    USER_LINE_BYTES_MAX = 1 << 20, /* one user in a file */
+
     /* Handshakes of TLS (io/tls/io_tls.h): each holds about 50 KiB, and costs a signature. */
     TLS_HANDSHAKE_MS = 10000,
     TLS_HANDSHAKES_MANY = 1024,       /* while more are under way ... */
@@ -130,9 +138,7 @@ enum {
     SNAPSHOT_BLOCK_BYTES = 128 << 10,
     SNAPSHOT_GENERATIONS = 2,
     SNAPSHOT_AUX_BYTES_MAX = 9 << 20, /* beside the keys: a configuration, and sessions */
-    USERS_BYTES_MAX =
-        120 << 10, /* the rules of all users, as text: a meta file is scrubbed whole */
-    SCRUB_PIECE_BYTES = 128 << 10, /* of a file, read and checked at a time */
+    SCRUB_PIECE_BYTES = 128 << 10,    /* of a file, read and checked at a time */
     SCRUB_FETCH_MS = 10000,        /* peers are waited for before a damaged file is replaced ... */
     SCRUB_FETCH_KEYS_PER_MS = 100, /* ... and longer for many keys */
 
@@ -207,6 +213,7 @@ enum {
     PEER_JOIN_BYTES_MAX = 64 << 10,  /* a frame's body from a stranger: it asks, it has no data */
     PEER_IDLE_MS = 60000,            /* in a large cluster, a link that nobody has asked for ends */
     FLOOD_ITEM_BYTES_MAX = 2 << 20,  /* a node that leads every partition, each with many members */
+    FLOOD_LIST_BYTES_MAX = 8 << 20,  /* the list of members, with the users */
     PEER_MEMBERS_MAX = NODES_KNOWN_MAX, /* nodes of a cluster */
     PEER_REMOVED_MAX = 16,              /* nodes that left, and are told so when they come back */
     PEER_LINKS_MAX = 2048,         /* two in each direction to every member, and as many again */

@@ -45,6 +45,25 @@ static inline bool call_key_next(const struct call *call, struct key_walk *walk)
     return call_key_run(call, walk);
 }
 
+/* Puts the call into a database (base/database.h).  `argv` is its own, with room for one more. */
+static inline void call_enter_database(struct arena *arena, uint32_t database, struct call *call,
+                                       struct slice *argv)
+{
+    for (struct key_walk walk = { 0 }; command_key_next(call->command, call->argc, argv, &walk);) {
+        struct slice *key = &argv[walk.at];
+        if (UNLIKELY(database_must_mark(database, *key))) {
+            *key =
+                database_key(arena_alloc(arena, key->size + DATABASE_MARK_BYTES), database, *key);
+        }
+    }
+    if (UNLIKELY((call->command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0) &&
+        database_must_mark(database, argv[call->argc - 1])) {
+        char *mark = arena_alloc(arena, DATABASE_MARK_BYTES);
+        (void)database_mark(mark, database);
+        argv[call->argc++] = slice_make(mark, DATABASE_MARK_BYTES);
+    }
+}
+
 /* Arguments that are being put together; all lies in the arena. */
 struct words {
     struct arena *arena;

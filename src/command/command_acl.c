@@ -174,6 +174,11 @@ uint32_t acl_categories_of(const struct command_view *view)
     return mask;
 }
 
+bool acl_categories_have_data(uint32_t categories)
+{
+    return (categories & (1u << ACL_KEYSPACE | 1u << ACL_READ | 1u << ACL_WRITE)) != 0;
+}
+
 void acl_categories_reply(struct reply *reply, uint32_t categories)
 {
     reply_set(reply, (uint32_t)__builtin_popcount(categories));

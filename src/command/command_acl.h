@@ -30,5 +30,7 @@ uint32_t acl_category_count(void);
 const char *acl_category_name(uint32_t category);
 bool acl_category_find(struct slice name, uint32_t *out_category);
 uint32_t acl_categories_of(const struct command_view *view);
+/* Whether @keyspace, @read or @write is among them. */
+bool acl_categories_have_data(uint32_t categories);
 /* A set of "@read", "@fast" ... */
 void acl_categories_reply(struct reply *reply, uint32_t categories);

@@ -328,11 +328,23 @@ static bool duration_read(const struct config_option *option, struct slice value
     return true;
 }
 
+/* An integer that counts bytes also takes a unit: Redis's CONFIG REWRITE writes 1024 as 1kb. */
+static bool size_read(const struct config_option *option, struct slice value, int64_t *out)
+{
+    uint64_t bytes = 0;
+    if (strcmp(option->hint, "bytes") != 0 || !text_to_bytes(value, &bytes) || bytes > INT64_MAX) {
+        return false;
+    }
+    *out = (int64_t)bytes;
+    return true;
+}
+
 static bool integer_set(const struct config_option *option, void *field, struct slice value,
                         struct buffer *error)
 {
     int64_t number = 0;
-    if (!text_to_i64(value, &number) && !duration_read(option, value, &number)) {
+    if (!text_to_i64(value, &number) && !duration_read(option, value, &number) &&
+        !size_read(option, value, &number)) {
         return fail(error, "argument couldn't be parsed into an integer");
     }
     if ((option->flags & CONFIG_CLAMPED) != 0 && number >= 0) {
@@ -351,9 +363,31 @@ static bool integer_set(const struct config_option *option, void *field, struct 
     return true;
 }
 
+/* Marks a size as a percentage.  No size in bytes has this bit. */
+static const uint64_t PERCENT_BIT = UINT64_C(1) << 63;
+
+uint64_t config_share_bytes(uint64_t value, uint64_t whole_bytes)
+{
+    return (value & PERCENT_BIT) != 0 ? whole_bytes / 100 * (value & ~PERCENT_BIT) : value;
+}
+
+static bool percent_set(uint64_t *field, struct slice digits, struct buffer *error)
+{
+    int64_t percent = 0;
+    if (!text_to_i64(digits, &percent) || percent < 0 || percent > 100) {
+        return fail(error, "a percentage must be between 0 and 100");
+    }
+    *field = percent > 0 ? PERCENT_BIT | (uint64_t)percent : 0;
+    return true;
+}
+
 static bool bytes_set(const struct config_option *option, uint64_t *field, struct slice value,
                       struct buffer *error)
 {
+    if ((option->flags & CONFIG_PERCENT) != 0 && value.size > 0 &&
+        value.data[value.size - 1] == '%') {
+        return percent_set(field, slice_make(value.data, value.size - 1), error);
+    }
     uint64_t number = 0;
     if (!text_to_bytes(value, &number)) {
         return fail(error, "argument must be a memory value");
@@ -524,10 +558,9 @@ static bool output_limit_set(struct config_output_limit *field, struct slice val
             }
         }
         if (slice_equal_nocase(words[0], "normal")) {
-            if (numbers[1] != 0 || numbers[2] != 0) {
-                return fail(error, "soft limits are not available: write 'normal <bytes> 0 0'");
-            }
             limit.normal_bytes = numbers[0];
+            limit.normal_soft_bytes = numbers[1];
+            limit.normal_soft_s = numbers[2];
         } else if (slice_equal_nocase(words[0], "pubsub")) {
             limit.pubsub_bytes = numbers[0];
             limit.pubsub_soft_bytes = numbers[1];
@@ -546,10 +579,11 @@ static bool output_limit_set(struct config_output_limit *field, struct slice val
 
 static void output_limit_text(const struct config_output_limit *limit, struct buffer *out)
 {
-    buffer_printf(out, "normal %llu 0 0 slave 0 0 0 pubsub %llu %llu %llu",
-                  (unsigned long long)limit->normal_bytes, (unsigned long long)limit->pubsub_bytes,
-                  (unsigned long long)limit->pubsub_soft_bytes,
-                  (unsigned long long)limit->pubsub_soft_s);
+    buffer_printf(
+        out, "normal %llu %llu %llu slave 0 0 0 pubsub %llu %llu %llu",
+        (unsigned long long)limit->normal_bytes, (unsigned long long)limit->normal_soft_bytes,
+        (unsigned long long)limit->normal_soft_s, (unsigned long long)limit->pubsub_bytes,
+        (unsigned long long)limit->pubsub_soft_bytes, (unsigned long long)limit->pubsub_soft_s);
 }
 
 static const char *later_text(enum config_id id)
@@ -639,6 +673,12 @@ const char *config_word(const struct config *config, enum config_id id)
     return word->text;
 }
 
+static void bytes_text(uint64_t value, struct buffer *out)
+{
+    buffer_printf(out, "%llu%s", (unsigned long long)(value & ~PERCENT_BIT),
+                  (value & PERCENT_BIT) != 0 ? "%" : "");
+}
+
 static void addresses_text(const struct config_addresses *addresses, struct buffer *out)
 {
     for (uint32_t i = 0; i < addresses->count; i++) {
@@ -660,7 +700,7 @@ void config_value_text(const struct config *config, enum config_id id, struct bu
         buffer_printf(out, "%lld", (long long)integer_load(field, option->width));
         return;
     case CONFIG_BYTES:
-        buffer_printf(out, "%llu", (unsigned long long)*(const uint64_t *)field);
+        bytes_text(*(const uint64_t *)field, out);
         return;
     case CONFIG_ENUM:
         buffer_append_text(out, config_word(config, id));

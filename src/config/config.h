@@ -30,7 +30,7 @@
 enum {
     CONFIG_HOSTS_MAX = 16,           /* addresses to listen on */
     CONFIG_TEXT_BYTES_MAX = 4096,    /* of any value */
-    CONFIG_FILE_BYTES_MAX = 1 << 20, /* of the whole file */
+    CONFIG_FILE_BYTES_MAX = 8 << 20, /* of the whole file, which may list all users */
     CONFIG_OUTPUT_LIMIT_DEFAULT = 256 << 20,
 };
 
@@ -51,7 +51,7 @@ enum config_debug_command { DEBUG_COMMAND_NO, DEBUG_COMMAND_LOCAL, DEBUG_COMMAND
 
 /* client-output-buffer-limit.  A size of 0 is no limit. */
 struct config_output_limit {
-    uint64_t normal_bytes;
+    uint64_t normal_bytes, normal_soft_bytes, normal_soft_s;
     uint64_t pubsub_bytes, pubsub_soft_bytes, pubsub_soft_s;
 };
 
@@ -73,7 +73,11 @@ enum config_flag {
     CONFIG_LATER = 1 << 1,   /* of a later version: any value but the default is refused */
     CONFIG_CLAMPED = 1 << 2, /* a number outside the range means the nearest inside, as in Redis */
     CONFIG_IGNORED = 1 << 3, /* it tunes Redis: CONFIG SET and GET take it, and nothing reads it */
+    CONFIG_PERCENT = 1 << 4, /* a size may also be a percentage (config_share_bytes) */
 };
+
+/* The value of a CONFIG_PERCENT option in bytes, where `whole_bytes` are 100 %. */
+uint64_t config_share_bytes(uint64_t value, uint64_t whole_bytes);
 
 /* An id per row, in the order of the table: CONFIG_ID_port. */
 enum config_id {
@@ -167,7 +171,9 @@ struct config {
     bool activedefrag;
     uint32_t timeout; /* seconds */
     struct config_output_limit client_output_limit;
-    uint64_t maxmemory_clients;
+    uint64_t maxmemory_clients; /* read it with config_share_bytes */
+    uint64_t client_query_buffer_limit;
+    uint32_t tls_auto_reload_interval;
     uint64_t proto_max_bulk_len;
     uint32_t tracking_table_max_keys;
     uint32_t rate_limit_user;

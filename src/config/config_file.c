@@ -100,17 +100,16 @@ static bool count_ok(const struct config_option *option, int64_t count, struct b
     return true;
 }
 
-/* client-output-buffer-limit has no soft limit for normal clients, and no limit for replicas: these
- * are written as none, and the list at the start says so. */
+/* client-output-buffer-limit has no limits for replicas: these are written as none, and the list at
+ * the start says so. */
 static void limits_soften(struct reading *reading, struct slice *words, int64_t count)
 {
     uint64_t bytes = 0;
     for (int64_t i = 0; i + 3 < count; i += 4) {
-        if (slice_equal_nocase(words[i], "pubsub")) {
+        if (slice_equal_nocase(words[i], "pubsub") || slice_equal_nocase(words[i], "normal")) {
             continue;
         }
-        bool is_normal = slice_equal_nocase(words[i], "normal");
-        for (int64_t at = is_normal ? i + 2 : i + 1; at <= i + 3; at++) {
+        for (int64_t at = i + 1; at <= i + 3; at++) {
             if (text_to_bytes(words[at], &bytes) && bytes != 0) {
                 words[at] = slice_from("0");
                 config_redis_note(&reading->notes, "client-output-buffer-limit");

@@ -256,7 +256,8 @@ static bool on_items(struct flood *flood, struct slice left)
         uint64_t version = load_u64(left.data + 8);
         struct slice bytes =
             slice_make(left.data + ITEM_HEAD_BYTES, load_u32(left.data + PAIR_BYTES));
-        if (bytes.size > left.size - ITEM_HEAD_BYTES || bytes.size > FLOOD_ITEM_BYTES_MAX) {
+        size_t bytes_max = place == FLOOD_LIST ? FLOOD_LIST_BYTES_MAX : FLOOD_ITEM_BYTES_MAX;
+        if (bytes.size > left.size - ITEM_HEAD_BYTES || bytes.size > bytes_max) {
             return false;
         }
         left = slice_make(bytes.data + bytes.size, left.size - ITEM_HEAD_BYTES - bytes.size);

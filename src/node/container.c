@@ -203,7 +203,7 @@ uint64_t container_maxmemory(const struct node *node)
 static uint64_t clients_most(const struct node *node)
 {
     const struct container *container = &node->container;
-    uint64_t wanted = node->config->maxmemory_clients;
+    uint64_t wanted = config_share_bytes(node->config->maxmemory_clients, node->config->maxmemory);
     uint64_t memory = container->quota.memory_bytes;
     if (wanted == 0) {
         wanted = least(memory != 0 ? memory : UINT64_MAX, container->machine_bytes) / CLIENTS_SHARE;
@@ -220,6 +220,8 @@ void container_limit_clients(struct node *node)
     const struct config *config = node->config;
     struct server_options *options = server_options(node->server);
     options->output_limit_bytes = config->client_output_limit.normal_bytes;
+    options->soft_bytes = config->client_output_limit.normal_soft_bytes;
+    options->soft_s = config->client_output_limit.normal_soft_s;
     options->pubsub_limit_bytes = config->client_output_limit.pubsub_bytes;
     options->pubsub_soft_bytes = config->client_output_limit.pubsub_soft_bytes;
     options->pubsub_soft_s = config->client_output_limit.pubsub_soft_s;

@@ -267,7 +267,8 @@ static void apply_options(struct node *node)
     server->clients_max = config->maxclients;
     container_limit_clients(node);
     server->idle_timeout_s = config->timeout;
-    server_limit_arguments(node->server, config->proto_max_bulk_len);
+    server_limit_arguments(node->server, config->proto_max_bulk_len,
+                           config->client_query_buffer_limit);
     meter_set_slower_than(&node->meter, config->slowlog_log_slower_than);
     slowlog_resize(&node->meter.slowlog, config->slowlog_max_len);
     node->meter.latency.threshold_ms = config->latency_monitor_threshold;

@@ -3,7 +3,7 @@
  *
  * Until a command changes a user, each node has those of its own options: `aclfile`, or
  * the `user` lines.  From then on they are the cluster's (meta/user_list.h), and the options count
- * only for ACL LOAD.
+ * only for ACL LOAD, and at a start after they were edited (users_file.h).
  */
 #include "command/acl/acl.h"
 #include "command/push/push.h"
@@ -23,8 +23,8 @@ static bool has_own_users(const struct config *config)
     return config->aclfile[0] != '\0' || config->user_lines.size > 0;
 }
 
-static bool own_users_read(const struct config *config, const struct acl *acl,
-                           struct acl_users *out, struct buffer *error)
+static bool own_users_parse(const struct config *config, const struct acl *acl,
+                            struct acl_users *out, struct buffer *error)
 {
     if (config->aclfile[0] != '\0' && config->user_lines.size > 0) {
         buffer_append_text(error, "users stand in `user` lines or in aclfile, not in both");
@@ -46,6 +46,28 @@ static bool own_users_read(const struct config *config, const struct acl *acl,
     return is_read;
 }
 
+/* The users of the options, and their text as it would be stored. */
+static bool own_users_read(const struct config *config, const struct acl *acl,
+                           struct acl_users *out, struct buffer *out_text, struct buffer *error)
+{
+    struct acl_users parsed;
+    if (!own_users_parse(config, acl, &parsed, error)) {
+        return false;
+    }
+    acl_users_write(&parsed, out_text);
+    bool fits = acl_users_fit(&parsed, out_text->size, error);
+    acl_users_free(&parsed);
+    /* Only users that were read from stored lines can be shared with the next change. */
+    return fits &&
+           acl_users_read_stored(out, &acl->table, buffer_slice(out_text), &acl->users, error);
+}
+
+static bool stored_users_read(const struct node *node, struct slice text, struct acl_users *out,
+                              struct buffer *error)
+{
+    return acl_users_read_stored(out, &node->acl->table, text, &node->acl->users, error);
+}
+
 /* ── following the cluster ───────────────────────────────────────────────────────────────────── */
 
 void host_users_follow(struct node *node)
@@ -55,7 +77,6 @@ void host_users_follow(struct node *node)
     if (text.size == 0 || slice_equal(text, buffer_slice(&node->users_followed))) {
         return;
     }
-    struct acl_reading reading = acl_reading_of(node->acl, /* is_stored= */ true);
     struct acl_users users;
     struct buffer error = { 0 };
     user_list_replace(&node->users_followed, text);
@@ -64,9 +85,10 @@ void host_users_follow(struct node *node)
                   LOG_STR("meaning", "with acl-rescue the cluster's users do not count here"));
         return;
     }
-    if (acl_users_read(&users, &reading, text, "users", &error)) {
+    if (stored_users_read(node, text, &users, &error)) {
         log_event(node->log, LOG_INFO, "users_loaded", LOG_U64("users", users.count));
         acl_adopt(&node->host, &users);
+        users_file_follow(node);
     } else {
         log_event(node->log, LOG_ERROR, "users_unreadable",
                   LOG_SLICE("reason", buffer_slice(&error)),
@@ -81,7 +103,9 @@ bool node_users_are_readable(const struct config *config, struct buffer *error)
 {
     struct acl *acl = acl_new();
     struct acl_users users = { .count = 0 };
-    bool is_read = own_users_read(config, acl, &users, error);
+    struct buffer text = { 0 };
+    bool is_read = own_users_read(config, acl, &users, &text, error);
+    buffer_free(&text);
     acl_users_free(&users);
     acl_free(acl);
     return is_read;
@@ -93,7 +117,9 @@ int node_users_read(struct node *node, char *error, size_t error_size)
     node->acl = acl_new();
     node->acl->has_all_channels = node->config->acl_pubsub_default != 0;
     struct acl_users users = { .count = 0 };
-    if (own_users_read(node->config, node->acl, &users, &why)) {
+    if (own_users_read(node->config, node->acl, &users, &node->users_file.text, &why)) {
+        bool counts = has_own_users(node->config) && !node->config->acl_rescue;
+        node->users_file.state = counts ? USERS_FILE_READ : USERS_FILE_SETTLED;
         acl_users_free(&node->acl->users);
         node->acl->users = users;
         node->acl->default_user = acl_users_find(&users, slice_from("default"));
@@ -137,24 +163,15 @@ bool node_is_guarded(const struct node *node, const struct config *config,
 
 int node_users_check(struct node *node, char *error, size_t error_size)
 {
-    struct acl_reading reading = acl_reading_of(node->acl, /* is_stored= */ true);
     struct slice stored =
         node->config->acl_rescue ? slice_from("") : buffer_slice(&node->cluster.users);
     struct acl_users users = { .count = 0 };
     struct buffer text = { 0 };
-    if (stored.size > 0 && !acl_users_read(&users, &reading, stored, "stored users", &text)) {
+    if (stored.size > 0 && !stored_users_read(node, stored, &users, &text)) {
         (void)snprintf(error, error_size, "%.*s", (int)text.size, text.data);
         buffer_free(&text);
         return -EINVAL;
     }
-    acl_users_write(&node->acl->users, &text);
-    if (stored.size > 0 && has_own_users(node->config) &&
-        !slice_equal(stored, buffer_slice(&text))) {
-        log_event(node->log, LOG_WARN, "users_differ",
-                  LOG_STR("meaning", "the users of the data directory count, and not those of "
-                                     "aclfile or the `user` lines: ACL LOAD takes these"));
-    }
-    text.size = 0;
     bool is_guarded =
         node_is_guarded(node, node->config, stored.size > 0 ? &users : &node->acl->users, &text);
     if (!is_guarded) {
@@ -167,31 +184,54 @@ int node_users_check(struct node *node, char *error, size_t error_size)
 
 /* ── for ACL ─────────────────────────────────────────────────────────────────────────────────── */
 
-static void host_users_get(struct host *host, struct buffer *out)
+static bool host_users_get(struct host *host, struct acl_users *out, struct buffer *error)
 {
-    struct node *node = host->node;
+    const struct node *node = host->node;
     if (node->cluster.users.size > 0) {
-        buffer_append_slice(out, buffer_slice(&node->cluster.users));
-    } else {
-        acl_users_write(&host->acl->users, out);
+        return stored_users_read(node, buffer_slice(&node->cluster.users), out, error);
     }
+    struct buffer text = { 0 };
+    acl_users_write(&host->acl->users, &text);
+    bool is_read = stored_users_read(node, buffer_slice(&text), out, error);
+    buffer_free(&text);
+    return is_read;
 }
 
-static enum host_change host_users_set(struct host *host, struct slice text, struct buffer *error)
+static bool takes_many_users(const struct node *node)
 {
-    struct node *node = host->node;
-    struct cluster *cluster = &node->cluster;
-    struct acl_reading reading = acl_reading_of(node->acl, /* is_stored= */ true);
-    struct acl_users users;
-    bool is_good = acl_users_read(&users, &reading, text, "users", error) &&
-                   node_is_guarded(node, node->config, &users, error);
-    acl_users_free(&users);
-    if (!is_good) {
-        return HOST_CHANGE_REFUSED;
+    return feature_is_on(node->shard.keyspace.cluster_version, FEATURE_MANY_USERS);
+}
+
+/* The text that is to replace the cluster's.  False: the users cannot be stored. */
+static bool text_make(const struct node *node, const struct acl_users *users, struct buffer *out,
+                      struct buffer *error)
+{
+    acl_users_write(users, out);
+    if (!acl_users_fit(users, out->size, error)) {
+        return false;
     }
+    if (takes_many_users(node)) {
+        user_list_revise(buffer_slice(&node->cluster.users), out);
+    } else if (out->size > USERS_0_3_BYTES_MAX) {
+        buffer_printf(error,
+                      "the rules of all users together would take more than %d bytes, which needs "
+                      "cluster version 0.4: see CLUSTER UPGRADE",
+                      USERS_0_3_BYTES_MAX);
+        return false;
+    }
+    struct acl_users again;
+    bool reads_back = stored_users_read(node, buffer_slice(out), &again, error);
+    acl_users_free(&again);
+    return reads_back;
+}
+
+static enum host_change text_store(struct node *node, struct slice text, struct buffer *error)
+{
+    struct cluster *cluster = &node->cluster;
     if (!cluster->consensus->is_lone) {
         struct buffer body = { 0 };
-        user_list_change_encode(text, &body);
+        struct slice base = takes_many_users(node) ? buffer_slice(&cluster->users) : slice_from("");
+        user_list_change_encode(base, text, &body);
         bool is_proposed =
             shard_propose_entry(cluster->shard, GROUP_META, ENTRY_META, buffer_slice(&body));
         buffer_free(&body);
@@ -209,25 +249,41 @@ static enum host_change host_users_set(struct host *host, struct slice text, str
     return HOST_CHANGE_DONE;
 }
 
+static enum host_change host_users_set(struct host *host, const struct acl_users *users,
+                                       struct buffer *error)
+{
+    struct node *node = host->node;
+    struct buffer text = { 0 };
+    enum host_change change = HOST_CHANGE_REFUSED;
+    if (node_is_guarded(node, node->config, users, error) && text_make(node, users, &text, error)) {
+        change = text_store(node, buffer_slice(&text), error);
+    }
+    buffer_free(&text);
+    return change;
+}
+
 static const char no_file[] =
     "This instance is not configured to use an ACL file. Users that ACL SETUSER makes are kept in "
     "the data directory without one.";
 
 static bool host_users_load(struct host *host, struct acl_users *out, struct buffer *error)
 {
-    const struct node *node = host->node;
+    struct node *node = host->node;
     if (!has_own_users(node->config)) {
         buffer_append_text(error, no_file);
         return false;
     }
-    if (!own_users_read(node->config, node->acl, out, error)) {
-        return false;
-    }
-    bool is_guarded = node_is_guarded(node, node->config, out, error);
-    if (!is_guarded) {
+    struct buffer text = { 0 };
+    *out = (struct acl_users){ .count = 0 };
+    bool is_good = own_users_read(node->config, node->acl, out, &text, error) &&
+                   node_is_guarded(node, node->config, out, error);
+    if (is_good) {
+        users_file_mark(node, buffer_slice(&text));
+    } else {
         acl_users_free(out);
     }
-    return is_guarded;
+    buffer_free(&text);
+    return is_good;
 }
 
 static bool host_users_save(struct host *host, struct buffer *error)
@@ -242,6 +298,8 @@ static bool host_users_save(struct host *host, struct buffer *error)
     int status = config_text_replace(path, buffer_slice(&text));
     if (status < 0) {
         buffer_printf(error, "%s cannot be written: %s", path, strerror(-status));
+    } else {
+        users_file_mark(host->node, buffer_slice(&text));
     }
     buffer_free(&text);
     return status == 0;
@@ -280,6 +338,7 @@ void host_users_init(struct node *node)
     node->dispatch.push->acl = node->acl;
     host->users_get = host_users_get;
     host->users_set = host_users_set;
+    host->users_yield_to = users_file_may_replace;
     host->users_load = host_users_load;
     host->users_save = host_users_save;
     host->random = host_random;

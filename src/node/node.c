@@ -23,6 +23,7 @@
 #include "network/peer/peers.h"
 #include "node/monitor.h"
 #include "node/node_load.h"
+#include "node/node_tls.h"
 #include "partition/recovery/recovery.h"
 #include "partition/snapshot/snapshot_transfer.h"
 #include "repair/anti_entropy/verify.h"
@@ -101,6 +102,7 @@ int node_run_once(struct node *node)
         return node_load_run_once(node);
     }
     shard_tick(shard);
+    users_file_step(node);
     uint32_t events = handle_events(node);
     shard_apply_durable(shard);
     member_step(&node->cluster);
@@ -493,6 +495,7 @@ static void housekeeping(struct node *node, uint64_t now_ns)
     vitals_step(&node->cluster);
     audit_tick(&node->audit, shard->now_ms);
     note_disk_full(node);
+    node_tls_tick(node, now_ns);
     note_faults(node);
     upgrade_step(&node->cluster);
     readiness_step(&node->cluster);
@@ -657,6 +660,7 @@ void node_deinit(struct node *node)
     audit_tick(&node->audit, UINT64_MAX);
     acl_free(node->acl);
     buffer_free(&node->users_followed);
+    buffer_free(&node->users_file.text);
     buffer_free(&node->cluster.users);
     if (node->cluster.data_dir != NULL) {
         if (is_clean) {

@@ -23,6 +23,7 @@
 #include "control/cluster.h"
 #include "node/container.h"
 #include "node/sentinel.h"
+#include "node/users_file.h"
 #include "partition/memory/defrag.h"
 #include "partition/memory/evict.h"
 #include "partition/memory/relief.h"
@@ -66,8 +67,10 @@ struct node {
     struct buffer users_followed; /* the cluster's text that it was made of ... */
     struct change_listener notify_listener;
     uint64_t users_epoch; /* ... and when that was looked at */
+    struct users_file users_file;
     struct host host;
-    uint64_t time_told_us; /* by TIME: it never tells the same twice */
+    uint64_t tls_interval_began_ns; /* of tls-auto-reload-interval */
+    uint64_t time_told_us;          /* by TIME: it never tells the same twice */
     struct cluster cluster;
     struct relief relief;
     struct defrag defrag;

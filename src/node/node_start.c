@@ -156,6 +156,7 @@ struct recovery_options node_recovery_options(const struct node *node)
         .sync = node->config->appendfsync,
         .segment_bytes = node->config->aof_segment_size,
         .meta = &node->cluster.meta,
+        .users = buffer_slice(&node->cluster.users),
         .refounds = node->cluster.refounds,
         .threads = io_processors(node->io),
     };
@@ -245,7 +246,8 @@ int node_listen(struct node *node, char *error, size_t error_size)
     node->server = server_new(node->io, &options);
     node->cluster.server = node->server;
     container_limit_clients(node);
-    server_limit_arguments(node->server, config->proto_max_bulk_len);
+    server_limit_arguments(node->server, config->proto_max_bulk_len,
+                           config->client_query_buffer_limit);
     for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
         for (uint32_t i = 0; has_port(config, kind) && i < config->host.count; i++) {
             const char *host = config->host.items[i];

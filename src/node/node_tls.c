@@ -34,6 +34,17 @@ void node_tls_reload(struct node *node)
     buffer_free(&error);
 }
 
+void node_tls_tick(struct node *node, uint64_t now_ns)
+{
+    uint64_t interval_ns = node->config->tls_auto_reload_interval * UINT64_C(1000000000);
+    if (interval_ns == 0 || node->tls_interval_began_ns == 0) {
+        node->tls_interval_began_ns = now_ns;
+    } else if (now_ns - node->tls_interval_began_ns >= interval_ns) {
+        node->tls_interval_began_ns = now_ns;
+        node_tls_reload(node);
+    }
+}
+
 /* The next link to or from a member that is up without TLS. */
 static bool plain_link_next(const struct node *node, uint32_t *at, struct peer_link_info *out)
 {

@@ -12,7 +12,7 @@
  *   144 u64 clustered sequence   152 40 bytes machine boot, NUL-padded   192 u64 incarnation
  *   200 u64 refounded sequence   208 u64 birth of this very file (IO_FILE_BIRTH; 0: unknown)
  *   216 u8 cluster version   220 u32 size and 224 u32 CRC-32C of the users
- *   228 zeros   240 u32 milliseconds promised
+ *   228 u64 digest and 236 u32 revision of the ACL file   240 u32 milliseconds promised
  *   244 u32 size and 248 u32 CRC-32C of the members   252 u32 CRC-32C of bytes 0..251
  *   256 the members, then the users
  *
@@ -45,7 +45,8 @@ enum {
     FORMAT_WITH_VERSION = 5,
     HEAD_BYTES = 256,
     HEAD_CRC_AT = HEAD_BYTES - 4,
-    COPY_BYTES_MAX = HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX + USERS_BYTES_MAX,
+    COPY_BYTES_MAX = HEAD_BYTES + DATA_DIR_MEMBERS_BYTES_MAX + USERS_STORED_BYTES_MAX,
+    FIRST_READ_BYTES = 256 << 10, /* only a copy with many users is longer */
     COPY_CLEAN = 1 << 0,
     COPY_CLUSTERED = 1 << 1,
     COPY_LAX = 1 << 2,
@@ -169,7 +170,7 @@ struct slice data_dir_users(const struct data_dir *dir)
 
 void data_dir_set_users(struct data_dir *dir, struct slice text)
 {
-    ASSERT(text.size <= USERS_BYTES_MAX);
+    ASSERT(text.size <= USERS_STORED_BYTES_MAX);
     dir->has_new_users |= !slice_equal(text, buffer_slice(&dir->users));
     dir->users.size = 0;
     buffer_append_slice(&dir->users, text);
@@ -270,7 +271,7 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
 {
     uint32_t members_size = load_u32(from + 244);
     uint32_t users_size = load_u32(from + 220);
-    if (members_size > DATA_DIR_MEMBERS_BYTES_MAX || users_size > USERS_BYTES_MAX ||
+    if (members_size > DATA_DIR_MEMBERS_BYTES_MAX || users_size > USERS_STORED_BYTES_MAX ||
         size != HEAD_BYTES + members_size + users_size ||
         load_u32(from + 224) != crc32c(0, from + size - users_size, users_size) ||
         load_u32(from + 12) != size || from[152 + DATA_DIR_BOOT_MAX - 1] != '\0' ||
@@ -280,6 +281,8 @@ static bool cluster_decode(struct data_dir_meta *meta, const char *from, uint64_
     meta->is_clustered = (load_u32(from + 44) & COPY_CLUSTERED) != 0;
     meta->was_lax = (load_u32(from + 44) & COPY_LAX) != 0;
     meta->clustered_sequence = load_u64(from + 144);
+    meta->users_file_digest = load_u64(from + 228);
+    meta->users_file_revision = load_u32(from + 236);
     meta->promised_ms = load_u32(from + 240);
     if (load_u64(from + 192) != 0) {
         meta->incarnation = load_u64(from + 192);
@@ -355,11 +358,16 @@ static int copy_read(struct data_dir *dir, unsigned i)
     if (file < 0) {
         return (int)file;
     }
-    size_t room = COPY_BYTES_MAX + 1; /* one more, so that a longer file shows */
-    char *bytes = mem_alloc(room);
-    int64_t got =
-        run(dir, (struct io_file_op){
-                     .kind = IO_FILE_READ, .file = (int)file, .data = bytes, .size = room });
+    char *bytes = mem_alloc(FIRST_READ_BYTES);
+    struct io_file_op op = {
+        .kind = IO_FILE_READ, .file = (int)file, .data = bytes, .size = FIRST_READ_BYTES
+    };
+    int64_t got = run(dir, op);
+    if (got == FIRST_READ_BYTES) {
+        op.size = COPY_BYTES_MAX + 1; /* one more, so that a longer file shows */
+        op.data = bytes = mem_realloc(bytes, op.size);
+        got = run(dir, op);
+    }
     uint64_t birth = birth_of(dir, file);
     (void)run(dir, (struct io_file_op){ .kind = IO_FILE_CLOSE, .file = (int)file });
     struct copy *copy = &dir->copies[i];
@@ -458,6 +466,12 @@ const char *data_dir_copy_name(unsigned i)
     return COPY_NAMES[i];
 }
 
+bool data_dir_copy_is_partial(struct slice bytes)
+{
+    uint32_t size = bytes.size >= HEAD_BYTES ? load_u32(bytes.data + 12) : 0;
+    return size > bytes.size && size <= COPY_BYTES_MAX;
+}
+
 bool data_dir_copy_check(struct slice bytes, uint64_t *out_identity, uint64_t *out_generation)
 {
     struct copy copy = copy_decode(bytes.data, (int64_t)bytes.size);
@@ -511,6 +525,8 @@ static void copy_encode(const struct copy *copy, struct slice users, uint64_t bi
     ASSERT(users.size == 0 || feature_is_on(meta->cluster_version, FEATURE_USERS));
     store_u32(to + 220, (uint32_t)users.size);
     store_u32(to + 224, crc32c(0, users.data, users.size));
+    store_u64(to + 228, meta->users_file_digest);
+    store_u32(to + 236, meta->users_file_revision);
     store_u32(to + 240, meta->promised_ms);
     store_u32(to + 244, meta->members_size);
     store_u32(to + 248, crc32c(0, meta->members, meta->members_size));

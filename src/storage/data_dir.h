@@ -38,13 +38,15 @@ struct data_dir_meta {
     uint64_t identity;  /* random, made with the directory: ties its files together */
     uint64_t hash_seed; /* of the keyspace */
     uint32_t partitions;
-    uint8_t cluster_version; /* base/features.h; it decides the format */
-    uint32_t format;         /* in which it was found */
-    uint64_t boots;          /* times opened for serving */
-    bool clean;              /* the last process stopped cleanly */
-    uint64_t aof_segment;    /* newest segment number that may exist (a later file is
+    uint8_t cluster_version;      /* base/features.h; it decides the format */
+    uint32_t format;              /* in which it was found */
+    uint64_t boots;               /* times opened for serving */
+    bool clean;                   /* the last process stopped cleanly */
+    uint64_t aof_segment;         /* newest segment number that may exist (a later file is
                              missing if the AOF ends before it) */
-    uint64_t incarnation;    /* of its log, as other nodes know it; at first the identity */
+    uint64_t incarnation;         /* of its log, as other nodes know it; at first the identity */
+    uint64_t users_file_digest;   /* of the ACL file as it was last loaded or saved; 0: unknown */
+    uint32_t users_file_revision; /* of the users at that time (node/users_file.h) */
     /* Of a member of a cluster. */
     bool is_outside; /* the list of members does not name its incarnation yet */
     bool stays_copy; /* not stored: what is written reads as a copy again (data_dir_is_copied) */
@@ -95,6 +97,8 @@ void data_dir_close(struct data_dir *dir);
 
 /* For who reads the copies again while the directory is in use; i < DATA_DIR_COPIES. */
 const char *data_dir_copy_name(unsigned i);
+/* Whether the bytes begin a copy that says it is longer. */
+bool data_dir_copy_is_partial(struct slice bytes);
 /* False: these are not the bytes of a copy. */
 bool data_dir_copy_check(struct slice bytes, uint64_t *out_identity, uint64_t *out_generation);
 /* As it was read or written last; 0: it is known to be bad. */

@@ -17,11 +17,9 @@
 #include <errno.h>
 #include <stdio.h>
 
-enum { READ_TRIES = 3, META_PIECE_BYTES = 2 * SCRUB_PIECE_BYTES };
+enum { READ_TRIES = 3 };
 
 _Static_assert(SCRUB_PIECE_BYTES % IO_UNCACHED_ALIGN_BYTES == 0, "pieces are whole blocks");
-_Static_assert(META_PIECE_BYTES > 4096 + DATA_DIR_MEMBERS_BYTES_MAX + USERS_BYTES_MAX,
-               "a meta file is one piece");
 
 void reread_name(const struct reread_file *file, char out[REREAD_NAME_BYTES])
 {
@@ -56,6 +54,9 @@ static size_t conclude(struct reread *reread, enum reread_verdict verdict, const
 
 static size_t check_meta(struct reread *reread, struct slice bytes)
 {
+    if (bytes.size >= SCRUB_PIECE_BYTES && data_dir_copy_is_partial(bytes)) {
+        return 0;
+    }
     uint64_t identity = 0, generation = 0;
     if (!data_dir_copy_check(bytes, &identity, &generation)) {
         return conclude(reread, REREAD_DAMAGED, "its size or a checksum is wrong");
@@ -200,7 +201,7 @@ static void submit(struct reread *reread, enum io_file_kind kind)
         .path = reread->path,
         .file = reread->descriptor,
         .data = reread->piece,
-        .size = reread->file.kind == REREAD_META ? META_PIECE_BYTES : SCRUB_PIECE_BYTES,
+        .size = SCRUB_PIECE_BYTES,
         .offset = reread->read_bytes,
         .owner = reread,
     };
@@ -212,7 +213,7 @@ void reread_begin(struct reread *reread, const struct reread_file *file)
 {
     ASSERT(!reread->is_busy);
     if (reread->piece == NULL) {
-        reread->piece = mem_zalloc_aligned(IO_UNCACHED_ALIGN_BYTES, META_PIECE_BYTES);
+        reread->piece = mem_zalloc_aligned(IO_UNCACHED_ALIGN_BYTES, SCRUB_PIECE_BYTES);
     }
     reread->file = *file;
     reread->descriptor = -1;

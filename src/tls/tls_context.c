@@ -216,14 +216,37 @@ static int own_purpose(const struct tls_context *context)
     return context->is_server ? X509_PURPOSE_SSL_SERVER : X509_PURPOSE_SSL_CLIENT;
 }
 
-/* Of a bundle with a hundred authorities, the one that matters is the one that signed. */
-static void signer_note(struct tls_context *context)
+/* Adds the intermediate certificates that only the authorities had to the chain that peers are
+ * sent.  `path` leads from the context's own certificate to its root, or as far as is known. */
+static void chain_complete(struct tls_context *context, STACK_OF(X509) * path)
+{
+    for (int i = 1; i < sk_X509_num(path); i++) {
+        X509 *issuer = sk_X509_value(path, i);
+        STACK_OF(X509) *sent = NULL;
+        (void)SSL_CTX_get0_chain_certs(context->ssl, &sent);
+        bool is_needed = X509_self_signed(issuer, /* verify_signature= */ 0) != 1;
+        for (int at = 0; is_needed && at < sk_X509_num(sent); at++) {
+            is_needed = X509_cmp(issuer, sk_X509_value(sent, at)) != 0;
+        }
+        if (is_needed && SSL_CTX_add1_chain_cert(context->ssl, issuer) == 1) {
+            context->expiry_s = earlier(context->expiry_s, issuer);
+        }
+    }
+    ERR_clear_error();
+}
+
+/* Of a bundle with a hundred authorities, those that matter are the ones that signed. */
+static void signers_note(struct tls_context *context)
 {
     X509_STORE_CTX *check = own_verify(context, own_purpose(context), NULL);
-    if (check != NULL && X509_STORE_CTX_get_error(check) == X509_V_OK) {
-        STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(check);
-        context->authority_expiry_s = earlier(0, sk_X509_value(chain, sk_X509_num(chain) - 1));
+    if (check == NULL) {
+        return;
     }
+    STACK_OF(X509) *path = X509_STORE_CTX_get0_chain(check);
+    if (X509_STORE_CTX_get_error(check) == X509_V_OK) {
+        context->authority_expiry_s = earlier(0, sk_X509_value(path, sk_X509_num(path) - 1));
+    }
+    chain_complete(context, path);
     X509_STORE_CTX_free(check);
 }
 
@@ -322,7 +345,7 @@ static bool rules_set(SSL_CTX *ssl, const struct tls_settings *settings, struct 
     if (settings->prefers_server_ciphers) {
         (void)SSL_CTX_set_options(ssl, SSL_OP_CIPHER_SERVER_PREFERENCE);
     }
-    /* An idle connection holds no buffers, and the chain that is shown is the one in the file. */
+    /* An idle connection holds no buffers, and the chain is built once, not in each handshake. */
     (void)SSL_CTX_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     (void)SSL_CTX_set_max_cert_list(ssl, CHAIN_BYTES_MAX);
     sessions_set(ssl, settings);
@@ -355,7 +378,7 @@ static bool context_load(struct tls_context *context, const struct tls_settings 
     if (!chain_load(context, settings->cert_file, error) || !key_load(context, settings, error)) {
         return false;
     }
-    signer_note(context);
+    signers_note(context);
     return true;
 }
 

@@ -64,6 +64,34 @@ class Case(harness.TestCase):
                 raise ConnectionError
 
 
+class Intermediate(Case):
+    def issue(self, name, issuer, extension):
+        signer = ("-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key") if issuer else ()
+        must("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-config", os.devnull,
+             "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.crt", *signer,
+             "-addext", extension, cwd=self.ours.directory)
+
+    def test_it_is_sent_from_the_authorities_which_are_reloaded_at_intervals(self):
+        self.issue("root", None, "basicConstraints=critical,CA:TRUE")
+        self.issue("middle", "root", "basicConstraints=critical,CA:TRUE")
+        self.issue("leaf", "middle", "subjectAltName=IP:127.0.0.1")
+        bundle = shutil.copy(self.ours.file, self.ours.path("bundle.crt"))
+        context = self.ours.context()
+        context.load_verify_locations(self.ours.path("root.crt"))
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        with Server(*self.ours.for_node("leaf"), "--tls-ca-cert-file", bundle) as server:
+            self.assert_refused(server.tls_port, context)
+            server.command("CONFIG", "SET", "tls-auto-reload-interval", 1)
+            with open(bundle, "ab") as file, open(self.ours.path("middle.crt"), "rb") as middle:
+                file.write(middle.read())
+
+            def is_trusted():
+                with contextlib.suppress(ssl.SSLError), \
+                        connect(server.tls_port, context) as connection:
+                    return ask(connection, "PING") == "+PONG"
+            harness.await_true("a client that knows only the root gets in", is_trusted)
+
+
 class Clients(Case):
     @classmethod
     def setUpClass(cls):

@@ -139,6 +139,30 @@ class WaysIn(harness.TestCase):
         self.assertGreater(len({line[0].upper() for line in lines}), 150)
         self.check_denied({**self.single_ways("inside"), **self.transaction_ways("inside")}, lines)
 
+    def test_no_key_of_another_database_is_reached(self):
+        cluster.ask_until(self.nodes, "ACL", "SETUSER", "fifth", "on", ">word", "~*", "+@all",
+                          "db=5")
+        lines = {line[0].upper(): line for line in self.without("EXEC", "ONCE", "WATCH")
+                 if not is_error(self.admin.command("COMMAND", "GETKEYS", *line))}
+        self.assertGreater(len(lines), 150)
+        self.check_denied({**self.single_ways("fifth"), **self.transaction_ways("fifth")},
+                          [*lines.values(), ("KEYS", "*"), ("FLUSHDB",), ("EVAL", "return 1", 0)])
+        json = self.connect("fifth", cluster.JsonConnection)
+        self.assertEqual([json.ask({"args": ["SET", "k", "v"], "db": db})["success"]
+                          for db in (4, 5)], [False, True])
+        fifth = self.connect("fifth")
+        self.assertEqual(fifth.command("EXEC", 2, "SELECT", 5, 2, "GET", "k"), ["OK", "v"])
+        for line in ("SYNC", "READOUT k", "EXEC 2 SELECT 0 2 GET k"):
+            self.assertRegex(fifth.command(*line.split()), "^NOPERM .* database")
+        fifth.send("BLPOP", "queue", 0)
+        cluster.await_true("it waits",
+                           lambda: "blocked_clients:1" in self.nodes[1].command("INFO", "clients"))
+        self.assertEqual(self.admin.command("ACL", "SETUSER", "fifth", "db=6"), "OK")
+        cluster.await_true("n2 has it",
+                           lambda: "db=6" in self.nodes[1].command("ACL", "GETUSER", "fifth"))
+        self.nodes[0].json({"args": ["RPUSH", "queue", "x"], "db": 5})
+        self.assertRegex(fifth.reply(), "^NOPERM")
+
     def test_keys_that_are_not_named(self):
         inside = self.connect("inside")
         self.assertEqual(inside.command("RPUSH", "in:{l}", "2", "1"), 2)

@@ -83,7 +83,13 @@ void acl_follow_options(struct host *host)
 
 bool acl_shows_key(const struct acl *acl, const struct conn_info *info, struct slice key)
 {
-    return !info->is_checked || acl_may_read(acl_user_of(acl, info), key);
+    return !info->is_checked ||
+           acl_may_read(acl_user_of(acl, info), database_bare(key), 1u << database_of(key));
+}
+
+bool acl_shows_name(const struct acl *acl, const struct conn_info *info, struct slice name)
+{
+    return !info->is_checked || acl_may_read(acl_user_of(acl, info), name, ACL_ALL_DATABASES);
 }
 
 bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info)
@@ -110,7 +116,7 @@ static bool may_keep_listening(const struct acl *acl, const struct acl_user *bef
         [TOPIC_PATTERN] = "psubscribe",         [TOPIC_MONITOR] = "monitor",
         [TOPIC_SENTINEL_CHANNEL] = "subscribe", [TOPIC_SENTINEL_PATTERN] = "psubscribe",
     };
-    if (subscriber == NULL || acl_user_is_almighty(user)) {
+    if (subscriber == NULL || user == before || acl_user_is_almighty(user)) {
         return true;
     }
     for (enum topic_kind kind = 0; kind < ARRAY_COUNT(commands); kind++) {

@@ -52,6 +52,8 @@ MUST_USE bool acl_log_in(struct host *host, struct conn *conn, struct slice name
 MUST_USE bool acl_log_in_named(struct host *host, struct conn *conn, struct slice name);
 /* It is as a new one. */
 void acl_log_out(struct host *host, struct conn *conn);
-/* Whether the name of a key, without its database, may be shown to the connection. */
+/* Whether a key, which stands with its database, may be shown to the connection. */
 bool acl_shows_key(const struct acl *acl, const struct conn_info *info, struct slice key);
+/* The same for a bare name, which may be of any database. */
+bool acl_shows_name(const struct acl *acl, const struct conn_info *info, struct slice name);
 bool acl_shows_all_keys(const struct acl *acl, const struct conn_info *info);

@@ -71,49 +71,55 @@ static bool may_read_all(const struct acl_selector *selector)
     return false;
 }
 
-bool acl_may_read(const struct acl_user *user, struct slice key)
+bool acl_may_read(const struct acl_user *user, struct slice key, uint32_t databases)
 {
     for (uint32_t i = 0; i < user->selectors_count; i++) {
         const struct acl_selector *selector = &user->selectors[i];
-        if (selector->all_keys || key_is_allowed(selector, key, ACL_KEY_READ)) {
+        if ((selector->databases & databases) != 0 &&
+            (selector->all_keys || key_is_allowed(selector, key, ACL_KEY_READ))) {
             return true;
         }
     }
     return false;
 }
 
-static bool has_read_pattern(const struct acl_user *user, struct slice text)
+/* Whether the user has the pattern for reading in all of the databases. */
+static bool has_read_pattern(const struct acl_user *user, struct slice text, uint32_t databases)
 {
     for (uint32_t i = 0; i < user->selectors_count; i++) {
         const struct acl_word *pattern = acl_words_find(&user->selectors[i].keys, text);
         if (user->selectors[i].all_keys ||
             (pattern != NULL && (pattern->number & ACL_KEY_READ) != 0)) {
-            return true;
+            databases &= ~user->selectors[i].databases;
         }
     }
-    return false;
+    return databases == 0;
 }
 
 bool acl_may_read_all(const struct acl_user *user)
 {
-    return has_read_pattern(user, slice_from("*"));
+    return has_read_pattern(user, slice_from("*"), ACL_ALL_DATABASES);
 }
 
 bool acl_reads_as_much(const struct acl_user *user, const struct acl_user *other)
 {
-    if (acl_may_read_all(user)) {
-        return true;
-    }
     for (uint32_t i = 0; i < other->selectors_count; i++) {
+        uint32_t databases = other->selectors[i].databases;
+        if (has_read_pattern(user, slice_from("*"), databases)) {
+            continue;
+        }
+        if (other->selectors[i].all_keys) {
+            return false;
+        }
         const struct acl_words *keys = &other->selectors[i].keys;
         for (uint32_t j = 0; j < keys->count; j++) {
             if ((keys->items[j].number & ACL_KEY_READ) != 0 &&
-                !has_read_pattern(user, acl_word_text(&keys->items[j]))) {
+                !has_read_pattern(user, acl_word_text(&keys->items[j]), databases)) {
                 return false;
             }
         }
     }
-    return !acl_may_read_all(other);
+    return true;
 }
 
 static bool reads_other_keys(const struct call *call)
@@ -129,6 +135,59 @@ static bool key_next(const struct call *call, bool is_inner, struct key_walk *wa
     return is_inner ? call_key_next(call, walk)
                     : call->command->id != COMMAND_ID_exec &&
                           command_key_next(call->command, call->argc, call->argv, walk);
+}
+
+static bool has_database(const struct acl_selector *selector, uint32_t database)
+{
+    return (selector->databases >> database & 1) != 0;
+}
+
+/* The first database among the arguments that the selector lacks, or NULL.  A number that is no
+ * database is left to the command, which refuses it. */
+static const char *denied_argument(const struct acl_selector *selector, const struct call *call)
+{
+    static const char numbers[DATABASES][3] = { "0", "1", "2",  "3",  "4",  "5",  "6",  "7",
+                                                "8", "9", "10", "11", "12", "13", "14", "15" };
+    uint32_t id = call->command->id;
+    uint32_t first = id == COMMAND_ID_select || id == COMMAND_ID_swapdb ? 1
+                     : id == COMMAND_ID_move                            ? 2
+                     : id == COMMAND_ID_copy                            ? 4
+                                                                        : call->argc;
+    for (uint32_t i = first; i < call->argc; i++) {
+        int64_t number = 0;
+        if (text_to_i64(call->argv[i], &number) && number >= 0 && number < DATABASES &&
+            !has_database(selector, (uint32_t)number)) {
+            return numbers[number];
+        }
+    }
+    return NULL;
+}
+
+/* Whether a selector that lacks some database has the one that the call runs in. */
+static bool runs_in_allowed_database(const struct acl_table *table,
+                                     const struct acl_selector *selector, const struct call *call,
+                                     bool is_inner)
+{
+    uint32_t id = call->command->id;
+    if (id == COMMAND_ID_flushall || id == COMMAND_ID_readout || id == COMMAND_ID_sync ||
+        command_container(call->command)->id == COMMAND_ID_debug) {
+        return false; /* these reach all databases */
+    }
+    if (id == COMMAND_ID_swapdb || (call->command->flags & COMMAND_PUBSUB) != 0) {
+        return true;
+    }
+    if ((call->command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0) {
+        uint32_t database = 0;
+        (void)command_scope(call->argc, call->argv, &database);
+        return has_database(selector, database);
+    }
+    for (struct key_walk walk = { 0 }; key_next(call, is_inner, &walk);) {
+        if (!has_database(selector, database_of(call->argv[walk.at]))) {
+            return false;
+        }
+    }
+    /* FUNCTION LOAD and the like do the same in every database, so any will do. */
+    return selector->databases != 0 || !table->is_about_data[id];
 }
 
 static bool channel_is_allowed(const struct acl_selector *selector, struct slice name,
@@ -166,6 +225,15 @@ static uint32_t selector_check(const struct acl_table *table, const struct acl_s
 {
     const struct command *command = call->command;
     const struct command *named = command_named(call);
+    if (UNLIKELY(selector->databases != ACL_ALL_DATABASES)) {
+        const char *argument = denied_argument(selector, call);
+        if (argument != NULL || !runs_in_allowed_database(table, selector, call, is_inner)) {
+            *out = (struct acl_denial){ .reason = ACL_DENIED_DATABASE,
+                                        .object = slice_from(argument != NULL ? argument
+                                                                              : named->full_name) };
+            return 0;
+        }
+    }
     if (!command_is_allowed(selector, named, call)) {
         *out = (struct acl_denial){ .reason = ACL_DENIED_COMMAND,
                                     .object = slice_from(named->full_name) };
@@ -205,6 +273,10 @@ bool acl_plainly_allows(const struct acl_table *table, const struct acl_user *us
     if (!table->is_plain[id] || !acl_selector_allows(root, id)) {
         return false;
     }
+    if (UNLIKELY(root->databases != ACL_ALL_DATABASES) &&
+        (id == COMMAND_ID_move || !has_database(root, database_of(argv[1])))) {
+        return false;
+    }
     uint32_t needs = id == COMMAND_ID_set && argc == 3 ? ACL_KEY_WRITE : table->first_key[id];
     return root->all_keys || key_is_allowed(root, database_bare(argv[1]), needs);
 }
@@ -239,6 +311,11 @@ void acl_denial_write(const struct acl_denial *denial, const struct acl_user *us
         buffer_printf(out,
                       "User %s has no permissions to read all keys, which this '%.*s' may look at",
                       user->name, ADMIN_QUOTED(denial->object));
+    } else if (denial->reason == ACL_DENIED_DATABASE && names_key) {
+        buffer_printf(out, "User %s has no permissions to access database %.*s", user->name,
+                      ADMIN_QUOTED(denial->object));
+    } else if (denial->reason == ACL_DENIED_DATABASE) {
+        buffer_append_text(out, "No permissions to access database");
     } else if (names_key) {
         buffer_printf(out, "User %s has no permissions to access the '%.*s' %s", user->name,
                       ADMIN_QUOTED(denial->object), what);

@@ -1,9 +1,9 @@
 /*
  * check.h — whether a user may send a request.  Pure.
  *
- * As in Redis, patterns of keys hold in all databases, and commands that name no keys (KEYS, SCAN,
- * FLUSHALL) are allowed or not as a whole.  What reads keys that it does not name (SORT with
- * patterns, READOUT, SYNC) needs a selector that may read all keys.
+ * As in Redis, patterns of keys hold in all databases of their selector, and commands that name no
+ * keys (KEYS, SCAN, FLUSHALL) are allowed or not as a whole.  What reads keys that it does not name
+ * (SORT with patterns, READOUT, SYNC) needs a selector that may read all keys.
  */
 #pragma once
 
@@ -12,6 +12,7 @@
 
 /* In the order of how near a request came to being allowed. */
 enum acl_reason {
+    ACL_DENIED_DATABASE,
     ACL_DENIED_COMMAND,
     ACL_DENIED_KEY,
     ACL_DENIED_OTHER_KEYS,
@@ -22,7 +23,7 @@ enum acl_reason {
 
 struct acl_denial {
     enum acl_reason reason;
-    struct slice object; /* borrowed: the command's name, the key or the channel */
+    struct slice object; /* borrowed: the command's name, the database, key or channel */
     bool is_in_transaction, is_in_script;
 };
 
@@ -33,8 +34,8 @@ MUST_USE bool acl_allows(const struct acl_table *table, const struct acl_user *u
 /* A quick answer for most requests, which fit their command; false: acl_allows has to decide. */
 bool acl_plainly_allows(const struct acl_table *table, const struct acl_user *user,
                         const struct command *command, uint32_t argc, const struct slice *argv);
-/* Whether some selector lets the user read the key, which stands without its database. */
-bool acl_may_read(const struct acl_user *user, struct slice key);
+/* Whether some selector lets the user read the bare key in one of the databases, a bit for each. */
+bool acl_may_read(const struct acl_user *user, struct slice key, uint32_t databases);
 bool acl_may_read_all(const struct acl_user *user);
 /* Whether `user` may read all keys that `other` may.  Patterns are compared as they are written. */
 bool acl_reads_as_much(const struct acl_user *user, const struct acl_user *other);

@@ -66,15 +66,16 @@ void acl_list_command(struct command_ctx *ctx)
     }
 }
 
-static void selector_reply(struct reply *reply, const struct acl_selector *selector)
+static void selector_reply(struct reply *reply, const struct acl_selector *selector, uint32_t count)
 {
     static const struct {
         const char *name;
         void (*write)(const struct acl_selector *selector, struct buffer *out);
     } parts[] = { { "commands", acl_commands_write },
                   { "keys", acl_keys_write },
-                  { "channels", acl_channels_write } };
-    for (size_t i = 0; i < ARRAY_COUNT(parts); i++) {
+                  { "channels", acl_channels_write },
+                  { "databases", acl_databases_write } };
+    for (size_t i = 0; i < count; i++) {
         struct buffer text = { 0 };
         parts[i].write(selector, &text);
         reply_text(reply, parts[i].name);
@@ -91,7 +92,8 @@ void acl_getuser_command(struct command_ctx *ctx)
         return;
     }
     struct acl_user user = in_force(ctx, found);
-    reply_map(reply, 6);
+    uint32_t parts = acl_user_limits_databases(found) ? 4 : 3; /* Redis has no "databases" */
+    reply_map(reply, 3 + parts);
     reply_text(reply, "flags");
     reply_set(reply, user.needs_no_password ? 3 : 2);
     reply_text(reply, user.is_on ? "on" : "off");
@@ -104,12 +106,12 @@ void acl_getuser_command(struct command_ctx *ctx)
     for (uint32_t i = 0; i < user.passwords.count; i++) {
         reply_text(reply, user.passwords.items[i].text);
     }
-    selector_reply(reply, &user.selectors[0]);
+    selector_reply(reply, &user.selectors[0], parts);
     reply_text(reply, "selectors");
     reply_array(reply, user.selectors_count - 1);
     for (uint32_t i = 1; i < user.selectors_count; i++) {
-        reply_map(reply, 3);
-        selector_reply(reply, &user.selectors[i]);
+        reply_map(reply, parts);
+        selector_reply(reply, &user.selectors[i], parts);
     }
 }
 
@@ -188,6 +190,16 @@ void acl_genpass_command(struct command_ctx *ctx)
     reply_bulk(ctx->reply, slice_make(digits, count));
 }
 
+/* The call is checked in the database of the connection that asks. */
+static bool would_allow(struct command_ctx *ctx, const struct acl_user *user, struct call call,
+                        struct acl_denial *out_denial)
+{
+    struct slice *argv = arena_alloc(ctx->arena, (call.argc + 1) * sizeof(*argv));
+    call.argv = memcpy(argv, call.argv, call.argc * sizeof(*argv));
+    call_enter_database(ctx->arena, ctx->conn != NULL ? conn_database(ctx->conn) : 0, &call, argv);
+    return acl_allows(&ctx->host->acl->table, user, &call, /* is_inner= */ false, out_denial);
+}
+
 /* ACL DRYRUN name command [arg ...] */
 void acl_dryrun_command(struct command_ctx *ctx)
 {
@@ -202,7 +214,7 @@ void acl_dryrun_command(struct command_ctx *ctx)
         reply_errorf(ctx->reply, "ERR Command '%.*s' not found", ADMIN_QUOTED(call.argv[0]));
     } else if (!command_arity_ok(call.command, call.argc)) {
         command_reply_arity(ctx->reply, call.command);
-    } else if (acl_allows(&acl->table, user, &call, /* is_inner= */ false, &denial)) {
+    } else if (would_allow(ctx, user, call, &denial)) {
         reply_ok(ctx->reply);
     } else {
         struct buffer text = { 0 };

@@ -1,7 +1,7 @@
 /*
  * cmd_acl_change.c — ACL SETUSER, DELUSER, LOAD and SAVE.
  *
- * The leader of the cluster decides a change: it makes the text of all users, and proposes that.
+ * The leader of the cluster decides a change: it changes a copy of the users, and proposes that.
  * The node that is asked passes the command on without its passwords, and LOAD with what its own
  * file says.
  */
@@ -29,33 +29,35 @@ static bool is_decided_here(struct command_ctx *ctx)
 /* A copy of the users as the last change left them.  False: it was answered. */
 static bool users_now(struct command_ctx *ctx, struct acl_users *out)
 {
-    struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ true);
-    struct buffer text = { 0 };
     struct buffer error = { 0 };
-    ctx->host->users_get(ctx->host, &text);
-    bool is_read = acl_users_read(out, &reading, buffer_slice(&text), "users", &error);
+    bool is_read = ctx->host->users_get(ctx->host, out, &error);
     if (!is_read) {
         error_reply(ctx, &error);
     }
-    buffer_free(&text);
     return is_read;
+}
+
+/* True: older nodes could not read these users, and that was answered. */
+static bool are_too_new(struct command_ctx *ctx, const struct acl_users *users)
+{
+    for (uint32_t i = 0; !command_has(ctx, FEATURE_USER_DATABASES) && i < users->count; i++) {
+        if (acl_user_limits_databases(users->items[i])) {
+            return command_lacks(ctx, FEATURE_USER_DATABASES);
+        }
+    }
+    return false;
 }
 
 /* Answers with `count`, or OK if that is negative, when they hold.  Frees them. */
 static void users_propose(struct command_ctx *ctx, struct acl_users *users, int64_t count)
 {
-    struct buffer text = { 0 };
-    struct buffer error = { 0 };
-    acl_users_write(users, &text);
-    acl_users_free(users);
-    enum host_change change = HOST_CHANGE_REFUSED;
-    if (text.size > USERS_BYTES_MAX) {
-        buffer_printf(&error, "the rules of all users together would take more than %d bytes",
-                      USERS_BYTES_MAX);
-    } else {
-        change = ctx->host->users_set(ctx->host, buffer_slice(&text), &error);
+    if (are_too_new(ctx, users)) {
+        acl_users_free(users);
+        return;
     }
-    buffer_free(&text);
+    struct buffer error = { 0 };
+    enum host_change change = ctx->host->users_set(ctx->host, users, &error);
+    acl_users_free(users);
     if (change == HOST_CHANGE_REFUSED) {
         error_reply(ctx, &error);
     } else if (change == HOST_CHANGE_BUSY) {
@@ -134,6 +136,38 @@ static bool rules_apply(struct command_ctx *ctx, struct acl_users *users, struct
     return is_good;
 }
 
+static void too_long_reply(struct command_ctx *ctx)
+{
+    reply_errorf(ctx->reply, "ERR the rules of one user would take more than %d bytes",
+                 USER_BYTES_MAX);
+}
+
+/* The size of the rules as they were sent, but with passwords as hashes. */
+static size_t rules_bytes(const struct command_ctx *ctx)
+{
+    size_t size = ctx->argv[2].size;
+    for (uint32_t i = 3; i < ctx->argc; i++) {
+        struct slice word = ctx->argv[i];
+        bool is_password = word.size > 0 && (word.data[0] == '>' || word.data[0] == '<');
+        size += is_password ? ACL_HASH_DIGITS : word.size;
+    }
+    return size;
+}
+
+/* The size of a user's rules, the same whether it is on or off; 0: there is no such user. */
+static size_t user_bytes(const struct acl_users *users, struct slice name)
+{
+    const struct acl_user *user = acl_users_find(users, name);
+    if (user == NULL) {
+        return 0;
+    }
+    struct buffer text = { 0 };
+    acl_user_write(user, &text);
+    size_t size = text.size + user->is_on;
+    buffer_free(&text);
+    return size;
+}
+
 /* ACL SETUSER name [rule ...] */
 void acl_setuser_command(struct command_ctx *ctx)
 {
@@ -146,6 +180,10 @@ void acl_setuser_command(struct command_ctx *ctx)
     if (!admin_args_bounded(ctx)) {
         return;
     }
+    if (rules_bytes(ctx) > USER_BYTES_MAX) {
+        too_long_reply(ctx);
+        return;
+    }
     if (!is_decided_here(ctx)) {
         pass_on_hashed(ctx);
         return;
@@ -155,11 +193,16 @@ void acl_setuser_command(struct command_ctx *ctx)
         return;
     }
     struct buffer error = { 0 };
-    if (rules_apply(ctx, &users, &error)) {
-        users_propose(ctx, &users, -1);
-    } else {
+    size_t before = user_bytes(&users, ctx->argv[2]); /* a file may have made it longer */
+    if (!rules_apply(ctx, &users, &error)) {
         acl_users_free(&users);
         error_reply(ctx, &error);
+    } else if (user_bytes(&users, ctx->argv[2]) >
+               (before > USER_BYTES_MAX ? before : USER_BYTES_MAX)) {
+        acl_users_free(&users);
+        too_long_reply(ctx);
+    } else {
+        users_propose(ctx, &users, -1);
     }
 }
 
@@ -239,18 +282,33 @@ static void loaded_propose(struct command_ctx *ctx, struct acl_users *loaded)
     users_propose(ctx, loaded, -1);
 }
 
-/* ACL LOAD; from another node: ACL LOAD text */
-void acl_load_command(struct command_ctx *ctx)
+/* ACL LOAD text [mark], which nodes send; with a mark if they have started with an edited file. */
+static void load_for_node(struct command_ctx *ctx)
 {
-    struct acl_reading reading = acl_reading_of(ctx->host->acl, /* is_stored= */ true);
+    const struct acl *acl = ctx->host->acl;
     struct acl_users users;
     struct buffer error = { 0 };
-    if (ctx->argc != (ctx->conn != NULL ? 2 : 3)) {
-        command_reply_arity(ctx->reply, ctx->command);
+    if (!is_decided_here(ctx)) {
         return;
     }
-    if (ctx->conn != NULL ? !ctx->host->users_load(ctx->host, &users, &error)
-                          : !acl_users_read(&users, &reading, ctx->argv[2], "users", &error)) {
+    if (ctx->argc == 4 && !ctx->host->users_yield_to(ctx->host, ctx->argv[2], ctx->argv[3])) {
+        reply_error(ctx->reply, "ERR users have changed since this node loaded or saved its file");
+    } else if (!acl_users_read_stored(&users, &acl->table, ctx->argv[2], &acl->users, &error)) {
+        error_reply(ctx, &error);
+    } else {
+        loaded_propose(ctx, &users);
+    }
+}
+
+void acl_load_command(struct command_ctx *ctx)
+{
+    struct acl_users users;
+    struct buffer error = { 0 };
+    if (ctx->conn == NULL && (ctx->argc == 3 || ctx->argc == 4)) {
+        load_for_node(ctx);
+    } else if (ctx->argc != 2) {
+        command_reply_arity(ctx->reply, ctx->command);
+    } else if (!ctx->host->users_load(ctx->host, &users, &error)) {
         error_reply(ctx, &error);
     } else if (!command_has(ctx, FEATURE_USERS)) { /* each node still has its own */
         acl_adopt(ctx->host, &users);

@@ -104,7 +104,8 @@ static void field_reply(struct reply *reply, const char *name, const struct buff
 void acl_denials_reply(const struct acl_denials *denials, uint64_t count, uint64_t now_ms,
                        struct reply *reply)
 {
-    static const char *const reasons[ACL_REASONS] = { "command", "key", "key", "channel", "auth" };
+    static const char *const reasons[ACL_REASONS] = { "database", "command", "key",
+                                                      "key",      "channel", "auth" };
     uint32_t shown = 0;
     for (const struct acl_logged *at = denials->newest; at != NULL && shown < count;
          at = at->next) {

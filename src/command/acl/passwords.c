@@ -147,7 +147,7 @@ bool acl_passwords_replace(struct acl_users *users, const struct acl_reading *re
     struct acl_user *user = acl_users_find(users, slice_from("default"));
     struct buffer error = { 0 };
     bool is_good =
-        hashes.size > 0 && hashes.size <= USERS_BYTES_MAX && hashes.size % ACL_HASH_DIGITS == 0;
+        hashes.size > 0 && hashes.size <= USER_BYTES_MAX && hashes.size % ACL_HASH_DIGITS == 0;
     acl_words_clear(&user->passwords);
     for (size_t at = 0; is_good && at < hashes.size; at += ACL_HASH_DIGITS) {
         char rule[1 + ACL_HASH_DIGITS] = "#";

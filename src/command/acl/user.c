@@ -3,7 +3,9 @@
  */
 #include "command/acl/user.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "command/admin/command_specs.h"
 #include "command/command_acl.h"
 
@@ -13,15 +15,40 @@
 static const char syntax_error[] = "Syntax error";
 static const char unknown_name[] = "Unknown command or category name in ACL";
 
-/* Commands that minidb lacks.  A rule may name them, so that the files of Redis load. */
-static const char absent_commands[] = " bgrewriteaof pfdebug pfselftest psync restore-asking ";
+/* Commands and categories that minidb lacks.  A rule may name them, so that the files of Redis and
+ * Valkey load.  A name that ends with a dot stands for all commands of a module. */
+static const char absent_names[] =
+    " bgrewriteaof pfdebug pfselftest psync restore-asking client|capa client|import-source"
+    " clusterscan cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations"
+    " cluster|migrateslots cluster|migration cluster|slot-stats cluster|syncslots commandlog"
+    " hotkeys trimslots xidmprecord arcount ardel ardelrange arget argetrange argrep arinfo"
+    " arinsert arlastitems arlen armget armset arnext arop arring arscan arseek arset vadd vcard"
+    " vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim"
+    " bf. cf. cms. ft. json. tdigest. topk. ts."
+    " @array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk ";
+
+/* Sets the bits of a command and of its subcommands. */
+static void rows_add(uint64_t rows[ACL_ROW_WORDS], const struct command *command)
+{
+    const struct command *row = command;
+    for (uint32_t i = 0; row != NULL; row = command_subcommand_at(command, i++)) {
+        rows[row->id / 64] |= UINT64_C(1) << row->id % 64;
+    }
+}
 
 void acl_table_init(struct acl_table *table)
 {
+    memset(table, 0, sizeof(*table));
     for (uint32_t id = 0; id < ACL_ROWS; id++) {
         const struct command *command = command_at(id);
         struct command_view view = command_view_of(command);
-        table->categories[id] = acl_categories_of(&view);
+        uint32_t categories = acl_categories_of(&view);
+        for (uint32_t category = 0; category < ACL_CATEGORIES_MAX; category++) {
+            if ((categories >> category & 1) != 0) {
+                rows_add(table->categories[category], command);
+            }
+        }
+        table->is_about_data[id] = acl_categories_have_data(categories);
         table->first_key[id] = command_key_needs(command, 0, /* argv= */ NULL, 0);
         table->other_keys[id] = command_key_needs(command, 1, /* argv= */ NULL, 0);
         /* A command may run as its "_ro" twin, and rules go by the name that was sent. */
@@ -56,8 +83,9 @@ static bool has_space(struct slice text)
 
 struct acl_word *acl_words_find(const struct acl_words *words, struct slice text)
 {
+    uint32_t hash = (uint32_t)hash_key(text, 0);
     for (uint32_t i = 0; i < words->count; i++) {
-        if (slice_equal(acl_word_text(&words->items[i]), text)) {
+        if (words->items[i].hash == hash && slice_equal(acl_word_text(&words->items[i]), text)) {
             return &words->items[i];
         }
     }
@@ -70,6 +98,7 @@ static void words_append(struct acl_words *words, struct slice text, uint32_t nu
     struct acl_word *word = &words->items[words->count++];
     *word =
         (struct acl_word){ .text = text_copy(text), .size = (uint32_t)text.size, .number = number };
+    word->hash = (uint32_t)hash_key(text, 0);
     word->literal = (uint32_t)strcspn(word->text, "*?[\\");
     word->head = acl_head_of(slice_make(word->text, word->literal));
     word->head_mask = word->literal >= 8 ? UINT64_MAX : ((uint64_t)1 << 8 * word->literal) - 1;
@@ -84,6 +113,17 @@ bool acl_words_add(struct acl_words *words, struct slice text, uint32_t number)
         words_append(words, text, number);
     }
     return known == NULL;
+}
+
+/* Stored rules have no duplicates, so they are read in linear time. */
+static void pattern_add(struct acl_words *words, const struct acl_reading *reading,
+                        struct slice text, uint32_t number)
+{
+    if (reading->is_stored) {
+        words_append(words, text, number);
+    } else {
+        (void)acl_words_add(words, text, number);
+    }
 }
 
 static void words_remove(struct acl_words *words, struct acl_word *word)
@@ -117,7 +157,8 @@ static struct acl_selector *selector_add(struct acl_user *user, const struct acl
     size_t size = (user->selectors_count + 1) * sizeof(*user->selectors);
     user->selectors = mem_realloc(user->selectors, size);
     struct acl_selector *selector = &user->selectors[user->selectors_count++];
-    *selector = (struct acl_selector){ .all_channels = reading->has_all_channels };
+    *selector = (struct acl_selector){ .all_channels = reading->has_all_channels,
+                                       .databases = ACL_ALL_DATABASES };
     return selector;
 }
 
@@ -136,13 +177,15 @@ struct acl_user *acl_user_new(struct slice name, const struct acl_reading *readi
 {
     struct acl_user *user = mem_zalloc(sizeof(*user));
     user->name = text_copy(name);
+    user->references = 1;
     (void)selector_add(user, reading);
     return user;
 }
 
-void acl_user_free(struct acl_user *user)
+void acl_user_release(struct acl_user *user)
 {
-    if (user != NULL) {
+    if (--user->references == 0) {
+        buffer_free(&user->line);
         selectors_keep(user, 0);
         acl_words_clear(&user->passwords);
         mem_free(user->selectors);
@@ -158,23 +201,17 @@ bool acl_name_is_good(struct slice name)
 
 /* ── commands ────────────────────────────────────────────────────────────────────────────────── */
 
-static void allow_row(struct acl_selector *selector, uint32_t id, bool allows)
+static void allow_rows(struct acl_selector *selector, const uint64_t rows[ACL_ROW_WORDS],
+                       bool allows)
 {
-    uint64_t bit = UINT64_C(1) << id % 64;
-    selector->allowed[id / 64] = (selector->allowed[id / 64] & ~bit) | (allows ? bit : 0);
+    for (uint32_t i = 0; i < ACL_ROW_WORDS; i++) {
+        selector->allowed[i] = (selector->allowed[i] & ~rows[i]) | (allows ? rows[i] : 0);
+    }
     for (uint32_t i = selector->first_args.count; i-- > 0;) {
-        if (selector->first_args.items[i].number == id) {
+        uint32_t id = selector->first_args.items[i].number;
+        if ((rows[id / 64] >> id % 64 & 1) != 0) {
             words_remove(&selector->first_args, &selector->first_args.items[i]);
         }
-    }
-}
-
-static void allow_command(struct acl_selector *selector, const struct command *command, bool allows)
-{
-    const struct command *below = NULL;
-    allow_row(selector, command->id, allows);
-    for (uint32_t i = 0; (below = command_subcommand_at(command, i)) != NULL; i++) {
-        allow_row(selector, below->id, allows);
     }
 }
 
@@ -187,11 +224,12 @@ static void allow_all(struct acl_selector *selector, bool allows)
 }
 
 /* It takes the place of earlier rules for the same name, and for the subcommands of that. */
-static void rule_note(struct acl_selector *selector, struct slice rule)
+static void rule_note(struct acl_selector *selector, const struct acl_reading *reading,
+                      struct slice rule)
 {
     struct acl_words *rules = &selector->rules;
     struct slice name = behind(rule, 1);
-    for (uint32_t i = rules->count; i-- > 0;) {
+    for (uint32_t i = reading->is_stored ? 0 : rules->count; i-- > 0;) {
         const char *known = rules->items[i].text + 1;
         if (strncasecmp(known, name.data, name.size) == 0 &&
             (known[name.size] == '\0' || known[name.size] == '|')) {
@@ -211,19 +249,17 @@ static const char *apply_category(struct acl_selector *selector, const struct ac
     if (!acl_category_find(name, &category)) {
         return unknown_name;
     }
-    for (uint32_t id = 0; id < ACL_ROWS; id++) {
-        if ((table->categories[id] >> category & 1) != 0) {
-            allow_command(selector, command_at(id), allows);
-        }
-    }
+    allow_rows(selector, table->categories[category], allows);
     return NULL;
 }
 
 static bool is_absent(struct slice name)
 {
+    const char *dot = memchr(name.data, '.', name.size);
+    name.size = dot != NULL ? (size_t)(dot - name.data) + 1 : name.size;
     char padded[48];
     int size = snprintf(padded, sizeof(padded), " %.*s ", (int)name.size, name.data);
-    return (size_t)size < sizeof(padded) && strcasestr(absent_commands, padded) != NULL;
+    return (size_t)size < sizeof(padded) && strcasestr(absent_names, padded) != NULL;
 }
 
 /* "get", "config|get", or a command with its first argument: "select|0". */
@@ -251,7 +287,9 @@ static const char *apply_command(struct acl_selector *selector, const struct acl
     if (command == NULL) {
         return reading->is_stored || is_absent(first) || is_absent(name) ? NULL : unknown_name;
     }
-    allow_command(selector, command, allows);
+    uint64_t rows[ACL_ROW_WORDS] = { 0 };
+    rows_add(rows, command);
+    allow_rows(selector, rows, allows);
     return NULL;
 }
 
@@ -267,15 +305,17 @@ static const char *apply_commands(struct acl_selector *selector, const struct ac
                               ? apply_category(selector, reading->table, behind(name, 1), allows)
                               : apply_command(selector, reading, name, allows);
     if (trouble == NULL) {
-        rule_note(selector, rule);
+        rule_note(selector, reading, rule);
     }
-    return trouble;
+    /* An absent category is not noted: release 0.3.0 could not read it back. */
+    return trouble != NULL && name.data[0] == '@' && is_absent(name) ? NULL : trouble;
 }
 
-/* ── keys and channels ───────────────────────────────────────────────────────────────────────── */
+/* ── keys, channels and databases ────────────────────────────────────────────────────────────── */
 
 /* "~pattern", "%R~pattern", "%W~pattern", "%RW~pattern" */
-static const char *apply_keys(struct acl_selector *selector, struct slice rule)
+static const char *apply_keys(struct acl_selector *selector, const struct acl_reading *reading,
+                              struct slice rule)
 {
     if (selector->all_keys) {
         return "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does "
@@ -293,11 +333,12 @@ static const char *apply_keys(struct acl_selector *selector, struct slice rule)
     if (needs == 0 || at == rule.size || has_space(rule)) {
         return syntax_error;
     }
-    (void)acl_words_add(&selector->keys, behind(rule, at + 1), needs);
+    pattern_add(&selector->keys, reading, behind(rule, at + 1), needs);
     return NULL;
 }
 
-static const char *apply_channel(struct acl_selector *selector, struct slice pattern)
+static const char *apply_channel(struct acl_selector *selector, const struct acl_reading *reading,
+                                 struct slice pattern)
 {
     if (selector->all_channels) {
         return "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and "
@@ -307,8 +348,39 @@ static const char *apply_channel(struct acl_selector *selector, struct slice pat
     if (has_space(pattern)) {
         return syntax_error;
     }
-    (void)acl_words_add(&selector->channels, pattern, 0);
+    pattern_add(&selector->channels, reading, pattern, 0);
     return NULL;
+}
+
+/* The list of "db=0,3" replaces the databases.  As in Valkey it may name some that do not exist. */
+static const char *apply_databases(struct acl_selector *selector, struct slice list)
+{
+    selector->databases = 0;
+    for (size_t at = 0; at <= list.size; at++) {
+        size_t start = at;
+        while (at < list.size && list.data[at] != ',') {
+            at++;
+        }
+        int64_t number = 0;
+        if (!text_to_i64(slice_make(list.data + start, at - start), &number)) {
+            return syntax_error;
+        }
+        if (number < 0 || number > INT32_MAX) {
+            return "The provided database ID is out of range";
+        }
+        selector->databases |= number < DATABASES ? 1u << number : 0;
+    }
+    return NULL;
+}
+
+bool acl_user_limits_databases(const struct acl_user *user)
+{
+    for (uint32_t i = 0; i < user->selectors_count; i++) {
+        if (user->selectors[i].databases != ACL_ALL_DATABASES) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool is_either(struct slice rule, const char *one, const char *other)
@@ -326,14 +398,18 @@ static const char *selector_apply(struct acl_selector *selector, const struct ac
     } else if (is_either(rule, "allchannels", "&*") || slice_equal_nocase(rule, "resetchannels")) {
         selector->all_channels = !slice_equal_nocase(rule, "resetchannels");
         acl_words_clear(&selector->channels);
+    } else if (is_either(rule, "alldbs", "resetdbs")) {
+        selector->databases = slice_equal_nocase(rule, "alldbs") ? ACL_ALL_DATABASES : 0;
+    } else if (rule.size >= 3 && slice_equal_nocase(slice_make(rule.data, 3), "db=")) {
+        return apply_databases(selector, behind(rule, 3));
     } else if (is_either(rule, "allcommands", "+@all")) {
         allow_all(selector, true);
     } else if (is_either(rule, "nocommands", "-@all")) {
         allow_all(selector, false);
     } else if (rule.data[0] == '~' || rule.data[0] == '%') {
-        return apply_keys(selector, rule);
+        return apply_keys(selector, reading, rule);
     } else if (rule.data[0] == '&') {
-        return apply_channel(selector, behind(rule, 1));
+        return apply_channel(selector, reading, behind(rule, 1));
     } else if (rule.data[0] == '+' || rule.data[0] == '-') {
         return apply_commands(selector, reading, rule);
     } else {
@@ -515,6 +591,21 @@ void acl_channels_write(const struct acl_selector *selector, struct buffer *out)
     }
 }
 
+void acl_databases_write(const struct acl_selector *selector, struct buffer *out)
+{
+    if (selector->databases == ACL_ALL_DATABASES) {
+        buffer_append_text(out, "alldbs");
+        return;
+    }
+    const char *before = "db=";
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        if ((selector->databases >> database & 1) != 0) {
+            buffer_printf(out, "%s%u", before, database);
+            before = ",";
+        }
+    }
+}
+
 static void selector_write(const struct acl_selector *selector, struct buffer *out)
 {
     acl_keys_write(selector, out);
@@ -523,6 +614,10 @@ static void selector_write(const struct acl_selector *selector, struct buffer *o
         buffer_append_text(out, selector->channels.count > 0 ? "resetchannels " : "resetchannels");
     }
     acl_channels_write(selector, out);
+    if (selector->databases != ACL_ALL_DATABASES) { /* Redis cannot read `alldbs` */
+        buffer_append_text(out, selector->databases == 0 ? " resetdbs" : " ");
+        acl_databases_write(selector, out);
+    }
     buffer_append_byte(out, ' ');
     acl_commands_write(selector, out);
 }

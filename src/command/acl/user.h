@@ -1,26 +1,30 @@
 /*
  * user.h — one user: passwords, and what may be done, as the rules of ACL SETUSER say.
  *
- * The rules and their errors are those of Redis 7.2.  A user has selectors, the first of which is
- * made of the rules outside parentheses.  A request is allowed when one selector allows the command
- * and all its keys.
+ * The rules and their errors are those of Redis 7.2, and Valkey 9.1's for databases.  A user has
+ * selectors, the first of which is made of the rules outside parentheses.  A request is allowed
+ * when one selector allows the command, its databases and all its keys.
  *
  * Read next: users.h (all users), check.h (a request).
  */
 #pragma once
 
 #include "base/buffer.h"
+#include "base/database.h"
 #include "base/endian.h"
 #include "base/sha256.h"
 #include "command/command_table.h"
 
 enum { ACL_ROWS = COMMANDS_COUNT + SUBCOMMANDS_COUNT, ACL_HASH_DIGITS = 2 * SHA256_BYTES };
+enum { ACL_ROW_WORDS = (ACL_ROWS + 63) / 64, ACL_CATEGORIES_MAX = 32 };
+enum { ACL_ALL_DATABASES = (1 << DATABASES) - 1 };
 enum { ACL_KEY_READ = 1, ACL_KEY_WRITE = 2, ACL_KEY_BOTH = ACL_KEY_READ | ACL_KEY_WRITE };
 enum { ACL_PASSWORD_BY_RULE = 1 }; /* the number of a password's word (passwords.h) */
 
 /* What rules need to know of the command table, by the id of a row; made once. */
 struct acl_table {
-    uint32_t categories[ACL_ROWS];
+    uint64_t categories[ACL_CATEGORIES_MAX][ACL_ROW_WORDS]; /* a bit for each row in it */
+    bool is_about_data[ACL_ROWS];                      /* it is in @keyspace, @read or @write */
     uint8_t first_key[ACL_ROWS], other_keys[ACL_ROWS]; /* ACL_KEY_READ, ACL_KEY_WRITE */
     bool is_plain[ACL_ROWS]; /* it has one key, the first argument, and looks at no other */
 };
@@ -32,6 +36,7 @@ struct acl_word {
     uint32_t size;
     uint32_t number;  /* of a pattern of keys: ACL_KEY_READ, _WRITE; of an argument: the command */
     uint32_t literal; /* of a pattern: so many bytes at its beginning stand for themselves */
+    uint32_t hash;    /* of the text */
     uint64_t head, head_mask; /* up to eight of them, as acl_head_of has them */
 };
 struct acl_words {
@@ -40,9 +45,10 @@ struct acl_words {
 };
 
 struct acl_selector {
-    uint64_t allowed[(ACL_ROWS + 63) / 64]; /* a bit for each row of the command table */
-    bool from_all;                          /* `rules` follow +@all, else -@all */
+    uint64_t allowed[ACL_ROW_WORDS]; /* a bit for each row of the command table */
+    bool from_all;                   /* `rules` follow +@all, else -@all */
     bool all_keys, all_channels;
+    uint32_t databases; /* a bit for each that is allowed */
     struct acl_words rules, first_args, keys, channels;
 };
 
@@ -52,6 +58,8 @@ struct acl_user {
     struct acl_words passwords;     /* SHA-256 of each, in hexadecimal digits */
     struct acl_selector *selectors; /* owned; at least one */
     uint32_t selectors_count;
+    uint32_t references; /* sets of users that share it (users.h) */
+    struct buffer line;  /* the stored line that it was read from; empty: it is not shared */
 };
 
 /* How rules are read. */
@@ -63,7 +71,9 @@ struct acl_reading {
 
 /* One who is off, and may do nothing. */
 struct acl_user *acl_user_new(struct slice name, const struct acl_reading *reading);
-void acl_user_free(struct acl_user *user); /* NULL is allowed */
+void acl_user_release(struct acl_user *user);
+/* Whether some selector lacks a database. */
+bool acl_user_limits_databases(const struct acl_user *user);
 bool acl_name_is_good(struct slice name);
 
 /* Applies the words in order; those from "(" to ")" are one selector.  False: `error` says which is
@@ -76,6 +86,7 @@ void acl_user_write(const struct acl_user *user, struct buffer *out);
 void acl_commands_write(const struct acl_selector *selector, struct buffer *out);
 void acl_keys_write(const struct acl_selector *selector, struct buffer *out);
 void acl_channels_write(const struct acl_selector *selector, struct buffer *out);
+void acl_databases_write(const struct acl_selector *selector, struct buffer *out);
 
 void acl_password_hash(struct slice password, char out[ACL_HASH_DIGITS]);
 bool acl_is_hash(struct slice text);
@@ -115,5 +126,6 @@ static inline bool acl_selector_allows(const struct acl_selector *selector, uint
 static inline bool acl_user_is_almighty(const struct acl_user *user)
 {
     const struct acl_selector *root = &user->selectors[0];
-    return root->from_all && root->rules.count == 0 && root->all_keys && root->all_channels;
+    return root->from_all && root->rules.count == 0 && root->all_keys && root->all_channels &&
+           root->databases == ACL_ALL_DATABASES;
 }

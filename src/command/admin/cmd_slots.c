@@ -410,7 +410,7 @@ void cluster_getkeysinslot_command(struct command_ctx *ctx)
     while (!walk.is_over && count < most && bytes <= REPLY_VALUES_BYTES_MAX) {
         walk_step(&walk);
         for (uint32_t i = 0; i < walk.found_count && count < most; i++) {
-            if (!acl_shows_key(ctx->host->acl, info, database_bare(kv_entry_key(walk.found[i])))) {
+            if (!acl_shows_key(ctx->host->acl, info, kv_entry_key(walk.found[i]))) {
                 continue;
             }
             if (count == capacity) {

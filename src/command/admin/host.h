@@ -295,9 +295,12 @@ struct host {
     /* < 0: `error` holds the reply's text. */
     int (*config_rewrite)(struct host *host, struct buffer *error);
 
-    /* The text of all users (acl/users.h), as the last change left it; and its change. */
-    void (*users_get)(struct host *host, struct buffer *out);
-    enum host_change (*users_set)(struct host *host, struct slice text, struct buffer *error);
+    /* A copy of all users, as the last change left them; and their change. */
+    bool (*users_get)(struct host *host, struct acl_users *out, struct buffer *error);
+    enum host_change (*users_set)(struct host *host, const struct acl_users *users,
+                                  struct buffer *error);
+    /* Whether a node's edited file may replace the users (node/users_file.h). */
+    bool (*users_yield_to)(struct host *host, struct slice text, struct slice mark);
     /* Reads the users of this node's options; writes those in force to its aclfile. */
     bool (*users_load)(struct host *host, struct acl_users *out, struct buffer *error);
     bool (*users_save)(struct host *host, struct buffer *error);

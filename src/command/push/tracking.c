@@ -388,7 +388,7 @@ static void broadcast_to(const struct subscription *to, struct slice *keys)
     uint32_t count = 0;
     for (const struct topic *at = NULL; (at = topics_next(topics, TOPIC_CHANGED_KEY, at));) {
         if (has_prefix(topic_name(at), to->topic) && !is_spared(to->subscriber, at->writer) &&
-            acl_shows_key(push->acl, to->subscriber->info, topic_name(at))) {
+            acl_shows_name(push->acl, to->subscriber->info, topic_name(at))) {
             keys[count++] = topic_name(at);
         }
     }

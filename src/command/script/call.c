@@ -78,25 +78,6 @@ static bool arity_fits(const struct call *call)
                                                : command_arity_ok(call->command, call->argc);
 }
 
-/* As request/front/database.c does for what clients send.  `argv` is the call's. */
-static void enter_database(struct arena *arena, uint32_t database, struct call *call,
-                           struct slice *argv)
-{
-    for (struct key_walk walk = { 0 }; command_key_next(call->command, call->argc, argv, &walk);) {
-        struct slice *key = &argv[walk.at];
-        if (UNLIKELY(database_must_mark(database, *key))) {
-            *key =
-                database_key(arena_alloc(arena, key->size + DATABASE_MARK_BYTES), database, *key);
-        }
-    }
-    if (UNLIKELY((call->command->flags & COMMAND_KEYSPACE) != 0) &&
-        database_must_mark(database, argv[call->argc - 1])) {
-        char *mark = arena_alloc(arena, DATABASE_MARK_BYTES);
-        (void)database_mark(mark, database);
-        argv[call->argc++] = slice_make(mark, DATABASE_MARK_BYTES);
-    }
-}
-
 /* ── whether it may run ──────────────────────────────────────────────────────────────────────── */
 
 static bool is_data(const struct command *command)
@@ -196,7 +177,7 @@ static bool admit(lua_State *lua, struct call *call, struct slice *argv, struct 
             return false;
         }
     }
-    enter_database(&engine->arena, engine->run->database, call, argv);
+    call_enter_database(&engine->arena, engine->run->database, call, argv);
     struct acl_denial denial;
     if (!user_allows(engine, call, &denial)) {
         deny(engine, &denial, reply);
@@ -464,7 +445,7 @@ int api_acl_check_cmd(lua_State *lua)
                                              api_name(lua)));
     }
     struct acl_denial denial;
-    enter_database(&engine->arena, engine->run->database, &call, argv);
+    call_enter_database(&engine->arena, engine->run->database, &call, argv);
     lua_pushboolean(lua, user_allows(engine, &call, &denial));
     return 1;
 }

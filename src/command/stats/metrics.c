@@ -390,6 +390,7 @@ static void slow(struct buffer *out, const struct host *host)
     sample(out, "acl_denied_total", "reason", "key",
            denied[ACL_DENIED_KEY] + denied[ACL_DENIED_OTHER_KEYS]);
     sample(out, "acl_denied_total", "reason", "channel", denied[ACL_DENIED_CHANNEL]);
+    sample(out, "acl_denied_total", "reason", "database", denied[ACL_DENIED_DATABASE]);
 }
 
 void metrics_write(struct host *host, struct buffer *out)

@@ -341,11 +341,14 @@ uint64_t conn_output_limit(const struct conn *conn)
                : options->output_limit_bytes;
 }
 
-/* True when a subscriber has been over the soft limit for longer than it may. */
+/* True when a connection has been over its soft limit for longer than it may. */
 COLD static bool outstays_soft_limit(struct conn *conn, uint64_t held)
 {
     const struct server *server = conn->server;
-    uint64_t limit = conn->info.has_channels ? server->options.pubsub_soft_bytes : 0;
+    uint64_t limit =
+        conn->info.has_channels ? server->options.pubsub_soft_bytes : server->options.soft_bytes;
+    uint64_t limit_s =
+        conn->info.has_channels ? server->options.pubsub_soft_s : server->options.soft_s;
     if (limit == 0 || held < limit) {
         conn->soft_since_ms = 0;
         return false;
@@ -354,7 +357,7 @@ COLD static bool outstays_soft_limit(struct conn *conn, uint64_t held)
         conn->soft_since_ms = server->now_ms;
     }
     return server->now_ms > conn->soft_since_ms &&
-           (server->now_ms - conn->soft_since_ms) / 1000 > server->options.pubsub_soft_s;
+           (server->now_ms - conn->soft_since_ms) / 1000 > limit_s;
 }
 
 bool conn_check_output(struct conn *conn)
@@ -366,7 +369,8 @@ bool conn_check_output(struct conn *conn)
         held += conn_gaps_stalled_bytes(conn);
     }
     bool is_over = limit != 0 && held > limit;
-    if (UNLIKELY(conn->info.has_channels || conn->soft_since_ms != 0)) {
+    if (UNLIKELY(conn->info.has_channels || conn->soft_since_ms != 0 ||
+                 conn->server->options.soft_bytes != 0)) {
         is_over = is_over || outstays_soft_limit(conn, held);
     }
     if (LIKELY(!is_over || conn->socket == NULL)) {

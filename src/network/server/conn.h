@@ -157,7 +157,7 @@ struct conn {
     size_t early_bytes;              /* in the slots' own buffers */
     size_t early_capacity;           /* of those buffers */
     size_t pushed_bytes;             /* pushed since it became clogged */
-    uint64_t soft_since_ms;          /* when it went over pubsub_soft_bytes; 0: it is not over */
+    uint64_t soft_since_ms;          /* when it went over its soft limit; 0: it is not over */
     size_t output_room; /* unsent output at which no further request runs; stays during a pass */
 
     /* the window (conn_window.c) */

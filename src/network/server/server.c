@@ -27,16 +27,17 @@ struct server *server_new(struct io *io, const struct server_options *options)
     server->io = io;
     server->options = *options;
     server->now_ms = options->now_ms;
-    server_limit_arguments(server, STRING_BYTES_MAX);
+    server_limit_arguments(server, STRING_BYTES_MAX, REQUEST_BYTES_MAX);
     server_share_update(server);
     return server;
 }
 
-void server_limit_arguments(struct server *server, uint64_t bytes)
+void server_limit_arguments(struct server *server, uint64_t bytes, uint64_t request_bytes)
 {
     server->limits = (struct parse_limits){
         .args_max = REQUEST_ARGS_MAX,
-        .bytes_max = REQUEST_BYTES_MAX,
+        .bytes_max =
+            request_bytes < REQUEST_BYTES_MAX ? (uint32_t)request_bytes : REQUEST_BYTES_MAX,
         .arg_bytes_max = bytes < STRING_BYTES_MAX ? (uint32_t)bytes : STRING_BYTES_MAX,
         .may_skip = true,
     };
@@ -282,7 +283,9 @@ void server_tick(struct server *server, uint64_t now_ms)
     for (; visits > 0 && server->open.first != NULL; visits--) {
         struct conn *conn = server->ticked != NULL ? server->ticked : server->open.first;
         server->ticked = life_next(conn);
-        conn_tick(conn);
+        if (server->options.soft_bytes == 0 || conn_check_output(conn)) {
+            conn_tick(conn);
+        }
     }
 }
 

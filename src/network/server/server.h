@@ -54,6 +54,7 @@ struct server_options {
     uint64_t pubsub_limit_bytes;  /* replaces that for a connection with channels.  0: does not */
     uint64_t pubsub_soft_bytes;   /* such a connection is closed when it has stayed over it ... */
     uint64_t pubsub_soft_s;       /* ... for longer than this.  0 bytes: none */
+    uint64_t soft_bytes, soft_s;  /* the same for all other connections */
     uint64_t memory_target_bytes; /* all connections are slowed to stay within it.  0: none */
     uint64_t buffers_limit_bytes; /* of all together: over it the largest is closed.  0: none */
     uint32_t extra_copies;        /* of a waiting request, in the log's buffer and on links */
@@ -79,8 +80,8 @@ struct server_stats {
 
 struct server *server_new(struct io *io, const struct server_options *options);
 void server_free(struct server *server);
-/* STRING_BYTES_MAX at first, and at most. */
-void server_limit_arguments(struct server *server, uint64_t bytes);
+/* Of one argument, and of all: STRING_BYTES_MAX and REQUEST_BYTES_MAX at first, and at most. */
+void server_limit_arguments(struct server *server, uint64_t bytes, uint64_t request_bytes);
 /* The ports for clients.  A connection remembers which one it came by. */
 enum port_kind { PORT_PLAIN, PORT_TLS, PORT_SLOTS, PORT_SENTINEL, PORT_REPLICA, PORT_KINDS };
 /* May be called for several addresses.  port 0: the kernel chooses, see server_port (of the first).

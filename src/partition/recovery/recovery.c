@@ -643,6 +643,7 @@ static int begin_member(struct recovery *recovery)
 {
     if (recovery_member_init(&recovery->member, recovery->shard, recovery->log,
                              recovery->options->meta)) {
+        buffer_append_slice(&recovery->member.users, recovery->options->users);
         return 0;
     }
     (void)snprintf(recovery->error, recovery->error_size,

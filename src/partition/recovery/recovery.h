@@ -29,6 +29,7 @@ struct recovery_options {
     enum aof_sync sync;
     uint64_t segment_bytes;
     const struct data_dir_meta *meta;
+    struct slice users;                 /* of the meta file, which the log may patch */
     bool refounds;                      /* a member begins a new cluster with what it has */
     uint32_t threads;                   /* that share the work; 0 and 1: only the caller's */
     struct recovery_progress *progress; /* NULL: nobody looks */
@@ -50,7 +51,7 @@ struct recovery_result {
     uint64_t took_ms;
     /* Of a member of a cluster. */
     struct members members;      /* as far as the meta group's entries are committed */
-    struct buffer users;         /* owned; empty: those of the meta file are the latest */
+    struct buffer users;         /* owned; the latest (meta/user_list.h) */
     struct layout layout;        /* of `logs`; that of `members` may be older or newer */
     struct replica_log *logs;    /* groups, then the meta group; owned */
     uint32_t logs_count;         /* 0: not clustered */

@@ -103,7 +103,7 @@ struct recovery_member {
     struct shard *shard;             /* borrowed */
     struct log *log;                 /* borrowed */
     struct members members;          /* as the meta group's entries have changed them so far */
-    struct buffer users;             /* as the last entry about them says; empty: none was read */
+    struct buffer users;             /* those of the meta file, with the applied entries */
     uint64_t self;                   /* this node's number */
     struct raft_config first_config; /* of a group without entries */
     uint64_t clustered_sequence;

@@ -82,6 +82,9 @@ TEST(what_would_open_a_door_or_lose_data_is_refused_at_once)
         "allkeys-lru, "
         "allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random, volatile-ttl\n"
         "r.conf:8: timeout: argument must be between 0 and 2147483647 inclusive");
+    refused("import-mode yes\nmaxmemory-clients 101%",
+            "r.conf:1: import-mode: keys would expire and be evicted during the import\n"
+            "r.conf:2: maxmemory-clients: a percentage must be between 0 and 100");
     refused("unixsocket /run/r.sock\nport 0\n",
             "port 0 with unixsocket: there are no Unix sockets, "
             "and port 0 would open any free port");
@@ -126,6 +129,9 @@ TEST(values_mean_what_they_mean_in_redis)
 {
     check_value("bind 127.0.0.1 -::1", "bind", "127.0.0.1 -::1");
     check_value("requirepass x\nbind * -::*", "bind", "0.0.0.0 -::");
+    check_value("maxmemory-clients 5%", "maxmemory-clients", "5%");
+    check_value("hash-max-listpack-value 1kb", "hash-max-listpack-value", "1024");
+    check_value("commandlog-execution-slower-than 7", "slowlog-log-slower-than", "7");
     check_value("hz 1000", "hz", "500");
     check_value("hz 0", "hz", "1");
     check_value("slowlog-max-len 1000000", "slowlog-max-len", "65536");
@@ -133,7 +139,8 @@ TEST(values_mean_what_they_mean_in_redis)
     check_value("enable-debug-command no", "enable-debug-command", "no");
     check_value("client-output-buffer-limit normal 64mb 32mb 10\n"
                 "client-output-buffer-limit replica 256mb 64mb 60\n",
-                "client-output-buffer-limit", "normal 67108864 0 0 slave 0 0 0 pubsub 0 0 0");
+                "client-output-buffer-limit",
+                "normal 67108864 33554432 10 slave 0 0 0 pubsub 0 0 0");
     check_value("client-output-buffer-limit pubsub 32mb 8mb 60\n"
                 "client-output-buffer-limit normal 0 0 0\n",
                 "client-output-buffer-limit",

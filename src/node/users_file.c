@@ -1,0 +1,141 @@
+/*
+ * users_file.c — see users_file.h.
+ */
+#include "node/users_file.h"
+
+#include "base/endian.h"
+#include "command/command_table.h"
+#include "io/log.h"
+#include "meta/user_list.h"
+#include "node/node.h"
+#include "request/exec/executors.h"
+
+enum { MARK_BYTES = 8 + 4, RETRY_MS = 500 };
+
+void users_file_mark(struct node *node, struct slice text)
+{
+    struct cluster *cluster = &node->cluster;
+    struct data_dir_meta *meta = &cluster->meta;
+    uint64_t digest = user_list_digest(text);
+    uint32_t revision = user_list_revision(buffer_slice(&cluster->users));
+    node->users_file.state = USERS_FILE_SETTLED; /* the file of the start is outdated now */
+    if (cluster->data_dir == NULL ||
+        !feature_is_on(meta->cluster_version, FEATURE_USERS_FILE_MARK) ||
+        (meta->users_file_digest == digest && meta->users_file_revision == revision)) {
+        return;
+    }
+    meta->users_file_digest = digest;
+    meta->users_file_revision = revision;
+    int status = cluster_meta_write(cluster);
+    (void)status; /* it is logged, and a missing mark only keeps a file from being loaded */
+}
+
+bool users_file_may_replace(struct host *host, struct slice text, struct slice mark)
+{
+    const struct node *node = host->node;
+    struct slice users = buffer_slice(&node->cluster.users);
+    uint64_t digest = user_list_digest(users);
+    if (digest == user_list_digest(text)) {
+        return true; /* another node was first with the same file */
+    }
+    /* A single revision that has led to the marked digest is the load of the marked file. */
+    return mark.size == MARK_BYTES && load_u64(mark.data) == digest &&
+           user_list_revision(users) - load_u32(mark.data + 8) <= 1;
+}
+
+static void accept_file(struct node *node)
+{
+    users_file_mark(node, buffer_slice(&node->users_file.text));
+    buffer_free(&node->users_file.text);
+}
+
+static void ignore_file(struct node *node, struct slice reason)
+{
+    log_event(node->log, LOG_WARN, "users_differ", LOG_SLICE("reason", reason),
+              LOG_STR("meaning", "the users of the data directory count, and not those of "
+                                 "aclfile or the `user` lines: ACL LOAD takes these"));
+    node->users_file.state = USERS_FILE_SETTLED;
+}
+
+static void compare_file(struct node *node)
+{
+    struct slice stored = buffer_slice(&node->cluster.users);
+    uint64_t digest = user_list_digest(buffer_slice(&node->users_file.text));
+    uint64_t marked = node->cluster.meta.users_file_digest;
+    node->users_file.is_edit_local = stored.size == 0 && marked != 0 && marked != digest;
+    if (stored.size == 0 || digest == user_list_digest(stored)) {
+        accept_file(node);
+    } else if (marked == 0) {
+        ignore_file(node, slice_from("this node has no record of loading or saving its file"));
+    } else if (marked == digest) {
+        ignore_file(node, slice_from("the users have changed, and the file has not"));
+    } else {
+        node->users_file.state = USERS_FILE_EDITED;
+    }
+}
+
+void users_file_follow(struct node *node)
+{
+    if (node->users_file.is_edit_local &&
+        node->cluster.meta.users_file_digest !=
+            user_list_digest(buffer_slice(&node->cluster.users))) {
+        ignore_file(node, slice_from("the cluster's users have replaced those of the edited file"));
+    }
+    node->users_file.is_edit_local = false;
+}
+
+/* Only ERR is a refusal.  Other errors say that no leader has decided yet. */
+static void take_answer(struct answer_taker *taker, struct slice resp)
+{
+    static const char refusal[] = "-ERR ";
+    struct node *node = (void *)((char *)taker - offsetof(struct node, users_file.taker));
+    struct users_file *file = &node->users_file;
+    size_t size = strlen(refusal);
+    if (file->state != USERS_FILE_SENT) {
+        return;
+    }
+    if (resp.size > 0 && resp.data[0] == '+') {
+        file->state = USERS_FILE_LOADED;
+    } else if (resp.size > size + 2 && memcmp(resp.data, refusal, size) == 0) {
+        ignore_file(node, slice_make(resp.data + size, resp.size - size - 2));
+    } else {
+        file->state = USERS_FILE_EDITED;
+        file->retry_ms = node->shard.timer_ms + RETRY_MS;
+    }
+}
+
+static void send_file(struct node *node)
+{
+    struct users_file *file = &node->users_file;
+    char mark[MARK_BYTES];
+    store_u64(mark, node->cluster.meta.users_file_digest);
+    store_u32(mark + 8, node->cluster.meta.users_file_revision);
+    struct slice argv[] = { slice_from("acl"), slice_from("load"), buffer_slice(&file->text),
+                            slice_make(mark, sizeof(mark)) };
+    struct request request = {
+        .command = command_resolve(ARRAY_COUNT(argv), argv),
+        .argv = argv,
+        .argc = ARRAY_COUNT(argv),
+        .has_asker = true,
+        .asker = { .kind = ASKER_TAKER, .taker = &file->taker },
+    };
+    file->taker.take = take_answer;
+    file->state = USERS_FILE_SENT;
+    admin_run(&node->dispatch, &request);
+}
+
+void users_file_step(struct node *node)
+{
+    struct users_file *file = &node->users_file;
+    if (file->state == USERS_FILE_READ) {
+        compare_file(node);
+    }
+    if (file->state == USERS_FILE_EDITED && node->shard.timer_ms >= file->retry_ms &&
+        !node->cluster.is_stopping) {
+        send_file(node);
+    }
+    if (file->state == USERS_FILE_LOADED) {
+        accept_file(node);
+        log_event(node->log, LOG_INFO, "users_file_loaded");
+    }
+}

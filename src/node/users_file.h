@@ -1,0 +1,42 @@
+/*
+ * users_file.h — whether the ACL file that a node starts with replaces the cluster's users.
+ *
+ * When a node loads or saves its file, it puts a mark into its meta files: the digest of the file's
+ * users, and the revision of the cluster's (meta/user_list.h).  A node that starts with another
+ * digest has an edited file, and sends it to the leader with the mark.  The leader loads it only if
+ * no user has changed since the mark.  The node cannot judge that itself, because it may have
+ * missed changes while it was down.
+ *
+ * `user` lines of the configuration file count as an ACL file.
+ */
+#pragma once
+
+#include "answer/answers.h"
+
+struct host;
+struct node;
+
+enum users_file_state {
+    USERS_FILE_SETTLED,
+    USERS_FILE_READ,   /* not yet compared with the stored users */
+    USERS_FILE_EDITED, /* to be sent to the leader */
+    USERS_FILE_SENT,
+    USERS_FILE_LOADED, /* the leader has taken it */
+};
+
+struct users_file {
+    struct answer_taker taker;
+    enum users_file_state state;
+    struct buffer text; /* the users of the file, as they would be stored */
+    uint64_t retry_ms;
+    bool is_edit_local; /* the edited file counts only because this node has no stored users */
+};
+
+/* Called in each iteration of a node that has loaded its data, before any request. */
+void users_file_step(struct node *node);
+/* The cluster's users have taken effect on this node. */
+void users_file_follow(struct node *node);
+/* This node has loaded or saved a file with these users. */
+void users_file_mark(struct node *node, struct slice text);
+/* The leader's verdict on a file and its mark, which are untrusted bytes. */
+bool users_file_may_replace(struct host *host, struct slice text, struct slice mark);
