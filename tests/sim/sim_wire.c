@@ -13,41 +13,41 @@
 
 static const char *const levels[] = { "", "ANY", "QUORUM", "ALL", "STRONG" };
 
-struct words {
+struct arguments {
     struct slice items[5];
     uint32_t count;
 };
 
-static void words_add(struct words *words, struct slice word)
+static void arguments_add(struct arguments *words, struct slice word)
 {
     words->items[words->count++] = word;
 }
 
 /* The command on a key, with its value in `value`. */
 static void words_make(const struct sim *sim, const struct sim_op *op, const char *key,
-                       struct buffer *value, struct words *out)
+                       struct buffer *value, struct arguments *out)
 {
     static const char *const names[] = {
         [LIN_GET] = "GET",    [LIN_EXISTS] = "EXISTS", [LIN_SET] = "SET",   [LIN_SETNX] = "SET",
         [LIN_GETSET] = "SET", [LIN_DEL] = "DEL",       [LIN_INCR] = "INCR", [LIN_APPEND] = "APPEND",
     };
-    *out = (struct words){ 0 };
-    words_add(out, slice_from(names[op->kind]));
-    words_add(out, slice_from(key));
+    *out = (struct arguments){ 0 };
+    arguments_add(out, slice_from(names[op->kind]));
+    arguments_add(out, slice_from(key));
     sim_op_value(sim, op, value);
     if (value->size > 0) {
-        words_add(out, buffer_slice(value));
+        arguments_add(out, buffer_slice(value));
     }
     if (sim->history.keys[op->key].class == KEY_BRIEF && op->kind == LIN_SET) {
         static const char *const lives_ms[] = { "1", "30", "200", "1000", "5000" };
-        words_add(out, slice_from("PX"));
-        words_add(out, slice_from(lives_ms[op->number % 5]));
+        arguments_add(out, slice_from("PX"));
+        arguments_add(out, slice_from(lives_ms[op->number % 5]));
     } else if (op->names_level) {
-        words_add(out, slice_from(levels[op->level]));
+        arguments_add(out, slice_from(levels[op->level]));
     } else if (op->kind == LIN_SETNX) {
-        words_add(out, slice_from("NX"));
+        arguments_add(out, slice_from("NX"));
     } else if (op->kind == LIN_GETSET) {
-        words_add(out, slice_from("GET"));
+        arguments_add(out, slice_from("GET"));
     }
 }
 
@@ -59,17 +59,17 @@ struct sim_twin sim_twin_of(const struct sim_key *key)
 }
 
 /* GET and SET of one key become MGET and MSET of both. */
-static void words_join(struct words *words, const struct sim_twin *twin)
+static void words_join(struct arguments *words, const struct sim_twin *twin)
 {
     bool is_write = words->count > 2;
     words->items[0] = slice_from(is_write ? "MSET" : "MGET");
-    words_add(words, slice_from(twin->name));
+    arguments_add(words, slice_from(twin->name));
     if (is_write) {
-        words_add(words, words->items[2]);
+        arguments_add(words, words->items[2]);
     }
 }
 
-static void resp_words(const struct words *words, struct buffer *out)
+static void resp_words(const struct arguments *words, struct buffer *out)
 {
     for (uint32_t i = 0; i < words->count; i++) {
         buffer_printf(out, "$%zu\r\n", words->items[i].size);
@@ -81,7 +81,7 @@ static void resp_words(const struct words *words, struct buffer *out)
 void sim_wire_resp(const struct sim *sim, const struct sim_op *op, struct buffer *out)
 {
     const struct sim_key *key = &sim->history.keys[op->key];
-    struct words words;
+    struct arguments words;
     struct buffer value = { 0 };
     words_make(sim, op, key->name, &value, &words);
     struct sim_twin twin = sim_twin_of(key);
@@ -101,7 +101,7 @@ void sim_wire_resp(const struct sim *sim, const struct sim_op *op, struct buffer
     buffer_free(&value);
 }
 
-static void json_words(const struct words *words, struct buffer *out)
+static void json_words(const struct arguments *words, struct buffer *out)
 {
     for (uint32_t i = 0; i < words->count; i++) {
         buffer_printf(out, "%s\"%.*s\"", i > 0 ? "," : "[", (int)words->items[i].size,
@@ -113,7 +113,7 @@ static void json_words(const struct words *words, struct buffer *out)
 void sim_wire_json(const struct sim *sim, const struct sim_op *op, struct buffer *out)
 {
     const struct sim_key *key = &sim->history.keys[op->key];
-    struct words words;
+    struct arguments words;
     struct buffer value = { 0 };
     words_make(sim, op, key->name, &value, &words);
     struct sim_twin twin = sim_twin_of(key);
