@@ -174,6 +174,14 @@ static struct sim_machine *victim_draw(struct sim *sim)
     if (!may || !sim_members_are_whole(sim)) {
         return NULL;
     }
+    /* A node that has renounced its log is a newcomer until it is admitted: the list has its former
+     * directory, and to forget that one would not keep it out. */
+    const struct sim_machine *coordinator = coordinator_of(sim);
+    const struct member *listed = members_find(
+        &(coordinator != NULL ? coordinator : machine)->node->cluster.members, number_of(machine));
+    if (listed != NULL && listed->incarnation != machine->node->cluster.meta.incarnation) {
+        return NULL;
+    }
     machine->incarnation = machine->node->cluster.meta.incarnation;
     machine->listed_epoch = 0;
     return machine;
