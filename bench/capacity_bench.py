@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """What further nodes bring: the busiest node's processor time for one operation.
 
-usage: bench/capacity_bench.py [--slices N] [--nodes 5,9] [-- OPTION ...]
+usage: bench/capacity_bench.py [--slices N] [--nodes 5,9] [--plot FILE] [-- OPTION ...]
 
 Every node has 50 clients.  Each figure is a ratio to three nodes in the same run, so below 1 the
 larger cluster serves more.  The options go to the nodes of the larger clusters.
@@ -12,7 +12,9 @@ import argparse
 import concurrent.futures
 import contextlib
 import os
+import statistics
 
+import plot
 import servers
 from group_bench import say
 from span_bench import cluster_of
@@ -40,22 +42,33 @@ def busiest_us(nodes: list[servers.Server], test: str | list[str], pipeline: int
     return float(max(node.cpu_s() - then for node, then in zip(nodes, before)) * 1e6 / requests)
 
 
+def measure(counts: list[int], slices: int, options: list[str], plot_file: str | None) -> None:
+    capacities = {load[0]: [1.0] for load in LOADS}
+    for count in counts:
+        with contextlib.ExitStack() as stack:
+            three = stack.enter_context(cluster_of(3))
+            more = stack.enter_context(cluster_of(count, *options))
+            for name, test, pipeline, requests in LOADS:
+                pairs = [(busiest_us(more, test, pipeline, requests),
+                          busiest_us(three, test, pipeline, requests)) for _ in range(slices)]
+                say(f"{count} nodes, {name}", pairs, "us of CPU time")
+                capacities[name].append(statistics.median(few / many for many, few in pairs))
+    if plot_file is not None:
+        with open(plot_file, "w", encoding="utf-8") as file:
+            file.write(plot.svg("Capacity by the busiest node's CPU time: longer is better",
+                                [f"{count} nodes" for count in (3, *counts)],
+                                list(capacities.items())))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--slices", type=int, default=5)
     parser.add_argument("--nodes", default="5,9")
+    parser.add_argument("--plot")
     parser.add_argument("options", nargs="*")
     asked = parser.parse_args()
     os.sched_setaffinity(0, {int(servers.LOAD_CORE)})
-    for count in map(int, asked.nodes.split(",")):
-        with contextlib.ExitStack() as stack:
-            three = stack.enter_context(cluster_of(3))
-            more = stack.enter_context(cluster_of(count, *asked.options))
-            for name, test, pipeline, requests in LOADS:
-                say(f"{count} nodes, {name}",
-                    [(busiest_us(more, test, pipeline, requests),
-                      busiest_us(three, test, pipeline, requests)) for _ in range(asked.slices)],
-                    "us of processor time")
+    measure(list(map(int, asked.nodes.split(","))), asked.slices, asked.options, asked.plot)
 
 
 if __name__ == "__main__":

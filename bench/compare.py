@@ -15,6 +15,7 @@ brackets stands the median of minidb's figure divided by that one, in the slices
   mixed     one connection that sends reads, scripts, writes and pops in turn: on one node beside a
             log that is synced every second, and on three as above
   threads   minidb with io-threads, beside minidb without
+  capacity  five and nine nodes beside three (capacity_bench.py); --plot also writes capacity.svg
 """
 import argparse
 import functools
@@ -31,6 +32,7 @@ import time
 from dataclasses import dataclass, field
 from typing import Callable, Union
 
+import capacity_bench
 import cluster_bench
 import plot
 import servers
@@ -307,7 +309,8 @@ def main() -> None:
                                      formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--quick", action="store_true",
                         help="a tenth of the keys, and fewer and shorter slices")
-    parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, metavar="PART")
+    parts = [*PARTS, "capacity"]
+    parser.add_argument("--only", nargs="+", choices=parts, default=parts, metavar="PART")
     parser.add_argument("--plot", metavar="FILE", help="writes the ratios as an SVG file")
     options = parser.parse_args()
     programs = [os.environ[name] for name in ("VALKEY_SERVER", "REDIS_8_SERVER")
@@ -323,7 +326,11 @@ def main() -> None:
         for name, part in PARTS.items():
             if name in options.only:
                 part(run)
-    if options.plot:
+    if "capacity" in options.only:
+        beside = options.plot and os.path.join(os.path.dirname(options.plot), "capacity.svg")
+        capacity_bench.measure([5] if options.quick else [5, 9], 1 if options.quick else 3, [],
+                               beside)
+    if options.plot and run.rows:
         with open(options.plot, "w", encoding="utf-8") as file:
             file.write(plot.svg("minidb's cost, divided by the other's: shorter is better", names,
                                 run.rows))

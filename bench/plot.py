@@ -2,7 +2,7 @@
 from xml.sax.saxutils import escape
 
 LABEL_WIDTH, UNIT_WIDTH, RATIO_MAX, BAR, GAP, TOP = 420, 180, 2, 9, 7, 58
-COLOURS = ("#1f6fb5", "#d9822b")
+COLOURS = ("#1f6fb5", "#d9822b", "#3a8f4b")
 
 
 def text(x: float, y: float, words: str, anchor: str = "start", size: int = 12) -> str:

@@ -24,11 +24,11 @@ WAITERS = 10_000
 IDLE_S = 3
 
 
-def jobs_a_second(server: servers.Server) -> float:
+def jobs_a_second(server: servers.Server, queue: str = "bench") -> float:
     server.command("FLUSHALL")
     return float(subprocess.run(
         ["taskset", "-c", servers.LOAD_CORE, "node", os.path.join(servers.ROOT, "bench/bullmq.mjs"),
-         os.path.join(servers.ROOT, "build/node"), str(server.port), str(JOBS)],
+         os.path.join(servers.ROOT, "build/node"), str(server.port), str(JOBS), queue],
         check=True, capture_output=True, timeout=120).stdout)
 
 

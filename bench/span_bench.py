@@ -6,7 +6,7 @@ usage: bench/span_bench.py [--slices N] [--old PROGRAM] [transfer] [mget] [order
 transfer  the latency of a transaction over two groups, beside a SET
 mget      processor time of an MGET of ten keys, beside five nodes of the program --old
 ordered   processor time of GET and SET at pipeline 16 with ordered-pipelines, beside without
-bullmq    jobs a second with default settings, beside three nodes; it needs `tools/deps.sh test`
+bullmq    jobs a second without and with a tag, beside three nodes; it needs `tools/deps.sh test`
 
 Servers share core 0, the load has core 1; slices alternate, and go to each node in turn.
 """
@@ -85,10 +85,11 @@ def bench_ordered(five: list[servers.Server], slices: int) -> None:
 
 def bench_bullmq(five: list[servers.Server], slices: int) -> None:
     with cluster_of(3) as three:
-        say("BullMQ on five nodes and on three",
-            [(queue_bench.jobs_a_second(five[i % 5]),
-              queue_bench.jobs_a_second(three[i % 3])) for i in range(slices)],
-            "jobs a second")
+        for queue in ("bench", "{bench}"):
+            say(f"BullMQ's queue {queue} on five nodes and on three",
+                [(queue_bench.jobs_a_second(five[i % 5], queue),
+                  queue_bench.jobs_a_second(three[i % 3], queue)) for i in range(slices)],
+                "jobs a second")
 
 
 def main() -> None:
