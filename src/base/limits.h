@@ -237,11 +237,14 @@ enum {
     HTTP_END_MS = 1000,            /* for the other side to close first */
 
     /* Transactions across groups. */
-    TXN_STEP_BYTES = 2 << 20,       /* of effects or values in one message, and in one entry */
-    TXN_ANSWER_BYTES_MAX = 5 << 20, /* that is kept for a client's number */
-    TXN_BATCH_REQUESTS_MAX = 128,   /* that share one */
-    TXN_PARTS_MAX = 32768,          /* partitions of all that one node runs; further ones wait */
-    TXN_PAUSED_MAX = 64,            /* scripts that wait for a key; further ones run again */
+    TXN_STEP_BYTES = 2 << 20,           /* of effects or values in one message, and in one entry */
+    TXN_ANSWER_BYTES_MAX = 5 << 20,     /* that is kept for a client's number */
+    TXN_BATCH_REQUESTS_MAX = 128,       /* that share one */
+    TXN_PLAIN_REQUESTS_MAX = 1024,      /* the same, if their leaders run them ... */
+    TXN_PLAIN_BYTES_MAX = 512 << 10,    /* ... and of these together, or of one leader's replies */
+    TXN_SHARES_BYTES_MAX = 512 << 10,   /* that a step logs in other partitions than its own */
+    TXN_PARTS_MAX = 32768,              /* parts of all that one node runs; further ones wait */
+    TXN_PAUSED_MAX = 64,                /* scripts that wait for a key; further ones run again */
     TXN_REQUESTS_BYTES_MAX = 256 << 20, /* that wait or run; then no client is read any more */
 
     /* Requests whose leader is another node. */

@@ -19,5 +19,6 @@ struct thresholds thresholds = {
     .draft_cost = 64 << 10,
     .travel_cost = 16 << 10,
     .txn_step_bytes = TXN_STEP_BYTES,
+    .txn_shares_bytes = TXN_SHARES_BYTES_MAX,
     .atomic_flush_keys = 16384,
 };

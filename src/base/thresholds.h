@@ -23,6 +23,7 @@ struct thresholds {
     uint32_t draft_cost;        /* ... unless they cost less than this */
     uint32_t travel_cost;       /* of a value that comes with its lock in a transaction */
     uint32_t txn_step_bytes;    /* of effects or values in one step of a transaction */
+    uint32_t txn_shares_bytes;  /* that one step logs in other partitions than its own */
     uint32_t atomic_flush_keys; /* that FLUSHDB deletes as one batch beside other databases */
 };
 

@@ -670,6 +670,18 @@ enum effect_reach effects_take_first(struct slice *body, struct slice *out_key)
     return effect.kind == EFFECT_MESSAGES ? REACH_NOTHING : is_of_all ? REACH_PARTITION : REACH_KEY;
 }
 
+bool effects_read_transaction(struct slice body, struct slice *out_id, struct slice *out_change)
+{
+    struct effect first;
+    if (body.size == 0 || body.data[0] != EFFECT_TRANSACTION ||
+        effect_read(body.data, body.data + body.size, &first) == NULL) {
+        return false;
+    }
+    *out_id = first.key;
+    *out_change = first.value;
+    return true;
+}
+
 struct slice effects_read_answer(struct slice body)
 {
     struct effect first = { .kind = EFFECT_CLEAR };

@@ -30,4 +30,6 @@ void effect_append_adopt(struct buffer *body, const struct kv_entry *entry, uint
 void effect_append_adopt_items(struct buffer *body, const struct kv_entry *entry,
                                struct slice change, bool is_new, uint32_t first, uint32_t count);
 void effect_append_adopt_messages(struct buffer *body, uint32_t number);
+/* False: the body does not begin with a TRANSACTION. */
+bool effects_read_transaction(struct slice body, struct slice *out_id, struct slice *out_change);
 void effect_append_transaction(struct buffer *body, struct slice id, struct slice change);

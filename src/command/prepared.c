@@ -10,7 +10,7 @@
 /* Stand in the log: never renumber. */
 enum change { PREPARE = 1, COMMIT, ABORT, DECIDE, FORGET };
 
-enum { ID_BYTES = 16, FLAGS_END = PREPARED_DECIDED << 1 };
+enum { ID_BYTES = 16, FLAGS_END = PREPARED_INLINE << 1 };
 
 /* ── reading ─────────────────────────────────────────────────────────────────────────────────── */
 
@@ -64,6 +64,7 @@ bool prepared_next(struct wire *records, struct prepared *out)
     out->home = wire_below(records, PARTITIONS_MAX);
     out->chunks = wire_below(records, UINT32_MAX);
     out->list = wire_text(records);
+    out->effects = (out->flags & PREPARED_INLINE) != 0 ? wire_text(records) : slice_from("");
     return !records->has_failed;
 }
 
@@ -80,6 +81,16 @@ bool prepared_find(const struct kv *kv, struct txn_id id, bool is_decided, struc
         }
     }
     return false;
+}
+
+struct slice prepared_keys_committed(const struct kv *kv, struct slice body)
+{
+    struct slice id, change;
+    struct prepared record;
+    bool commits = effects_read_transaction(body, &id, &change) && change.size == 1 &&
+                   change.data[0] == COMMIT &&
+                   prepared_find(kv, id_read(id), /* is_decided= */ false, &record);
+    return commits ? record.list : slice_from("");
 }
 
 /* ── effects ─────────────────────────────────────────────────────────────────────────────────── */
@@ -139,12 +150,15 @@ static void record_write(struct buffer *to, const struct prepared *record)
     buffer_append_varint(to, record->home);
     buffer_append_varint(to, record->chunks);
     buffer_append_sized(to, record->list);
+    if ((record->flags & PREPARED_INLINE) != 0) {
+        buffer_append_sized(to, record->effects);
+    }
 }
 
-/* Takes a record out, and puts `added` in unless that is NULL.  Returns the chunks that it had.  A
- * damaged list stays as it is. */
+/* Takes a record out, and puts `added` in unless that is NULL.  Returns the chunks that it had, and
+ * appends its inline effects to `due` unless that is NULL.  A damaged list stays as it is. */
 static uint32_t replace(struct kv *kv, struct txn_id id, bool is_decided,
-                        const struct prepared *added, uint64_t version)
+                        const struct prepared *added, uint64_t version, struct buffer *due)
 {
     char room[CATALOG_KEY_BYTES];
     struct slice key = database_transactions_key(room);
@@ -152,11 +166,15 @@ static uint32_t replace(struct kv *kv, struct txn_id id, bool is_decided,
     struct prepared record;
     struct wire records = prepared_all(kv);
     uint32_t chunks = 0;
-    while (prepared_next(&records, &record)) {
-        if (is_of(&record, id, is_decided)) {
-            chunks = record.chunks;
-        } else {
-            record_write(&after, &record);
+    (void)buffer_reserve(&after, records.left.size + PREPARED_INLINE_BYTES_MAX);
+    for (struct slice from = records.left; prepared_next(&records, &record); from = records.left) {
+        if (!is_of(&record, id, is_decided)) {
+            buffer_append(&after, from.data, from.size - records.left.size);
+            continue;
+        }
+        chunks = record.chunks;
+        if (due != NULL) {
+            buffer_append_slice(due, record.effects);
         }
     }
     if (records.has_failed) {
@@ -178,29 +196,31 @@ static uint32_t replace(struct kv *kv, struct txn_id id, bool is_decided,
 static bool prepare(struct kv *kv, struct txn_id id, struct wire *value, uint64_t version)
 {
     struct prepared record = { .id = id };
-    record.flags = wire_below(value, PREPARED_DECIDED);
+    record.flags = wire_below(value, FLAGS_END);
     record.home = wire_below(value, PARTITIONS_MAX);
     record.list = wire_text(value);
     record.chunks = wire_below(value, UINT16_MAX);
     struct slice chunk = wire_text(value);
     struct prepared before;
     uint32_t chunks = prepared_find(kv, id, /* is_decided= */ false, &before) ? before.chunks : 0;
-    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 || record.chunks != chunks) {
+    if (value->has_failed || record.list.size % sizeof(uint64_t) != 0 || record.chunks != chunks ||
+        (record.flags & PREPARED_DECIDED) != 0) {
         return false;
     }
-    if (chunk.size > 0) {
+    record.effects = chunk;
+    if (chunk.size > 0 && (record.flags & PREPARED_INLINE) == 0) {
         char room[CHUNK_KEY_BYTES];
         struct slice key = database_chunk_key(room, id.process, id.number, record.chunks++);
         kv_put_raw(kv, key, kv_hash(kv, key), chunk, KV_NO_EXPIRY, version);
     }
-    (void)replace(kv, id, /* is_decided= */ false, &record, version);
+    (void)replace(kv, id, /* is_decided= */ false, &record, version, NULL);
     return true;
 }
 
 /* due NULL: the chunks are dropped.  False: one is damaged or missing. */
 static bool finish(struct kv *kv, struct txn_id id, uint64_t version, struct buffer *due)
 {
-    uint32_t chunks = replace(kv, id, /* is_decided= */ false, NULL, version);
+    uint32_t chunks = replace(kv, id, /* is_decided= */ false, NULL, version, due);
     for (uint32_t i = 0; i < chunks; i++) {
         char room[CHUNK_KEY_BYTES];
         struct slice key = database_chunk_key(room, id.process, id.number, i);
@@ -234,10 +254,10 @@ bool prepared_apply(struct kv *kv, struct slice id, struct slice value, uint64_t
         return finish(kv, record.id, version, change == COMMIT ? due : NULL);
     case DECIDE:
         record.list = wire_text(&wire);
-        (void)replace(kv, record.id, /* is_decided= */ true, &record, version);
+        (void)replace(kv, record.id, /* is_decided= */ true, &record, version, NULL);
         return !wire.has_failed;
     case FORGET:
-        (void)replace(kv, record.id, /* is_decided= */ true, NULL, version);
+        (void)replace(kv, record.id, /* is_decided= */ true, NULL, version, NULL);
         return true;
     default:
         return false;

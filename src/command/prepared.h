@@ -9,7 +9,8 @@
  * the partition through changes of leader, moves, splits and merges.
  *
  *   record   16 bytes id, varint flags, varint home, varint chunks, varint size and a list: of a
- *            prepared one the u64 hashes of its keys, ascending; of a decided one varint partitions
+ *            prepared one the u64 hashes of its keys, ascending; of a decided one varint ranges
+ *            of partitions, numbered like groups.  With PREPARED_INLINE then varint size, effects
  *
  * They change by the effect TRANSACTION (effect.h), whose key is the id.  Its value is a varint
  * and:
@@ -41,7 +42,12 @@ enum prepared_flag {
     PREPARED_WRITES = 1 << 0, /* else it has only read here, and others may read */
     PREPARED_WHOLE = 1 << 1,  /* all keys of the partition are locked */
     PREPARED_DECIDED = 1 << 2,
+    PREPARED_INLINE =
+        1 << 3, /* its effects are short, and stand in the record; cluster version 0.4 */
 };
+
+/* Each change of a partition's records copies all of them. */
+enum { PREPARED_INLINE_BYTES_MAX = 1024 };
 
 struct prepared {
     struct txn_id id;
@@ -49,6 +55,7 @@ struct prepared {
     uint32_t home;
     uint32_t chunks;
     struct slice list;
+    struct slice effects; /* with PREPARED_INLINE */
 };
 
 /* The partition's records, for prepared_next; valid until its keys change.  If their memory is
@@ -63,6 +70,9 @@ void prepared_append(struct buffer *body, const struct prepared *record, struct 
 void prepared_append_finish(struct buffer *body, struct txn_id id, bool is_committed);
 void prepared_append_decide(struct buffer *body, struct txn_id id, struct slice partitions);
 void prepared_append_forget(struct buffer *body, struct txn_id id);
+
+/* The hashes of the keys that a body is going to write, if it begins with a COMMIT. */
+struct slice prepared_keys_committed(const struct kv *kv, struct slice body);
 
 /* For effect.c.  Effects that are to be applied now are appended to `due`.  False, or a broken seal
  * was counted: it is not applied. */

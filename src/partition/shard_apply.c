@@ -17,6 +17,7 @@
 #include "base/varint.h"
 #include "cluster/raft/confchange.h"
 #include "command/fetch.h"
+#include "command/prepared.h"
 #include "command/push/push.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -736,6 +737,35 @@ static void fetch_first_effect(const struct shard *shard, const struct entry *en
     prefetch(&shard->groups[entry->group], sizeof(struct group));
     if (body.size > 0 && effects_take_first(&body, &key) == REACH_KEY) {
         fetch_add_key(fetch, kv, keyspace_hash(&shard->keyspace, key));
+    } else if (shard->keyspace.may_have_prepared) {
+        char room[CATALOG_KEY_BYTES];
+        fetch_add_key(fetch, kv, keyspace_hash(&shard->keyspace, database_transactions_key(room)));
+    }
+}
+
+/* The keys that a COMMIT writes are known only from its prepared record. */
+static void fetch_prepared_keys(const struct shard *shard, uint32_t count)
+{
+    struct kv_wanted wanted[KV_PREFETCH_MAX];
+    uint32_t wanted_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct entry *entry = &shard->stage[i].entry;
+        if (entry->kind != ENTRY_EFFECT || entry->group == GROUP_META) {
+            continue;
+        }
+        const struct kv *kv = shard->keyspace.partitions[entry->group];
+        struct slice hashes = prepared_keys_committed(kv, entry->body);
+        for (size_t at = 0; at < hashes.size / sizeof(uint64_t) && at < KV_PREFETCH_MAX; at++) {
+            wanted[wanted_count++] =
+                (struct kv_wanted){ kv, load_u64(hashes.data + at * sizeof(uint64_t)) };
+            if (wanted_count == KV_PREFETCH_MAX) {
+                kv_prefetch(wanted, wanted_count);
+                wanted_count = 0;
+            }
+        }
+    }
+    if (wanted_count > 0) {
+        kv_prefetch(wanted, wanted_count);
     }
 }
 
@@ -757,6 +787,9 @@ static ALWAYS_INLINE void apply_staged(struct shard *shard, uint32_t count,
         }
     }
     fetch_run(&fetch);
+    if (shard->keyspace.may_have_prepared) {
+        fetch_prepared_keys(shard, count);
+    }
     for (uint32_t i = 0; i < count; i++) {
         apply_one(shard, &shard->stage[i]);
     }

@@ -30,6 +30,7 @@ struct request {
     struct key_place place;           /* of its first key */
     enum consistency consistency;     /* as the request names it */
     bool by_slots;                    /* it came by the slot port */
+    bool is_followed;                 /* the next request of its connection was parsed with it */
     bool has_marked_keys;             /* its arguments were rewritten to name their database */
 
     /* Its reply. */

@@ -26,6 +26,9 @@ CORRECTED = {
     ("0.1.0", "replies"): {
         "/SELECT 7 was ERR, is {'data': 'str', 'success': 'bool'}": "there are sixteen databases",
     },
+    ("0.3.0", "options"): {
+        "/ordered-pipelines/default was no, is yes": "as in Redis, a pipeline keeps its order",
+    },
 }
 
 

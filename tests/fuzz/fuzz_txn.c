@@ -43,7 +43,8 @@ static void try_step(struct slice bytes)
     ASSERT(txn_id_equal(one.id, other.id) && one.stamp == other.stamp && one.grant == other.grant &&
            one.count == other.count && one.index == other.index &&
            one.patience_ms == other.patience_ms && one.now_ms == other.now_ms &&
-           one.flags == other.flags && slice_equal(one.body, other.body));
+           one.flags == other.flags && one.shift == other.shift &&
+           slice_equal(one.body, other.body));
     buffer_free(&again);
     try_operations(one.body);
 }

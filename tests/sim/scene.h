@@ -66,24 +66,31 @@ static inline const char *request(const struct scene *scene, struct machine *mac
     return heard(machine, 0);
 }
 
-static inline struct scene scene_with(uint64_t seed, const char *strong_reads)
+static inline struct scene scene_of_groups(uint64_t seed, const char *groups,
+                                           const char *strong_reads)
 {
     struct scene scene = {
         .nodes = several_with(seed, 4,
-                              (const char *const[]){ "partitions", "64", "groups", "64",
+                              (const char *const[]){ "partitions", "64", "groups", groups,
                                                      "strong-reads", strong_reads, NULL }),
     };
     scene.coordinator = scene.nodes.machines[0];
     scene.home = scene.nodes.machines[1];
     scene.part = scene.nodes.machines[2];
     scene.witness = scene.nodes.machines[3];
-    key_find(scene.home, scene.coordinator, scene.h);
-    key_find(scene.part, scene.coordinator, scene.p);
+    const struct machine *apart = strcmp(groups, "64") == 0 ? scene.coordinator : NULL;
+    key_find(scene.home, apart, scene.h);
+    key_find(scene.part, apart, scene.p);
     for (uint32_t i = 0; i < scene.nodes.count; i++) { /* so each has its links */
         CHECK(begins(request(&scene, scene.nodes.machines[i], "MSET %h 0 %p 0", 1000), "+OK"));
     }
     wait_ms(&scene.nodes, 1000);
     return scene;
+}
+
+static inline struct scene scene_with(uint64_t seed, const char *strong_reads)
+{
+    return scene_of_groups(seed, "64", strong_reads);
 }
 
 static inline struct scene scene_new(uint64_t seed)

@@ -220,7 +220,7 @@ void sim_plan_groups(struct sim_plan *plan, uint64_t seed)
     plan->weights[FAULT_REGROUP] = changes ? between(&prng, 2, 12) : 0;
     plan->has_spread_pairs = true;
     plan->has_bank = prng_chance(&prng, 2, 3);
-    plan->orders_pipelines = prng_chance(&prng, 1, 4);
+    plan->orders_pipelines = prng_chance(&prng, 1, 2);
 }
 
 bool sim_plan_is_one_group(const struct sim_plan *plan)

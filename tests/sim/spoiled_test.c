@@ -67,9 +67,12 @@ TEST(a_prepared_write_is_committed_whichever_replica_has_lost_its_record_or_effe
         struct machine *victim = i % 2 == 0 ? scene.part : scene.witness;
         stop_background_reads(&scene.nodes);
         CHECK(begins(request(&scene, scene.witness, "DEL %p", 100), ":1"));
-        stop_at(&scene, transfer, HOLDER_PREPARED, 50);
+        char line[2 * PREPARED_INLINE_BYTES_MAX]; /* with effects that need a chunk */
+        (void)snprintf(line, sizeof(line), "%s 3 SET {%%p}long x%0*d", transfer,
+                       PREPARED_INLINE_BYTES_MAX, 0);
+        stop_at(&scene, line, HOLDER_PREPARED, 50);
         (i / 2 == 0 ? corrupt_records : corrupt_chunk)(kv_of(victim, scene.p));
-        CHECK(begins(heard(scene.coordinator, 50), "*2\r\n:1\r\n:1\r\n"));
+        CHECK(begins(heard(scene.coordinator, 50), "*3\r\n:1\r\n:1\r\n"));
         const char *answer = request(&scene, victim, "GET %p", 2000);
         CHECK(answer[0] == '-' ? begins(answer, "-TRYAGAIN") : begins(answer, "$1\r\n1"));
         wait_ms(&scene.nodes, 3000);

@@ -514,6 +514,9 @@ TEST(a_commit_passes_the_writes_that_wait_for_it)
     struct scene scene = scene_new(71);
     struct sim_client *writer = sim_client_connect(scene.nodes.world, scene.home->node, PORT, NULL);
     struct buffer writes = { 0 };
+    /* Or the writes would wait for the WATCH at their own node. */
+    CHECK(begins(request(&scene, scene.home, "CONFIG SET ordered-pipelines no", 100), "+OK"));
+    wait_ms(&scene.nodes, 10);                       /* until the writer is connected */
     buffer_printf(&writes, "WATCH %s\r\n", scene.p); /* a read that waits before the commit, too */
     for (uint32_t i = 0; i < 3 * SESSION_RESULTS_MAX; i++) {
         buffer_printf(&writes, "INCR %s\r\n", scene.p);
@@ -678,7 +681,7 @@ TEST(an_abort_that_has_to_wait_lets_its_node_sleep)
     await_holder(&scene, scene.part, HOLDER_PREPARED);
     const struct holder *holder = OWNER_OF(participant->holders.next, struct holder, in_all);
     struct step abort = { .kind = STEP_ABORT, .id = holder->id };
-    uint32_t partition = holder->partition;
+    uint32_t partition = holder->own.partition;
     for (uint32_t ms = 0; ms < 1000 && !consensus_is_stuck(participant->shard->consensus, replica);
          ms++) {
         wait_ms(&scene.nodes, 1);

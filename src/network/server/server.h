@@ -280,6 +280,9 @@ struct conn_info {
     struct buffer name, lib_name, lib_version; /* owned by the connection */
     struct transaction *transaction;           /* owned; NULL: nothing queued, nothing watched */
     struct txn_request *last_spanning; /* borrowed: request/exec/txn/txn.h; NULL: none waits */
+    uint64_t apart_until_ms;           /* until then it shares no transaction with others */
+    uint64_t direct_tickets;           /* request/exec/span.c: what is under way below these ... */
+    uint32_t direct_group;             /* ... has gone straight to this group */
     struct conn_waiter *waiter;        /* borrowed; NULL: none */
     const char *last_command;          /* static; NULL at first */
     uint32_t queued_input_bytes, queued_output_bytes;

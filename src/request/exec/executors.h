@@ -205,8 +205,14 @@ static inline bool span_holds(struct conn *conn)
 }
 /* With ordered-pipelines: it must not take effect before an earlier one of its connection. */
 bool span_keeps_order(const struct dispatch *dispatch, const struct request *request);
+/* The group that is sure to run it; SCOPE_NONE: it may need others. */
+uint32_t span_group_of(const struct dispatch *dispatch, const struct request *request);
+/* Whether all that its connection has under way has gone straight to the request's group. */
+bool span_may_follow(const struct dispatch *dispatch, const struct request *request);
+/* Before the request goes straight to its group. */
+void span_note_direct(const struct dispatch *dispatch, const struct request *request);
 /* True: the coordinator has it.  Else it goes to its group, or in parts. */
-bool span_takes(struct dispatch *dispatch, const struct request *sent);
+bool span_takes(struct dispatch *dispatch, const struct request *request);
 
 /* ── leader.c: `replica` leads ───────────────────────────────────────────────────────────────── */
 

@@ -285,8 +285,8 @@ static void route_keys(struct dispatch *dispatch, struct request *request, bool 
     request_plan(dispatch, request, is_write);
     request->scope = scope;
     bool is_plain = LIKELY(has_one_key(command) && command->id != COMMAND_ID_readout) &&
-                    !(request->follows_writes &&
-                      (span_holds(request->conn) || dispatch->config->ordered_pipelines));
+                    is_one_group(dispatch->shard) &&
+                    !(request->follows_writes && span_holds(request->conn));
     if (!is_plain && span_takes(dispatch, request)) {
         return;
     }

@@ -5,15 +5,17 @@
  * Such a request begins when all before it on its connection are answered.  Until it is answered
  * itself, what might be another one follows it to the coordinator, and all else is not read.
  *
- * A script whose declared keys lie in one group goes to that group's leader, who turns it away if
- * it reaches for others.  Its connection's next requests wait for that only while the script is new
- * to this node; one that has strayed goes to the coordinator from then on.
+ * In an ordered pipeline a request goes straight to its group if nothing else of its connection is
+ * under way elsewhere, since a group keeps the order.  Otherwise it goes to the coordinator, waits
+ * there for the earlier answers, and shares a transaction with the requests that follow it.
  *
- * With ordered-pipelines every request goes to the coordinator that finds others of its connection
- * under way.  It waits there for their answers, and shares a transaction with those behind it.
+ * A script whose declared keys lie in one group goes to that group's leader, who turns it away if
+ * it reaches for others.  So nothing can follow it there, and a pipeline with scripts is ordered
+ * whatever the option says.
  */
 #include "request/exec/executors.h"
 
+#include "base/mutant.h"
 #include "config/config.h"
 #include "request/exec/txn/txn.h"
 
@@ -26,61 +28,103 @@ static bool goes_in_parts(const struct request *request)
             request->level != CONSISTENCY_STRONG);
 }
 
-/* Of a request whose declared keys lie in one group. */
-static bool strays(struct dispatch *dispatch, const struct request *request)
+/* Of a request whose declared keys lie in one group: it needs other groups as well. */
+static bool strays(const struct request *request)
 {
     const struct command *command = request->command;
     if (command->id == COMMAND_ID_readout) {
         return readout_is_of_all(request->argc, request->argv);
     }
-    if ((command_effect(command, request->argc, request->argv) & COMMAND_OTHER_KEYS) == 0) {
+    /* SORT by patterns does, and the catalog's commands do not. */
+    return (command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION | COMMAND_OTHER_KEYS)) == 0 &&
+           (command_effect(command, request->argc, request->argv) & COMMAND_OTHER_KEYS) != 0;
+}
+
+/* The same, but only its run can tell. */
+static bool may_stray(const struct request *request)
+{
+    return (request->command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) != 0 &&
+           !command_names_its_keys(request->command, request->argc, request->argv);
+}
+
+static bool is_sharded(const struct dispatch *dispatch)
+{
+    return consensus_whole(dispatch->shard->consensus) == NULL;
+}
+
+uint32_t span_group_of(const struct dispatch *dispatch, const struct request *request)
+{
+    const struct replica *replica =
+        request->scope == SCOPE_NONE || may_stray(request)
+            ? NULL
+            : consensus_replica(dispatch->shard->consensus, request->scope);
+    return replica != NULL ? replica->group : SCOPE_NONE;
+}
+
+bool span_may_follow(const struct dispatch *dispatch, const struct request *request)
+{
+    if (request->asker.kind != ASKER_CLIENT || asker_has_its_turn(&request->asker)) {
         return false;
     }
-    if ((command->flags & (COMMAND_SCRIPT | COMMAND_TRANSACTION)) == 0) {
-        return (command->flags & COMMAND_OTHER_KEYS) == 0; /* SORT by patterns; not the catalog */
+    const struct conn_info *info = conn_info(request->conn);
+    return info->direct_tickets == request->asker.client.ticket &&
+           info->direct_group != SCOPE_NONE &&
+           (info->direct_group == span_group_of(dispatch, request) ||
+            MUTANT(MUT_FOLLOWS_ANY_GROUP));
+}
+
+void span_note_direct(const struct dispatch *dispatch, const struct request *request)
+{
+    if (request->conn == NULL || !is_sharded(dispatch)) {
+        return;
     }
-    enum script_habit habit =
-        (command->flags & COMMAND_SCRIPT) != 0 ? txns_habit(dispatch->txns, request->argv[1])
-        : command_names_its_keys(command, request->argc, request->argv) ? SCRIPT_STAYS
-                                                                        : SCRIPT_IS_NEW;
-    /* What follows it goes to the coordinator anyway, and can share its transaction there. */
-    if (habit == SCRIPT_IS_NEW && (command->flags & COMMAND_SCRIPT) != 0 &&
-        span_keeps_order(dispatch, request) &&
-        (conn_has_input(request->conn) || span_holds(request->conn))) {
-        return true;
-    }
-    if (habit == SCRIPT_IS_NEW) {
+    if (may_stray(request)) {
         conn_await_answers(request->conn);
+    } else if (request->asker.kind == ASKER_CLIENT &&
+               (request->is_write || request->level == CONSISTENCY_STRONG) &&
+               (asker_has_its_turn(&request->asker) || span_may_follow(dispatch, request))) {
+        conn_info(request->conn)->direct_group = span_group_of(dispatch, request);
+        conn_info(request->conn)->direct_tickets = request->asker.client.ticket + 1;
     }
-    return habit == SCRIPT_STRAYS;
 }
 
 bool span_keeps_order(const struct dispatch *dispatch, const struct request *request)
 {
-    return dispatch->config->ordered_pipelines && request->conn != NULL &&
-           consensus_whole(dispatch->shard->consensus) == NULL &&
+    return request->conn != NULL && is_sharded(dispatch) &&
+           (dispatch->config->ordered_pipelines || may_stray(request) ||
+            txns_keep_order(request->conn)) &&
            (request->is_write || request->level == CONSISTENCY_STRONG || span_holds(request->conn));
 }
 
-bool span_takes(struct dispatch *dispatch, const struct request *sent)
+/* The first request of a pipeline goes to the coordinator too, or the others would wait for it. */
+static bool is_pipelined(const struct dispatch *dispatch, const struct request *request)
 {
-    struct request kept = *sent;
-    const struct request *request = &kept;
-    if (request->command->id == COMMAND_ID_readout && request->asker.kind == ASKER_TAKER) {
-        kept.conn = NULL; /* SYNC's is owed no answer, so it may be freed meanwhile */
+    return request->follows_writes ? !span_may_follow(dispatch, request)
+                                   : request->asker.kind == ASKER_CLIENT &&
+                                         (request->is_followed || conn_has_input(request->conn));
+}
+
+bool span_takes(struct dispatch *dispatch, const struct request *request)
+{
+    struct request unowed;
+    if (UNLIKELY(request->command->id == COMMAND_ID_readout) &&
+        request->asker.kind == ASKER_TAKER) {
+        unowed = *request;
+        unowed.conn = NULL; /* SYNC's is owed no answer, so it may be freed meanwhile */
+        request = &unowed;
     }
     bool is_behind = span_holds(request->conn);
     if (!span_is_on(dispatch) || request->by_slots || (goes_in_parts(request) && !is_behind)) {
         return false;
     }
-    bool spans = request->scope == SCOPE_NONE ||
-                 (consensus_whole(dispatch->shard->consensus) == NULL && strays(dispatch, request));
+    bool spans = request->scope == SCOPE_NONE || (is_sharded(dispatch) && strays(request));
     bool is_ordered = span_keeps_order(dispatch, request);
-    if (!spans && !is_behind && !(is_ordered && request->follows_writes)) {
+    if (!spans && !is_behind && !(is_ordered && is_pipelined(dispatch, request))) {
+        span_note_direct(dispatch, request);
         return false;
     }
     trace_enter(dispatch->shard->answers.tracer, &request->asker, PART_FORWARD);
-    txns_add(dispatch->txns, &kept,
+    txns_add(dispatch->txns, request,
              (spans ? TXN_SPANS : 0) | (is_ordered ? TXN_KEEPS_ORDER : 0) |
                  (is_ordered && !spans && !request_may_share(request) ? TXN_IS_ALONE : 0));
     return true;

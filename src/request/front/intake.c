@@ -85,6 +85,7 @@ static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct 
         request->origin_node = parsed.client.size == 0 ? 0 : session_of_client(parsed.client);
         request->origin_seq = parsed.seq;
         request->by_slots = by_slots;
+        request->is_followed = true;
         request->has_asker = false;
         request->has_run = false;
         request->is_rejected = false;
@@ -96,6 +97,9 @@ static uint32_t batch_take(struct dispatch *dispatch, struct conn *conn, struct 
             (command->flags & (COMMAND_WRITE | COMMAND_READ)) == 0) {
             break;
         }
+    }
+    if (count > 0) {
+        batch[count - 1].is_followed = false;
     }
     return count;
 }

@@ -61,13 +61,26 @@ static bool may_be_guest(const struct sim *sim, const struct sim_op *op)
     return false;
 }
 
-/* Transactions over several partitions of one group share an overlay with their guests, and only a
- * key's last value is logged.  So the chain may lack such a write, but only if another one of its
+/* Another request of its connection was under way with it, in an ordered pipeline. */
+static bool may_be_batched(const struct sim *sim, const struct sim_op *op)
+{
+    for (uint32_t i = sim->history.count; sim->plan.orders_pipelines && i-- > 0;) {
+        const struct sim_op *other = &sim->history.ops[i];
+        if (other != op && other->client == op->client && other->invoked < op->returned &&
+            op->invoked < other->returned) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Transactions over several partitions of one group share an overlay with their guests, as the
+ * requests of ordered pipelines do in a batch, and only a key's last value is logged.  So the chain may lack such a write, but only if another one of its
  * key was under way at the same time. */
 static bool may_be_overwritten(const struct sim *sim, const struct sim_op *op)
 {
     const struct sim_key *key = &sim->history.keys[op->key];
-    bool may_share = key->is_spread || may_be_guest(sim, op);
+    bool may_share = key->is_spread || may_be_guest(sim, op) || may_be_batched(sim, op);
     for (uint32_t i = key->first_op; may_share && i != UINT32_MAX;
          i = sim->history.ops[i].next_of_key) {
         const struct sim_op *other = &sim->history.ops[i];

@@ -69,19 +69,6 @@ static bool has_level(const struct query *query)
     return query->form < FORM_MULTI && step_is_among(step, " get getv ") && step->argc > 2;
 }
 
-/* A body that has often stayed with its declared keys is expected to.  If it does not, what follows
- * it may overtake it. */
-static bool may_surprise(const struct query *query)
-{
-    bool strays = false;
-    for (uint32_t i = 0; i < query->count; i++) {
-        const struct step *step = &query->steps[i];
-        strays |= (step->names & ~query->declared) != 0 ||
-                  !command_names_its_keys(step->command, step->argc, step->argv);
-    }
-    return strays && query->form > FORM_EVAL;
-}
-
 static bool is_promised_among(const struct round *round, bool orders_pipelines,
                               const struct query *earlier, const struct query *later,
                               uint32_t groups)
@@ -89,9 +76,6 @@ static bool is_promised_among(const struct round *round, bool orders_pipelines,
     const struct plan *plan = &round->life->plan;
     uint32_t first = groups_of(plan, earlier, groups);
     uint32_t second = groups_of(plan, later, groups);
-    if (groups > 1 && !orders_pipelines && may_surprise(earlier)) {
-        return false;
-    }
     return groups == 1 || (first & second) != 0 || spans(first) || spans(second) ||
            (orders_pipelines && first != 0 && second != 0 && !has_level(earlier) &&
             !has_level(later));

@@ -78,10 +78,6 @@ static void random_draw(struct round *round, struct query *out)
     out->form = round->mix != MIX_PROBES && prng_chance(prng, 3, 5)
                     ? FORM_ALONE
                     : forms[prng_below(prng, ARRAY_COUNT(forms))];
-    if (round->mix == MIX_LONG && query_is_script(out) && !plan->orders_pipelines &&
-        round->life->groups > 1) {
-        out->form = FORM_EVAL; /* a shared body might be overtaken, and there is no search */
-    }
     if (round->mix == MIX_TURNS) {
         out->form = round->count % 2 == 0 ? FORM_EVALSHA : FORM_ALONE;
     }

@@ -28,14 +28,9 @@ static bool goes_by_key(const struct command *command)
 
 /* ── the coordinator's side ──────────────────────────────────────────────────────────────────── */
 
-static struct txn_request *request_at(struct list *in_list)
-{
-    return OWNER_OF(in_list, struct txn_request, in_list);
-}
-
 bool by_key_fits(const struct batch *batch)
 {
-    const struct command *command = request_at(batch->requests.next)->record->command;
+    const struct command *command = batch_first(batch)->record->command;
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         if (request_at(at)->record->command != command || request_at(at)->is_stopped) {
             return false;
@@ -78,7 +73,6 @@ static void plan(struct workspace *workspace, struct txn_request *request)
         is_counted[group / 64] |= UINT64_C(1) << group % 64;
         prefetch(consensus_replica(shard->consensus, partition),
                  offsetof(struct replica, has_invited));
-        prefetch_line(&workspace->txns->known[partition]);
     }
     for (uint32_t i = 1; i < record->argc; i++) {
         uint32_t partition = request->places[i].partition;

@@ -4,12 +4,12 @@
  *   BY_KEY    instead of all others, for MGET and its like (by_key.c)
  *   RUN       rounds of LOCK or READ, with runs between them, until all requests have run
  *   CHECK     nothing is to be logged: the leaders confirm what was read, unless they have
- *   PREPARE   all partitions but the home
+ *   PREPARE   all parts but the home
  *   DECIDE    the home
  *   COMMIT    only when the answer names versions: the others say which their keys have got
  *   ABORT     the replies that are still due come in; then the next attempt, or the error
  *
- * Order: sending, ends, phases, replies.
+ * Order: touches, ends, phases, replies.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/thresholds.h"
+#include "command/calls.h"
 #include "command/effect_internal.h"
 #include "io/io.h"
 #include "network/protocol/reply_check.h"
@@ -24,10 +25,9 @@
 
 enum {
     TOUCHES_IN_PATIENCE = 3,
-    ATTEMPTS_LEAST = 3,     /* however long they take */
+    SHARED_PATIENCES = 3,   /* for which a shared batch waits for locks that are not stuck */
     ATTEMPTS_BY_KEY = 2,    /* the first may only have lacked the newest indexes */
     ATTEMPT_MS_MAX = 60000, /* of fetching and running */
-    PATIENCE_DOUBLINGS = 3, /* when attempts fail, the nodes may only be slow */
 };
 
 static const char locked[] = "TRYAGAIN its keys stayed locked by other transactions, or their "
@@ -36,55 +36,7 @@ static const char too_slow[] = "ERR it needs too many rounds between groups; not
                                "Declare its keys, or give them one {tag}";
 
 static void run_on(struct batch *batch);
-
-/* ── sending ─────────────────────────────────────────────────────────────────────────────────── */
-
-static uint32_t patience_ms(const struct batch *batch)
-{
-    uint32_t doublings = (batch->attempts - 1) / ATTEMPTS_LEAST;
-    doublings = doublings < PATIENCE_DOUBLINGS ? doublings : PATIENCE_DOUBLINGS;
-    return (txn_patience_ms(batch->txns->shard) << doublings) + 2 * batch->longest_run_ms;
-}
-
-static bool has_pop(const struct batch *batch)
-{
-    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        if (request_is_pop(OWNER_OF(at, struct txn_request, in_list)->record)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static struct step step_of(const struct part *part, enum step_kind kind, struct slice body)
-{
-    const struct batch *batch = part->batch;
-    bool has_number = kind == STEP_CHECK && part == batch->home;
-    return (struct step){
-        .kind = kind,
-        .id = batch->id,
-        .stamp = batch->stamp,
-        .grant = part->grant,
-        .count = part->count,
-        .index = part->read_index,
-        .patience_ms = patience_ms(batch),
-        .now_ms = batch->workspace->now_ms,
-        .flags =
-            (batch->workspace->needs_more ? 0 : STEP_ONLY_FREES) |
-            (has_number ? STEP_HAS_NUMBER : 0) |
-            (kind == STEP_READ && batch->is_confirmed ? STEP_CONFIRMS : 0) |
-            (kind == STEP_DECIDE && batch->workspace->versions.size > 0 ? STEP_TELLS_OTHERS : 0),
-        .body = body,
-        .is_pop = kind == STEP_DECIDE && has_pop(batch),
-    };
-}
-
-/* Nobody waits for the reply. */
-static void tell(const struct part *part, enum step_kind kind)
-{
-    struct step step = step_of(part, kind, slice_from(""));
-    step_send(&part->batch->txns->participant, part->partition, &step, NULL, NULL);
-}
+static void abort_end(struct batch *batch);
 
 static uint32_t touch_interval_ms(const struct shard *shard)
 {
@@ -94,6 +46,13 @@ static uint32_t touch_interval_ms(const struct shard *shard)
 void batch_touch(struct batch *batch)
 {
     const struct shard *shard = batch->txns->shard;
+    if (UNLIKELY(batch->rests)) {
+        batch->rests = false;
+        if (--batch->awaited == 0) {
+            abort_end(batch);
+            return;
+        }
+    }
     strand_if_unheard(batch, touch_interval_ms(shard));
     /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
      * requests that wait for the batch's keys time out. */
@@ -109,105 +68,10 @@ void batch_touch(struct batch *batch)
     for (uint32_t i = 0; touches && i < batch->workspace->parts_count; i++) {
         const struct part *part = batch->workspace->parts[i];
         if (part->is_asked && part->grant != 0) {
-            tell(part, STEP_TOUCH);
+            part_tell(part, STEP_TOUCH);
         }
     }
     batch->touch_ms = shard->timer_ms + touch_interval_ms(shard);
-}
-
-static void ask(struct part *part, enum step_kind kind, struct slice body,
-                const struct request_origin *origin)
-{
-    struct step step = step_of(part, kind, body);
-    part->step = kind;
-    part->is_asked = part->is_awaited = true;
-    part->unheard = 0;
-    part->batch->may_be_decided |= kind == STEP_DECIDE;
-    part->batch->awaited++;
-    step_send(&part->batch->txns->participant, part->partition, &step,
-              &(struct asker){ .kind = ASKER_TAKER, .taker = &part->taker }, origin);
-}
-
-void part_probe(struct part *part)
-{
-    ask(part, STEP_TOUCH, slice_from(""), NULL);
-}
-
-static struct txn_request *first_of(const struct batch *batch)
-{
-    return OWNER_OF(batch->requests.next, struct txn_request, in_list);
-}
-
-static struct request_origin origin_of(const struct batch *batch)
-{
-    const struct request *record = first_of(batch)->record;
-    struct request_origin origin = record->origin;
-    shard_seal_origin(&origin, record->command, record->argc, record->argv);
-    return origin;
-}
-
-static uint64_t version_of(const void *context, uint32_t partition)
-{
-    const struct workspace *workspace = context;
-    return workspace->parts[workspace->part_of[partition] - 1]->version;
-}
-
-static void fill_versions(const struct workspace *workspace, struct buffer *answer)
-{
-    effects_fill_versions(answer, buffer_slice(&workspace->versions), version_of, workspace);
-}
-
-/* What a DECIDE has before the effects; returns the origin that it goes under. */
-static struct request_origin put_decision(const struct batch *batch, struct buffer *body)
-{
-    const struct txn_request *request = first_of(batch);
-    struct request_origin origin = origin_of(batch);
-    struct buffer partitions = { 0 };
-    for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
-        const struct part *part = batch->workspace->parts[i];
-        if (part->is_used && part != batch->home) {
-            buffer_append_varint(&partitions, part->partition);
-        }
-    }
-    struct buffer filled = { 0 };
-    if (origin.node != 0) {
-        buffer_append_slice(&filled, buffer_slice(&request->answer));
-        fill_versions(batch->workspace, &filled);
-    }
-    struct slice answer = filled.size <= TXN_ANSWER_BYTES_MAX ? buffer_slice(&filled)
-                                                              : slice_from(SESSION_REPLY_TOO_LARGE);
-    buffer_append_varint(body, origin.digest);
-    buffer_append_sized(body, buffer_slice(&partitions));
-    buffer_append_sized(
-        body, origin.node != 0
-                  ? sessions_answer_to_log(answer, batch->txns->shard->keyspace.cluster_version)
-                  : slice_from(""));
-    buffer_free(&filled);
-    buffer_free(&partitions);
-    return origin;
-}
-
-/* The part's next effects: with the last of them it prepares, or decides. */
-static void ask_to_log(struct part *part)
-{
-    struct batch *batch = part->batch;
-    struct buffer body = { 0 };
-    struct request_origin origin = { 0 };
-    size_t left = part->effects.size - part->sent;
-    enum step_kind kind = left > thresholds.txn_step_bytes ? STEP_WRITE
-                          : part == batch->home            ? STEP_DECIDE
-                                                           : STEP_PREPARE;
-    if (kind == STEP_DECIDE) {
-        origin = put_decision(batch, &body);
-    } else if (kind == STEP_PREPARE) {
-        buffer_append_varint(&body, batch->home->partition);
-    }
-    part->sending = kind == STEP_WRITE ? thresholds.txn_step_bytes : left;
-    if (part->sending > 0) {
-        buffer_append(&body, part->effects.data + part->sent, part->sending);
-    }
-    ask(part, kind, buffer_slice(&body), &origin);
-    buffer_free(&body);
 }
 
 static void round_begin(struct batch *batch)
@@ -240,9 +104,9 @@ static void note_seen(const struct batch *batch, const struct txn_request *reque
 static void succeed(struct batch *batch)
 {
     ASSERT(batch->phase <= PHASE_CHECK || batch->may_be_decided); /* writes need their decision */
-    fill_versions(batch->workspace, &first_of(batch)->answer);
+    workspace_fill_versions(batch->workspace, &batch_first(batch)->answer);
     while (!list_is_empty(&batch->requests)) {
-        struct txn_request *request = first_of(batch);
+        struct txn_request *request = batch_first(batch);
         if (batch->phase != PHASE_BY_KEY &&
             (request->next == NULL || request->next->batch != batch)) {
             note_seen(batch, request);
@@ -265,7 +129,8 @@ static void fail_with(struct txns *txns, struct txn_request *request, struct sli
 static void abort_end(struct batch *batch)
 {
     ASSERT(!batch->may_be_decided || batch->failure.size > 0); /* or it might be done twice */
-    bool must_dissolve = batch->workspace->must_widen || batch->must_part || batch->must_wait;
+    bool must_dissolve =
+        batch->workspace->must_widen || batch->must_part || batch->must_wait || batch->must_divide;
     attempt_end(batch);
     if (batch->failure.size == 0) {
         batch->txns->stats.repeats++;
@@ -273,7 +138,7 @@ static void abort_end(struct batch *batch)
         return;
     }
     while (!list_is_empty(&batch->requests)) {
-        fail_with(batch->txns, first_of(batch), buffer_slice(&batch->failure));
+        fail_with(batch->txns, batch_first(batch), buffer_slice(&batch->failure));
     }
     batch_free(batch);
 }
@@ -284,7 +149,7 @@ void batch_abort(struct batch *batch)
     run_drop(batch->workspace);
     for (uint32_t i = 0; batch->has_locks && i < batch->workspace->parts_count; i++) {
         if (batch->workspace->parts[i]->is_asked) {
-            tell(batch->workspace->parts[i], STEP_ABORT);
+            part_tell(batch->workspace->parts[i], STEP_ABORT);
         }
     }
     batch->phase = PHASE_ABORT;
@@ -305,7 +170,7 @@ static uint32_t stop_those_of(struct batch *batch, const struct part *part, stru
 {
     uint32_t stopped = 0;
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        struct txn_request *request = request_at(at);
         if (!request->is_stopped && request_is_known_to_use(request, part)) {
             stop_with(request, resp);
             stopped++;
@@ -336,6 +201,20 @@ static void abort_with(struct batch *batch, const struct part *part, const char 
     abort_some(batch, part);
 }
 
+/* Whether a failure of the part may be that of only some of its requests or partitions. */
+static bool is_divisible(const struct part *part)
+{
+    return part->batch->is_shared || part->batch->is_plain || part->shift > 0;
+}
+
+/* The next attempts take smaller portions, until the failure is that of one request or partition. */
+static void abort_and_divide(struct batch *batch)
+{
+    batch->must_divide = batch->is_shared || batch->is_plain;
+    batch->is_by_partition = true;
+    batch_abort(batch);
+}
+
 /* ── phases ──────────────────────────────────────────────────────────────────────────────────── */
 
 static void drop_late_requests(struct batch *batch)
@@ -343,7 +222,7 @@ static void drop_late_requests(struct batch *batch)
     const struct shard *shard = batch->txns->shard;
     bool is_patient = batch->attempts > 0 && batch->attempts < ATTEMPTS_LEAST;
     for (struct list *at = batch->requests.next, *next = NULL; at != &batch->requests; at = next) {
-        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        struct txn_request *request = request_at(at);
         uint64_t waited_ms = shard->timer_ms - request->since_ms;
         bool has_left = asker_has_left(&request->record->asker, waited_ms);
         next = at->next;
@@ -366,7 +245,7 @@ static void ask_by_key(struct batch *batch)
     round_begin(batch);
     for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {
         struct part *part = batch->workspace->parts[i];
-        ask(part, STEP_BY_KEY, buffer_slice(&part->operations), NULL);
+        part_send(part, STEP_BY_KEY, buffer_slice(&part->operations), NULL);
     }
 }
 
@@ -378,25 +257,35 @@ void batch_attempt(struct batch *batch)
         batch_free(batch);
         return;
     }
+    /* A large batch that kept its age would wound those that have queued behind it, and they
+     * others in turn.  So it goes to the end of the queue, at first. */
+    if (batch->pool != NULL && batch->count > 1 && batch->attempts < ATTEMPTS_LEAST) {
+        batch->stamp = txns_stamp(txns);
+    }
     batch->attempts++;
     batch->has_locks = batch->needs_locks;
     batch->is_confirmed = !batch->has_locks;
     batch->fetches = 0;
     batch->id = (struct txn_id){ txns->shard->consensus->options.start, ++txns->numbers };
-    batch->phase = !batch->has_locks && batch->attempts <= ATTEMPTS_BY_KEY && by_key_fits(batch)
+    batch->phase = !batch->has_locks && !batch->is_plain && batch->attempts <= ATTEMPTS_BY_KEY &&
+                           by_key_fits(batch)
                        ? PHASE_BY_KEY
                        : PHASE_RUN;
-    batch->running = first_of(batch);
+    batch->running = batch_first(batch);
     batch->attempt_ms = txns->shard->timer_ms;
     batch->touch_ms = batch->attempt_ms + touch_interval_ms(txns->shard);
     txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
     batch->workspace = workspace_new(batch);
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        struct txn_request *request = request_at(at);
         request->groups = 0;
-        if (batch->phase == PHASE_RUN) {
+        if (batch->phase == PHASE_RUN && !batch->is_plain) {
             workspace_want_declared(batch->workspace, request);
         }
+    }
+    if (batch->is_plain) {
+        batch->running = NULL;
+        plain_plan(batch->workspace);
     }
     (batch->phase == PHASE_RUN ? run_on : ask_by_key)(batch);
 }
@@ -405,15 +294,15 @@ void batch_attempt(struct batch *batch)
 uint64_t known_index(const struct txns *txns, uint32_t partition)
 {
     const struct replica *replica = consensus_replica(txns->shard->consensus, partition);
-    const struct known *known = &txns->known[partition];
+    const struct known *known = &txns->known[replica->first];
     uint64_t told = known->term == replica->term ? known->index : 0;
     return !replica->is_vacant && replica->applied > told ? replica->applied : told;
 }
 
 void known_note(struct txns *txns, uint32_t partition, uint64_t applied)
 {
-    txns->known[partition].term = consensus_replica(txns->shard->consensus, partition)->term;
-    txns->known[partition].index = applied;
+    const struct replica *replica = consensus_replica(txns->shard->consensus, partition);
+    txns->known[replica->first] = (struct known){ replica->term, applied };
 }
 
 static void take_reply(struct part *part, const struct step_reply *reply)
@@ -444,7 +333,7 @@ static void take_reply(struct part *part, const struct step_reply *reply)
 static bool read_here(struct part *part)
 {
     struct batch *batch = part->batch;
-    struct step step = step_of(part, STEP_READ, buffer_slice(&part->operations));
+    struct step step = part_step(part, STEP_READ, buffer_slice(&part->operations));
     struct step_reply reply;
     if (!participant_read(&batch->txns->participant, part->partition, &step, &reply)) {
         return false;
@@ -462,7 +351,7 @@ static bool read_here(struct part *part)
  * these values at that moment. */
 static bool fetch(struct batch *batch)
 {
-    if (batch->has_locks && strand_if_unrouted(batch)) {
+    if ((batch->has_locks || batch->is_shared) && strand_if_unrouted(batch)) {
         return true;
     }
     bool is_first = batch->fetches++ == 0;
@@ -477,8 +366,8 @@ static bool fetch(struct batch *batch)
             part->read_index = known_index(batch->txns, part->partition);
         }
         if (batch->has_locks || !read_here(part)) {
-            ask(part, batch->has_locks ? STEP_LOCK : STEP_READ, buffer_slice(&part->operations),
-                NULL);
+            part_send(part, batch->has_locks ? STEP_LOCK : STEP_READ,
+                      buffer_slice(&part->operations), NULL);
         }
     }
     if (batch->awaited > 0) {
@@ -497,7 +386,7 @@ static void check_all(struct batch *batch)
     }
     batch->phase = PHASE_CHECK;
     if (batch->home != NULL) { /* it may have failed only because it was carried out before */
-        struct request_origin origin = origin_of(batch);
+        struct request_origin origin = batch_origin(batch);
         const uint64_t numbers[] = { origin.node, origin.boot, origin.seq, origin.floor,
                                      origin.digest };
         for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
@@ -512,6 +401,8 @@ static void check_all(struct batch *batch)
         }
     }
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        buffer_append_slice(&workspace->parts[i]->operations,
+                            buffer_slice(&workspace->parts[i]->checks));
         if (workspace->parts[i]->operations.size > 2 * (size_t)TXN_STEP_BYTES) {
             batch->needs_locks = true;
             batch_abort(batch);
@@ -521,8 +412,8 @@ static void check_all(struct batch *batch)
     round_begin(batch);
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         if (workspace->parts[i]->is_used) {
-            ask(workspace->parts[i], STEP_CHECK, buffer_slice(&workspace->parts[i]->operations),
-                NULL);
+            part_send(workspace->parts[i], STEP_CHECK,
+                      buffer_slice(&workspace->parts[i]->operations), NULL);
         }
     }
     if (batch->awaited == 0) {
@@ -550,7 +441,7 @@ static void decide(struct batch *batch)
     TXN_NOTE(batch->txns->shard, "txn_all_prepared", batch->home->partition);
     batch->phase = PHASE_DECIDE;
     round_begin(batch);
-    ask_to_log(batch->home);
+    part_send_effects(batch->home);
 }
 
 static void commit_others(struct batch *batch)
@@ -561,7 +452,7 @@ static void commit_others(struct batch *batch)
     round_begin(batch);
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         if (workspace->parts[i]->is_used && workspace->parts[i] != batch->home) {
-            ask(workspace->parts[i], STEP_COMMIT, slice_from(""), NULL);
+            part_send(workspace->parts[i], STEP_COMMIT, slice_from(""), NULL);
         }
     }
     if (batch->awaited == 0) {
@@ -569,22 +460,33 @@ static void commit_others(struct batch *batch)
     }
 }
 
+/* No cut link can leave a decision in doubt that this node's own group takes. */
+static bool is_better_home(const struct part *part, const struct part *best)
+{
+    const struct consensus *consensus = part->batch->txns->shard->consensus;
+    return best == NULL || (part->batch->is_shared &&
+                            replica_is_leader(consensus_replica(consensus, part->partition)));
+}
+
 /* NULL: nothing is to be logged. */
 static struct part *home_of(struct batch *batch)
 {
     struct workspace *workspace = batch->workspace;
-    struct part *used = NULL;
+    struct part *used = NULL, *written = NULL;
     if (batch->home != NULL) { /* its client's number is used up, unless it has failed */
-        const struct buffer *answer = &first_of(batch)->answer;
+        const struct buffer *answer = &batch_first(batch)->answer;
         if (answer->data[0] != '-' || batch->home->is_written) {
             return batch->home;
         }
     }
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
-        if (workspace->parts[i]->is_written) {
-            return batch->home != NULL ? batch->home : workspace->parts[i];
+        if (workspace->parts[i]->is_written && is_better_home(workspace->parts[i], written)) {
+            written = workspace->parts[i];
         }
         used = used == NULL && workspace->parts[i]->is_used ? workspace->parts[i] : used;
+    }
+    if (written != NULL) {
+        return batch->home != NULL ? batch->home : written;
     }
     if (workspace->messages.size == 0) {
         return NULL;
@@ -595,6 +497,12 @@ static struct part *home_of(struct batch *batch)
 static void commit(struct batch *batch)
 {
     struct workspace *workspace = batch->workspace;
+    for (uint32_t i = 0; i < workspace->parts_count; i++) {
+        if (UNLIKELY(workspace->parts[i]->shares.size > thresholds.txn_shares_bytes)) {
+            abort_and_divide(batch);
+            return;
+        }
+    }
     struct part *home = home_of(batch);
     if (home != NULL) { /* a run that has only published has not used it */
         home->is_used = true;
@@ -607,7 +515,7 @@ static void commit(struct batch *batch)
     for (uint32_t i = 0; batch->has_locks && i < workspace->parts_count; i++) {
         if (!workspace->parts[i]->is_used && workspace->parts[i]->is_asked) {
             workspace->parts[i]->is_asked = false;
-            tell(workspace->parts[i], STEP_ABORT);
+            part_tell(workspace->parts[i], STEP_ABORT);
         }
     }
     if (home == NULL) {
@@ -623,7 +531,7 @@ static void commit(struct batch *batch)
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         workspace->parts[i]->version = workspace->parts[i]->applied + 1;
         if (workspace->parts[i]->is_used && workspace->parts[i] != home) {
-            ask_to_log(workspace->parts[i]);
+            part_send_effects(workspace->parts[i]);
         }
     }
     if (batch->awaited == 0) {
@@ -641,11 +549,11 @@ static bool gives_up(struct batch *batch)
     bool needs_locks = !batch->has_locks && workspace->messages.size > 0;
     bool is_crowded =
         workspace->remote.is_full || workspace->messages.size > KEY_MESSAGES_BYTES_MAX;
-    batch->must_part = is_crowded && batch->count > 1;
+    batch->must_part = is_crowded && (batch->count > 1 || batch->is_plain);
     batch->must_wait = !lanes_grow(batch);
     if (workspace->error == NULL && !is_slow && !needs_locks && !batch->must_part &&
         !batch->must_wait && !workspace->must_widen && !workspace->must_fetch &&
-        !workspace->must_repeat) {
+        !workspace->must_repeat && !batch->must_divide) {
         return false;
     }
     if (workspace->must_widen) {
@@ -653,7 +561,11 @@ static bool gives_up(struct batch *batch)
     }
     batch->fetches_all |= workspace->must_fetch;
     batch->needs_locks |= needs_locks;
-    if (workspace->error != NULL || is_slow) {
+    bool may_fit_divided = batch->is_shared || batch->is_plain ||
+                           (workspace->shift > 0 && workspace->error == calls_too_large);
+    if (workspace->error != NULL && may_fit_divided) {
+        abort_and_divide(batch);
+    } else if (workspace->error != NULL || is_slow) {
         abort_with(batch, NULL, workspace->error != NULL ? workspace->error : too_slow);
     } else {
         batch_abort(batch);
@@ -687,8 +599,11 @@ static void run_next(struct batch *batch)
     bool has_run = request->is_stopped || run_unless_poison(batch, request);
     if (has_run) {
         struct list *next = request->in_list.next;
-        batch->running =
-            next != &batch->requests ? OWNER_OF(next, struct txn_request, in_list) : NULL;
+        batch->running = next != &batch->requests ? request_at(next) : NULL;
+    }
+    if (!has_run) { /* it needs further rounds */
+        request_keep_apart(batch->txns, request);
+        batch->must_divide = batch->is_shared;
     }
     if (!has_run || batch->running == NULL) {
         shipping_send_deferred(batch->workspace);
@@ -731,17 +646,39 @@ static bool says(struct slice resp, const char *error)
            memcmp(resp.data + 1, error, resp.size - 3) == 0;
 }
 
-/* When several partitions have no majority, they all say so at about the same time. */
+/* An error that concerns a whole group. */
+static bool is_of_group(struct slice resp)
+{
+    return resp.size > 9 && memcmp(resp.data, "-NOQUORUM", 9) == 0;
+}
+
+/* When several groups have no majority, they all say so at about the same time. */
 static void on_late_reply(struct part *part)
 {
     struct batch *batch = part->batch;
     struct slice resp = buffer_slice(&part->resp);
     if (resp.size > 0 && resp.data[0] == '-' && !says(resp, consensus_not_done) &&
-        !says(resp, error_disk_full) && batch->failure.size == 0) {
+        !says(resp, error_disk_full) && !says(resp, txn_stuck) && batch->failure.size == 0 &&
+        (is_of_group(resp) || !is_divisible(part))) {
         (void)stop_those_of(batch, part, resp);
     }
     if (batch->awaited == 0) {
         abort_end(batch);
+    }
+}
+
+static void on_stuck(struct part *part)
+{
+    struct batch *batch = part->batch;
+    const struct shard *shard = batch->txns->shard;
+    if (batch->is_shared) {
+        abort_and_divide(batch);
+    } else if (shard->timer_ms - batch_first(batch)->since_ms >=
+               shard->consensus->options.request_timeout_ms) {
+        batch->attempts = 1; /* the others of the batch have not had their turn */
+        abort_with(batch, part, locked);
+    } else {
+        strand_at_stuck(part);
     }
 }
 
@@ -755,6 +692,10 @@ static void on_error(struct part *part)
     batch->must_part = says(resp, error_disk_full) && batch->count > 1;
     if (says(resp, consensus_not_done) || batch->must_part) {
         lose(batch);
+        return;
+    }
+    if (is_error && !is_doubt && !is_of_group(resp) && is_divisible(part)) {
+        abort_and_divide(batch);
         return;
     }
     if (batch->workspace->deferred > 0 && part->shipped.size > 0) { /* to learn whose call it is */
@@ -785,14 +726,14 @@ static void stop_poison(struct part *part)
         part->shipped.size > 0 && batch->workspace->deferred == 0 ? batch->running : NULL;
     bool are_all_stopped = true;
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        struct txn_request *request = request_at(at);
         if (cause == NULL || cause == request) {
             stop_with(request, buffer_slice(&part->resp));
         }
         are_all_stopped &= request->is_stopped;
     }
-    if (first_of(batch)->record->origin.node != 0) { /* it is alone in its batch */
-        poison_add(batch->txns->dispatch, &first_of(batch)->record->origin);
+    if (batch_first(batch)->record->origin.node != 0) { /* it is alone in its batch */
+        poison_add(batch->txns->dispatch, &batch_first(batch)->record->origin);
     }
     if (are_all_stopped && batch->failure.size == 0) {
         buffer_append_slice(&batch->failure, buffer_slice(&part->resp));
@@ -817,7 +758,7 @@ static bool on_results(struct part *part, const struct step_reply *reply)
         buffer_append_slice(&part->results, reply->body);
     }
     if (reply->status == STEP_GO_ON) {
-        ask(part, STEP_MORE, slice_from(""), NULL);
+        part_send(part, STEP_MORE, slice_from(""), NULL);
         return true;
     }
     bool is_good =
@@ -834,12 +775,16 @@ static void on_again(struct part *part)
 {
     struct batch *batch = part->batch;
     const struct shard *shard = batch->txns->shard;
-    if (shard->timer_ms - batch->round_ms >= shard->consensus->options.request_timeout_ms) {
+    uint64_t waited_ms = shard->timer_ms - batch->round_ms;
+    if (batch->is_shared && (part->step != STEP_LOCK ||
+                             waited_ms >= SHARED_PATIENCES * (uint64_t)txn_patience_ms(shard))) {
+        abort_and_divide(batch);
+    } else if (waited_ms >= shard->consensus->options.request_timeout_ms) {
         abort_with(batch, part, locked);
     } else if (part->step == STEP_LOCK) {
-        ask(part, STEP_LOCK, buffer_slice(&part->operations), NULL);
+        part_send(part, STEP_LOCK, buffer_slice(&part->operations), NULL);
     } else if (part->step == STEP_PREPARE || part->step == STEP_WRITE) {
-        ask_to_log(part);
+        part_send_effects(part);
     } else {
         lose(batch);
     }
@@ -857,7 +802,7 @@ static void on_repeated(struct part *part, const struct step_reply *reply)
     if (reply->status == STEP_REPEATED || part->step == STEP_CHECK) {
         batch_abort(batch);
     } else {
-        note_seen(batch, first_of(batch));
+        note_seen(batch, batch_first(batch));
         abort_end(batch);
     }
 }
@@ -872,7 +817,7 @@ static void on_done(struct part *part, const struct step_reply *reply)
         part->sent += part->sending;
         batch->round_ms = batch->txns->shard->timer_ms;
         if (part->step == STEP_WRITE || reply->status == STEP_GO_ON) {
-            ask_to_log(part);
+            part_send_effects(part);
         }
     }
     part->said = wire_of(reply->body);
@@ -882,6 +827,9 @@ static void on_done(struct part *part, const struct step_reply *reply)
     if (batch->phase == PHASE_BY_KEY && !by_key_answer(batch)) {
         batch_abort(batch);
     } else if (batch->phase == PHASE_RUN) {
+        if (batch->is_plain) {
+            plain_end(batch->workspace);
+        }
         run_on(batch);
     } else if (batch->phase == PHASE_PREPARE) {
         decide(batch);
@@ -923,7 +871,7 @@ void part_on_reply(struct part *part)
         return;
     }
     if (!step_reply_of(buffer_slice(&part->resp), &reply)) {
-        on_error(part);
+        (says(buffer_slice(&part->resp), txn_stuck) ? on_stuck : on_error)(part);
         return;
     }
     take_reply(part, &reply);

@@ -28,6 +28,9 @@ struct txn_request {
     bool is_first;           /* of its batch: it needs the versions that keys have in the log */
     bool answers_versions;   /* perhaps, of keys that it writes: it is alone */
     bool is_alone;           /* in its batch */
+    bool is_plain;           /* its leader can run it as it is (plain.c) */
+    bool is_apart;           /* its batch is not open to other connections */
+    uint32_t batch_max;      /* requests, since a larger batch has failed; 0: no such bound */
     bool is_wide;            /* a script that has turned out to look at partitions as a whole */
     bool awaits_answers;     /* of its connection */
     bool awaits_room;        /* among the batches that run */
@@ -40,10 +43,17 @@ struct txn_request {
     struct buffer answer;    /* RESP3 */
     struct command_stats_delta delta;
     uint64_t seed, calls_told;
-    uint32_t previews;        /* runs before its turn (runs.c) */
-    struct key_asked *places; /* in the workspace's arena: by argument */
-    uint32_t groups;          /* that it has used */
+    uint32_t previews;                /* runs before its turn (runs.c) */
+    struct key_asked *places;         /* in the workspace's arena: by argument */
+    struct txn_request *next_in_part; /* plain.c */
+    struct slice messages;            /* likewise; in the workspace's arena */
+    uint32_t groups;                  /* that it has used */
 };
+
+static inline struct txn_request *request_at(struct list *in_list)
+{
+    return OWNER_OF(in_list, struct txn_request, in_list);
+}
 
 /* A key of the workspace. */
 struct copy {
@@ -66,12 +76,13 @@ struct shipment {
     bool is_deferred; /* its script has gone on as if it had succeeded, and it has not come back */
 };
 
-/* A partition of the workspace. */
+/* What the workspace has of one group; of one partition, if its shift is 0. */
 struct part {
     struct answer_taker taker;
     struct list in_replied;
     struct batch *batch;
-    uint32_t partition;
+    uint32_t partition;    /* that its steps are sent to: the first that was asked for */
+    uint32_t shift;        /* of the smallest range that holds all that were */
     uint64_t grant, count; /* step.h */
     uint64_t read_index;   /* the lowest of its replies; before them, one known as committed */
     uint64_t applied;      /* at its last one */
@@ -85,17 +96,20 @@ struct part {
     uint32_t unheard;    /* at so many touches in a row nothing had come from its leader */
     bool is_used, is_written;
     bool wants_counts, has_counts, wants_names, has_names, has_readout;
-    struct txn_request *user;   /* the last one */
-    struct txn_request *finder; /* whose run has last asked it for something */
-    struct buffer operations;   /* of this round */
-    struct buffer shipped;      /* u32 numbers of the shipments among them */
-    struct buffer resp;         /* the reply as it came */
-    struct buffer results;      /* of one that comes in parts */
-    struct buffer effects;
-    size_t sent, sending; /* of those */
-    uint64_t leader;      /* by_key.c: it stands for all partitions of this node; or 0 */
-    struct wire said;     /* by_key.c: in `resp` */
-    uint64_t *counts;     /* in the arena: keys by database */
+    struct txn_request *user;       /* the last one */
+    struct txn_request *finder;     /* whose run has last asked it for something */
+    struct buffer operations;       /* of this round */
+    struct buffer shipped;          /* u32 numbers of the shipments among them */
+    struct buffer resp;             /* the reply as it came */
+    struct buffer results;          /* of one that comes in parts */
+    struct buffer checks;           /* plain.c: the body of its CHECK */
+    struct txn_request *unanswered; /* likewise: the first one; `user` is the last */
+    struct buffer shares;           /* the effects of its other partitions (step.h) */
+    struct buffer effects;          /* of `partition` */
+    size_t sent, sending;           /* of those */
+    uint64_t leader;                /* by_key.c: it stands for all partitions of this node; or 0 */
+    struct wire said;               /* by_key.c: in `resp` */
+    uint64_t *counts;               /* in the arena: keys by database */
 };
 
 struct workspace {
@@ -110,7 +124,8 @@ struct workspace {
     struct arena arena;
     struct part **parts; /* owned, and each of them: `parts_count` in use, then spare ones */
     uint32_t parts_count, parts_made;
-    uint16_t *part_of;    /* owned: place in `parts` plus one, by partition */
+    uint16_t *part_of; /* owned: place in `parts` plus one, by partition >> shift */
+    uint32_t shift;
     struct copy **copies; /* owned: a hash table of what lies in the arena */
     uint32_t copies_count, copies_capacity;
     struct shipment *shipments; /* owned */
@@ -140,6 +155,15 @@ struct workspace {
     const char *error;                      /* it cannot go on */
 };
 
+/* Batches of these kinds take the requests of any connection (batching.c). */
+enum pool_kind { POOL_PLAIN_READS, POOL_PLAIN_WRITES, POOL_WRITES, POOL_KINDS };
+
+struct pool {
+    struct batch *forming;      /* in this pass; or NULL */
+    uint32_t batches, requests; /* under way */
+    uint64_t formed_ms;         /* the last one */
+};
+
 struct batch {
     struct list in_list;
     struct txns *txns;
@@ -147,8 +171,13 @@ struct batch {
     struct txn_request *running; /* NULL: all have run */
     uint32_t count;
     size_t bytes;
-    uint64_t pass;               /* in which it was formed (lanes.c) */
-    uint32_t room;               /* partitions that it counts for in its lane */
+    uint64_t pass;               /* in which it was formed (batching.c) */
+    struct pool *pool;           /* NULL: others join it only for its keys */
+    bool is_shared;              /* a second connection has joined it by the pool */
+    bool is_plain;               /* all its requests are */
+    bool is_by_partition;        /* a step for several partitions has failed */
+    bool must_divide;            /* into smaller batches */
+    uint32_t room;               /* parts that it counts for in its lane */
     bool must_wait;              /* it needs more of those than there are */
     bool has_locks, needs_locks; /* this attempt; the next */
     bool is_wide;                /* it looks at partitions as a whole */
@@ -171,6 +200,7 @@ struct batch {
         PHASE_ABORT
     } phase;
     uint32_t awaited; /* parts */
+    bool rests;       /* until its next touch, which counts as one of those */
     uint32_t fetches;
     bool is_confirmed; /* all that was read was so when the attempt began */
     struct part *home;
@@ -179,19 +209,27 @@ struct batch {
     struct buffer failure; /* RESP3: the answer of all; empty: PHASE_ABORT ends in a new attempt */
 };
 
+enum { ATTEMPTS_LEAST = 3 }; /* of a batch, however long they take */
+
+static inline struct txn_request *batch_first(const struct batch *batch)
+{
+    return request_at(batch->requests.next);
+}
+
 struct claim {
+    uint64_t hash;
     struct batch *batch;
     uint64_t pass; /* in which a request has had to wait that wants it */
 };
 
-/* Batches that share a bound on their partitions.  Wide ones have a lane of their own. */
+/* Batches that share a bound on their parts.  Wide ones have a lane of their own. */
 struct lane {
     uint32_t room_used;
     uint64_t moved_ms; /* when one of them last succeeded */
     uint64_t pass;     /* in which a request has had to wait for room */
 };
 
-/* What a partition's leader has said that it has applied. */
+/* What a group's leader has said that it has applied. */
 struct known {
     uint64_t term, index;
 };
@@ -210,8 +248,9 @@ struct txns {
     uint64_t request_bytes; /* of all that wait or run */
     uint64_t passes;
     struct claim *claims; /* owned: by hashes of keys; NULL until the first */
-    struct habit *habits; /* owned; likewise */
-    struct known *known;  /* owned: by partition */
+    struct pool pools[POOL_KINDS];
+    uint64_t launch_ms;  /* when requests have waited long enough for their pool */
+    struct known *known; /* owned: by replica->first */
     struct list batches;
     struct list replied; /* parts */
     uint64_t numbers;
@@ -229,22 +268,31 @@ struct txns {
 
 /* ── lanes.c ─────────────────────────────────────────────────────────────────────────────────── */
 
-bool lanes_may_launch(const struct txns *txns);
-void lanes_launch(struct txns *txns);
 /* Fails the requests that have waited for keys longer than `request-timeout`. */
 void lanes_expire(struct txns *txns, const char *error);
-/* Counts the partitions that its run has come upon.  False: there is no room for them. */
+/* Gives request->answer, and frees the request. */
+void request_end(struct txns *txns, struct txn_request *request, bool is_done);
+/* Sends it to its one group like any other request, and frees it. */
+void request_route(struct txns *txns, struct txn_request *request);
+void lanes_deinit(struct txns *txns);
+
+/* ── batching.c ──────────────────────────────────────────────────────────────────────────────── */
+
+bool lanes_may_launch(const struct txns *txns);
+void lanes_launch(struct txns *txns);
+/* Counts the parts that its run has come upon.  False: there is no room for them. */
 bool lanes_grow(struct batch *batch);
 /* Its requests wait again, before all others.  Frees it. */
 void lanes_dissolve(struct batch *batch);
 /* The batch keeps the requests that are stranded, with the others of their connections, and gives
  * up its claims.  The rest begin at once as a batch of their own. */
 void lanes_split(struct batch *batch);
-/* Gives request->answer, and frees the request. */
-void request_end(struct txns *txns, struct txn_request *request, bool is_done);
+/* The request would hold up others, so its connection stays out of the pools for a while. */
+void request_keep_apart(const struct txns *txns, const struct txn_request *request);
+/* batch NULL: those of its batch are given up. */
+void claims_set(struct txns *txns, const struct txn_request *request, struct batch *batch);
 /* When it has no requests left. */
 void batch_free(struct batch *batch);
-void lanes_deinit(struct txns *txns);
 
 /* ── coordinator.c ───────────────────────────────────────────────────────────────────────────── */
 
@@ -252,8 +300,6 @@ void batch_attempt(struct batch *batch);
 /* Nothing was decided, and nothing will be.  There is a next attempt, unless batch->failure says
  * otherwise. */
 void batch_abort(struct batch *batch);
-/* Asks the part's leader for a reply, and nothing else. */
-void part_probe(struct part *part);
 /* The leaders keep the locks of a coordinator that they hear. */
 void batch_touch(struct batch *batch);
 /* Keeps a reply, and puts the part among txns->replied; the second acts on it. */
@@ -263,11 +309,29 @@ void part_on_reply(struct part *part);
 uint64_t known_index(const struct txns *txns, uint32_t partition);
 void known_note(struct txns *txns, uint32_t partition, uint64_t applied);
 
+/* ── sending.c ───────────────────────────────────────────────────────────────────────────────── */
+
+struct step part_step(const struct part *part, enum step_kind kind, struct slice body);
+/* The batch awaits the reply.  Only a DECIDE has an origin. */
+void part_send(struct part *part, enum step_kind kind, struct slice body,
+               const struct request_origin *origin);
+/* Nobody waits for the reply. */
+void part_tell(const struct part *part, enum step_kind kind);
+/* Asks the part's leader for a reply, and nothing else. */
+void part_probe(struct part *part);
+/* The part's next effects: with the last of them it prepares, or decides. */
+void part_send_effects(struct part *part);
+/* That of its first request, with the digest. */
+struct request_origin batch_origin(const struct batch *batch);
+void workspace_fill_versions(const struct workspace *workspace, struct buffer *answer);
+
 /* ── stranding.c ─────────────────────────────────────────────────────────────────────────────── */
 
 /* Before a round of locks, and before the decision.  True: the attempt is aborted. */
 bool strand_if_unrouted(struct batch *batch);
 bool strand_if_home_unrouted(struct batch *batch);
+/* A key of the part is stuck.  The attempt is aborted, and rests. */
+void strand_at_stuck(struct part *part);
 /* To be called once in each interval. */
 void strand_if_unheard(struct batch *batch, uint64_t interval_ms);
 
@@ -282,6 +346,16 @@ void clock_resume_run(struct workspace *workspace);
 bool clock_holds(struct workspace *workspace, const struct txn_request *request);
 /* The request has run; the next one gets a time of its own. */
 void clock_end_request(struct workspace *workspace);
+
+/* ── plain.c ─────────────────────────────────────────────────────────────────────────────────── */
+
+bool plain_fits(const struct shard *shard, const struct request *record);
+/* Asks for all requests of the batch. */
+void plain_plan(struct workspace *workspace);
+/* The result of a USE or a RUN. */
+void plain_take(struct part *part, const struct operation *operation, struct wire *results);
+/* When all have come: puts the requests' messages in order. */
+void plain_end(struct workspace *workspace);
 
 /* ── by_key.c ────────────────────────────────────────────────────────────────────────────────── */
 
@@ -300,6 +374,8 @@ bool request_is_known_to_use(const struct txn_request *request, const struct par
 void workspace_free(struct workspace *workspace);
 void workspaces_deinit(struct txns *txns);
 struct part *workspace_part(struct workspace *workspace, uint32_t partition);
+void part_add_effects(struct part *part, uint32_t partition, struct slice effects);
+struct slice workspace_keep(struct workspace *workspace, struct slice bytes); /* in its arena */
 /* False: there is no room for it in this round. */
 bool part_ask(struct part *part, const struct operation *operation);
 struct kv *workspace_kv(const struct workspace *workspace, uint32_t partition);
@@ -340,6 +416,9 @@ void runners_deinit(struct txns *txns);
 
 /* ── shipping.c ──────────────────────────────────────────────────────────────────────────────── */
 
+/* The text of a CALL or a RUN, in txns->scratch. */
+struct slice shipping_encode(struct txns *txns, const struct command *command, uint32_t argc,
+                             const struct slice *argv, struct writer writer);
 void shipping_run(struct remote *remote, struct command_ctx *ctx);
 /* The calls that were deferred go with the next round. */
 void shipping_send_deferred(struct workspace *workspace);

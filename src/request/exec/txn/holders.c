@@ -14,11 +14,28 @@
 #include "base/mutant.h"
 #include "base/thresholds.h"
 
+const char txn_stuck[] = "TRYAGAIN one of its keys stays locked";
+
 /* ── holders ─────────────────────────────────────────────────────────────────────────────────── */
 
-static struct holder *holder_at(struct list *in_partition)
+struct share *share_find(struct participant *participant, uint32_t partition, struct txn_id id)
 {
-    return OWNER_OF(in_partition, struct holder, lock.in_partition);
+    struct list *locks = locks_of(participant->shard, partition);
+    for (struct list *at = locks->next; at != locks; at = at->next) {
+        if (txn_id_equal(share_at(at)->holder->id, id)) {
+            return share_at(at);
+        }
+    }
+    return NULL;
+}
+
+static struct share *share_add(struct participant *participant, struct holder *holder,
+                               uint32_t partition)
+{
+    struct share *share = mem_alloc(sizeof(*share));
+    *share = (struct share){ .holder = holder, .next = holder->own.next, .partition = partition };
+    locks_add(participant->shard, partition, &share->lock);
+    return holder->own.next = share;
 }
 
 struct holder *holder_new(struct participant *participant, uint32_t partition, struct txn_id id)
@@ -26,11 +43,12 @@ struct holder *holder_new(struct participant *participant, uint32_t partition, s
     struct holder *holder = mem_alloc(sizeof(*holder));
     *holder = (struct holder){
         .id = id,
-        .partition = partition,
+        .own = { .holder = holder, .partition = partition },
         .term = consensus_replica(participant->shard->consensus, partition)->term,
+        .since_ms = participant->shard->timer_ms,
         .patience_ms = txn_patience_ms(participant->shard),
     };
-    locks_add(participant->shard, partition, &holder->lock);
+    locks_add(participant->shard, partition, &holder->own.lock);
     list_push(&participant->holders, &holder->in_all);
     return holder;
 }
@@ -38,31 +56,33 @@ struct holder *holder_new(struct participant *participant, uint32_t partition, s
 void holder_free(struct participant *participant, struct holder *holder)
 {
     holder_drop_effects(participant, holder);
-    locks_remove(participant->shard, &holder->lock);
+    for (struct share *share = &holder->own, *next = NULL; share != NULL; share = next) {
+        next = share->next;
+        locks_remove(participant->shard, &share->lock);
+        buffer_free(&share->lock.keys.hashes);
+        buffer_free(&share->effects);
+        if (share != &holder->own) {
+            mem_free(share);
+        }
+    }
     list_remove(&holder->in_all);
-    buffer_free(&holder->lock.keys.hashes);
     buffer_free(&holder->body);
     participant->has_news = true;
-    queue_unblock(participant->dispatch, holder->partition);
+    queue_unblock(participant->dispatch, holder->own.partition);
     mem_free(holder);
 }
 
 struct holder *holder_find(struct participant *participant, uint32_t partition, struct txn_id id)
 {
-    struct list *locks = locks_of(participant->shard, partition);
-    for (struct list *at = locks->next; at != locks; at = at->next) {
-        if (txn_id_equal(holder_at(at)->id, id)) {
-            return holder_at(at);
-        }
-    }
-    return NULL;
+    const struct share *share = share_find(participant, partition, id);
+    return share != NULL ? share->holder : NULL;
 }
 
 struct holder *holder_of(struct participant *participant, const struct job *job)
 {
     struct holder *holder = holder_find(participant, job->partition, job->step.id);
     bool is_next = holder != NULL && holder->grant != 0 && holder->grant == job->step.grant &&
-                   holder->count == job->step.count;
+                   holder->count == job->step.count && holder->own.partition == job->partition;
     ASSERT(!is_next || holder->term == job->term); /* locks in memory end with their term */
     return is_next ? holder : NULL;
 }
@@ -80,8 +100,10 @@ struct effects *holder_effects(struct participant *participant, struct holder *h
                               ? participant->spare[--participant->spare_count]
                               : mem_zalloc(sizeof(*holder->effects));
         effects_reset(holder->effects, &participant->shard->keyspace);
-        holder->effects->range.first = holder->partition;
-        holder->effects->range.count = 1;
+        uint32_t group =
+            consensus_replica(participant->shard->consensus, holder->own.partition)->group;
+        holder->effects->range.first = group_first(group);
+        holder->effects->range.count = group_width(group);
     }
     return holder->effects;
 }
@@ -103,6 +125,54 @@ void holder_drop_effects(struct participant *participant, struct holder *holder)
 
 /* ── taking locks ────────────────────────────────────────────────────────────────────────────── */
 
+static uint64_t partition_bit(uint32_t partition)
+{
+    return UINT64_C(1) << partition % (1 << STEP_SHIFT_MAX);
+}
+
+static bool job_wants(const struct job *job, uint32_t partition)
+{
+    return group_owns(job->range, partition) && (job->partitions & partition_bit(partition)) != 0;
+}
+
+static void want(struct job *job, struct key_place place)
+{
+    hash_set_add(&job->wanted, place.hash);
+    buffer_append(&job->places, &place, sizeof(place));
+    job->partitions |= partition_bit(place.partition);
+}
+
+/* Keys outside of the range get no lock, and so their operations fail. */
+static void want_keys(const struct keyspace *keyspace, struct job *job, bool is_first)
+{
+    struct key_place place;
+    struct operation operation;
+    for (struct wire wire = wire_of(job->step.body);
+         operations_next_key(keyspace, &wire, /* repeats= */ false, &place);) {
+        if (group_owns(job->range, place.partition)) {
+            want(job, place);
+        }
+    }
+    for (struct wire wire = wire_of(job->step.body);
+         job->step.shift == 0 && operation_next(&wire, &operation);) {
+        job->wanted.is_whole |= operation.kind == OPERATION_PARTITION;
+    }
+    job->partitions |= job->wanted.is_whole ? partition_bit(job->partition) : 0;
+    if (is_first && !job_wants(job, job->partition) && !MUTANT(MUT_KEYLESS_UNLOCKED)) {
+        /* A key that is nobody's: a flush has to wait for what this one may prepare. */
+        want(job, (struct key_place){ true, job->partition,
+                                      job->step.id.process ^ job->step.id.number });
+    }
+    hash_set_sort(&job->wanted);
+}
+
+static bool jobs_meet(const struct job *one, const struct job *other, uint64_t *out_hash)
+{
+    return one->partition >> STEP_SHIFT_MAX == other->partition >> STEP_SHIFT_MAX &&
+           (one->partitions & other->partitions) != 0 &&
+           hash_sets_meet(&one->wanted, &other->wanted, out_hash);
+}
+
 static bool is_older(const struct step *step, uint64_t stamp, struct txn_id id)
 {
     return step->stamp != stamp ? step->stamp < stamp : step->id.process < id.process;
@@ -114,7 +184,7 @@ static void note_wait(struct participant *participant, struct job *job, uint64_t
     struct slice key = slice_from("");
     for (struct wire wire = wire_of(job->step.body);
          !job->has_waited && operation_next(&wire, &operation);) {
-        if (operation.kind == OPERATION_KEY &&
+        if ((operation.kind == OPERATION_KEY || operation.kind == OPERATION_USE) &&
             keyspace_hash(&participant->shard->keyspace, operation.text) == hash) {
             key = operation.text;
             break;
@@ -133,30 +203,45 @@ static bool must_yield(struct participant *participant, const struct job *job, u
         !MUTANT(MUT_QUEUE_STARVES)) {
         return true;
     }
-    const struct list *jobs = &participant->jobs_of[job->partition];
+    const struct list *jobs = &participant->jobs_of[job->replica->first];
     for (struct list *at = jobs->next; at != jobs; at = at->next) {
-        const struct job *other = OWNER_OF(at, struct job, in_partition);
-        if (other->step.kind == STEP_LOCK && !other->is_begun && !other->is_cancelled &&
+        const struct job *other = OWNER_OF(at, struct job, in_group);
+        if (other->step.kind == STEP_LOCK && !other->is_cancelled &&
             is_older(&other->step, job->step.stamp, job->step.id) &&
-            hash_sets_meet(&other->wanted, &job->wanted, out_hash)) {
+            jobs_meet(other, job, out_hash)) {
             return true;
         }
     }
     return false;
 }
 
+/* A shared batch that has only locks is waiting for others, and gives way if those are stuck.
+ * holder may be NULL. */
+static bool is_stuck(const struct shard *shard, const struct holder *holder)
+{
+    return holder != NULL && !(holder->is_shared && holder->state == HOLDER_ACTIVE) &&
+           shard->timer_ms - holder->since_ms >= txn_patience_ms(shard);
+}
+
+/* Its keys are as good as free: a LOCK reads them only when all that is logged has been applied.
+ * holder may be NULL. */
+static bool is_finishing(const struct holder *holder)
+{
+    return holder != NULL && holder->state == HOLDER_FINISHING;
+}
+
 /* Wounds the younger ones that are in the way.  True: others are left. */
-static bool is_held_by_others(struct participant *participant, const struct job *job,
+static bool is_held_by_others(struct participant *participant, struct job *job, uint32_t partition,
                               uint64_t *out_hash)
 {
-    struct list *locks = locks_of(participant->shard, job->partition);
+    struct list *locks = locks_of(participant->shard, partition);
     bool is_held = false;
     uint64_t hash = 0;
     for (struct list *at = locks->next, *next = NULL; at != locks; at = next) {
-        struct holder *holder = holder_at(at);
+        struct holder *holder = share_at(at)->holder;
         next = at->next;
-        if (txn_id_equal(holder->id, job->step.id) ||
-            !hash_sets_meet(&holder->lock.keys, &job->wanted, &hash)) {
+        if (txn_id_equal(holder->id, job->step.id) || is_finishing(holder) ||
+            !hash_sets_meet(&share_at(at)->lock.keys, &job->wanted, &hash)) {
             continue;
         }
         if (holder->state == HOLDER_ACTIVE && is_older(&job->step, holder->stamp, holder->id) &&
@@ -165,16 +250,58 @@ static bool is_held_by_others(struct participant *participant, const struct job 
             holder_free(participant, holder);
         } else {
             is_held = true;
+            job->meets_stuck |= is_stuck(participant->shard, holder);
             *out_hash = hash;
         }
     }
     struct prepared record;
-    struct wire records = prepared_all(participant->shard->keyspace.partitions[job->partition]);
+    struct wire records = prepared_all(participant->shard->keyspace.partitions[partition]);
     while (!is_held && prepared_next(&records, &record)) {
         struct hash_set keys = hash_set_of(&record);
-        is_held = hash_sets_meet(&keys, &job->wanted, out_hash);
+        if (hash_sets_meet(&keys, &job->wanted, out_hash)) {
+            const struct holder *holder = holder_find(participant, partition, record.id);
+            is_held = !is_finishing(holder);
+            job->meets_stuck |= is_held && is_stuck(participant->shard, holder);
+        }
     }
-    return is_held || records.has_failed;
+    return is_held || records.has_failed || participant->shard->groups[partition].staged != NULL;
+}
+
+static bool must_wait(struct participant *participant, struct job *job, uint64_t *out_hash)
+{
+    /* Mostly it still waits where it did last time. */
+    if (job_wants(job, job->held_at) &&
+        is_held_by_others(participant, job, job->held_at, out_hash)) {
+        return true;
+    }
+    for (uint32_t p = group_first(job->range); group_owns(job->range, p); p++) {
+        if (job_wants(job, p) && is_held_by_others(participant, job, p, out_hash)) {
+            job->held_at = p;
+            return true;
+        }
+    }
+    return must_yield(participant, job, out_hash);
+}
+
+static void grant_keys(struct participant *participant, const struct job *job,
+                       struct holder *holder)
+{
+    struct share *shares[1 << STEP_SHIFT_MAX] = { 0 };
+    for (struct share *share = &holder->own; share != NULL; share = share->next) {
+        shares[share->partition % ARRAY_COUNT(shares)] = share;
+    }
+    const struct key_place *places = (const void *)job->places.data;
+    for (size_t i = 0; i < job->places.size / sizeof(*places); i++) {
+        struct share **share = &shares[places[i].partition % ARRAY_COUNT(shares)];
+        *share = *share != NULL ? *share : share_add(participant, holder, places[i].partition);
+        hash_set_add(&(*share)->lock.keys, places[i].hash);
+    }
+    holder->own.lock.keys.is_whole |= job->wanted.is_whole;
+    for (struct share *share = &holder->own; share != NULL; share = share->next) {
+        if (job_wants(job, share->partition)) {
+            hash_set_sort(&share->lock.keys);
+        }
+    }
 }
 
 /* ── the steps ───────────────────────────────────────────────────────────────────────────────── */
@@ -188,35 +315,29 @@ enum job_outcome lock_begin(struct participant *participant, struct job *job)
                          : holder_find(participant, job->partition, step->id) != NULL) {
         return job_say(participant, job, STEP_LOST);
     }
-    if (job->wanted.hashes.size == 0 && (holder == NULL || !holder->lock.keys.is_whole)) {
-        operations_keys(&shard->keyspace, step->body, &job->wanted);
+    if (job->partitions == 0 && (holder == NULL || !holder->own.lock.keys.is_whole)) {
+        want_keys(&shard->keyspace, job, /* is_first= */ holder == NULL);
     }
-    if (holder == NULL && job->wanted.hashes.size == 0 && !job->wanted.is_whole &&
-        !MUTANT(MUT_KEYLESS_UNLOCKED)) {
-        /* A key that is nobody's: a flush has to wait for what this one may prepare. */
-        hash_set_add(&job->wanted, step->id.process ^ step->id.number);
-    }
-    bool is_more = holder == NULL || job->wanted.is_whole || job->wanted.hashes.size > 0;
+    bool is_more = holder == NULL || job->partitions != 0;
     uint64_t hash = 0;
-    if (is_more &&
-        (is_held_by_others(participant, job, &hash) || must_yield(participant, job, &hash) ||
-         shard->groups[job->partition].staged != NULL)) {
+    if (is_more && must_wait(participant, job, &hash)) {
         note_wait(participant, job, hash);
-        return JOB_WAITS;
+        return job->meets_stuck && (step->flags & STEP_GIVES_WAY) != 0
+                   ? job_fail(participant, job, txn_stuck)
+                   : JOB_WAITS;
     }
     if (holder == NULL) {
         holder = holder_new(participant, job->partition, step->id);
         holder->logged_before = job->replica->window_last;
         holder->stamp = step->stamp;
+        holder->is_shared = (step->flags & STEP_IS_SHARED) != 0;
         holder->grant = job->step.grant = ++participant->grants;
         holder->count = step->count;
     }
     holder_hear(participant, holder, step);
     job->index = holder->logged_before;
     if (is_more) { /* what was logged before may change the keys */
-        holder->lock.keys.is_whole |= job->wanted.is_whole;
-        buffer_append_slice(&holder->lock.keys.hashes, buffer_slice(&job->wanted.hashes));
-        hash_set_sort(&holder->lock.keys);
+        grant_keys(participant, job, holder);
         job->index = MUTANT(MUT_LOCK_UNDRAINED) ? 0 : job->replica->window_last;
     }
     return JOB_BEGUN;

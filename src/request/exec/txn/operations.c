@@ -1,14 +1,18 @@
 /*
- * operations.c — what a transaction reads in a partition, and the calls that it has run there
+ * operations.c — what a transaction reads in a group, and the calls that it has run there
  * (step.h).  Order: operations, reading without locks.
  */
 #include "request/exec/txn/participant.h"
 
 #include "base/mutant.h"
 #include "base/text.h"
+#include "command/calls.h"
 #include "command/push/push.h"
 #include "command/room.h"
 #include "command/watch.h"
+#include "io/io.h"
+#include "network/protocol/gap.h"
+#include "partition/forecast.h"
 #include "partition/spoiled.h"
 #include "request/exec/forward/forward_wire.h"
 #include "storage/collections/items_large.h"
@@ -20,36 +24,65 @@ enum {
     WALK_STEP = 256,
 };
 
+static const char needs_locks[] = "TRYAGAIN it can be read only under locks";
+
 struct running {
     struct participant *participant;
     struct holder *holder; /* NULL: nothing is locked */
     struct buffer *results;
-    struct kv *kv;
-    uint64_t index; /* of the step */
+    struct kv *kv; /* of the step's own partition */
+    uint32_t range;
+    uint64_t index;    /* of the step */
+    const char *error; /* why an operation has failed */
     struct command_ctx ctx;
 };
 
 /* ── operations ──────────────────────────────────────────────────────────────────────────────── */
 
-void operations_keys(const struct keyspace *keyspace, struct slice operations, struct hash_set *out)
+static struct key_place place_of(const struct keyspace *keyspace, struct slice key)
 {
-    struct operation operation;
-    for (struct wire wire = wire_of(operations); operation_next(&wire, &operation);) {
-        out->is_whole |= operation.kind == OPERATION_PARTITION;
-        if (operation.kind == OPERATION_KEY && !operation.flag) {
-            hash_set_add(out, keyspace_hash(keyspace, operation.text));
+    return (struct key_place){ true, keyspace_partition(keyspace, key),
+                               keyspace_hash(keyspace, key) };
+}
+
+bool operations_next_key(const struct keyspace *keyspace, struct wire *operations, bool repeats,
+                         struct key_place *out)
+{
+    for (struct operation operation; operation_next(operations, &operation);) {
+        if (operation.kind == OPERATION_USE ||
+            (operation.kind == OPERATION_KEY && (repeats || !operation.flag))) {
+            *out = place_of(keyspace, operation.text);
+            return true;
         }
     }
-    hash_set_sort(out);
+    return false;
+}
+
+/* The next keys wait for memory together. */
+static void fetch_keys(const struct keyspace *keyspace, struct wire *ahead)
+{
+    struct kv_wanted wanted[KV_PREFETCH_MAX];
+    struct key_place place;
+    uint32_t count = 0;
+    while (count < KV_PREFETCH_MAX &&
+           operations_next_key(keyspace, ahead, /* repeats= */ false, &place)) {
+        wanted[count++] = (struct kv_wanted){ keyspace->partitions[place.partition], place.hash };
+    }
+    kv_prefetch(wanted, count);
 }
 
 static bool may_touch(const struct running *running, struct slice key)
 {
     const struct keyspace *keyspace = running->ctx.keyspace;
-    return key.size <= KEY_FORM_BYTES_MAX &&
-           keyspace_partition(keyspace, key) == running->ctx.partition &&
-           (running->holder == NULL ||
-            hash_set_has(&running->holder->lock.keys, keyspace_hash(keyspace, key)));
+    uint32_t partition = keyspace_partition(keyspace, key);
+    if (key.size > KEY_FORM_BYTES_MAX || !group_owns(running->range, partition)) {
+        return false;
+    }
+    if (running->holder == NULL) {
+        return true;
+    }
+    const struct share *share = share_find(running->participant, partition, running->holder->id);
+    return share != NULL && hash_set_has(&share->lock.keys, keyspace_hash(keyspace, key));
 }
 
 static uint64_t cost_of(const struct kv_entry *entry)
@@ -87,12 +120,14 @@ static void run_key(struct running *running, const struct operation *operation)
     struct command_ctx ctx = running->ctx;
     struct buffer *value = &running->participant->scratch;
     uint64_t now_ms = running->participant->shard->now_ms;
-    uint64_t hash = kv_hash(running->kv, operation->text);
+    ctx.partition = keyspace_partition(ctx.keyspace, operation->text);
+    struct kv *kv = ctx.keyspace->partitions[ctx.partition];
+    uint64_t hash = kv_hash(kv, operation->text);
     uint64_t broken = seals_broken;
     ctx.now_ms = !operation->flag && now_ms > ctx.now_ms ? now_ms : ctx.now_ms;
     const struct kv_entry *entry = db_peek(&ctx, operation->text);
     const struct kv_entry *dead =
-        entry == NULL && !operation->flag ? kv_peek(running->kv, operation->text, hash) : NULL;
+        entry == NULL && !operation->flag ? kv_peek(kv, operation->text, hash) : NULL;
     uint64_t cost = entry != NULL ? cost_of(entry) : 0;
     value->size = 0;
     if (dead != NULL) {
@@ -110,8 +145,25 @@ static void run_key(struct running *running, const struct operation *operation)
     buffer_append_varint(running->results, cost);
     buffer_append_sized(running->results, buffer_slice(value));
     if (UNLIKELY(seals_broken != broken)) {
-        kv_spoil(running->kv, hash);
+        kv_spoil(kv, hash);
     }
+}
+
+/* A key that is due may be about to be renewed, which only a lock rules out. */
+static bool run_use(struct running *running, struct slice key)
+{
+    struct shard *shard = running->participant->shard;
+    struct key_place place = place_of(&shard->keyspace, key);
+    const struct kv *kv = shard->keyspace.partitions[place.partition];
+    const struct kv_entry *entry = kv_peek(kv, key, place.hash);
+    running->participant->are_results_newer |=
+        key_is_newer(shard, place.partition, entry, running->index);
+    buffer_append_varint(running->results, entry != NULL);
+    if (entry != NULL && kv_is_due(kv, key, place.hash, shard->now_ms)) {
+        running->error = needs_locks;
+        return false;
+    }
+    return true;
 }
 
 /* Takes it into ctx.  False: it is not a call that may run here. */
@@ -140,6 +192,50 @@ static bool call_read(struct running *running, struct slice *bytes, struct comma
     return true;
 }
 
+static void run_metered(struct shard *shard, struct command_ctx *ctx)
+{
+    struct call sent = { .command = ctx->command, .argc = ctx->argc, .argv = ctx->argv };
+    struct effects *effects = ctx->effects;
+    bool is_timed = meter_times_alone(shard->meter, sent.command);
+    uint64_t start_ns = is_timed ? io_clock_ns(shard->io) : 0;
+    ctx->effects = NULL;
+    bool is_prepared = (sent.command->flags & COMMAND_WRITE) == 0 ||
+                       !command_needs_prepare(sent.command, sent.argc) || command_prepare(ctx) == 0;
+    ctx->effects = effects;
+    if (is_prepared) {
+        run_sealed(&shard->standby, ctx);
+    }
+    if (is_timed) {
+        meter_one(shard->meter, sent.command, sent.argv, sent.argc, /* conn= */ NULL, shard->now_ms,
+                  io_clock_ns(shard->io) - start_ns);
+    } else {
+        meter_share(shard->meter, sent.command, /* took_ns= */ 0, /* count= */ 1);
+    }
+}
+
+/* False: it has to be sent by itself, so that its reply can be streamed or its error undo it. */
+static bool run_request(struct running *running, struct command_ctx *ctx)
+{
+    struct shard *shard = running->participant->shard;
+    uint64_t steps = ctx->effects != NULL ? ctx->effects->steps : 0;
+    uint64_t bytes = running->results->size;
+    if (forecast_is_needed(ctx->command, ctx->argc)) {
+        bytes += forecast_reply(shard, ctx->command, ctx->argc, ctx->argv).bytes;
+    }
+    if (bytes > TXN_PLAIN_BYTES_MAX) {
+        return false;
+    }
+    ctx->now_ms = shard->now_ms;
+    ctx->arena = &running->participant->arena;
+    ctx->reply->gaps_left = (ctx->command->flags & COMMAND_WRITE) == 0;
+    run_metered(shard, ctx);
+    arena_reset(ctx->arena);
+    bool is_streamed = ctx->reply->gaps != NULL;
+    gaps_release(ctx->reply->gaps);
+    return !is_streamed &&
+           !(ctx->reply->is_error && ctx->effects != NULL && ctx->effects->steps != steps);
+}
+
 static bool run_call(struct running *running, const struct operation *operation)
 {
     struct participant *participant = running->participant;
@@ -162,7 +258,12 @@ static bool run_call(struct running *running, const struct operation *operation)
     ctx.is_scripted = operation->flag;
     ctx.stats = &participant->shard->delta;
     current_check_faults(&participant->shard->current, ctx.argc, ctx.argv);
-    run_sealed(&participant->shard->standby, &ctx);
+    if (operation->kind == OPERATION_CALL) {
+        run_sealed(&participant->shard->standby, &ctx);
+    } else if (!run_request(running, &ctx)) {
+        running->error = txn_too_large;
+        return false;
+    }
     reply_end(&reply);
     buffer_append_varint(running->results, ctx.effects != NULL && ctx.effects->steps != steps);
     buffer_append_sized(running->results, buffer_slice(&participant->scratch));
@@ -205,14 +306,17 @@ static void run_names(struct running *running, struct slice pattern)
     buffer_append_sized(running->results, buffer_slice(names));
 }
 
-/* False: malformed. */
+/* False: see running->error. */
 static bool run_one(struct running *running, const struct operation *operation)
 {
     struct keyspace *keyspace = running->ctx.keyspace;
-    bool has_all = running->holder != NULL && running->holder->lock.keys.is_whole;
+    bool has_all = running->holder != NULL && running->holder->own.lock.keys.is_whole;
     bool has_key = operation->kind <= OPERATION_WATCH && may_touch(running, operation->text);
-    if (operation->kind == OPERATION_CALL) {
+    if (operation->kind == OPERATION_CALL || operation->kind == OPERATION_RUN) {
         return run_call(running, operation);
+    }
+    if (operation->kind == OPERATION_USE) {
+        return running->holder != NULL || run_use(running, operation->text);
     }
     if (operation->kind == OPERATION_KEY && has_key) {
         run_key(running, operation);
@@ -247,7 +351,9 @@ const char *operations_run(struct participant *participant, uint32_t partition,
         .holder = holder,
         .results = &participant->results,
         .kv = shard->keyspace.partitions[partition],
+        .range = step_range(partition, step->shift),
         .index = step->index,
+        .error = step_malformed,
         .ctx = { .command = command_at(COMMAND_ID_get),
                  .keyspace = &shard->keyspace,
                  .partition = partition,
@@ -255,12 +361,15 @@ const char *operations_run(struct participant *participant, uint32_t partition,
                  .effects = holder != NULL ? holder->effects : NULL },
     };
     struct operation operation;
-    struct wire wire = wire_of(step->body);
+    struct wire wire = wire_of(step->body), ahead = wire;
     uint64_t broken = seals_broken;
     uint64_t assured_bytes = 0;
     participant->results.size = 0;
     participant->are_results_newer = false;
     while (operation_next(&wire, &operation) && seals_broken == broken) {
+        if (ahead.left.size > wire.left.size) {
+            fetch_keys(&shard->keyspace, &ahead);
+        }
         bool is_long = operation.kind == OPERATION_NAMES ||
                        (operation.kind == OPERATION_KEY && operation.number > TXN_STEP_BYTES);
         if (is_long) {
@@ -271,7 +380,7 @@ const char *operations_run(struct participant *participant, uint32_t partition,
             io_standby_take_back(&shard->standby);
         }
         if (!is_good) {
-            return step_malformed;
+            return running.error;
         }
         if (participant->results.size > EFFECTS_BYTES_MAX) {
             return txn_too_large;
@@ -288,14 +397,13 @@ const char *operations_run(struct participant *participant, uint32_t partition,
 
 /* ── reading without locks ───────────────────────────────────────────────────────────────────── */
 
-bool operations_are_hidden(const struct shard *shard, uint32_t partition, struct slice operations)
+bool operations_are_hidden(const struct shard *shard, struct slice operations)
 {
-    struct operation operation;
+    struct key_place place;
     for (struct wire wire = wire_of(operations);
-         locks_may_be(shard) && operation_next(&wire, &operation);) {
-        if (operation.kind == OPERATION_KEY &&
-            locks_hold_key(shard, partition, keyspace_hash(&shard->keyspace, operation.text),
-                           /* is_write= */ false)) {
+         locks_may_be(shard) &&
+         operations_next_key(&shard->keyspace, &wire, /* repeats= */ true, &place);) {
+        if (locks_hold_key(shard, place.partition, place.hash, /* is_write= */ false)) {
             return true;
         }
     }
@@ -304,7 +412,7 @@ bool operations_are_hidden(const struct shard *shard, uint32_t partition, struct
 
 enum job_outcome read_begin(struct participant *participant, struct job *job)
 {
-    return operations_are_hidden(participant->shard, job->partition, job->step.body)
+    return operations_are_hidden(participant->shard, job->step.body)
                ? JOB_WAITS
                : check_begin(participant, job);
 }
@@ -314,9 +422,9 @@ void read_end(struct participant *participant, struct job *job)
 {
     const char *error = operations_run(participant, job->partition, &job->step, NULL);
     struct slice results = buffer_slice(&participant->results);
-    if (error != NULL) {
+    if (error != NULL && error != needs_locks) {
         (void)job_fail(participant, job, error);
-    } else if (results.size > TXN_STEP_BYTES) {
+    } else if (error != NULL || results.size > TXN_STEP_BYTES) {
         (void)job_say(participant, job, STEP_LOST); /* only a holder keeps the rest */
     } else if ((job->step.flags & STEP_CONFIRMS) != 0 && !participant->are_results_newer) {
         (void)job_confirm(participant, job, STEP_DONE, results);
@@ -337,12 +445,13 @@ static bool key_holds(struct participant *participant, const struct job *job, st
                       bool was_there, uint64_t index)
 {
     struct shard *shard = participant->shard;
-    const struct kv *kv = shard->keyspace.partitions[job->partition];
+    uint32_t partition = keyspace_partition(&shard->keyspace, key);
+    const struct kv *kv = shard->keyspace.partitions[partition];
     uint64_t hash = kv_hash(kv, key);
     uint64_t now_ms = job->step.now_ms > shard->now_ms ? job->step.now_ms : shard->now_ms;
     bool is_due = was_there && kv_is_due(kv, key, hash, now_ms);
-    if ((is_due && !replica_is_drained(job->replica)) ||
-        locks_hold_key(shard, job->partition, hash, /* is_write= */ is_due)) {
+    if (!group_owns(job->range, partition) || (is_due && !replica_is_drained(job->replica)) ||
+        locks_hold_key(shard, partition, hash, /* is_write= */ is_due)) {
         return false;
     }
     const struct kv_entry *entry = kv_peek(kv, key, hash);
@@ -350,8 +459,8 @@ static bool key_holds(struct participant *participant, const struct job *job, st
         return entry != NULL && was_there && kv_entry_version(entry) <= index;
     }
     removals_begin(&shard->keyspace);
-    return shard->groups[job->partition].applied <= index ||
-           !removals_since(&shard->keyspace, job->partition, hash, index);
+    return shard->groups[partition].applied <= index ||
+           !removals_since(&shard->keyspace, partition, hash, index);
 }
 
 void check_end(struct participant *participant, struct job *job)

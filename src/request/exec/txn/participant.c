@@ -57,8 +57,9 @@ void participant_init(struct participant *participant, struct dispatch *dispatch
 static void job_free(struct job *job)
 {
     list_remove(&job->in_jobs);
-    list_remove(&job->in_partition);
+    list_remove(&job->in_group);
     buffer_free(&job->wanted.hashes);
+    buffer_free(&job->places);
     mem_free(job);
 }
 
@@ -79,6 +80,7 @@ void participant_deinit(struct participant *participant)
     mem_free(participant->jobs_of);
     mem_free(participant->scanned);
     mem_free(participant->args.argv);
+    arena_free(&participant->arena);
     buffer_free(&participant->results);
     buffer_free(&participant->scratch);
 }
@@ -220,10 +222,17 @@ static bool reads(enum step_kind kind)
     return kind == STEP_READ || kind == STEP_LOCK || kind == STEP_CHECK || kind == STEP_BY_KEY;
 }
 
-static bool is_unfit(const struct shard *shard, uint32_t partition, enum step_kind kind)
+/* A partition of the range that cannot take such a step; UINT32_MAX: there is none. */
+static uint32_t unfit_partition(const struct shard *shard, uint32_t range, enum step_kind kind)
 {
-    const struct group *group = &shard->groups[partition];
-    return group_is_damaged(group) || (reads(kind) && group_is_disputed(group));
+    bool is_any = UNLIKELY(shard->damaged_count + shard->disputed_count > 0);
+    for (uint32_t p = group_first(range); is_any && group_owns(range, p); p++) {
+        const struct group *group = &shard->groups[p];
+        if (group_is_damaged(group) || (reads(kind) && group_is_disputed(group))) {
+            return p;
+        }
+    }
+    return UINT32_MAX;
 }
 
 static bool takes_steps(const struct shard *shard, const struct replica *replica)
@@ -234,27 +243,29 @@ static bool takes_steps(const struct shard *shard, const struct replica *replica
 bool partition_is_readable(const struct shard *shard, uint32_t partition)
 {
     return takes_steps(shard, consensus_replica(shard->consensus, partition)) &&
-           !is_unfit(shard, partition, STEP_READ);
+           unfit_partition(shard, partition, STEP_READ) == UINT32_MAX;
 }
 
 static enum job_outcome job_begin(struct participant *participant, struct job *job)
 {
     struct shard *shard = participant->shard;
-    if (job->is_cancelled) {
+    /* An earlier sending of a DECIDE may be in the log, which its own partition knows. */
+    uint32_t range = job->step.kind == STEP_DECIDE ? job->partition : job->range;
+    if (job->is_cancelled || group_width(range) > group_width(job->replica->group)) {
         return job_say(participant, job, STEP_LOST);
     }
-    if (UNLIKELY(is_unfit(shard, job->partition, job->step.kind))) {
-        if (job->step.kind == STEP_DECIDE) { /* an earlier sending of it may be in the log */
+    uint32_t unfit = unfit_partition(shard, range, job->step.kind);
+    if (UNLIKELY(unfit != UINT32_MAX)) {
+        if (job->step.kind == STEP_DECIDE) {
             return job_fail(participant, job, txn_home_damaged);
         }
-        leader_reply_unfit(shard, job->partition, answer_begin(&shard->answers, &job->asker));
+        leader_reply_unfit(shard, unfit, answer_begin(&shard->answers, &job->asker));
         answer_end(&shard->answers, &job->asker, NULL);
         return JOB_ANSWERED;
     }
     enum job_outcome outcome = takes_steps(shard, job->replica)
                                    ? halves[job->step.kind].begin(participant, job)
                                    : JOB_WAITS;
-    /* Not of a DECIDE: an earlier sending of it may be in the log. */
     if (outcome == JOB_WAITS && job->step.kind != STEP_DECIDE &&
         shard->timer_ms - job->since_ms >= txn_patience_ms(shard)) {
         return job_say(participant, job, STEP_AGAIN);
@@ -274,11 +285,13 @@ static bool job_advance(struct participant *participant, struct job *job)
             return outcome == JOB_WAITS;
         }
         job->is_begun = true;
+        list_remove(&job->in_group);
     }
     if (job->replica->applied < job->index) {
         return true;
     }
-    if (UNLIKELY(participant->shard->groups[job->partition].is_spoiled) && reads(job->step.kind)) {
+    if (reads(job->step.kind) &&
+        UNLIKELY(unfit_partition(participant->shard, job->range, STEP_WRITE) != UINT32_MAX)) {
         (void)job_fail(participant, job, spoiled_try_again);
         return false;
     }
@@ -296,7 +309,9 @@ static void job_keep(struct participant *participant, struct job *job)
         behind = behind->previous;
     }
     list_push(behind, &job->in_jobs);
-    list_push(&participant->jobs_of[job->partition], &job->in_partition);
+    if (!job->is_begun) {
+        list_push(&participant->jobs_of[job->replica->first], &job->in_group);
+    }
 }
 
 void participant_take(struct participant *participant, uint32_t partition, struct slice step,
@@ -314,7 +329,7 @@ void participant_take(struct participant *participant, uint32_t partition, struc
     ASSERT(job->replica != NULL);
     job->term = job->replica->term;
     list_init(&job->in_jobs);
-    list_init(&job->in_partition);
+    list_init(&job->in_group);
     memcpy(job->bytes, step.data, step.size);
     participant_follow(participant, /* is_leaving= */ false);
     if (!step_read(slice_make(job->bytes, step.size), &job->step)) {
@@ -322,6 +337,7 @@ void participant_take(struct participant *participant, uint32_t partition, struc
         job_free(job);
         return;
     }
+    job->range = step_range(partition, job->step.shift);
     participant->clock =
         job->step.stamp > participant->clock ? job->step.stamp : participant->clock;
     if (job_advance(participant, job)) {
@@ -337,9 +353,11 @@ bool participant_read(struct participant *participant, uint32_t partition, const
     const struct shard *shard = participant->shard;
     struct replica *replica = consensus_replica(shard->consensus, partition);
     bool confirms = (step->flags & STEP_CONFIRMS) != 0;
-    if (!replica_is_leader(replica) || !partition_is_readable(shard, partition) ||
+    if (!replica_is_leader(replica) || step->shift > shard->consensus->shift ||
+        !takes_steps(shard, replica) ||
+        unfit_partition(shard, step_range(partition, step->shift), STEP_READ) != UINT32_MAX ||
         (confirms && !has_lease(participant, replica)) ||
-        operations_are_hidden(shard, partition, step->body) ||
+        operations_are_hidden(shard, step->body) ||
         operations_run(participant, partition, step, NULL) != NULL) {
         return false;
     }
@@ -387,7 +405,8 @@ void participant_follow(struct participant *participant, bool is_leaving)
         struct holder *holder = OWNER_OF(at, struct holder, in_all);
         next = at->next;
         if (is_leaving ||
-            !(leads(shard, holder->partition, holder->term) || MUTANT(MUT_LOCK_OUTLIVES_TERM)) ||
+            !(leads(shard, holder->own.partition, holder->term) ||
+              MUTANT(MUT_LOCK_OUTLIVES_TERM)) ||
             (is_replaced && holder->state == HOLDER_ACTIVE)) {
             holder_free(participant, holder);
         }

@@ -22,42 +22,59 @@ enum holder_state {
     HOLDER_TOLD,      /* its record is to be forgotten */
 };
 
-/* A transaction in one partition. */
-struct holder {
+/* What a holder has in one partition. */
+struct share {
     struct lock lock;
+    struct holder *holder;
+    struct share *next; /* owned */
+    uint32_t partition;
+    struct buffer effects; /* until they are logged; those of holder->own are its `body` */
+};
+
+/* A transaction in one group.  Each partition keeps a prepared record of its own, so groups can
+ * split at any time; a new leader makes a holder for each record. */
+struct holder {
+    struct share own; /* of the partition that its steps are sent to; the others follow it */
     struct list in_all;
     struct txn_id id;
     enum holder_state state;
-    uint32_t partition, home;
+    uint32_t home;
     uint64_t term;
     uint64_t logged_before; /* the end of the log when it took its first locks */
+    uint64_t finished_at;   /* the index of its COMMIT or ABORT */
     uint64_t stamp;
-    uint64_t grant;  /* 0: its coordinator cannot go on with it */
-    uint64_t count;  /* of steps */
-    uint64_t taken;  /* of those whose effects are in `body` */
-    uint64_t due_ms; /* then it is dropped, or asked about, or told again */
+    uint64_t grant;    /* 0: its coordinator cannot go on with it */
+    uint64_t count;    /* of steps */
+    uint64_t taken;    /* of those whose effects are in `body` */
+    uint64_t due_ms;   /* then it is dropped, or asked about, or told again */
+    uint64_t since_ms; /* when it was made, or prepared */
+    bool is_shared;    /* STEP_IS_SHARED */
     uint32_t patience_ms;
     uint32_t errands; /* under way for it */
     bool has_errand_failed;
     struct effects *effects; /* owned; NULL: no call has written */
-    struct buffer body;      /* its effects; a long reply; the partitions to be told */
+    struct buffer body;      /* its effects; a long reply; the ranges to be told */
     size_t done;             /* of those bytes: logged, or sent */
     uint32_t chunks;
 };
 
 struct job {
-    struct list in_jobs, in_partition;
+    struct list in_jobs, in_group;
     struct step step; /* borrows from `bytes` */
     struct asker asker;
     struct request_origin origin;
     struct replica *replica;
-    uint32_t partition;
+    uint32_t partition, range;
     uint64_t term, since_ms;
     uint64_t index;
     bool is_begun;
     bool is_cancelled; /* its transaction was aborted */
+    uint32_t held_at;  /* the partition in which it has last found a key locked */
     bool has_waited;
-    struct hash_set wanted;
+    bool meets_stuck;       /* a holder in its way has been there for long */
+    struct hash_set wanted; /* of a LOCK: the keys of all partitions together */
+    struct buffer places;   /* the same, each as a struct key_place */
+    uint64_t partitions;    /* of the range, that have some of them: partition_bit */
     char bytes[];
 };
 
@@ -69,11 +86,11 @@ struct participant {
     struct dispatch *dispatch;
     struct shard *shard;
     struct txn_stats *stats;
-    uint64_t clock; /* Lamport's: the highest stamp that this node has seen */
+    uint64_t clock; /* the highest stamp that this node has seen (txns_stamp) */
     uint64_t grants;
     struct list holders;
     struct list jobs;     /* the oldest transaction's first */
-    struct list *jobs_of; /* owned: the same by partition, in no order */
+    struct list *jobs_of; /* owned: those that have not begun, by replica->first */
     struct list errands;  /* that have come back (resolver.c) */
     uint64_t *scanned;    /* owned, by partition: the term in which its records were looked at */
     uint64_t tick_ms, ticks;
@@ -84,11 +101,12 @@ struct participant {
     struct buffer results, scratch;
     bool are_results_newer; /* than the index of their step, or may be */
     struct command_args args;
+    struct arena arena;
 };
 
 /* ── participant.c ───────────────────────────────────────────────────────────────────────────── */
 
-extern const char step_malformed[], txn_too_large[], txn_home_damaged[];
+extern const char step_malformed[], txn_too_large[], txn_home_damaged[], txn_stuck[];
 
 void participant_init(struct participant *participant, struct dispatch *dispatch,
                       struct shard *shard, struct txn_stats *stats);
@@ -133,6 +151,13 @@ static inline enum job_outcome job_say(struct participant *participant, const st
 
 /* ── holders.c ───────────────────────────────────────────────────────────────────────────────── */
 
+static inline struct share *share_at(struct list *in_partition)
+{
+    return OWNER_OF(in_partition, struct share, lock.in_partition);
+}
+
+/* NULL: the transaction holds nothing in the partition. */
+struct share *share_find(struct participant *participant, uint32_t partition, struct txn_id id);
 struct holder *holder_new(struct participant *participant, uint32_t partition, struct txn_id id);
 void holder_free(struct participant *participant, struct holder *holder);
 struct holder *holder_find(struct participant *participant, uint32_t partition, struct txn_id id);
@@ -149,14 +174,14 @@ enum job_outcome touch_begin(struct participant *participant, struct job *job);
 
 /* ── operations.c ────────────────────────────────────────────────────────────────────────────── */
 
-/* The keys that they need, sorted. */
-void operations_keys(const struct keyspace *keyspace, struct slice operations,
-                     struct hash_set *out);
+/* The next key that they lock or read.  A key that was asked for before counts only if `repeats`. */
+bool operations_next_key(const struct keyspace *keyspace, struct wire *operations, bool repeats,
+                         struct key_place *out);
 /* Into participant->results; holder NULL: without locks.  Returns the error, or NULL. */
 const char *operations_run(struct participant *participant, uint32_t partition,
                            const struct step *step, struct holder *holder);
 /* A prepared write stands in the way of reading them. */
-bool operations_are_hidden(const struct shard *shard, uint32_t partition, struct slice operations);
+bool operations_are_hidden(const struct shard *shard, struct slice operations);
 
 /* It may have been written or removed behind the index.  entry NULL: it is not there. */
 bool key_is_newer(struct shard *shard, uint32_t partition, const struct kv_entry *entry,
@@ -191,7 +216,7 @@ void forget_told(struct participant *participant, uint32_t partition);
 /* For a record that an earlier leader has logged. */
 struct holder *resolver_adopt(struct participant *participant, uint32_t partition,
                               const struct prepared *record);
-/* Sends COMMIT to the other partitions of a HOLDER_DECIDED. */
+/* Sends COMMIT to the ranges of a HOLDER_DECIDED. */
 void resolver_tell(struct participant *participant, struct holder *holder);
 void resolver_take_errands(struct participant *participant);
 void resolver_tick(struct participant *participant);

@@ -42,19 +42,19 @@ static void errand_take(struct answer_taker *taker, struct slice resp)
 }
 
 static void errand_send(struct participant *participant, struct holder *holder, uint32_t to,
-                        enum step_kind kind)
+                        uint32_t shift, enum step_kind kind)
 {
     struct errand *errand = mem_alloc(sizeof(*errand));
     *errand = (struct errand){
         .taker = { .take = errand_take },
         .participant = participant,
         .id = holder->id,
-        .partition = holder->partition,
+        .partition = holder->own.partition,
         .term = holder->term,
         .kind = kind,
     };
     holder->errands++;
-    step_send(participant, to, &(struct step){ .kind = kind, .id = holder->id },
+    step_send(participant, to, &(struct step){ .kind = kind, .id = holder->id, .shift = shift },
               &(struct asker){ .kind = ASKER_TAKER, .taker = &errand->taker }, NULL);
 }
 
@@ -64,9 +64,9 @@ static void follow_home(struct participant *participant, const struct holder *ho
     struct step step = { .kind = is_committed ? STEP_COMMIT : STEP_ABORT, .id = holder->id };
     participant->stats->resolved++;
     log_event(participant->shard->consensus->log, LOG_INFO, "transaction_resolved", LOG_SELDOM,
-              LOG_U64("partition", holder->partition), LOG_U64("home", holder->home),
+              LOG_U64("partition", holder->own.partition), LOG_U64("home", holder->home),
               LOG_BOOL("committed", is_committed));
-    step_send(participant, holder->partition, &step, NULL, NULL);
+    step_send(participant, holder->own.partition, &step, NULL, NULL);
 }
 
 static void errand_end(struct participant *participant, const struct errand *errand)
@@ -84,7 +84,7 @@ static void errand_end(struct participant *participant, const struct errand *err
         follow_home(participant, holder, errand->status == STEP_DONE);
     } else if (holder->state == HOLDER_DECIDED && holder->errands == 0 &&
                (!holder->has_errand_failed || MUTANT(MUT_FORGETS_EARLY))) {
-        TXN_NOTE(participant->shard, "txn_told", holder->partition);
+        TXN_NOTE(participant->shard, "txn_told", holder->own.partition);
         holder->state = HOLDER_TOLD;
         holder->due_ms = now_ms + FORGET_MS;
     }
@@ -127,13 +127,20 @@ struct holder *resolver_adopt(struct participant *participant, uint32_t partitio
     return holder;
 }
 
+/* After a failure each partition is told by itself: its group may have split, or have a damaged
+ * partition. */
 void resolver_tell(struct participant *participant, struct holder *holder)
 {
+    bool is_by_partition = holder->has_errand_failed;
     holder->has_errand_failed = false;
     for (struct wire wire = wire_of(buffer_slice(&holder->body)); wire.left.size > 0;) {
-        uint32_t partition = wire_below(&wire, participant->shard->keyspace.count);
-        if (!wire.has_failed) {
-            errand_send(participant, holder, partition, STEP_COMMIT);
+        uint32_t range = wire_below(&wire, GROUP_META);
+        if (wire.has_failed || !group_exists(range, participant->shard->keyspace.count)) {
+            break;
+        }
+        uint32_t shift = is_by_partition ? 0 : (uint32_t)__builtin_ctz(group_width(range));
+        for (uint32_t p = group_first(range); group_owns(range, p); p += 1u << shift) {
+            errand_send(participant, holder, p, shift, STEP_COMMIT);
         }
     }
     if (holder->errands == 0) {
@@ -151,7 +158,7 @@ static void holder_lapse(struct participant *participant, struct holder *holder)
         break;
     case HOLDER_PREPARED:
         if (!MUTANT(MUT_PREPARED_FOR_EVER) && holder->home < participant->shard->keyspace.count) {
-            errand_send(participant, holder, holder->home, STEP_ASK);
+            errand_send(participant, holder, holder->home, /* shift= */ 0, STEP_ASK);
         }
         break;
     case HOLDER_DECIDED:
@@ -159,7 +166,7 @@ static void holder_lapse(struct participant *participant, struct holder *holder)
         break;
     case HOLDER_TOLD:
         holder->due_ms = participant->shard->timer_ms + FORGET_MS;
-        forget_told(participant, holder->partition);
+        forget_told(participant, holder->own.partition);
         break;
     case HOLDER_FINISHING:
     case HOLDER_DECIDING:

@@ -302,8 +302,7 @@ static bool keep_effects(struct workspace *workspace, const struct txn_request *
         struct slice body = buffer_slice(&effects->parts[i].body);
         struct part *part = workspace_part(workspace, effects->parts[i].partition);
         ASSERT(part->is_used && part->grant != 0);
-        buffer_append_slice(&part->effects, body);
-        part->is_written |= body.size > 0;
+        part_add_effects(part, effects->parts[i].partition, body);
         if (!is_last && body.size > 0 && !MUTANT(MUT_BATCH_UNSEEN)) {
             bool is_good = effects_apply(workspace_kv(workspace, part->partition), body,
                                          UINT64_C(1) << 47 | ++workspace->flushes);

@@ -102,18 +102,26 @@ static struct shipment *shipment_add(struct workspace *workspace, const struct c
     return &workspace->shipments[workspace->shipments_count++];
 }
 
+struct slice shipping_encode(struct txns *txns, const struct command *command, uint32_t argc,
+                             const struct slice *argv, struct writer writer)
+{
+    struct buffer *call = &txns->scratch;
+    size_t size = forward_wire_call_size(command, argc, argv);
+    call->size = 0;
+    forward_wire_call_write(command, argc, argv, buffer_reserve(call, size));
+    call->size = size;
+    if (UNLIKELY(writer.origin != 0)) {
+        event_append_writer(call, writer);
+    }
+    return buffer_slice(call);
+}
+
 static void ship(struct workspace *workspace, struct command_ctx *ctx, struct copy *copy)
 {
-    struct buffer *call = &workspace->txns->scratch;
-    size_t size = forward_wire_call_size(ctx->command, ctx->argc, ctx->argv);
-    call->size = 0;
-    forward_wire_call_write(ctx->command, ctx->argc, ctx->argv, buffer_reserve(call, size));
-    call->size = size;
-    if (UNLIKELY(ctx->effects->writer.origin != 0)) {
-        event_append_writer(call, ctx->effects->writer);
-    }
+    struct slice call =
+        shipping_encode(workspace->txns, ctx->command, ctx->argc, ctx->argv, ctx->effects->writer);
     if (workspace->next_shipment < workspace->shipments_count) {
-        replay(workspace, ctx, buffer_slice(call));
+        replay(workspace, ctx, call);
         return;
     }
     if (copy->rent >= copy->cost) {
@@ -121,7 +129,7 @@ static void ship(struct workspace *workspace, struct command_ctx *ctx, struct co
         return;
     }
     bool was_wanted = copy->part->is_wanted;
-    struct shipment *shipment = shipment_add(workspace, ctx, copy->part, buffer_slice(call));
+    struct shipment *shipment = shipment_add(workspace, ctx, copy->part, call);
     if (shipment == NULL) {
         halt(workspace, ctx->reply);
         return;

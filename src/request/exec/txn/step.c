@@ -5,13 +5,17 @@
 
 #include "base/endian.h"
 
+enum { SHIFT_AT = 8 }; /* bit of the flags */
+
 void step_write(struct buffer *to, const struct step *step)
 {
     buffer_append_varint(to, step->kind);
     store_u64(buffer_reserve(to, sizeof(uint64_t)), step->id.process);
     to->size += sizeof(uint64_t);
-    const uint64_t numbers[] = { step->id.number, step->stamp,       step->grant,  step->count,
-                                 step->index,     step->patience_ms, step->now_ms, step->flags };
+    const uint64_t numbers[] = { step->id.number, step->stamp,
+                                 step->grant,     step->count,
+                                 step->index,     step->patience_ms,
+                                 step->now_ms,    step->flags | step->shift << SHIFT_AT };
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
         buffer_append_varint(to, numbers[i]);
     }
@@ -31,9 +35,11 @@ bool step_read(struct slice bytes, struct step *out)
     out->index = wire_number(&wire);
     out->patience_ms = wire_below(&wire, UINT32_MAX);
     out->now_ms = wire_number(&wire);
-    out->flags = wire_below(&wire, STEP_FLAGS_END);
+    uint32_t flags = wire_below(&wire, (STEP_SHIFT_MAX + 1) << SHIFT_AT);
+    out->shift = flags >> SHIFT_AT;
+    out->flags = flags % (1 << SHIFT_AT);
     out->body = wire.left;
-    return !wire.has_failed && out->now_ms <= EXPIRE_MS_MAX;
+    return !wire.has_failed && out->flags < STEP_FLAGS_END && out->now_ms <= EXPIRE_MS_MAX;
 }
 
 void step_reply_write(struct buffer *to, const struct step_reply *reply)

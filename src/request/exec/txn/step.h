@@ -1,12 +1,15 @@
 /*
- * step.h — what a transaction asks of one partition's leader, and the replies, as bytes.  Pure.
+ * step.h — what a transaction asks of one group's leader, and the replies, as bytes.  Pure.
  *
  * A step travels as a forwarded request (forward_wire.h), and its reply as a bulk string.  An error
  * in its place ends the transaction, and is its answer.  Numbers and texts are those of
  * base/wire.h.
  *
- *   step    kind, u64 process, number (the id), stamp, grant, count, index, patience, time, flags,
- *           body
+ * A step is sent to one partition.  Its *range* is the aligned 2^shift partitions around that one,
+ * which lie in one group.  Before cluster version 0.4 the shift is 0.
+ *
+ *   step    kind, u64 process, number (the id), stamp, grant, count, index, patience, time,
+ *           flags + 256 * shift, body
  *   reply   status, stamp, grant, time, applied index, logged index, flags, body
  *
  *   step      its body                          the reply's
@@ -19,14 +22,16 @@
  *             with STEP_HAS_NUMBER first the    the answer, if the number was used before
  *             five numbers of an origin
  *   WRITE     effects, of which more follow     -
- *   PREPARE   home, effects                     -
- *   DECIDE    digest, partitions, answer,       the answer, if the number was used before
+ *   PREPARE   home, shares, effects             -
+ *   DECIDE    digest, ranges, answer, shares,   the answer, if the number was used before
  *             effects
  *   COMMIT, ABORT, TOUCH                        -
  *   BY_KEY    opcode, and pairs: key, index     pairs: applied index, or 0 if that is no higher;
- *             the
- *                                               command's reply, or nothing if the key is newer
+ *                                               the command's reply, or nothing if the key is newer
  *   ASK       -                                 -    the status is the decision
+ *
+ * `effects` are those of the step's own partition.  `shares` stand there only with a shift: a text
+ * of pairs, another partition and its effects.  `ranges` are numbered like groups (group_number.h).
  *
  *   operation                           its result
  *   KEY        key, what it may cost    0 if it is missing, else its first expiry or 1; version,
@@ -38,12 +43,16 @@
  *   PARTITION  -                        the number of keys of each database
  *   NAMES      a pattern, or nothing    a text of triples: key, type, expiry
  *   READOUT    ticket                   1 if the partition's view was opened
+ *   USE        key, for the next RUN    without locks, 1 if it is there; else nothing
+ *   RUN        as CALL                  as CALL.  It is a client's request: the leader prepares it,
+ *                                       and runs it by its own time
  *
  * Read next: txn.h.
  */
 #pragma once
 
 #include "command/prepared.h"
+#include "sharding/group_number.h"
 
 enum step_kind {
     STEP_READ,
@@ -66,8 +75,17 @@ enum step_flag {
     STEP_HAS_NUMBER = 1 << 1,   /* its client has numbered it */
     STEP_CONFIRMS = 1 << 2,     /* a READ that may need no CHECK */
     STEP_TELLS_OTHERS = 1 << 3, /* a DECIDE whose coordinator sends the COMMITs */
-    STEP_FLAGS_END = 1 << 4,
+    STEP_IS_SHARED = 1 << 4,    /* by unrelated clients; it locks in one round */
+    STEP_GIVES_WAY = 1 << 5,    /* a LOCK that fails rather than wait for a stuck one */
+    STEP_FLAGS_END = 1 << 6,
 };
+
+enum { STEP_SHIFT_MAX = 6 }; /* the partitions of a range are the bits of one word */
+
+static inline uint32_t step_range(uint32_t partition, uint32_t shift)
+{
+    return group_number(partition >> shift << shift, 1u << shift);
+}
 
 struct step {
     enum step_kind kind;
@@ -79,6 +97,7 @@ struct step {
     uint32_t patience_ms; /* so long its coordinator may be silent */
     uint64_t now_ms;      /* the time by which calls go; 0: no leader has told one yet */
     uint32_t flags;       /* enum step_flag */
+    uint32_t shift;
     struct slice body;
     bool is_pop; /* not sent: it is the DECIDE of a pop (request.is_pop) */
 };
@@ -127,6 +146,8 @@ enum operation_kind {
     OPERATION_PARTITION,
     OPERATION_NAMES,
     OPERATION_READOUT,
+    OPERATION_USE,
+    OPERATION_RUN,
     OPERATION_KINDS,
 };
 

@@ -4,6 +4,8 @@
  * It would keep its locks in other groups until `request-timeout`.  So its attempt is aborted
  * before a step is sent for which there is no route, and when a leader that owes a reply answers no
  * pings.  The requests that need that leader are stranded: they wait without locks or claims.
+ *
+ * So do those that need a key whose lock is stuck, or the trouble would spread from key to key.
  */
 #include "request/exec/txn/coordinator.h"
 
@@ -20,7 +22,7 @@ static void strand_users(const struct part *part)
     bool is_known = false;
     guessed = guessed != NULL && !guessed->is_stopped ? guessed : NULL;
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        struct txn_request *request = request_at(at);
         if (!request->is_stopped && request_is_known_to_use(request, part)) {
             request->is_stranded = is_known = true;
         }
@@ -29,7 +31,7 @@ static void strand_users(const struct part *part)
         return;
     }
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
-        struct txn_request *request = OWNER_OF(at, struct txn_request, in_list);
+        struct txn_request *request = request_at(at);
         if (guessed == NULL || request == guessed) {
             request->is_stranded = true;
             request->stranded_at = part->partition + 1;
@@ -80,11 +82,22 @@ bool strand_if_home_unrouted(struct batch *batch)
     return is_unrouted;
 }
 
+void strand_at_stuck(struct part *part)
+{
+    struct batch *batch = part->batch;
+    strand_users(part);
+    batch->attempts = 1; /* waiting is no failure */
+    batch->rests = true;
+    batch->awaited++;
+    strand(batch);
+}
+
 void strand_if_unheard(struct batch *batch, uint64_t interval_ms)
 {
-    bool may_abort = batch->phase == PHASE_RUN || batch->phase == PHASE_PREPARE;
+    bool may_abort = batch->phase == PHASE_RUN || batch->phase == PHASE_PREPARE ||
+                     (batch->phase == PHASE_CHECK && batch->is_shared);
     bool is_unheard = false;
-    if (!batch->has_locks || !may_abort || MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
+    if (!(batch->has_locks || batch->is_shared) || !may_abort || MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
         return;
     }
     for (uint32_t i = 0; i < batch->workspace->parts_count; i++) {

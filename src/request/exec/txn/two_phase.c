@@ -12,7 +12,7 @@
 #include "network/protocol/reply_check.h"
 #include "partition/spoiled.h"
 
-enum { ENTRY_EXTRA_BYTES = 4096 }; /* beside the effects, for the disk's room */
+enum { ENTRY_EXTRA_BYTES = 8192 }; /* beside the effects, for the disk's room */
 
 const char txn_too_large[] =
     "ERR what it would change is too large for the log; nothing was written";
@@ -22,32 +22,68 @@ const char txn_home_damaged[] =
 
 /* ── logging ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* Whatever is logged in a partition takes along what can be forgotten there. */
-static bool log_body(struct participant *participant, uint32_t partition, struct buffer *body,
-                     const struct request_origin *origin)
+/* One entry of the group's log: a record for each of some partitions of one range. */
+struct records {
+    struct effect_record list[1 << STEP_SHIFT_MAX];
+    uint32_t count;
+    struct buffer bodies; /* one after the other */
+    size_t ended;         /* of those bytes: they belong to `list` */
+};
+
+static void records_begin(struct records *records)
 {
-    struct shard *shard = participant->shard;
-    struct list *locks = locks_of(shard, partition);
-    struct replica *replica = consensus_replica(shard->consensus, partition);
+    records->count = 0;
+    records->bodies = (struct buffer){ 0 };
+    records->ended = 0;
+}
+
+/* Makes a record of what was appended since the last one.  It takes along what can be forgotten in
+ * its partition. */
+static void records_add(struct participant *participant, struct records *records,
+                        uint32_t partition, const struct request_origin *origin)
+{
+    struct list *locks = locks_of(participant->shard, partition);
     for (struct list *at = locks->next; at != locks; at = at->next) {
-        const struct holder *holder = OWNER_OF(at, struct holder, lock.in_partition);
+        const struct holder *holder = share_at(at)->holder;
         if (holder->state == HOLDER_TOLD) {
             /* A decision is forgotten only when every other partition has confirmed it. */
             ASSERT(holder->errands == 0 && !holder->has_errand_failed);
-            prepared_append_forget(body, holder->id);
+            prepared_append_forget(&records->bodies, holder->id);
         }
     }
-    struct effect_record record = { partition, origin, buffer_slice(body) };
-    bool is_logged = !replica->has_transfer && !consensus_is_stuck(shard->consensus, replica) &&
-                     shard_propose_effects(shard, replica, &record, 1) == PROPOSE_OK;
-    for (struct list *at = locks->next, *next = NULL; is_logged && at != locks; at = next) {
-        struct holder *holder = OWNER_OF(at, struct holder, lock.in_partition);
+    ASSERT(records->count < ARRAY_COUNT(records->list));
+    records->list[records->count++] = (struct effect_record){
+        partition, origin, { NULL, records->bodies.size - records->ended }
+    };
+    records->ended = records->bodies.size;
+}
+
+static void drop_told(struct participant *participant, uint32_t partition)
+{
+    struct list *locks = locks_of(participant->shard, partition);
+    for (struct list *at = locks->next, *next = NULL; at != locks; at = next) {
         next = at->next;
-        if (holder->state == HOLDER_TOLD) {
-            holder_free(participant, holder);
+        if (share_at(at)->holder->state == HOLDER_TOLD) {
+            holder_free(participant, share_at(at)->holder);
         }
     }
-    buffer_free(body);
+}
+
+/* Frees their bodies. */
+static bool records_log(struct participant *participant, struct records *records)
+{
+    struct shard *shard = participant->shard;
+    struct replica *replica = consensus_replica(shard->consensus, records->list[0].partition);
+    for (size_t i = 0, at = 0; i < records->count; at += records->list[i++].body.size) {
+        records->list[i].body.data = records->bodies.size > 0 ? records->bodies.data + at : "";
+    }
+    bool is_logged =
+        !replica->has_transfer && !consensus_is_stuck(shard->consensus, replica) &&
+        shard_propose_effects(shard, replica, records->list, records->count) == PROPOSE_OK;
+    for (uint32_t i = 0; is_logged && i < records->count; i++) {
+        drop_told(participant, records->list[i].partition);
+    }
+    buffer_free(&records->bodies);
     return is_logged;
 }
 
@@ -58,28 +94,30 @@ static bool has_room_to_free(const struct participant *participant)
 
 void forget_told(struct participant *participant, uint32_t partition)
 {
-    struct buffer body = { 0 };
     if (has_room_to_free(participant)) {
-        (void)log_body(participant, partition, &body, NULL);
+        struct records records;
+        records_begin(&records);
+        records_add(participant, &records, partition, NULL);
+        (void)records_log(participant, &records);
     }
 }
 
 static enum job_outcome log_job(struct participant *participant, struct job *job,
-                                struct buffer *body, const struct request_origin *origin)
+                                struct records *records)
 {
     struct aof *aof = participant->shard->aof;
-    size_t bytes = body->size + ENTRY_EXTRA_BYTES;
+    size_t bytes = records->bodies.size + ENTRY_EXTRA_BYTES;
     struct consensus *consensus = participant->shard->consensus;
     enum aof_room room = (job->step.flags & STEP_ONLY_FREES) != 0 ? aof_room_to_free(aof, bytes)
                          : disks_lack_majority(consensus, job->replica) ? AOF_ROOM_NONE
                                                                         : aof_room(aof, bytes);
     if (room != AOF_ROOM_READY) {
-        buffer_free(body);
+        buffer_free(&records->bodies);
         return room == AOF_ROOM_SOON || disks_await_successor(consensus, job->replica)
                    ? JOB_WAITS
                    : job_fail(participant, job, error_disk_full);
     }
-    if (!log_body(participant, job->partition, body, origin)) {
+    if (!records_log(participant, records)) {
         return JOB_WAITS;
     }
     job->index = job->replica->window_last;
@@ -89,18 +127,19 @@ static enum job_outcome log_job(struct participant *participant, struct job *job
 /* ── preparing ───────────────────────────────────────────────────────────────────────────────── */
 
 /* Every replica would stop at a malformed one. */
-static bool stay_within_locks(struct participant *participant, const struct holder *holder)
+static bool stay_within_locks(struct participant *participant, const struct share *share,
+                              struct slice effects)
 {
     const struct keyspace *keyspace = &participant->shard->keyspace;
     bool is_good = true;
     io_standby_lend(&participant->shard->standby);
-    for (struct slice left = buffer_slice(&holder->body); is_good && left.size > 0;) {
+    for (struct slice left = effects; is_good && left.size > 0;) {
         struct slice key;
         enum effect_reach reach = effects_take_first(&left, &key);
         is_good = reach == REACH_NOTHING ||
-                  (reach == REACH_PARTITION && holder->lock.keys.is_whole) ||
-                  (reach == REACH_KEY && keyspace_partition(keyspace, key) == holder->partition &&
-                   hash_set_has(&holder->lock.keys, keyspace_hash(keyspace, key)));
+                  (reach == REACH_PARTITION && share->lock.keys.is_whole) ||
+                  (reach == REACH_KEY && keyspace_partition(keyspace, key) == share->partition &&
+                   hash_set_has(&share->lock.keys, keyspace_hash(keyspace, key)));
     }
     io_standby_take_back(&participant->shard->standby);
     return is_good || MUTANT(MUT_EFFECTS_TRUSTED);
@@ -148,37 +187,85 @@ static enum job_outcome say_never(struct participant *participant, struct job *j
     return job_confirm(participant, job, STEP_LOST, slice_from(""));
 }
 
-/* What its calls have done here comes before the coordinator's effects.  Returns the error, or
- * NULL. */
-static const char *take_effects(struct participant *participant, struct job *job,
-                                struct holder *holder, struct slice effects)
+/* False: the holder has no lock in the partition. */
+static bool add_effects(struct participant *participant, struct holder *holder, uint32_t partition,
+                        struct slice effects)
 {
+    struct share *share = share_find(participant, partition, holder->id);
+    if (share == NULL || share->holder != holder) {
+        return false;
+    }
+    buffer_append_slice(share == &holder->own ? &holder->body : &share->effects, effects);
+    return true;
+}
+
+/* The functions that take effects return the error, or NULL. */
+static const char *take_effects_of_calls(struct participant *participant, struct holder *holder)
+{
+    uint64_t broken = seals_broken;
+    io_standby_lend(&participant->shard->standby);
+    bool is_whole = effects_finish(holder->effects);
+    io_standby_take_back(&participant->shard->standby);
+    if (!is_whole || seals_broken != broken) {
+        return is_whole ? spoiled_try_again : txn_too_large;
+    }
+    for (uint32_t i = 0; i < holder->effects->count; i++) {
+        const struct effects_part *part = &holder->effects->parts[i];
+        is_whole &= add_effects(participant, holder, part->partition, buffer_slice(&part->body));
+    }
+    holder_drop_effects(participant, holder);
+    return is_whole ? NULL : step_malformed;
+}
+
+static const char *take_shares(struct participant *participant, struct holder *holder,
+                               struct wire shares)
+{
+    while (shares.left.size > 0) {
+        uint32_t partition = wire_below(&shares, participant->shard->keyspace.count);
+        struct slice effects = wire_text(&shares);
+        if (shares.has_failed || !add_effects(participant, holder, partition, effects) ||
+            !stay_within_locks(participant, share_find(participant, partition, holder->id),
+                               effects)) {
+            return step_malformed;
+        }
+    }
+    size_t bytes = 0;
+    for (const struct share *share = holder->own.next; share != NULL; share = share->next) {
+        bytes += share->effects.size + share->lock.keys.hashes.size;
+    }
+    return bytes <= thresholds.txn_shares_bytes ? NULL : txn_too_large;
+}
+
+/* What its calls have done here comes before the coordinator's effects. */
+static const char *take_effects(struct participant *participant, struct job *job,
+                                struct holder *holder, struct wire body)
+{
+    bool is_last = job->step.kind != STEP_WRITE;
+    struct slice shares = is_last && job->step.shift > 0 ? wire_text(&body) : slice_from("");
+    for (const struct share *share = holder->own.next; share != NULL; share = share->next) {
+        if (UNLIKELY(group_is_damaged(&participant->shard->groups[share->partition]))) {
+            return spoiled_try_again;
+        }
+    }
     if (holder->taken > job->step.count) { /* the step has had to wait, or was sent again */
         return NULL;
     }
     holder->taken = job->step.count + 1;
     holder_hear(participant, holder, &job->step);
-    if (holder->state != HOLDER_ACTIVE) { /* its next chunk is due */
-        return effects.size == 0 ? NULL : step_malformed;
+    if (body.has_failed || holder->state != HOLDER_ACTIVE) { /* its next chunk is due */
+        return !body.has_failed && body.left.size == 0 ? NULL : step_malformed;
     }
-    if (holder->effects != NULL) {
-        uint64_t broken = seals_broken;
-        io_standby_lend(&participant->shard->standby);
-        bool is_whole = effects_finish(holder->effects);
-        io_standby_take_back(&participant->shard->standby);
-        if (!is_whole || seals_broken != broken) {
-            return is_whole ? spoiled_try_again : txn_too_large;
-        }
-        if (holder->effects->count > 0) {
-            buffer_append_slice(&holder->body, buffer_slice(&holder->effects->parts[0].body));
-        }
-        holder_drop_effects(participant, holder);
+    const char *error = holder->effects != NULL ? take_effects_of_calls(participant, holder) : NULL;
+    error = error != NULL ? error : take_shares(participant, holder, wire_of(shares));
+    if (error != NULL) {
+        return error;
     }
-    buffer_append_slice(&holder->body, effects);
-    bool fits =
-        holder->body.size <= EFFECTS_BYTES_MAX && holder->lock.keys.hashes.size <= TXN_STEP_BYTES;
-    return !fits ? txn_too_large
-           : job->step.kind == STEP_WRITE || stay_within_locks(participant, holder)
+    buffer_append_slice(&holder->body, body.left);
+    if (holder->body.size > EFFECTS_BYTES_MAX ||
+        holder->own.lock.keys.hashes.size > TXN_STEP_BYTES) {
+        return txn_too_large;
+    }
+    return !is_last || stay_within_locks(participant, &holder->own, buffer_slice(&holder->body))
                ? NULL
                : step_malformed;
 }
@@ -189,10 +276,57 @@ enum job_outcome write_begin(struct participant *participant, struct job *job)
     if (holder == NULL || holder->state != HOLDER_ACTIVE) {
         return job_say(participant, job, STEP_LOST);
     }
-    const char *error = take_effects(participant, job, holder, job->step.body);
+    const char *error = take_effects(participant, job, holder, wire_of(job->step.body));
     holder->count++;
     return error != NULL ? refuse(participant, job, holder, error)
                          : job_reply(participant, job, holder, STEP_DONE, slice_from(""));
+}
+
+/* bytes: of all its effects, of which `chunk` is the next part. */
+static void prepare_share(struct participant *participant, struct records *records,
+                          const struct share *share, size_t bytes, struct slice chunk)
+{
+    bool is_inline =
+        bytes > 0 && bytes == chunk.size && bytes <= PREPARED_INLINE_BYTES_MAX &&
+        feature_is_on(participant->shard->keyspace.cluster_version, FEATURE_INLINE_PREPARED);
+    struct prepared record = {
+        .id = share->holder->id,
+        .flags = (bytes > 0 ? PREPARED_WRITES : 0) | (is_inline ? PREPARED_INLINE : 0) |
+                 (share->lock.keys.is_whole ? PREPARED_WHOLE : 0),
+        .home = share->holder->home,
+        .chunks = share->holder->chunks,
+        .list = buffer_slice(&share->lock.keys.hashes),
+    };
+    prepared_append(&records->bodies, &record, chunk);
+    records_add(participant, records, share->partition, NULL);
+}
+
+/* The holder's first entry prepares its other partitions as well.  That holds for a decision too:
+ * the home's session may still refuse it when it is applied, which no other partition can know. */
+static void records_begin_with_shares(struct participant *participant, struct records *records,
+                                      const struct holder *holder)
+{
+    records_begin(records);
+    for (const struct share *share = holder->own.next;
+         holder->state == HOLDER_ACTIVE && share != NULL; share = share->next) {
+        prepare_share(participant, records, share, share->effects.size,
+                      buffer_slice(&share->effects));
+    }
+}
+
+static enum job_outcome log_with_shares(struct participant *participant, struct job *job,
+                                        struct holder *holder, struct records *records)
+{
+    enum job_outcome outcome = log_job(participant, job, records);
+    if (outcome != JOB_BEGUN) { /* the holder is as it was */
+        return outcome;
+    }
+    holder->since_ms = participant->shard->timer_ms;
+    for (struct share *share = holder->own.next; share != NULL; share = share->next) {
+        share->lock.hides |= share->effects.size > 0;
+        buffer_free(&share->effects);
+    }
+    return outcome;
 }
 
 static enum job_outcome log_chunk(struct participant *participant, struct job *job,
@@ -203,21 +337,14 @@ static enum job_outcome log_chunk(struct participant *participant, struct job *j
     struct slice chunk =
         slice_make(left > 0 ? holder->body.data + holder->done : "",
                    left < thresholds.txn_step_bytes ? left : thresholds.txn_step_bytes);
-    struct prepared record = {
-        .id = holder->id,
-        .flags = (holder->body.size > 0 ? PREPARED_WRITES : 0) |
-                 (holder->lock.keys.is_whole ? PREPARED_WHOLE : 0),
-        .home = holder->home,
-        .chunks = holder->chunks,
-        .list = buffer_slice(&holder->lock.keys.hashes),
-    };
-    struct buffer body = { 0 };
-    prepared_append(&body, &record, chunk);
-    enum job_outcome outcome = log_job(participant, job, &body, NULL);
+    struct records records;
+    records_begin_with_shares(participant, &records, holder);
+    prepare_share(participant, &records, &holder->own, holder->body.size, chunk);
+    enum job_outcome outcome = log_with_shares(participant, job, holder, &records);
     if (outcome == JOB_BEGUN) {
         TXN_NOTE(participant->shard, "txn_preparing", job->partition);
         holder->state = HOLDER_PREPARED;
-        holder->lock.hides = holder->body.size > 0;
+        holder->own.lock.hides = holder->body.size > 0;
         holder->done += chunk.size;
         holder->chunks += chunk.size > 0;
         holder->count++;
@@ -233,9 +360,12 @@ enum job_outcome prepare_begin(struct participant *participant, struct job *job)
     if (holder == NULL || holder->state > HOLDER_PREPARED) {
         return job_say(participant, job, STEP_LOST);
     }
-    const char *error =
-        wire.has_failed ? step_malformed : take_effects(participant, job, holder, wire.left);
+    const char *error = take_effects(participant, job, holder, wire);
     holder->home = home;
+    if (holder->state == HOLDER_PREPARED &&
+        holder->done == holder->body.size) { /* no chunk is left */
+        error = step_malformed;
+    }
     if (MUTANT(MUT_READS_UNPREPARED) && holder->body.size == 0) {
         holder_free(participant, holder);
         return job_say(participant, job, STEP_DONE);
@@ -286,25 +416,27 @@ bool job_answer_again(struct participant *participant, struct job *job, struct h
 }
 
 static enum job_outcome log_decision(struct participant *participant, struct job *job,
-                                     struct holder *holder, struct slice partitions,
+                                     struct holder *holder, struct slice ranges,
                                      struct slice answer)
 {
     /* The home decides only under the locks that it gave, and with all of its own effects. */
     ASSERT(is_open(holder));
     ASSERT(holder->state == HOLDER_ACTIVE || holder->done == holder->body.size);
-    struct buffer body = { 0 };
+    struct records records;
+    records_begin_with_shares(participant, &records, holder);
     if (answer.size > 0) {
-        effect_append_answer(&body, answer);
+        effect_append_answer(&records.bodies, answer);
     }
     if (holder->state == HOLDER_PREPARED) {
-        prepared_append_finish(&body, holder->id, /* is_committed= */ true);
+        prepared_append_finish(&records.bodies, holder->id, /* is_committed= */ true);
     } else {
-        buffer_append_slice(&body, buffer_slice(&holder->body));
+        buffer_append_slice(&records.bodies, buffer_slice(&holder->body));
     }
-    if (partitions.size > 0 || is_numbered_by_client(job)) {
-        prepared_append_decide(&body, holder->id, partitions);
+    if (ranges.size > 0 || is_numbered_by_client(job)) {
+        prepared_append_decide(&records.bodies, holder->id, ranges);
     }
-    enum job_outcome outcome = log_job(participant, job, &body, &job->origin);
+    records_add(participant, &records, job->partition, &job->origin);
+    enum job_outcome outcome = log_with_shares(participant, job, holder, &records);
     if (outcome == JOB_BEGUN) {
         TXN_NOTE(participant->shard, "txn_deciding", job->partition);
         holder->state = HOLDER_DECIDING;
@@ -319,7 +451,7 @@ enum job_outcome decide_begin(struct participant *participant, struct job *job)
 {
     struct wire wire = wire_of(job->step.body);
     job->origin.digest = wire_number(&wire);
-    struct slice partitions = wire_text(&wire);
+    struct slice ranges = wire_text(&wire);
     struct slice answer = wire_text(&wire);
     struct holder *holder = holder_find(participant, job->partition, job->step.id);
     if (wire.has_failed || job->origin.node == 0 || reply_value_size(answer) != answer.size ||
@@ -336,14 +468,14 @@ enum job_outcome decide_begin(struct participant *participant, struct job *job)
         holder->state > HOLDER_PREPARED) {
         return say_never(participant, job, holder);
     }
-    const char *error = take_effects(participant, job, holder, wire.left);
+    const char *error = take_effects(participant, job, holder, wire);
     holder->home = job->partition;
     if (error != NULL) {
         return refuse(participant, job, holder, error);
     }
     return holder->body.size > thresholds.txn_step_bytes && holder->done < holder->body.size
                ? log_chunk(participant, job, holder)
-               : log_decision(participant, job, holder, partitions, answer);
+               : log_decision(participant, job, holder, ranges, answer);
 }
 
 void decide_end(struct participant *participant, struct job *job)
@@ -364,7 +496,8 @@ void decide_end(struct participant *participant, struct job *job)
         return;
     }
     if (!has_record && is_numbered_by_client(job)) { /* apply has found its number used */
-        holder->state = holder->chunks > 0 ? HOLDER_PREPARED : HOLDER_ACTIVE;
+        holder->state =
+            holder->chunks > 0 || holder->own.next != NULL ? HOLDER_PREPARED : HOLDER_ACTIVE;
         if (!job_answer_again(participant, job, holder)) {
             fence(participant, holder);
             (void)job_say(participant, job, STEP_LOST);
@@ -386,10 +519,10 @@ void decide_end(struct participant *participant, struct job *job)
 
 static void cancel_waiting(struct participant *participant, const struct job *job)
 {
-    const struct list *jobs = &participant->jobs_of[job->partition];
+    const struct list *jobs = &participant->jobs_of[job->replica->first];
     for (struct list *at = jobs->next; at != jobs; at = at->next) {
-        struct job *other = OWNER_OF(at, struct job, in_partition);
-        if (other->step.kind <= STEP_PREPARE &&
+        struct job *other = OWNER_OF(at, struct job, in_group);
+        if (other->step.kind <= STEP_PREPARE && other->partition == job->partition &&
             (!other->is_cancelled || MUTANT(MUT_CANCELS_AGAIN)) &&
             txn_id_equal(other->step.id, job->step.id)) {
             other->is_cancelled = participant->has_news = true;
@@ -397,46 +530,84 @@ static void cancel_waiting(struct participant *participant, const struct job *jo
     }
 }
 
+/* Finds or makes the prepared holders of the job's range, and drops those that have only locks. */
+static enum job_outcome gather_prepared(struct participant *participant, struct job *job,
+                                        struct holder **holders, uint32_t *out_count)
+{
+    for (uint32_t p = group_first(job->range); group_owns(job->range, p); p++) {
+        const struct kv *kv = participant->shard->keyspace.partitions[p];
+        struct holder *holder = holder_find(participant, p, job->step.id);
+        struct prepared record;
+        if (holder == NULL && prepared_find(kv, job->step.id, /* is_decided= */ false, &record)) {
+            holder = resolver_adopt(participant, p, &record);
+        }
+        if (holder != NULL && holder->state == HOLDER_FINISHING) {
+            return JOB_WAITS;
+        }
+        if (holder == NULL || holder->state != HOLDER_PREPARED) {
+            fence(participant, holder);
+            if (prepared_all(kv).has_failed) {
+                return job_fail(participant, job, spoiled_try_again);
+            }
+            continue;
+        }
+        uint32_t at = 0;
+        while (at < *out_count && holders[at] != holder) {
+            at++;
+        }
+        holders[at] = holder;
+        *out_count += at == *out_count;
+    }
+    return JOB_BEGUN;
+}
+
+/* A holder is finished in all its partitions, also those outside of the step's range.  A damaged
+ * one is left out, and asks the home when it is repaired. */
 enum job_outcome finish_begin(struct participant *participant, struct job *job)
 {
-    const struct kv *kv = participant->shard->keyspace.partitions[job->partition];
-    struct holder *holder = holder_find(participant, job->partition, job->step.id);
+    struct holder *holders[1 << STEP_SHIFT_MAX];
+    uint32_t count = 0;
     bool is_committed = job->step.kind == STEP_COMMIT;
-    struct prepared record;
     if (!is_committed) {
         cancel_waiting(participant, job);
     }
-    if (holder == NULL && prepared_find(kv, job->step.id, /* is_decided= */ false, &record)) {
-        holder = resolver_adopt(participant, job->partition, &record);
+    enum job_outcome outcome = gather_prepared(participant, job, holders, &count);
+    if (outcome != JOB_BEGUN) {
+        return outcome;
     }
-    if (holder != NULL && holder->state == HOLDER_FINISHING) {
-        return JOB_WAITS;
-    }
-    if (holder == NULL || holder->state != HOLDER_PREPARED) {
-        fence(participant, holder);
-        if (prepared_all(kv).has_failed) {
-            return job_fail(participant, job, spoiled_try_again);
-        }
-        /* A leader of an earlier term would not know of its PREPARE. */
+    if (count == 0) { /* a leader of an earlier term would not know of its PREPARE */
         return is_committed ? job_confirm(participant, job, STEP_DONE, slice_from(""))
                             : job_say(participant, job, STEP_DONE);
     }
-    struct buffer body = { 0 };
-    prepared_append_finish(&body, holder->id, is_committed);
+    struct records records;
+    records_begin(&records);
+    for (uint32_t i = 0; i < count; i++) {
+        for (const struct share *share = &holders[i]->own; share != NULL; share = share->next) {
+            if (LIKELY(!group_is_damaged(&participant->shard->groups[share->partition]))) {
+                prepared_append_finish(&records.bodies, job->step.id, is_committed);
+                records_add(participant, &records, share->partition, NULL);
+            }
+        }
+    }
     job->step.flags |= STEP_ONLY_FREES;
-    enum job_outcome outcome = log_job(participant, job, &body, NULL);
-    if (outcome == JOB_BEGUN) {
-        TXN_NOTE(participant->shard, "txn_finishing", job->partition);
-        holder->state = HOLDER_FINISHING;
+    outcome = log_job(participant, job, &records);
+    for (uint32_t i = 0; outcome == JOB_BEGUN && i < count; i++) {
+        TXN_NOTE(participant->shard, "txn_finishing", holders[i]->own.partition);
+        holders[i]->state = HOLDER_FINISHING;
+        holders[i]->finished_at = job->index;
+        participant->has_news = true;
     }
     return outcome;
 }
 
 void finish_end(struct participant *participant, struct job *job)
 {
-    struct holder *holder = holder_find(participant, job->partition, job->step.id);
-    if (holder != NULL && holder->state == HOLDER_FINISHING) {
-        holder_free(participant, holder);
+    for (uint32_t p = group_first(job->range); group_owns(job->range, p); p++) {
+        struct holder *holder = holder_find(participant, p, job->step.id);
+        if (holder != NULL && holder->state == HOLDER_FINISHING &&
+            holder->finished_at == job->index) {
+            holder_free(participant, holder);
+        }
     }
     (void)job_say(participant, job, STEP_DONE);
 }

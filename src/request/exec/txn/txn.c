@@ -7,6 +7,7 @@
 #include "io/log.h"
 
 enum {
+    STAMPS_IN_MS = 1000,
     REPORT_MS = 60000, /* see report_cost */
     REPORT_WRITES_LEAST = 1000,
     REPORT_QUIET_MS = 3600000,
@@ -17,7 +18,7 @@ struct txns *txns_new(struct dispatch *dispatch, struct shard *shard)
     struct txns *txns = mem_zalloc(sizeof(*txns));
     txns->dispatch = dispatch;
     txns->shard = shard;
-    txns->touch_ms = UINT64_MAX;
+    txns->touch_ms = txns->launch_ms = UINT64_MAX;
     txns->known = mem_zalloc(shard->keyspace.count * sizeof(*txns->known));
     list_init(&txns->waiting);
     list_init(&txns->batches);
@@ -42,11 +43,15 @@ void txns_free(struct txns *txns)
 static void touch_all(struct txns *txns)
 {
     txns->touch_ms = UINT64_MAX;
-    for (struct list *at = txns->batches.next; at != &txns->batches; at = at->next) {
+    for (struct list *at = txns->batches.next, *next = NULL; at != &txns->batches; at = next) {
         struct batch *batch = OWNER_OF(at, struct batch, in_list);
+        next = at->next;
         if (batch->touch_ms <= txns->shard->timer_ms) {
-            batch_touch(batch);
+            batch_touch(batch); /* which may end it */
         }
+    }
+    for (struct list *at = txns->batches.next; at != &txns->batches; at = at->next) {
+        const struct batch *batch = OWNER_OF(at, struct batch, in_list);
         txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
     }
 }
@@ -96,7 +101,8 @@ uint64_t txns_deadline_ms(const struct txns *txns)
         return 0;
     }
     uint64_t participant_ms = participant_deadline_ms(&txns->participant);
-    return participant_ms < txns->touch_ms ? participant_ms : txns->touch_ms;
+    uint64_t own_ms = txns->launch_ms < txns->touch_ms ? txns->launch_ms : txns->touch_ms;
+    return participant_ms < own_ms ? participant_ms : own_ms;
 }
 
 const struct txn_stats *txns_stats(const struct txns *txns)
@@ -126,9 +132,16 @@ void txns_leave_groups(struct txns *txns)
     participant_follow(&txns->participant, /* is_leaving= */ true);
 }
 
+/* Any order of ages is safe.  With this hybrid logical clock it is mostly the order in which steps
+ * arrive, so that few transactions are wounded. */
 uint64_t txns_stamp(struct txns *txns)
 {
-    return txns != NULL ? ++txns->participant.clock : 0;
+    if (txns == NULL) {
+        return 0;
+    }
+    uint64_t *clock = &txns->participant.clock;
+    uint64_t now = txns->shard->now_ms * STAMPS_IN_MS;
+    return *clock = now > *clock ? now : *clock + 1;
 }
 
 void txns_note_wait(struct txns *txns, struct slice key)

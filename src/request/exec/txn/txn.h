@@ -5,7 +5,7 @@
  * The client's node coordinates.  It locks the keys at their leaders, runs the request once, and
  * commits in two phases:
  *
- *   coordinator                    home (a partition that it writes)     the other partitions
+ *   coordinator                    home (a group that it writes)         the other groups
  *   LOCK ------------------------> locks, sends the values ------------> likewise
  *   runs the request over them
  *   PREPARE -----------------------------------------------------------> log locks and effects
@@ -24,15 +24,18 @@
  *     decided holds no locks.
  *   - What only reads takes no locks at first.  One round is enough if none of its keys was written
  *     just now; else the leaders confirm in a second that nothing has changed.
- *   - Requests of one node that want the same keys, or follow each other on a connection, run as
- *     one transaction and share its commits.
+ *   - Requests of one node run as one transaction, and share its steps and commits: those that
+ *     want the same keys, follow each other on a connection, or come at the same time.
  *
  *   the coordinator's side                         a leader's side
- *   lanes.c        who runs next, and with whom    participant.c   steps that wait, and replies
+ *   batching.c     who runs next, and with whom    participant.c   steps that wait, and replies
  *   coordinator.c  the phases                      holders.c       locks: waiting and wounding
  *   workspace.c    copies of keys                  operations.c    reading, and calls
  *   shipping.c     calls on keys that stay         two_phase.c     prepare, decide, finish
  *   by_key.c       MGET and its like, both sides   resolver.c      what the coordinator has left
+ *   lanes.c        requests, by connection
+ *   plain.c        commands that leaders run
+ *   sending.c      the steps
  *   runs.c         running, guessing and pausing
  *   stranding.c    leaders that cannot be reached
  *   clock.c        the time by which a request runs
@@ -78,11 +81,6 @@ bool txns_are_filling(const struct txns *txns);
 bool txns_keep_order(struct conn *conn);
 /* It went to one group, whose leader has found that it needs others as well. */
 void txns_add_strayed(struct txns *txns, const struct request *record);
-
-/* What is known of a script whose declared keys lie in one group. */
-enum script_habit { SCRIPT_IS_NEW, SCRIPT_STAYS, SCRIPT_STRAYS };
-/* It is about to run once more. */
-enum script_habit txns_habit(struct txns *txns, struct slice script);
 
 /* ── at a group's leader ─────────────────────────────────────────────────────────────────────── */
 

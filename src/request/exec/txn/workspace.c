@@ -33,6 +33,19 @@ static uint64_t need_partition(struct remote *remote, uint32_t partition, uint32
 
 /* ── life ────────────────────────────────────────────────────────────────────────────────────── */
 
+/* Steps go by partition where a batch needs something of each: all its keys, the index of its
+ * entry, or several entries for its effects. */
+static uint32_t shift_of(const struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    if (batch->is_by_partition || batch->is_wide || batch_first(batch)->answers_versions ||
+        batch->bytes > TXN_STEP_BYTES ||
+        !feature_is_on(shard->keyspace.cluster_version, FEATURE_GROUP_STEPS)) {
+        return 0;
+    }
+    return shard->consensus->shift < STEP_SHIFT_MAX ? shard->consensus->shift : STEP_SHIFT_MAX;
+}
+
 struct workspace *workspace_new(struct batch *batch)
 {
     struct txns *txns = batch->txns;
@@ -53,6 +66,7 @@ struct workspace *workspace_new(struct batch *batch)
                                          .shares_table = !batch->is_wide };
     workspace->txns = txns;
     workspace->batch = batch;
+    workspace->shift = shift_of(batch);
     workspace->names_allowed = 1;
     workspace->kvs = batch->is_wide ? mem_alloc(keyspace->count * sizeof(struct kv *)) : NULL;
     for (uint32_t p = 0; batch->is_wide && p < keyspace->count; p++) {
@@ -76,6 +90,8 @@ static void part_empty(struct part *part, bool is_kept)
     buffer_empty(&part->shipped, is_kept);
     buffer_empty(&part->resp, is_kept);
     buffer_empty(&part->results, is_kept);
+    buffer_empty(&part->checks, is_kept);
+    buffer_empty(&part->shares, is_kept);
     buffer_empty(&part->effects, is_kept);
 }
 
@@ -131,7 +147,7 @@ void workspace_free(struct workspace *workspace)
     }
     for (uint32_t i = 0; i < workspace->parts_count; i++) {
         part_empty(workspace->parts[i], /* is_kept= */ true);
-        workspace->part_of[workspace->parts[i]->partition] = 0;
+        workspace->part_of[workspace->parts[i]->partition >> workspace->shift] = 0;
     }
     buffer_free(&workspace->messages);
     buffer_free(&workspace->versions);
@@ -166,14 +182,19 @@ void workspaces_deinit(struct txns *txns)
 
 struct part *workspace_part(struct workspace *workspace, uint32_t partition)
 {
-    if (workspace->part_of[partition] != 0) {
-        return workspace->parts[workspace->part_of[partition] - 1];
+    uint16_t *place = &workspace->part_of[partition >> workspace->shift];
+    if (*place != 0) {
+        struct part *part = workspace->parts[*place - 1];
+        while ((partition ^ part->partition) >> part->shift != 0) {
+            part->shift++;
+        }
+        return part;
     }
     if (workspace->parts_count == workspace->parts_made) {
         workspace->parts[workspace->parts_made++] = mem_zalloc(sizeof(struct part));
     }
     struct part *part = workspace->parts[workspace->parts_count++];
-    workspace->part_of[partition] = (uint16_t)workspace->parts_count;
+    *place = (uint16_t)workspace->parts_count;
     *part = (struct part){
         .taker = { .take = part_take },
         .batch = workspace->batch,
@@ -182,10 +203,23 @@ struct part *workspace_part(struct workspace *workspace, uint32_t partition)
         .shipped = part->shipped,
         .resp = part->resp,
         .results = part->results,
+        .checks = part->checks,
+        .shares = part->shares,
         .effects = part->effects,
     };
     list_init(&part->in_replied);
     return part;
+}
+
+void part_add_effects(struct part *part, uint32_t partition, struct slice effects)
+{
+    if (partition == part->partition) {
+        buffer_append_slice(&part->effects, effects);
+    } else {
+        buffer_append_varint(&part->shares, partition);
+        buffer_append_sized(&part->shares, effects);
+    }
+    part->is_written |= effects.size > 0;
 }
 
 /* The attempt is about to hold so many bytes more.  It goes on only while the node has as much
@@ -224,9 +258,9 @@ struct txn_request *part_suspect(const struct part *part)
                                                              : part->user;
 }
 
-static struct slice arena_copy(struct arena *arena, struct slice bytes)
+struct slice workspace_keep(struct workspace *workspace, struct slice bytes)
 {
-    char *to = arena_alloc(arena, bytes.size + 1);
+    char *to = arena_alloc(&workspace->arena, bytes.size + 1);
     if (bytes.size > 0) {
         memcpy(to, bytes.data, bytes.size);
     }
@@ -292,7 +326,7 @@ static struct copy *copy_want(struct workspace *workspace, struct slice key, uin
         return NULL;
     }
     struct copy *copy = *place = arena_alloc(&workspace->arena, sizeof(*copy));
-    *copy = (struct copy){ .key = arena_copy(&workspace->arena, key), .hash = hash, .part = part };
+    *copy = (struct copy){ .key = workspace_keep(workspace, key), .hash = hash, .part = part };
     if (++workspace->copies_count > workspace->copies_capacity / 2) {
         copies_grow(workspace);
     }
@@ -301,8 +335,9 @@ static struct copy *copy_want(struct workspace *workspace, struct slice key, uin
 
 static bool has_used_group(const struct workspace *workspace, uint32_t partition)
 {
-    uint32_t width = 1u << workspace->txns->shard->consensus->shift;
-    const uint16_t *places = &workspace->part_of[partition / width * width];
+    uint32_t shift = workspace->txns->shard->consensus->shift;
+    uint32_t width = shift > workspace->shift ? 1u << (shift - workspace->shift) : 1;
+    const uint16_t *places = &workspace->part_of[(partition >> workspace->shift) & ~(width - 1)];
     for (uint32_t i = 0; i < width; i++) {
         if (places[i] != 0 && workspace->parts[places[i] - 1]->user == workspace->batch->running) {
             return true;
@@ -418,6 +453,12 @@ void workspace_want_declared(struct workspace *workspace, const struct txn_reque
     if (request->is_stopped) {
         return;
     }
+    if (request->record->origin.node != 0) { /* first, so that the steps go to this partition */
+        struct part *home = workspace_part(
+            workspace, overlay_home(shard, record->command, record->argc, record->argv));
+        home->is_wanted = home->is_used = true;
+        workspace->batch->home = home;
+    }
     if (record->command->id == COMMAND_ID_exec) {
         want_conditions(workspace, record);
     }
@@ -430,12 +471,6 @@ void workspace_want_declared(struct workspace *workspace, const struct txn_reque
         struct slice key = wire_text(&found);
         (void)copy_want(workspace, key, keyspace_hash(&shard->keyspace, key));
     }
-    if (request->record->origin.node != 0) {
-        struct part *home = workspace_part(
-            workspace, overlay_home(shard, record->command, record->argc, record->argv));
-        home->is_wanted = home->is_used = true;
-        workspace->batch->home = home;
-    }
 }
 
 bool request_is_known_to_use(const struct txn_request *request, const struct part *part)
@@ -445,14 +480,15 @@ bool request_is_known_to_use(const struct txn_request *request, const struct par
     }
     const struct keyspace *keyspace = &part->batch->txns->shard->keyspace;
     const struct request *record = request->record;
-    bool uses = request->stranded_at == part->partition + 1;
+    uint32_t range = step_range(part->partition, part->shift);
+    bool uses = request->stranded_at != 0 && group_owns(range, request->stranded_at - 1);
     for (struct key_walk walk = { 0 };
          !uses && command_key_next(record->command, record->argc, record->argv, &walk);) {
-        uses = keyspace_partition(keyspace, record->argv[walk.at]) == part->partition;
+        uses = group_owns(range, keyspace_partition(keyspace, record->argv[walk.at]));
     }
     for (struct wire found = wire_of(buffer_slice(&request->found));
          !uses && found.left.size > 0;) {
-        uses = keyspace_partition(keyspace, wire_text(&found)) == part->partition;
+        uses = group_owns(range, keyspace_partition(keyspace, wire_text(&found)));
     }
     return uses;
 }
@@ -569,8 +605,8 @@ static void take_call(struct workspace *workspace, struct part *part, size_t nth
     struct shipment *shipment =
         &workspace->shipments[load_u32(part->shipped.data + nth * sizeof(uint32_t))];
     bool has_written = wire_number(results) != 0;
-    shipment->reply = arena_copy(&workspace->arena, wire_text(results));
-    shipment->messages = arena_copy(&workspace->arena, wire_text(results));
+    shipment->reply = workspace_keep(workspace, wire_text(results));
+    shipment->messages = workspace_keep(workspace, wire_text(results));
     part->is_written |= has_written;
     if (shipment->reply.size == 0 || reply_value_size(shipment->reply) != shipment->reply.size) {
         wire_fail(results);
@@ -646,6 +682,10 @@ bool workspace_take(struct workspace *workspace, struct part *part, struct slice
         case OPERATION_READOUT:
             part->has_readout = wire_number(&results) != 0;
             workspace->error = part->has_readout ? workspace->error : readout_busy;
+            break;
+        case OPERATION_USE:
+        case OPERATION_RUN:
+            plain_take(part, &operation, &results);
             break;
         case OPERATION_KINDS:
             UNREACHABLE();

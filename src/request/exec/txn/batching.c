@@ -1,0 +1,482 @@
+/*
+ * batching.c — which requests run next, and together (coordinator.h).
+ *
+ * A request waits for the earlier ones of its connection, and for the batch of this node that has
+ * claimed one of the keys that it declares.  All that have waited for the same thing then form one
+ * batch.  So a pipeline, or a queue that many clients work on, pays for one commit and not for
+ * each.  Claims only spare the leaders conflicts: it is their locks that keep transactions apart.
+ *
+ * Unrelated connections share batches too, as in a group commit.  While a *pool* has enough batches
+ * under way, requests gather for its next one, for a bounded time.  Nobody is to suffer
+ * from that company: a shared batch that meets an error, a stuck lock or a request that needs
+ * further rounds is divided by connections, and the one at fault then stays apart.
+ *
+ * A batch sends a step to each of its parts in every round, so the parts of all running batches
+ * are bounded (TXN_PARTS_MAX).  Batches that lock every partition exclude each other, and run one
+ * at a time.  Requests wait for room in the order in which they came, and do not time out while
+ * others of their lane succeed.  A batch that runs never waits for room to send a step.
+ *
+ * Order: claims, room, forming batches, taking them apart, launching.
+ */
+#include "request/exec/txn/coordinator.h"
+
+#include "base/assert.h"
+#include "base/event_classes.h"
+#include "base/mem.h"
+#include "base/mutant.h"
+
+enum {
+    CLAIMS = 1 << 14,
+    BATCH_BYTES_MAX = 4 << 20,
+    POOL_BATCHES = 4,   /* under way, ... */
+    POOL_REQUESTS = 16, /* ... or so many requests in them: then further ones gather */
+    APART_MS = 10000,
+    DIVISOR = 8,          /* of the size of a connection's plain batch that has failed */
+    PLAIN_RUN_LEAST = 32, /* so many plain requests before another kind get a batch of their own */
+};
+
+/* ── claims ──────────────────────────────────────────────────────────────────────────────────── */
+
+/* That of the request's next key; NULL: it has no more.  What only reads has none.  A key takes
+ * the place of another one with the same slot. */
+static struct claim *claim_next(struct txns *txns, const struct txn_request *request,
+                                struct key_walk *walk)
+{
+    const struct request *record = request->record;
+    if (!request->record->is_write ||
+        !command_key_next(record->command, record->argc, record->argv, walk)) {
+        return NULL;
+    }
+    if (txns->claims == NULL) {
+        txns->claims = mem_zalloc(CLAIMS * sizeof(*txns->claims));
+    }
+    uint64_t hash = keyspace_hash(&txns->shard->keyspace, record->argv[walk->at]);
+    struct claim *claim = &txns->claims[hash % CLAIMS];
+    if (claim->hash != hash) {
+        *claim = (struct claim){ .hash = hash };
+    }
+    return claim;
+}
+
+void claims_set(struct txns *txns, const struct txn_request *request, struct batch *batch)
+{
+    struct claim *claim = NULL;
+    for (struct key_walk walk = { 0 }; (claim = claim_next(txns, request, &walk)) != NULL;) {
+        if (batch != NULL || claim->batch == request->batch) {
+            claim->batch = batch;
+        }
+    }
+}
+
+/* ── room ────────────────────────────────────────────────────────────────────────────────────── */
+
+/* Counts the batch for so many parts, unless the keyspace has fewer. */
+static void room_take(struct batch *batch, uint32_t room)
+{
+    uint32_t most = batch->txns->shard->keyspace.count;
+    room = room < most ? room : most;
+    ASSERT(room >= batch->room);
+    batch->txns->lanes[batch->is_wide].room_used += room - batch->room;
+    batch->room = room;
+}
+
+static uint32_t room_wanted(const struct txn_request *request)
+{
+    return request->is_wide || request->takes_all_room ? PARTITIONS_MAX : request->record->argc;
+}
+
+/* False: the request has to wait, and so do the later ones of its lane. */
+static bool has_room(struct txns *txns, struct txn_request *request)
+{
+    struct lane *lane = &txns->lanes[request->is_wide];
+    if (request->awaits_room && lane->moved_ms > request->since_ms) {
+        request->since_ms = lane->moved_ms;
+    }
+    request->awaits_room =
+        lane->pass == txns->passes || lane->room_used >= (request->is_wide ? 1 : TXN_PARTS_MAX);
+    lane->pass = request->awaits_room ? txns->passes : lane->pass;
+    return !request->awaits_room;
+}
+
+/* Running batches may take twice the room, so that few of them have to begin again. */
+bool lanes_grow(struct batch *batch)
+{
+    uint32_t parts = batch->workspace->parts_count;
+    if (LIKELY(parts <= batch->room)) {
+        return true;
+    }
+    if (batch->txns->lanes[batch->is_wide].room_used >= 2 * TXN_PARTS_MAX) {
+        struct txn_request *first = batch_first(batch);
+        (batch->running != NULL ? batch->running : first)->takes_all_room = true;
+        return false;
+    }
+    room_take(batch, parts);
+    return true;
+}
+
+/* ── forming batches ─────────────────────────────────────────────────────────────────────────── */
+
+static bool is_full(const struct batch *batch)
+{
+    uint32_t most = batch_first(batch)->batch_max;
+    return (most != 0 && batch->count >= most) ||
+           (batch->is_plain
+                ? batch->count >= TXN_PLAIN_REQUESTS_MAX || batch->bytes >= TXN_PLAIN_BYTES_MAX
+                : batch->count >= TXN_BATCH_REQUESTS_MAX || batch->bytes >= BATCH_BYTES_MAX);
+}
+
+static bool may_follow(const struct txn_request *request)
+{
+    return request != NULL && !request->is_alone && !request->is_first;
+}
+
+static bool may_join(const struct txns *txns, const struct batch *batch,
+                     const struct txn_request *request)
+{
+    return batch != NULL && batch->pass == txns->passes && may_follow(request) &&
+           !batch_first(batch)->is_alone && (request->is_plain || !batch->is_plain) &&
+           (batch->pool == NULL || !request->is_apart) &&
+           (batch->needs_locks || !request->record->is_write) && !is_full(batch);
+}
+
+/* False: it has to wait, and those behind it that want its keys do.  *batch: that it has to
+ * join. */
+static bool keys_are_free(struct txns *txns, const struct txn_request *request,
+                          struct batch **batch)
+{
+    struct claim *claim = NULL;
+    bool are_free = true;
+    for (struct key_walk walk = { 0 }; (claim = claim_next(txns, request, &walk)) != NULL;) {
+        *batch = *batch != NULL ? *batch : claim->batch;
+        are_free &= claim->pass != txns->passes && (claim->batch == NULL || claim->batch == *batch);
+    }
+    are_free &= *batch == NULL || may_join(txns, *batch, request);
+    for (struct key_walk walk = { 0 };
+         !are_free && (claim = claim_next(txns, request, &walk)) != NULL;) {
+        claim->pass = txns->passes;
+    }
+    return are_free;
+}
+
+/* What the batch has to be like that begins with a request, so that its pipeline can follow it. */
+struct needs {
+    bool is_plain, has_locks;
+};
+
+static struct needs needs_of(const struct txns *txns, const struct txn_request *first)
+{
+    struct needs needs = { first->is_plain,
+                           first->record->is_write || first->is_first || first->is_wide };
+    uint32_t count = 1;
+    for (const struct txn_request *at = first->next;
+         first->keeps_order && may_follow(at) && count < PLAIN_RUN_LEAST; at = at->next, count++) {
+        needs.is_plain &= at->is_plain;
+        needs.has_locks |= at->record->is_write;
+    }
+    /* The event of a miss is published by a commit. */
+    needs.has_locks |= needs.is_plain && (txns->shard->keyspace.event_classes & CLASS_MISS) != 0;
+    return needs;
+}
+
+/* NULL: it gets a batch of its own. */
+static struct pool *pool_of(struct txns *txns, const struct txn_request *request,
+                            struct needs needs)
+{
+    if (request->is_apart || !may_follow(request) || request->record->conn == NULL ||
+        request->record->wire_bytes > TXN_PLAIN_BYTES_MAX / 4 ||
+        !feature_is_on(txns->shard->keyspace.cluster_version, FEATURE_GROUP_STEPS)) {
+        return NULL;
+    }
+    return needs.is_plain    ? &txns->pools[needs.has_locks ? POOL_PLAIN_WRITES : POOL_PLAIN_READS]
+           : needs.has_locks ? &txns->pools[POOL_WRITES]
+                             : NULL;
+}
+
+static bool pool_gathers(struct txns *txns, const struct pool *pool)
+{
+    uint64_t until_ms = pool->formed_ms + txn_patience_ms(txns->shard);
+    if (pool->forming != NULL || (pool->batches < POOL_BATCHES && pool->requests < POOL_REQUESTS) ||
+        txns->shard->timer_ms >= until_ms) {
+        return false;
+    }
+    txns->launch_ms = until_ms < txns->launch_ms ? until_ms : txns->launch_ms;
+    return true;
+}
+
+static void pool_leave(struct batch *batch)
+{
+    if (batch->pool != NULL) {
+        batch->pool->batches--;
+        batch->pool->requests -= batch->count;
+        batch->pool = NULL;
+    }
+}
+
+void batch_free(struct batch *batch)
+{
+    batch->txns->lanes[batch->is_wide].room_used -= batch->room;
+    pool_leave(batch);
+    list_remove(&batch->in_list);
+    buffer_free(&batch->failure);
+    mem_free(batch);
+}
+
+static struct batch *batch_new(struct txns *txns, struct list *list)
+{
+    struct batch *batch = mem_zalloc(sizeof(*batch));
+    batch->txns = txns;
+    batch->pass = txns->passes;
+    batch->stamp = txns_stamp(txns);
+    list_init(&batch->requests);
+    list_push(list, &batch->in_list);
+    return batch;
+}
+
+static void batch_add(struct batch *batch, struct txn_request *request)
+{
+    list_remove(&request->in_list);
+    list_push(&batch->requests, &request->in_list);
+    request->batch = batch;
+    batch->count++;
+    if (batch->pool != NULL) {
+        batch->pool->requests++;
+    }
+    room_take(batch, batch->room + room_wanted(request));
+    batch->bytes += command_encode_max(request->record->argc, request->record->argv);
+}
+
+/* For a request that is tied to no batch.  NULL: it has to wait. */
+static struct batch *batch_for(struct txns *txns, const struct txn_request *request,
+                               struct list *formed)
+{
+    struct needs needs = needs_of(txns, request);
+    struct pool *pool = pool_of(txns, request, needs);
+    if (pool != NULL && may_join(txns, pool->forming, request)) {
+        pool->forming->is_shared = true;
+        return pool->forming;
+    }
+    if (pool != NULL && pool_gathers(txns, pool)) {
+        return NULL;
+    }
+    struct batch *batch = batch_new(txns, formed);
+    batch->is_wide = batch->fetches_all = request->is_wide;
+    batch->is_plain = needs.is_plain;
+    batch->needs_locks = needs.has_locks;
+    batch->pool = pool;
+    if (pool != NULL) {
+        *pool = (struct pool){ batch, pool->batches + 1, pool->requests, txns->shard->timer_ms };
+    }
+    return batch;
+}
+
+static void join(struct txns *txns, struct batch *batch, struct txn_request *request,
+                 struct list *formed)
+{
+    batch = batch != NULL ? batch : batch_for(txns, request, formed);
+    if (batch == NULL) {
+        return;
+    }
+    if (request->previous != NULL && request->previous->since_ms > request->since_ms) {
+        request->since_ms = request->previous->since_ms;
+    }
+    batch_add(batch, request);
+    claims_set(txns, request, batch);
+}
+
+/* ── taking batches apart ────────────────────────────────────────────────────────────────────── */
+
+void request_keep_apart(const struct txns *txns, const struct txn_request *request)
+{
+    if (request->record->conn != NULL) {
+        conn_info(request->record->conn)->apart_until_ms = txns->shard->timer_ms + APART_MS;
+    }
+}
+
+/* A connection's requests stay in one batch, which keeps their order. */
+static void strand_connections(struct batch *batch)
+{
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        struct txn_request *request = request_at(at);
+        request->is_stranded |= request->previous != NULL && request->previous->is_stranded;
+    }
+    for (struct list *at = batch->requests.previous; at != &batch->requests; at = at->previous) {
+        struct txn_request *request = request_at(at);
+        request->is_stranded |= request->next != NULL && request->next->is_stranded;
+    }
+}
+
+void lanes_split(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    struct batch *rest = batch_new(txns, &txns->batches);
+    rest->needs_locks = batch->needs_locks;
+    rest->is_plain = batch->is_plain;
+    rest->is_shared = batch->is_shared;
+    pool_leave(batch);
+    rest->attempts = batch->attempts;
+    rest->longest_run_ms = batch->longest_run_ms;
+    strand_connections(batch);
+    for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
+        claims_set(txns, request_at(at), NULL);
+    }
+    struct list before; /* the requests go through it, so that they stay in order */
+    list_init(&before);
+    list_push(&batch->requests, &before);
+    list_remove(&batch->requests);
+    list_init(&batch->requests);
+    txns->lanes[batch->is_wide].room_used -= batch->room;
+    batch->room = batch->count = 0;
+    batch->bytes = 0;
+    while (!list_is_empty(&before)) {
+        struct txn_request *request = request_at(before.next);
+        batch_add(request->is_stranded ? batch : rest, request);
+        if (!request->is_stranded) {
+            claims_set(txns, request, rest);
+        }
+        request->is_stranded = false;
+    }
+    ASSERT(batch->count > 0);
+    if (rest->count > 0) { /* of two with one age, neither would give way */
+        uint64_t younger = rest->stamp;
+        rest->stamp = batch->stamp;
+        batch->stamp = younger;
+    }
+    batch->running =
+        batch->running != NULL && batch->running->batch == batch ? batch->running : NULL;
+    txns->may_launch = true;
+    batch_attempt(rest); /* it frees an empty one */
+}
+
+void lanes_dissolve(struct batch *batch)
+{
+    struct txns *txns = batch->txns;
+    while (!list_is_empty(&batch->requests)) {
+        struct txn_request *request = request_at(batch->requests.previous);
+        claims_set(txns, request, NULL);
+        request->batch = NULL;
+        request->is_alone |= batch->must_part;
+        request->is_apart |= batch->must_divide;
+        if (batch->must_divide && !batch->is_shared) {
+            request->batch_max = batch->count / DIVISOR;
+            request->is_alone |= request->batch_max <= 1;
+            request_keep_apart(txns, request);
+        }
+        request->since_ms = txns->shard->timer_ms;
+        list_remove(&request->in_list);
+        list_push(txns->waiting.next, &request->in_list);
+    }
+    txns->may_launch = true;
+    batch_free(batch);
+}
+
+/* ── launching ───────────────────────────────────────────────────────────────────────────────── */
+
+static bool is_its_turn(const struct txn_request *request)
+{
+    return asker_has_its_turn(&request->record->asker) || MUTANT(MUT_SPANNING_OVERTAKES);
+}
+
+/* The groups were split or merged while it waited. */
+static bool has_lost_its_group(const struct txns *txns, const struct txn_request *request)
+{
+    return !request->spans && request->record->scope >= GROUP_WIDE &&
+           consensus_group(txns->shard->consensus, request->record->scope) == NULL;
+}
+
+/* In an ordered pipeline the next ones would have to wait for its commit, unless they can all
+ * follow it to the same group. */
+static bool goes_to_its_group(const struct txns *txns, const struct txn_request *request)
+{
+    if (request->previous != NULL || request->spans) {
+        return false;
+    }
+    uint32_t group = span_group_of(txns->dispatch, request->record);
+    uint32_t count = 1;
+    for (const struct txn_request *at = request->next;
+         request->keeps_order && !request->is_alone && may_follow(at) &&
+         count < TXN_BATCH_REQUESTS_MAX;
+         at = at->next, count++) {
+        if (group == SCOPE_NONE || at->spans ||
+            span_group_of(txns->dispatch, at->record) != group) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool lanes_may_launch(const struct txns *txns)
+{
+    if (UNLIKELY(txns->awaits_forward)) {
+        return !forward_is_full(txns->dispatch->forward);
+    }
+    for (struct list *at = txns->waiting.next;
+         !txns->may_launch && txns->awaits_answers && at != &txns->waiting; at = at->next) {
+        const struct txn_request *request = request_at(at);
+        if (request->awaits_answers && is_its_turn(request)) {
+            return true;
+        }
+    }
+    return (txns->may_launch && !list_is_empty(&txns->waiting)) ||
+           txns->launch_ms <= txns->shard->timer_ms;
+}
+
+/* While forward.c is full no client is read, and that time counts against no request. */
+static void forward_has_room_again(struct txns *txns)
+{
+    for (struct list *at = txns->waiting.next; at != &txns->waiting; at = at->next) {
+        request_at(at)->since_ms = txns->shard->timer_ms;
+    }
+    txns->awaits_forward = false;
+}
+
+void lanes_launch(struct txns *txns)
+{
+    struct list formed;
+    list_init(&formed);
+    if (UNLIKELY(txns->awaits_forward)) {
+        forward_has_room_again(txns);
+    }
+    txns->passes++;
+    txns->launch_ms = UINT64_MAX;
+    txns->awaits_answers = false;
+    for (struct list *at = txns->waiting.next, *next = NULL; at != &txns->waiting; at = next) {
+        struct txn_request *request = request_at(at);
+        struct batch *batch = request->previous != NULL ? request->previous->batch : NULL;
+        next = at->next;
+        if (request->previous != NULL && !may_join(txns, batch, request)) {
+            continue;
+        }
+        if (UNLIKELY(forward_is_full(txns->dispatch->forward))) {
+            txns->awaits_forward = true;
+            txns->launch_ms = UINT64_MAX;
+            break;
+        }
+        request->spans |= has_lost_its_group(txns, request);
+        if (request->awaits_answers) { /* that is no time which it has waited for keys */
+            request->since_ms = txns->shard->timer_ms;
+        }
+        bool follows = request->previous == NULL && !request->spans &&
+                       span_may_follow(txns->dispatch, request->record);
+        request->awaits_answers = request->previous == NULL && !follows &&
+                                  (request->spans || request->keeps_order) && !is_its_turn(request);
+        txns->awaits_answers |= request->awaits_answers;
+        if (follows || (!request->awaits_answers && goes_to_its_group(txns, request))) {
+            request_route(txns, request);
+            continue;
+        }
+        if (!request->awaits_answers && has_room(txns, request) &&
+            keys_are_free(txns, request, &batch)) {
+            join(txns, batch, request, &formed);
+        }
+    }
+    txns->may_launch = false;
+    for (uint32_t kind = 0; kind < POOL_KINDS; kind++) {
+        txns->pools[kind].forming = NULL;
+    }
+    while (!list_is_empty(&formed)) {
+        struct batch *batch = OWNER_OF(formed.next, struct batch, in_list);
+        list_remove(&batch->in_list);
+        list_push(&txns->batches, &batch->in_list);
+        batch_attempt(batch);
+    }
+}
