@@ -25,8 +25,10 @@
 #include "base/endian.h"
 #include "base/mem.h"
 #include "base/mutant.h"
+#include "base/seal.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
+#include "storage/kv/kv_block.h"
 
 enum {
     LOOK_EVERY_MS = 25,
@@ -145,8 +147,8 @@ void commits_send_afters(struct relay *relay, struct relay_node *node, uint32_t 
     node->told_heard = relay->commits.heard_count;
 }
 
-/* Leaves the messages that the node has subscribers for.  Beside a long one all stay, which saves a
- * copy. */
+/* Leaves the messages that the node has subscribers for.  If they are long together all stay, so
+ * that the nodes share their block. */
 static void keep_wanted(struct relay *relay, const struct relay_node *node, struct relay_item *item)
 {
     uint32_t place = (uint32_t)(node - relay->nodes);
@@ -155,7 +157,8 @@ static void keep_wanted(struct relay *relay, const struct relay_node *node, stru
     for (struct event event; event_next(&messages, &event);) {
         struct audience audience = push_audience(relay->push, &event);
         if (place == RELAY_SELF ? audience.is_here : node_set_has(&audience.nodes, place)) {
-            if (UNLIKELY(event_is_long(&event))) {
+            if (UNLIKELY(event_is_long(&event) ||
+                         (item->block != NULL && wanted->size > VALUE_BYTES_MAX))) {
                 return;
             }
             event_append(wanted, &event);
@@ -266,11 +269,21 @@ static struct relay_item backlog_next(struct slice *left)
     return item;
 }
 
+/* A copy of a block has no checksums, and would spread its damage. */
+static bool is_sound(const struct relay_item *item)
+{
+    uint64_t broken = seals_broken;
+    if (UNLIKELY(item->block != NULL)) {
+        kv_block_check(item->block, 0, item->block->size);
+    }
+    return seals_broken == broken;
+}
+
 /* What has not come from its leader is delivered before it is forgotten. */
 static void backlog_add(struct relay *relay, const struct relay_item *item)
 {
     struct buffer *backlog = &relay->commits.backlog;
-    if (item->bytes.size > RELAY_BACKLOG_BYTES) {
+    if (item->bytes.size > RELAY_BACKLOG_BYTES || !is_sound(item)) {
         return; /* the chain shows that it is missing */
     }
     if (backlog->size > RELAY_BACKLOG_BYTES + RELAY_BACKLOG_BYTES / 2) {

@@ -3,6 +3,10 @@
  */
 #include "scene.h"
 
+#include "base/mem.h"
+#include "pubsub/relay_internal.h"
+#include "storage/kv/kv_block.h"
+
 enum { LONG_BYTES = 5000000 };
 
 /* Another connection to the node, which has subscribed to c. */
@@ -71,6 +75,62 @@ TEST(subscribers_wait_for_a_message_on_a_slow_link)
     CHECK(subscriber.answer.size > BYTES &&
           strcmp(messages + subscriber.answer.size - strlen("short\r\n"), "short\r\n") == 0);
     subscriber_free(&subscriber);
+    several_free(&scene.nodes);
+}
+
+/* The messages of a commit: so many on c, each of this size. */
+static struct kv_block *messages_new(uint32_t count, size_t size)
+{
+    struct buffer events = { 0 };
+    char *text = mem_zalloc(size);
+    for (uint32_t i = 0; i < count; i++) {
+        event_append(&events,
+                     &(struct event){ EVENT_MESSAGE, slice_from("c"), .text = { text, size } });
+    }
+    struct kv_block *block = kv_block_new(buffer_slice(&events));
+    mem_free(text);
+    buffer_free(&events);
+    return block;
+}
+
+/* As if the leader of p had applied an entry with them. */
+static void messages_apply(const struct scene *scene, struct kv_block *block)
+{
+    const struct replica *replica = replica_of(scene->part, scene->p);
+    relay_on_applied(&scene->part->minidb->cluster.relay->router, replica->first,
+                     replica->applied + 1, slice_from(""), block);
+}
+
+TEST(links_share_the_many_short_messages_of_a_commit)
+{
+    struct scene scene = scene_new(3);
+    struct machine subscribers[] = { subscriber_new(&scene, scene.coordinator),
+                                     subscriber_new(&scene, scene.home) };
+    struct kv_block *block = messages_new(10, 1 << 20);
+    messages_apply(&scene, block);
+    CHECK_EQ(block->shared.refs, 1 + ARRAY_COUNT(subscribers));
+    for (uint32_t i = 0; i < ARRAY_COUNT(subscribers); i++) {
+        (void)heard(&subscribers[i], 0); /* its socket has filled while the other one read */
+        (void)heard(&subscribers[i], 1000);
+        CHECK_EQ(subscribers[i].answer.size >> 20, 10);
+        subscriber_free(&subscribers[i]);
+    }
+    kv_block_unref(block);
+    several_free(&scene.nodes);
+}
+
+TEST(a_damaged_message_is_not_delivered_from_the_backlog)
+{
+    struct scene scene = scene_new(4);
+    struct machine subscriber = subscriber_new(&scene, scene.coordinator);
+    struct kv_block *block = messages_new(1, VALUE_BYTES_MAX + 1);
+    block->bytes[block->size / 2] ^= 1;
+    messages_apply(&scene, block);
+    CHECK(scene.part->minidb->cluster.relay->commits.backlog.size < VALUE_BYTES_MAX);
+    (void)heard(&subscriber, 3000);
+    CHECK_EQ(subscriber.answer.size, 0);
+    subscriber_free(&subscriber);
+    kv_block_unref(block);
     several_free(&scene.nodes);
 }
 
