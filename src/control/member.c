@@ -239,6 +239,7 @@ static void send_all(struct cluster *cluster)
     while ((changed = consensus_next_changed(cluster->consensus)) != NULL) {
         forward_leader_changed(cluster->forward, changed->group);
     }
+    busy_script_ended(cluster); /* one that has paused for a key */
     poison_step(cluster->dispatch);
     relay_flush(cluster->relay); /* word of a commit goes before its answer */
     local_reads_flush(cluster->dispatch);

@@ -34,6 +34,12 @@ static bool scripts_is_full(void *context, uint32_t partition)
            !budget_has_room(&node->evict.budget, full);
 }
 
+static uint32_t scripts_iteration(void *context)
+{
+    struct node *node = context;
+    return atomic_load_explicit(&node->shard.standby.iterations, memory_order_relaxed);
+}
+
 static void scripts_serve_busy(void *context, struct slice name, bool is_first)
 {
     struct node *node = context;
@@ -84,6 +90,7 @@ void host_scripts_init(struct node *node)
         .node = node,
         .host = &node->host,
         .clock_ns = scripts_clock_ns,
+        .iteration = scripts_iteration,
         .is_full = scripts_is_full,
         .serve_busy = scripts_serve_busy,
         .end_busy = scripts_end_busy,

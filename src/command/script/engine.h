@@ -30,11 +30,12 @@ struct script_node {
     void *node;
     struct host *host; /* for users, statistics and commands like INFO; may be NULL */
     uint64_t (*clock_ns)(void *node);
+    uint32_t (*iteration)(void *node); /* counts those of its loop */
     /* A replica of the partition is over maxmemory: commands that need more are refused. */
     bool (*is_full)(void *node, uint32_t partition);
     /* Answers other clients, again and again once a script has run for busy_ms; then it ends. */
     void (*serve_busy)(void *node, struct slice name, bool is_first);
-    void (*end_busy)(void *node);
+    void (*end_busy)(void *node); /* not for a pause: the loop ends it when it gets its turn */
     /* Runs a command that looks at the node and not at data. */
     void (*run_on_node)(void *node, struct command_ctx *ctx);
     /* A command has met damage in memory: it takes its reply back (partition/spoiled.h). */

@@ -383,6 +383,11 @@ void script_forget_libraries(struct script_engine *engine)
 
 /* ── pauses ──────────────────────────────────────────────────────────────────────────────────── */
 
+static uint32_t iteration(const struct script_engine *engine)
+{
+    return engine->node.iteration != NULL ? engine->node.iteration(engine->node.node) : 0;
+}
+
 bool script_may_pause(const struct script_engine *engine)
 {
     return engine->run->stop == SCRIPT_GOES_ON &&
@@ -391,13 +396,10 @@ bool script_may_pause(const struct script_engine *engine)
 
 struct script_paused *script_pause(struct script_engine *engine)
 {
-    if (UNLIKELY(engine->run->serve_at_ns != 0)) {
-        engine->node.end_busy(engine->node.node);
-        engine->run->serve_at_ns = 0;
-    }
     struct script_paused *paused = spare_take(engine);
     state_swap(engine, paused);
     paused->since_ns = clock_ns(engine);
+    paused->iteration = iteration(engine);
     paused->seals_broken = seals_broken;
     engine->paused_bytes += held_bytes(paused);
     overrides_engine = NULL;
@@ -409,8 +411,12 @@ bool script_resume(struct script_engine *engine, struct script_paused *paused, b
 {
     ASSERT(engine->run == NULL);
     struct script_run *run = paused->run;
-    run->resumed_ns = clock_ns(engine);
-    run->began_ns += run->resumed_ns - paused->since_ns;
+    uint64_t now_ns = clock_ns(engine);
+    run->began_ns += now_ns - paused->since_ns;
+    if (paused->iteration != iteration(engine)) { /* else its key was here, and nobody got a turn */
+        run->resumed_ns = now_ns;
+        run->serve_at_ns = 0;
+    }
     must_stop |= paused->seals_broken != seals_broken;
     if (run->user != NULL && !must_stop) {
         run->user = acl_users_find(&engine->node.host->acl->users, run->user_name);

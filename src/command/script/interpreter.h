@@ -98,6 +98,7 @@ struct script_paused {
     struct buffer scratch, answer;
     struct arena arena;
     uint64_t since_ns, seals_broken;
+    uint32_t iteration;
 };
 
 struct script_engine {

@@ -29,7 +29,8 @@
 enum {
     GUESSES_FREE = 2,  /* of a request in an attempt, whatever they repeat */
     CALLS_FOR_ASK = 4, /* that further ones may repeat, for each key or call that it has sent for */
-    PREVIEWS_MAX = 3,  /* of a request */
+    PAUSES_IN_CALL = 8, /* a call that lacks more keys, as SORT BY does, guesses the rest */
+    PREVIEWS_MAX = 3,   /* of a request */
     RUNNERS_SPARE_MAX = 16,
 };
 
@@ -45,6 +46,7 @@ struct runner {
     struct txn_request *request;
     struct buffer answer; /* the request's own may be an error by the time that the run ends */
     uint64_t now_ms;
+    uint32_t pauses_in_place; /* in the call at which the last guess began */
     bool is_error;
     bool is_on_fiber, is_paused, has_paused, is_dropped;
 };
@@ -86,6 +88,7 @@ static struct runner *runner_take(struct workspace *workspace, struct txn_reques
     runner->workspace = workspace;
     runner->request = request;
     runner->has_paused = runner->is_dropped = false;
+    runner->pauses_in_place = 0;
     runner->answer = request->answer;
     request->answer = (struct buffer){ 0 };
     return workspace->runner = runner;
@@ -229,7 +232,9 @@ bool run_await_or_guess(struct workspace *workspace)
     uint64_t calls = workspace->remote.calls;
     bool is_cheap = workspace->guesses < GUESSES_FREE ||
                     workspace->calls_repeated + calls <= CALLS_FOR_ASK * workspace->asks;
-    bool is_further = workspace->guesses == 0 || calls > workspace->furthest;
+    bool is_further =
+        workspace->guesses == 0 || calls > workspace->furthest ||
+        (calls == workspace->furthest && ++workspace->runner->pauses_in_place > PAUSES_IN_CALL);
     return !(is_cheap && is_further) && run_await(workspace);
 }
 
