@@ -18,6 +18,7 @@
 #include "base/varint.h"
 #include "command/admin/admin.h"
 #include "command/calls.h"
+#include "command/catalog/attached.h"
 #include "command/effect.h"
 #include "command/overlay/remote.h"
 #include "command/sizes.h"
@@ -101,7 +102,8 @@ static struct command_ctx call_ctx(const struct command_ctx *ctx, const struct c
     };
 }
 
-static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t number)
+static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t number,
+                     const struct catalog_calls *others)
 {
     if (call->is_reply) {
         reply_replay(ctx->reply, call->argv[1]);
@@ -116,6 +118,7 @@ static void call_run(struct command_ctx *ctx, const struct call *call, uint32_t 
         effects_reclaim(ctx->effects);
     }
     struct command_ctx inner = call_ctx(ctx, call, number);
+    inner.other_calls = others;
     if (LIKELY(reply_size(ctx->reply) <= REPLY_VALUES_BYTES_MAX)) {
         remote_or_here(&inner);
         return;
@@ -143,8 +146,13 @@ COLD static void reply_aborted(struct reply *reply)
 void exec_command(struct command_ctx *ctx)
 {
     struct call call;
+    struct catalog_calls others;
     uint32_t answers = 0;
+    catalog_calls_init(&others);
     for (uint32_t at = 1; calls_next(ctx->argc, ctx->argv, &at, &call);) {
+        if (call.command != NULL && UNLIKELY((call.command->flags & COMMAND_NOSCRIPT) != 0)) {
+            catalog_calls_add(&others, &call);
+        }
         if (!is_condition(&call)) {
             answers++;
         } else if (!condition_holds(ctx, &call)) {
@@ -159,7 +167,7 @@ void exec_command(struct command_ctx *ctx)
     uint32_t number = 0;
     for (uint32_t at = 1; calls_next(ctx->argc, ctx->argv, &at, &call);) {
         if (!is_condition(&call)) {
-            call_run(ctx, &call, ++number);
+            call_run(ctx, &call, ++number, &others);
         }
         if (ctx->effects != NULL && UNLIKELY(ctx->effects->is_abandoned)) {
             reply_aborted(ctx->reply);

@@ -246,7 +246,8 @@ struct command_ctx {
     bool is_scripted;        /* a script has called it */
     bool is_too_new;         /* command_lacks has answered */
     struct effects *effects; /* effects mode: collects instead of changing */
-    struct command_stats_delta *stats; /* hits and misses are counted here */
+    struct command_stats_delta *stats;       /* hits and misses are counted here */
+    const struct catalog_calls *other_calls; /* of its transaction; NULL: it is in none */
     /* prepare: the rewritten arguments (args.h) */
     struct {
         struct slice args[COMMAND_PREPARED_MAX];

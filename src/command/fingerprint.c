@@ -5,7 +5,7 @@
 
 #include "base/hash.h"
 #include "command/calls.h"
-#include "command/catalog/catalog.h"
+#include "command/catalog/attached.h"
 #include "command/command_table.h"
 #include "command/script/caller.h"
 

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "base/seal.h"
+#include "command/script/engine.h"
 #include "io/io.h"
 #include "meta/members.h"
 #include "partition/shard.h"
@@ -154,6 +155,8 @@ static void revision_raise(struct catalog_peers *peers, uint64_t revision)
 {
     if (revision > peers->revision) {
         peers->revision = revision;
+        peers->revised_ns = now_ns(peers);
+        peers->is_ahead = false;
         catalog_copy_clear(peers->copy);
     }
 }
@@ -196,6 +199,17 @@ bool catalog_peers_find(struct catalog_peers *peers, enum catalog_kind kind, str
     return true;
 }
 
+/* Compiling may take seconds, in which the other nodes must not take this one for dead. */
+bool catalog_peers_may_keep(struct catalog_peers *peers, struct slice body)
+{
+    struct buffer error = { 0 };
+    io_standby_lend(&peers->shard->standby);
+    bool compiles = script_check(peers->shard->keyspace.scripts, body, &error);
+    io_standby_take_back(&peers->shard->standby);
+    buffer_free(&error);
+    return compiles;
+}
+
 static bool is_settled(struct catalog_peers *peers, uint64_t unsaved, uint64_t revision)
 {
     uint64_t applied = 0;
@@ -210,6 +224,16 @@ void catalog_peers_learn(struct catalog_peers *peers, uint64_t revision, uint64_
     revision_raise(peers, revision);
     peers->leased_ns = later(peers->leased_ns, asked_ns);
     peers->is_informed |= asked_ns >= peers->roster_ns;
+    peers->is_ahead |= revision < peers->revision && asked_ns > peers->revised_ns;
+}
+
+/* Should the call fail, the next read finds the old revision again. */
+void catalog_peers_add_repair(struct catalog_peers *peers, struct words *words)
+{
+    if (peers->is_ahead) {
+        catalog_words_add_revise(words);
+        peers->is_ahead = false;
+    }
 }
 
 bool catalog_peers_lease(struct catalog_peers *peers, uint64_t arrived_ns)

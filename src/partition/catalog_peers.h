@@ -12,6 +12,9 @@
  * Nothing of this is on disk.  A member counts for leases only once it has read the revision from
  * partition 0, since its start and since a node last joined or left.
  *
+ * CLUSTER RECOVER may take the catalog back to an older revision.  The first node that reads such a
+ * one has it raised again, so that all drop the lost code and trust the replicas.
+ *
  * A node asks all others in rounds, over its CLIENT links.  A round may name code that the node
  * lacks: the replicas of partition 0 send it, and so does a node that has it unsaved.  A round may
  * also ask them to settle: to save their unsaved scripts, and to apply the revision that they know.
@@ -37,10 +40,12 @@ struct catalog_peers {
     struct catalog_copy *copy; /* owned */
     uint64_t revision;         /* the highest that this node knows */
     bool is_informed;          /* it counts for leases */
+    bool is_ahead;             /* the catalog has lost that revision */
     bool is_awaited;           /* somebody waits for the unsaved scripts */
 
     struct shard *shard; /* borrowed */
     uint64_t leased_ns;  /* the lease runs from here; 0: there was none */
+    uint64_t revised_ns; /* since when this node knows `revision` */
     uint64_t spread;     /* a revision whose change may be acknowledged */
 
     struct catalog_witness *witnesses; /* owned: the members, as they joined; NULL: not in use */
@@ -75,11 +80,16 @@ static inline bool catalog_peers_need_revision(const struct catalog_peers *peers
 }
 /* A linearizable read of partition 0 that began at asked_ns has shown this revision. */
 void catalog_peers_learn(struct catalog_peers *peers, uint64_t revision, uint64_t asked_ns);
+/* Adds a call to an EXEC for the catalog, if that has to raise its revision. */
+void catalog_peers_add_repair(struct catalog_peers *peers, struct words *words);
 /* Whether a call that had arrived by then may use what this node has.  Keeps the lease going. */
 bool catalog_peers_lease(struct catalog_peers *peers, uint64_t arrived_ns);
 /* In this node's replica, if that has the revision, or in its copy. */
 MUST_USE bool catalog_peers_find(struct catalog_peers *peers, enum catalog_kind kind,
                                  struct slice name, struct catalog_function *out);
+
+/* Whether the body of an EVAL compiles. */
+bool catalog_peers_may_keep(struct catalog_peers *peers, struct slice body);
 
 /* The next round asks for this code. */
 void catalog_peers_want(struct catalog_peers *peers, enum catalog_kind kind, struct slice name);

@@ -5,7 +5,7 @@
 #include "several.h"
 
 #include "command/command_table.h"
-#include "command/script/engine.h"
+#include "command/script/interpreter.h"
 
 static const char one_sha[] = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"; /* of "return 1" */
 
@@ -332,6 +332,46 @@ TEST(copies_come_into_use_with_the_upgrade)
     cut_off(&nodes, nodes.second);
     wait_ms(&nodes, 3000);
     CHECK(begins(ASK(nodes.outsider, "FCALL", "f", "1", key), ":3"));
+    several_free(&nodes);
+}
+
+TEST(code_that_was_lost_with_its_disk_is_dropped_and_new_code_needs_no_round)
+{
+    struct several nodes = sharded("replication-factor", "1");
+    struct machine *asked = nodes.outsider;
+    CHECK(begins(load(asked, 1), "$3"));
+    CHECK(begins(ASK(asked, "FCALL", "f", "1", "k"), ":1"));
+    sim_node_crash(nodes.leader->node, /* power_loss= */ true);
+    wait_ms(&nodes, 5000);
+    CHECK(begins(ASK(asked, "CLUSTER", "RECOVER", sim_node_name(nodes.leader->node)), "*6"));
+    wait_ms(&nodes, 10000);
+    CHECK(begins(ASK(asked, "FCALL", "f", "1", "k"), "-ERR Function not found"));
+    CHECK(begins(ASK(asked, "SCRIPT", "LOAD", "return 1"), "$40"));
+    uint64_t began_ms = now_ms(&nodes);
+    for (uint32_t i = 0; i < 5; i++) {
+        CHECK(begins(ASK(asked, "EVALSHA", one_sha, "1", "k"), ":1"));
+    }
+    CHECK(now_ms(&nodes) - began_ms < 200);
+    several_free(&nodes);
+}
+
+/* The engine reads its clock when it begins to compile. */
+static uint64_t check_standby(void *context)
+{
+    struct node *node = context;
+    CHECK_EQ(atomic_load(&node->shard.standby.holder), IO_STANDBY_NOBODY);
+    node->shard.keyspace.scripts->node.clock_ns = NULL;
+    return 0;
+}
+
+TEST(the_standby_answers_for_a_node_that_compiles_a_new_body)
+{
+    struct several nodes = sharded_plainly();
+    struct shard *shard = &nodes.outsider->minidb->shard;
+    atomic_store(&shard->standby.holder, IO_STANDBY_LOOP);
+    shard->keyspace.scripts->node.clock_ns = check_standby;
+    CHECK(begins(ASK(nodes.outsider, "EVAL", "return 1", "0"), ":1"));
+    CHECK(shard->keyspace.scripts->node.clock_ns == NULL);
     several_free(&nodes);
 }
 

@@ -3,11 +3,11 @@
  */
 #include "command/catalog/catalog_tables.h"
 
-#include "base/arena.h"
 #include "base/assert.h"
 #include "base/seal.h"
 #include "base/text.h"
 #include "command/args.h"
+#include "command/catalog/attached.h"
 #include "command/effect.h"
 #include "command/overlay/overlay.h"
 
@@ -109,63 +109,6 @@ struct catalog_counts catalog_counts(const struct command_ctx *ctx)
     };
 }
 
-/* ── code that comes with a call ─────────────────────────────────────────────────────────────── */
-
-/* The first key of the catalog, the code's SHA-1 (zeros: there is none), u32 the argument's size,
- * the argument, the code. */
-enum {
-    ATTACHED_SIZE_AT = CATALOG_KEY_BYTES + CATALOG_SHA_DIGITS,
-    ATTACHED_HEAD_BYTES = ATTACHED_SIZE_AT + 4,
-};
-
-struct slice catalog_attach(struct arena *arena, struct slice argument,
-                            const char sha[CATALOG_SHA_DIGITS], struct slice code)
-{
-    size_t size = ATTACHED_HEAD_BYTES + argument.size + code.size;
-    char *to = arena_alloc(arena, size);
-    (void)database_catalog_key(to, 0);
-    memcpy(to + CATALOG_KEY_BYTES, sha, CATALOG_SHA_DIGITS);
-    store_u32(to + ATTACHED_SIZE_AT, (uint32_t)argument.size);
-    if (argument.size > 0) {
-        memcpy(to + ATTACHED_HEAD_BYTES, argument.data, argument.size);
-    }
-    if (code.size > 0) {
-        memcpy(to + ATTACHED_HEAD_BYTES + argument.size, code.data, code.size);
-    }
-    return slice_make(to, size);
-}
-
-bool catalog_is_attached(struct slice argument)
-{
-    return argument.size >= ATTACHED_HEAD_BYTES && database_is_catalog(argument);
-}
-
-struct slice catalog_name(struct slice argument)
-{
-    if (!catalog_is_attached(argument)) {
-        return argument;
-    }
-    size_t size = load_u32(argument.data + ATTACHED_SIZE_AT);
-    return size <= argument.size - ATTACHED_HEAD_BYTES
-               ? slice_make(argument.data + ATTACHED_HEAD_BYTES, size)
-               : argument;
-}
-
-/* False: there is no code. */
-static bool detach(struct slice *argument, char out_sha[CATALOG_SHA_DIGITS], struct slice *out_code)
-{
-    const char *rest = argument->data + ATTACHED_HEAD_BYTES;
-    size_t rest_size = argument->size - ATTACHED_HEAD_BYTES;
-    size_t size = load_u32(argument->data + ATTACHED_SIZE_AT);
-    memcpy(out_sha, argument->data + CATALOG_KEY_BYTES, CATALOG_SHA_DIGITS);
-    if (out_sha[0] == '\0' || size > rest_size) {
-        return false;
-    }
-    *argument = slice_make(rest, size);
-    *out_code = slice_make(rest + size, rest_size - size);
-    return true;
-}
-
 /* ── scripts ─────────────────────────────────────────────────────────────────────────────────── */
 
 static bool sha_read(struct slice text, char out[CATALOG_SHA_DIGITS])
@@ -205,7 +148,11 @@ bool catalog_script(struct command_ctx *ctx, struct slice argument,
                     char out_sha[CATALOG_SHA_DIGITS], struct slice *out_body)
 {
     if (UNLIKELY(catalog_is_attached(argument))) {
-        return detach(&argument, out_sha, out_body);
+        struct catalog_function found;
+        bool has_code = catalog_detach(ctx->other_calls, argument, &found);
+        memcpy(out_sha, found.sha, CATALOG_SHA_DIGITS);
+        *out_body = found.code;
+        return has_code;
     }
     struct overlay *overlay = remembering(ctx);
     if (overlay != NULL && overlay->script.body.size > 0 &&
@@ -241,12 +188,14 @@ static void uncache(struct command_ctx *ctx, uint64_t rank)
     }
 }
 
-/* Only a write that runs for the log can change it, and only in the group of partition 0. */
+/* Only a write that runs for the log can change it, and only in the group of partition 0.  Across
+ * groups a script would have to lock it, unless its transaction does that anyway. */
 static bool may_change(const struct command_ctx *ctx)
 {
+    bool may_lock = (ctx->command->flags & COMMAND_SCRIPT) == 0 ||
+                    (ctx->other_calls != NULL && ctx->other_calls->has_catalog_command);
     return ctx->effects != NULL && ctx->effects->range.first == 0 &&
-           (ctx->effects->remote == NULL || (ctx->command->flags & COMMAND_SCRIPT) == 0) &&
-           (ctx->command->flags & COMMAND_WRITE) != 0;
+           (ctx->effects->remote == NULL || may_lock) && (ctx->command->flags & COMMAND_WRITE) != 0;
 }
 
 /* False: it is not cached. */
@@ -452,8 +401,7 @@ bool catalog_function(struct command_ctx *ctx, struct slice argument, struct cat
         struct slice library;
         return catalog_find_function(ctx, argument, out, &library);
     }
-    out->name = argument;
-    return detach(&out->name, out->sha, &out->code);
+    return catalog_detach(ctx->other_calls, argument, out);
 }
 
 bool catalog_code(struct keyspace *keyspace, enum catalog_kind kind, struct slice name,

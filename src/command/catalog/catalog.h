@@ -7,7 +7,7 @@
  * eviction spare them.
  *
  * A group that does not own partition 0 cannot look there.  A call for it comes with its code
- * attached to the first argument (request/front/catalog.c).
+ * attached to the first argument (attached.h).
  *
  * Whatever replaces or removes code, except for an eviction, raises the revision.  By that a node
  * tells whether its copy is still good (catalog_copy.h).
@@ -23,6 +23,8 @@
 #pragma once
 
 #include "command/command.h"
+
+struct words;
 
 enum { CATALOG_SHA_DIGITS = 40 }; /* a SHA-1 in hex, lower case */
 
@@ -57,14 +59,8 @@ MUST_USE bool catalog_code(struct keyspace *keyspace, enum catalog_kind kind, st
                            struct catalog_function *out);
 /* 0 until the first change at cluster version 0.4. */
 uint64_t catalog_revision(const struct command_ctx *ctx);
-
-/* The first argument of EVALSHA or FCALL together with the code that it means and that code's
- * SHA-1 (zeros: there is none); in the arena. */
-struct slice catalog_attach(struct arena *arena, struct slice argument,
-                            const char sha[CATALOG_SHA_DIGITS], struct slice code);
-bool catalog_is_attached(struct slice argument);
-/* The argument as its client gave it, whether or not code is attached. */
-struct slice catalog_name(struct slice argument);
+/* Adds a call to an EXEC that raises the revision, and changes no code. */
+void catalog_words_add_revise(struct words *words);
 
 struct catalog_counts {
     uint64_t scripts, script_bytes, libraries, functions;

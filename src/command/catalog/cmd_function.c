@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "command/args.h"
+#include "command/calls.h"
 #include "command/catalog/catalog_tables.h"
 #include "command/command_table.h"
 #include "command/script/engine.h"
@@ -477,6 +478,18 @@ void function_show_command(struct command_ctx *ctx)
     } else {
         reply_error(ctx->reply, "ERR Function not found");
     }
+}
+
+/* The call restores a payload without libraries. */
+void catalog_words_add_revise(struct words *words)
+{
+    struct buffer payload = { 0 };
+    rdb_payload_end(&payload, 0);
+    words_add_number(words, 3);
+    words_add(words, slice_from("function"));
+    words_add(words, slice_from("restore"));
+    words_add_copy(words, buffer_slice(&payload));
+    buffer_free(&payload);
 }
 
 void function_dump_command(struct command_ctx *ctx)

@@ -40,8 +40,7 @@ bool catalog_is_addressed(const struct request *request)
 {
     struct call call;
     for (uint32_t at = 0; request_call_next(request, &at, &call);) {
-        uint32_t id = call.command != NULL ? command_container(call.command)->id : COMMAND_ID_exec;
-        if (id == COMMAND_ID_script || id == COMMAND_ID_function) {
+        if (catalog_is_command(&call)) {
             return true;
         }
     }
@@ -51,14 +50,14 @@ bool catalog_is_addressed(const struct request *request)
 bool catalog_is_far(const struct dispatch *dispatch, const struct request *request)
 {
     const struct shard *shard = dispatch->shard;
-    if (consensus_whole(shard->consensus) == NULL && span_is_on(dispatch) &&
-        !catalog_is_addressed(request)) {
-        return true; /* at a coordinator the catalog would be a key that all have to lock */
+    if (consensus_whole(shard->consensus) != NULL) {
+        return false;
     }
-    const struct slice *key =
-        consensus_whole(shard->consensus) != NULL
-            ? NULL
-            : command_first_key(request->command, request->argc, request->argv);
+    /* At a coordinator the catalog is a key to lock, which SCRIPT and FUNCTION do anyway. */
+    if (span_is_on(dispatch)) {
+        return !catalog_is_addressed(request);
+    }
+    const struct slice *key = command_first_key(request->command, request->argc, request->argv);
     return key != NULL &&
            consensus_replica(shard->consensus, keyspace_partition(&shard->keyspace, *key)) !=
                consensus_replica(shard->consensus, 0);
@@ -181,20 +180,6 @@ static bool code_find(struct dispatch *dispatch, const struct request *request,
     return need != NEED_LIBRARY && script_find(dispatch, request, search, name, out);
 }
 
-/* `found` NULL attaches the fact that there is no code.  *argv: the request's new arguments. */
-static void attach(struct arena *arena, const struct request *request, struct slice **argv,
-                   const struct call *call, const struct catalog_function *found)
-{
-    static const struct catalog_function none = { .code = { "", 0 } };
-    if (*argv == NULL) {
-        *argv = arena_alloc(arena, request->argc * sizeof(**argv));
-        memcpy(*argv, request->argv, request->argc * sizeof(**argv));
-    }
-    found = found != NULL ? found : &none;
-    (*argv)[call->argv + 1 - request->argv] =
-        catalog_attach(arena, call->argv[1], found->sha, found->code);
-}
-
 static void argv_take(struct request *request, const struct slice *argv)
 {
     if (argv != NULL) {
@@ -207,8 +192,8 @@ static void argv_take(struct request *request, const struct slice *argv)
 static bool attach_found(struct dispatch *dispatch, struct request *request,
                          const struct code_search *search, bool may_lack)
 {
-    struct slice *argv = NULL;
-    size_t added = 0; /* many calls may each name a long script */
+    struct catalog_attaching to = { &dispatch->arena, request->argc, request->argv,
+                                    .may_share = search->has_copies };
     struct call call;
     for (uint32_t at = 0; request_call_next(request, &at, &call);) {
         enum script_need need = need_of(&call, search);
@@ -220,15 +205,14 @@ static bool attach_found(struct dispatch *dispatch, struct request *request,
             return false;
         }
         bool is_found = code_find(dispatch, request, search, &call, &found);
-        if ((!is_found && !(may_lack && need == NEED_SCRIPT)) || added > VALUE_BYTES_MAX) {
+        if ((!is_found && !(may_lack && need == NEED_SCRIPT)) || to.code_bytes > VALUE_BYTES_MAX) {
             return false;
         }
         if (need != NEED_CACHE) {
-            attach(&dispatch->arena, request, &argv, &call, is_found ? &found : NULL);
-            added += is_found ? found.code.size : 0;
+            catalog_attach(&to, &call, is_found ? &found : NULL);
         }
     }
-    argv_take(request, argv);
+    argv_take(request, to.argv);
     return true;
 }
 
@@ -254,6 +238,8 @@ uint64_t code_seek(const struct request *request, struct catalog_peers *peers, b
 void code_fetch(struct dispatch *dispatch, const struct request *request,
                 struct code_search *search, struct answer_taker *taker)
 {
+    struct catalog_names names = { 0 };
+    struct catalog_function *place = NULL;
     struct words words;
     struct call call;
     words_begin(&words, &dispatch->arena, "exec");
@@ -266,7 +252,7 @@ void code_fetch(struct dispatch *dispatch, const struct request *request,
     }
     for (uint32_t at = 0; request_call_next(request, &at, &call);) {
         enum script_need need = need_of(&call, search);
-        if (need != NEED_NOTHING) {
+        if (need != NEED_NOTHING && catalog_names_add(&names, &call, &place)) {
             catalog_words_add(&words, need == NEED_LIBRARY ? "function" : "script",
                               need == NEED_CACHE ? "cache" : "show", call.argv[1]);
         }
@@ -274,52 +260,62 @@ void code_fetch(struct dispatch *dispatch, const struct request *request,
     catalog_ask(dispatch, &words, taker);
 }
 
-/* Takes one value off an answer; false: it is no text. */
-static bool text_take(struct slice *rest, struct slice *out)
+/* Takes one value off an answer.  If it is a text, that is the code.  False: it was too long. */
+static bool code_take(struct slice *rest, struct catalog_function *found)
 {
     struct slice value = slice_make(rest->data, rest->size > 0 ? reply_value_size(*rest) : 0);
     *rest = slice_make(rest->data + value.size, rest->size - value.size);
     bool is_text = value.size > 0 && value.data[0] == '$';
-    (void)line_take(&value);
-    *out = slice_make(value.data, value.size >= 2 ? value.size - 2 : 0);
-    return is_text && value.size >= 2;
+    struct slice line = line_take(&value);
+    if (is_text && value.size >= 2) {
+        found->code = slice_make(value.data, value.size - 2);
+        script_sha(found->code, found->sha);
+    }
+    return !slice_equal(line, slice_from("ERR values exceed maximum allowed size of a reply"));
 }
 
 bool code_attach_fetched(struct dispatch *dispatch, struct request *request,
-                         const struct code_search *search, struct slice answer)
+                         const struct code_search *search, struct slice *answer)
 {
     struct catalog_peers *peers = search->peers;
-    bool has_failed = answer.data[0] != '*';
+    struct slice rest = *answer;
+    bool has_failed = rest.data[0] != '*';
     if (has_failed && search->has_copies) {
         return attach_found(dispatch, request, search, /* may_lack= */ true);
     }
-    (void)line_take(&answer);
+    (void)line_take(&rest);
     bool is_current = !catalog_peers_are_on(peers);
     if (search->asked_ns != 0) {
         uint64_t revision = 0;
-        (void)catalog_take_revision(peers, answer, search->asked_ns);
-        is_current = text_to_u64(line_take(&answer), &revision) && revision == peers->revision;
+        (void)catalog_take_revision(peers, rest, search->asked_ns);
+        is_current = text_to_u64(line_take(&rest), &revision) && revision == peers->revision;
     }
-    struct slice *argv = NULL;
+    struct catalog_attaching to = { &dispatch->arena, request->argc, request->argv,
+                                    .may_share = search->has_copies };
+    struct catalog_names names = { 0 };
     struct call call;
     for (uint32_t at = 0; request_call_next(request, &at, &call);) {
         enum script_need need = need_of(&call, search);
-        struct catalog_function found;
+        struct catalog_function *found = NULL;
         if (need > NEED_CACHE && has_failed) {
             return false;
         }
-        bool is_text = need != NEED_NOTHING && text_take(&answer, &found.code);
-        if (is_text && is_current && (search->has_copies || need != NEED_LIBRARY)) {
+        bool is_new = need != NEED_NOTHING && catalog_names_add(&names, &call, &found);
+        if ((is_new && !code_take(&rest, found)) || to.code_bytes > REPLY_VALUES_BYTES_MAX) {
+            *answer = slice_from("-EXECABORT the code of its calls exceeds 256 MiB together\r\n");
+            return false;
+        }
+        if (is_new && found->code.data != NULL && is_current &&
+            (search->has_copies || need != NEED_LIBRARY)) {
             catalog_copy_put(peers->copy, kind_of(need), call.argv[1],
-                             need == NEED_CACHE ? call.argv[1] : found.code,
+                             need == NEED_CACHE ? call.argv[1] : found->code,
                              search->fresh_until_ms);
         }
         if (need > NEED_CACHE) {
-            script_sha(found.code, found.sha);
-            attach(&dispatch->arena, request, &argv, &call, is_text ? &found : NULL);
+            catalog_attach(&to, &call, found->code.data != NULL ? found : NULL);
         }
     }
-    argv_take(request, argv);
+    argv_take(request, to.argv);
     return true;
 }
 
@@ -341,19 +337,18 @@ bool catalog_is_missed(const struct dispatch *dispatch, const struct request *re
 void catalog_attach_own(struct dispatch *dispatch, struct request *request)
 {
     struct keyspace *keyspace = &dispatch->shard->keyspace;
-    struct slice *argv = NULL;
+    struct catalog_attaching to = { &dispatch->arena, request->argc, .sent = request->argv };
     uint64_t broken = seals_broken;
     struct call call;
-    size_t added = 0;
-    for (uint32_t at = 0; added <= VALUE_BYTES_MAX && request_call_next(request, &at, &call);) {
+    for (uint32_t at = 0;
+         to.code_bytes <= VALUE_BYTES_MAX && request_call_next(request, &at, &call);) {
         enum script_need need = script_need_of(&call, /* is_far= */ true);
         struct catalog_function found;
         if (need > NEED_CACHE && !catalog_is_attached(call.argv[1])) {
             bool is_there = catalog_code(keyspace, kind_of(need), call.argv[1], &found);
-            attach(&dispatch->arena, request, &argv, &call, is_there ? &found : NULL);
-            added += is_there ? found.code.size : 0;
+            catalog_attach(&to, &call, is_there ? &found : NULL);
         }
     }
-    bool fits = argv != NULL && command_encode_max(request->argc, argv) <= VALUE_BYTES_MAX;
-    request->argv = fits && seals_broken == broken ? argv : request->argv;
+    bool fits = to.argv != NULL && command_encode_max(request->argc, to.argv) <= VALUE_BYTES_MAX;
+    request->argv = fits && seals_broken == broken ? to.argv : request->argv;
 }

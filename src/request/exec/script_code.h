@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "command/calls.h"
+#include "command/catalog/attached.h"
 #include "partition/catalog_peers.h"
 #include "request/request.h"
 
@@ -36,11 +36,11 @@ MUST_USE bool code_attach(struct dispatch *dispatch, struct request *request,
                           const struct code_search *search);
 /* Asks the members for what is missing.  Returns the round. */
 uint64_t code_seek(const struct request *request, struct catalog_peers *peers, bool settles);
-/* Asks the catalog; its answer is for the second function.  False: that is the request's error. */
+/* Asks the catalog; its answer is for the second function.  False: *answer is an error. */
 void code_fetch(struct dispatch *dispatch, const struct request *request,
                 struct code_search *search, struct answer_taker *taker);
 MUST_USE bool code_attach_fetched(struct dispatch *dispatch, struct request *request,
-                                  const struct code_search *search, struct slice answer);
+                                  const struct code_search *search, struct slice *answer);
 
 /* Adds SCRIPT or FUNCTION with one argument to an EXEC. */
 void catalog_words_add(struct words *words, const char *container, const char *command,

@@ -150,7 +150,7 @@ static bool seek(struct dispatch *dispatch, struct lookup *lookup)
 static bool fetched(struct dispatch *dispatch, struct lookup *lookup)
 {
     struct slice answer = buffer_slice(&lookup->answer);
-    if (code_attach_fetched(dispatch, lookup->request, &lookup->search, answer)) {
+    if (code_attach_fetched(dispatch, lookup->request, &lookup->search, &answer)) {
         lookup_end(lookup, front_run, answer);
     } else {
         request_note_rejected(dispatch, lookup->request);

@@ -47,7 +47,6 @@ static void body_note(struct dispatch *dispatch, struct slice body, bool has_cop
 {
     struct catalog_copy *copy = dispatch->front->catalog.copy;
     struct catalog_copied copied;
-    struct buffer error = { 0 };
     char digits[CATALOG_SHA_DIGITS];
     struct slice sha = slice_make(digits, sizeof(digits));
     script_sha(body, digits);
@@ -55,10 +54,9 @@ static void body_note(struct dispatch *dispatch, struct slice body, bool has_cop
     if (!has_copies ||
         (is_known && (copied.is_unsaved || dispatch->shard->timer_ms < copied.fresh_until_ms))) {
         touch_note(dispatch, sha);
-    } else if (is_known || script_check(dispatch->shard->keyspace.scripts, body, &error)) {
+    } else if (is_known || catalog_peers_may_keep(&dispatch->front->catalog, body)) {
         catalog_copy_put_unsaved(copy, sha, body);
     }
-    buffer_free(&error);
 }
 
 void script_uses_note(struct dispatch *dispatch, const struct request *request,
@@ -115,6 +113,7 @@ static void uses_send(struct dispatch *dispatch, struct script_uses *uses)
         catalog_words_add(&words, "script", "cache", bodies[i]);
         uses->rest_until_ms = uses->sent_ms + BATCH_MS;
     }
+    catalog_peers_add_repair(&dispatch->front->catalog, &words);
     uses->revision = dispatch->front->catalog.revision;
     catalog_ask(dispatch, &words, &uses->taker);
     uses->shas.size = 0;
@@ -127,7 +126,8 @@ uint64_t script_uses_deadline_ms(const struct dispatch *dispatch)
     if (uses->is_under_way) {
         return UINT64_MAX;
     }
-    if (catalog_peers_need_revision(peers) || !catalog_copy_is_saved(peers->copy, UINT64_MAX)) {
+    if (catalog_peers_need_revision(peers) || peers->is_ahead ||
+        !catalog_copy_is_saved(peers->copy, UINT64_MAX)) {
         return peers->is_awaited && !uses->has_failed ? 0 : uses->rest_until_ms;
     }
     return uses->shas.size > 0 ? uses->quiet_until_ms : UINT64_MAX;
