@@ -75,7 +75,8 @@ static bool may_be_batched(const struct sim *sim, const struct sim_op *op)
 }
 
 /* Transactions over several partitions of one group share an overlay with their guests, as the
- * requests of ordered pipelines do in a batch, and only a key's last value is logged.  So the chain may lack such a write, but only if another one of its
+ * requests of ordered pipelines do in a batch, and only a key's last value is logged.  So the chain
+ * may lack such a write, but only if another one of its
  * key was under way at the same time. */
 static bool may_be_overwritten(const struct sim *sim, const struct sim_op *op)
 {

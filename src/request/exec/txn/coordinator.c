@@ -207,7 +207,7 @@ static bool is_divisible(const struct part *part)
     return part->batch->is_shared || part->batch->is_plain || part->shift > 0;
 }
 
-/* The next attempts take smaller portions, until the failure is that of one request or partition. */
+/* The next attempts take smaller portions, until the failure concerns one request or partition. */
 static void abort_and_divide(struct batch *batch)
 {
     batch->must_divide = batch->is_shared || batch->is_plain;

@@ -174,7 +174,7 @@ enum job_outcome touch_begin(struct participant *participant, struct job *job);
 
 /* ── operations.c ────────────────────────────────────────────────────────────────────────────── */
 
-/* The next key that they lock or read.  A key that was asked for before counts only if `repeats`. */
+/* The next key that they lock or read.  One that was asked for before counts only if `repeats`. */
 bool operations_next_key(const struct keyspace *keyspace, struct wire *operations, bool repeats,
                          struct key_place *out);
 /* Into participant->results; holder NULL: without locks.  Returns the error, or NULL. */
