@@ -46,6 +46,7 @@ struct gather {
     uint64_t *cursors;                /* owned; SCAN */
     uint64_t wanted;                  /* SCAN */
     char (*names)[GATHER_NAME_BYTES]; /* owned; NODES */
+    bool is_joined;                   /* NODES: one list of clients, and no map */
     struct prng prng;                 /* RANDOMKEY */
     struct buffer answer; /* SCALAR: the first part's; KEYS: elements; RANDOMKEY: the chosen one */
     struct buffer error;  /* NUL-terminated; empty: none */
@@ -123,9 +124,11 @@ struct gather *gather_scan_new(const struct asker *asker, const struct command *
 }
 
 struct gather *gather_nodes_new(const struct asker *asker, const struct command *command,
-                                uint32_t parts, const char (*names)[GATHER_NAME_BYTES])
+                                uint32_t parts, const char (*names)[GATHER_NAME_BYTES],
+                                bool is_joined)
 {
     struct gather *gather = gather_make(GATHER_NODES, asker, command, parts);
+    gather->is_joined = is_joined;
     gather->names = mem_alloc(parts * sizeof(*names));
     memcpy(gather->names, names, parts * sizeof(*names));
     return gather;
@@ -530,7 +533,7 @@ static void write_clients(const struct gather *gather, struct reply *reply)
 
 static void write_nodes(const struct gather *gather, struct reply *reply)
 {
-    if (gather->command->run == client_list_command) {
+    if (gather->is_joined) {
         write_clients(gather, reply);
         return;
     }

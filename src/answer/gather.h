@@ -43,9 +43,10 @@ struct gather *gather_scan_new(const struct asker *asker, const struct command *
                                uint32_t parts, uint64_t *cursors, uint64_t wanted);
 
 enum { GATHER_NAME_BYTES = 64 };
-/* A part for each node.  names: of the nodes, in order (copied). */
+/* A part for each node.  names: of the nodes, in order (copied).  is_joined: CLIENT LIST. */
 struct gather *gather_nodes_new(const struct asker *asker, const struct command *command,
-                                uint32_t parts, const char (*names)[GATHER_NAME_BYTES]);
+                                uint32_t parts, const char (*names)[GATHER_NAME_BYTES],
+                                bool is_joined);
 
 /* Part `part` holds `keys` keys (0 when there is no order).  Call for each part, in order; with the
  * answer to the last one the gather may end. */

@@ -36,6 +36,8 @@ enum {
     BITOP_BYTES_MAX = 1 << 30,    /* of all sources: some hundred milliseconds */
     RANDOM_ITEMS_MAX = 1 << 20,   /* SRANDMEMBER key -n: some hundred milliseconds */
     CLIENTS_MAX_DEFAULT = 10000,  /* maxclients, as Redis's default */
+    CLIENTS_RESERVED = 8,         /* connections beyond maxclients, for operators */
+    RESERVE_SILENCE_MS = 2000,    /* such a connection has to send a request by then */
     ADMIN_ARGS_MAX =
         4096, /* names asked for at once (COMMAND DOCS a b ...): each costs kilobytes of reply */
     COMBINED_ITEMS_MAX = 8 << 20, /* elements that SORT, ZUNION, GEOSEARCH ... lay out beside the
@@ -264,8 +266,9 @@ enum {
     QUORUM_CALL_BYTES_MAX = 64 << 10, /* one request: each replica is sent a copy */
     QUORUM_REPLY_BYTES_MAX = 1 << 20, /* a reply that another replica gives in full */
 
-    /* Admin commands that nodes run for each other (request/exec/forward/ask.h). */
+    /* Admin commands that nodes run for each other (answer/ask.h). */
     ASKS_MAX = 2 * MEMBERS_MAX, /* under way at a time: people ask, not programs */
+    ASK_SLOW_MS = 3600 * 1000,  /* for SAVE or SCRUB on another node, while its link is up */
     ASK_BYTES_MAX = KEY_BYTES_MAX + 4096,
     ASK_REPLY_BYTES_MAX = 4 << 20, /* one frame, which others wait behind */
 

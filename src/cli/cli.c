@@ -493,6 +493,29 @@ static void reply_print(struct cli *cli, const struct slice *args, uint32_t coun
     buffer_free(&out);
 }
 
+/* Names the nodes whose part of the reply to ON ALL is an error.  Scripts rely on the exit status 0
+ * of FAULT and RATELIMIT, where nodes are often cut off on purpose. */
+static bool nodes_have_failed(const struct cli *cli, const struct slice *args, uint32_t count)
+{
+    const struct cli_reply *reply = &cli->conn.link.parser.reply;
+    if (count < 3 || !slice_equal_nocase(args[count - 2], "on") ||
+        !slice_equal_nocase(args[count - 1], "all") || slice_equal_nocase(args[0], "fault") ||
+        slice_equal_nocase(args[0], "ratelimit")) {
+        return false;
+    }
+    bool has_failed = false;
+    for (uint32_t i = 0, at = 1; i < reply->nodes[0].count / 2; i++) {
+        const struct cli_node *part = &reply->nodes[reply->nodes[at].end];
+        if (part->kind == CLI_ERROR) {
+            struct slice name = cli_text(reply, at);
+            (void)fprintf(stderr, "minidb-cli: it failed on %.*s\n", (int)name.size, name.data);
+            has_failed = true;
+        }
+        at = part->end;
+    }
+    return has_failed;
+}
+
 static int command_run(struct cli *cli, const struct slice *args, uint32_t count)
 {
     const char *refusal = cli_refusal(args, count);
@@ -508,7 +531,7 @@ static int command_run(struct cli *cli, const struct slice *args, uint32_t count
         (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);
         return EXIT_FAILURE;
     }
-    bool is_error = cli_reply_is_error(cli);
+    bool is_error = cli_reply_is_error(cli) || nodes_have_failed(cli, args, count);
     reply_print(cli, args, count);
     if (!is_error && cli_is_stream(args, count) && !cli_listen(cli)) {
         (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);

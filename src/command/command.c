@@ -13,6 +13,7 @@
 #include "base/endian.h"
 #include "base/mutant.h"
 #include "base/text.h"
+#include "command/admin/on_nodes.h"
 #include "command/calls.h"
 #include "command/command_store.h"
 #include "command/command_table.h"
@@ -227,9 +228,12 @@ static bool arity_fits(int arity, uint32_t argc)
     return arity >= 0 ? argc == (uint32_t)arity : argc >= (uint32_t)-arity;
 }
 
-/* The client's arguments are counted, not what names the database. */
+/* The client's arguments are counted, not what names the database or the node. */
 static uint32_t typed_argc(const struct command *command, uint32_t argc, const struct slice *argv)
 {
+    if (UNLIKELY((command->flags & COMMAND_FOR_NODES) != 0)) {
+        return on_clause_at(command, argc, argv) != 0 ? argc - ON_WORDS : argc;
+    }
     uint32_t database = 0;
     bool may_have_scope = (command->flags & (COMMAND_KEYSPACE | COMMAND_SCRIPT)) != 0;
     return LIKELY(!may_have_scope) ? argc : command_scope(argc, argv, &database);
@@ -555,7 +559,8 @@ bool command_may_propose(const struct command *command, const struct slice *argv
 
 bool command_may_wait(const struct command *command, const struct slice *argv, uint32_t argc)
 {
-    return has_flag(command, argv, argc, COMMAND_BLOCKING | COMMAND_PROPOSES | COMMAND_FOR_NODES);
+    return has_flag(command, argv, argc, COMMAND_BLOCKING | COMMAND_PROPOSES) ||
+           on_is_named(command, argc, argv);
 }
 
 /* Of a container: runs the subcommand.  Requests that name one that there is come to its own row at

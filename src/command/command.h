@@ -60,8 +60,7 @@ enum command_flag {
     COMMAND_FREES = 1 << 19,       /* only removes: allowed when the disk is full to others */
     COMMAND_OTHER_KEYS = 1 << 20,  /* of a request (command_effect), not of a row: it looks at keys
                                       that no argument names (SORT k BY w_*) */
-    COMMAND_FOR_NODES = 1 << 21,   /* one node may run it for another (admin_on_nodes, ask.h):
-                                    it does without a connection */
+    COMMAND_FOR_NODES = 1 << 21,   /* takes ON (admin/on_nodes.h), so it runs without a conn */
     COMMAND_PREPARES_OPTIONS = 1 << 22, /* without optional arguments `prepare` has nothing to do */
     COMMAND_POPS = 1 << 23,   /* hands out a job: its answer must not be lost (forward.h) */
     COMMAND_SCRIPT = 1 << 29, /* runs a script: it has one more argument (script/caller.h) */
@@ -227,6 +226,11 @@ void command_reply_arity(struct reply *reply, const struct command *command);
 
 enum { COMMAND_PREPARED_MAX = 8 };
 
+/* The client that has sent an admin command, perhaps to another node. */
+struct command_caller {
+    struct slice user, address;
+};
+
 struct command_ctx {
     const struct command *command;
     const struct slice *argv;
@@ -257,7 +261,8 @@ struct command_ctx {
     struct arena *arena; /* prepare: for more than that (EXEC) */
     /* admin and connection commands only; NULL at apply */
     struct host *host;
-    struct conn *conn; /* NULL as well: another node passed the command on */
+    struct conn *conn;                   /* NULL as well: another node passed the command on */
+    const struct command_caller *caller; /* of a command with ON; else NULL */
     /* An admin command may leave its answer to the root instead of writing a reply: */
     enum command_wait {
         COMMAND_WAIT_NONE,
@@ -278,13 +283,11 @@ struct command_ctx {
                                   `verify` wants it, or at wait_until_ms */
         COMMAND_WAIT_SCRUB,    /* SCRUB: answered when the files have been read again */
         COMMAND_WAIT_RECOVER,  /* CLUSTER RECOVER: answered by the host, when it is over */
-        COMMAND_WAIT_NODES,    /* `asked` is run by another node, or by all: the answer is theirs */
+        COMMAND_WAIT_WRITES,   /* CLIENT PAUSE ... ON: answered when no write is under way */
     } wait;
     struct {
-        uint32_t member; /* by position (host.h), or HOST_ALL */
         uint32_t argc;
         const struct slice *argv; /* from argv on, or in the arena */
-        uint32_t timeout_ms;      /* 0: request-timeout */
     } asked;
     struct verify_request verify;
     uint32_t wait_replicas;

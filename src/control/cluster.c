@@ -14,6 +14,7 @@
  */
 #include "control/cluster.h"
 
+#include "answer/ask.h"
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/features.h"
@@ -44,7 +45,6 @@
 #include "replication/leader_hints.h"
 #include "replication/wait_replicas.h"
 #include "request/exec/dispatch.h"
-#include "request/exec/forward/ask.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
@@ -341,7 +341,6 @@ void cluster_start(struct cluster *cluster, const struct layout *layout,
     forward_set_dispatch(cluster->forward, cluster->dispatch);
     cluster->txns = txns_new(cluster->dispatch, cluster->shard);
     cluster->asks = asks_new(cluster->peers, &cluster->shard->answers, cluster->log);
-    forward_set_asks(cluster->forward, cluster->asks);
     cluster->relay = relay_new(cluster->shard, cluster->peers, &cluster->members, cluster->log);
     forward_set_relay(cluster->forward, cluster->relay, relay_on_numbered);
     cluster->transfers = snapshot_transfers_new(

@@ -11,6 +11,7 @@
  */
 #include "control/cluster.h"
 
+#include "answer/ask.h"
 #include "answer/trace.h"
 #include "control/census.h"
 #include "control/coordinator.h"
@@ -29,7 +30,6 @@
 #include "replication/consensus.h"
 #include "request/exec/block/block.h"
 #include "request/exec/dispatch.h"
-#include "request/exec/forward/ask.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/read/quorum.h"
 #include "request/exec/txn/txn.h"
@@ -118,7 +118,7 @@ static void on_client_event(struct cluster *cluster, const struct peer_event *ev
         if (event->frame_kind == PEER_FRAME_CATALOG) {
             catalog_peers_on_frame(&cluster->dispatch->front->catalog, event);
         } else if (!census_on_frame(cluster, event) &&
-                   !asks_on_frame(cluster->asks, cluster->dispatch, event) &&
+                   !asks_on_frame(cluster->asks, event, admin_run_asked, cluster->dispatch) &&
                    !quorum_on_frame(cluster->quorum, event, cluster_has_asked_around(cluster))) {
             forward_on_frame(cluster->forward, cluster->dispatch, event,
                              cluster->consensus->now_ms);

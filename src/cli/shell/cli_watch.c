@@ -149,7 +149,7 @@ int cli_stat_run(struct cli *cli, uint32_t interval_ms)
 
 static bool is_saving(const struct slice *args, uint32_t count)
 {
-    return count >= 1 &&
+    return count >= 1 && count <= 2 && /* with ON another node saves */
            (slice_equal_nocase(args[0], "bgsave") || slice_equal_nocase(args[0], "snapshot"));
 }
 

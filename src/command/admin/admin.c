@@ -66,33 +66,6 @@ bool admin_word(const struct command_ctx *ctx, uint32_t at, const char *word)
     return at < ctx->argc && slice_equal_nocase(ctx->argv[at], word);
 }
 
-bool admin_on_nodes(struct command_ctx *ctx)
-{
-    ASSERT((ctx->command->flags & COMMAND_FOR_NODES) != 0);
-    bool is_by_client = ctx->conn != NULL; /* what another node asks is meant for this one */
-    if (!is_by_client || ctx->argc < 3 || !admin_word(ctx, ctx->argc - 2, "on")) {
-        return false;
-    }
-    struct slice name = ctx->argv[ctx->argc - 1];
-    bool is_all = slice_equal_nocase(name, "all");
-    int32_t at = is_all ? 0 : admin_member_find(ctx->host, name);
-    if (at < 0) {
-        reply_errorf(ctx->reply, "ERR Unknown node %.*s", ADMIN_QUOTED(name));
-        return true;
-    }
-    struct host_member member;
-    ctx->host->member(ctx->host, (uint32_t)at, &member);
-    ctx->argc -= 2;
-    if (!is_all && member.is_self) {
-        return false;
-    }
-    ctx->wait = COMMAND_WAIT_NODES;
-    ctx->asked.member = is_all ? HOST_ALL : (uint32_t)at;
-    ctx->asked.argc = ctx->argc;
-    ctx->asked.argv = ctx->argv;
-    return true;
-}
-
 void reply_field_text(struct reply *reply, const char *name, const char *value)
 {
     reply_text(reply, name);

@@ -27,12 +27,6 @@ MUST_USE bool admin_args_bounded(struct command_ctx *ctx);
 /* True for argv[at] being `word` in any case; false when there is no such argument. */
 bool admin_word(const struct command_ctx *ctx, uint32_t at, const char *word);
 
-/* `COMMAND ... ON node`, `... ON ALL`, for rows with COMMAND_FOR_NODES.  True: other nodes run what
- * stands before ON, or an error was written, and there is nothing more to do.  False: it runs here,
- * and the two words are gone from ctx->argc.  The answer to ALL is a map from the nodes' names to
- * their replies. */
-MUST_USE bool admin_on_nodes(struct command_ctx *ctx);
-
 /* The members of a map, name first. */
 void reply_field_text(struct reply *reply, const char *name, const char *value);
 void reply_field_integer(struct reply *reply, const char *name, uint64_t value);

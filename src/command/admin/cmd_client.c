@@ -49,34 +49,12 @@ void client_info_command(struct command_ctx *ctx)
     reply_verbatim_buffer(ctx->reply, &text);
 }
 
-/* True: every node lists its clients, and the lists are joined (answer/gather.h). */
-static bool asks_all_nodes(struct command_ctx *ctx)
-{
-    struct host *host = ctx->host;
-    if (!host->lists_all_clients || ctx->conn == NULL) {
-        return false;
-    }
-    struct host_facts facts = { .now_ms = 0 };
-    host->facts(host, &facts);
-    if (facts.loading) {
-        return false;
-    }
-    ctx->wait = COMMAND_WAIT_NODES;
-    ctx->asked.member = HOST_ALL;
-    ctx->asked.argc = ctx->argc;
-    ctx->asked.argv = ctx->argv;
-    return true;
-}
-
 /* CLIENT LIST [TYPE type] [ID id [id ...]] */
 void client_list_command(struct command_ctx *ctx)
 {
     uint32_t types = UINT32_MAX;
     uint32_t first_id = 0;
     if (!admin_args_bounded(ctx) || !client_list_parse(ctx, &types, &first_id)) {
-        return;
-    }
-    if (first_id == 0 && asks_all_nodes(ctx)) {
         return;
     }
     struct server *server = ctx->host->server;
@@ -186,8 +164,13 @@ void client_pause_command(struct command_ctx *ctx)
         return;
     }
     uint64_t timeout_ms = 0;
-    if (admin_timeout(ctx, 2, &timeout_ms)) {
-        ctx->host->pause(ctx->host, ctx->now_ms + timeout_ms, writes_only);
+    if (!admin_timeout(ctx, 2, &timeout_ms)) {
+        return;
+    }
+    ctx->host->pause(ctx->host, ctx->now_ms + timeout_ms, writes_only);
+    if (ctx->caller != NULL) { /* with ON the reply says that the data stands still */
+        ctx->wait = COMMAND_WAIT_WRITES;
+    } else {
         reply_ok(ctx->reply);
     }
 }

@@ -142,8 +142,8 @@ void config_set_command(struct command_ctx *ctx)
         return;
     }
     bool has_one_password = command_has(ctx, FEATURE_ONE_PASSWORD);
-    if (has_one_password && ctx->conn == NULL && ctx->argc == 4 &&
-        admin_word(ctx, 2, default_hashes)) {
+    bool is_for_leader = ctx->conn == NULL && ctx->caller == NULL;
+    if (has_one_password && is_for_leader && ctx->argc == 4 && admin_word(ctx, 2, default_hashes)) {
         hashes_set(ctx, ctx->argv[3]);
         return;
     }
@@ -152,7 +152,7 @@ void config_set_command(struct command_ctx *ctx)
     bool is_shared = events_at != 0 && ctx->host->is_member(ctx->host) &&
                      command_has(ctx, FEATURE_KEYSPACE_EVENTS);
     /* Another node's connection: its options are none of ours. */
-    if (ctx->conn == NULL && !(is_shared && ctx->argc == 4)) {
+    if (is_for_leader && !(is_shared && ctx->argc == 4)) {
         reply_syntax_error(ctx->reply);
         return;
     }

@@ -18,36 +18,16 @@ enum {
     FOR_MAX_S = 24 * 3600,
     DELAY_MS_MAX = 60000,
     CLOCK_MS_MAX = 366 * 24 * 3600, /* thousands of them */
-    ENDING_WORDS = 2,               /* FOR duration, ON node */
+    ENDING_WORDS = 2,               /* FOR duration */
 };
 
 static const uint64_t NS_PER_S = 1000000000;
 
 /* ── what each of them has in common ─────────────────────────────────────────────────────────── */
 
-/* ON and FOR may stand in any order: puts ON last, where admin_on_nodes looks for it. */
-static void endings_sort(struct command_ctx *ctx)
-{
-    uint32_t argc = ctx->argc;
-    bool is_swapped = argc >= 2 + 2 * ENDING_WORDS && argc <= COMMAND_PREPARED_MAX &&
-                      admin_word(ctx, argc - 4, "on") && admin_word(ctx, argc - 2, "for");
-    if (!is_swapped) {
-        return;
-    }
-    struct slice *args = ctx->prepared.args;
-    memcpy(args, ctx->argv, argc * sizeof(*args));
-    memcpy(&args[argc - 4], &ctx->argv[argc - 2], ENDING_WORDS * sizeof(*args));
-    memcpy(&args[argc - 2], &ctx->argv[argc - 4], ENDING_WORDS * sizeof(*args));
-    ctx->argv = args;
-}
-
-/* False: another node does it, or an error was written. */
+/* False: an error was written. */
 static bool fault_begin(struct command_ctx *ctx)
 {
-    endings_sort(ctx);
-    if (admin_on_nodes(ctx)) {
-        return false;
-    }
     if (ctx->host->faults == NULL) {
         reply_error(ctx->reply,
                     "ERR FAULT needs a node that was started with --chaos yes (nothing was done)");

@@ -45,9 +45,6 @@ static void show(struct command_ctx *ctx)
 /* RATELIMIT [CONNECTION | ADDRESS | USER | NODE requests-per-second] [ON <node-id | ALL>] */
 void ratelimit_command(struct command_ctx *ctx)
 {
-    if (admin_on_nodes(ctx)) {
-        return;
-    }
     if (ctx->argc == 1) {
         show(ctx);
         return;

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "command/acl/acl.h"
 #include "command/admin/host.h"
+#include "command/admin/on_nodes.h"
 #include "command/audit/audit.h"
 #include "command/effect.h"
 #include "command/overlay/remote.h"
@@ -235,7 +236,9 @@ static void run_other(struct script_engine *engine, struct command_ctx *inner)
 {
     uint32_t id = inner->command->id;
     inner->host = engine->node.host;
-    if (id == COMMAND_ID_select) {
+    if (on_is_named(inner->command, inner->argc, inner->argv)) {
+        reply_error(inner->reply, "ERR ON is not allowed from script");
+    } else if (id == COMMAND_ID_select) {
         run_select(engine->run, inner);
     } else if (id == COMMAND_ID_time) {
         run_time(engine->run, inner);

@@ -746,6 +746,10 @@ static void info_transactions(struct info *info)
     struct contended_shown keys[CONTENDED_KEYS];
     const struct command_ctx *ctx = info->ctx; /* a script's has no connection */
     bool shows_keys = ctx->conn != NULL && acl_shows_all_keys(ctx->host->acl, conn_info(ctx->conn));
+    if (ctx->caller != NULL) {
+        const struct acl_user *user = acl_users_find(&ctx->host->acl->users, ctx->caller->user);
+        shows_keys = user != NULL && acl_may_read_all(user);
+    }
     uint32_t count = shows_keys ? txn_stats_contended(txn, keys) : 0;
     for (uint32_t i = 0; i < count; i++) {
         buffer_printf(&info->text, "txn_contended%u:key=%s,waits=%" PRIu64 "\r\n", i, keys[i].name,

@@ -364,6 +364,27 @@ bool conn_awaits(const struct conn *conn, uint64_t tickets)
     return conn->slots_head < tickets;
 }
 
+void conn_note_write(struct conn *conn)
+{
+    conn->info.writing = conn->slots_tail;
+}
+
+static bool list_has_writes(const struct conn_list *list)
+{
+    for (const struct conn *at = list->first; at != NULL; at = at->links[CONN_LIST_LIFE].next) {
+        const struct conn_waiter *waiter = at->info.waiter;
+        if (conn_awaits(at, at->info.writing) && (waiter == NULL || waiter->is_trying)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool server_has_writes(const struct server *server)
+{
+    return list_has_writes(&server->open) || list_has_writes(&server->detached);
+}
+
 /* ── pushing ─────────────────────────────────────────────────────────────────────────────────── */
 
 bool conn_drop(struct conn *conn)

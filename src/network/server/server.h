@@ -204,6 +204,10 @@ bool conn_is_next(const struct conn *conn, uint64_t ticket);
 uint64_t conn_tickets(const struct conn *conn);
 /* True while an answer with a ticket below `tickets` is missing. */
 bool conn_awaits(const struct conn *conn, uint64_t tickets);
+/* The request that was answered or deferred last is a write. */
+void conn_note_write(struct conn *conn);
+/* Whether a write is unanswered, also of a client that has left.  A blocked one does not count. */
+bool server_has_writes(const struct server *server);
 
 /* ── pushes ──────────────────────────────────────────────────────────────────────────────────── */
 
@@ -246,6 +250,7 @@ struct conn_waiter {
     const struct slice *keys;
     uint32_t keys_count;
     bool has_timeout;
+    bool is_trying;  /* its command is under way */
     bool needs_keys; /* it ends when one of them is deleted */
 };
 
@@ -269,6 +274,7 @@ struct conn_info {
     bool wants_no_keys;   /* REPLCONF rdb-filter-only functions */
     uint8_t database;     /* SELECT */
     uint64_t subscribing; /* the tickets up to its last SUBSCRIBE, which others must know of */
+    uint64_t writing;     /* the tickets up to its last write */
     uint32_t selecting;   /* open EXECs that change the connection */
     uint32_t reply_tag;   /* of the request that is answered or deferred next; 0: none */
     uint32_t lookups;     /* requests that wait for the code of a script */

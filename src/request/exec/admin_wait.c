@@ -57,6 +57,9 @@ void waiting_begin(struct dispatch *dispatch, struct request *request,
     if (ctx->wait == COMMAND_WAIT_SCRUB) {
         waiting->round = scrub_ask(dispatch->scrub);
     }
+    if (ctx->wait == COMMAND_WAIT_WRITES) {
+        waiting->until_ms = dispatch->shard->timer_ms + dispatch->config->request_timeout;
+    }
     if (ctx->wait == COMMAND_WAIT_CLUSTER || ctx->wait == COMMAND_WAIT_USERS) {
         const struct replica *meta = consensus_replica(dispatch->shard->consensus, GROUP_META);
         waiting->index = meta->window_last;
@@ -111,7 +114,9 @@ static void answer_waiting(struct dispatch *dispatch, const struct waiting_answe
         scrub_answer(dispatch->scrub, reply);
     } else if (waiting->wait == COMMAND_WAIT_VERIFY) {
         verify_ask_answer(dispatch->verify, waiting->compares, dispatch->host, reply);
-    } else if (waiting->wait == COMMAND_WAIT_MEMORY || snapshots_last_ok(dispatch->snapshots)) {
+    } else if (waiting->wait == COMMAND_WAIT_WRITES && !in_time) {
+        reply_error(reply, "UNKNOWN the node is paused, but earlier writes are still under way");
+    } else if (waiting->wait != COMMAND_WAIT_SNAPSHOT || snapshots_last_ok(dispatch->snapshots)) {
         reply_ok(reply);
     } else {
         reply_error(reply, "ERR the snapshot failed; see the log");
@@ -172,6 +177,9 @@ static bool waiting_is_done(const struct dispatch *dispatch, struct waiting_answ
         const struct replica *meta = consensus_replica(dispatch->shard->consensus, GROUP_META);
         return meta->applied >= waiting->index || meta->term != waiting->term;
     }
+    if (waiting->wait == COMMAND_WAIT_WRITES) {
+        return dispatch->pause_until_ms == 0 || !server_has_writes(dispatch->server);
+    }
     if (waiting->wait == COMMAND_WAIT_MEMORY) {
         return relief_is_done(dispatch->relief, waiting->round);
     }
@@ -207,6 +215,7 @@ void waiting_free(struct dispatch *dispatch)
 {
     while (dispatch->waiting != NULL) {
         struct waiting_answer *next = dispatch->waiting->next;
+        answer_drop(&dispatch->waiting->asker);
         mem_free(dispatch->waiting);
         dispatch->waiting = next;
     }

@@ -15,6 +15,7 @@
 #include "request/exec/poison.h"
 #include "request/exec/read/local_reads.h"
 
+struct ask;
 struct asks;
 struct block;
 struct config;
@@ -105,6 +106,8 @@ struct dispatch {
     uint64_t writes_refused;
 };
 
+/* Runs what another node asks: an ask_run_fn (answer/ask.h) whose owner is the dispatch. */
+void admin_run_asked(void *owner, const struct ask *ask);
 /* Answers SAVE, WAIT and the like whose condition has come true. */
 void admin_answer_waiting(struct dispatch *dispatch);
 /* The groups are about to change: what waits for one of them goes back to whoever sent it. */

@@ -29,13 +29,12 @@ static ALWAYS_INLINE bool is_usual(const struct dispatch *dispatch, const struct
            (LIKELY(!conn_is_checked(request->conn)) || acl_plainly_admits(dispatch, request));
 }
 
-/* The data is being loaded, and the command needs it, or other nodes.  EXEC knows whether one of
+/* The data is being loaded, and the command needs it.  EXEC knows whether one of
  * its commands was refused. */
 static bool must_load_first(const struct dispatch *dispatch, const struct command *command)
 {
     return UNLIKELY(dispatch->front->is_loading) &&
            ((command->flags & COMMAND_LOADING) == 0 ||
-            ((command->flags & COMMAND_FOR_NODES) != 0 && command->run != client_list_command) ||
             ((command->flags & COMMAND_WRITE) != 0 && command->id != COMMAND_ID_exec));
 }
 
@@ -129,6 +128,9 @@ void admit_and_run(struct dispatch *dispatch, struct request *request, uint64_t 
         if (!is_busy && !catalog_takes(dispatch, request)) {
             run(dispatch, request);
         }
+    }
+    if (request->command != NULL && (request->command->flags & COMMAND_WRITE) != 0) {
+        conn_note_write(request->conn);
     }
     if (UNLIKELY(trace != NULL)) {
         trace_dispatched(dispatch->shard->answers.tracer, trace);

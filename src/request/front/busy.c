@@ -47,7 +47,8 @@ static bool may_run(const struct request *request)
             return true;
         }
     }
-    return command->id == COMMAND_ID_shutdown && says_nosave(request);
+    return command->id == COMMAND_ID_shutdown && says_nosave(request) &&
+           !command_may_wait(command, request->argv, request->argc);
 }
 
 static bool must_wait(struct dispatch *dispatch, const struct request *request)

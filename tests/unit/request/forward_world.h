@@ -22,7 +22,6 @@
 #include "partition/overlay.h"
 #include "replication/consensus.h"
 #include "request/exec/dispatch.h"
-#include "request/exec/forward/ask.h"
 #include "request/exec/forward/forward.h"
 #include "request/exec/forward/forward_wire.h"
 #include "test.h"
@@ -150,16 +149,6 @@ static struct fake_peers *fake(const struct peers *peers)
 static struct link *link_at(struct world *world, uint64_t id)
 {
     return &world->links[id < world->links_count ? id : 0];
-}
-
-/* Admin commands for other nodes have a test of their own: ask_test.c. */
-void admin_run_asked(struct dispatch *dispatch, const struct asker *asker, uint32_t argc,
-                     const struct slice *argv)
-{
-    (void)dispatch;
-    (void)asker;
-    (void)argc;
-    (void)argv;
 }
 
 const struct peer_hello *peers_hello(const struct peers *peers, uint64_t link)

@@ -45,7 +45,6 @@ struct waiter {
     uint32_t unanswered;         /* places */
     enum conn_interruption interruption;
     bool has_slept, has_tried;
-    bool is_trying;
     uint32_t tried; /* the place; with all keys at once: blocking.keys */
     bool has_answer;
     struct buffer answer;
@@ -146,7 +145,8 @@ static bool on_interruption(struct conn_waiter *of_conn, enum conn_interruption 
 {
     struct waiter *waiter = OWNER_OF(of_conn, struct waiter, of_conn);
     make_due(waiter);
-    if (why == CONN_GONE || waiter->is_trying || waiter->interruption != CONN_UNINTERRUPTED) {
+    if (why == CONN_GONE || waiter->of_conn.is_trying ||
+        waiter->interruption != CONN_UNINTERRUPTED) {
         return false;
     }
     waiter->interruption = why;
@@ -530,7 +530,7 @@ static bool attempt(struct waiter *waiter, uint32_t nth)
     }
     request.place =
         (struct key_place){ .partition = waiter->places[waiter->tried == nth ? nth : 0].partition };
-    waiter->is_trying = waiter->has_tried = true;
+    waiter->of_conn.is_trying = waiter->has_tried = true;
     conn_info(request.conn)->is_blocked = false;
     if (is_still_allowed(dispatch, &request)) {
         dispatch_run(dispatch, &request);
@@ -546,7 +546,7 @@ static bool attempt_is_final(struct waiter *waiter)
     if (!slice_equal(answer, slice_from("*-1\r\n")) && !slice_equal(answer, slice_from("_\r\n"))) {
         return true;
     }
-    waiter->is_trying = waiter->has_answer = false;
+    waiter->of_conn.is_trying = waiter->has_answer = false;
     waiter->answer.size = 0;
     for (uint32_t i = 0; i < waiter->blocking.keys; i++) {
         struct place *place = &waiter->places[i];
@@ -612,10 +612,10 @@ static bool waiter_advance(struct waiter *waiter)
 {
     struct block *block = waiter->block;
     list_remove(&waiter->in_turn);
-    if (waiter->is_trying && !waiter->has_answer) {
+    if (waiter->of_conn.is_trying && !waiter->has_answer) {
         return true;
     }
-    if (waiter->is_trying && attempt_is_final(waiter)) {
+    if (waiter->of_conn.is_trying && attempt_is_final(waiter)) {
         waiter_end(waiter, buffer_slice(&waiter->answer));
         return true;
     }

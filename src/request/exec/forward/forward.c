@@ -97,11 +97,6 @@ void forward_set_relay(struct forward *forward, struct relay *relay,
     forward->on_numbered = on_numbered;
 }
 
-void forward_set_asks(struct forward *forward, struct asks *asks)
-{
-    forward->asks = asks;
-}
-
 void forward_free(struct forward *forward)
 {
     if (forward == NULL) {

@@ -47,7 +47,6 @@
 #include "network/peer/peers.h"
 #include "request/request.h"
 
-struct asks;
 struct command;
 struct consensus;
 struct entry;
@@ -72,8 +71,6 @@ void forward_free(struct forward *forward); /* the askers get no answer */
 void forward_set_timeout(struct forward *forward, uint32_t timeout_ms);
 /* Runs requests whose leader we have become, in forward_flush.  To be called before the first. */
 void forward_set_dispatch(struct forward *forward, struct dispatch *dispatch);
-/* Who sends the answers to what other nodes ask of this one, and not of a group (ask.h). */
-void forward_set_asks(struct forward *forward, struct asks *asks);
 /* Who is told under which origin each write of this node's clients goes out. */
 struct relay;
 typedef void forward_numbered_fn(struct relay *relay, const struct asker *asker,

@@ -89,7 +89,6 @@ struct forward {
     struct dispatch *dispatch; /* NULL until it is known */
     struct relay *relay;
     forward_numbered_fn *on_numbered; /* may be NULL */
-    struct asks *asks;                /* likewise */
     struct log *log;
     uint64_t node, boot;
     uint64_t timeout_ms, now_ms;

@@ -16,7 +16,6 @@
 #include "command/sizes.h"
 #include "io/log.h"
 #include "replication/consensus.h"
-#include "request/exec/forward/ask.h"
 #include "request/exec/forward/forward_internal.h"
 
 enum { GROUP_NUMBERS_MAX = 1 << 16 }; /* GROUP_META is the last of them */
@@ -174,10 +173,6 @@ void forward_answers_take(struct forward *forward)
     struct passed_answer answer;
     size_t at = 0;
     while (answers_take_passed(forward->answers, &at, &answer)) {
-        if (UNLIKELY(answer.group == ASKED_PART)) {
-            asks_answered(forward->asks, &answer);
-            continue;
-        }
         if (answer.is_bulky && answer.resp.size > bulky_room(forward, answer.link)) {
             answer.resp = slice_from("-ERR the keys exceed what one node may tell another at once; "
                                      "ask with SCAN\r\n");

@@ -1,17 +1,18 @@
 /*
  * ask.c — see ask.h.  Order: life, our questions, their answers, what others ask.
  */
-#include "request/exec/forward/ask.h"
+#include "answer/ask.h"
 
 #include "base/assert.h"
 #include "base/endian.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/varint.h"
+#include "base/wire.h"
 #include "command/command.h"
 #include "io/log.h"
 #include "network/peer/peers.h"
 #include "network/protocol/reply_check.h"
-#include "request/exec/forward/forward_wire.h"
 
 #include <stdio.h>
 
@@ -30,7 +31,15 @@ struct question {
     uint64_t link_until_ms, until_ms;
     char name[NAME_BYTES];
     struct asker asker;
+    uint8_t frame_kind;
     struct buffer call; /* until it is sent */
+};
+
+/* A question of another node whose command runs here. */
+struct running {
+    struct answer_taker taker;
+    struct asks *asks;
+    uint64_t link, id;
 };
 
 /* A reply of ours that found no room on its link. */
@@ -116,7 +125,7 @@ static void question_send(struct asks *asks, struct question *question)
 {
     uint64_t link = peers_link(asks->peers, question->node, PEER_CLIENT);
     size_t size = ID_BYTES + question->call.size;
-    char *to = link != 0 ? peers_frame_begin(asks->peers, link, PEER_FRAME_ASK, size) : NULL;
+    char *to = link != 0 ? peers_frame_begin(asks->peers, link, question->frame_kind, size) : NULL;
     if (to == NULL) {
         return;
     }
@@ -127,17 +136,51 @@ static void question_send(struct asks *asks, struct question *question)
     buffer_free(&question->call);
 }
 
+static void number_append(struct buffer *out, uint64_t number)
+{
+    size_t size = varint_size(number);
+    (void)varint_write(buffer_reserve(out, size), number);
+    out->size += size;
+}
+
+static void text_append(struct buffer *out, struct slice text)
+{
+    number_append(out, text.size);
+    buffer_append_slice(out, text);
+}
+
+/* The frame after its id.  False: it would exceed ASK_BYTES_MAX. */
+static bool call_write(const struct ask *ask, const struct command *command, struct buffer *out)
+{
+    if (ask->caller != NULL) {
+        text_append(out, ask->caller->user);
+        text_append(out, ask->caller->address);
+    }
+    text_append(out, slice_from(command_container(command)->name));
+    number_append(out, ask->argc - 1);
+    for (uint32_t i = 1; i < ask->argc; i++) {
+        if (out->size + ask->argv[i].size > ASK_BYTES_MAX) {
+            return false;
+        }
+        text_append(out, ask->argv[i]);
+    }
+    return out->size <= ASK_BYTES_MAX;
+}
+
 void asks_put(struct asks *asks, const struct ask *ask, uint64_t now_ms)
 {
     const struct command *command = command_resolve(ask->argc, ask->argv);
     ASSERT(command != NULL);
-    size_t size = forward_wire_call_size(command, ask->argc, ask->argv);
-    if (asks->count == ASKS_MAX || size > ASK_BYTES_MAX) {
+    /* Clients that may only look (INFO ON ALL) leave room for an operator's command. */
+    uint32_t most = (command->flags & COMMAND_ADMIN) != 0 ? ASKS_MAX : ASKS_MAX - MEMBERS_MAX;
+    struct buffer call = { 0 };
+    bool fits = call_write(ask, command, &call);
+    if (asks->count >= most || !fits) {
+        buffer_free(&call);
         answer_error(
             asks->answers, &ask->asker, NULL,
-            size > ASK_BYTES_MAX
-                ? "ERR this is too large to be passed on to another node"
-                : "BUSY too much is asked of other nodes already (nothing was done there)");
+            !fits ? "ERR this is too large to be passed on to another node"
+                  : "BUSY too much is asked of other nodes already (nothing was done there)");
         return;
     }
     struct question *question = asks->questions;
@@ -152,10 +195,10 @@ void asks_put(struct asks *asks, const struct ask *ask, uint64_t now_ms)
         .link_until_ms = now_ms + (ask->timeout_ms < LINK_MS ? ask->timeout_ms : LINK_MS),
         .until_ms = now_ms + ask->timeout_ms,
         .asker = ask->asker,
+        .frame_kind = ask->caller != NULL ? PEER_FRAME_ASK_AS : PEER_FRAME_ASK,
+        .call = call,
     };
     (void)snprintf(question->name, sizeof(question->name), "%s", ask->name);
-    forward_wire_call_write(command, ask->argc, ask->argv, buffer_reserve(&question->call, size));
-    question->call.size = size;
     question_send(asks, question);
 }
 
@@ -214,36 +257,53 @@ static bool answer_take(struct asks *asks, const struct peer_event *event)
 
 /* ── what others ask ─────────────────────────────────────────────────────────────────────────── */
 
-static bool question_take(struct asks *asks, struct dispatch *dispatch,
-                          const struct peer_event *event)
+static void running_end(struct answer_taker *taker, struct slice resp);
+
+/* False: malformed. */
+static bool question_take(struct asks *asks, const struct peer_event *event, ask_run_fn *run,
+                          void *owner)
 {
-    struct slice left = event->body;
-    struct forward_wire_call call;
-    if (left.size <= ID_BYTES || left.size > ID_BYTES + ASK_BYTES_MAX) {
+    struct wire wire = wire_of(event->body);
+    struct ask ask = { .node = event->number };
+    struct command_caller caller;
+    uint64_t id = wire_fixed(&wire, ID_BYTES);
+    if (event->frame_kind == PEER_FRAME_ASK_AS) {
+        caller.user = wire_text(&wire);
+        caller.address = wire_text(&wire);
+        ask.caller = &caller;
+    }
+    struct slice name = wire_text(&wire);
+    uint64_t count = wire_number(&wire);
+    if (wire.has_failed || count > wire.left.size || event->body.size > ID_BYTES + ASK_BYTES_MAX) {
         return false;
     }
-    struct asker asker = {
-        .kind = ASKER_REMOTE,
-        .part = ASKED_PART,
-        .remote = { event->link, load_u64(left.data) },
-    };
-    left = slice_make(left.data + ID_BYTES, left.size - ID_BYTES);
-    if (!forward_wire_call_read(&left, &asks->args, &call) || left.size != 0) {
+    ask.argc = (uint32_t)count + 1;
+    command_args_reserve(&asks->args, ask.argc);
+    for (uint32_t i = 0; i < ask.argc; i++) {
+        asks->args.argv[i] = i == 0 ? name : wire_text(&wire);
+    }
+    if (wire.has_failed || wire.left.size != 0) {
         return false;
     }
-    admin_run_asked(dispatch, &asker, call.argc, call.argv);
+    struct running *running = mem_alloc(sizeof(*running));
+    *running = (struct running){ { .take = running_end }, asks, event->link, id };
+    ask.argv = asks->args.argv;
+    ask.asker = (struct asker){ .kind = ASKER_TAKER, .taker = &running->taker };
+    run(owner, &ask);
     return true;
 }
 
-bool asks_on_frame(struct asks *asks, struct dispatch *dispatch, const struct peer_event *event)
+bool asks_on_frame(struct asks *asks, const struct peer_event *event, ask_run_fn *run, void *owner)
 {
-    bool is_question = event->frame_kind == PEER_FRAME_ASK;
+    bool is_question =
+        event->frame_kind == PEER_FRAME_ASK || event->frame_kind == PEER_FRAME_ASK_AS;
     if (!is_question && event->frame_kind != PEER_FRAME_ASKED) {
         return false;
     }
     /* Each link is for the questions of who dialed it. */
-    bool is_good = is_question != event->is_outgoing &&
-                   (is_question ? question_take(asks, dispatch, event) : answer_take(asks, event));
+    bool is_good =
+        is_question != event->is_outgoing &&
+        (is_question ? question_take(asks, event, run, owner) : answer_take(asks, event));
     if (!is_good) {
         log_event(asks->log, LOG_ERROR, "ask_frame_malformed", LOG_SELDOM,
                   LOG_U64("node", event->number), LOG_U64("kind", event->frame_kind),
@@ -266,22 +326,27 @@ static bool reply_send(struct asks *asks, uint64_t link, uint64_t id, struct sli
     return true;
 }
 
-void asks_answered(struct asks *asks, const struct passed_answer *answer)
+static void running_end(struct answer_taker *taker, struct slice resp)
 {
-    struct slice resp = answer->resp;
+    struct running running = *(struct running *)(void *)taker;
+    struct asks *asks = running.asks;
+    mem_free(taker);
+    if (resp.size == 0) {
+        return; /* the node ends, and `asks` may be gone */
+    }
     if (resp.size > ASK_REPLY_BYTES_MAX) {
         resp = slice_from("-ERR the reply is larger than one node may tell another: ask the node "
                           "itself\r\n");
     }
-    if (asks->late == NULL && reply_send(asks, answer->link, answer->request, resp)) {
+    if (asks->late == NULL && reply_send(asks, running.link, running.id, resp)) {
         return;
     }
     if (asks->late_count == ASKS_MAX) {
         return; /* whoever asked gives up by itself */
     }
     struct late_reply *late = mem_zalloc(sizeof(*late));
-    late->link = answer->link;
-    late->id = answer->request;
+    late->link = running.link;
+    late->id = running.id;
     buffer_append_slice(&late->resp, resp);
     struct late_reply **last = &asks->late;
     while (*last != NULL) {

@@ -2,7 +2,7 @@
  * ask_test.c — two nodes that run admin commands for each other, over a link that loses, fills up
  * and breaks.  What a client is told is taken from its node's answers.
  */
-#include "request/exec/forward/ask.h"
+#include "answer/ask.h"
 
 #include "base/limits.h"
 #include "command/command.h"
@@ -32,6 +32,7 @@ struct node {
     struct answers answers;
     struct asks *asks;
     struct dispatch dispatch;
+    const struct command_caller *caller;
 };
 
 /* ── what is made up ─────────────────────────────────────────────────────────────────────────── */
@@ -83,12 +84,18 @@ static void pipeline_answer(struct dispatch *dispatch, const char *resp)
     answer_replay(dispatch->answers, &dispatch->asker, NULL, slice_from(resp), 0);
 }
 
-void admin_run_asked(struct dispatch *dispatch, const struct asker *asker, uint32_t argc,
-                     const struct slice *argv)
+static void run_asked(void *owner, const struct ask *ask)
 {
-    dispatch->asker = *asker;
+    struct dispatch *dispatch = owner;
+    const struct slice *argv = ask->argv;
+    dispatch->asker = ask->asker;
     dispatch->seen[0] = '\0';
-    for (uint32_t i = 0; i < argc; i++) {
+    if (ask->caller != NULL) {
+        (void)snprintf(dispatch->seen, sizeof(dispatch->seen), "%.*s@%.*s ",
+                       (int)ask->caller->user.size, ask->caller->user.data,
+                       (int)ask->caller->address.size, ask->caller->address.data);
+    }
+    for (uint32_t i = 0; i < ask->argc; i++) {
         size_t used = strlen(dispatch->seen);
         (void)snprintf(dispatch->seen + used, sizeof(dispatch->seen) - used, "%s%.*s",
                        i > 0 ? " " : "", (int)argv[i].size, argv[i].data);
@@ -117,19 +124,15 @@ static void node_deinit(struct node *node)
     answers_deinit(&node->answers);
 }
 
-/* What forward.c does with them: the client's is put into `out`, the other node's are sent. */
+/* Counts the answers that the node's client has got, and puts the last into `out`. */
 static unsigned answers_move(struct node *node, char *out, size_t size)
 {
     struct passed_answer answer;
     size_t at = 0;
     unsigned told = 0;
     while (answers_take_passed(&node->answers, &at, &answer)) {
-        if (answer.group == ASKED_PART) {
-            asks_answered(node->asks, &answer);
-        } else {
-            told++;
-            (void)snprintf(out, size, "%.*s", (int)answer.resp.size, answer.resp.data);
-        }
+        told++;
+        (void)snprintf(out, size, "%.*s", (int)answer.resp.size, answer.resp.data);
     }
     return told;
 }
@@ -147,7 +150,7 @@ static void deliver(struct node *from, struct node *to)
             .frame_kind = from->peers.kinds[i],
             .body = buffer_slice(&from->peers.frames[i]),
         };
-        CHECK(asks_on_frame(to->asks, &to->dispatch, &event));
+        CHECK(asks_on_frame(to->asks, &event, run_asked, &to->dispatch));
     }
     from->peers.count = 0;
 }
@@ -160,6 +163,7 @@ static void ask(struct node *node, uint64_t now_ms)
         .name = "n2",
         .argc = 3,
         .argv = argv,
+        .caller = node->caller,
         .timeout_ms = 5000,
         .asker = { .kind = ASKER_REMOTE, .part = 3 },
     };
@@ -195,6 +199,25 @@ TEST(a_command_runs_there_and_its_reply_comes_back)
     CHECK_EQ(answers_move(&a, told, sizeof(told)), 1);
     CHECK(strcmp(told, "+OK\r\n") == 0);
     CHECK_EQ(asks_deadline_ms(a.asks), UINT64_MAX);
+    END;
+}
+
+TEST(the_caller_travels_along_and_a_cut_frame_runs_nothing)
+{
+    WORLD;
+    a.caller = &(struct command_caller){ slice_from("ann"), slice_from("[::1]:5") };
+    ask(&a, 1000);
+    size_t whole = a.peers.frames[0].size;
+    for (size_t size = 0; size <= whole; size++) {
+        CHECK(b.dispatch.seen[0] == '\0');
+        a.peers.count = 1;
+        a.peers.frames[0].size = size;
+        deliver(&a, &b);
+    }
+    CHECK_EQ(b.peers.closed, whole);
+    CHECK(strcmp(b.dispatch.seen, "ann@[::1]:5 latency reset a b") == 0);
+    deliver(&b, &a);
+    CHECK_EQ(answers_move(&a, told, sizeof(told)), 1);
     END;
 }
 
@@ -252,8 +275,8 @@ TEST(a_reply_waits_for_room_on_its_link)
 {
     WORLD;
     ask(&a, 1000);
-    deliver(&a, &b);
     b.peers.is_full = true;
+    deliver(&a, &b);
     CHECK_EQ(answers_move(&b, told, sizeof(told)), 0);
     CHECK_EQ(b.peers.count, 0);
     b.peers.is_full = false;
@@ -293,7 +316,7 @@ TEST(malformed_frames_close_the_link)
             .frame_kind = PEER_FRAME_ASKED,
             .body = slice_from(bodies[i]),
         };
-        CHECK(asks_on_frame(a.asks, &a.dispatch, &event));
+        CHECK(asks_on_frame(a.asks, &event, run_asked, &a.dispatch));
         CHECK_EQ(a.peers.closed, i + 1);
     }
     struct peer_event question = {
@@ -304,10 +327,10 @@ TEST(malformed_frames_close_the_link)
         .frame_kind = PEER_FRAME_ASK,
         .body = slice_make("12345678\4ping\0", 14),
     };
-    CHECK(asks_on_frame(a.asks, &a.dispatch, &question));
+    CHECK(asks_on_frame(a.asks, &question, run_asked, &a.dispatch));
     CHECK_EQ(a.peers.closed, 5);
     question.is_outgoing = false;
-    CHECK(asks_on_frame(a.asks, &a.dispatch, &question));
+    CHECK(asks_on_frame(a.asks, &question, run_asked, &a.dispatch));
     CHECK_EQ(a.peers.closed, 5);
     CHECK(strcmp(a.dispatch.seen, "ping") == 0);
     CHECK_EQ(answers_move(&a, told, sizeof(told)), 0);

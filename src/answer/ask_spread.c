@@ -1,0 +1,75 @@
+/*
+ * ask_spread.c — a command with ON becomes one question for each node that it names (ask.h).
+ */
+#include "answer/ask.h"
+
+#include "answer/gather.h"
+#include "base/assert.h"
+#include "command/admin/host.h"
+#include "command/command_table.h"
+
+_Static_assert((int)GATHER_NAME_BYTES == (int)HOST_ID_MAX, "a node's name fits");
+
+static uint32_t timeout_of(const struct command *command, uint32_t request_timeout_ms)
+{
+    if ((command->flags & COMMAND_BLOCKING) != 0) {
+        return ASK_SLOW_MS;
+    }
+    /* A pause waits for request-timeout itself, and then has more to say than silence. */
+    return command->run == client_pause_command ? 2 * request_timeout_ms : request_timeout_ms;
+}
+
+/* Makes a part for each node that has not left, and returns this node's. */
+static struct asker ask_all(struct asks *asks, const struct command_ctx *ctx, struct ask ask,
+                            bool is_joined, uint64_t now_ms)
+{
+    uint64_t nodes[MEMBERS_MAX];
+    char names[MEMBERS_MAX][GATHER_NAME_BYTES];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < ctx->host->member_count(ctx->host); i++) {
+        struct host_member member;
+        ctx->host->member(ctx->host, i, &member);
+        if (member.is_self || strcmp(member.membership, "LEFT") != 0) {
+            memcpy(names[count], member.id, sizeof(member.id));
+            nodes[count++] = member.is_self ? 0 : member.number;
+        }
+    }
+    ASSERT(count > 0);
+    struct gather *gather = gather_nodes_new(&ask.asker, ctx->command, count, names, is_joined);
+    struct asker own = { .kind = ASKER_NOBODY };
+    for (uint32_t i = 0; i < count; i++) {
+        ask.node = nodes[i];
+        ask.name = names[i];
+        ask.asker = gather_part(gather, i, 0);
+        if (nodes[i] == 0) {
+            own = ask.asker;
+        } else {
+            asks_put(asks, &ask, now_ms);
+        }
+    }
+    return own;
+}
+
+bool asks_spread(struct asks *asks, const struct command_ctx *ctx, const struct on_plan *plan,
+                 struct asker *asker, uint32_t request_timeout_ms, uint64_t now_ms)
+{
+    struct ask ask = {
+        .argc = ctx->argc,
+        .argv = ctx->argv,
+        .caller = command_has(ctx, FEATURE_ASK_AS_FRAME) ? &plan->caller : NULL,
+        .timeout_ms = timeout_of(ctx->command, request_timeout_ms),
+        .asker = *asker,
+    };
+    if (plan->target == ON_MEMBER) {
+        struct host_member member;
+        ctx->host->member(ctx->host, plan->member, &member);
+        ask.node = member.number;
+        ask.name = member.id;
+        asks_put(asks, &ask, now_ms);
+        return false;
+    }
+    if (plan->target != ON_SELF) {
+        *asker = ask_all(asks, ctx, ask, plan->target == ON_ALL_JOINED, now_ms);
+    }
+    return asker->kind != ASKER_NOBODY;
+}
