@@ -594,7 +594,7 @@ void subcommand_help_command(struct command_ctx *ctx)
         count++;
     }
     char upper[SUBCOMMAND_NAME_BYTES_MAX + 1];
-    char line[256];
+    char line[512];
     reply_array(ctx->reply, 1 + 2 * count);
     (void)snprintf(line, sizeof(line),
                    "%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

@@ -39,15 +39,8 @@ void reply_verbatim_buffer(struct reply *reply, struct buffer *text);
 bool admin_client_text_ok(struct slice text);
 /* The same for its name; false when an error has been written. */
 MUST_USE bool admin_client_name_check(struct command_ctx *ctx, struct slice name);
-enum admin_client_type {
-    ADMIN_CLIENT_NORMAL,
-    ADMIN_CLIENT_MASTER,
-    ADMIN_CLIENT_REPLICA,
-    ADMIN_CLIENT_PUBSUB,
-};
-/* The types CLIENT LIST and KILL know by name; false for other words. */
-bool admin_client_type(struct slice name, enum admin_client_type *out);
-enum admin_client_type admin_client_type_of(const struct conn_info *info);
+/* The letters that CLIENT LIST shows as `flags`. */
+void admin_client_flags(struct buffer *out, const struct conn_info *info);
 void admin_client_name_set(struct conn_info *info, struct slice name);
 /* One line of CLIENT LIST, with Redis's names in Redis's order (tools parse it). */
 void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms);

@@ -1,41 +1,21 @@
 /*
  * cmd_client.c — CLIENT: who is connected, and what a connection says of itself.
  *
- * Everything is read from and written into struct conn_info; the server does the rest.  No client
- * is a master or a replica, so filters for those select nobody.
+ * Everything is read from and written into struct conn_info; the server does the rest.
  *
- * Read next: network/server/server.h, cmd_client_kill.c.
+ * Read next: network/server/server.h, client_filter.h, cmd_client_kill.c.
  */
 #include "base/text.h"
 #include "command/acl/user.h"
 #include "command/admin/admin.h"
+#include "command/admin/client_filter.h"
 #include "command/push/tracking.h"
 #include "network/server/transaction.h"
 
 #include <inttypes.h>
 
-static bool client_list_parse(struct command_ctx *ctx, uint32_t *out_types, uint32_t *out_first_id);
 static void append_clean(struct buffer *out, struct slice text);
 static bool parse_on_off(struct command_ctx *ctx, bool *out);
-
-bool admin_client_type(struct slice name, enum admin_client_type *out)
-{
-    static const struct {
-        const char *name;
-        enum admin_client_type type;
-    } types[] = {
-        { "normal", ADMIN_CLIENT_NORMAL },   { "master", ADMIN_CLIENT_MASTER },
-        { "replica", ADMIN_CLIENT_REPLICA }, { "slave", ADMIN_CLIENT_REPLICA },
-        { "pubsub", ADMIN_CLIENT_PUBSUB },
-    };
-    for (uint32_t i = 0; i < ARRAY_COUNT(types); i++) {
-        if (slice_equal_nocase(name, types[i].name)) {
-            *out = types[i].type;
-            return true;
-        }
-    }
-    return false;
-}
 
 void client_id_command(struct command_ctx *ctx)
 {
@@ -49,27 +29,25 @@ void client_info_command(struct command_ctx *ctx)
     reply_verbatim_buffer(ctx->reply, &text);
 }
 
-/* CLIENT LIST [TYPE type] [ID id [id ...]] */
+/* CLIENT LIST [filter value ...]: in the order of the ids that are given, else oldest first. */
 void client_list_command(struct command_ctx *ctx)
 {
-    uint32_t types = UINT32_MAX;
-    uint32_t first_id = 0;
-    if (!admin_args_bounded(ctx) || !client_list_parse(ctx, &types, &first_id)) {
+    struct client_filter filter = { .skips_caller = false };
+    if (!client_filter_parse(ctx, &filter)) {
         return;
     }
     struct server *server = ctx->host->server;
+    const struct client_condition *by_id = &filter.wanted[CLIENT_BY_ID];
     struct buffer text = { 0 };
-    for (uint32_t i = first_id; first_id != 0 && i < ctx->argc; i++) {
-        int64_t id = 0;
-        (void)text_to_i64(ctx->argv[i], &id);
-        struct conn *conn = server_find_conn(server, (uint64_t)id);
-        if (conn != NULL) {
+    for (uint32_t i = 0; i < by_id->ids_count; i++) {
+        struct conn *conn = server_find_conn(server, (uint64_t)by_id->ids[i]);
+        if (conn != NULL && client_filter_matches(&filter, ctx, conn)) {
             admin_client_describe(&text, conn, ctx->now_ms);
         }
     }
-    struct conn *conn = types != 0 ? server_next_conn(server, NULL) : NULL;
+    struct conn *conn = by_id->is_given ? NULL : server_next_conn(server, NULL);
     for (; conn != NULL; conn = server_next_conn(server, conn)) {
-        if ((types >> admin_client_type_of(conn_info(conn)) & 1) != 0) {
+        if (client_filter_matches(&filter, ctx, conn)) {
             admin_client_describe(&text, conn, ctx->now_ms);
         }
     }
@@ -199,38 +177,6 @@ void client_unblock_command(struct command_ctx *ctx)
 
 /* ── helpers ─────────────────────────────────────────────────────────────────────────────────── */
 
-/* *out_types: a bit for each type to list; *out_first_id != 0: the ids begin there.  All ids are
- * checked. */
-static bool client_list_parse(struct command_ctx *ctx, uint32_t *out_types, uint32_t *out_first_id)
-{
-    if (ctx->argc == 2) {
-        return true;
-    }
-    if (ctx->argc == 4 && admin_word(ctx, 2, "type")) {
-        enum admin_client_type type = ADMIN_CLIENT_NORMAL;
-        if (!admin_client_type(ctx->argv[3], &type)) {
-            reply_errorf(ctx->reply, "ERR Unknown client type '%.*s'", ADMIN_QUOTED(ctx->argv[3]));
-            return false;
-        }
-        *out_types = 1U << type;
-        return true;
-    }
-    if (ctx->argc < 4 || !admin_word(ctx, 2, "id")) {
-        reply_syntax_error(ctx->reply);
-        return false;
-    }
-    for (uint32_t i = 3; i < ctx->argc; i++) {
-        int64_t id = 0;
-        if (!text_to_i64(ctx->argv[i], &id)) {
-            reply_error(ctx->reply, "ERR Invalid client ID");
-            return false;
-        }
-    }
-    *out_types = 0;
-    *out_first_id = 3;
-    return true;
-}
-
 static uint32_t subscriptions_of(const struct conn_info *info, enum topic_kind kind)
 {
     return info->subscriber != NULL ? info->subscriber->counts[kind] : 0;
@@ -247,9 +193,18 @@ static void append_push_flags(struct buffer *out, const struct subscriber *subsc
     }
 }
 
-enum admin_client_type admin_client_type_of(const struct conn_info *info)
+void admin_client_flags(struct buffer *out, const struct conn_info *info)
 {
-    return subscriber_has_channels(info->subscriber) ? ADMIN_CLIENT_PUBSUB : ADMIN_CLIENT_NORMAL;
+    size_t flags_at = out->size;
+    append_push_flags(out, info->subscriber);
+    buffer_append_text(out, info->is_blocked ? "b" : "");
+    buffer_append_text(out, info->read_only ? "r" : "");
+    buffer_append_text(out, transaction_is_open(info) ? "x" : "");
+    buffer_append_text(out, info->no_evict ? "e" : "");
+    buffer_append_text(out, info->no_touch ? "T" : "");
+    if (out->size == flags_at) {
+        buffer_append_byte(out, 'N');
+    }
 }
 
 void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms)
@@ -261,16 +216,7 @@ void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_m
                   info->local_address, info->descriptor);
     append_clean(out, buffer_slice(&info->name));
     buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=", age_s, idle_s);
-    size_t flags_at = out->size;
-    append_push_flags(out, info->subscriber);
-    buffer_append_text(out, info->is_blocked ? "b" : "");
-    buffer_append_text(out, info->read_only ? "r" : "");
-    buffer_append_text(out, transaction_is_open(info) ? "x" : "");
-    buffer_append_text(out, info->no_evict ? "e" : "");
-    buffer_append_text(out, info->no_touch ? "T" : "");
-    if (out->size == flags_at) {
-        buffer_append_byte(out, 'N');
-    }
+    admin_client_flags(out, info);
     bool is_pending = info->queued_output_bytes > 0;
     const struct transaction *transaction = info->transaction;
     bool is_open = transaction_is_open(info);

@@ -209,6 +209,9 @@ TEST(client_list)
     CONTAINS("CLIENT LIST", "id=2 ");
     CONTAINS("CLIENT LIST TYPE normal", "id=2 ");
     CONTAINS("CLIENT LIST ID 2 1", "\nid=1 ");
+    f.conn->info.active_ms = now_ms - 4999;
+    CONTAINS("CLIENT LIST IDLE 4 MAXAGE 5", "id=1 ");
+    ANSWERS("CLIENT LIST IDLE 5", "$0\r\n\r\n");
     ANSWERS("CLIENT LIST TYPE pubsub", "$0\r\n\r\n");
     ANSWERS("CLIENT LIST TYPE replica", "$0\r\n\r\n");
     ANSWERS("CLIENT LIST TYPE foo", "-ERR Unknown client type 'foo'\r\n");
