@@ -187,7 +187,8 @@ static int greet(struct cli_conn *conn)
         goes_on = client_greet_take(&greeting, &conn->link.parser.reply, NULL);
     }
     conn->is_resp3 = greeting.is_resp3;
-    return greeting.is_hopeless ? broken(conn, -EACCES, greeting.refusal) : 0;
+    int error = greeting.is_hopeless ? -EACCES : -ECONNREFUSED;
+    return greeting.refusal[0] != '\0' ? broken(conn, error, greeting.refusal) : 0;
 }
 
 /* Whether the reply to EXEC says that the queued login has succeeded. */

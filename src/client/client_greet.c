@@ -86,6 +86,10 @@ bool client_greet_take(struct client_greeting *greeting, const struct cli_reply 
                        struct client_nodes *nodes)
 {
     enum client_greet_step step = greeting->steps[greeting->answered++];
+    if (is_error(reply) && begins(cli_text(reply, 0), "ERR max number of clients")) {
+        refuse(greeting, cli_text(reply, 0)); /* whatever was asked; another node may have room */
+        return false;
+    }
     switch (step) {
     case GREET_AUTH:
     case GREET_SELECT:

@@ -127,6 +127,18 @@ void admin_client_name_set(struct conn_info *info, struct slice name)
     buffer_append_slice(&info->name, name);
 }
 
+enum reserve_claim admin_reserve_claim(const struct command *command)
+{
+    /* A pool or a load balancer that gets PONG would take the connection for usable. */
+    uint32_t id = command->id;
+    if ((command->flags & (COMMAND_READ | COMMAND_WRITE | COMMAND_PUBSUB | COMMAND_TRANSACTION)) !=
+            0 ||
+        id == COMMAND_ID_ping || id == COMMAND_ID_echo || id == COMMAND_ID_sync) {
+        return RESERVE_NONE;
+    }
+    return (command->flags & COMMAND_ADMIN) != 0 ? RESERVE_ADMIN : RESERVE_NEUTRAL;
+}
+
 bool admin_has_log(struct host *host)
 {
     struct buffer value = { 0 };

@@ -46,6 +46,8 @@ void admin_client_name_set(struct conn_info *info, struct slice name);
 void admin_client_describe(struct buffer *out, struct conn *conn, uint64_t now_ms);
 /* True: this INFO needs counts from other nodes first, and the connection is suspended. */
 bool info_waits(struct host *host, struct conn *conn, uint32_t argc, const struct slice *argv);
+/* Whether a connection beyond maxclients may run the command. */
+enum reserve_claim admin_reserve_claim(const struct command *command);
 /* False with appendonly no: nothing is kept on disk. */
 bool admin_has_log(struct host *host);
 /* The newest record that is on the platter with all before it; 0: none. */

@@ -50,6 +50,7 @@ void conn_open(struct server *server, struct io_socket *socket, enum port_kind k
     server->stats.clients += 1;
     server->stats.connections_total += 1;
     io_socket_own(server->io, socket, conn);
+    reserve_enter(conn);
 }
 
 bool conn_is_encrypted(const struct conn *conn)
@@ -156,6 +157,7 @@ static void leave_lists(struct conn *conn)
     conn_leave_turns(conn);
     server->stats.paused -= conn->is_blocked ? 1 : 0;
     conn->is_blocked = false;
+    reserve_leave(conn);
     server->stats.clients -= 1;
 }
 

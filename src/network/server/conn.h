@@ -119,6 +119,7 @@ struct conn {
     bool is_paused;    /* the io receives nothing for it */
     bool is_suspended; /* in server->suspended */
     bool is_ended, is_closing;
+    bool is_operator;       /* it has run an admin command from the reserve */
     bool is_dropped;        /* conn_drop */
     bool is_send_blocked;   /* IO_EVENT_SEND_READY will come */
     bool is_clogged;        /* in server->clogged */
@@ -207,6 +208,8 @@ struct server {
 
     struct conn_list open; /* in order of id */
     struct conn_list detached;
+    struct conn *reserve[CLIENTS_RESERVED]; /* those of `open` beyond clients_max, oldest first */
+    uint32_t reserve_count;
     struct conn_list dirty;     /* have something to send, or may have to be closed */
     struct conn_list resumable; /* have input that was held back and may be parsed now */
     struct conn_list clogged;   /* so much output waits that they may be blocked for it */
@@ -258,6 +261,14 @@ void conn_table_add(struct server *server, struct conn *conn);
 void conn_table_remove(struct server *server, struct conn *conn);
 bool conn_table_has(const struct server *server, const void *owner);
 void conn_table_free(struct server *server);
+
+/* ── server_reserve.c ────────────────────────────────────────────────────────────────────────── */
+
+/* Puts a new connection into the reserve if the server is full. */
+void reserve_enter(struct conn *conn);
+/* It may be in the reserve or not. */
+void reserve_leave(struct conn *conn);
+void reserve_tick(struct server *server);
 
 /* ── conn.c ──────────────────────────────────────────────────────────────────────────────────── */
 

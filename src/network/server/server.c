@@ -124,20 +124,12 @@ static bool is_listener(const struct server *server, const void *owner)
 
 static void server_accept(struct server *server, const struct io_event *event)
 {
-    static const char refusal[] = "-ERR max number of clients reached\r\n";
     if (event->result < 0) {
         server->stats.accept_errors += 1; /* the io rests before it tries again */
         return;
     }
-    if (server->stats.clients < server->options.clients_max) {
-        const uint16_t *port = event->owner;
-        conn_open(server, event->socket, (enum port_kind)(port - server->ports));
-        return;
-    }
-    server->stats.connections_rejected += 1;
-    int64_t sent = io_send(server->io, event->socket, slice_make(refusal, sizeof(refusal) - 1));
-    (void)sent; /* a courtesy */
-    io_close(server->io, event->socket);
+    const uint16_t *port = event->owner;
+    conn_open(server, event->socket, (enum port_kind)(port - server->ports));
 }
 
 bool server_owns(const struct server *server, const struct io_event *event)
@@ -279,6 +271,7 @@ void server_tick(struct server *server, uint64_t now_ms)
         conn_listen(conn);
     }
     server_memory_tick(server);
+    reserve_tick(server);
     uint32_t visits = server->stats.clients / TICKS_PER_ROUND + 1;
     for (; visits > 0 && server->open.first != NULL; visits--) {
         struct conn *conn = server->ticked != NULL ? server->ticked : server->open.first;

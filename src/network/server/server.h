@@ -165,6 +165,15 @@ void conn_wake(struct conn *conn);
 uint32_t conn_input_waited_ms(const struct conn *conn);
 /* No further request is handed out for so long (server_tick). */
 void conn_rest(struct conn *conn, uint32_t ms);
+/* What a request says about a connection in the reserve. */
+enum reserve_claim {
+    RESERVE_NONE,    /* it is an application's */
+    RESERVE_NEUTRAL, /* it logs in, or looks at the node */
+    RESERVE_ADMIN,
+};
+/* False: the request is to be answered with error_server_full, and the connection then ends. */
+bool reserve_admits(struct conn *conn, enum reserve_claim claim);
+extern const char error_server_full[];
 /* Call after the last conn_next_request of a pass. */
 void conn_input_end(struct conn *conn);
 
@@ -264,6 +273,7 @@ struct conn_info {
     enum protocol protocol; /* HELLO changes it: takes effect with the reply to HELLO itself */
     bool authenticated;
     bool is_checked;             /* its requests are held against its user's rules */
+    bool is_in_reserve;          /* it is beyond maxclients (server_reserve.c) */
     bool has_rested;             /* conn_rest is over; whoever asked for it clears this */
     const struct acl_user *user; /* borrowed; NULL: default */
     bool no_evict, no_touch, read_only, is_blocked;
@@ -333,10 +343,11 @@ static inline bool conn_is_authenticated(const struct conn *conn)
 {
     return conn_state(conn)->authenticated;
 }
-/* Logged in, and neither MULTI nor WATCH is in force: a command simply runs. */
+/* Logged in, within maxclients, and neither MULTI nor WATCH is in force: a command simply runs. */
 static inline bool conn_is_plain(const struct conn *conn)
 {
-    return conn_state(conn)->authenticated && conn_state(conn)->transaction == NULL;
+    return conn_state(conn)->authenticated && conn_state(conn)->transaction == NULL &&
+           !conn_state(conn)->is_in_reserve;
 }
 static inline bool conn_is_checked(const struct conn *conn)
 {

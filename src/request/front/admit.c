@@ -1,10 +1,11 @@
 /*
  * admit.c — the checks that a request passes before an executor sees it, in their order: the rate
- * limit, the login, its arguments, the user's rules, MULTI, a busy script, its size, the slot port,
- * and the cluster's version.
+ * limit, the login, its arguments, the user's rules, maxclients, MULTI, a busy script, its size,
+ * the slot port, and the cluster's version.
  */
 #include "request/front/front_internal.h"
 
+#include "command/admin/admin.h"
 #include "request/exec/block/block.h"
 
 /* Answers and returns true when its client sends more than it may. */
@@ -54,6 +55,11 @@ static bool admit(struct dispatch *dispatch, struct request *request)
     }
     bool is_early = may_run && command != NULL && must_load_first(dispatch, command);
     if (may_run && command != NULL && fault == COMMAND_FITS && !is_early) {
+        if (UNLIKELY(conn_info(request->conn)->is_in_reserve) &&
+            !reserve_admits(request->conn, admin_reserve_claim(command))) {
+            request_reject(dispatch, request, error_server_full);
+            return false;
+        }
         conn_note_command(request->conn, command->full_name);
         return !multi_takes(dispatch, request);
     }

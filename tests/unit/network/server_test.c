@@ -327,15 +327,19 @@ TEST(clients_max)
     struct io_socket *a = dial(world);
     (void)dial(world);
     struct io_socket *c = dial(world);
+    CHECK(!c->is_closed);
+    server_tick(world->server, 1000 + RESERVE_SILENCE_MS);
     CHECK(c->is_closed && sent_is(c, "-ERR max number of clients reached\r\n"));
     CHECK_EQ(server_stats(world->server)->connections_rejected, 1);
     deliver_end(world, a, -104);
     CHECK(a->is_closed);
-    CHECK(!dial(world)->is_closed);
+    struct io_socket *d = dial(world);
+    server_tick(world->server, 1000 + 2 * RESERVE_SILENCE_MS);
+    CHECK(!d->is_closed);
     struct io_event event = { .kind = IO_EVENT_ACCEPT, .owner = world->server, .result = -24 };
     CHECK(server_on_event(world->server, &event) == NULL);
     CHECK_EQ(server_stats(world->server)->accept_errors, 1);
-    CHECK_EQ(server_stats(world->server)->connections_total, 3);
+    CHECK_EQ(server_stats(world->server)->connections_total, 4);
     world_free(world);
 }
 
