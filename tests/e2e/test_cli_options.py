@@ -215,6 +215,13 @@ class ThreeNodes(harness.TestCase):
         self.assertRegex(cli("-p", self.nodes[0].port, "-n", 5, "--hotkeys").stdout,
                          r'key\n +40  "both"\n +30  "one"\n\n.* 3 nodes')
 
+    def test_hotkeys_names_the_missing_right(self):
+        self.nodes[0].command("SET", "read", 1)
+        self.nodes[0].command("ACL", "SETUSER", "reader", "on", ">word", "~*", "+@read")
+        result = cli("-p", self.nodes[0].port, "--user", "reader", "-a", "word", "--hotkeys")
+        self.assertRegex(result.stderr, "NOPERM .*'topkeys' command\n$")
+        self.assertEqual(result.returncode, 1)
+
     def test_nodes_fits_a_terminal(self):
         port = self.nodes[0].port
         self.assertEqual(cli("-p", port, "FAULT", "DELAY", 0, "FOR", "1h").stdout, "OK\n")

@@ -45,6 +45,7 @@ struct walk {
         struct ranked largest;
     } of_type[TYPES];
     struct ranked hot[HOT_KEYS_SHOWN]; /* the hottest first */
+    bool lacks_topkeys; /* the user may not run it, so the eviction policy is not to blame */
 };
 
 /* Takes the next reply of a pipeline.  False: the connection is gone. */
@@ -64,7 +65,9 @@ static bool is_refused(const struct walk *walk)
     if (!cli_reply_is_error(walk->cli) || text_glob(slice_from("WRONGTYPE *"), text, false)) {
         return false;
     }
-    (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)text.size, text.data);
+    if (!walk->lacks_topkeys || !text_glob(slice_from("* LFU *"), text, false)) {
+        (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)text.size, text.data);
+    }
     return true;
 }
 
@@ -340,6 +343,12 @@ int cli_keys_run(struct cli *cli, const struct cli_keys_options *options)
     if (options->task == CLI_KEYS_HOT && sampled_print(&walk)) {
         walk_free(&walk);
         return EXIT_SUCCESS;
+    }
+    struct slice said =
+        cli_reply_is_error(cli) ? cli_text(&cli->conn.link.parser.reply, 0) : slice_from("");
+    if (options->task == CLI_KEYS_HOT && text_glob(slice_from("NOPERM *"), said, false)) {
+        (void)fprintf(stderr, "minidb-cli: %.*s\n", (int)said.size, said.data);
+        walk.lacks_topkeys = true;
     }
     bool is_listing = options->task == CLI_KEYS_LIST;
     bool is_ok = true;
