@@ -336,7 +336,9 @@ TEST(clients_max)
     struct io_socket *d = dial(world);
     server_tick(world->server, 1000 + 2 * RESERVE_SILENCE_MS);
     CHECK(!d->is_closed);
-    struct io_event event = { .kind = IO_EVENT_ACCEPT, .owner = world->server, .result = -24 };
+    struct io_event event = { .kind = IO_EVENT_ACCEPT,
+                              .owner = world->server->ports,
+                              .result = -24 };
     CHECK(server_on_event(world->server, &event) == NULL);
     CHECK_EQ(server_stats(world->server)->accept_errors, 1);
     CHECK_EQ(server_stats(world->server)->connections_total, 4);

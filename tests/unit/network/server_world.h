@@ -208,7 +208,9 @@ static struct io_socket *dial(struct world *world)
     socket->window = SIZE_MAX;
     world->sockets[world->sockets_count++] = socket;
     world->io.open_sockets++;
-    struct io_event event = { .kind = IO_EVENT_ACCEPT, .owner = world->server, .socket = socket };
+    struct io_event event = { .kind = IO_EVENT_ACCEPT,
+                              .owner = world->server->ports,
+                              .socket = socket };
     CHECK(server_owns(world->server, &event));
     CHECK(server_on_event(world->server, &event) == NULL);
     return socket;
