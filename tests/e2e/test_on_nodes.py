@@ -10,6 +10,7 @@ import subprocess
 
 import cluster
 import harness
+import wire
 from cluster import await_true
 
 NAMES = ["n1", "n2", "n3"]
@@ -184,6 +185,17 @@ class OnNodes(harness.TestCase):
         result = run_cli()
         self.assertRegex(result.stdout, "(NOQUORUM|UNKNOWN) node n3 ")
         self.assertEqual((result.returncode, result.stderr), (1, "minidb-cli: it failed on n3\n"))
+
+
+class Versions(harness.TestCase):
+    def test_an_older_cluster_refuses_what_it_cannot_pass_on(self):
+        with cluster.Calm(2, "--partitions", "16", "--initial-cluster-version", "0.3") as nodes:
+            self.assertEqual(on_all(nodes[0], "RATELIMIT", "USER", 0), {"n1": "OK", "n2": "OK"})
+            self.assertRegex(nodes[0].command("TIME", "ON", "ALL"), "needs cluster version 0.4")
+
+    def test_a_standalone_node_is_all_nodes(self):
+        with harness.Server() as server, wire.Client(server.port) as client:
+            self.assertEqual(client.call("CLIENT", "PAUSE", 1, "ON", "ALL")[1:], [b"OK"])
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@
  */
 #include "base/sort.h"
 #include "command/acl/acl.h"
+#include "command/admin/on_nodes.h"
 #include "command/admin/roles.h"
 #include "command/catalog/catalog.h"
 #include "command/push/push.h"
@@ -125,6 +126,9 @@ static void info_begin(struct info *info, struct command_ctx *ctx);
 void info_command(struct command_ctx *ctx)
 {
     struct info info;
+    if (ctx->caller != NULL) {
+        ctx->conn = NULL; /* with ON, the caller's own node answers like the others */
+    }
     info_begin(&info, ctx);
     for (uint32_t i = 0; i < ARRAY_COUNT(info_sections); i++) {
         if (section_wanted(ctx, i)) {
@@ -157,7 +161,8 @@ bool info_waits(struct host *host, struct conn *conn, uint32_t argc, const struc
     struct command_ctx ctx = { .conn = conn, .argc = argc, .argv = argv };
     for (uint32_t i = 0; conn_is_authenticated(conn) && i < ARRAY_COUNT(info_sections); i++) {
         if (info_sections[i].write == info_keyspace && section_wanted(&ctx, i)) {
-            return host->census_awaits(host, conn);
+            return !on_is_named(command_at(COMMAND_ID_info), argc, argv) &&
+                   host->census_awaits(host, conn);
         }
     }
     return false;
