@@ -6,6 +6,7 @@
 #include "answer/gather.h"
 #include "base/assert.h"
 #include "command/admin/host.h"
+#include "command/admin/stop_rule.h"
 #include "command/command_table.h"
 
 _Static_assert((int)GATHER_NAME_BYTES == (int)HOST_ID_MAX, "a node's name fits");
@@ -14,6 +15,9 @@ static uint32_t timeout_of(const struct command *command, uint32_t request_timeo
 {
     if ((command->flags & COMMAND_BLOCKING) != 0) {
         return ASK_SLOW_MS;
+    }
+    if (command->run == cluster_report_command) {
+        return REPORT_WAIT_MS;
     }
     /* A pause waits for request-timeout itself, and then has more to say than silence. */
     return command->run == client_pause_command ? 2 * request_timeout_ms : request_timeout_ms;

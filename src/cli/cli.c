@@ -11,6 +11,7 @@
 #include "cli/cli_certificates.h"
 #include "cli/cli_login.h"
 #include "cli/cli_nodes.h"
+#include "cli/cli_stop.h"
 #include "cli/cli_tls.h"
 #include "cli/migrate/cli_move.h"
 #include "cli/verify/verify.h"
@@ -81,6 +82,11 @@ static const char usage[] =
     "  --sni name            name that the server is asked for, and has to show [the host]\n"
     "  --tls-ciphers list    ciphers of TLS 1.2; --tls-ciphersuites: of TLS 1.3\n"
     "  --insecure            take any certificate\n\n"
+    "Before a restart.  Exit status 0: every group keeps a majority that has caught up.\n\n"
+    "  safe-to-stop NODE     whether this member may stop now, and if not, what is missing\n\n"
+    "  --any                 in the place of NODE: whether any one member may\n"
+    "  --wait                wait until it may\n"
+    "  --timeout time        with --wait: give up after so long [never]\n\n"
     "Moving data.  What is interrupted goes on with the same command.\n\n"
     "  backup DIR            write all keys of the cluster into files, while it serves\n"
     "  restore DIR           bring them into a cluster of any size\n"
@@ -88,6 +94,7 @@ static const char usage[] =
     "  import HOST:PORT      bring in the keys of a running Redis or Valkey, or of its cluster\n\n"
     "  --for server          backup as one RDB file, for redis-7.0, valkey-9.1 ...\n"
     "  --from backup         with --for: make it of this backup, not of the cluster\n"
+    "  --local               backup of this node's own copy: needs no majority, and may be old\n"
     "  --replace             keys that exist get the new value [no key may exist]\n"
     "  --keep                keys that exist stay as they are\n"
     "  --databases numbers   take only these, as 0,3 [all]\n"
@@ -111,6 +118,7 @@ enum mode {
     MODE_BACKUP,
     MODE_RESTORE,
     MODE_IMPORT,
+    MODE_STOP,
 };
 
 struct options {
@@ -127,9 +135,10 @@ struct options {
     enum mode mode;
     int command; /* place of the command in argv; argc: none */
     struct cli_move_options move;
+    struct cli_stop_options stop;
     char *source_password; /* borrowed */
     const char *script;    /* the file of --eval */
-    const char *operand;   /* of backup, restore, import */
+    const char *operand;   /* of backup, restore, import, safe-to-stop */
 };
 
 /* ── options ─────────────────────────────────────────────────────────────────────────────────── */
@@ -223,6 +232,9 @@ static bool plain_option(struct options *options, const char *name)
                  : is_one_of(name, "--one-node", NULL)         ? &options->move.is_one_node
                  : is_one_of(name, "--skip-functions", NULL)   ? &options->move.skips_functions
                  : is_one_of(name, "--skip-module-data", NULL) ? &options->move.skips_modules
+                 : is_one_of(name, "--local", NULL)            ? &options->move.is_local
+                 : is_one_of(name, "--wait", NULL)             ? &options->stop.waits
+                 : is_one_of(name, "--any", NULL)              ? &options->stop.is_for_any
                  : is_one_of(name, "-x", NULL)                 ? &options->last_from_stdin
                                                                : NULL;
     if (flag != NULL) {
@@ -305,6 +317,8 @@ static int value_option(struct options *options, const char *name, char *value)
         options->keys.pause_ms = options->interval_ms;
     } else if (is_one_of(name, "-t", NULL)) {
         ok = options->has_timeout = time_parse(value, &options->timeout_ms);
+    } else if (is_one_of(name, "--timeout", NULL)) {
+        ok = time_parse(value, &options->stop.timeout_ms);
     } else if (is_one_of(name, "-u", NULL)) {
         return url_option(options, value);
     } else if (is_one_of(name, "--eval", NULL)) {
@@ -344,7 +358,8 @@ static bool is_host(int argc, char **argv, int at)
         return true;
     }
     uint16_t port = 0;
-    bool port_follows = at + 1 < argc && port_parse(argv[at + 1], &port);
+    bool port_follows = at + 1 < argc && !slice_equal_nocase(slice_from(word), "safe-to-stop") &&
+                        port_parse(argv[at + 1], &port);
     return strspn(word, "0123456789") < strlen(word) &&
            (strchr(word, '.') != NULL || (port_follows && !cli_help_is_command(slice_from(word))));
 }
@@ -355,6 +370,9 @@ static enum mode mode_of(int argc, char **argv, int at)
 {
     struct slice word = slice_from(at < argc ? argv[at] : "");
     int64_t ttl = 0;
+    if (slice_equal_nocase(word, "safe-to-stop")) {
+        return MODE_STOP;
+    }
     if (slice_equal_nocase(word, "backup") || slice_equal_nocase(word, "import")) {
         return slice_equal_nocase(word, "backup") ? MODE_BACKUP : MODE_IMPORT;
     }
@@ -396,7 +414,25 @@ static int move_parse(struct options *options, int argc, char **argv)
     if (options->database != 0) {
         return usage_error("-n does not go with it, but --databases: ", word);
     }
+    if (options->stop.is_for_any) {
+        return options->operand == NULL ? -1
+                                        : usage_error("--any does not go with ", options->operand);
+    }
     return options->operand != NULL ? -1 : usage_error("something is missing behind ", word);
+}
+
+/* Options that belong to one kind of work.  -1: run; else the exit status. */
+static int options_check(const struct options *options)
+{
+    if (options->move.is_local && (options->mode != MODE_BACKUP || options->move.server != NULL)) {
+        return usage_error("--local goes only with ", "backup DIR");
+    }
+    if ((options->stop.waits || options->stop.is_for_any) && options->mode != MODE_STOP) {
+        return usage_error("--wait and --any go only with ", "safe-to-stop");
+    }
+    return options->stop.timeout_ms == 0 || options->stop.waits
+               ? -1
+               : usage_error("--timeout needs ", "--wait");
 }
 
 /* -1: run; else the exit status. */
@@ -689,7 +725,7 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
         return cli_shell_run(cli); /* opens the connection itself, and again when it is lost */
     }
     bool needs_none = options->mode == MODE_BACKUP && options->move.from != NULL;
-    if (!needs_none && cli_conn_open(&cli->conn) < 0) {
+    if (!needs_none && options->mode != MODE_STOP && cli_conn_open(&cli->conn) < 0) {
         (void)fprintf(stderr, "minidb-cli: %s\n", cli->conn.error);
         return EXIT_FAILURE;
     }
@@ -706,7 +742,9 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
         return cli_stat_run(cli, options->interval_ms);
     case MODE_BACKUP:
         return options->move.server != NULL ? cli_export_run(cli, &options->move, options->operand)
-                                            : cli_backup_run(cli, options->operand);
+                                            : cli_backup_run(cli, &options->move, options->operand);
+    case MODE_STOP:
+        return cli_stop_run(cli, &options->stop, options->operand);
     case MODE_RESTORE:
         return cli_restore_run(cli, &options->move, options->operand);
     case MODE_IMPORT:
@@ -740,6 +778,7 @@ int main(int argc, char **argv)
         .move = { .databases = UINT32_MAX },
     };
     int status = options_parse(&options, argc, argv);
+    status = status < 0 ? options_check(&options) : status;
     struct client_tls *tls = NULL;
     struct client_tls *source_tls = NULL;
     if (status < 0 &&

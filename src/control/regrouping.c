@@ -345,8 +345,7 @@ static void propose(struct cluster *cluster, const struct layout_step *step)
     buffer_free(&body);
 }
 
-/* Those who should hold a group.  The others have nothing to end, and follow when they hear. */
-static struct node_set holders_of(struct cluster *cluster)
+struct node_set regrouping_holders(struct cluster *cluster)
 {
     const struct placement *placement = &cluster_targets(cluster)->placement;
     struct node_set placed = { 0 };
@@ -384,7 +383,7 @@ static bool may_begin(struct cluster *cluster, uint32_t groups)
 {
     const struct consensus *consensus = cluster->consensus;
     const struct replica *meta = consensus_replica(consensus, GROUP_META);
-    struct node_set holders = holders_of(cluster);
+    struct node_set holders = regrouping_holders(cluster);
     NODE_SET_EACH (i, &holders) {
         const struct member *member = &cluster->members.items[i];
         if (coordinator_state(cluster, member->number) != NODE_ALIVE) {
@@ -449,7 +448,7 @@ static void decide(struct cluster *cluster)
     ASSERT(cluster->members.attempt.groups != 0 &&
            regrouping->attempt == cluster->members.attempt.number);
     bool are_ready = true;
-    struct node_set holders = holders_of(cluster);
+    struct node_set holders = regrouping_holders(cluster);
     NODE_SET_EACH (i, &holders) {
         are_ready &= node_set_has(&regrouping->ready, i);
     }
@@ -484,7 +483,7 @@ void regrouping_step(struct cluster *cluster)
         return;
     }
     if (regrouping->attempt != attempt->number) {
-        struct node_set holders = holders_of(cluster);
+        struct node_set holders = regrouping_holders(cluster);
         const struct member *self = members_find(&cluster->members, consensus->options.node);
         bool is_holder =
             self != NULL && node_set_has(&holders, (uint32_t)(self - cluster->members.items));

@@ -57,5 +57,8 @@ bool regrouping_on_frame(struct cluster *cluster, const struct peer_event *event
 /* Whether the groups are not as many as they should be. */
 bool regrouping_is_due(struct cluster *cluster);
 
+/* Those who should hold a group.  The others have nothing to end, and follow when they hear. */
+struct node_set regrouping_holders(struct cluster *cluster);
+
 /* A lone node becomes a cluster: its list of members gets the setting, and the layout for one. */
 void regrouping_found(struct cluster *cluster);

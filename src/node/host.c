@@ -72,6 +72,7 @@ static void facts_of_process(const struct node *node, struct host_facts *out)
     out->memory_used = mem_allocated_bytes();
     out->memory_active = mem_active_bytes();
     out->evicted = node->evict.evicted;
+    out->evicts = node->config->maxmemory_policy != MAXMEMORY_NOEVICTION;
     out->maxmemory_policy = config_word(node->config, CONFIG_ID_maxmemory_policy);
     out->defrag_moved = node->defrag.moved;
     out->is_defragmenting = node->defrag.is_running;

@@ -12,6 +12,7 @@
 #include "control/census.h"
 #include "control/coordinator.h"
 #include "control/gossip.h"
+#include "control/self_report.h"
 #include "control/trouble.h"
 #include "io/io.h"
 #include "io/log.h"
@@ -128,11 +129,13 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
     bool has_left = member->state == MEMBER_LEFT;
     uint64_t leader = consensus_replica(node->cluster.consensus, GROUP_META)->leader;
     struct peer_ports ports = coordinator_ports(&node->cluster, member->number);
+    enum node_state state = coordinator_state(&node->cluster, member->number);
+    uint32_t led = groups_led_by(node, member->number);
     *out = (struct host_member){
-        .role = member->number == leader ? "leader" : "follower",
-        .state = has_left
-                     ? "LEFT"
-                     : coordinator_state_name(coordinator_state(&node->cluster, member->number)),
+        /* A group without a majority has no later leader to take the place of a dead one. */
+        .role = led > 0 && state != NODE_DEAD && state != NODE_LEFT ? "leader" : "follower",
+        .leads_cluster = member->number == leader,
+        .state = has_left ? "LEFT" : coordinator_state_name(state),
         .membership = member_state_name(member->state),
         .is_linked =
             node->cluster.peers != NULL && peers_is_there(node->cluster.peers, member->number),
@@ -145,7 +148,7 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
         .sentinel_port = ports.sentinel,
         .replica_port = ports.replica,
         .cluster_port = member->cluster_port,
-        .partitions_led = groups_led_by(node, member->number),
+        .partitions_led = led,
         .partitions_held = groups_held_by(node, member->number),
         .memory_percent = leader_hints_held(node->cluster.hints, member->number).memory_percent,
         .virtual_nodes = cluster_targets(&node->cluster)->virtual_nodes[at],
@@ -187,6 +190,7 @@ static void lone_partition(const struct node *node, uint32_t partition, struct h
         .term = group->term,
         .first_index = group->snapshot_index_before + 1,
         .last_index = group->last_index,
+        .is_held = true,
         .replica_count = 1,
         .replicas = { { .member = 0, .applied_index = group->applied } },
     };
@@ -252,10 +256,17 @@ static void host_partition(struct host *host, uint32_t partition, struct host_pa
         .term = replica->term,
         .first_index = raft_first_index(replica->raft),
         .last_index = raft_last_index(replica->raft),
+        .is_held = !replica->is_vacant && !replica->is_vacated && replica_is_whole(replica) &&
+                   (!replica->is_fetching || replica->is_repairing),
     };
     for (uint32_t i = 0; i < config->members_count; i++) {
         replica_add(node, replica, &config->members[i], out);
     }
+}
+
+static void host_report(struct host *host, struct buffer *out)
+{
+    self_report_write(&node_of(host)->cluster, out);
 }
 
 /* ── facts ───────────────────────────────────────────────────────────────────────────────────── */
@@ -412,6 +423,7 @@ void host_cluster_init(struct host *host)
     host->partition = host_partition;
     host->census_awaits = host_census_awaits;
     host->census_count = host_census_count;
+    host->report = host_report;
     host->ring_count = host_ring_count;
     host->ring_point = host_ring_point;
     host->failover = host_failover;

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "command/catalog/catalog.h"
 #include "control/coordinator.h"
+#include "control/move_wait.h"
 #include "control/quorum_loss.h"
 #include "control/rebalance.h"
 #include "io/log.h"
@@ -279,6 +280,9 @@ static void host_moves(struct host *host, struct host_moves *out)
         .bytes_left = sum.bytes_left,
         .bytes_per_second = sum.bytes_per_second,
     };
+    if (sum.running + sum.waiting > 0) {
+        move_wait_write(&node_of(host)->cluster, out->waiting_for, sizeof(out->waiting_for));
+    }
 }
 
 static uint32_t host_rebalance(struct host *host)

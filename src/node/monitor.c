@@ -88,15 +88,20 @@ static void answer(struct node *node, struct slice path)
     struct http_answer answer = { .status = 200, .type = TEXT };
     bool wants_metrics = slice_equal(path, slice_from("/metrics"));
     bool wants_status = slice_equal(path, slice_from("/status.json"));
+    bool wants_survey = slice_equal(path, slice_from("/survey.json"));
     bool wants_recent = slice_equal(path, slice_from("/recent.json"));
     bool wants_past = wants_recent || slice_equal(path, slice_from("/history.json"));
     if (slice_equal(path, slice_from("/readyz")) ||
-        ((wants_metrics || wants_status || wants_past) && !node->is_serving)) { /* no figures yet */
+        ((wants_metrics || wants_status || wants_past || wants_survey) &&
+         !node->is_serving)) { /* no figures yet */
         answer_ready(node, &body, &answer);
     } else if (wants_metrics) {
         answer_metrics(node, &body, &answer);
     } else if (wants_status) {
         answer_status(node, &body, &answer);
+    } else if (wants_survey) {
+        answer.type = "application/json";
+        monitor_survey_write(node, &body);
     } else if (wants_past) {
         answer.type = "application/json";
         (wants_recent ? monitor_recent_write : monitor_history_write)(node, &body);

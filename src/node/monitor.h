@@ -7,6 +7,7 @@
  *   /readyz        200: the node is ready (control/readiness.h); 503: the body says why not
  *   /              page.html, which reads
  *   /status.json   (command/stats/status.h), /recent.json and /history.json (monitor_history.c)
+ *                  and /survey.json (monitor_survey.c)
  *
  * Everything happens in answer to a question, on the node's own loop.
  */
@@ -20,6 +21,7 @@
 struct buffer;
 struct io_event;
 struct node;
+struct survey;
 
 /* Listens where clients do, unless it does already; nothing without metrics-port.  < 0: `error`
  * says why in one line. */
@@ -31,6 +33,10 @@ bool monitor_owns(const struct node *node, const struct io_event *event);
 /* monitor_history.c: each appends a reply in JSON. */
 void monitor_recent_write(struct node *node, struct buffer *out);
 void monitor_history_write(struct node *node, struct buffer *out);
+
+/* monitor_survey.c: likewise.  The survey is freed after the cluster's asks; NULL is allowed. */
+void monitor_survey_write(struct node *node, struct buffer *out);
+void monitor_survey_free(struct survey *survey);
 
 /* page.html, as the build has put it into the program. */
 extern const char monitor_page[];

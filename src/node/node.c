@@ -654,6 +654,7 @@ void node_deinit(struct node *node)
         peers_free(node->cluster.peers);
     }
     http_free(node->http);
+    monitor_survey_free(node->survey);
     if (node->server != NULL) {
         server_free(node->server);
     }

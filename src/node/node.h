@@ -33,6 +33,7 @@
 #include "request/front/front.h"
 
 struct http;
+struct survey;
 struct io;
 struct join_welcome;
 struct loading;
@@ -54,6 +55,7 @@ struct node {
     struct log *log;       /* borrowed; NULL: none */
     struct server *server;
     struct http *http;       /* monitor.h; NULL: no metrics-port */
+    struct survey *survey;   /* monitor_survey.c; NULL until the page asks */
     struct loading *loading; /* node_load.h; NULL: all is loaded, or nothing yet */
     struct meter meter;
     struct shard shard;

@@ -59,6 +59,7 @@ def document(count, trouble=False, asked=0, partitions=256, seed=1):
         "trouble": "", "time_ms": now_ms,
         "uptime_seconds": 400_000, "nodes": nodes, "partitions": placed,
         "moves": moves if trouble else [],
+        "waiting_for": "other groups move first" if trouble else "",
         "slow": [{"command": name, "microseconds": took, "part": part, "time": now_ms // 1000 - ago}
                  for name, took, part, ago in (("keys", 184_000, "run", 40),
                                                ("mget", 31_000, "forward", 700))],
@@ -92,6 +93,15 @@ def recent(status):
                         "details": f"node={name}"} for name in dead]}
 
 
+def survey(status):
+    """survey.json of it."""
+    names = [node["id"] for node in status["nodes"]]
+    dead = [node["id"] for node in status["nodes"] if node["state"] == "DEAD"]
+    why = f"no leader answers for 2 of 256 partitions\n{dead[0]} does not answer\n" if dead else ""
+    syncs = {**dict.fromkeys(names, "always"), names[0]: "everysec"}
+    return {"stop": dict.fromkeys(names, why), "options": {"appendfsync": syncs} if dead else {}}
+
+
 def history(status):
     """history.json of it."""
     def point(node, at, age):
@@ -119,7 +129,8 @@ class Answers(http.server.BaseHTTPRequestHandler):
         else:
             self.server.asked += self.path == "/status.json"
             data = document(*self.server.arguments, asked=self.server.asked)
-            data = {"/recent.json": recent, "/history.json": history}.get(self.path, dict)(data)
+            data = {"/recent.json": recent, "/history.json": history,
+                    "/survey.json": survey}.get(self.path, dict)(data)
             kind, text = "application/json", json.dumps({"success": True, "data": data}).encode()
         self.send_response(200)
         self.send_header("Content-Type", kind)

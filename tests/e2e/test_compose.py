@@ -62,7 +62,8 @@ class Compose(harness.TestCase):
             alive = {name for name, member in members.items() if member["state"] == "ALIVE"
                      and member["partitions_held"] > 0 and member["membership"] == "ACTIVE"}
             with node.connect(PASSWORD) as client:
-                moves = client.command("MIGRATE", "STATUS")[-1]
+                status = client.command("MIGRATE", "STATUS")
+                moves = status[status.index("moves") + 1]
             return (alive, moves) == (set(self.nodes), []) or (members, moves, node.log()[-2000:])
         for node in self.nodes.values():
             await_true("one cluster of all", lambda node=node: is_whole(node))

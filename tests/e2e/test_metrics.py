@@ -263,6 +263,9 @@ class Page(harness.TestCase):
             self.assertIn("2 of 256 partitions are not served", text)
             self.assertIn("On the move 5 under way, 6 waiting", text)
             self.assertIn("has a full disk", text)
+            self.assertIn("Waiting: other groups move first", text)
+            self.assertRegex(text, "Must not stop now .* no leader answers for 2 of 256")
+            self.assertRegex(text, r"appendfsync everysec on \S+ always on (n2 and n3|49 nodes)")
             self.assertIn("now, and the last 1 h", text)
 
     def test_two_hundred_nodes_of_which_a_zone_is_down(self):

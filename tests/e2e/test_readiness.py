@@ -121,6 +121,8 @@ class Readiness(harness.TestCase):
         cluster.await_true("n4 waits", lambda: "until the groups have been split" in (
             said := self.readyz(fourth)) or said)
         self.assertNotIn("event=caught_up", fourth.log())
+        cluster.await_true("the split waits for n3", lambda: "groups needs n3, which does not" in (
+            said := first.asked("MIGRATE STATUS")["waiting_for"]) or said)
         cluster.ask_until_node(first, "CLUSTER", "FORGET", "n3")
         cluster.await_true("n4 has caught up", lambda: "event=caught_up" in fourth.log())
         self.assert_counts(fourth, 20)
@@ -141,6 +143,10 @@ class Readiness(harness.TestCase):
         self.assertEqual([self.readyz(node) for node in nodes[:3]], ["ready"] * 3)
         for node, at in since.items():
             self.assertNotIn("event=not_ready", node.log()[at:])
+        cluster.ask_until_node(nodes[0], "CLUSTER", "DRAIN", "n3")
+        cluster.await_true("the drain says why it waits", lambda: bool(re.match(
+            r"the move of group \S+ needs (n[45], which does not answer|a leader)",
+            said := nodes[0].asked("MIGRATE STATUS")["waiting_for"])) or said)
 
 
 if __name__ == "__main__":

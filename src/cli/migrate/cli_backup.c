@@ -12,6 +12,9 @@
  * partition: that is better than no backup, but it is an error.  A cluster whose version has no
  * transactions across groups is read by groups from the start.
  *
+ * A local backup reads one node's own copy by groups (READCOPY), and leaves out what that node does
+ * not hold.  It only adds to the directory, so that several nodes can complete it.
+ *
  * Read next: cli_backup_files.h, command/keys/cmd_readout.c.
  */
 #include "base/crc64.h"
@@ -73,7 +76,7 @@ struct backup {
     uint32_t next, done; /* partitions */
     uint32_t width;      /* partitions under one ticket; 1: each is read by itself */
     uint32_t group_width;
-    bool asks_all;
+    bool asks_all, is_local;
     bool is_torn; /* it should have been one moment */
     struct group_readout group;
     uint32_t losses; /* of groups that had to begin anew */
@@ -225,10 +228,16 @@ static bool partitions_learn(struct backup *backup)
         return cli_fail(&backup->error, "this server is no minidb that can be backed up");
     }
     uint32_t width = width_of(reply);
-    backup->asks_all = width > 0;
+    backup->asks_all = width > 0 && !backup->is_local;
     backup->group_width = width > 0 ? width : 1;
-    backup->width = width > 0 ? partitions : 1;
-    if (backup->manifest.partitions == partitions && has_part_of_group(backup)) {
+    backup->width = backup->asks_all ? partitions : backup->group_width;
+    if (backup->manifest.is_possibly_old && !backup->is_local) {
+        return cli_fail(&backup->error,
+                        "%s: a backup with --local was begun there; name another directory",
+                        backup->dir);
+    }
+    if (!backup->is_local && backup->manifest.partitions == partitions &&
+        has_part_of_group(backup)) {
         backup_manifest_free(&backup->manifest);
         memset(&backup->manifest, 0, sizeof(backup->manifest));
     }
@@ -315,7 +324,8 @@ static bool lacks_ticket(const struct backup *backup)
 static void piece_ask(const struct backup *backup, struct lane *lane)
 {
     char numbers[2][TEXT_I64_BYTES_MAX];
-    struct slice args[4] = { slice_from("READOUT"), slice_from(backup->keys[lane->partition]) };
+    struct slice args[4] = { slice_from(backup->is_local ? "READCOPY" : "READOUT"),
+                             slice_from(backup->keys[lane->partition]) };
     args[2] = slice_make(numbers[0], text_from_u64(lane->ticket, numbers[0]));
     args[3] = slice_make(numbers[1], text_from_u64(lane->piece, numbers[1]));
     if (lacks_ticket(backup)) {
@@ -382,6 +392,8 @@ static bool partition_leave_out(struct backup *backup, struct lane *lane, struct
     char name[BACKUP_NAME_BYTES];
     if (backup->left_out == 0) {
         buffer_append_slice(&backup->outage, error);
+    }
+    if (backup->left_out == 0 && !backup->is_local) {
         leaderless_leave_out(backup);
     }
     backup->is_left_out[lane->partition] = true;
@@ -456,7 +468,7 @@ static bool partition_again(struct backup *backup, struct lane *lane, struct sli
         piece_ask(backup, lane);
         return true;
     }
-    if (is_out) {
+    if (is_out || load_error_is(error, "NOCOPY ")) {
         return partition_leave_out(backup, lane, error);
     }
     if (!cli_error_passes(error) || client_now_ms() - backup->moved_ms > CLI_PATIENCE_MS) {
@@ -566,7 +578,9 @@ static bool lane_fill(struct backup *backup, struct lane *lane)
 /* A connection that was lost comes back, perhaps to another node. */
 static bool lane_reopen(struct backup *backup, struct lane *lane)
 {
-    if (cli_nodes_open(&backup->nodes, &lane->conn) < 0) {
+    int status =
+        backup->is_local ? cli_conn_open(&lane->conn) : cli_nodes_open(&backup->nodes, &lane->conn);
+    if (status < 0) {
         return cli_fail(&backup->error, "%s", lane->conn.error);
     }
     if (lane->is_busy) {
@@ -686,12 +700,13 @@ static void backup_free(struct backup *backup)
     mem_free(backup);
 }
 
-static bool run(struct cli *cli, const char *dir, bool tells)
+static bool run(struct cli *cli, const char *dir, bool is_local, bool tells)
 {
     struct backup *backup = mem_zalloc(sizeof(*backup));
     (void)signal(SIGXFSZ, SIG_IGN); /* `ulimit -f` is an error of write like any other */
     backup->cli = cli;
     backup->dir = dir;
+    backup->is_local = is_local;
     backup->dir_fd = -1;
     cli_nodes_init(&backup->nodes, &cli->conn);
     for (uint32_t i = 0; i < LANES; i++) {
@@ -699,16 +714,22 @@ static bool run(struct cli *cli, const char *dir, bool tells)
         cli_conn_init_like(&backup->lanes[i].conn, &cli->conn);
     }
     bool is_good = manifest_open(backup) && partitions_learn(backup);
+    if (is_good && is_local && !backup->manifest.is_possibly_old) {
+        is_good = backup->manifest.is_possibly_old = manifest_add(backup, "possibly old\n");
+    }
     if (is_good) {
         keys_find(backup);
         is_good = partitions_read(backup);
+        backup_warn_if_old(&backup->manifest, dir);
     }
     if (is_good && tells) {
         printf("%s: %" PRIu64 " keys, %.1f MB in %.1f s\n", dir, backup->all_keys,
                (double)backup->bytes / 1e6, cli_progress_seconds(&backup->progress));
     } else if (!is_good) {
         (void)fprintf(stderr, "minidb-cli: %.*s%s\n", (int)backup->error.size, backup->error.data,
-                      backup->done > 0 && !backup->manifest.is_complete
+                      is_local && backup->left_out > 0
+                          ? "; the same command on another node adds what that one holds"
+                      : backup->done > 0 && !backup->manifest.is_complete
                           ? "; the same command goes on from here"
                           : "");
     }
@@ -716,12 +737,12 @@ static bool run(struct cli *cli, const char *dir, bool tells)
     return is_good;
 }
 
-int cli_backup_run(struct cli *cli, const char *dir)
+int cli_backup_run(struct cli *cli, const struct cli_move_options *options, const char *dir)
 {
-    return run(cli, dir, /* tells= */ true) ? EXIT_SUCCESS : EXIT_FAILURE;
+    return run(cli, dir, options->is_local, /* tells= */ true) ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 bool cli_backup_write(struct cli *cli, const char *dir)
 {
-    return run(cli, dir, /* tells= */ false);
+    return run(cli, dir, /* is_local= */ false, /* tells= */ false);
 }

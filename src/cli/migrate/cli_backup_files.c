@@ -79,6 +79,10 @@ static bool line_read(struct backup_manifest *manifest, uint32_t number, struct 
         manifest->is_complete = true;
         return true;
     }
+    if (slice_equal(line, slice_from("possibly old"))) {
+        manifest->is_possibly_old = true;
+        return true;
+    }
     struct slice name = cli_word_next(&line);
     for (uint32_t i = 0; i < manifest->partitions; i++) {
         char own[BACKUP_NAME_BYTES];
@@ -105,6 +109,16 @@ uint32_t backup_manifest_read(FILE *file, struct backup_manifest *out)
     }
     free(line); // NOLINT: getline's
     return is_good ? 0 : number;
+}
+
+void backup_warn_if_old(const struct backup_manifest *manifest, const char *dir)
+{
+    if (manifest->is_possibly_old) {
+        (void)fprintf(stderr,
+                      "minidb-cli: %s is possibly old: it was read from a node's own copy, and may "
+                      "lack acknowledged writes\n",
+                      dir);
+    }
 }
 
 void backup_manifest_free(struct backup_manifest *manifest)

@@ -3,6 +3,7 @@
  *
  *   minidb backup 1
  *   partitions 256
+ *   possibly old                      if some files were read from one node's own copy
  *   00000.rdb 1234 bytes 17 keys at 1766601234567 crc32c 8a3b0c11 ...
  *   complete
  *
@@ -37,7 +38,7 @@ struct backup_part {
 
 struct backup_manifest {
     uint32_t partitions; /* 0: not known yet */
-    bool is_complete;
+    bool is_complete, is_possibly_old;
     struct backup_part parts[PARTITIONS_MAX];
 };
 
@@ -46,6 +47,7 @@ void backup_sums_end(struct backup_sums *sums);
 void backup_name(uint32_t partition, char out[BACKUP_NAME_BYTES]); /* "00017.rdb" */
 /* Reads it from the beginning.  0, or the number of the line that is wrong. */
 MUST_USE uint32_t backup_manifest_read(FILE *file, struct backup_manifest *out);
+void backup_warn_if_old(const struct backup_manifest *manifest, const char *dir);
 void backup_manifest_free(struct backup_manifest *manifest);
 /* Compares a file with its sums.  UINT64_MAX: it is as it was written; else where it is not. */
 uint64_t backup_compare(const struct backup_part *part, struct slice bytes);

@@ -157,6 +157,7 @@ bool files_of_backup(struct files *files, const char *dir, struct buffer *error)
     if (line != 0) {
         return cli_fail(error, "%s: line %u is damaged", path, line);
     }
+    backup_warn_if_old(files->manifest, dir);
     return files->manifest->is_complete ||
            cli_fail(error, "%s: the backup is not finished; `minidb-cli backup` goes on", dir);
 }

@@ -25,7 +25,8 @@ struct cli_move_options {
     enum cli_existing existing;
     uint32_t databases; /* a bit for each that is taken */
     bool skips_compare;
-    bool follows; /* a running Redis: what changes there comes over, too, until Ctrl-C */
+    bool is_local; /* a backup of one node's own copy */
+    bool follows;  /* a running Redis: what changes there comes over, too, until Ctrl-C */
     bool skips_functions, skips_modules;       /* to leave them behind is no failure */
     bool is_one_node;                          /* of a Redis Cluster, and not all */
     const char *source_user, *source_password; /* of the Redis; NULL: none */
@@ -49,7 +50,7 @@ bool cli_fail(struct buffer *error, const char *format, ...) __attribute__((form
 bool cli_fail_text(struct buffer *error, struct slice text);
 
 /* The cluster is cli->conn, and open. */
-int cli_backup_run(struct cli *cli, const char *dir);
+int cli_backup_run(struct cli *cli, const struct cli_move_options *options, const char *dir);
 /* The same without a word at the end, unless it fails. */
 bool cli_backup_write(struct cli *cli, const char *dir);
 /* The same as one file for options->server.  With options->from it needs no cluster. */

@@ -1,6 +1,6 @@
 /*
  * cmd_cluster.c — the cluster as this node sees it: NODES, LEADER, ROUTE, REPLICAS, SHARDS, RING;
- * and FAILOVER.
+ * CLUSTER REPORT; and FAILOVER.
  *
  * All of it is read through host.h, where a lone node is a cluster of one.  Who belongs to it is
  * changed in cmd_membership.c; the rest of CLUSTER is for cluster-aware clients: cmd_slots.c.
@@ -53,6 +53,15 @@ void nodes_command(struct command_ctx *ctx)
         reply_field_boolean(reply, "self", member.is_self);
         reply_field_text(reply, "relayed_by", member.relayed_by);
     }
+}
+
+/* CLUSTER REPORT */
+void cluster_report_command(struct command_ctx *ctx)
+{
+    struct buffer report = { 0 };
+    ctx->host->report(ctx->host, &report);
+    reply_bulk(ctx->reply, buffer_slice(&report));
+    buffer_free(&report);
 }
 
 /* LEADER [key]: of the cluster (the meta group), or of the key's partition. */

@@ -59,7 +59,7 @@ void migrate_command(struct command_ctx *ctx)
     for (uint32_t at = 0; host->move_next(host, &at, &move);) {
         count++;
     }
-    reply_map(reply, 6);
+    reply_map(reply, 7);
     reply_field_integer(reply, "running", moves.running);
     reply_field_integer(reply, "waiting", moves.waiting);
     reply_field_integer(reply, "bytes_left", moves.bytes_left);
@@ -70,6 +70,7 @@ void migrate_command(struct command_ctx *ctx)
     for (uint32_t at = 0; host->move_next(host, &at, &move);) {
         move_reply(reply, host, &move);
     }
+    reply_field_text(reply, "waiting_for", moves.waiting_for);
 }
 
 /* REBALANCE */

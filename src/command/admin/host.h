@@ -106,7 +106,7 @@ struct host_facts {
     uint64_t memory_limit_effective;      /* maxmemory, or less in a container; 0: none */
     uint64_t millicores;                  /* that a container has; 0: all processors */
     uint64_t memory_active, defrag_moved; /* bytes of pages in use; entries moved together */
-    bool is_defragmenting;
+    bool is_defragmenting, evicts;
     const char *maxmemory_policy;
     uint64_t cpu_user_us, cpu_system_us, cpu_user_children_us, cpu_system_children_us;
     bool loading, snapshot_running, snapshot_last_ok, disk_full;
@@ -173,7 +173,7 @@ struct host_member {
     uint32_t port, slot_port;                       /* slot_port 0: not for cluster-aware clients */
     uint32_t tls_port, sentinel_port, replica_port; /* 0: none, or not known */
     char zone[HOST_ID_MAX];
-    const char *role;       /* "leader" or "follower" of the cluster (the meta group) */
+    const char *role;       /* "leader" if it leads keys, else "follower" */
     const char *state;      /* "ALIVE", "SUSPECT", "DEAD", "LEFT" */
     const char *membership; /* "ACTIVE", "DRAINING", "LEFT", "DOWN" */
     uint32_t weight;
@@ -188,8 +188,9 @@ struct host_member {
     char relayed_by[HOST_ID_MAX]; /* the member through which this node reaches it; "": none */
     uint64_t uptime_s;
     bool is_self;
-    bool is_linked;  /* this node can talk to it right now, or is it */
-    bool is_cut_off; /* it is this node, and cannot reach the leaders that its clients need */
+    bool leads_cluster; /* the meta group */
+    bool is_linked;     /* this node can talk to it right now, or is it */
+    bool is_cut_off;    /* it is this node, and cannot reach the leaders that its clients need */
 };
 
 /* One partition as SHARDS, ROUTE, REPLICAS and LEADER show it.  Members are meant by position. */
@@ -198,6 +199,7 @@ struct host_partition {
     const char *state; /* "OK", or "DAMAGED", "LOADING", "NOQUORUM" ... */
     int32_t leader;    /* -1: none known */
     uint64_t term, first_index, last_index; /* of the log kept; equal indexes are inclusive */
+    bool is_held;                           /* this node has a whole copy, however old */
     uint32_t replica_count;
     struct {
         uint32_t member;
@@ -243,6 +245,7 @@ struct host_move {
 struct host_moves {
     uint32_t running, waiting;
     uint64_t bytes_left, bytes_per_second;
+    char waiting_for[256]; /* what holds moves up; "": nothing */
 };
 
 enum host_shutdown {
@@ -328,6 +331,8 @@ struct host {
     /* The keys of any partition, held here or not: see control/census.h. */
     bool (*census_awaits)(struct host *host, struct conn *conn);
     struct kv_database (*census_count)(struct host *host, uint32_t partition, uint32_t database);
+    /* Appends this node's report (stop_rule.h). */
+    void (*report)(struct host *host, struct buffer *out);
     /* Hands leadership of a partition (or HOST_META, HOST_ALL) to a member; -1: to whoever is best
      * placed. */
     enum host_failover (*failover)(struct host *host, uint32_t partition, int32_t member);

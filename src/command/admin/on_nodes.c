@@ -75,11 +75,13 @@ static bool is_loading(struct host *host)
     return facts.loading;
 }
 
-/* These commands ran on other nodes before frames named the caller. */
+/* These commands ran on other nodes before frames named the caller.  CLUSTER REPORT is needed
+ * during an upgrade, and by the status page, which has no user. */
 static bool needs_no_caller(const struct command *command)
 {
     return command_container(command)->id == COMMAND_ID_fault ||
-           command->id == COMMAND_ID_ratelimit || command->run == client_list_command;
+           command->run == cluster_report_command || command->id == COMMAND_ID_ratelimit ||
+           command->run == client_list_command;
 }
 
 bool on_applies(struct host *host, const struct command *command, uint32_t argc,

@@ -20,12 +20,16 @@
  * showing all that was acknowledged before.  A piece can be had once: when an answer was lost, or
  * another node leads the partition now, the readout has to begin anew.
  *
+ * READCOPY takes the same arguments but ALL.  It is an admin command, and reads what the node
+ * that is asked has applied, with or without a leader.
+ *
  * Read next: storage/snapshot/readouts.h, rdb_value.h, rdb_file.h.
  */
 #include "command/keys/readout.h"
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "command/admin/host.h"
 #include "command/args.h"
 #include "command/catalog/catalog.h"
 #include "command/command_table.h"
@@ -37,6 +41,8 @@
 enum { ARGC_BEGIN = 2, ARGC_GROUP = 3, ARGC_GO_ON = 4 };
 
 const char readout_busy[] = "BUSY this partition is being read out, or too many are";
+
+static const char copy_damaged[] = "NOCOPY this node's copy of the partition is damaged";
 
 bool readout_is_of_all(uint32_t argc, const struct slice *argv)
 {
@@ -264,9 +270,8 @@ static struct readout *find(struct command_ctx *ctx, uint32_t partition)
     return found;
 }
 
-void readout_command(struct command_ctx *ctx)
+static void read_out(struct command_ctx *ctx, uint32_t partition, bool is_copy)
 {
-    uint32_t partition = keyspace_partition(ctx->keyspace, ctx->argv[1]);
     if (ctx->argc == ARGC_GROUP) {
         begin_group(ctx, partition);
         return;
@@ -286,6 +291,11 @@ void readout_command(struct command_ctx *ctx)
         readout_end_part(&ctx->keyspace->readouts, readout, partition);
         ticket = 0;
     }
+    if (is_copy && seals_broken != broken) { /* the caller checks only the replies of reads */
+        reply_error(ctx->reply, copy_damaged);
+        buffer_free(&piece);
+        return;
+    }
     reply_map(ctx->reply, 5);
     reply_text(ctx->reply, "partition");
     reply_integer(ctx->reply, partition);
@@ -298,4 +308,32 @@ void readout_command(struct command_ctx *ctx)
     reply_text(ctx->reply, "data");
     reply_bulk(ctx->reply, buffer_slice(&piece));
     buffer_free(&piece);
+}
+
+void readout_command(struct command_ctx *ctx)
+{
+    read_out(ctx, keyspace_partition(ctx->keyspace, ctx->argv[1]), /* is_copy= */ false);
+}
+
+void readcopy_command(struct command_ctx *ctx)
+{
+    const struct keyspace *keyspace = ctx->keyspace;
+    uint32_t partition = keyspace_partition(keyspace, ctx->argv[1]);
+    struct host_partition copy = { .is_held = false };
+    if (readout_is_of_all(ctx->argc, ctx->argv)) {
+        (void)args_syntax_error(ctx);
+        return;
+    }
+    if (readout_prepare(ctx) != 0) {
+        return;
+    }
+    ctx->host->partition(ctx->host, partition, &copy);
+    if (!copy.is_held) {
+        reply_error(ctx->reply, "NOCOPY this node has no whole copy of the partition");
+    } else if (keyspace->groups.context != NULL &&
+               keyspace->groups.is_unfit(keyspace->groups.context, partition)) {
+        reply_error(ctx->reply, copy_damaged);
+    } else {
+        read_out(ctx, partition, /* is_copy= */ true);
+    }
 }

@@ -78,6 +78,8 @@ static const struct row rows[] = {
     FACT(memory_resident, "memory_resident_bytes", "gauge", 1, "Taken from the machine."),
     FACT(memory_limit_effective, "memory_limit_bytes", "gauge", 1,
          "maxmemory, or less in a container; 0: no limit."),
+    FACT(evicts, "memory_evicts", "gauge", 1,
+         "1: maxmemory-policy lets it evict keys at the limit."),
     FACT(system_memory, "machine_memory_bytes", "gauge", 1,
          "What the machine or the container has."),
     FACT(millicores, "cpu_limit_cores", "gauge", 1000, "What the container may use; 0: no limit."),
@@ -354,6 +356,8 @@ static void members(struct buffer *out, struct host *host)
     heading(out, "partitions", "gauge", "Partitions that this node holds, and leads.");
     sample(out, "partitions", "role", "held", self.partitions_held);
     sample(out, "partitions", "role", "led", self.partitions_led);
+    heading(out, "memory_full", "gauge", "1: it is over its limit, and can evict nothing.");
+    buffer_printf(out, "minidb_memory_full %d\n", self.memory_percent > 100);
 }
 
 static void moves(struct buffer *out, struct host *host)

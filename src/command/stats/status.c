@@ -8,7 +8,7 @@
  *              there may be thousands
  *   moves      [{partition or -1, name, from: [node], to: [node], phase, bytes, bytes_left}]; the
  *              first ones: moving_partitions says how many are on their way, waiting_partitions who
- *              waits
+ *              waits, and waiting_for why
  *   slow       [{command, microseconds, part: its longest, groups, time}], newest first
  *   contended  [{key, waits}]; null without metrics-name-keys
  *   and figures of their own
@@ -34,7 +34,7 @@ static void nodes_write(struct reply *reply, struct host *host)
         reply_field_text(reply, "state", member.state);
         reply_field_text(reply, "membership", member.membership);
         reply_field_text(reply, "version", member.version);
-        reply_field_boolean(reply, "leads_cluster", strcmp(member.role, "leader") == 0);
+        reply_field_boolean(reply, "leads_cluster", member.leads_cluster);
         reply_field_integer(reply, "weight", member.weight);
         reply_field_integer(reply, "led", member.partitions_led);
         reply_field_integer(reply, "held", member.partitions_held);
@@ -146,6 +146,7 @@ static void figures_write(struct reply *reply, struct host *host, const struct h
     struct kv_stats keys = keyspace_stats(host->keyspace);
     const struct server_stats *server = server_stats(host->server);
     host->moves(host, &moves);
+    reply_field_text(reply, "waiting_for", moves.waiting_for);
     const struct {
         const char *name;
         uint64_t value;
@@ -199,7 +200,7 @@ void status_write(struct host *host, const char *trouble, struct buffer *out)
     struct reply reply;
     host->facts(host, &facts);
     reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
-    reply_map(&reply, 13);
+    reply_map(&reply, 14);
     reply_field_text(&reply, "node", facts.node_id);
     reply_field_text(&reply, "version", facts.version);
     reply_field_text(&reply, "cluster_version", version_name(host->keyspace->cluster_version).text);

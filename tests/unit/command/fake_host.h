@@ -346,6 +346,11 @@ static enum host_change fake_settings_set(struct host *host, const struct slice 
     return fake_change(host, error);
 }
 
+static void fake_report(struct host *host, struct buffer *out)
+{
+    buffer_printf(out, "partitions %u\n", host->keyspace->count);
+}
+
 static uint32_t fake_ring_count(struct host *host)
 {
     return fake_of(host)->ring_count;
@@ -404,6 +409,7 @@ static inline void fake_host_functions(struct host *host)
     host->setting_name = fake_setting_name;
     host->setting_get = fake_setting_get;
     host->settings_set = fake_settings_set;
+    host->report = fake_report;
     host->ring_count = fake_ring_count;
     host->ring_point = fake_ring_point;
 }
@@ -453,6 +459,7 @@ static inline void fake_host_init(struct fake_host *fake, uint64_t now_ms)
         .id = "node1",
         .address = "127.0.0.1:7001",
         .role = "leader",
+        .leads_cluster = true,
         .state = "ALIVE",
         .disk = "OK",
         .version = "0.1.0",

@@ -1,0 +1,164 @@
+/*
+ * self_report.c — see self_report.h.
+ */
+#include "control/self_report.h"
+
+#include "config/config.h"
+#include "control/cluster.h"
+#include "control/coordinator.h"
+#include "control/trouble.h"
+#include "partition/shard.h"
+#include "replication/consensus.h"
+
+#include <inttypes.h>
+
+enum { LAG_BYTES_MAX = 8 << 20 }; /* of committed entries, for a voter that has caught up */
+
+/* With different values, an answer, a guarantee or a protection depends on the node that a client
+ * meets.  The status page shows the values without a login, so no secret belongs here. */
+static const enum config_id alike[] = {
+    CONFIG_ID_consistency,
+    CONFIG_ID_ordered_pipelines,
+    CONFIG_ID_request_timeout,
+    CONFIG_ID_strong_reads,
+    CONFIG_ID_sentinel_master_name,
+    CONFIG_ID_client_list,
+    CONFIG_ID_slot_port_per_node,
+    CONFIG_ID_heartbeat_ms,
+    CONFIG_ID_election_timeout_ms,
+    CONFIG_ID_auto_upgrade,
+    CONFIG_ID_appendfsync,
+    CONFIG_ID_acl_pubsub_default,
+    CONFIG_ID_debug_command,
+    CONFIG_ID_chaos,
+    CONFIG_ID_tls_auth_clients,
+    CONFIG_ID_tls_auth_clients_user,
+    CONFIG_ID_tls_cluster,
+    CONFIG_ID_tls_protocols,
+    CONFIG_ID_maxmemory,
+    CONFIG_ID_maxmemory_policy,
+    CONFIG_ID_timeout,
+    CONFIG_ID_client_output_limit,
+    CONFIG_ID_proto_max_bulk_len,
+    CONFIG_ID_rate_limit_connection,
+    CONFIG_ID_rate_limit_address,
+    CONFIG_ID_rate_limit_user,
+    CONFIG_ID_busy_reply_threshold,
+    CONFIG_ID_script_time_limit,
+    CONFIG_ID_script_memory_limit,
+};
+
+const char *self_report_option_name(uint32_t at)
+{
+    return at < ARRAY_COUNT(alike) ? config_option_at(alike[at])->name : NULL;
+}
+
+static void options_write(const struct cluster *cluster, struct buffer *out)
+{
+    bool has_equal_weights = true;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        has_equal_weights &= cluster->members.items[i].weight == cluster->members.items[0].weight;
+    }
+    for (uint32_t i = 0; i < ARRAY_COUNT(alike); i++) {
+        if (alike[i] == CONFIG_ID_maxmemory && !has_equal_weights) {
+            continue;
+        }
+        buffer_printf(out, "option %s ", self_report_option_name(i));
+        size_t at = out->size;
+        config_value_text(cluster->config, alike[i], out);
+        for (; at < out->size; at++) {
+            if (out->data[at] < ' ') {
+                out->data[at] = '?';
+            }
+        }
+        buffer_append_byte(out, '\n');
+    }
+}
+
+static void fitness_write(const struct cluster *cluster, struct buffer *out)
+{
+    char reason[READINESS_REASON_BYTES];
+    enum disk_state disk = trouble_disk(cluster, cluster->consensus->options.node);
+    if (disk != DISK_OK) {
+        buffer_printf(out, "unfit has a %s disk\n", disk == DISK_FULL ? "full" : "stalled");
+    } else if (cluster->shard->damaged_count > 0) {
+        buffer_append_text(out, "unfit has damaged partitions\n");
+    } else if (!readiness_check(cluster, reason)) {
+        buffer_printf(out, "unfit is not ready (%s; it has %" PRIu64 " keys)\n", reason,
+                      keyspace_stats(&cluster->shard->keyspace).keys);
+    } else if (cluster->readiness.tally.groups[STANDING_UNSURE] > 0) {
+        /* Readiness has a period of grace, for the sake of load balancers. */
+        buffer_printf(out, "unfit has yet to catch up in %u of its groups\n",
+                      cluster->readiness.tally.groups[STANDING_UNSURE]);
+    }
+}
+
+static bool is_far_behind(const struct replica *replica, uint64_t match)
+{
+    if (match + 1 < replica->window_first ||
+        match + (uint64_t)COORDINATOR_READY_ENTRIES * replica_scale(replica) <
+            replica->window_last) {
+        return true;
+    }
+    uint64_t bytes = 0;
+    for (uint64_t index = match + 1; index <= replica->commit_index; index++) {
+        bytes += replica_window_slot(replica, index)->size;
+    }
+    return bytes > LAG_BYTES_MAX;
+}
+
+static void objection_write(const struct cluster *cluster, const struct replica *replica,
+                            uint64_t node, struct buffer *out)
+{
+    struct raft_peer_view view = { .match = 0 };
+    (void)raft_peer(replica->raft, node, &view);
+    if (is_far_behind(replica, view.match) || view.is_suspect) {
+        buffer_printf(out, " is at entry %" PRIu64 " of %" PRIu64 " in group %s", view.match,
+                      replica->window_last, group_name(replica->group).text);
+    } else if (!coordinator_peer_is_close(cluster, replica, node, COORDINATOR_READY_ENTRIES)) {
+        buffer_printf(out, " does not answer its leader %s", cluster->meta.node_id);
+    }
+}
+
+static const char *role_name(const struct raft_config *config, const struct raft_member *member)
+{
+    bool is_outgoing = (member->roles & RAFT_OUTGOING) != 0;
+    if ((member->roles & RAFT_VOTER) == 0) {
+        return is_outgoing ? "outgoing" : "learner";
+    }
+    return is_outgoing || !raft_config_is_joint(config) ? "voter" : "incoming";
+}
+
+static void group_write(const struct cluster *cluster, const struct replica *replica,
+                        struct buffer *out)
+{
+    uint64_t at = 0;
+    const struct raft_config *config = raft_config(replica->raft, &at);
+    buffer_printf(out, "group %u %u\n", replica->width > 0 ? replica->first : 0, replica->width);
+    for (uint32_t i = 0; i < config->members_count; i++) {
+        const struct raft_member *member = &config->members[i];
+        const struct member *listed = members_find(&cluster->members, member->node);
+        buffer_printf(out, "%s %s", role_name(config, member),
+                      listed != NULL ? listed->id : "(forgotten)");
+        bool is_other = member->node != cluster->consensus->options.node;
+        if (is_other && listed != NULL && listed->incarnation != member->incarnation) {
+            buffer_append_text(out, " has a new disk, which does not vote yet");
+        } else if (is_other) {
+            objection_write(cluster, replica, member->node, out);
+        }
+        buffer_append_byte(out, '\n');
+    }
+}
+
+void self_report_write(const struct cluster *cluster, struct buffer *out)
+{
+    const struct consensus *consensus = cluster->consensus;
+    buffer_printf(out, "partitions %u\n", consensus->partitions);
+    fitness_write(cluster, out);
+    for (uint32_t i = 0; i < consensus->count; i++) {
+        if (replica_is_leader(consensus->replicas[i])) {
+            group_write(cluster, consensus->replicas[i], out);
+        }
+    }
+    options_write(cluster, out);
+}

@@ -1,0 +1,200 @@
+/*
+ * monitor_survey.c — what the page learns by asking every member for CLUSTER REPORT.
+ *
+ *   /survey.json   stop      {id: why it must not stop now, in lines; "": it may}
+ *                  options   {name: {id: value}} of those that differ and should not
+ *
+ * A request gets the result of the last round, or null if that is old, and begins the next one.
+ * Rounds are PAUSE_MS apart however many look, and there are none while nobody does.
+ */
+#include "node/monitor.h"
+
+#include "answer/ask.h"
+#include "base/mem.h"
+#include "command/admin/admin.h"
+#include "command/admin/stop_rule.h"
+#include "control/self_report.h"
+#include "io/io.h"
+#include "node/node.h"
+#include "replication/consensus.h"
+
+enum { PAUSE_MS = 1000, FRESH_MS = 10000 };
+
+struct respondent {
+    struct answer_taker taker;
+    char id[HOST_ID_MAX];
+    struct buffer report;
+    bool is_awaited;
+};
+
+struct survey {
+    struct respondent members[MEMBERS_MAX];
+    uint32_t count; /* 0: no round is under way */
+    uint64_t begun_ms;
+    struct buffer result;
+    uint64_t result_ms; /* when its round began */
+};
+
+void monitor_survey_free(struct survey *survey)
+{
+    if (survey != NULL) {
+        for (uint32_t i = 0; i < survey->count; i++) {
+            buffer_free(&survey->members[i].report);
+        }
+        buffer_free(&survey->result);
+        mem_free(survey);
+    }
+}
+
+static void report_take(struct answer_taker *taker, struct slice resp)
+{
+    struct respondent *member = (struct respondent *)taker;
+    const char *text = resp.size > 4 ? memchr(resp.data, '\n', resp.size - 2) : NULL;
+    member->is_awaited = false;
+    if (text != NULL && resp.data[0] == '$') {
+        buffer_append(&member->report, text + 1, resp.size - 2 - (size_t)(text + 1 - resp.data));
+    } else if (resp.size > 4 && memcmp(resp.data, "-ERR", 4) == 0) {
+        buffer_append_text(&member->report,
+                           "unfit runs an earlier release: ask minidb-cli safe-to-stop\n");
+    }
+}
+
+static void round_begin(struct survey *survey, struct cluster *cluster)
+{
+    const struct slice words[] = { slice_from("CLUSTER"), slice_from("REPORT") };
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        if (member->state == MEMBER_LEFT) {
+            continue;
+        }
+        struct respondent *asked = &survey->members[survey->count++];
+        *asked = (struct respondent){ .taker.take = report_take };
+        memcpy(asked->id, member->id, sizeof(asked->id));
+        if (member->number == cluster->consensus->options.node) {
+            self_report_write(cluster, &asked->report);
+            continue;
+        }
+        struct ask ask = {
+            .node = member->number,
+            .name = member->id,
+            .argc = ARRAY_COUNT(words),
+            .argv = words,
+            .timeout_ms = REPORT_WAIT_MS,
+            .asker = { .kind = ASKER_TAKER, .taker = &asked->taker },
+        };
+        asked->is_awaited = true;
+        asks_put(cluster->asks, &ask, cluster->consensus->now_ms);
+    }
+}
+
+static void stop_write(const struct survey *survey, struct reply *reply)
+{
+    struct stop_facts *facts = stop_facts_new();
+    struct buffer why = { 0 };
+    for (uint32_t i = 0; i < survey->count; i++) {
+        const struct respondent *member = &survey->members[i];
+        stop_facts_add(facts, slice_from(member->id), buffer_slice(&member->report));
+    }
+    reply_text(reply, "stop");
+    reply_map(reply, survey->count);
+    for (uint32_t i = 0; i < survey->count; i++) {
+        why.size = 0;
+        (void)stop_is_safe(facts, slice_from(survey->members[i].id), &why);
+        reply_text(reply, survey->members[i].id);
+        reply_bulk(reply, buffer_slice(&why));
+    }
+    buffer_free(&why);
+    stop_facts_free(facts);
+}
+
+/* How many members have reported the option; 0 if they all agree. */
+static uint32_t count_if_different(const struct survey *survey, const char *name)
+{
+    struct slice first = slice_from("");
+    struct slice value;
+    uint32_t count = 0;
+    bool differs = false;
+    for (uint32_t i = 0; i < survey->count; i++) {
+        if (report_option(buffer_slice(&survey->members[i].report), name, &value)) {
+            first = count++ == 0 ? value : first;
+            differs |= !slice_equal(first, value);
+        }
+    }
+    return differs ? count : 0;
+}
+
+static void options_write(const struct survey *survey, struct reply *reply)
+{
+    uint32_t counts[CONFIG_OPTIONS_COUNT] = { 0 };
+    uint32_t different = 0;
+    for (uint32_t at = 0; self_report_option_name(at) != NULL; at++) {
+        counts[at] = count_if_different(survey, self_report_option_name(at));
+        different += counts[at] > 0;
+    }
+    reply_text(reply, "options");
+    reply_map(reply, different);
+    for (uint32_t at = 0; at < ARRAY_COUNT(counts); at++) {
+        if (counts[at] == 0) {
+            continue;
+        }
+        const char *name = self_report_option_name(at);
+        reply_text(reply, name);
+        reply_map(reply, counts[at]);
+        for (uint32_t i = 0; i < survey->count; i++) {
+            struct slice value;
+            if (report_option(buffer_slice(&survey->members[i].report), name, &value)) {
+                reply_text(reply, survey->members[i].id);
+                reply_bulk(reply, value);
+            }
+        }
+    }
+}
+
+static bool is_complete(const struct survey *survey)
+{
+    for (uint32_t i = 0; i < survey->count; i++) {
+        if (survey->members[i].is_awaited) {
+            return false;
+        }
+    }
+    return survey->count > 0;
+}
+
+static void round_end(struct survey *survey)
+{
+    struct reply reply;
+    survey->result.size = 0;
+    survey->result_ms = survey->begun_ms;
+    reply_begin(&reply, PROTOCOL_JSON, &survey->result, slice_make(NULL, 0));
+    reply_map(&reply, 2);
+    stop_write(survey, &reply);
+    options_write(survey, &reply);
+    reply_end(&reply);
+    while (survey->count > 0) {
+        buffer_free(&survey->members[--survey->count].report);
+    }
+}
+
+void monitor_survey_write(struct node *node, struct buffer *out)
+{
+    if (node->survey == NULL) {
+        node->survey = mem_zalloc(sizeof(*node->survey));
+    }
+    struct survey *survey = node->survey;
+    uint64_t now_ms = io_clock_ns(node->io) / 1000000;
+    if (is_complete(survey)) {
+        round_end(survey);
+    }
+    if (survey->count == 0 && now_ms >= survey->begun_ms + PAUSE_MS) {
+        survey->begun_ms = now_ms;
+        round_begin(survey, &node->cluster);
+    }
+    if (survey->result.size > 0 && now_ms < survey->result_ms + FRESH_MS) {
+        buffer_append_slice(out, buffer_slice(&survey->result));
+        return;
+    }
+    struct reply reply;
+    reply_begin(&reply, PROTOCOL_JSON, out, slice_make(NULL, 0));
+    reply_null(&reply);
+    reply_end(&reply);
+}
