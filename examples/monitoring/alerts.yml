@@ -61,8 +61,11 @@ groups:
           summary: "{{ $labels.instance }}: replicas of {{ $value }} partitions differ, and no majority agrees"
           description: Bring back the nodes that are away; VERIFY says which replicas differ.
 
+      # A cache lives at its limit. It is in trouble only when it has nothing left to evict.
       - alert: MinidbMemoryNearLimit
-        expr: minidb_memory_used_bytes / (minidb_memory_limit_bytes > 0) > 0.9
+        expr: >
+          minidb_memory_used_bytes / (minidb_memory_limit_bytes > 0) > 0.9
+          unless (minidb_memory_evicts == 1 and max_over_time(minidb_memory_full[2m]) == 0)
         for: 5m
         labels: { severity: page }
         annotations:

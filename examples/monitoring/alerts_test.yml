@@ -54,6 +54,28 @@ tests:
               summary: "b uses 95% of maxmemory"
               description: At the limit, writes that need more memory are refused.
 
+  - name: a cache pages only when it has nothing left to evict
+    interval: 1m
+    input_series:
+      - series: minidb_memory_used_bytes{instance="a"}
+        values: 101x20
+      - series: minidb_memory_limit_bytes{instance="a"}
+        values: 100x20
+      - series: minidb_memory_evicts{instance="a"}
+        values: 1x20
+      - series: minidb_memory_full{instance="a"}
+        values: 0x10 1x9
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: MinidbMemoryNearLimit
+      - eval_time: 19m
+        alertname: MinidbMemoryNearLimit
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations:
+              summary: "a uses 101% of maxmemory"
+              description: At the limit, writes that need more memory are refused.
+
   - name: a certificate that expires soon
     interval: 1m
     input_series:
