@@ -18,7 +18,7 @@ RUN make -j"$(nproc)" ${COMMIT:+"COMMIT=$COMMIT"} all \
 FROM $BASE
 RUN apt-get update \
  && apt-get install -y --no-install-recommends \
-        libedit2 libjansson4 libjemalloc2 liblzf1 libssl3 libxxhash0 \
+        libedit2 libjansson4 libjemalloc2 liblzf1 libssl3 libxxhash0 openssl \
  && apt-get clean && rm -rf /var/lib/apt/lists/* \
  && groupadd --system --gid 999 minidb \
  && useradd --system --uid 999 --gid 999 --home-dir /data minidb \
@@ -26,7 +26,7 @@ RUN apt-get update \
 COPY --from=build /out/ /usr/local/bin/
 COPY dist/debian/copyright /usr/share/doc/minidb/copyright
 LABEL org.opencontainers.image.title=minidb org.opencontainers.image.licenses=MIT
-ENV MINIDB_HOST=0.0.0.0 MINIDB_DATA_DIR=/data MINIDB_METRICS_PORT=9121
+ENV MINIDB_HOST="0.0.0.0 -::" MINIDB_DATA_DIR=/data MINIDB_METRICS_PORT=9121
 USER 999:999
 WORKDIR /data
 VOLUME /data

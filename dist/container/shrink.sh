@@ -1,18 +1,20 @@
 #!/bin/bash
-# minidb-shrink COUNT HOST,HOST,... — drains the nodes of a StatefulSet whose numbers are COUNT and
-# above, the last one first, and ends when they have left.  It asks the first HOST that answers,
-# with the password in MINIDB_PASSWORD.  Interrupted, it can be run again.
+# minidb-shrink COUNT HOST,HOST,... [OPTION ...] — drains the nodes of a StatefulSet whose numbers
+# are COUNT and above, the last one first, and ends when they have left.  It asks the first HOST
+# that answers, with the password in MINIDB_PASSWORD and these options of minidb-cli.  Interrupted,
+# it can be run again.
 #
 # The StatefulSet restarts a pod next, even while another one is down.  So the script succeeds only
-# when every member is alive and has caught up, unless MINIDB_ALLOW_DEGRADED is yes.
+# when every member is alive and safe to stop, unless MINIDB_ALLOW_DEGRADED is yes.
 set -eu
 
-if [ $# -ne 2 ] || [[ ! $1 =~ ^[1-9][0-9]*$ ]]; then
-    echo "usage: minidb-shrink COUNT HOST,HOST,..." >&2
+if [ $# -lt 2 ] || [[ ! $1 =~ ^[1-9][0-9]*$ ]]; then
+    echo "usage: minidb-shrink COUNT HOST,HOST,... [OPTION ...]" >&2
     exit 2
 fi
 count=$1
 IFS=, read -ra hosts <<<"$2"
+cli_options=("${@:3}")
 patience_s=${MINIDB_PATIENCE_SECONDS:-60} # for an answer, and for a degraded cluster
 
 say() {
@@ -22,12 +24,9 @@ say() {
     fi
 }
 
-ask_at() {
-    timeout 10 minidb-cli -h "$1" -p "$2" --resp2 --raw "${@:3}" 2>&1
-}
-
 ask() {
-    ask_at "$host" "${MINIDB_PORT:-7001}" "$@"
+    timeout "${ask_s:-10}" minidb-cli -h "$host" -p "${MINIDB_PORT:-7001}" "${cli_options[@]}" \
+        --resp2 --raw "$@" 2>&1
 }
 
 # Sets `host` and `nodes`.
@@ -56,46 +55,31 @@ next_to_go() {
         END { print last }' <<<"$nodes"
 }
 
-# "id address state" of each member that has not left.
+# "id state" of each member that has not left.
 members() {
     awk '
         before == "id" { id = $0 }
-        before == "address" { address = $0 }
         before == "state" { state = $0 }
-        before == "membership" && $0 != "LEFT" { print id, address, state }
+        before == "membership" && $0 != "LEFT" { print id, state }
         { before = $0 }' <<<"$nodes"
 }
 
-# What a member's INFO has against it.  Releases up to 0.3.0 have no field `ready`; of them the
-# leaders' figures have to tell.
-complaint_in() {
-    tr -d '\r' | awk -F: '
-        { field[$1] = substr($0, length($1) + 2) }
-        END {
-            if (!("raft_groups" in field)) print "does not answer"
-            else if (field["ready"] == "0") print "is not ready: " field["not_ready_reason"]
-            else if (field["raft_groups_without_majority"] + 0) print "sees groups without a leader"
-            else if (field["raft_groups_suspect"] + 0) print "has replicas that do not count"
-            else if (field["raft_replicas_stuck"] != "") print "sees replicas that are stuck"
-            else if (field["snapshots_under_way"] + 0) print "transfers snapshots"
-            else if (field["raft_follower_lag_max"] + 0 > 32000) print "leads a replica that lags"
-        }'
+# With fewer than three copies no stop is ever safe, and its owner has chosen that.
+has_spare_voters() {
+    [ "$(members | wc -l)" -ge 3 ] &&
+        [[ $(ask CONFIG GET CLUSTER replication-factor) != *$'\n'[12] ]]
 }
 
-# Prints why no node may stop now; nothing if one may.
+# Prints why the pods must not be restarted now; nothing if they may.
 degradation() {
-    local id address state name complaint
-    while read -r id address state; do
-        name=${address%:*}
-        complaint="is $state"
-        if [ "$state" = ALIVE ]; then
-            complaint=$(ask_at "${name//[][]/}" "${address##*:}" INFO </dev/null | complaint_in)
-        fi
-        if [ -n "$complaint" ]; then
-            echo "$id $complaint"
-            return
-        fi
-    done < <(members)
+    local answer
+    if members | awk '$2 != "ALIVE" { print $1 " is " $2; found = 1 } END { exit !found }'; then
+        return
+    fi
+    if has_spare_voters && ! answer=$(ask_s=300 ask safe-to-stop --any); then
+        echo "${answer:-safe-to-stop gives no answer}"
+        return
+    fi
     ask MIGRATE STATUS | awk '
         before == "running" || before == "waiting" { moves += $0; if (++seen == 2) exit }
         { before = $0 }

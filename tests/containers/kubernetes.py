@@ -36,10 +36,15 @@ LIFE_S = "1800"         # of the control plane, if nobody ends it
 
 
 def http_status(host, container, probe):
+    """As the kubelet probes: it checks no certificate."""
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
     get = container[probe]["httpGet"]
+    host = f"[{host}]" if ":" in host else host
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    url = f"{get['scheme'].lower()}://{host}:{ports[get['port']]}{get['path']}"
     try:
-        with urllib.request.urlopen(f"http://{host}:{ports[get['port']]}{get['path']}", timeout=2):
+        with urllib.request.urlopen(url, timeout=2, context=context):
             return 200
     except OSError as error:
         return getattr(error, "code", None)
@@ -99,7 +104,7 @@ class Kubernetes:
                            "cluster": "test", "user": "test", "namespace": NAMESPACE}}]}, file)
         self.launch("etcd", "--data-dir", self.path("etcd"))
         self.launch("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379",
-                    "--bind-address=127.0.0.1", f"--advertise-address={sandboxes.NETWORK}.1",
+                    "--bind-address=127.0.0.1", f"--advertise-address={sandboxes.IPV4}1",
                     f"--tls-cert-file={certificate}", f"--tls-private-key-file={key}",
                     f"--token-auth-file={self.path('tokens')}", "--authorization-mode=RBAC",
                     "--service-account-issuer=test", f"--service-account-key-file={key}",
@@ -193,6 +198,8 @@ class Pod:
         self.is_told_to_end = False
 
     def value_of(self, variable, said):
+        if "value" in variable:
+            return variable["value"]
         source = variable["valueFrom"]
         if "secretKeyRef" in source:
             return self.kubernetes.secret(**source["secretKeyRef"])

@@ -1,7 +1,10 @@
 #!/usr/bin/python3
 """The Helm chart: what it renders, and its life in a Kubernetes whose pods are sandboxes."""
 
+import copy
 import os
+import shutil
+import signal
 import subprocess
 import sys
 import unittest
@@ -15,9 +18,10 @@ import harness                                                     # noqa: E402
 import hosts                                                       # noqa: E402
 import kubernetes                                                  # noqa: E402
 import sandboxes                                                   # noqa: E402
-from cluster import await_true                                     # noqa: E402
+from cluster import Connection, await_true                         # noqa: E402
 
 CHART = os.path.join(harness.ROOT, "dist", "helm", "minidb")
+SECRET = "a-secret-of-some-length"
 VALUES = {f"key:{i}": str(i) for i in range(1000)}
 
 
@@ -53,6 +57,14 @@ class Rendering(harness.TestCase):
         subprocess.run([harness.MINIDB, "--check-config", *options], capture_output=True,
                        check=True)
 
+    def test_the_sentinel_port_is_open_unless_it_is_0(self):
+        for words, kinds in (([], ["NetworkPolicy", "Service", "Service", "StatefulSet"]),
+                             (["--set", "options.sentinel-port=0,tls=null,preStop=null"], [])):
+            done = helm("template", "db", CHART, *words)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertEqual(sorted(one["kind"] for one in yaml.safe_load_all(done.stdout)
+                                    if "26379" in str(one)), kinds)
+
     def test_host_names_fit(self):
         for release, namespace in (("db", "n" * 63), ("r" * 19, "default")):
             name = self.command_of(release, "--namespace", namespace)[2].split(",")[0]
@@ -62,8 +74,97 @@ class Rendering(harness.TestCase):
     def test_what_cannot_work_is_refused(self):
         for words, error in ((["r" * 20], "too long"), (["db", "--set", "replicas=2"], "replicas"),
                              (["db", "--set", "replica=5"], "replica"),
+                             (["db", "--set", "tls.authClients=true"], "need tls.secret"),
+                             (["db", "--set", "tls.secret=s,options.tls-port=1"], "by the chart"),
                              (["db", "--set", "options.port=1"], "set by the chart")):
             self.assertIn(error, helm("template", words[0], CHART, *words[1:]).stderr)
+
+
+@harness.needs("helm", "openssl")
+class Pods(harness.TestCase):
+    """What the chart renders, run without Kubernetes on a network that has only IPv6."""
+
+    def setUp(self):
+        self.runtime = self.enterContext(sandboxes.Runtime(sandboxes.IPV6))
+        self.pods = [self.runtime.sandbox() for _ in range(3)]
+        self.runtime.name({f"db-minidb-{i}.db-minidb-nodes.default.svc": pod.host
+                           for i, pod in enumerate(self.pods)})
+        made, name = os.path.join(self.runtime.home, "made"), "db-minidb.default.svc"
+        subprocess.run([harness.MINIDB_CLI, "certificates", made, name], capture_output=True,
+                       check=True)
+        for file, key in (("ca.crt",) * 2, (f"{name}.crt", "tls.crt"), (f"{name}.key", "tls.key")):
+            os.chmod(shutil.copy(f"{made}/{file}", f"{self.runtime.volume('certs')}/{key}"), 0o644)
+
+    def render(self, settings):
+        done = helm("template", "db", CHART, "--namespace", "default", "--set",
+                    "options.partitions=16,preStop.pauseSeconds=0," + settings)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.specs = {one["metadata"]["name"]: one["spec"]["template"]["spec"]
+                      for one in yaml.safe_load_all(done.stdout)
+                      if one["kind"] in ("Job", "StatefulSet")}
+        self.container = self.specs["db-minidb"]["containers"][0]
+
+    def start(self, sandbox, kind, number=0, command=None):
+        spec, name = self.specs[kind], f"{kind}-{number}"
+        container, = spec["containers"]
+        env = {one["name"]: one.get("value", SECRET) for one in container["env"]}
+        secrets = {one["name"]: one["secret"]["secretName"] for one in spec.get("volumes", [])
+                   if "secret" in one}
+        sandbox.start([word.replace("$(POD)", name).replace("$(ZONE)", "")
+                       for word in command or container["command"]], {**env, "POD": name},
+                      {one["mountPath"]: self.runtime.volume(
+                          secrets.get(one["name"], f"{name}-{one['name']}"))
+                       for one in container.get("volumeMounts", [])})
+        return sandbox
+
+    def await_probes(self, pod):
+        for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
+            await_true(probe, lambda probe=probe: kubernetes.http_status(
+                pod.host, self.container, probe) == 200 or pod.log()[-1500:])
+
+    def install(self, settings):
+        self.render(settings)
+        for number, pod in enumerate(self.pods):
+            self.start(pod, "db-minidb", number)
+        for pod in self.pods:
+            self.await_probes(pod)
+
+    def pre_stop(self, number):
+        hook = self.start(copy.copy(self.pods[number]), "db-minidb", number,
+                          self.container["lifecycle"]["preStop"]["exec"]["command"])
+        self.addCleanup(hook.signal, signal.SIGKILL)
+        return hook
+
+    def stop(self, number):
+        self.pods[number].signal(signal.SIGTERM)
+        self.pods[number].process.wait(60)
+
+    def assert_succeeds(self, sandbox):
+        self.assertEqual(sandbox.process.wait(90), 0, sandbox.log()[-1500:])
+
+    def test_with_tls_a_pod_waits_for_the_one_that_is_away(self):
+        self.install("tls.secret=certs,tls.authClients=true")
+        self.assert_succeeds(self.start(self.runtime.sandbox(), "db-minidb-shrink"))
+        self.stop(2)
+        hook = self.pre_stop(1)
+        await_true("it waits", lambda: "\ndb-minidb-2 does not answer" in hook.log())
+        self.start(self.pods[2], "db-minidb", 2)
+        self.assert_succeeds(hook)
+
+    def test_a_running_release_goes_over_to_tls(self):
+        self.install("replicas=3")
+        with self.pods[0].connect(SECRET) as client:
+            self.assertEqual(client.command("CONFIG", "GET", "slot-port-per-node")[1], "yes")
+        with Connection(self.pods[0], port=26379) as client:
+            client.command("AUTH", SECRET)
+            self.assertIn("redis_mode:sentinel", client.command("INFO"))
+        for settings in ("tls.secret=certs,tls.allowPlain=true", "tls.secret=certs"):
+            self.render(settings)
+            self.assert_succeeds(self.start(self.runtime.sandbox(), "db-minidb-shrink"))
+            for number in (2, 1, 0):
+                self.assert_succeeds(self.pre_stop(number))
+                self.stop(number)
+                self.await_probes(self.start(self.pods[number], "db-minidb", number))
 
 
 @harness.needs("helm", *kubernetes.PROGRAMS)

@@ -14,6 +14,7 @@ image; without that the machine's /usr, and in /usr/local/bin what the image wou
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -25,7 +26,7 @@ from hosts import ip
 
 CONTAINER = os.path.join(harness.ROOT, "dist", "container")
 IMAGE_ROOT = os.environ.get("IMAGE_ROOT", "")
-NETWORK = "10.88.0"
+IPV4, IPV6 = "10.88.0.", "fd88::"
 MERGED = [word for name in ("bin", "lib", "lib64") for word in ("--symlink", f"usr/{name}", name)]
 
 
@@ -35,7 +36,8 @@ def of_image(instruction):
 
 
 USER = int(of_image("USER").split(":")[0])
-ENV = {"PATH": "/usr/local/bin:/usr/bin", **dict(one.split("=") for one in of_image("ENV").split())}
+ENV = {"PATH": "/usr/local/bin:/usr/bin",
+       **dict(one.split("=") for one in shlex.split(of_image("ENV")))}
 
 
 def why_not():
@@ -49,12 +51,16 @@ def why_not():
     return None
 
 
+def on_link(host, device):
+    return [f"{host}/64", "dev", device, "nodad"] if ":" in host else [f"{host}/24", "dev", device]
+
+
 class Sandbox:
     port = 7001
 
     def __init__(self, runtime, number):
         self.runtime = runtime
-        self.host = f"{NETWORK}.{number + 1}"
+        self.host = f"{runtime.network}{number + 1}"
         self.namespace = f"minidb-{os.getpid()}-{number}"
         self.log_path = os.path.join(runtime.home, f"{number}.log")
         self.process = self.first_process = None
@@ -62,7 +68,7 @@ class Sandbox:
         ip("link", "add", f"v{number}", "type", "veth", "peer", "name", "e0", "netns",
            self.namespace)
         ip("link", "set", f"v{number}", "master", "bridge0", "up")
-        ip("-n", self.namespace, "addr", "add", f"{self.host}/24", "dev", "e0")
+        ip("-n", self.namespace, "addr", "add", *on_link(self.host, "e0"))
         ip("-n", self.namespace, "link", "set", "lo", "up")
         ip("-n", self.namespace, "link", "set", "e0", "up")
 
@@ -116,6 +122,9 @@ class Sandbox:
 
 
 class Runtime:
+    def __init__(self, network=IPV4):
+        self.network = network
+
     def __enter__(self):
         self.home = tempfile.mkdtemp(prefix="minidb-sandboxes-")
         self.hosts = os.path.join(self.home, "hosts")
@@ -132,7 +141,7 @@ class Runtime:
             os.chmod(shutil.copy(path, os.path.join(self.programs, name)), 0o755)
         ip("link", "set", "lo", "up")
         ip("link", "add", "name", "bridge0", "up", "type", "bridge")
-        ip("addr", "add", f"{NETWORK}.1/24", "dev", "bridge0")
+        ip("addr", "add", *on_link(f"{self.network}1", "bridge0"))
         return self
 
     def __exit__(self, *_):

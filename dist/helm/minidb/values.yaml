@@ -11,7 +11,25 @@ image:
 # A Secret with the keys `password` and `cluster-secret`.  Empty: the chart makes one at random.
 existingSecret: ""
 
+tls:
+  # A Secret with the keys `tls.crt`, `tls.key` and `ca.crt`.  Empty: no TLS.
+  secret: ""
+  # The name in that certificate, which nodes check.  Empty: the Service's, NAME.NAMESPACE.svc.
+  name: ""
+  # Clients have to show a certificate, too.
+  authClients: false
+  # Plain connections are taken as well: the step between no TLS and TLS for a running release.
+  allowPlain: false
+
+# Before a pod's node is told to stop.
+preStop:
+  # It goes on serving while the pod is taken out of the Service's endpoints.
+  pauseSeconds: 5
+  # Then it waits at most so long until it is safe to stop.  0: it does not ask.
+  waitSeconds: 30
+
 # Options of minidb, such as {maxmemory-policy: allkeys-lru}.
+# The chart's defaults are sentinel-port 26379, replica-port 6380 and slot-port-per-node yes.
 options: {}
 
 # A node refuses writes, or evicts, at three quarters of its limit.

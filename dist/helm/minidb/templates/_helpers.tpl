@@ -51,6 +51,30 @@ leaves no room for the namespace, it is found by the pod's search path. */}}
 {{- else -}}{{ . }}{{- end -}}
 {{- end -}}
 
+{{/* `helm upgrade --reuse-values` passes no defaults of settings that the last chart lacked, so
+`tls` and `preStop` may be missing. */}}
+{{- define "minidb.tlsName" -}}
+{{- (.Values.tls).name | default (printf "%s.%s.svc" (include "minidb.name" .) .Release.Namespace) -}}
+{{- end -}}
+
+{{/* The options of minidb-cli for nodes that take only TLS; empty for others. */}}
+{{- define "minidb.cliTls" -}}
+{{- if and (.Values.tls).secret (not (.Values.tls).allowPlain) -}}
+--cacert /run/tls/ca.crt --cert /run/tls/tls.crt --key /run/tls/tls.key --sni {{ include "minidb.tlsName" . }}
+{{- end -}}
+{{- end -}}
+
+{{/* The further ports for clients that are open, by name, as YAML.  A default gives way to the
+slot-port. */}}
+{{- define "minidb.morePorts" -}}
+{{- $slot := get .Values.options "slot-port" | int }}
+{{- range $name, $default := dict "sentinel" 26379 "replica" 6380 "slot" 0 }}
+{{- with dig (printf "%s-port" $name) (eq $default $slot | ternary 0 $default) $.Values.options | int }}
+{{ $name }}: {{ . }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
 {{- define "minidb.pod" -}}
 # A Service called minidb would set MINIDB_PORT.
 enableServiceLinks: false

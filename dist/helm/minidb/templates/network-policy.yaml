@@ -12,7 +12,10 @@ spec:
     - ports:
         - {port: 7001}
         - {port: 9121}
-        {{- with get .Values.options "slot-port" | int }}
+        {{- if and (.Values.tls).secret (.Values.tls).allowPlain }}
+        - {port: 7443}
+        {{- end }}
+        {{- range include "minidb.morePorts" . | fromYaml }}
         - {port: {{ . }}}
         {{- end }}
     - from:

@@ -10,6 +10,11 @@ spec:
   selector: {{- include "minidb.selector" . | nindent 4 }}
   ports:
     - {name: client, port: {{ .Values.service.port }}, targetPort: client}
+    {{- range $kind, $port := omit (include "minidb.morePorts" . | fromYaml) "replica" }}
+    {{- if ne (int $port) (int $.Values.service.port) }}
+    - {name: {{ $kind }}, port: {{ $port }}}
+    {{- end }}
+    {{- end }}
 ---
 # The names of the nodes, which they need to become ready.
 apiVersion: v1
@@ -26,3 +31,6 @@ spec:
     - {name: cluster, port: 8001}
     - {name: gossip, port: 8001, protocol: UDP}
     - {name: metrics, port: 9121}
+    {{- range $kind, $port := include "minidb.morePorts" . | fromYaml }}
+    - {name: {{ $kind }}, port: {{ $port }}}
+    {{- end }}

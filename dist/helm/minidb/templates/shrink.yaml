@@ -27,6 +27,9 @@ spec:
             - minidb-shrink
             - {{ $.Values.replicas | quote }}
             - {{ include "minidb.firstNodes" $ }}
+            {{- range include "minidb.cliTls" $ | splitList " " | compact }}
+            - {{ quote . }}
+            {{- end }}
           env:
             - name: MINIDB_PASSWORD
               valueFrom: {secretKeyRef: {name: {{ include "minidb.secret" $ }}, key: password}}
@@ -36,4 +39,10 @@ spec:
           resources:
             requests: {cpu: 10m, memory: 64Mi}
             limits: {memory: 64Mi}
+          {{- with ($.Values.tls).secret }}
+          volumeMounts:
+            - {name: tls, mountPath: /run/tls, readOnly: true}
+      volumes:
+        - {name: tls, secret: {secretName: {{ quote . }}}}
+          {{- end }}
 {{- end }}

@@ -1,5 +1,17 @@
 {{- $name := include "minidb.name" . }}
-{{- range list "node-id" "announce-host" "seed" "port" "cluster-port" "metrics-port" "data-dir" "requirepass" "cluster-secret" "rejoin" }}
+{{- $tls := .Values.tls | default dict }}
+{{- $scheme := include "minidb.cliTls" . | empty | ternary "HTTP" "HTTPS" }}
+{{- $pause := dig "pauseSeconds" 5 (.Values.preStop | default dict) | int }}
+{{- $wait := dig "waitSeconds" 30 (.Values.preStop | default dict) | int }}
+{{- if lt (min .Values.replicas (get .Values.options "replication-factor" | default 3)) 3 }}
+{{- $wait = 0 }}{{/* no stop is ever safe */}}
+{{- end }}
+{{- $ours := list "node-id" "announce-host" "seed" "port" "cluster-port" "metrics-port" "data-dir" "requirepass" "cluster-secret" "rejoin" }}
+{{- if $tls.secret }}
+{{- $ours = concat $ours (list "tls-port" "tls-cluster" "tls-cluster-name" "tls-cert-file" "tls-key-file" "tls-ca-cert-file" "tls-auth-clients") }}
+{{- else if or $tls.name $tls.authClients }}{{ fail "tls.name and tls.authClients need tls.secret" }}
+{{- end }}
+{{- range $ours }}
 {{- if hasKey $.Values.options . }}{{ fail (printf "options.%s is set by the chart" .) }}{{ end }}
 {{- end }}
 apiVersion: apps/v1
@@ -26,7 +38,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ add 60 $pause $wait }}
       topologySpreadConstraints:
         {{- range $key, $when := dict "topology.kubernetes.io/zone" .Values.spread.zones "kubernetes.io/hostname" .Values.spread.hosts }}
         - topologyKey: {{ $key }}
@@ -55,6 +67,29 @@ spec:
               valueFrom: {secretKeyRef: {name: {{ include "minidb.secret" . }}, key: password}}
             - name: MINIDB_CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: {{ include "minidb.secret" . }}, key: cluster-secret}}
+            # The kubelet probes the pod's address, of whichever family.
+            - {name: MINIDB_HOST, value: "0.0.0.0 -::"}
+            # As variables: `options` overrides them, and an earlier release passes over them.
+            - {name: MINIDB_SLOT_PORT_PER_NODE, value: "yes"}
+            {{- range $kind, $port := include "minidb.morePorts" . | fromYaml }}
+            - {name: MINIDB_{{ upper $kind }}_PORT, value: {{ quote $port }}}
+            {{- end }}
+            {{- if $tls.secret }}
+            {{- if $tls.allowPlain }}
+            # With any tls-port, the other ports take TLS too.
+            - {name: MINIDB_TLS_PORT, value: "7443"}
+            - {name: MINIDB_TLS_CLUSTER, value: optional}
+            {{- else }}
+            - {name: MINIDB_PORT, value: "0"}
+            - {name: MINIDB_TLS_PORT, value: "7001"}
+            - {name: MINIDB_TLS_CLUSTER, value: "yes"}
+            {{- end }}
+            - {name: MINIDB_TLS_CLUSTER_NAME, value: {{ include "minidb.tlsName" . | quote }}}
+            - {name: MINIDB_TLS_CERT_FILE, value: /run/tls/tls.crt}
+            - {name: MINIDB_TLS_KEY_FILE, value: /run/tls/tls.key}
+            - {name: MINIDB_TLS_CA_CERT_FILE, value: /run/tls/ca.crt}
+            - {name: MINIDB_TLS_AUTH_CLIENTS, value: {{ empty $tls.authClients | ternary "no" "yes" | quote }}}
+            {{- end }}
             # For minidb-cli in the pod.
             - name: REDISCLI_AUTH
               valueFrom: {secretKeyRef: {name: {{ include "minidb.secret" . }}, key: password}}
@@ -63,27 +98,47 @@ spec:
             - {name: cluster, containerPort: 8001}
             - {name: gossip, containerPort: 8001, protocol: UDP}
             - {name: metrics, containerPort: 9121}
+            {{- range $kind, $port := include "minidb.morePorts" . | fromYaml }}
+            - {name: {{ $kind }}, containerPort: {{ $port }}}
+            {{- end }}
           # A node answers /healthz while it loads; the first one may wait for the others before.
           startupProbe:
-            httpGet: {path: /healthz, port: metrics}
+            httpGet: {path: /healthz, port: metrics, scheme: {{ $scheme }}}
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: {path: /healthz, port: metrics}
+            httpGet: {path: /healthz, port: metrics, scheme: {{ $scheme }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
+            httpGet: {path: /readyz, port: metrics, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - bash
+                  - -c
+                  - |
+                    sleep {{ $pause }}
+                    {{- if $wait }}
+                    minidb-cli safe-to-stop "$POD" --wait --timeout {{ $wait }} {{ include "minidb.cliTls" . }}
+                    {{- end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: pod, mountPath: /run/pod}
+            {{- if $tls.secret }}
+            - {name: tls, mountPath: /run/tls, readOnly: true}
+            {{- end }}
       volumes:
         - {name: pod, emptyDir: {}}
+        {{- with $tls.secret }}
+        - {name: tls, secret: {secretName: {{ quote . }}}}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
