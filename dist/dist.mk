@@ -37,7 +37,7 @@ is_trained = { [ '$(BUILD)' = pgo ] && [ -f build/pgo/trained ] && \
 
 .PHONY: install uninstall deb programs
 programs:
-	@command -v help2man >/dev/null || tools/deps.sh install
+	@type help2man $(PYTHON) >/dev/null 2>&1 || tools/deps.sh install
 	@$(is_trained) || { [ '$(BUILD)' = pgo ] && $(MAKE) --no-print-directory pgo; } || \
 	  $(MAKE) --no-print-directory all
 	@$(MAKE) --no-print-directory lib
@@ -53,6 +53,7 @@ install: programs                  ## install programs, client library, manual, 
 	done; \
 	echo "installed the $$what: $(to_bin)/minidb, $(to_bin)/minidb-cli"
 	@for file in $(manual); do install -D -m 644 $$file '$(to_doc)'/$$file; done
+	@$(PYTHON) tools/manual.py '$(to_doc)'
 	@install -D -m 644 include/minidb/minidb.h '$(to_api)'
 	@install -D -m 644 build/release/libminidb.so '$(to_lib)'/libminidb.so.0
 	@install -m 644 build/release/libminidb.a '$(to_lib)'

@@ -12,8 +12,8 @@ libraries="libjansson-dev libxxhash-dev libjemalloc-dev libedit-dev libssl-dev l
            liblua5.1-0-dev lua-bitop-dev"
 build_packages="gcc make libc6-dev $libraries"
 arm64_packages="make gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
-manual_packages="help2man"
-deb_packages="help2man debhelper"
+manual_packages="help2man python3"
+deb_packages="help2man python3 debhelper"
 sandbox_packages="bubblewrap iproute2 python3-yaml"
 # Release 0.3.0, which the tests build from git, needs this as well.
 released_packages="lua-cjson-dev"

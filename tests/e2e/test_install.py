@@ -93,6 +93,14 @@ class Files(Installed):
         self.assertLessEqual({DOC + name for name in MANUAL}, manual)
         self.assertIn("release build", self.said)
 
+    def test_the_links_of_the_manual_lead_somewhere(self):
+        links = [(page, target) for page in files_below(self.path(DOC)) if page.endswith(".md")
+                 for target in re.findall(r"\]\(([^)#:\s]+)[)#]", self.read(DOC + page))]
+        self.assertIn(("README.md", "docs/reference/LIMITS.md"), links)
+        self.assertEqual([(page, target) for page, target in links if not os.path.exists(
+            os.path.join(self.path(DOC), os.path.dirname(page), target))], [])
+        self.assertIn("`src/base/limits.h`", self.read(DOC + "docs/reference/LIMITS.md"))
+
     def test_the_configuration_is_valid_and_names_the_data(self):
         path = self.path("etc/minidb/minidb.conf")
         result = run(self.path(BIN + "minidb"), path, "--check-config")
