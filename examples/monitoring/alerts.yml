@@ -1,4 +1,5 @@
-# What somebody has to look at.  "page": now; "ticket": today.  docs/reference/EVENTS.md says what to do.
+# What somebody has to look at.  "page": now; "ticket": today.
+# docs/operations/TROUBLESHOOTING.md says what to do.
 #
 #   promtool check rules alerts.yml && promtool test rules alerts_test.yml
 

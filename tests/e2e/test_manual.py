@@ -1,102 +1,210 @@
 #!/usr/bin/python3
-"""The commands that the manual's first pages show are run, and print what they show.
+"""The commands that the manual shows are run, and print what they show.
 
-Each `console` block is typed into a terminal beside the cluster of `make run`.  Both are in a
-network namespace of their own, so the ports can be those of the pages.  `...` matches anything.
+A reader types each `console` block into a terminal, and saves each block that begins with a file's
+name.  Each reader has a network namespace of its own, so addresses and ports can be those of the
+pages.  `...` matches anything.  A command "after a few seconds" is repeated until its output fits.
 """
 
+import contextlib
 import os
 import pty
 import re
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
 import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import harness
 
+ROOT = Path(harness.ROOT)
 UNSHARE = ["unshare", "--user", "--map-root-user", "--net"]
-PAGES = ["docs/reference/CLI.md", "docs/operations/CLUSTER.md",
-         "docs/applications/TRANSACTIONS.md", "docs/operations/RATE-LIMITS.md",
-         "README.md"]   # the last, because it kills a node
+TROUBLESHOOTING = "docs/operations/TROUBLESHOOTING.md"
+PRODUCTION = "docs/start/PRODUCTION.md"
+# The pages that share a cluster.  Only the last one may kill a node.
+READERS = [
+    ["docs/reference/CLI.md", "docs/operations/CLUSTER.md", "docs/applications/TRANSACTIONS.md",
+     TROUBLESHOOTING, "docs/operations/RATE-LIMITS.md", "README.md"],
+    ["docs/start/TUTORIAL.md"], ["docs/start/SIZING.md"], [PRODUCTION]]
+SETS_UP_THE_SHELL = r"export |umask |\w+\(\) "
 
 
-def examples():
-    """Page, command, output."""
-    for page in PAGES:
-        with open(os.path.join(harness.ROOT, page), encoding="utf-8") as file:
-            blocks = re.findall(r"(?ms)^```console\n(.*?)^```", file.read())
-        for command, output in re.findall(r"(?m)^\$ (.*)\n((?:(?!\$ ).*\n)*)", "".join(blocks)):
-            yield page, command, output
+def read(path):
+    return (ROOT / path).read_text("utf-8")
 
 
-def typed(command, home):
-    """What a terminal shows, with single spaces."""
-    ours, theirs = pty.openpty()
-    path = os.path.join(home, "build") + os.pathsep + os.environ["PATH"]
-    with subprocess.Popen(["bash", "-c", command], cwd=home, stdin=subprocess.DEVNULL,
-                          stdout=theirs, stderr=theirs, env={"PATH": path, "HOME": home}):
-        os.close(theirs)
-        shown = b""
-        try:
-            while piece := os.read(ours, 65536):
-                shown += piece
-        except OSError:
-            pass    # the other side is closed
-    os.close(ours)
-    return " ".join(shown.decode().split())
+def examples(page):
+    """Machine, command, output."""
+    blocks = re.findall(r"(?ms)^```console\n(.*?)^```", read(page))
+    return re.findall(r"(?m)^(\w*)\$ (.*)\n((?:(?!\w*\$ ).*\n)*)", "".join(blocks))
+
+
+def files(page):
+    return dict(re.findall(r"(?ms)^```\w*\n(?:#|//) (\S+\.\w+)\n(.*?)^```", read(page)))
 
 
 def fits(shown, output):
-    return re.fullmatch(".*".join(map(re.escape, " ".join(output.split()).split("..."))), shown)
+    pieces = re.split(r"(?: ?\.\.\. ?)+", " ".join(output.split()))
+    return re.fullmatch(".*".join(map(re.escape, pieces)), shown) is not None
 
 
-def run_all(home):
-    """In the namespace; prints what does not fit."""
-    harness.await_true("three nodes hold all partitions", pause_s=0.1, condition=lambda: len(
-        re.findall(r"ALIVE \w+ \d+ 256 ", typed("minidb-cli NODES", home))) == 3)
-    for page, command, output in examples():
-        shown = typed(command, home)
-        for _ in range(10):     # nothing was done: a busy machine elects slowly
-            shown = typed(command, home) if "NOQUORUM" in shown else shown
-        print("ok" if fits(shown, output) else f"{page}: {command} has shown {shown!r}")
+class Reader(contextlib.ExitStack):
+    """A terminal in a directory that looks like the built sources."""
+
+    def __init__(self):
+        super().__init__()
+        self.home = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="minidb-manual-")))
+        self.environment = {"HOME": self.home, "PATH": f"{self.home}/build:{os.environ['PATH']}"}
+        self.profile = ""
+        self.services = {}
+        for folder in ("build", "tools", "bare"):
+            (self.home / folder).mkdir()
+        for name, target in {"build/minidb": harness.MINIDB, "build/minidb-cli": harness.MINIDB_CLI,
+                             "tools/cluster.sh": ROOT / "tools/cluster.sh",
+                             "node_modules": ROOT / "build/node/node_modules",
+                             "bare/grep": shutil.which("grep")}.items():
+            (self.home / name).symlink_to(os.path.abspath(target))
+
+    def shell(self, command, **streams):
+        return subprocess.Popen(["bash", "-c", self.profile + command], cwd=self.home,
+                                env=self.environment, stdin=subprocess.DEVNULL, **streams)
+
+    def start(self, command):
+        process = self.enter_context(self.shell(f"exec {command}", stdout=sys.stderr))
+        self.callback(process.terminate)
+        return process
+
+    def typed(self, command):
+        """What a terminal shows, with single spaces.  A silent failure shows its status."""
+        ours, theirs = pty.openpty()
+        with self.shell(command, stdout=theirs, stderr=theirs) as process:
+            os.close(theirs)
+            shown = b""
+            with contextlib.suppress(OSError):      # the other side is closed
+                while piece := os.read(ours, 65536):
+                    shown += piece
+        os.close(ours)
+        words = re.sub(r".*\x1b\[K", "", shown.decode()).split()    # progress is overwritten
+        return " ".join(words) if words or process.returncode == 0 else f"exit {process.returncode}"
+
+    def await_output(self, command, output):
+        harness.await_true(command, lambda: fits(shown := self.typed(command), output) or shown,
+                           pause_s=0.2)
+
+    def make_run(self):
+        """With a long election timeout, so that node1 goes on leading on a busy machine."""
+        self.start("tools/cluster.sh 3 --election-timeout-ms 1000")
+        for port in (7003, 7002, 7001):
+            self.await_output(f"minidb-cli -p {port} INFO raft | grep ^ready:", "ready:1")
+        self.await_output("minidb-cli NODES", "... ALIVE ... 256 ..." * 3)
+        self.await_output("minidb-cli safe-to-stop node1", "node1 may stop")
+
+    def on_machine(self, name, command):
+        """A machine of the recipe is an address and a directory, and its service a process."""
+        etc = self.home / name
+        log = etc / "log"
+        if not etc.exists():
+            etc.mkdir()
+            address = f"10.0.0.{name[-1]}"
+            subprocess.run(["ip", "address", "add", address, "dev", "lo"], check=True)
+            for file in ("secrets.conf", "tls/ca.crt", f"tls/{name}.crt", f"tls/{name}.key"):
+                shutil.copy(self.home / file, etc)
+            conf = files(PRODUCTION)["/etc/minidb/minidb.conf"]
+            for old, new in {"db1": name, "10.0.0.1": address, "rack1": f"rack{name[-1]}",
+                             "/etc/minidb": str(etc), "/var/lib/minidb": f"{etc}/data"}.items():
+                conf = conf.replace(old, new)
+            (etc / "minidb.conf").write_text(conf)
+        if command == "systemctl restart minidb":
+            self.services[name].terminate()
+            self.services[name].wait()
+        elif command != "systemctl enable --now minidb":
+            return self.typed(command.replace("/etc/minidb", str(etc)))
+        log.write_text("")
+        self.services[name] = self.start(f"minidb {etc}/minidb.conf 2>>{log}")
+        event = "event=caught_up" if len(self.services) > 1 else "event=ready"
+        harness.await_true(f"{name} is ready", lambda: event in log.read_text() or log.read_text())
+        return ""
+
+    def follow(self, machine, command, output):
+        shown = ""
+        if machine:
+            shown = self.on_machine(machine, command)
+        elif re.match(SETS_UP_THE_SHELL, command):
+            self.profile += command + "\n"
+        elif command.endswith(" &"):
+            self.start(command.removesuffix(" &"))
+        elif command.endswith("# after a few seconds"):
+            self.await_output(command, output)
+            return
+        else:
+            for _ in range(10):     # nothing was done: a busy machine elects slowly
+                if "NOQUORUM" not in (shown := self.typed(command)):
+                    break
+        if not fits(shown, output):
+            sys.exit(f"{command} has shown {shown!r}")
 
 
-def inside():
-    with tempfile.TemporaryDirectory(prefix="minidb-manual-") as home:
-        os.mkdir(os.path.join(home, "build"))
-        os.mkdir(os.path.join(home, "tools"))
-        for program in (harness.MINIDB, harness.MINIDB_CLI):
-            os.symlink(os.path.abspath(program),
-                       os.path.join(home, "build", os.path.basename(program)))
-        script = shutil.copy(os.path.join(harness.ROOT, "tools/cluster.sh"), f"{home}/tools")
-        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-        with subprocess.Popen([script], stdout=subprocess.DEVNULL) as nodes:
-            try:
-                run_all(home)
-            finally:
-                nodes.send_signal(signal.SIGTERM)
+def inside(pages):
+    """In the namespace; prints each command that has shown what its page says."""
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    with Reader() as reader:
+        if pages != [PRODUCTION]:
+            reader.make_run()
+        for page in pages:
+            # The README may use no program that only the tests have installed.
+            reader.profile = "PATH=$HOME/bare\n" if page == "README.md" else ""
+            for name, text in files(page).items():
+                (reader.home / Path(name).name).write_text(text)
+            for machine, command, output in examples(page):
+                reader.follow(machine, command, output)
+                print(command)
 
 
 def has_namespaces():
     return subprocess.run([*UNSHARE, "true"], capture_output=True, check=False).returncode == 0
 
 
-@harness.needs("unshare", "ip", "redis-cli", "rq")
+def in_namespace(pages):
+    return subprocess.run([*UNSHARE, sys.executable, __file__, "--inside", *pages], text=True,
+                          capture_output=True, timeout=600, check=False)
+
+
 class Manual(harness.TestCase):
+    @harness.needs("unshare", "ip", "node", "openssl")
     def test_examples_print_what_they_show(self):
         if not has_namespaces():
             raise unittest.SkipTest("this user may not make a network namespace")
-        result = subprocess.run([*UNSHARE, sys.executable, __file__, "--inside"], text=True,
-                                capture_output=True, timeout=600, check=False)
-        self.assertEqual(result.stdout.splitlines(), ["ok" for _ in examples()], result.stderr)
-        self.assertIn("README.md", {page for page, _, _ in examples()})
+        with ThreadPoolExecutor(2) as pool:
+            for pages, result in zip(READERS, pool.map(in_namespace, READERS)):
+                with self.subTest(pages[-1]):
+                    self.assertEqual(result.returncode, 0, result.stderr[-3000:])
+                    self.assertTrue(all(map(examples, pages)))
+                    self.assertEqual(result.stdout.splitlines(),
+                                     [one[1] for page in pages for one in examples(page)])
+
+    def test_troubleshooting_has_every_error_and_alert(self):
+        sources = "".join(map(read, ROOT.glob("src/**/*.c")))
+        first_cells = "".join(re.findall(r"(?m)^\|[^|]*", read(TROUBLESHOOTING)))
+        for pattern, text in (
+                (r'(?:"-|reply_errorf?\([\w>.&-]+,\s*")([A-Z]{3,}) ', sources),
+                (r"(?m)^\| `(\w+)`",
+                 read("docs/reference/PROTOCOL.md").split("## Errors")[1].split("## ")[0]),
+                (r"alert: (\w+)", read("examples/monitoring/alerts.yml")),
+                (r"EVENT\((\w+), ALERT", read("src/io/log_events.def"))):
+            names = set(re.findall(pattern, text))
+            self.assertTrue(names, pattern)
+            self.assertEqual({name for name in names if f"`{name}`" not in first_cells}, set())
+
+    def test_the_readme_leads_to_every_page(self):
+        pages = {str(page.relative_to(ROOT)) for page in ROOT.glob("docs/*/*.md")}
+        self.assertEqual(set(re.findall(r"\]\((docs/\S+?\.md)\)", read("README.md"))), pages)
 
 
 if __name__ == "__main__":
-    if "--inside" in sys.argv:
-        inside()
+    if sys.argv[1:2] == ["--inside"]:
+        inside(sys.argv[2:])
     else:
         harness.main()
