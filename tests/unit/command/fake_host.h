@@ -81,6 +81,11 @@ bool conn_is_encrypted(const struct conn *conn)
     return false;
 }
 
+uint32_t conn_database(const struct conn *conn)
+{
+    return conn->info.database;
+}
+
 struct server *conn_server(struct conn *conn)
 {
     return conn->server;
