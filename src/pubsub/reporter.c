@@ -19,6 +19,15 @@ static bool is_removal_by_master(struct slice name)
            slice_equal(name, slice_from("evicted"));
 }
 
+/* The next leader overwrites what a deposed one could not commit. */
+static bool has_appended(const struct replica *replica, uint64_t index)
+{
+    uint64_t term = 0;
+    uint8_t kind = 0;
+    return index >= replica->led.first && index <= replica->led.last &&
+           (!raft_entry_at(replica->raft, index, &term, &kind) || term <= replica->led.term);
+}
+
 bool relay_reports(struct push_router *router, const struct event *event)
 {
     const struct relay *relay = OWNER_OF(router, struct relay, router);
@@ -41,6 +50,5 @@ bool relay_reports(struct push_router *router, const struct event *event)
     if (entry == NULL || entry->numbers[0] != replica->group) {
         return replica_is_leader(replica); /* the event is not from the log of the key's group */
     }
-    uint64_t index = entry->numbers[1] >> RELAY_RECORD_BITS;
-    return index >= replica->led.first && index <= replica->led.last;
+    return has_appended(replica, entry->numbers[1] >> RELAY_RECORD_BITS);
 }

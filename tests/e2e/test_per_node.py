@@ -179,6 +179,34 @@ class SeveralGroups(OneGroup):
         self.assertEqual(set().union(*by_node), set(plain))
 
 
+class DeposedMaster(harness.TestCase):
+    def test_it_does_not_report_what_overwrites_its_entries(self) -> None:
+        nodes = self.enterContext(cluster.Cluster(
+            3, "--partitions", "16", "--slot-port-per-node", "yes", "--chaos", "yes",
+            "--notify-keyspace-events", "K$", has_slot_ports=True, is_sharded=True, is_steady=True))
+        old, other, _ = nodes.nodes
+        nodes.hand_to(old)
+        self.assertEqual(old.command("FAULT", "PARTITION", "ALL"), "OK")
+        for _ in range(50):
+            self.enterContext(cluster.Connection(old, 30)).send("SET", "{k}lost", 1)
+            old.command("PING")
+        harness.await_true("another node leads", lambda: other.command("SET", "{k}new", 1) == "OK",
+                           despite=(OSError,))
+        old.command("FAULT", "CLEAR")
+        nodes.wait_settled()
+        harness.await_true("it is back", lambda: old.command("PUBLISH", "end", "") == 0)
+        listeners = [self.enterContext(cluster.Connection(node, 30, node.slot_port))
+                     for node in nodes.nodes]
+        for listener in listeners:
+            listener.command("SUBSCRIBE", "__keyspace@0__:k")
+            listener.command("SUBSCRIBE", "end")
+        for _ in range(10):
+            self.assertEqual(other.command("SET", "k", 1), "OK")
+        other.command("PUBLISH", "end", "")
+        self.assertEqual(sum(len(list(iter(one.reply, ["message", "end", ""])))
+                             for one in listeners), 10)
+
+
 class SmallCollections(harness.TestCase):
     def test_what_is_called_a_listpack_is_scanned_in_one_page(self) -> None:
         with harness.Server() as server, redis.Redis(port=server.port) as client:
