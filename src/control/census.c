@@ -111,6 +111,14 @@ void census_step(struct cluster *cluster)
     }
 }
 
+uint64_t census_deadline_ms(const struct census *census)
+{
+    if (census == NULL || census->ended == census->wanted) {
+        return UINT64_MAX;
+    }
+    return census->begun > census->ended ? census->until_ms : 0;
+}
+
 bool census_awaits(struct cluster *cluster, struct conn *conn)
 {
     const struct keyspace *keyspace = &cluster->shard->keyspace;

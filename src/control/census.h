@@ -30,5 +30,7 @@ struct kv_database census_count(const struct cluster *cluster, uint32_t partitio
 
 /* Once per iteration of a member's loop. */
 void census_step(struct cluster *cluster);
+/* When census_step is due; UINT64_MAX: no client waits.  NULL is allowed. */
+uint64_t census_deadline_ms(const struct census *census);
 /* True: the frame was for us. */
 bool census_on_frame(struct cluster *cluster, const struct peer_event *event);

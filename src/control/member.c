@@ -289,6 +289,7 @@ static uint64_t next_deadline_ns(const struct cluster *cluster)
     uint64_t forward_ms =
         earlier(forward_deadline_ms(cluster->forward), asks_deadline_ms(cluster->asks));
     forward_ms = earlier(forward_ms, regrouping_deadline_ms(cluster));
+    forward_ms = earlier(forward_ms, census_deadline_ms(cluster->census));
     forward_ms = earlier(forward_ms, reports_deadline_ms(cluster));
     forward_ms = earlier(forward_ms, local_reads_deadline_ms(&cluster->dispatch->local_reads));
     forward_ms = earlier(forward_ms, quorum_deadline_ms(cluster->quorum));

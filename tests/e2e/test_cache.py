@@ -152,7 +152,7 @@ class Cache(harness.TestCase):
         with cluster.Calm(3, "--partitions", "32") as nodes, wire.Client(nodes[0].port) as client:
             fill(client, "k", 20_000)
             with wire.Client(nodes[2].port) as small:
-                harness.await_true("n3 has them", lambda: b"keys=20000," in small.call("INFO"))
+                harness.await_true("n3 has them", lambda: figure(small, "keys_held") == 20_000)
                 limit_to(small, -(2 << 20))
             harness.await_true("n3 is full",
                                lambda: b"full_nodes:n3" in client.call("INFO", "memory"))

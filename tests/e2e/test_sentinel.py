@@ -75,6 +75,15 @@ class OneNode(harness.TestCase):
                 client.call("AUTH", "secret")
                 self.assertEqual(client.call("ROLE")[0], role)
 
+    def test_its_clients_do_not_displace_the_operator_of_a_full_node(self):
+        with harness.Server() as server, wire.Client(server.port) as first:
+            first.call("CONFIG", "SET", "maxclients", 1)
+            operator = self.enterContext(wire.Client(server.port))
+            limit = operator.call("CONFIG", "GET", "maxclients")
+            for words in [("ROLE",), ("SENTINEL", "MASTERS")] * 40:
+                self.enterContext(wire.Client(server.port)).call(*words)
+            self.assertEqual(operator.call("CONFIG", "GET", "maxclients"), limit)
+
     def test_a_port_has_one_purpose(self):
         port = str(harness.free_port())
         for option in "sentinel-port", "replica-port":
@@ -134,6 +143,54 @@ class ThreeNodes(harness.TestCase):
                            lambda: master_port(alive[0]) is None)
         self.assertIn("o_down", fields(alive[0].command("SENTINEL", "MASTER", "jobs"))["flags"])
         self.assertRegex(alive[0].command("SENTINEL", "CKQUORUM", "jobs"), "^NOQUORUM 1 usable")
+
+
+class BusyMaster(harness.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        nodes = cluster.Calm(3, "--partitions", "16", "--busy-reply-threshold", "10",
+                             is_sharded=False)
+        for node in nodes.nodes:
+            node.sentinel_port = harness.free_port()
+            node.options += ["--sentinel-port", str(node.sentinel_port)]
+        cls.master, cls.other, _ = cls.enterClassContext(nodes).nodes
+        nodes.hand_to(cls.master)
+
+    def sentinel(self, node):
+        return self.enterContext(cluster.Connection(node, harness.WAIT_S, node.sentinel_port))
+
+    def keep_busy(self):
+        runner = self.enterContext(cluster.Connection(self.master, harness.WAIT_S))
+        runner.send("EVAL", "while true do end", 1, "k")
+        self.addCleanup(harness.await_true, "the script has ended",
+                        lambda: self.other.command("GET", "k") is None)
+        self.addCleanup(self.master.command, "SCRIPT", "KILL")
+
+        def is_busy():
+            with cluster.Connection(self.other, 0.2) as client:
+                return "BUSY" in str(client.command("GET", "k"))
+        harness.await_true("the other node knows of the script", is_busy, despite=(OSError,))
+
+    def test_a_busy_node_is_a_sentinel_and_nothing_else(self):
+        self.keep_busy()
+        client = self.sentinel(self.master)
+        for line in "MULTI", "WATCH k", "SCRIPT KILL", "SHUTDOWN NOSAVE", "INFO ON ALL":
+            self.assertRegex(client.command(*line.split()), "^BUSY", line)
+        self.assertEqual(client.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"),
+                         ["127.0.0.1", str(self.master.port)])
+        self.assertEqual(client.command("CLIENT", "SETNAME", "me"), "OK")
+        self.assertEqual(client.command("PING"), "PONG")
+        self.assertIn("redis_mode:sentinel", client.command("INFO"))
+        self.assertEqual(self.sentinel(self.other).command("SUBSCRIBE", "a"), ["subscribe", "a", 1])
+        self.assertRegex(self.master.command("PING"), "^BUSY")
+
+    def test_info_does_not_repeat_old_counts_beside_a_busy_node(self):
+        self.other.command("INFO", "keyspace")
+        self.other.command("SET", "new", "v")
+        harness.await_true("it has the key",
+                           lambda: "keys_held:1\r" in self.other.command("INFO", "partitions"))
+        self.keep_busy()
+        self.assertIn("db0:keys=1,", self.other.command("INFO", "keyspace"))
 
 
 if __name__ == "__main__":

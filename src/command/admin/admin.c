@@ -136,7 +136,9 @@ enum reserve_claim admin_reserve_claim(const struct command *command)
         id == COMMAND_ID_ping || id == COMMAND_ID_echo || id == COMMAND_ID_sync) {
         return RESERVE_NONE;
     }
-    return (command->flags & COMMAND_ADMIN) != 0 ? RESERVE_ADMIN : RESERVE_NEUTRAL;
+    /* Applications send these two to find their master. */
+    bool discovers = id == COMMAND_ID_role || command_container(command)->id == COMMAND_ID_sentinel;
+    return (command->flags & COMMAND_ADMIN) != 0 && !discovers ? RESERVE_ADMIN : RESERVE_NEUTRAL;
 }
 
 bool admin_has_log(struct host *host)

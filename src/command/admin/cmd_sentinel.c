@@ -311,6 +311,14 @@ bool sentinel_knows(const struct command *command)
     return false;
 }
 
+bool sentinel_runs_aside(const struct command *command, uint32_t argc, const struct slice *argv)
+{
+    /* The script may be publishing, so subscriptions must not change. */
+    return sentinel_knows(command) && (command->flags & COMMAND_PUBSUB) == 0 &&
+           command_check(command, argc, argv) == COMMAND_FITS &&
+           !command_may_wait(command, argv, argc);
+}
+
 bool sentinel_master(const struct command_ctx *ctx, struct master_address *out)
 {
     struct view view;

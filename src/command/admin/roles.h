@@ -27,6 +27,8 @@ uint32_t roles_replica_count(struct host *host, uint32_t groups);
 /* cmd_sentinel.c: */
 /* Whether the Sentinel port knows the command.  NULL is allowed. */
 bool sentinel_knows(const struct command *command);
+/* Whether the Sentinel port answers the request while a script keeps this node busy. */
+bool sentinel_runs_aside(const struct command *command, uint32_t argc, const struct slice *argv);
 /* Whether the client is told of tls-port in the place of port. */
 bool sentinel_names_tls(const struct conn *conn);
 /* The master that SENTINEL names.  True: it names the client's own port as a replica. */

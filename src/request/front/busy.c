@@ -12,6 +12,7 @@
  */
 #include "request/front/front_internal.h"
 
+#include "command/admin/roles.h"
 #include "command/calls.h"
 #include "command/script/engine.h"
 #include "network/server/transaction.h"
@@ -34,6 +35,9 @@ static bool may_run(const struct request *request)
     const struct command *command = request->command;
     if (command == NULL || !command_arity_ok(command, request->argc)) {
         return false;
+    }
+    if (conn_port_kind(request->conn) == PORT_SENTINEL) {
+        return sentinel_runs_aside(command, request->argc, request->argv);
     }
     if (command->id == COMMAND_ID_multi || command->id == COMMAND_ID_discard ||
         command->id == COMMAND_ID_quit || command->id == COMMAND_ID_reset) {
@@ -159,7 +163,8 @@ static bool needs_node(const struct dispatch *dispatch, const struct request *re
     bool may_leave = (flags & COMMAND_READ) != 0
                          ? request_level(dispatch, request) != CONSISTENCY_ANY
                          : (flags & COMMAND_WRITE) != 0;
-    bool is_needed = waits_for_all_nodes(request->command);
+    bool is_needed =
+        waits_for_all_nodes(request->command) && conn_port_kind(request->conn) != PORT_SENTINEL;
     for (uint32_t i = 1; request->command->id == COMMAND_ID_watch && i < request->argc; i++) {
         is_needed |= is_led_by(dispatch->shard, &request->argv[i], node);
     }

@@ -166,7 +166,7 @@ static bool waits_for_node(struct dispatch *dispatch, const struct request *requ
         return acl_login_waits(dispatch, request);
     }
     if (UNLIKELY(request->command->id == COMMAND_ID_info)) {
-        return !dispatch->front->is_loading && dispatch->front->busy.number == 0 &&
+        return !dispatch->front->is_loading &&
                info_waits(dispatch->host, request->conn, request->argc, request->argv);
     }
     if (is_pubsub(request, info)) {

@@ -92,7 +92,8 @@ static void subscribe(struct dispatch *dispatch, struct request *request)
     admin_run_into(dispatch, request, &said);
     dispatch->push->is_subscribing = false;
     relay_answer_fn *answer = (command->flags & COMMAND_PUBSUB) != 0 ? reply_by_pushes : reply_ok;
-    if (!said.is_error && dispatch->relay != NULL) {
+    if (!said.is_error && dispatch->relay != NULL &&
+        conn_port_kind(request->conn) != PORT_SENTINEL) {
         relay_confirm(dispatch->relay, asker, answer);
         if (!ends) { /* or a write behind it might publish before its leader knows */
             conn_info(request->conn)->subscribing = conn_tickets(request->conn);
