@@ -74,6 +74,8 @@ enum config_flag {
     CONFIG_CLAMPED = 1 << 2, /* a number outside the range means the nearest inside, as in Redis */
     CONFIG_IGNORED = 1 << 3, /* it tunes Redis: CONFIG SET and GET take it, and nothing reads it */
     CONFIG_PERCENT = 1 << 4, /* a size may also be a percentage (config_share_bytes) */
+    CONFIG_OF_REDIS =
+        1 << 5, /* a file with it counts as Redis's, where `appendonly no` keeps data */
 };
 
 /* The value of a CONFIG_PERCENT option in bytes, where `whole_bytes` are 100 %. */
@@ -182,6 +184,7 @@ struct config {
     enum log_level log_level;
     enum log_format log_format;
     char *log_file;
+    bool hide_user_data_from_log;
     uint32_t busy_reply_threshold, script_time_limit; /* milliseconds; 0: none */
     uint64_t script_memory_limit;
     int64_t slowlog_log_slower_than; /* microseconds; negative: off */

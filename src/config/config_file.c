@@ -158,6 +158,7 @@ static bool value_assign(struct reading *reading, int id, struct slice name, str
         return redis_take(reading, name, value, why);
     }
     const struct config_option *option = config_option_at((enum config_id)id);
+    reading->is_redis |= (option->flags & CONFIG_OF_REDIS) != 0;
     bool is_in_vain =
         (option->flags & CONFIG_IGNORED) != 0 && !slice_equal_nocase(value, option->initial);
     return !is_in_vain || redis_take(reading, name, value, why);

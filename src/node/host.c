@@ -277,6 +277,7 @@ static void apply_options(struct node *node)
     node_tell_scrub(config, &node->scrub);
     rates_set(&node->front.rates, config);
     node->dispatch.push->tracked_keys_max = config->tracking_table_max_keys;
+    node->audit.hides_users = config->hide_user_data_from_log;
     node->host.password = config->requirepass;
     node->host.password_also = config->requirepass_also;
     node->acl->has_all_channels = config->acl_pubsub_default != 0;

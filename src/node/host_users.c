@@ -278,7 +278,7 @@ static bool host_users_load(struct host *host, struct acl_users *out, struct buf
     bool is_good = own_users_read(node->config, node->acl, out, &text, error) &&
                    node_is_guarded(node, node->config, out, error);
     if (is_good) {
-        users_file_mark(node, buffer_slice(&text));
+        users_file_await(node, buffer_slice(&text));
     } else {
         acl_users_free(out);
     }

@@ -354,6 +354,8 @@ void node_open_pipeline(struct node *node)
         rates_set(&node->front.rates, node->config);
         host_init(node);
         node->audit.log = node->log;
+        node->audit.hides_users = node->config->hide_user_data_from_log;
+        audit_tick(&node->audit, node->shard.timer_ms);
         node->host.audit = &node->audit;
         node->host.slots_per_node = dispatch->push->slots_per_node =
             node->config->slot_port_per_node;

@@ -19,6 +19,7 @@ void users_file_mark(struct node *node, struct slice text)
     uint64_t digest = user_list_digest(text);
     uint32_t revision = user_list_revision(buffer_slice(&cluster->users));
     node->users_file.state = USERS_FILE_SETTLED; /* the file of the start is outdated now */
+    node->users_file.awaited_digest = 0;
     if (cluster->data_dir == NULL ||
         !feature_is_on(meta->cluster_version, FEATURE_USERS_FILE_MARK) ||
         (meta->users_file_digest == digest && meta->users_file_revision == revision)) {
@@ -28,6 +29,22 @@ void users_file_mark(struct node *node, struct slice text)
     meta->users_file_revision = revision;
     int status = cluster_meta_write(cluster);
     (void)status; /* it is logged, and a missing mark only keeps a file from being loaded */
+}
+
+static void mark_if_loaded(struct node *node)
+{
+    struct slice stored = buffer_slice(&node->cluster.users);
+    uint64_t awaited = node->users_file.awaited_digest;
+    if (awaited != 0 && awaited == user_list_digest(stored)) {
+        users_file_mark(node, stored);
+    }
+}
+
+void users_file_await(struct node *node, struct slice text)
+{
+    node->users_file.state = USERS_FILE_SETTLED;
+    node->users_file.awaited_digest = user_list_digest(text);
+    mark_if_loaded(node);
 }
 
 bool users_file_may_replace(struct host *host, struct slice text, struct slice mark)
@@ -76,6 +93,7 @@ static void compare_file(struct node *node)
 
 void users_file_follow(struct node *node)
 {
+    mark_if_loaded(node);
     if (node->users_file.is_edit_local &&
         node->cluster.meta.users_file_digest !=
             user_list_digest(buffer_slice(&node->cluster.users))) {

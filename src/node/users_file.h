@@ -29,13 +29,16 @@ struct users_file {
     enum users_file_state state;
     struct buffer text; /* the users of the file, as they would be stored */
     uint64_t retry_ms;
-    bool is_edit_local; /* the edited file counts only because this node has no stored users */
+    uint64_t awaited_digest; /* of the file of an ACL LOAD that has not taken effect; 0: none */
+    bool is_edit_local;      /* the edited file counts only because this node has no stored users */
 };
 
 /* Called in each iteration of a node that has loaded its data, before any request. */
 void users_file_step(struct node *node);
 /* The cluster's users have taken effect on this node. */
 void users_file_follow(struct node *node);
+/* ACL LOAD has read a file with these users.  It is marked once they are the cluster's. */
+void users_file_await(struct node *node, struct slice text);
 /* This node has loaded or saved a file with these users. */
 void users_file_mark(struct node *node, struct slice text);
 /* The leader's verdict on a file and its mark, which are untrusted bytes. */

@@ -53,6 +53,12 @@ class OneGroup(harness.TestCase):
                 self.assertEqual(client.command("EVAL", script, 1, "k", "flushdb"), 1)
                 self.logged(client, event="audit_flush", user=user, db=5, via="script")
 
+    def test_harmless_calls_hide_no_flush(self) -> None:
+        client = self.connect(self.nodes[0])
+        script = "for i = 1, 70 do redis.call('flushdb') end return redis.call('flushall')"
+        self.assertEqual(client.command("EVAL", script, 0), "OK")
+        self.logged(client, command="flushall", via="script")
+
     def test_a_numbered_script_is_repeated_from_another_address(self) -> None:
         words = ("ONCE", "me", 1, "EVAL", "return redis.call('incr', KEYS[1])", 1, "once")
         self.assertEqual([node.command(*words) for node in self.nodes.nodes], [1, 1, 1])
@@ -95,6 +101,7 @@ class OneGroup(harness.TestCase):
             ("options", f"CONFIG SET requirepas {SECRET}", "? ?"),
             ("options", f"CONFIG SET hz requirepass {SECRET}", "hz requirepass ?"),
             ("options", "CONFIG SET CLUSTER replication-factor 3", "CLUSTER replication-factor 3"),
+            ("flush", f"FUNCTION RESTORE {SECRET} FLUSH", "? FLUSH"),
             ("members", "CLUSTER FORGET nobody", "nobody")]
         for node in self.nodes.nodes:
             client = self.connect(node)
@@ -115,6 +122,17 @@ class SeveralGroups(OneGroup):
 
 
 class Logins(harness.TestCase):
+    def test_users_can_be_hidden(self) -> None:
+        with cluster.Cluster(1, "--log-format", "json",
+                             "--hide-user-data-from-log", "yes") as nodes:
+            for text in ("ACL SETUSER ann on ~ann:*", "AUTH ann wrong",
+                         "CONFIG SET hide-user-data-from-log no", "ACL DELUSER ann"):
+                nodes[0].command(*text.split())
+            nodes[0].stop()
+            self.assertEqual([(line["user"], line.get("args")) for line in trail(nodes[0])],
+                             [("(redacted)", None), ("(redacted)", None),
+                              ("(redacted)", "hide-user-data-from-log no"), ("default", "ann")])
+
     def test_a_flood_is_counted_and_hides_no_other_address(self) -> None:
         def refuse(source: str, requests: list[str]) -> None:
             with socket.create_connection((node.host, node.port), 30, (source, 0)) as client:

@@ -366,8 +366,10 @@ class Secrets(harness.TestCase):
         clients.stop()
         self.assertEqual(clients.troubles, [])
         for node in nodes:
-            refused = [line for line in node.log().splitlines() if "cluster-secret" in line]
-            self.assertEqual([line for line in refused if "event=config_set" not in line], [])
+            for line in node.log().splitlines():
+                if "cluster-secret" in line:        # as in the refusal of a link
+                    self.assertRegex(line, "event=(config_set|audit_options) ")
+                    self.assertNotRegex(line, f"{OLD}|{NEW}")
         with cluster.Connection(nodes[0]) as connection:
             self.assertIn("WRONGPASS", connection.command("AUTH", OLD))
         nodes[2].stop()

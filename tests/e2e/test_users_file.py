@@ -88,6 +88,25 @@ class Edited(Case):
             node.start()
         self.await_users(nodes, ["dan"])
 
+    def test_a_load_that_failed_does_not_count(self):
+        self.write("ann", "bob")
+        nodes = self.start(3, "--request-timeout", "1000")
+        self.change(nodes[0], "LOAD")
+        cluster.await_true("n1 has the users", lambda: "event=users_loaded" in nodes[0].log())
+        self.change(nodes[0], "SAVE")
+        for node in nodes:
+            node.kill()
+        nodes[0].start()
+        self.write("ann")
+        self.assertIsInstance(nodes[0].command("ACL", "LOAD"), cluster.Error)
+        nodes[0].kill()
+        self.write("ann", "bob")
+        nodes[1].start()
+        nodes[2].start()
+        self.write("ann")
+        self.restart(nodes[0], "users_file_loaded")
+        self.await_users(nodes, ["ann"])
+
 
 class Many(Case):
     def test_changes_reach_every_node_and_last(self):

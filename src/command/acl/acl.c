@@ -67,7 +67,7 @@ static void log_in_by_certificate(void *owner, struct conn *conn, struct slice n
 {
     struct host *host = owner;
     if (!acl_log_in_named(host, conn, name) && acl_users_find(&host->acl->users, name) != NULL) {
-        audit_login_refused(host, conn, name, "certificate", host->time_us(host) / 1000);
+        audit_login_refused(host, conn, name, "certificate");
     }
 }
 
@@ -204,7 +204,7 @@ bool acl_log_in(struct host *host, struct conn *conn, struct slice name, struct 
     if (!is_in) {
         struct acl_denial denial = { .reason = ACL_DENIED_AUTH, .object = slice_from("AUTH") };
         host->auth_failures++;
-        audit_login_refused(host, conn, name, "password", now_ms);
+        audit_login_refused(host, conn, name, "password");
         acl_denials_note(&host->acl->denials, &denial, name, conn, now_ms);
     }
     return is_in;

@@ -42,6 +42,9 @@ static const struct {
 /* NULL: the call is not audited. */
 static const char *event_of(const struct call *call)
 {
+    if (call->command->run == function_restore_command) {
+        return call->argc == 4 && slice_equal_nocase(call->argv[3], "flush") ? "audit_flush" : NULL;
+    }
     bool only_shows = call->command->run == ratelimit_command &&
                       (call->argc == 1 || slice_equal_nocase(call->argv[1], "on"));
     for (size_t i = 0; i < ARRAY_COUNT(audited) && !only_shows; i++) {
@@ -70,8 +73,11 @@ uint32_t audit_call(struct host *host, const struct audit_actor *actor, const st
         sent.argc = command_scope(call->argc, call->argv, &database);
     }
     struct buffer args = { 0 };
-    redact_arguments(host, &sent, LOG_TEXT_BYTES_MAX, &args);
-    log_event(audit->log, LOG_INFO, event, LOG_U64("id", id), LOG_SLICE("user", actor->user),
+    if (!audit->hides_users || command_container(call->command)->id != COMMAND_ID_acl) {
+        redact_arguments(host, &sent, LOG_TEXT_BYTES_MAX, &args);
+    }
+    log_event(audit->log, LOG_INFO, event, LOG_U64("id", id),
+              LOG_SLICE("user", audit->hides_users ? slice_from(redacted) : actor->user),
               actor->address.size > 0 ? LOG_SLICE("address", actor->address) : LOG_SKIP,
               LOG_STR("command", call->command->full_name),
               args.size > 0 ? LOG_SLICE("args", buffer_slice(&args)) : LOG_SKIP,
@@ -113,9 +119,8 @@ void audit_reply(void *host, uint32_t id, const struct reply *reply)
 
 void audit_tick(struct audit *audit, uint64_t now_ms)
 {
-    uint64_t began_ms = audit->period_began_ms; /* the wall clock may have stepped back */
-    uint64_t passed_ms = now_ms > began_ms ? now_ms - began_ms : began_ms - now_ms;
-    if (passed_ms < AUDIT_PERIOD_MS) {
+    audit->now_ms = now_ms;
+    if (now_ms - audit->period_began_ms < AUDIT_PERIOD_MS) {
         return;
     }
     if (audit->omitted > 0) {
@@ -126,11 +131,10 @@ void audit_tick(struct audit *audit, uint64_t now_ms)
 }
 
 /* One address gets only a part of the budget, so that its flood does not hide the others. */
-static bool budget_take(struct audit *audit, const char *address, uint64_t now_ms)
+static bool budget_take(struct audit *audit, const char *address)
 {
-    audit_tick(audit, now_ms);
     if (audit->logged == 0) {
-        audit->period_began_ms = now_ms;
+        audit->period_began_ms = audit->now_ms;
     }
     const char *port = strrchr(address, ':');
     size_t size = port != NULL ? (size_t)(port - address) : strlen(address);
@@ -149,10 +153,10 @@ static bool budget_take(struct audit *audit, const char *address, uint64_t now_m
 
 /* A name that is no user's may be a password in the wrong place, and is not logged. */
 void audit_login_refused(struct host *host, struct conn *conn, struct slice name,
-                         const char *method, uint64_t now_ms)
+                         const char *method)
 {
     const char *address = conn_info(conn)->address;
-    if (host->audit == NULL || !budget_take(host->audit, address, now_ms)) {
+    if (host->audit == NULL || !budget_take(host->audit, address)) {
         return;
     }
     const struct acl_user *user = acl_users_find(&host->acl->users, name);
@@ -160,6 +164,6 @@ void audit_login_refused(struct host *host, struct conn *conn, struct slice name
                          : user->is_on ? "wrong_password"
                                        : "user_off";
     log_event(host->audit->log, LOG_WARN, "audit_login_refused",
-              LOG_STR("user", user != NULL ? user->name : redacted), LOG_STR("address", address),
-              LOG_STR("method", method), LOG_STR("reason", reason));
+              LOG_STR("user", user != NULL && !host->audit->hides_users ? user->name : redacted),
+              LOG_STR("address", address), LOG_STR("method", method), LOG_STR("reason", reason));
 }

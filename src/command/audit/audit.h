@@ -18,8 +18,10 @@ struct log;
 
 /* Zeroed, with `log` set, it is ready. */
 struct audit {
-    struct log *log; /* borrowed; NULL: none */
+    struct log *log;  /* borrowed; NULL: none */
+    bool hides_users; /* hide-user-data-from-log */
     uint32_t last_id;
+    uint64_t now_ms; /* of the last tick, by a clock that never steps */
     /* Refused logins of the current period. */
     uint64_t period_began_ms;
     uint64_t sources[AUDIT_REFUSALS_MAX]; /* a hash of the address of each that was logged */
@@ -50,6 +52,6 @@ void audit_failed(struct host *host, uint32_t id, struct slice code);
 void audit_reply(void *host, uint32_t id, const struct reply *reply);
 
 void audit_login_refused(struct host *host, struct conn *conn, struct slice name,
-                         const char *method, uint64_t now_ms);
+                         const char *method);
 /* Ends a period that is over, and logs how many refusals it omitted.  UINT64_MAX ends any. */
 void audit_tick(struct audit *audit, uint64_t now_ms);

@@ -107,9 +107,10 @@ void redact_arguments(struct host *host, const struct call *call, size_t bytes_m
     for (uint32_t at = first; at < call->argc && out->size <= bytes_max; at++) {
         struct slice word = call->argv[at];
         word.size = word.size > bytes_max ? bytes_max + 1 : word.size;
-        bool is_shown = run == acl_setuser_command  ? setuser_shows(call, at, word)
-                        : run == config_set_command ? config_shows(host, call, at)
-                                                    : !has_password_rule(word);
+        bool is_shown = run == acl_setuser_command        ? setuser_shows(call, at, word)
+                        : run == config_set_command       ? config_shows(host, call, at)
+                        : run == function_restore_command ? at > first /* not the code */
+                                                          : !has_password_rule(word);
         buffer_append_text(out, at > first ? " " : "");
         if (!is_shown) {
             buffer_append_text(out, redacted);

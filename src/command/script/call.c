@@ -343,14 +343,22 @@ static void count_call(const struct script_engine *engine, const struct command 
     }
 }
 
-/* Every run logs its flushes, since any run may be the one that commits. */
+/* Every run logs its flushes, since any run may be the one that commits.  The first flush of a
+ * database is logged beyond the limit too, so that harmless calls cannot hide it. */
 static void audit_write(const struct script_engine *engine, const struct call *call)
 {
     struct script_run *run = engine->run;
     if ((call->command->flags & COMMAND_WRITE) == 0 ||
-        (call->command->flags & COMMAND_KEYSPACE) == 0 || run->audited == AUDIT_SCRIPT_CALLS_MAX) {
+        (call->command->flags & COMMAND_KEYSPACE) == 0) {
         return;
     }
+    uint32_t flushed = call->command->id == COMMAND_ID_flushall  ? ACL_ALL_DATABASES
+                       : call->command->id == COMMAND_ID_flushdb ? 1u << run->database
+                                                                 : 0;
+    if (run->audited >= AUDIT_SCRIPT_CALLS_MAX && (flushed & ~run->flushed) == 0) {
+        return;
+    }
+    run->flushed |= flushed;
     struct audit_actor actor = {
         .user = run->user_name.size > 0 ? run->user_name : slice_from("default"),
         .address = run->address,

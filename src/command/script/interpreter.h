@@ -52,6 +52,7 @@ struct script_run {
     struct slice address; /* of the client; empty: not known */
     uint32_t audit_id;    /* command/audit/audit.h; 0: no call was audited */
     uint32_t audited;     /* calls */
+    uint32_t flushed;     /* a bit for each database that it has flushed */
     struct slice tracker; /* who is to learn what it reads (push/tracking.h); or empty */
     uint32_t flags;       /* enum script_flag */
     uint32_t database;

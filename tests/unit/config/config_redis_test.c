@@ -105,6 +105,7 @@ TEST(who_had_snapshots_in_redis_does_not_lose_everything)
 {
     CHECK(appendonly("appendonly no\npidfile /run/r.pid\n"));
     CHECK(appendonly("appendonly no\nsave 900 1\n"));
+    CHECK(appendonly("appendonly no\nclient-query-buffer-limit 1gb\n"));
     CHECK(appendonly("save \"\"\npidfile /run/r.pid\n"));
     CHECK(!appendonly("appendonly no\nsave \"\"\npidfile /run/r.pid\n"));
     CHECK(!appendonly("appendonly no\nport 1\n")); /* minidb's own file says what it means */
