@@ -262,9 +262,16 @@ void nodes_heal(struct nodes *nodes)
 void nodes_end(struct nodes *nodes, enum event event)
 {
     if (nodes->operator.socket != NULL) {
-        struct buffer unused = { 0 };
-        (void)operator_await(nodes, &unused); /* FAILOVER may find nothing to do */
-        buffer_free(&unused);
+        struct buffer text = { 0 };
+        /* FAILOVER may find nothing to do.  A setting is in doubt if the cluster's leader has
+         * changed just then, and is sent again. */
+        if (!operator_await(nodes, &text) && event == EVENT_REGROUP && text.size > 7 &&
+            memcmp(text.data, "UNKNOWN", 7) == 0) {
+            nodes_ask(nodes,
+                      (const char *[]){ "CONFIG", "SET", "CLUSTER", "groups", nodes->groups, NULL },
+                      NULL);
+        }
+        buffer_free(&text);
     }
     if (event == EVENT_TICK) { /* a key that was locked when it was due is looked at again */
         nodes_wait(nodes, 50);
