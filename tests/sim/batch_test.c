@@ -86,6 +86,18 @@ static void check_and_close(struct sim_client *client, const char *wanted)
     sim_client_close(client);
 }
 
+/* Of the key p, for a transaction that is older than any other. */
+static struct holder *lock_for_ever(const struct scene *scene)
+{
+    struct participant *participant = &scene->part->minidb->cluster.txns->participant;
+    const struct keyspace *keyspace = &scene->part->minidb->shard.keyspace;
+    struct holder *stuck = holder_new(
+        participant, keyspace_partition(keyspace, slice_from(scene->p)), (struct txn_id){ 1, 1 });
+    hash_set_add(&stuck->own.lock.keys, keyspace_hash(keyspace, slice_from(scene->p)));
+    stuck->due_ms = UINT64_MAX;
+    return stuck;
+}
+
 TEST(a_pipeline_takes_two_entries_in_each_group)
 {
     struct scene scene = scene_grouped(1);
@@ -174,12 +186,7 @@ TEST(a_stuck_key_holds_up_neither_a_batch_nor_its_other_keys)
 {
     struct scene scene = scene_grouped(7);
     struct sim_client *clients[CLIENTS];
-    struct participant *participant = &scene.part->minidb->cluster.txns->participant;
-    const struct keyspace *keyspace = &scene.part->minidb->shard.keyspace;
-    struct holder *stuck = holder_new(
-        participant, keyspace_partition(keyspace, slice_from(scene.p)), (struct txn_id){ 1, 1 });
-    hash_set_add(&stuck->own.lock.keys, keyspace_hash(keyspace, slice_from(scene.p)));
-    stuck->due_ms = UINT64_MAX;
+    struct holder *stuck = lock_for_ever(&scene);
     connect_all(&scene, clients);
     wait_ms(&scene.nodes, 500);
     send_pairs(&scene, clients, scene.p);
@@ -189,12 +196,41 @@ TEST(a_stuck_key_holds_up_neither_a_batch_nor_its_other_keys)
     }
     CHECK(begins(request(&scene, scene.home, "INCR {%h}19", 50), ":1"));
     CHECK(begins(request(&scene, scene.witness, "MSET {%h}19 5 {%p}x 1", 50), "+OK"));
+    (void)request(&scene, scene.home, "INCR {%h}z\r\nINCR {%p}z\r\nINCR %p", 0);
     wait_ms(&scene.nodes, 2000);
     (void)request(&scene, scene.coordinator, "INCR {%h}y\r\nINCR %p\r\nINCR {%h}y", 0);
     wait_ms(&scene.nodes, 4000);
     check_and_close(clients[CLIENTS - 1], ":6\r\n-TRYAGAIN");
-    holder_free(participant, stuck);
+    CHECK(begins(heard(scene.home, 0), ":1\r\n:1\r\n-TRYAGAIN"));
+    holder_free(&scene.part->minidb->cluster.txns->participant, stuck);
     CHECK(begins(heard(scene.coordinator, 200), ":1\r\n:1\r\n:2\r\n"));
+    several_free(&scene.nodes);
+}
+
+TEST(a_batch_that_waits_for_long_does_not_slow_its_pool)
+{
+    struct scene scene = scene_grouped(10);
+    struct sim_client *clients[CLIENTS];
+    char other[16], line[64];
+    connect_all(&scene, clients);
+    key_find(scene.witness, NULL, other);
+    struct holder *stuck = lock_for_ever(&scene);
+    stuck->own.lock.hides = true;
+    stuck->is_shared = true; /* so it never counts as stuck */
+    struct buffer text = { 0 };
+    for (uint32_t i = 0; i < KEYS; i++) {
+        buffer_printf(&text, "EXISTS %s\r\nEXISTS {%s}x\r\n", scene.p, scene.h);
+    }
+    CHECK_EQ(sim_client_send(clients[0], buffer_slice(&text)), text.size);
+    wait_ms(&scene.nodes, 600);
+    (void)snprintf(line, sizeof(line), "GET %%h\r\nGET %s", other);
+    for (uint32_t i = 0; i < 3; i++) {
+        CHECK(begins(request(&scene, scene.witness, line, 20), "$1\r\n0\r\n"));
+    }
+    for (uint32_t i = 0; i < CLIENTS; i++) {
+        sim_client_close(clients[i]);
+    }
+    buffer_free(&text);
     several_free(&scene.nodes);
 }
 

@@ -8,8 +8,8 @@
  *
  * Unrelated connections share batches too, as in a group commit.  While a *pool* has enough batches
  * under way, requests gather for its next one, for a bounded time.  Nobody is to suffer
- * from that company: a shared batch that meets an error, a stuck lock or a request that needs
- * further rounds is divided by connections, and the one at fault then stays apart.
+ * from that company: a shared batch that meets an error or a request that needs further rounds is
+ * divided by connections, and the one at fault then stays apart.  See also stranding.c.
  *
  * A batch sends a step to each of its parts in every round, so the parts of all running batches
  * are bounded (TXN_PARTS_MAX).  Batches that lock every partition exclude each other, and run one
@@ -160,17 +160,19 @@ static bool keys_are_free(struct txns *txns, const struct txn_request *request,
 
 /* What the batch has to be like that begins with a request, so that its pipeline can follow it. */
 struct needs {
-    bool is_plain, has_locks;
+    bool is_plain, has_locks, is_apart;
 };
 
 static struct needs needs_of(const struct txns *txns, const struct txn_request *first)
 {
     struct needs needs = { first->is_plain,
-                           first->record->is_write || first->is_first || first->is_wide };
+                           first->record->is_write || first->is_first || first->is_wide,
+                           first->is_apart };
     uint32_t count = 1;
     for (const struct txn_request *at = first->next;
          first->keeps_order && may_follow(at) && count < PLAIN_RUN_LEAST; at = at->next, count++) {
         needs.is_plain &= at->is_plain;
+        needs.is_apart |= at->is_apart;
         needs.has_locks |= at->record->is_write;
     }
     /* The event of a miss is published by a commit. */
@@ -182,7 +184,7 @@ static struct needs needs_of(const struct txns *txns, const struct txn_request *
 static struct pool *pool_of(struct txns *txns, const struct txn_request *request,
                             struct needs needs)
 {
-    if (request->is_apart || !may_follow(request) || request->record->conn == NULL ||
+    if (needs.is_apart || !may_follow(request) || request->record->conn == NULL ||
         request->record->wire_bytes > TXN_PLAIN_BYTES_MAX / 4 ||
         !feature_is_on(txns->shard->keyspace.cluster_version, FEATURE_GROUP_STEPS)) {
         return NULL;
@@ -203,12 +205,13 @@ static bool pool_gathers(struct txns *txns, const struct pool *pool)
     return true;
 }
 
-static void pool_leave(struct batch *batch)
+void pool_leave(struct batch *batch)
 {
     if (batch->pool != NULL) {
         batch->pool->batches--;
         batch->pool->requests -= batch->count;
         batch->pool = NULL;
+        batch->txns->may_launch = true;
     }
 }
 
@@ -227,6 +230,7 @@ static struct batch *batch_new(struct txns *txns, struct list *list)
     batch->txns = txns;
     batch->pass = txns->passes;
     batch->stamp = txns_stamp(txns);
+    batch->formed_ms = txns->shard->timer_ms;
     list_init(&batch->requests);
     list_push(list, &batch->in_list);
     return batch;
@@ -315,6 +319,7 @@ void lanes_split(struct batch *batch)
     pool_leave(batch);
     rest->attempts = batch->attempts;
     rest->longest_run_ms = batch->longest_run_ms;
+    batch->is_split = true;
     strand_connections(batch);
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         claims_set(txns, request_at(at), NULL);

@@ -53,6 +53,9 @@ void batch_touch(struct batch *batch)
             return;
         }
     }
+    if (shard->timer_ms - batch->formed_ms >= txn_patience_ms(shard)) {
+        pool_leave(batch);
+    }
     strand_if_unheard(batch, touch_interval_ms(shard));
     /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
      * requests that wait for the batch's keys time out. */
@@ -224,7 +227,10 @@ static void drop_late_requests(struct batch *batch)
     for (struct list *at = batch->requests.next, *next = NULL; at != &batch->requests; at = next) {
         struct txn_request *request = request_at(at);
         uint64_t waited_ms = shard->timer_ms - request->since_ms;
-        bool has_left = asker_has_left(&request->record->asker, waited_ms);
+        /* A client may close without reading: what its pipeline has left runs while that moves. */
+        bool is_moving = request->keeps_order && waited_ms < touch_interval_ms(shard) &&
+                         !request_is_pop(request->record);
+        bool has_left = !is_moving && asker_has_left(&request->record->asker, waited_ms);
         next = at->next;
         if (has_left || (!is_patient && waited_ms >= shard->consensus->options.request_timeout_ms +
                                                          batch->longest_run_ms)) {
@@ -259,13 +265,14 @@ void batch_attempt(struct batch *batch)
     }
     /* A large batch that kept its age would wound those that have queued behind it, and they
      * others in turn.  So it goes to the end of the queue, at first. */
-    if (batch->pool != NULL && batch->count > 1 && batch->attempts < ATTEMPTS_LEAST) {
+    if ((batch->is_shared || batch->is_plain) && batch->attempts < ATTEMPTS_LEAST) {
         batch->stamp = txns_stamp(txns);
     }
     batch->attempts++;
     batch->has_locks = batch->needs_locks;
     batch->is_confirmed = !batch->has_locks;
     batch->fetches = 0;
+    batch->is_split = false;
     batch->id = (struct txn_id){ txns->shard->consensus->options.start, ++txns->numbers };
     batch->phase = !batch->has_locks && !batch->is_plain && batch->attempts <= ATTEMPTS_BY_KEY &&
                            by_key_fits(batch)
@@ -658,7 +665,7 @@ static void on_late_reply(struct part *part)
     struct batch *batch = part->batch;
     struct slice resp = buffer_slice(&part->resp);
     if (resp.size > 0 && resp.data[0] == '-' && !says(resp, consensus_not_done) &&
-        !says(resp, error_disk_full) && !says(resp, txn_stuck) && batch->failure.size == 0 &&
+        !says(resp, error_disk_full) && batch->failure.size == 0 &&
         (is_of_group(resp) || !is_divisible(part))) {
         (void)stop_those_of(batch, part, resp);
     }
@@ -671,10 +678,8 @@ static void on_stuck(struct part *part)
 {
     struct batch *batch = part->batch;
     const struct shard *shard = batch->txns->shard;
-    if (batch->is_shared) {
-        abort_and_divide(batch);
-    } else if (shard->timer_ms - batch_first(batch)->since_ms >=
-               shard->consensus->options.request_timeout_ms) {
+    if (shard->timer_ms - batch_first(batch)->since_ms >=
+        shard->consensus->options.request_timeout_ms) {
         batch->attempts = 1; /* the others of the batch have not had their turn */
         abort_with(batch, part, locked);
     } else {
@@ -695,6 +700,13 @@ static void on_error(struct part *part)
         return;
     }
     if (is_error && !is_doubt && !is_of_group(resp) && is_divisible(part)) {
+        /* Their replies may be too long only together, and would be so again. */
+        for (struct list *at = batch->requests.next;
+             says(resp, txn_too_large) && at != &batch->requests; at = at->next) {
+            if (request_is_known_to_use(request_at(at), part)) {
+                request_keep_apart(batch->txns, request_at(at));
+            }
+        }
         abort_and_divide(batch);
         return;
     }
@@ -727,7 +739,9 @@ static void stop_poison(struct part *part)
     bool are_all_stopped = true;
     for (struct list *at = batch->requests.next; at != &batch->requests; at = at->next) {
         struct txn_request *request = request_at(at);
-        if (cause == NULL || cause == request) {
+        bool is_elsewhere =
+            batch->is_plain && part->step != STEP_DECIDE && !request_is_known_to_use(request, part);
+        if ((cause == NULL || cause == request) && !is_elsewhere) {
             stop_with(request, buffer_slice(&part->resp));
         }
         are_all_stopped &= request->is_stopped;
@@ -871,7 +885,7 @@ void part_on_reply(struct part *part)
         return;
     }
     if (!step_reply_of(buffer_slice(&part->resp), &reply)) {
-        (says(buffer_slice(&part->resp), txn_stuck) ? on_stuck : on_error)(part);
+        on_error(part);
         return;
     }
     take_reply(part, &reply);
@@ -881,6 +895,10 @@ void part_on_reply(struct part *part)
         on_repeated(part, &reply);
     } else if (reply.status == STEP_DONE || reply.status == STEP_GO_ON) {
         on_done(part, &reply);
+    } else if (reply.status == STEP_STUCK && part->step == STEP_LOCK &&
+               reply.body.size == sizeof(uint64_t)) {
+        part->stuck_hash = load_u64(reply.body.data);
+        on_stuck(part);
     } else if (reply.status == STEP_AGAIN) {
         on_again(part);
     } else {

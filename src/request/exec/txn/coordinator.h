@@ -94,6 +94,7 @@ struct part {
     bool is_awaited;     /* its reply is due */
     bool is_wanted;      /* in the next round */
     uint32_t unheard;    /* at so many touches in a row nothing had come from its leader */
+    uint64_t stuck_hash; /* of the one key that it cannot lock; 0: that is not the trouble */
     bool is_used, is_written;
     bool wants_counts, has_counts, wants_names, has_names, has_readout;
     struct txn_request *user;       /* the last one */
@@ -184,7 +185,7 @@ struct batch {
     bool must_part;              /* there is no room for what some of its requests write */
     bool defers_nothing;         /* a deferred call has failed */
     bool fetches_all;            /* no call is sent away */
-    uint64_t stamp;
+    uint64_t stamp, formed_ms;
     uint32_t attempts;
     uint32_t longest_run_ms;
 
@@ -201,6 +202,7 @@ struct batch {
     } phase;
     uint32_t awaited; /* parts */
     bool rests;       /* until its next touch, which counts as one of those */
+    bool is_split;    /* only its stranded requests are left */
     uint32_t fetches;
     bool is_confirmed; /* all that was read was so when the attempt began */
     struct part *home;
@@ -291,6 +293,8 @@ void lanes_split(struct batch *batch);
 void request_keep_apart(const struct txns *txns, const struct txn_request *request);
 /* batch NULL: those of its batch are given up. */
 void claims_set(struct txns *txns, const struct txn_request *request, struct batch *batch);
+/* No requests gather behind it any more. */
+void pool_leave(struct batch *batch);
 /* When it has no requests left. */
 void batch_free(struct batch *batch);
 

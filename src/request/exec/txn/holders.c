@@ -14,8 +14,6 @@
 #include "base/mutant.h"
 #include "base/thresholds.h"
 
-const char txn_stuck[] = "TRYAGAIN one of its keys stays locked";
-
 /* ── holders ─────────────────────────────────────────────────────────────────────────────────── */
 
 struct share *share_find(struct participant *participant, uint32_t partition, struct txn_id id)
@@ -217,10 +215,14 @@ static bool must_yield(struct participant *participant, const struct job *job, u
 
 /* A shared batch that has only locks is waiting for others, and gives way if those are stuck.
  * holder may be NULL. */
-static bool is_stuck(const struct shard *shard, const struct holder *holder)
+static void note_if_stuck(const struct shard *shard, struct job *job, const struct holder *holder,
+                          uint64_t hash)
 {
-    return holder != NULL && !(holder->is_shared && holder->state == HOLDER_ACTIVE) &&
-           shard->timer_ms - holder->since_ms >= txn_patience_ms(shard);
+    if (holder != NULL && !(holder->is_shared && holder->state == HOLDER_ACTIVE) &&
+        shard->timer_ms - holder->since_ms >= txn_patience_ms(shard)) {
+        job->meets_stuck = true;
+        job->stuck_hash = hash;
+    }
 }
 
 /* Its keys are as good as free: a LOCK reads them only when all that is logged has been applied.
@@ -250,7 +252,8 @@ static bool is_held_by_others(struct participant *participant, struct job *job, 
             holder_free(participant, holder);
         } else {
             is_held = true;
-            job->meets_stuck |= is_stuck(participant->shard, holder);
+            note_if_stuck(participant->shard, job, holder,
+                          share_at(at)->lock.keys.is_whole ? 0 : hash);
             *out_hash = hash;
         }
     }
@@ -261,7 +264,8 @@ static bool is_held_by_others(struct participant *participant, struct job *job, 
         if (hash_sets_meet(&keys, &job->wanted, out_hash)) {
             const struct holder *holder = holder_find(participant, partition, record.id);
             is_held = !is_finishing(holder);
-            job->meets_stuck |= is_held && is_stuck(participant->shard, holder);
+            note_if_stuck(participant->shard, job, is_held ? holder : NULL,
+                          keys.is_whole ? 0 : *out_hash);
         }
     }
     return is_held || records.has_failed || participant->shard->groups[partition].staged != NULL;
@@ -322,8 +326,10 @@ enum job_outcome lock_begin(struct participant *participant, struct job *job)
     uint64_t hash = 0;
     if (is_more && must_wait(participant, job, &hash)) {
         note_wait(participant, job, hash);
+        char stuck[sizeof(uint64_t)];
+        store_u64(stuck, job->stuck_hash);
         return job->meets_stuck && (step->flags & STEP_GIVES_WAY) != 0
-                   ? job_fail(participant, job, txn_stuck)
+                   ? job_reply(participant, job, NULL, STEP_STUCK, slice_make(stuck, sizeof(stuck)))
                    : JOB_WAITS;
     }
     if (holder == NULL) {

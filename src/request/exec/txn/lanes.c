@@ -77,7 +77,8 @@ void txns_add(struct txns *txns, const struct request *record, uint32_t flags)
                                growth_of_payload(record->argv[3]) > TXN_PLAIN_BYTES_MAX / 4));
     if (record->conn != NULL) {
         struct conn_info *info = conn_info(record->conn);
-        request->is_apart = txns->shard->timer_ms < info->apart_until_ms;
+        /* A pop's decision may stay in doubt long after `request-timeout`. */
+        request->is_apart = txns->shard->timer_ms < info->apart_until_ms || request_is_pop(record);
         request->previous = info->last_spanning;
         info->last_spanning = request;
     }

@@ -68,8 +68,9 @@ struct job {
     uint64_t term, since_ms;
     uint64_t index;
     bool is_begun;
-    bool is_cancelled; /* its transaction was aborted */
-    uint32_t held_at;  /* the partition in which it has last found a key locked */
+    bool is_cancelled;   /* its transaction was aborted */
+    uint32_t held_at;    /* the partition in which it has last found a key locked */
+    uint64_t stuck_hash; /* see STEP_STUCK */
     bool has_waited;
     bool meets_stuck;       /* a holder in its way has been there for long */
     struct hash_set wanted; /* of a LOCK: the keys of all partitions together */
@@ -106,7 +107,7 @@ struct participant {
 
 /* ── participant.c ───────────────────────────────────────────────────────────────────────────── */
 
-extern const char step_malformed[], txn_too_large[], txn_home_damaged[], txn_stuck[];
+extern const char step_malformed[], txn_too_large[], txn_home_damaged[];
 
 void participant_init(struct participant *participant, struct dispatch *dispatch,
                       struct shard *shard, struct txn_stats *stats);

@@ -76,7 +76,7 @@ enum step_flag {
     STEP_CONFIRMS = 1 << 2,     /* a READ that may need no CHECK */
     STEP_TELLS_OTHERS = 1 << 3, /* a DECIDE whose coordinator sends the COMMITs */
     STEP_IS_SHARED = 1 << 4,    /* by unrelated clients; it locks in one round */
-    STEP_GIVES_WAY = 1 << 5,    /* a LOCK that fails rather than wait for a stuck one */
+    STEP_GIVES_WAY = 1 << 5,    /* a LOCK that does not wait for a stuck one */
     STEP_FLAGS_END = 1 << 6,
 };
 
@@ -108,6 +108,7 @@ enum step_status {
     STEP_GO_ON,    /* done, and another one of its kind has to follow; of a reply: STEP_MORE */
     STEP_LOST,     /* it holds nothing here, and is never going to commit */
     STEP_REPEATED, /* likewise: its client's number was used before */
+    STEP_STUCK,    /* see STEP_GIVES_WAY.  The body is the u64 hash of the key, or 0 for all keys */
     STEP_STATUSES,
 };
 

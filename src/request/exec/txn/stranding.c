@@ -44,7 +44,9 @@ static void strand_users(const struct part *part)
 static void strand(struct batch *batch)
 {
     ASSERT(batch->awaited > 0);
-    batch_abort(batch);
+    if (batch->phase != PHASE_ABORT) {
+        batch_abort(batch);
+    }
     lanes_split(batch);
 }
 
@@ -95,7 +97,9 @@ void strand_at_stuck(struct part *part)
 void strand_if_unheard(struct batch *batch, uint64_t interval_ms)
 {
     bool may_abort = batch->phase == PHASE_RUN || batch->phase == PHASE_PREPARE ||
-                     (batch->phase == PHASE_CHECK && batch->is_shared);
+                     (batch->phase == PHASE_CHECK && batch->is_shared) ||
+                     (batch->phase == PHASE_ABORT && !batch->is_split && batch->failure.size == 0 &&
+                      batch->count > 1);
     bool is_unheard = false;
     if (!(batch->has_locks || batch->is_shared) || !may_abort || MUTANT(MUT_LOCKS_KEPT_UNROUTED)) {
         return;

@@ -473,22 +473,29 @@ void workspace_want_declared(struct workspace *workspace, const struct txn_reque
     }
 }
 
+static bool is_of_part(const struct part *part, struct slice key)
+{
+    const struct keyspace *keyspace = &part->batch->txns->shard->keyspace;
+    return part->stuck_hash != 0 ? keyspace_hash(keyspace, key) == part->stuck_hash
+                                 : group_owns(step_range(part->partition, part->shift),
+                                              keyspace_partition(keyspace, key));
+}
+
 bool request_is_known_to_use(const struct txn_request *request, const struct part *part)
 {
     if (part == NULL) {
         return false;
     }
-    const struct keyspace *keyspace = &part->batch->txns->shard->keyspace;
     const struct request *record = request->record;
     uint32_t range = step_range(part->partition, part->shift);
     bool uses = request->stranded_at != 0 && group_owns(range, request->stranded_at - 1);
     for (struct key_walk walk = { 0 };
          !uses && command_key_next(record->command, record->argc, record->argv, &walk);) {
-        uses = group_owns(range, keyspace_partition(keyspace, record->argv[walk.at]));
+        uses = is_of_part(part, record->argv[walk.at]);
     }
     for (struct wire found = wire_of(buffer_slice(&request->found));
          !uses && found.left.size > 0;) {
-        uses = group_owns(range, keyspace_partition(keyspace, wire_text(&found)));
+        uses = is_of_part(part, wire_text(&found));
     }
     return uses;
 }
