@@ -7,6 +7,7 @@
 #include "control/cluster.h"
 #include "control/coordinator.h"
 #include "control/trouble.h"
+#include "network/peer/peers.h"
 #include "partition/shard.h"
 #include "replication/consensus.h"
 
@@ -93,6 +94,21 @@ static void fitness_write(const struct cluster *cluster, struct buffer *out)
     }
 }
 
+static void cuts_write(const struct cluster *cluster, struct buffer *out)
+{
+    for (uint32_t i = 0; cluster->peers != NULL && i < cluster->members.count; i++) {
+        const struct member *member = &cluster->members.items[i];
+        uint64_t relay = peers_relay(cluster->peers, member->number);
+        if (relay != 0) {
+            buffer_printf(out, "cut %s %s\n", member->id, members_id(&cluster->members, relay));
+        } else if (member->number != cluster->consensus->options.node &&
+                   !peers_is_there(cluster->peers, member->number) &&
+                   member->state != MEMBER_LEFT) {
+            buffer_printf(out, "cut %s\n", member->id);
+        }
+    }
+}
+
 static bool is_far_behind(const struct replica *replica, uint64_t match)
 {
     if (match + 1 < replica->window_first ||
@@ -155,6 +171,7 @@ void self_report_write(const struct cluster *cluster, struct buffer *out)
     const struct consensus *consensus = cluster->consensus;
     buffer_printf(out, "partitions %u\n", consensus->partitions);
     fitness_write(cluster, out);
+    cuts_write(cluster, out);
     for (uint32_t i = 0; i < consensus->count; i++) {
         if (replica_is_leader(consensus->replicas[i])) {
             group_write(cluster, consensus->replicas[i], out);

@@ -87,6 +87,17 @@ class Stops(Case):
         self.assertEqual(sum(shard["keys"] for shard in third.asked("SHARDS")), 20)
         self.assertEqual(cluster.ask_until_node(third, "SET", "k", 1), "OK")
 
+    def test_a_relay_is_needed(self) -> None:
+        first, second, _ = self.enterContext(cluster.Cluster(3, *OPTIONS, "--chaos", "yes")).nodes
+        self.await_safe(first)
+        self.assertEqual(second.command("FAULT", "PARTITION", "n3"), "OK")
+        cluster.await_true("n1 relays", lambda: any(
+            one["relayed_by"] == "n1" for one in second.asked("NODES")))
+        self.await_safe(first, "n2")
+        self.await_safe(first, "n3")
+        cluster.await_true("n1 must not stop", lambda: "would have no link to" in (
+            said := self.assert_says(first, "safe-to-stop n1", 1, "^n1 must not stop")) or said)
+
     @needs_release(builds.BEFORE)
     def test_during_an_upgrade(self) -> None:
         nodes = cluster.Cluster(3, *OPTIONS)

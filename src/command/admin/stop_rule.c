@@ -14,9 +14,15 @@ enum {
 
 enum role { ROLE_LEARNER, ROLE_INCOMING, ROLE_OUTGOING, ROLE_VOTER, ROLE_UNSURE, ROLES };
 
+struct path {
+    bool is_cut;
+    uint16_t relay; /* NODES_MAX: none */
+};
+
 struct stop_node {
     struct buffer name, report;
     struct slice objection; /* its own, in `report` */
+    struct path *paths;     /* owned, by node; NULL: no link is cut */
     bool is_member;
 };
 
@@ -56,6 +62,7 @@ void stop_facts_free(struct stop_facts *facts)
     for (uint32_t i = 0; i < facts->nodes_count; i++) {
         buffer_free(&facts->nodes[i].name);
         buffer_free(&facts->nodes[i].report);
+        mem_free(facts->nodes[i].paths);
     }
     groups_truncate(facts, 0);
     mem_free(facts->groups);
@@ -125,6 +132,19 @@ static bool seat_read(struct stop_facts *facts, enum role role, struct slice lin
     return node < NODES_MAX;
 }
 
+static bool cut_read(struct stop_facts *facts, struct stop_node *node, struct slice line)
+{
+    uint32_t other = node_add(facts, take(&line, ' '));
+    if (other == NODES_MAX) {
+        return false;
+    }
+    if (node->paths == NULL) {
+        node->paths = mem_zalloc(NODES_MAX * sizeof(*node->paths));
+    }
+    node->paths[other] = (struct path){ .is_cut = true, .relay = (uint16_t)node_add(facts, line) };
+    return true;
+}
+
 static bool report_read(struct stop_facts *facts, struct stop_node *node)
 {
     static const char *const roles[ROLES] = { "learner", "incoming", "outgoing", "voter",
@@ -142,6 +162,8 @@ static bool report_read(struct stop_facts *facts, struct stop_node *node)
             is_good = line.size > 0;
         } else if (slice_equal_nocase(kind, "group")) {
             is_good = group_read(facts, line);
+        } else if (slice_equal_nocase(kind, "cut")) {
+            is_good = cut_read(facts, node, line);
         }
         for (enum role role = 0; role < ROLES; role++) {
             if (slice_equal_nocase(kind, roles[role])) {
@@ -188,12 +210,40 @@ enum outcome { OUTCOME_LEADERLESS, OUTCOME_KEPT, OUTCOME_LOST };
 struct judgement {
     uint8_t outcomes[PARTITIONS_MAX], meta_outcome; /* enum outcome */
     bool is_missing[NODES_MAX];
-    struct slice objections[NODES_MAX]; /* of a leader that misses the node */
+    struct slice objections[NODES_MAX];           /* of a leader that misses the node */
+    const struct stop_node *unreached[NODES_MAX]; /* a voter that it would have no link to */
 };
 
 static bool counts(const struct stop_facts *facts, const struct seat *seat)
 {
     return seat->objection.size == 0 && facts->nodes[seat->node].objection.size == 0;
+}
+
+static bool loses_path(const struct stop_node *from, uint32_t to, uint32_t stopping)
+{
+    return from->paths != NULL && from->paths[to].is_cut &&
+           (from->paths[to].relay == NODES_MAX || from->paths[to].relay == stopping);
+}
+
+static bool still_votes(const struct stop_facts *facts, const struct seat *seat, uint32_t stopping)
+{
+    return seat->role != ROLE_LEARNER && seat->node != stopping && counts(facts, seat);
+}
+
+/* An earlier voter of the group that this one would have no link to, or NULL.  So one end of a cut
+ * link still counts. */
+static const struct stop_node *unreached_find(const struct stop_facts *facts,
+                                              const struct stop_group *group,
+                                              const struct seat *seat, uint32_t stopping)
+{
+    for (const struct seat *other = group->seats; other < seat; other++) {
+        if (still_votes(facts, other, stopping) &&
+            (loses_path(&facts->nodes[seat->node], other->node, stopping) ||
+             loses_path(&facts->nodes[other->node], seat->node, stopping))) {
+            return &facts->nodes[other->node];
+        }
+    }
+    return NULL;
 }
 
 static bool keeps_majority(const struct stop_facts *facts, const struct stop_group *group,
@@ -203,13 +253,14 @@ static bool keeps_majority(const struct stop_facts *facts, const struct stop_gro
     uint32_t counting = 0;
     for (uint32_t i = 0; i < group->seats_count; i++) {
         const struct seat *seat = &group->seats[i];
-        bool stays = seat->node != stopping;
-        if (seat->role == ROLE_UNSURE && stays && !counts(facts, seat)) {
+        bool is_counted = still_votes(facts, seat, stopping) &&
+                          unreached_find(facts, group, seat, stopping) == NULL;
+        if (seat->role == ROLE_UNSURE && seat->node != stopping && !is_counted) {
             return false;
         }
         if (seat->role == half || seat->role >= ROLE_VOTER) {
             voters++;
-            counting += stays && counts(facts, seat);
+            counting += is_counted;
         }
     }
     return counting > voters / 2;
@@ -228,6 +279,9 @@ static void group_judge(const struct stop_facts *facts, const struct stop_group 
     for (uint32_t i = 0; !is_kept && i < group->seats_count; i++) {
         const struct seat *seat = &group->seats[i];
         judgement->is_missing[seat->node] |= seat->node != stopping && !counts(facts, seat);
+        if (judgement->unreached[seat->node] == NULL && still_votes(facts, seat, stopping)) {
+            judgement->unreached[seat->node] = unreached_find(facts, group, seat, stopping);
+        }
         if (judgement->objections[seat->node].size == 0) {
             judgement->objections[seat->node] = seat->objection;
         }
@@ -279,6 +333,12 @@ bool stop_is_safe(const struct stop_facts *facts, struct slice node, struct buff
         bool may_be_missed = is_unknown && facts->nodes[i].objection.size > 0;
         if ((judgement.is_missing[i] || may_be_missed) && ++missing <= MISSING_SHOWN) {
             missing_write(&facts->nodes[i], judgement.objections[i], why);
+        }
+        if (judgement.unreached[i] != NULL && ++missing <= MISSING_SHOWN) {
+            buffer_append_slice(why, buffer_slice(&facts->nodes[i].name));
+            buffer_append_text(why, " would have no link to ");
+            buffer_append_slice(why, buffer_slice(&judgement.unreached[i]->name));
+            buffer_append_byte(why, '\n');
         }
     }
     if (missing > MISSING_SHOWN) {

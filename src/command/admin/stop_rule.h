@@ -4,12 +4,13 @@
  *
  * A voter counts if it has answered, and neither it nor its leader has an objection.  A node
  * may stop if every group has a leader that has answered, and a majority of voters that count
- * without that node.  A joint configuration needs a majority of both halves.
+ * and reach each other without that node.  A joint configuration needs a majority of both halves.
  *
  * A report is lines of words; a line of an unknown kind is ignored:
  *
  *   partitions COUNT
  *   unfit OBJECTION           the node counts in no group
+ *   cut NODE [RELAY]          it has no link to that node, or only one through the relay
  *   group FIRST COUNT         it leads these partitions; COUNT 0: the meta group
  *   ROLE NODE [OBJECTION]     a member of that group: voter, incoming, outgoing or learner; or
  *                             unsure, of which an earlier release does not tell how it votes

@@ -63,6 +63,13 @@ TEST(it_says_why_b_must_not_stop)
         { META "group 0 4\nvoter c lags\ngroup 0 4\nvoter a\n", LOST "c lags\n" },
         { META "group 0 2\nvoter a\n", "no leader answers for 2 of 4 partitions\n" },
         { "partitions 4\ngroup 0 4\nvoter a\n", "no leader answers for the list of members\n" },
+        { META "cut c b\ngroup 0 4\nvoter a\nvoter b\nvoter c\n",
+          LOST "c would have no link to a\n" },
+        { META "cut c\ngroup 0 4\nvoter c\nvoter b\nvoter a\n",
+          LOST "a would have no link to c\n" },
+        { META "cut b\ncut c d\ngroup 0 4\nvoter a\nvoter b\nvoter c\n", "" },
+        { META "cut c b\ngroup 0 4\nvoter a\nvoter c\nvoter d\n", "" },
+        { META "cut\n", MALFORMED },
         { META "group 2 3\nvoter a\n", MALFORMED },
         { META "group 0 4\nvoter\n", MALFORMED },
         { "partitions 4\nvoter a\n", MALFORMED },
@@ -74,7 +81,7 @@ TEST(it_says_why_b_must_not_stop)
             stop_facts_add(facts, slice_from(names[node]),
                            slice_from(node == 0 ? cases[i][0] : "partitions 4\n"));
         }
-        CHECK(stop_is_safe(facts, slice_from("b"), &why) == (i == 0));
+        CHECK(stop_is_safe(facts, slice_from("b"), &why) == (cases[i][1][0] == '\0'));
         CHECK(slice_equal(buffer_slice(&why), slice_from(cases[i][1])));
         buffer_free(&why);
         stop_facts_free(facts);
