@@ -604,12 +604,16 @@ class FullDisk(DurabilityCase):
         server = self.server("--aof-segment-size", "1mb").start()
         with wire.Client(server.port, 20) as client:
             self.assertEqual(client.call("MSET", "one", "v", "two", "v", "three", "v"), b"OK")
+            self.assertEqual(client.call("RPUSH", "list", self.value), 1)
             count = self.write_until_refused(client, 0)
             self.assertGreater(count, 50)
             self.check(client, count)
             self.assertEqual(client.call("DEL", "one"), 1)
             self.assertEqual(client.call("UNLINK", "two", "none"), 1)
             self.assertEqual(client.call("GETDEL", "three"), b"v")
+            # The second key makes the request as long as the one that found no room.
+            self.assertEqual(client.call("LMPOP", 2, "list", self.value, "LEFT"),
+                             [b"list", [self.value.encode()]])
             self.assertEqual(client.call("EXISTS", "one", "two", "three"), 0)
             self.assertEqual(client.call("PING"), b"PONG")
             os.unlink(self.ballast)
