@@ -29,6 +29,23 @@ void cli_nodes_deinit(struct cli_nodes *nodes)
     client_nodes_free(&nodes->known);
 }
 
+/* A node at maxclients greets everybody, since it lets operators in, but refuses PING. */
+static bool has_room(struct cli_conn *conn)
+{
+    static const char full[] = "ERR max number of clients reached";
+    const struct cli_reply *reply = &conn->link.parser.reply;
+    struct slice ping = slice_from("PING");
+    if (cli_conn_command(conn, &ping, 1) < 0) {
+        return false;
+    }
+    if (reply->nodes[0].kind != CLI_ERROR || !slice_equal_nocase(cli_text(reply, 0), full)) {
+        return true;
+    }
+    cli_conn_close(conn);
+    memcpy(conn->error, full, sizeof(full));
+    return false;
+}
+
 int cli_nodes_open(struct cli_nodes *nodes, struct cli_conn *conn)
 {
     struct client_nodes *known = &nodes->known;
@@ -42,7 +59,7 @@ int cli_nodes_open(struct cli_nodes *nodes, struct cli_conn *conn)
             cli_sleep_ms(CLIENT_REST_MS);
         } else {
             cli_conn_target(conn, slice_from(node->host), node->port);
-            if (cli_conn_open(conn) == 0) {
+            if (cli_conn_open(conn) == 0 && (known->count == 1 || has_room(conn))) {
                 client_nodes_served(known);
                 return 0;
             }

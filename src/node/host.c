@@ -395,10 +395,16 @@ static int host_shutdown(struct host *host, enum host_shutdown how, bool now)
     return 0;
 }
 
+/* As in Redis, a second pause neither shortens nor weakens the first. */
 static void host_pause(struct host *host, uint64_t until_ms, bool writes_only)
 {
-    const struct shard *shard = &node_of(host)->shard;
-    front_pause(&node_of(host)->dispatch, shard_timer_of(shard, until_ms), writes_only);
+    struct dispatch *dispatch = &node_of(host)->dispatch;
+    uint64_t end_ms = shard_timer_of(dispatch->shard, until_ms);
+    if (end_ms != 0 && dispatch->pause_until_ms > dispatch->shard->timer_ms) {
+        end_ms = end_ms > dispatch->pause_until_ms ? end_ms : dispatch->pause_until_ms;
+        writes_only &= (dispatch->holds & HOLD_PAUSE) == 0;
+    }
+    front_pause(dispatch, end_ms, writes_only);
 }
 
 static void host_sleep(struct host *host, uint64_t ms)

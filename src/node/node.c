@@ -339,7 +339,10 @@ static void evict(struct node *node, uint64_t now_ns)
         node_sample_memory(node);
     }
     if (may_evict(node)) {
-        evict_step(&node->evict, now_ns);
+        /* Earlier versions have no pause of all nodes, and may only guess a member's excess. */
+        bool is_paused = node->dispatch.pause_until_ms != 0 &&
+                         feature_is_on(node->shard.keyspace.cluster_version, FEATURE_ASK_AS_FRAME);
+        evict_step(&node->evict, now_ns, is_paused);
     }
     if (node->evict.budget.limit != 0) {
         budget_update(&node->evict.budget);

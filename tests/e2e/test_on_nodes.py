@@ -164,6 +164,7 @@ class OnNodes(harness.TestCase):
             "cmd=incr" in text for text in on_all(admin, "CLIENT", "LIST").values()))
         self.assertEqual(on_all(admin, "CLIENT", "PAUSE", 600000, "WRITE"), ALL_OK)
         self.assertEqual(admin.command("GET", "frozen"), "3")
+        self.assertEqual(on_all(admin, "CLIENT", "PAUSE", 0, "WRITE"), ALL_OK)    # ends nothing
         on_all(admin, "FAULT", "CLEAR")
         for writer in writers:
             writer.reply()
@@ -173,6 +174,45 @@ class OnNodes(harness.TestCase):
         self.assertFalse(any(map(has_reply, writers)))
         self.assertEqual(on_all(admin, "CLIENT", "UNPAUSE"), ALL_OK)
         self.assertEqual(sorted(writer.reply() for writer in writers), [4, 5, 6])
+
+    def test_a_paused_cache_evicts_only_for_the_writes_of_others(self):
+        def evicted():
+            return sum(int(re.findall(r"evicted_keys:(\d+)", text)[0])
+                       for text in on_all(admin, "INFO", "stats").values())
+        admin, leader = self.connect(0), self.nodes.leader_of("k")
+        for i in range(12):
+            admin.command("SETRANGE", f"{{k}}{i}", 1 << 20, "v")
+        self.addCleanup(admin.command, "FLUSHALL")
+        self.addCleanup(on_all, admin, "CLIENT", "UNPAUSE")
+        self.addCleanup(on_all, admin, "CONFIG", "SET", "maxmemory", 0)
+        self.assertEqual(on_all(admin, "CLIENT", "PAUSE", 600000, "WRITE"), ALL_OK)
+        on_all(admin, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+        used = int(re.findall(r"used_memory:(\d+)", leader.command("INFO", "memory"))[0])
+        self.assertEqual(leader.command("CONFIG", "SET", "maxmemory", used - (5 << 20)), "OK")
+        self.assertEqual([evicted() for _ in range(20)], [0] * 20)
+        writer = self.connect(leader.number % 3)
+        writer.command("CLIENT", "UNPAUSE")
+        for i in range(12, 52):
+            await_true("there is room", lambda i=i: (
+                said := writer.command("SETRANGE", f"{{k}}{i}", 999_999, "v")) == 10**6 or said)
+        self.assertGreater(evicted(), 0)
+
+    def test_the_target_of_a_failover_keeps_what_it_leads(self):
+        leader = self.nodes.leader_of("k")
+        name = f"n{leader.number}"
+        term = leader.asked("LEADER k")["term"]
+        self.assertEqual(on_all(self.connect(0), "FAILOVER", name)[name], "OK")
+        self.assertEqual(leader.command("SET", "k", 1), "OK")
+        self.assertEqual(leader.asked("LEADER k")["term"], term)
+
+    def test_a_backup_passes_over_a_full_node(self):
+        admin = self.connect(0)
+        self.addCleanup(admin.command, "CONFIG", "SET", "maxclients", 500)
+        self.assertEqual(admin.command("CONFIG", "SET", "maxclients", 1), "OK")
+        result = subprocess.run([harness.MINIDB_CLI, "-p", str(self.nodes[0].port), "backup",
+                                 f"{self.nodes.directory}/backup"], capture_output=True, text=True,
+                                check=False, timeout=harness.WAIT_S)
+        self.assertEqual(result.returncode, 0, result.stderr)
 
     def test_with_a_node_missing(self):
         def run_cli():

@@ -198,6 +198,13 @@ void failover_command(struct command_ctx *ctx)
     if (ctx->argc == 2 && !failover_target(ctx, &partition, &member)) {
         return;
     }
+    if (member >= 0 && member_at(host, (uint32_t)member).is_self) {
+        if (ctx->caller != NULL) { /* in FAILOVER n1 ON ALL, n1 is the one that takes over */
+            reply_ok(reply);
+            return;
+        }
+        member = -1; /* as in all releases: whoever is best takes over */
+    }
     if (partition < HOST_ALL) { /* HOST_META is above it */
         (void)snprintf(what, sizeof(what), "partition %u", partition);
     }
@@ -244,8 +251,7 @@ static bool failover_target(struct command_ctx *ctx, uint32_t *out_partition, in
     if (admin_word(ctx, 1, "meta")) {
         *out_partition = HOST_META;
     } else if (at >= 0) {
-        /* All that this node leads goes there; "there" being here, it goes to whoever is best. */
-        *out_member = member_at(host, (uint32_t)at).is_self ? -1 : at;
+        *out_member = at;
     } else if (text_to_i64(ctx->argv[1], &number) && number >= 0 &&
                number < host->keyspace->count) {
         *out_partition = (uint32_t)number;

@@ -21,6 +21,7 @@ enum {
     SOONEST_SHARE = 16,  /* of the keys, at least, lie before the cutoff */
     ALLOWANCE_SHARE = 8, /* of the limit: so much more while deletions are under way */
     ALLOWANCE_MIN = 24 << 20,
+    PAUSED_EXCESS_MAX = ALLOWANCE_MIN / 3,
     POSITION_SHIFT = 64 - KV_POSITION_BITS,
 };
 
@@ -242,12 +243,12 @@ static uint64_t shared_round_bytes(struct evict *evict, uint64_t excess)
     return excess / 2 < most ? excess / 2 + 1 : most;
 }
 
-static void round_begin(struct evict *evict, uint64_t now_ns)
+static void round_begin(struct evict *evict, uint64_t now_ns, uint64_t excess_max)
 {
     const struct shard *shard = evict->budget.shard;
     uint64_t excess = fullest_find(evict);
     evict->wants_round = false;
-    if (LIKELY(excess == 0)) {
+    if (LIKELY(excess <= excess_max)) {
         evict->last_excess = 0;
         return;
     }
@@ -302,17 +303,18 @@ static void look(struct evict *evict)
     }
 }
 
-void evict_step(struct evict *evict, uint64_t now_ns)
+void evict_step(struct evict *evict, uint64_t now_ns, bool is_paused)
 {
     if (LIKELY(evict->budget.limit == 0 && !evict->budget.has_taken)) {
         return;
     }
     budget_update(&evict->budget);
-    if (evict->owed_bytes > 0 && excess_of(evict, evict->quota) == 0) {
+    uint64_t excess_max = is_paused ? PAUSED_EXCESS_MAX : 0;
+    if (evict->owed_bytes > 0 && excess_of(evict, evict->quota) <= excess_max) {
         evict->owed_bytes = 0; /* something else has made room */
     }
     if (evict->owed_bytes == 0 && now_ns >= evict->next_round_ns) {
-        round_begin(evict, now_ns);
+        round_begin(evict, now_ns, excess_max);
     }
     for (uint32_t i = 0; i < LOOKS_MAX && evict->owed_bytes > 0; i++) {
         look(evict);

@@ -44,8 +44,9 @@ struct evict {
 
 /* What the options say.  True: that is news. */
 bool evict_configure(struct evict *evict, uint64_t limit, bool is_on, struct kv_evict how);
-/* Each iteration of a cache: a bounded part of a round. */
-void evict_step(struct evict *evict, uint64_t now_ns);
+/* Each iteration of a cache: a bounded part of a round.  A paused node bears a small excess, so
+ * that a paused cluster keeps its keys; a larger one would soon stop the writes of other nodes. */
+void evict_step(struct evict *evict, uint64_t now_ns, bool is_paused);
 /* When evict_step has something to do that no event announces; UINT64_MAX: never. */
 uint64_t evict_deadline_ns(const struct evict *evict);
 /* Whether writes that need memory must be refused right now.  A cache refuses them when there is

@@ -12,6 +12,7 @@
 #include "base/arena.h"
 #include "base/assert.h"
 #include "command/admin/admin.h"
+#include "command/admin/on_nodes.h"
 #include "network/protocol/protocol_resp.h"
 #include "network/protocol/reply.h"
 
@@ -23,7 +24,8 @@ struct fixture {
     struct conn *conn;
     struct buffer out;
     enum command_wait wait;
-    bool is_passed_on; /* by another node: there is no connection */
+    bool is_passed_on;                   /* by another node: there is no connection */
+    const struct command_caller *caller; /* who has sent it with ON */
     uint64_t wait_until_ms;
 };
 
@@ -47,7 +49,7 @@ static inline void dispatch(struct command_ctx *ctx)
         command_reply_unknown(ctx->reply, ctx->argv, ctx->argc);
     } else if (!command_arity_ok(ctx->command, ctx->argc)) {
         command_reply_arity(ctx->reply, ctx->command);
-    } else {
+    } else if (ctx->caller == NULL || on_admits(ctx)) {
         ctx->command->run(ctx);
     }
 }
@@ -71,6 +73,7 @@ static inline const char *run(struct fixture *fixture, const char *line)
         .stats = &delta,
         .host = &fixture->fake.host,
         .conn = fixture->is_passed_on ? NULL : fixture->conn,
+        .caller = fixture->caller,
     };
     fixture->out.size = 0;
     reply_begin(&reply, fixture->conn->info.protocol, &fixture->out, slice_make(NULL, 0));

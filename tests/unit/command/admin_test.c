@@ -61,6 +61,25 @@ TEST(info_has_the_fields_that_software_parses)
     end(&f);
 }
 
+TEST(a_node_that_is_asked_checks_the_caller_itself)
+{
+    struct fixture f;
+    begin(&f);
+    struct command_caller caller = { slice_from("ann"), slice_from("127.0.0.1:5") };
+    f.caller = &caller;
+    ANSWERS("TIME", "-NOPERM this node knows no user ann\r\n");
+    caller.user = slice_from("default");
+    struct acl *acl = f.fake.host.acl;
+    struct acl_reading reading = { .table = &acl->table };
+    struct slice rule = slice_from("-info");
+    CHECK(acl_user_apply(acl_users_find(&acl->users, caller.user), &reading, &rule, 1, &f.out));
+    f.is_passed_on = true;
+    CONTAINS("TIME", "1700000000");
+    CONTAINS("INFO", "-NOPERM User default has no permissions to run the 'info' command");
+    CONTAINS("SHUTDOWN", "-ERR the node does not run this command for others");
+    end(&f);
+}
+
 TEST(info_sections)
 {
     struct fixture f;
