@@ -16,9 +16,10 @@
  *   MINIDB_UNKNOWN   nobody answered in time: it may have been carried out or may still be, once
  *
  * Writes are numbered (ONCE in PROTOCOL.md), so that they can be sent again, to any node,
- * until they are answered.  A pipeline keeps its order within a partition: what is refused while
- * later requests are under way is reported instead of repeated behind them.  Only when a connection
- * breaks before that was heard can it take effect behind later ones.
+ * until they are answered.  A pipeline keeps its order (with `ordered-pipelines no`, only within a
+ * group): what is refused while later requests are under way is reported instead of repeated
+ * behind them.  Only when a connection breaks before that was heard can it take effect
+ * behind later ones.
  *
  * The time that a blocking command (BLPOP, XREAD BLOCK) waits at its node is added to the timeout
  * of that request and of those behind it.

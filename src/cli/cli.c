@@ -430,6 +430,9 @@ static int options_check(const struct options *options)
     if ((options->stop.waits || options->stop.is_for_any) && options->mode != MODE_STOP) {
         return usage_error("--wait and --any go only with ", "safe-to-stop");
     }
+    if (options->is_json && options->mode == MODE_STOP) {
+        return usage_error("--json does not go with ", "safe-to-stop");
+    }
     return options->stop.timeout_ms == 0 || options->stop.waits
                ? -1
                : usage_error("--timeout needs ", "--wait");

@@ -407,6 +407,14 @@ static void host_pause(struct host *host, uint64_t until_ms, bool writes_only)
     front_pause(dispatch, end_ms, writes_only);
 }
 
+static uint64_t host_pause_left_ms(struct host *host, bool *out_writes_only)
+{
+    const struct dispatch *dispatch = &node_of(host)->dispatch;
+    uint64_t now_ms = dispatch->shard->timer_ms;
+    *out_writes_only = (dispatch->holds & HOLD_PAUSE) == 0;
+    return dispatch->pause_until_ms > now_ms ? dispatch->pause_until_ms - now_ms : 0;
+}
+
 static void host_sleep(struct host *host, uint64_t ms)
 {
     struct io *io = node_of(host)->io;
@@ -463,6 +471,7 @@ void host_init(struct node *node)
         .snapshot_start = host_snapshot_start,
         .shutdown = host_shutdown,
         .pause = host_pause,
+        .pause_left_ms = host_pause_left_ms,
         .sleep = host_sleep,
         .set_active_expire = host_set_active_expire,
     };

@@ -130,10 +130,11 @@ static void host_member(struct host *host, uint32_t at, struct host_member *out)
     uint64_t leader = consensus_replica(node->cluster.consensus, GROUP_META)->leader;
     struct peer_ports ports = coordinator_ports(&node->cluster, member->number);
     enum node_state state = coordinator_state(&node->cluster, member->number);
-    uint32_t led = groups_led_by(node, member->number);
+    /* A group without a majority has no later leader to take the place of a dead one. */
+    uint32_t led =
+        state == NODE_DEAD || state == NODE_LEFT ? 0 : groups_led_by(node, member->number);
     *out = (struct host_member){
-        /* A group without a majority has no later leader to take the place of a dead one. */
-        .role = led > 0 && state != NODE_DEAD && state != NODE_LEFT ? "leader" : "follower",
+        .role = led > 0 ? "leader" : "follower",
         .leads_cluster = member->number == leader,
         .state = has_left ? "LEFT" : coordinator_state_name(state),
         .membership = member_state_name(member->state),

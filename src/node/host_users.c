@@ -56,10 +56,12 @@ static bool own_users_read(const struct config *config, const struct acl *acl,
     }
     acl_users_write(&parsed, out_text);
     bool fits = acl_users_fit(&parsed, out_text->size, error);
-    acl_users_free(&parsed);
     /* Only users that were read from stored lines can be shared with the next change. */
-    return fits &&
-           acl_users_read_stored(out, &acl->table, buffer_slice(out_text), &acl->users, error);
+    bool is_read =
+        fits && acl_users_read_stored(out, &acl->table, buffer_slice(out_text), &acl->users, error);
+    out->omits_default = parsed.omits_default;
+    acl_users_free(&parsed);
+    return is_read;
 }
 
 static bool stored_users_read(const struct node *node, struct slice text, struct acl_users *out,
@@ -120,6 +122,7 @@ int node_users_read(struct node *node, char *error, size_t error_size)
     if (own_users_read(node->config, node->acl, &users, &node->users_file.text, &why)) {
         bool counts = has_own_users(node->config) && !node->config->acl_rescue;
         node->users_file.state = counts ? USERS_FILE_READ : USERS_FILE_SETTLED;
+        node->users_file.omits_default = users.omits_default;
         acl_users_free(&node->acl->users);
         node->acl->users = users;
         node->acl->default_user = acl_users_find(&users, slice_from("default"));

@@ -4,6 +4,8 @@
 #include "node/users_file.h"
 
 #include "base/endian.h"
+#include "command/acl/acl.h"
+#include "command/audit/audit.h"
 #include "command/command_table.h"
 #include "io/log.h"
 #include "meta/user_list.h"
@@ -74,18 +76,39 @@ static void ignore_file(struct node *node, struct slice reason)
     node->users_file.state = USERS_FILE_SETTLED;
 }
 
+static bool is_protected(const struct acl_user *user)
+{
+    return !user->is_on || !user->needs_no_password || !acl_user_is_almighty(user);
+}
+
+static void audit_load(struct node *node)
+{
+    struct slice argv[] = { slice_from("acl"), slice_from("load") };
+    struct call call = { .command = command_resolve(ARRAY_COUNT(argv), argv),
+                         .argv = argv,
+                         .argc = ARRAY_COUNT(argv) };
+    struct audit_actor actor = { .user = slice_from("(file)"), .via = "start" };
+    (void)audit_call(&node->host, &actor, &call, 0);
+}
+
 static void compare_file(struct node *node)
 {
     struct slice stored = buffer_slice(&node->cluster.users);
     uint64_t digest = user_list_digest(buffer_slice(&node->users_file.text));
     uint64_t marked = node->cluster.meta.users_file_digest;
     node->users_file.is_edit_local = stored.size == 0 && marked != 0 && marked != digest;
+    if (node->users_file.is_edit_local) {
+        audit_load(node);
+    }
     if (stored.size == 0 || digest == user_list_digest(stored)) {
         accept_file(node);
     } else if (marked == 0) {
         ignore_file(node, slice_from("this node has no record of loading or saving its file"));
     } else if (marked == digest) {
         ignore_file(node, slice_from("the users have changed, and the file has not"));
+    } else if (node->users_file.omits_default && is_protected(node->acl->default_user)) {
+        ignore_file(node,
+                    slice_from("the file has no line for `default`, and would open that user"));
     } else {
         node->users_file.state = USERS_FILE_EDITED;
     }
@@ -154,6 +177,7 @@ void users_file_step(struct node *node)
     }
     if (file->state == USERS_FILE_LOADED) {
         accept_file(node);
+        audit_load(node);
         log_event(node->log, LOG_INFO, "users_file_loaded");
     }
 }

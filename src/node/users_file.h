@@ -30,6 +30,7 @@ struct users_file {
     struct buffer text; /* the users of the file, as they would be stored */
     uint64_t retry_ms;
     uint64_t awaited_digest; /* of the file of an ACL LOAD that has not taken effect; 0: none */
+    bool omits_default;      /* the file has no line for `default` */
     bool is_edit_local;      /* the edited file counts only because this node has no stored users */
 };
 

@@ -20,9 +20,7 @@
  * The cap is left out where members share zones: these differ in size, and what a cap would put
  * off comes back several times over when somebody leaves.
  *
- * When a member comes or goes little more moves than it takes over or leaves behind.  Measured
- * (PERFORMANCE.md) against a plain ring, bounded loads and rendezvous hashing, each of which
- * is less even or moves more.
+ * When a member comes or goes little more moves than it takes over or leaves behind.
  *
  * The meta group bears no load that counts: it is placed by the walk alone, as if it stood where
  * partition 0 does.

@@ -366,6 +366,7 @@ class Outage(harness.TestCase):
             status, _, errors = run(nodes[0].port, "backup", directory)
             self.assertEqual(status, 1)
             self.assertIn(f"not saved: {' '.join(map(str, lost))} (NOQUORUM", errors)
+            self.assertIn("backup --local", errors)
             self.assertEqual(len(glob.glob(f"{directory}/*.rdb")), 32 - len(lost))
             nodes[2].start()
             self.assertEqual(run(nodes[0].port, "backup", directory)[0], 0)

@@ -172,7 +172,11 @@ class OnNodes(harness.TestCase):
         self.assertEqual(on_all(admin, "CLIENT", "PAUSE", 600000, "WRITE"), ALL_OK)
         self.assertEqual([node.command("GET", "frozen") for node in self.nodes], ["3"] * 3)
         self.assertFalse(any(map(has_reply, writers)))
+        for text in on_all(admin, "INFO", "clients").values():
+            self.assertRegex(text, r"paused_actions:write\s+paused_timeout_milliseconds:\d{6}\s")
         self.assertEqual(on_all(admin, "CLIENT", "UNPAUSE"), ALL_OK)
+        for text in on_all(admin, "INFO", "clients").values():
+            self.assertRegex(text, r"paused_actions:none\s+paused_timeout_milliseconds:0\s")
         self.assertEqual(sorted(writer.reply() for writer in writers), [4, 5, 6])
 
     def test_a_paused_cache_evicts_only_for_the_writes_of_others(self):

@@ -44,6 +44,7 @@ class Stops(Case):
                     ("7 -a word --wait --timeout 1ms", 1, "^7 must not stop"),
                     ("8 -a word --wait", 1, "no member 8"), ("7 --wait", 1, "NOAUTH"),
                     ("7 -a wrong --wait", 1, "WRONGPASS"), ("", 2, "missing"),
+                    ("--json 7", 2, "--json does not go with"),
                     ("7 8", 2, "too many"), ("7 --any", 2, "does not go with"),
                     ("7 --timeout 1", 2, "needs --wait"), ("7 --local", 2, "only with backup")):
                 self.assert_says(server, "safe-to-stop " + words, status, pattern)
@@ -86,6 +87,12 @@ class Stops(Case):
         first.kill()
         self.assertEqual(sum(shard["keys"] for shard in third.asked("SHARDS")), 20)
         self.assertEqual(cluster.ask_until_node(third, "SET", "k", 1), "OK")
+        leader = nodes.leader_of("k")
+        leader.kill()
+        last = second if leader is third else third
+        cluster.await_true("the dead lead nothing", lambda: [
+            one["partitions_led"] for one in last.asked("NODES") if one["state"] == "DEAD"
+        ] == [0, 0])
 
     def test_a_relay_is_needed(self) -> None:
         first, second, _ = self.enterContext(cluster.Cluster(3, *OPTIONS, "--chaos", "yes")).nodes
@@ -140,6 +147,7 @@ class LocalBackup(Case):
             self.assertIn("possibly old", said)
             if status == 0:
                 break
+        self.assertIn(f"is complete: {len(VALUES)} keys in all", said)
         with harness.Server() as server:
             self.assert_says(server, f"restore {folder}", 0, "possibly old")
             self.assertEqual([server.command("GET", key) for key in VALUES],

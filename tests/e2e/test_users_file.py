@@ -63,6 +63,24 @@ class Edited(Case):
                     self.restart(node, "users_file_loaded" if is_read else "users_differ")
                     self.assertEqual(users(node), {name if is_read else "ann"})
 
+    def test_an_omission_does_not_open_default(self):
+        self.write("ann")
+        node = self.start(1)[0]
+        for rules in ("resetpass >pw", "nopass off", "on -flushall"):
+            pathlib.Path(self.path).write_text(
+                f"user ann on >ann +@all\nuser default on nopass ~* &* +@all {rules}\n", "ascii")
+            self.change(node, "LOAD")
+            self.write("bob")
+            node.kill()
+            pathlib.Path(node.log_path).write_bytes(b"")
+            node.start(wait=False)      # it refuses the PING of a stranger
+            cluster.await_true("it warns", lambda: "no line for `default`" in node.log())
+            self.assertRegex(node.command("FLUSHALL"), "^NOAUTH|^NOPERM")
+            self.assertNotIn("audit_users", node.log())
+            pathlib.Path(self.path).write_text("user default on nopass ~* &* +@all\n", "ascii")
+            self.restart(node, "users_file_loaded")
+            self.assertRegex(node.log(), r"audit_users .*\(file\).* via=start")
+
     def test_the_leader_decides(self):
         self.write("ann")
         nodes = self.start(3)

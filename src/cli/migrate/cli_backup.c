@@ -410,12 +410,16 @@ static bool left_out_fail(struct backup *backup)
     struct buffer *error = &backup->error;
     buffer_printf(error, "%u of %u partitions are saved; not saved:", backup->done,
                   backup->manifest.partitions);
-    for (uint32_t i = 0; i < backup->manifest.partitions; i++) {
+    buffer_append_text(error, backup->done == 0 ? " all" : "");
+    for (uint32_t i = 0; i < backup->manifest.partitions && backup->done > 0; i++) {
         if (backup->is_left_out[i]) {
             buffer_printf(error, " %u", i);
         }
     }
     buffer_printf(error, " (%.*s)", (int)backup->outage.size, backup->outage.data);
+    if (!backup->is_local && is_outage(buffer_slice(&backup->outage))) {
+        buffer_append_text(error, "; backup --local saves a node's own copy without a majority");
+    }
     return false;
 }
 
@@ -700,6 +704,23 @@ static void backup_free(struct backup *backup)
     mem_free(backup);
 }
 
+/* The manifest's parts are those of earlier runs. */
+static void summary_print(struct backup *backup)
+{
+    uint64_t keys = backup->all_keys;
+    bool is_continued = false;
+    for (uint32_t i = 0; i < backup->manifest.partitions; i++) {
+        const struct backup_part *part = &backup->manifest.parts[i];
+        is_continued |= part->is_there;
+        keys += part->is_there ? part->keys : 0;
+    }
+    printf("%s: %" PRIu64 " keys, %.1f MB in %.1f s\n", backup->dir, backup->all_keys,
+           (double)backup->bytes / 1e6, cli_progress_seconds(&backup->progress));
+    if (is_continued) {
+        printf("%s is complete: %" PRIu64 " keys in all\n", backup->dir, keys);
+    }
+}
+
 static bool run(struct cli *cli, const char *dir, bool is_local, bool tells)
 {
     struct backup *backup = mem_zalloc(sizeof(*backup));
@@ -723,8 +744,7 @@ static bool run(struct cli *cli, const char *dir, bool is_local, bool tells)
         backup_warn_if_old(&backup->manifest, dir);
     }
     if (is_good && tells) {
-        printf("%s: %" PRIu64 " keys, %.1f MB in %.1f s\n", dir, backup->all_keys,
-               (double)backup->bytes / 1e6, cli_progress_seconds(&backup->progress));
+        summary_print(backup);
     } else if (!is_good) {
         (void)fprintf(stderr, "minidb-cli: %.*s%s\n", (int)backup->error.size, backup->error.data,
                       is_local && backup->left_out > 0

@@ -235,7 +235,8 @@ static bool text_read(struct reader *reader, struct slice text, const char *orig
         }
         at += size + 1;
     }
-    if (acl_users_find(out, slice_from("default")) == NULL &&
+    out->omits_default = acl_users_find(out, slice_from("default")) == NULL;
+    if (out->omits_default &&
         !line_read(reader, slice_from("user default on nopass ~* &* +@all"), error)) {
         acl_users_free(out);
         return false;

@@ -16,6 +16,7 @@
 struct acl_users {
     struct acl_user **items; /* owned, with a reference to each; in the order of their names */
     uint32_t count;
+    bool omits_default;       /* the text had no line for `default` */
     struct acl_words revoked; /* hashes of options that are no passwords any more (passwords.h) */
 };
 

@@ -318,6 +318,8 @@ struct host {
     /* No writes (or nothing at all) from clients until the time: CLIENT PAUSE; 0: CLIENT UNPAUSE.
      */
     void (*pause)(struct host *host, uint64_t until_ms, bool writes_only);
+    /* What is left of the pause; 0: there is none.  May be NULL. */
+    uint64_t (*pause_left_ms)(struct host *host, bool *out_writes_only);
     /* DEBUG SLEEP: blocks the data thread.  Bounded by the caller. */
     void (*sleep)(struct host *host, uint64_t ms);
     /* DEBUG SET-ACTIVE-EXPIRE: whether due keys are proposed for removal. */

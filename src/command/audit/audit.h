@@ -31,7 +31,8 @@ struct audit {
 
 struct audit_actor {
     struct slice user, address;
-    const char *via; /* "multi", "script" or "on"; NULL: the client sent the command by itself */
+    const char
+        *via; /* "multi", "script", "start" or "on"; NULL: the client sent the command by itself */
 };
 
 /* A quick test that is false for nearly all commands that are not audited. */

@@ -373,6 +373,11 @@ static void info_clients(struct info *info)
     line_number(info, "total_blocking_keys", blocked > 0 ? blocking_keys(host, false) : 0);
     line_number(info, "total_blocking_keys_on_nokey", blocked > 0 ? blocking_keys(host, true) : 0);
     line_number(info, "pubsub_clients", subscribers);
+    bool writes_only = false;
+    uint64_t left_ms =
+        host->pause_left_ms != NULL ? host->pause_left_ms(info->ctx->host, &writes_only) : 0;
+    line_text(info, "paused_actions", left_ms == 0 ? "none" : writes_only ? "write" : "all");
+    line_number(info, "paused_timeout_milliseconds", left_ms);
 }
 
 /* Those that are over their maxmemory: partitions that they hold take no more. */
