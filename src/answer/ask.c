@@ -136,33 +136,20 @@ static void question_send(struct asks *asks, struct question *question)
     buffer_free(&question->call);
 }
 
-static void number_append(struct buffer *out, uint64_t number)
-{
-    size_t size = varint_size(number);
-    (void)varint_write(buffer_reserve(out, size), number);
-    out->size += size;
-}
-
-static void text_append(struct buffer *out, struct slice text)
-{
-    number_append(out, text.size);
-    buffer_append_slice(out, text);
-}
-
 /* The frame after its id.  False: it would exceed ASK_BYTES_MAX. */
 static bool call_write(const struct ask *ask, const struct command *command, struct buffer *out)
 {
     if (ask->caller != NULL) {
-        text_append(out, ask->caller->user);
-        text_append(out, ask->caller->address);
+        buffer_append_sized(out, ask->caller->user);
+        buffer_append_sized(out, ask->caller->address);
     }
-    text_append(out, slice_from(command_container(command)->name));
-    number_append(out, ask->argc - 1);
+    buffer_append_sized(out, slice_from(command_container(command)->name));
+    buffer_append_varint(out, ask->argc - 1);
     for (uint32_t i = 1; i < ask->argc; i++) {
         if (out->size + ask->argv[i].size > ASK_BYTES_MAX) {
             return false;
         }
-        text_append(out, ask->argv[i]);
+        buffer_append_sized(out, ask->argv[i]);
     }
     return out->size <= ASK_BYTES_MAX;
 }
