@@ -268,6 +268,14 @@ class PlainWrites(Confined):
             # Each takes 6 MiB.  The overdraft is 16 MiB, and more may be under way elsewhere.
             self.assertLessEqual(len(keys) * 6, 64 + 2 * 16)
 
+    def test_pipelined_scripts_across_groups_meet_maxmemory(self):
+        with cluster.Calm(3, "--partitions", "16", "--appendfsync", "no", "--maxmemory", "64mb",
+                          is_sharded=True) as nodes:
+            client = self.enterContext(wire.Client(nodes[0].port))
+            pads = f"return redis.call('SETRANGE', KEYS[1], {5 * MIB}, 'x')"
+            keys = self.assert_some_refused(client, ["EVAL", pads, 1, "KEY"], 40)
+            self.assertLessEqual(len(keys) * 6, 64 + 2 * 16)
+
 
 if __name__ == "__main__":
     harness.main()

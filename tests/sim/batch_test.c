@@ -222,7 +222,7 @@ TEST(a_batch_that_waits_for_long_does_not_slow_its_pool)
         buffer_printf(&text, "EXISTS %s\r\nEXISTS {%s}x\r\n", scene.p, scene.h);
     }
     CHECK_EQ(sim_client_send(clients[0], buffer_slice(&text)), text.size);
-    wait_ms(&scene.nodes, 600);
+    wait_ms(&scene.nodes, 1000);
     (void)snprintf(line, sizeof(line), "GET %%h\r\nGET %s", other);
     for (uint32_t i = 0; i < 3; i++) {
         CHECK(begins(request(&scene, scene.witness, line, 20), "$1\r\n0\r\n"));

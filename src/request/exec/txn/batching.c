@@ -68,6 +68,15 @@ void claims_set(struct txns *txns, const struct txn_request *request, struct bat
     }
 }
 
+/* It has to wait, and so do the later requests of this pass that want its keys. */
+static void claims_reserve(struct txns *txns, const struct txn_request *request)
+{
+    struct claim *claim = NULL;
+    for (struct key_walk walk = { 0 }; (claim = claim_next(txns, request, &walk)) != NULL;) {
+        claim->pass = txns->passes;
+    }
+}
+
 /* ── room ────────────────────────────────────────────────────────────────────────────────────── */
 
 /* Counts the batch for so many parts, unless the keyspace has fewer. */
@@ -151,9 +160,8 @@ static bool keys_are_free(struct txns *txns, const struct txn_request *request,
         are_free &= claim->pass != txns->passes && (claim->batch == NULL || claim->batch == *batch);
     }
     are_free &= *batch == NULL || may_join(txns, *batch, request);
-    for (struct key_walk walk = { 0 };
-         !are_free && (claim = claim_next(txns, request, &walk)) != NULL;) {
-        claim->pass = txns->passes;
+    if (!are_free) {
+        claims_reserve(txns, request);
     }
     return are_free;
 }
@@ -194,24 +202,31 @@ static struct pool *pool_of(struct txns *txns, const struct txn_request *request
                              : NULL;
 }
 
-static bool pool_gathers(struct txns *txns, const struct pool *pool)
+static bool pool_gathers(const struct pool *pool)
 {
-    uint64_t until_ms = pool->formed_ms + txn_patience_ms(txns->shard);
-    if (pool->forming != NULL || (pool->batches < POOL_BATCHES && pool->requests < POOL_REQUESTS) ||
-        txns->shard->timer_ms >= until_ms) {
-        return false;
-    }
-    txns->launch_ms = until_ms < txns->launch_ms ? until_ms : txns->launch_ms;
-    return true;
+    return pool->forming == NULL &&
+           (pool->batches >= POOL_BATCHES || pool->requests >= POOL_REQUESTS);
 }
 
-void pool_leave(struct batch *batch)
+static void pool_leave(struct batch *batch)
 {
     if (batch->pool != NULL) {
         batch->pool->batches--;
         batch->pool->requests -= batch->count;
         batch->pool = NULL;
         batch->txns->may_launch = true;
+    }
+}
+
+/* A batch that queues for its locks stays longer: more batches would only lengthen that queue. */
+void pool_leave_if_late(struct batch *batch)
+{
+    const struct shard *shard = batch->txns->shard;
+    uint64_t patience_ms = MUTANT(MUT_POOL_NEVER_LEFT) ? UINT32_MAX : txn_patience_ms(shard);
+    bool queues = batch->phase == PHASE_RUN && batch->has_locks && batch->fetches <= 1;
+    if (shard->timer_ms - batch->moved_ms >= SHARED_PATIENCES * patience_ms || batch->fetches > 1 ||
+        (!queues && shard->timer_ms - batch->round_ms >= patience_ms)) {
+        pool_leave(batch);
     }
 }
 
@@ -230,7 +245,7 @@ static struct batch *batch_new(struct txns *txns, struct list *list)
     batch->txns = txns;
     batch->pass = txns->passes;
     batch->stamp = txns_stamp(txns);
-    batch->formed_ms = txns->shard->timer_ms;
+    batch->moved_ms = txns->shard->timer_ms;
     list_init(&batch->requests);
     list_push(list, &batch->in_list);
     return batch;
@@ -259,7 +274,7 @@ static struct batch *batch_for(struct txns *txns, const struct txn_request *requ
         pool->forming->is_shared = true;
         return pool->forming;
     }
-    if (pool != NULL && pool_gathers(txns, pool)) {
+    if (pool != NULL && pool_gathers(pool)) {
         return NULL;
     }
     struct batch *batch = batch_new(txns, formed);
@@ -268,7 +283,7 @@ static struct batch *batch_for(struct txns *txns, const struct txn_request *requ
     batch->needs_locks = needs.has_locks;
     batch->pool = pool;
     if (pool != NULL) {
-        *pool = (struct pool){ batch, pool->batches + 1, pool->requests, txns->shard->timer_ms };
+        *pool = (struct pool){ batch, pool->batches + 1, pool->requests };
     }
     return batch;
 }
@@ -278,6 +293,7 @@ static void join(struct txns *txns, struct batch *batch, struct txn_request *req
 {
     batch = batch != NULL ? batch : batch_for(txns, request, formed);
     if (batch == NULL) {
+        claims_reserve(txns, request);
         return;
     }
     if (request->previous != NULL && request->previous->since_ms > request->since_ms) {
@@ -421,8 +437,7 @@ bool lanes_may_launch(const struct txns *txns)
             return true;
         }
     }
-    return (txns->may_launch && !list_is_empty(&txns->waiting)) ||
-           txns->launch_ms <= txns->shard->timer_ms;
+    return txns->may_launch && !list_is_empty(&txns->waiting);
 }
 
 /* While forward.c is full no client is read, and that time counts against no request. */
@@ -442,7 +457,6 @@ void lanes_launch(struct txns *txns)
         forward_has_room_again(txns);
     }
     txns->passes++;
-    txns->launch_ms = UINT64_MAX;
     txns->awaits_answers = false;
     for (struct list *at = txns->waiting.next, *next = NULL; at != &txns->waiting; at = next) {
         struct txn_request *request = request_at(at);
@@ -453,7 +467,6 @@ void lanes_launch(struct txns *txns)
         }
         if (UNLIKELY(forward_is_full(txns->dispatch->forward))) {
             txns->awaits_forward = true;
-            txns->launch_ms = UINT64_MAX;
             break;
         }
         request->spans |= has_lost_its_group(txns, request);

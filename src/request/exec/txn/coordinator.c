@@ -25,7 +25,7 @@
 
 enum {
     TOUCHES_IN_PATIENCE = 3,
-    SHARED_PATIENCES = 3,   /* for which a shared batch waits for locks that are not stuck */
+    ATTEMPTS_AGELESS = 8,   /* see batch_attempt */
     ATTEMPTS_BY_KEY = 2,    /* the first may only have lacked the newest indexes */
     ATTEMPT_MS_MAX = 60000, /* of fetching and running */
 };
@@ -53,9 +53,7 @@ void batch_touch(struct batch *batch)
             return;
         }
     }
-    if (shard->timer_ms - batch->formed_ms >= txn_patience_ms(shard)) {
-        pool_leave(batch);
-    }
+    pool_leave_if_late(batch);
     strand_if_unheard(batch, touch_interval_ms(shard));
     /* The decision of a pop may stay in doubt for long.  The prepared parts then ask the home, and
      * requests that wait for the batch's keys time out. */
@@ -265,7 +263,7 @@ void batch_attempt(struct batch *batch)
     }
     /* A large batch that kept its age would wound those that have queued behind it, and they
      * others in turn.  So it goes to the end of the queue, at first. */
-    if ((batch->is_shared || batch->is_plain) && batch->attempts < ATTEMPTS_LEAST) {
+    if ((batch->is_shared || batch->is_plain) && batch->attempts < ATTEMPTS_AGELESS) {
         batch->stamp = txns_stamp(txns);
     }
     batch->attempts++;
@@ -279,6 +277,8 @@ void batch_attempt(struct batch *batch)
                        ? PHASE_BY_KEY
                        : PHASE_RUN;
     batch->running = batch_first(batch);
+    batch->round_ms = txns->shard->timer_ms;
+    pool_leave_if_late(batch);
     batch->attempt_ms = txns->shard->timer_ms;
     batch->touch_ms = batch->attempt_ms + touch_interval_ms(txns->shard);
     txns->touch_ms = batch->touch_ms < txns->touch_ms ? batch->touch_ms : txns->touch_ms;
@@ -554,8 +554,10 @@ static bool gives_up(struct batch *batch)
     const struct workspace *workspace = batch->workspace;
     bool is_slow = batch->txns->shard->timer_ms - batch->attempt_ms > ATTEMPT_MS_MAX;
     bool needs_locks = !batch->has_locks && workspace->messages.size > 0;
-    bool is_crowded =
-        workspace->remote.is_full || workspace->messages.size > KEY_MESSAGES_BYTES_MAX;
+    /* Requests that make much data from few bytes meet maxmemory one at a time. */
+    bool is_crowded = workspace->growth_bytes > 2 * batch->bytes + TXN_STEP_BYTES ||
+                      workspace->remote.is_full ||
+                      workspace->messages.size > KEY_MESSAGES_BYTES_MAX;
     batch->must_part = is_crowded && (batch->count > 1 || batch->is_plain);
     batch->must_wait = !lanes_grow(batch);
     if (workspace->error == NULL && !is_slow && !needs_locks && !batch->must_part &&
@@ -785,13 +787,16 @@ static bool on_results(struct part *part, const struct step_reply *reply)
     return is_good;
 }
 
-static void on_again(struct part *part)
+static void on_again(struct part *part, const struct step_reply *reply)
 {
     struct batch *batch = part->batch;
     const struct shard *shard = batch->txns->shard;
     uint64_t waited_ms = shard->timer_ms - batch->round_ms;
-    if (batch->is_shared && (part->step != STEP_LOCK ||
-                             waited_ms >= SHARED_PATIENCES * (uint64_t)txn_patience_ms(shard))) {
+    bool is_queued = (reply->flags & STEP_IS_QUEUED) != 0;
+    batch->moved_ms = is_queued ? shard->timer_ms : batch->moved_ms;
+    if (batch->is_shared && !is_queued &&
+        (part->step != STEP_LOCK ||
+         waited_ms >= SHARED_PATIENCES * (uint64_t)txn_patience_ms(shard))) {
         abort_and_divide(batch);
     } else if (waited_ms >= shard->consensus->options.request_timeout_ms) {
         abort_with(batch, part, locked);
@@ -900,7 +905,7 @@ void part_on_reply(struct part *part)
         part->stuck_hash = load_u64(reply.body.data);
         on_stuck(part);
     } else if (reply.status == STEP_AGAIN) {
-        on_again(part);
+        on_again(part, &reply);
     } else {
         lose(batch);
     }

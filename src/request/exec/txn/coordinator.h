@@ -140,6 +140,7 @@ struct workspace {
      * latest one, and the latest one at which keys were read. */
     uint64_t now_ms, newest_ms, fetched_ms;
     uint64_t flushes;
+    uint64_t growth_bytes;                /* of the data, by the requests that have run */
     uint32_t names_allowed, names_wanted; /* partitions, in this run */
     bool is_incomplete;                   /* this run lacks the reply of a shipment */
     bool is_in_script;                    /* the command that runs is a script's call ... */
@@ -162,7 +163,6 @@ enum pool_kind { POOL_PLAIN_READS, POOL_PLAIN_WRITES, POOL_WRITES, POOL_KINDS };
 struct pool {
     struct batch *forming;      /* in this pass; or NULL */
     uint32_t batches, requests; /* under way */
-    uint64_t formed_ms;         /* the last one */
 };
 
 struct batch {
@@ -185,7 +185,8 @@ struct batch {
     bool must_part;              /* there is no room for what some of its requests write */
     bool defers_nothing;         /* a deferred call has failed */
     bool fetches_all;            /* no call is sent away */
-    uint64_t stamp, formed_ms;
+    uint64_t stamp;
+    uint64_t moved_ms; /* when it was formed, or last told that it is in a queue that moves */
     uint32_t attempts;
     uint32_t longest_run_ms;
 
@@ -211,7 +212,10 @@ struct batch {
     struct buffer failure; /* RESP3: the answer of all; empty: PHASE_ABORT ends in a new attempt */
 };
 
-enum { ATTEMPTS_LEAST = 3 }; /* of a batch, however long they take */
+enum {
+    ATTEMPTS_LEAST = 3,   /* of a batch, however long they take */
+    SHARED_PATIENCES = 3, /* for which a shared batch waits for locks that are not stuck */
+};
 
 static inline struct txn_request *batch_first(const struct batch *batch)
 {
@@ -251,7 +255,6 @@ struct txns {
     uint64_t passes;
     struct claim *claims; /* owned: by hashes of keys; NULL until the first */
     struct pool pools[POOL_KINDS];
-    uint64_t launch_ms;  /* when requests have waited long enough for their pool */
     struct known *known; /* owned: by replica->first */
     struct list batches;
     struct list replied; /* parts */
@@ -293,8 +296,8 @@ void lanes_split(struct batch *batch);
 void request_keep_apart(const struct txns *txns, const struct txn_request *request);
 /* batch NULL: those of its batch are given up. */
 void claims_set(struct txns *txns, const struct txn_request *request, struct batch *batch);
-/* No requests gather behind it any more. */
-void pool_leave(struct batch *batch);
+/* No requests gather behind a batch that takes long. */
+void pool_leave_if_late(struct batch *batch);
 /* When it has no requests left. */
 void batch_free(struct batch *batch);
 

@@ -195,7 +195,7 @@ static void note_wait(struct participant *participant, struct job *job, uint64_t
 }
 
 /* Whether older ones wait for these keys.  Of those that it holds they have wounded it already. */
-static bool must_yield(struct participant *participant, const struct job *job, uint64_t *out_hash)
+static bool must_yield(struct participant *participant, struct job *job, uint64_t *out_hash)
 {
     if (queue_goes_first(participant->dispatch, job->replica, job->step.stamp, &job->wanted) &&
         !MUTANT(MUT_QUEUE_STARVES)) {
@@ -207,6 +207,7 @@ static bool must_yield(struct participant *participant, const struct job *job, u
         if (other->step.kind == STEP_LOCK && !other->is_cancelled &&
             is_older(&other->step, job->step.stamp, job->step.id) &&
             jobs_meet(other, job, out_hash)) {
+            job->is_behind_shared = (other->step.flags & STEP_IS_SHARED) != 0;
             return true;
         }
     }
@@ -252,6 +253,7 @@ static bool is_held_by_others(struct participant *participant, struct job *job, 
             holder_free(participant, holder);
         } else {
             is_held = true;
+            job->is_behind_shared = holder->is_shared;
             note_if_stuck(participant->shard, job, holder,
                           share_at(at)->lock.keys.is_whole ? 0 : hash);
             *out_hash = hash;
@@ -273,6 +275,7 @@ static bool is_held_by_others(struct participant *participant, struct job *job, 
 
 static bool must_wait(struct participant *participant, struct job *job, uint64_t *out_hash)
 {
+    job->is_behind_shared = false;
     /* Mostly it still waits where it did last time. */
     if (job_wants(job, job->held_at) &&
         is_held_by_others(participant, job, job->held_at, out_hash)) {

@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "base/mutant.h"
 #include "command/calls.h"
-#include "command/growth.h"
 
 enum { REQUEST_COUNTED_BYTES_MAX = 64 << 10 };
 
@@ -70,11 +69,8 @@ void txns_add(struct txns *txns, const struct request *record, uint32_t flags)
     request->keeps_order = (flags & TXN_KEEPS_ORDER) != 0 && !MUTANT(MUT_PIPELINE_UNORDERED);
     request->is_alone |= (flags & TXN_IS_ALONE) != 0;
     request->is_plain = request->keeps_order && !request->spans && plain_fits(txns->shard, record);
-    /* These cost more than a round of their own. */
-    request->is_alone |=
-        request->is_plain && (record->wire_bytes > TXN_PLAIN_BYTES_MAX / 4 ||
-                              (record->command->id == COMMAND_ID_restore &&
-                               growth_of_payload(record->argv[3]) > TXN_PLAIN_BYTES_MAX / 4));
+    /* It costs more than a round of its own. */
+    request->is_alone |= request->is_plain && record->wire_bytes > TXN_PLAIN_BYTES_MAX / 4;
     if (record->conn != NULL) {
         struct conn_info *info = conn_info(record->conn);
         /* A pop's decision may stay in doubt long after `request-timeout`. */

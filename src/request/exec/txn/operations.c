@@ -7,6 +7,7 @@
 #include "base/mutant.h"
 #include "base/text.h"
 #include "command/calls.h"
+#include "command/growth.h"
 #include "command/push/push.h"
 #include "command/room.h"
 #include "command/watch.h"
@@ -32,8 +33,9 @@ struct running {
     struct buffer *results;
     struct kv *kv; /* of the step's own partition */
     uint32_t range;
-    uint64_t index;    /* of the step */
-    const char *error; /* why an operation has failed */
+    uint64_t index;       /* of the step */
+    const char *error;    /* why an operation has failed */
+    struct growth growth; /* of its requests so far */
     struct command_ctx ctx;
 };
 
@@ -213,7 +215,8 @@ static void run_metered(struct shard *shard, struct command_ctx *ctx)
     }
 }
 
-/* False: it has to be sent by itself, so that its reply can be streamed or its error undo it. */
+/* False: it has to be sent by itself, so that its reply can be streamed, its growth be held
+ * to maxmemory, or its error undo it. */
 static bool run_request(struct running *running, struct command_ctx *ctx)
 {
     struct shard *shard = running->participant->shard;
@@ -222,7 +225,17 @@ static bool run_request(struct running *running, struct command_ctx *ctx)
     if (forecast_is_needed(ctx->command, ctx->argc)) {
         bytes += forecast_reply(shard, ctx->command, ctx->argc, ctx->argv).bytes;
     }
-    if (bytes > TXN_PLAIN_BYTES_MAX) {
+    const struct slice *key = growth_kind_of(ctx->command) != GROWTH_NONE
+                                  ? command_first_key(ctx->command, ctx->argc, ctx->argv)
+                                  : NULL;
+    if (key != NULL) {
+        const struct kv *kv =
+            shard->keyspace.partitions[keyspace_partition(&shard->keyspace, *key)];
+        struct growth growth = growth_of(kv, running->growth, ctx->command, ctx->argc, ctx->argv);
+        growth.bytes = growth.bytes > GROWTH_IGNORED_BYTES ? growth.bytes : 0;
+        growth_add(&running->growth, growth);
+    }
+    if (bytes > TXN_PLAIN_BYTES_MAX || running->growth.bytes > TXN_PLAIN_BYTES_MAX) {
         return false;
     }
     ctx->now_ms = shard->now_ms;

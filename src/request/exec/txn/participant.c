@@ -9,7 +9,7 @@
 #include "io/io.h"
 #include "partition/spoiled.h"
 
-enum { TICK_MS = 10, SCRATCH_KEPT_BYTES = 256 << 10 };
+enum { TICK_MS = 10, QUEUED_PATIENCES = 2, SCRATCH_KEPT_BYTES = 256 << 10 };
 
 const char step_malformed[] =
     "ERR a node does not understand a step of this transaction: it is of another version";
@@ -172,7 +172,9 @@ enum job_outcome job_reply(struct participant *participant, const struct job *jo
         job->step.kind == STEP_LOCK && leader_full_member(participant->dispatch, job->replica) != 0;
     reply.grant = holder != NULL ? holder->grant : 0;
     reply.logged = job->is_begun ? job->index : 0;
-    reply.flags = is_full ? STEP_IS_FULL : 0;
+    bool is_queued =
+        status == STEP_AGAIN && job->is_behind_shared && (job->step.flags & STEP_IS_SHARED) != 0;
+    reply.flags = (is_full ? STEP_IS_FULL : 0) | (is_queued ? STEP_IS_QUEUED : 0);
     return reply_now(participant, job, &reply);
 }
 
@@ -266,8 +268,11 @@ static enum job_outcome job_begin(struct participant *participant, struct job *j
     enum job_outcome outcome = takes_steps(shard, job->replica)
                                    ? halves[job->step.kind].begin(participant, job)
                                    : JOB_WAITS;
+    /* A LOCK that is sent again has lost its place, and would wound those that have taken it. */
+    uint64_t patience_ms =
+        txn_patience_ms(shard) * (uint64_t)(job->is_behind_shared ? QUEUED_PATIENCES : 1);
     if (outcome == JOB_WAITS && job->step.kind != STEP_DECIDE &&
-        shard->timer_ms - job->since_ms >= txn_patience_ms(shard)) {
+        shard->timer_ms - job->since_ms >= patience_ms) {
         return job_say(participant, job, STEP_AGAIN);
     }
     return outcome;

@@ -72,6 +72,7 @@ struct job {
     uint32_t held_at;    /* the partition in which it has last found a key locked */
     uint64_t stuck_hash; /* see STEP_STUCK */
     bool has_waited;
+    bool is_behind_shared;  /* when it last had to wait */
     bool meets_stuck;       /* a holder in its way has been there for long */
     struct hash_set wanted; /* of a LOCK: the keys of all partitions together */
     struct buffer places;   /* the same, each as a struct key_place */

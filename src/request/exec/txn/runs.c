@@ -316,6 +316,7 @@ static bool keep_effects(struct workspace *workspace, const struct txn_request *
     }
     io_standby_take_back(&workspace->txns->shard->standby);
     if (fits) {
+        workspace->growth_bytes += effects->growth_bytes;
         buffer_append_slice(&workspace->messages, buffer_slice(&messages));
         buffer_append_slice(&workspace->versions, buffer_slice(&effects->versions));
     }

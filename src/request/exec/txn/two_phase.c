@@ -72,6 +72,7 @@ static void drop_told(struct participant *participant, uint32_t partition)
 /* Frees their bodies. */
 static bool records_log(struct participant *participant, struct records *records)
 {
+    ASSERT(records->count > 0);
     struct shard *shard = participant->shard;
     struct replica *replica = consensus_replica(shard->consensus, records->list[0].partition);
     for (size_t i = 0, at = 0; i < records->count; at += records->list[i++].body.size) {
@@ -523,8 +524,7 @@ static void cancel_waiting(struct participant *participant, const struct job *jo
     for (struct list *at = jobs->next; at != jobs; at = at->next) {
         struct job *other = OWNER_OF(at, struct job, in_group);
         if (other->step.kind <= STEP_PREPARE && other->partition == job->partition &&
-            (!other->is_cancelled || MUTANT(MUT_CANCELS_AGAIN)) &&
-            txn_id_equal(other->step.id, job->step.id)) {
+            !other->is_cancelled && txn_id_equal(other->step.id, job->step.id)) {
             other->is_cancelled = participant->has_news = true;
         }
     }

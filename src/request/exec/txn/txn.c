@@ -18,7 +18,7 @@ struct txns *txns_new(struct dispatch *dispatch, struct shard *shard)
     struct txns *txns = mem_zalloc(sizeof(*txns));
     txns->dispatch = dispatch;
     txns->shard = shard;
-    txns->touch_ms = txns->launch_ms = UINT64_MAX;
+    txns->touch_ms = UINT64_MAX;
     txns->known = mem_zalloc(shard->keyspace.count * sizeof(*txns->known));
     list_init(&txns->waiting);
     list_init(&txns->batches);
@@ -101,8 +101,7 @@ uint64_t txns_deadline_ms(const struct txns *txns)
         return 0;
     }
     uint64_t participant_ms = participant_deadline_ms(&txns->participant);
-    uint64_t own_ms = txns->launch_ms < txns->touch_ms ? txns->launch_ms : txns->touch_ms;
-    return participant_ms < own_ms ? participant_ms : own_ms;
+    return participant_ms < txns->touch_ms ? participant_ms : txns->touch_ms;
 }
 
 const struct txn_stats *txns_stats(const struct txns *txns)
