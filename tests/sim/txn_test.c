@@ -503,6 +503,9 @@ TEST(of_two_that_wait_for_each_other_the_older_goes_on)
     (void)request(&scene, scene.coordinator, transfer, 0);
     (void)request(&scene, scene.witness, transfer, 0);
     CHECK(begins(heard(scene.coordinator, 1000), "*2"));
+    CHECK_EQ(txns_stats(scene.home->minidb->cluster.txns)->wounds +
+                 txns_stats(scene.part->minidb->cluster.txns)->wounds,
+             1);
     CHECK(begins(heard(scene.witness, 0), "*2"));
     check_both(&scene, 2);
     several_free(&scene.nodes);
@@ -884,7 +887,8 @@ TEST(a_transaction_waits_for_its_connections_earlier_write)
 {
     struct scene scene = scene_new(51);
     stop_at(&scene, transfer, HOLDER_ACTIVE, 100);
-    (void)request(&scene, scene.witness, "SET %p 5\r\nMGET %h %p", 0);
+    (void)request(&scene, scene.witness, "SET %p 5", 2); /* so that they share no batch */
+    (void)request(&scene, scene.witness, "MGET %h %p", 0);
     CHECK(strstr(heard(scene.witness, 1000), "$1\r\n5\r\n") != NULL);
     several_free(&scene.nodes);
 }
