@@ -1,5 +1,6 @@
 /*
- * read_order_test.c — on one connection reads do not go back: in pipelines, and around transactions.
+ * read_order_test.c — on one connection reads do not go back: in pipelines, and around
+ * transactions.
  *
  * The clients of cluster_sim wait for each answer, and their followers lag for moments only.
  */
