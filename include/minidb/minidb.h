@@ -213,6 +213,59 @@ struct minidb_wants {
 void minidb_wants(const struct minidb *db, struct minidb_wants *out);
 void minidb_step(struct minidb *db);
 
+/* ── the feed of changes ─────────────────────────────────────────────────────────────────────────
+ *
+ * Everything that the cluster commits, in order, as Redis commands: docs/applications/CHANGES.md.
+ * A feed has a connection of its own.  When that breaks the feed resumes at any node, and misses
+ * and repeats nothing.  Program: examples/changes.c. */
+
+struct minidb_feed;
+
+enum { MINIDB_POSITION_SIZE = 34 }; /* of a position with the 0 behind it */
+
+/* No 0 stands behind the texts. */
+struct minidb_change {
+    unsigned database;
+    struct minidb_text key;          /* data is NULL if the command has none: FLUSHALL, FUNCTION */
+    const struct minidb_text *words; /* the command; its name is in upper case */
+    size_t count;
+};
+
+/* One or more whole transactions.  A heartbeat is a commit without changes. */
+struct minidb_commit {
+    char position[MINIDB_POSITION_SIZE]; /* a feed opened from here begins with the next commit */
+    /* Since 1970.  Of a heartbeat: the feed is complete up to this time; 0: that is not known. */
+    long long time_ms;
+    const struct minidb_change *changes; /* those that match the pattern; never a SELECT */
+    size_t count;
+    /* All commands in RESP, whatever the pattern.  They begin and end in database 0. */
+    struct minidb_text raw;
+    size_t raw_count; /* SELECT counts */
+};
+
+enum minidb_feed_event {
+    MINIDB_FEED_COMMIT,
+    MINIDB_FEED_HEARTBEAT, /* first of all, and then about once a second */
+    MINIDB_FEED_TIMEOUT,   /* nothing came in time, or a signal did; the feed goes on trying */
+    MINIDB_FEED_TOO_OLD,   /* final: the cluster does not have all commits after the position */
+    MINIDB_FEED_FAILED     /* final: the login or the right is refused, or the stream is invalid */
+};
+
+/* Takes the nodes, login and TLS of `db`, which must be closed after the feed.  from: a position;
+ * NULL: now, which the first heartbeat names.  pattern: a glob for keys, which flushes always
+ * match; NULL: everything.  Returns NULL if `from` is no position.  Does not connect yet. */
+struct minidb_feed *minidb_feed_open(const struct minidb *db, const char *from,
+                                     const char *pattern);
+void minidb_feed_close(struct minidb_feed *feed); /* NULL is allowed */
+/* Waits at most so long; -1: for ever.  *commit is valid until the next call, and NULL unless the
+ * event is a commit or a heartbeat. */
+enum minidb_feed_event minidb_feed_next(struct minidb_feed *feed, int timeout_ms,
+                                        const struct minidb_commit **commit);
+/* Why the feed has ended, or has no node at the moment; NULL: nothing is wrong. */
+const char *minidb_feed_error(const struct minidb_feed *feed);
+/* In an event loop, call minidb_feed_next with timeout 0 until it times out, then wait for this. */
+void minidb_feed_wants(const struct minidb_feed *feed, struct minidb_wants *out);
+
 #ifdef __cplusplus
 }
 #endif

@@ -8,6 +8,7 @@
  * status: 0; 1 when the server cannot be reached or answered with an error; 2 for wrong usage.
  */
 #include "cli/cli.h"
+#include "cli/changes/cli_changes.h"
 #include "cli/cli_certificates.h"
 #include "cli/cli_login.h"
 #include "cli/cli_nodes.h"
@@ -19,6 +20,7 @@
 #include "base/database.h"
 #include "base/duration.h"
 #include "base/mem.h"
+#include "base/position.h"
 #include "base/text.h"
 #include "base/version.h"
 #include "rdb/rdb_dialect.h"
@@ -87,6 +89,10 @@ static const char usage[] =
     "  --any                 in the place of NODE: whether any one member may\n"
     "  --wait                wait until it may\n"
     "  --timeout time        with --wait: give up after so long [never]\n\n"
+    "Following changes.  Exit status 3: the position is too old.\n\n"
+    "  changes               print every commit as a line of JSON, until Ctrl-C\n\n"
+    "  --from position       begin after the line that had this position [now]\n"
+    "  --match glob          only the changes of keys that match, and flushes\n\n"
     "Moving data.  What is interrupted goes on with the same command.\n\n"
     "  backup DIR            write all keys of the cluster into files, while it serves\n"
     "  restore DIR           bring them into a cluster of any size\n"
@@ -115,6 +121,7 @@ enum mode {
     MODE_LATENCY,
     MODE_LATENCY_HISTORY,
     MODE_STAT,
+    MODE_CHANGES,
     MODE_BACKUP,
     MODE_RESTORE,
     MODE_IMPORT,
@@ -341,6 +348,8 @@ static int value_option(struct options *options, const char *name, char *value)
         }
     } else if (is_one_of(name, "--from", NULL)) {
         options->move.from = value;
+    } else if (is_one_of(name, "--match", NULL)) {
+        options->move.match = value;
     } else if (!tls_option(options, name, value)) {
         return -1;
     }
@@ -370,6 +379,9 @@ static enum mode mode_of(int argc, char **argv, int at)
 {
     struct slice word = slice_from(at < argc ? argv[at] : "");
     int64_t ttl = 0;
+    if (slice_equal_nocase(word, "changes")) {
+        return MODE_CHANGES;
+    }
     if (slice_equal_nocase(word, "safe-to-stop")) {
         return MODE_STOP;
     }
@@ -379,6 +391,22 @@ static enum mode mode_of(int argc, char **argv, int at)
     bool is_command = argc - at < 2 || (argc - at > 2 && strncmp(argv[at + 1], "--", 2) != 0 &&
                                         text_to_i64(slice_from(argv[at + 2]), &ttl));
     return slice_equal_nocase(word, "restore") && !is_command ? MODE_RESTORE : MODE_COMMANDS;
+}
+
+/* -1: run; else the exit status. */
+static int changes_check(const struct options *options)
+{
+    const char *from = options->move.from;
+    struct position position;
+    if (options->operand != NULL || strcmp(options->keys.pattern, "*") != 0) {
+        return usage_error("changes takes only ", "--from POSITION and --match PATTERN");
+    }
+    if (options->database != 0 || options->move.databases != UINT32_MAX || options->is_csv) {
+        return usage_error("changes prints all databases, as JSON", "");
+    }
+    return from == NULL || position_read(slice_from(from), &position)
+               ? -1
+               : usage_error("--from takes the position of an earlier line, not ", from);
 }
 
 /* What follows `backup` and the others: options, and one operand.  -1: run; else the exit status.
@@ -401,6 +429,9 @@ static int move_parse(struct options *options, int argc, char **argv)
         if (status != 0) {
             return status > 0 ? status : usage_error("unknown or unfinished option ", next);
         }
+    }
+    if (options->mode == MODE_CHANGES) {
+        return changes_check(options);
     }
     if (options->move.follows && options->move.existing == CLI_EXISTING_KEEP) {
         return usage_error("--follow does not go with ", "--keep");
@@ -429,6 +460,9 @@ static int options_check(const struct options *options)
     }
     if ((options->stop.waits || options->stop.is_for_any) && options->mode != MODE_STOP) {
         return usage_error("--wait and --any go only with ", "safe-to-stop");
+    }
+    if (options->move.match != NULL && options->mode != MODE_CHANGES) {
+        return usage_error("--match goes only with ", "changes");
     }
     if (options->is_json && options->mode == MODE_STOP) {
         return usage_error("--json does not go with ", "safe-to-stop");
@@ -741,6 +775,8 @@ static int cli_run(struct cli *cli, const struct options *options, int argc, cha
         return cli_keys_run(cli, &options->keys);
     case MODE_PIPE:
         return cli_pipe_run(cli, /* is_bulk= */ true);
+    case MODE_CHANGES:
+        return cli_changes_run(&cli->conn, options->move.from, options->move.match);
     case MODE_STAT:
         return cli_stat_run(cli, options->interval_ms);
     case MODE_BACKUP:

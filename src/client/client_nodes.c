@@ -82,6 +82,14 @@ bool client_nodes_give(struct client_nodes *nodes, struct slice text)
     return nodes->count > 0;
 }
 
+void client_nodes_copy(struct client_nodes *to, const struct client_nodes *from)
+{
+    *to = (struct client_nodes){ .at = from->at };
+    for (uint32_t i = 0; i < from->count; i++) {
+        node_add(to, &from->list[i]);
+    }
+}
+
 void client_nodes_free(struct client_nodes *nodes)
 {
     mem_free(nodes->list);

@@ -41,6 +41,7 @@ void client_node_name(const char *host, uint16_t port, char *out, size_t size);
 
 /* "host:port", "host", "[::1]:7001"; several with spaces or commas.  False: it is none. */
 MUST_USE bool client_nodes_give(struct client_nodes *nodes, struct slice text);
+void client_nodes_copy(struct client_nodes *to, const struct client_nodes *from);
 void client_nodes_free(struct client_nodes *nodes);
 
 /* Whether an address that the node in use has named may be believed.  One that means "this machine"

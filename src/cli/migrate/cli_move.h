@@ -33,6 +33,7 @@ struct cli_move_options {
     const struct client_tls *source_tls;       /* likewise */
     const char *server;                        /* that a backup is for; NULL: minidb */
     const char *from;                          /* a backup to make that one of; NULL: the cluster */
+    const char *match;                         /* a pattern for keys; NULL: all */
 };
 
 /* Of all databases also those that have no place here: their keys are refused, and named. */

@@ -177,6 +177,9 @@ const char *cli_refusal(const struct slice *args, uint32_t count)
     if (count > 0 && is_one_of(args[0], syncs)) {
         return "streams of replication are not shown by this client";
     }
+    if (count > 0 && slice_equal_nocase(args[0], "changes")) {
+        return "the stream of changes is shown by `minidb-cli changes`";
+    }
     if (count > 0 && is_one_of(args[0], ends)) {
         return "this client's subscriptions end with Ctrl-C";
     }

@@ -201,10 +201,8 @@ static void json_escape(struct buffer *out, unsigned char byte)
     if (found != NULL) {
         buffer_append_byte(out, '\\');
         buffer_append_byte(out, to[found - from]);
-    } else if (byte < 0x20 || byte == 0x7F) {
-        buffer_printf(out, "\\u%04x", (unsigned)byte);
     } else {
-        buffer_append_byte(out, (char)byte);
+        buffer_printf(out, "\\u%04x", (unsigned)byte);
     }
 }
 
@@ -212,7 +210,12 @@ static void json_string(struct buffer *out, struct slice text)
 {
     buffer_append_byte(out, '"');
     for (size_t i = 0; i < text.size; i++) {
-        json_escape(out, (unsigned char)text.data[i]);
+        unsigned char byte = (unsigned char)text.data[i];
+        if (byte < 0x20 || byte == 0x7F || byte == '"' || byte == '\\') {
+            json_escape(out, byte);
+        } else {
+            buffer_append_byte(out, (char)byte);
+        }
     }
     buffer_append_byte(out, '"');
 }
@@ -349,6 +352,11 @@ void cli_print_cell(struct buffer *out, const struct cli_reply *reply, uint32_t 
             scalar_raw(out, reply, at);
         }
     }
+}
+
+void cli_print_json_text(struct buffer *out, struct slice text)
+{
+    json_bytes(out, text, /* is_key= */ false);
 }
 
 void cli_print_text(struct buffer *out, enum cli_style style, struct slice text)

@@ -17,6 +17,8 @@ void cli_print(struct buffer *out, enum cli_style style, const struct cli_reply 
                const struct slice *args, uint32_t count);
 /* A string as if it were a whole reply. */
 void cli_print_text(struct buffer *out, enum cli_style style, struct slice text);
+/* A string as a JSON value, without a newline. */
+void cli_print_json_text(struct buffer *out, struct slice text);
 /* One value without a newline, as it stands in a cell of a table. */
 void cli_print_cell(struct buffer *out, const struct cli_reply *reply, uint32_t node);
 

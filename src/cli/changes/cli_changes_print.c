@@ -1,0 +1,199 @@
+/*
+ * cli_changes_print.c — `minidb-cli changes`: one JSON line for each commit.
+ *
+ * A line without changes carries only a newer position.  One is printed at the start, after a
+ * quiet time and at the end, so that the reader of a rare pattern can still resume.
+ */
+#include "cli/changes/cli_changes.h"
+
+#include "base/text.h"
+#include "cli/shell/cli_print.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+enum {
+    BATCH_BYTES = 64 << 10, /* lines are gathered up to this size while more commits wait */
+    QUIET_MS = 5000,
+    STOP_MS = 2000, /* after a signal, the patience with a reader that takes nothing */
+    EXIT_TOO_OLD = 3,
+};
+
+struct printer {
+    struct minidb_feed *feed;
+    int signals;
+    struct buffer lines;
+    struct minidb_commit heartbeat;      /* the latest */
+    char position[MINIDB_POSITION_SIZE]; /* of the last line, or of --from; empty: none */
+    uint64_t written_ms;
+    bool is_lost;     /* standard error has said that the feed has no node */
+    bool is_stopping; /* a signal has come */
+    int output_error; /* an errno; 0: none */
+};
+
+static void number_print(struct buffer *out, int64_t number)
+{
+    char digits[TEXT_I64_BYTES_MAX];
+    buffer_append(out, digits, text_from_i64(number, digits));
+}
+
+static void change_print(struct buffer *out, const struct minidb_change *change)
+{
+    buffer_append_text(out, "{\"db\":");
+    number_print(out, change->database);
+    if (change->key.data != NULL) {
+        buffer_append_text(out, ",\"key\":");
+        cli_print_json_text(out, slice_make(change->key.data, change->key.size));
+    }
+    buffer_append_text(out, ",\"command\":");
+    for (size_t i = 0; i < change->count; i++) {
+        buffer_append_byte(out, i == 0 ? '[' : ',');
+        cli_print_json_text(out, slice_make(change->words[i].data, change->words[i].size));
+    }
+    buffer_append_text(out, "]}");
+}
+
+/* Prints nothing for a heartbeat whose position is not new. */
+static void commit_print(struct printer *printer, const struct minidb_commit *commit)
+{
+    struct buffer *out = &printer->lines;
+    if (strcmp(commit->position, printer->position) <= 0) {
+        return;
+    }
+    memcpy(printer->position, commit->position, sizeof(printer->position));
+    buffer_append_text(out, "{\"position\":\"");
+    buffer_append_text(out, commit->position);
+    buffer_append_text(out, "\",\"time_ms\":");
+    number_print(out, commit->time_ms);
+    buffer_append_text(out, ",\"changes\":[");
+    for (size_t i = 0; i < commit->count; i++) {
+        buffer_append(out, ",", i > 0 ? 1 : 0);
+        change_print(out, &commit->changes[i]);
+    }
+    buffer_append_text(out, "]}\n");
+}
+
+/* A pipe takes PIPE_BUF bytes whole and without blocking.  So signals are heard while the reader
+ * stalls, and only a line that is longer can be cut short. */
+static void lines_write(struct printer *printer)
+{
+    const struct buffer *lines = &printer->lines;
+    for (size_t at = 0; at < lines->size && printer->output_error == 0;) {
+        struct pollfd ready[] = { { .fd = STDOUT_FILENO, .events = POLLOUT },
+                                  { .fd = printer->signals, .events = POLLIN } };
+        if ((printer->is_stopping ? poll(ready, 1, STOP_MS) : poll(ready, 2, -1)) == 0) {
+            printer->output_error = EINTR;
+        }
+        printer->is_stopping |= ready[1].revents != 0;
+        if (ready[0].revents == 0) {
+            continue;
+        }
+        const char *from = lines->data + at;
+        size_t size = lines->size - at < PIPE_BUF ? lines->size - at : PIPE_BUF;
+        const char *last = memrchr(from, '\n', size);
+        ssize_t written =
+            write(STDOUT_FILENO, from, last != NULL ? (size_t)(last - from) + 1 : size);
+        printer->output_error = written < 0 && errno != EAGAIN && errno != EINTR ? errno : 0;
+        printer->written_ms = client_now_ms();
+        at += written > 0 ? (size_t)written : 0;
+    }
+    printer->lines.size = 0;
+}
+
+/* Waits for the feed, a signal, or the end of the pipe's reader. */
+static void await(struct printer *printer)
+{
+    const char *error = minidb_feed_error(printer->feed);
+    if (error != NULL && !printer->is_lost) {
+        (void)fprintf(stderr, "minidb-cli: %s; trying again\n", error);
+    } else if (error == NULL && printer->is_lost) {
+        (void)fputs("minidb-cli: resumed\n", stderr);
+    }
+    printer->is_lost = error != NULL;
+
+    struct minidb_wants wants;
+    minidb_feed_wants(printer->feed, &wants);
+    struct pollfd ready[] = { { .fd = STDOUT_FILENO },
+                              { .fd = printer->signals, .events = POLLIN },
+                              { .fd = wants.fd, .events = wants.events } };
+    (void)poll(ready, ARRAY_COUNT(ready), wants.timeout_ms);
+    printer->output_error = ready[0].revents != 0 ? EPIPE : 0;
+    printer->is_stopping = ready[1].revents != 0;
+}
+
+/* Returns the exit status that the feed calls for. */
+static int follow(struct printer *printer)
+{
+    while (!printer->is_stopping && printer->output_error == 0) {
+        const struct minidb_commit *commit = NULL;
+        switch (minidb_feed_next(printer->feed, 0, &commit)) {
+        case MINIDB_FEED_COMMIT:
+            commit_print(printer, commit);
+            if (printer->lines.size >= BATCH_BYTES) {
+                lines_write(printer);
+            }
+            break;
+        case MINIDB_FEED_HEARTBEAT:
+            printer->heartbeat = *commit;
+            lines_write(printer);
+            if (printer->position[0] == '\0' || client_now_ms() >= printer->written_ms + QUIET_MS) {
+                commit_print(printer, commit);
+            }
+            break;
+        case MINIDB_FEED_TIMEOUT:
+            if (printer->lines.size > 0) {
+                lines_write(printer);
+            } else {
+                await(printer);
+            }
+            break;
+        case MINIDB_FEED_TOO_OLD:
+            return EXIT_TOO_OLD;
+        case MINIDB_FEED_FAILED:
+            return EXIT_FAILURE;
+        }
+    }
+    return EXIT_SUCCESS;
+}
+
+int cli_changes_run(struct cli_conn *conn, const char *from, const char *pattern)
+{
+    struct printer printer = { .feed = cli_changes_open(conn, from, pattern),
+                               .written_ms = client_now_ms() };
+    if (printer.feed == NULL) {
+        (void)fprintf(stderr, "minidb-cli: not an address: %s\n", conn->host);
+        return EXIT_FAILURE;
+    }
+    cli_conn_close(conn);
+    (void)snprintf(printer.position, sizeof(printer.position), "%s", from != NULL ? from : "");
+    sigset_t signals;
+    (void)sigemptyset(&signals);
+    (void)sigaddset(&signals, SIGINT);
+    (void)sigaddset(&signals, SIGTERM);
+    printer.signals = signalfd(-1, &signals, SFD_CLOEXEC);
+    (void)sigaddset(&signals, SIGPIPE);
+    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+
+    int status = follow(&printer);
+    commit_print(&printer, &printer.heartbeat);
+    lines_write(&printer);
+    if (status != EXIT_SUCCESS) {
+        (void)fprintf(stderr, "minidb-cli: %s%s\n",
+                      status == EXIT_TOO_OLD ? "the position is too old: " : "",
+                      minidb_feed_error(printer.feed));
+    } else if (printer.output_error != 0 && printer.output_error != EPIPE) {
+        (void)fprintf(stderr, "minidb-cli: cannot write the changes: %s\n",
+                      strerror(printer.output_error));
+        status = EXIT_FAILURE;
+    }
+    (void)close(printer.signals);
+    buffer_free(&printer.lines);
+    minidb_feed_close(printer.feed);
+    return status;
+}
