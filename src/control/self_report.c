@@ -128,7 +128,10 @@ static void objection_write(const struct cluster *cluster, const struct replica 
 {
     struct raft_peer_view view = { .match = 0 };
     (void)raft_peer(replica->raft, node, &view);
-    if (is_far_behind(replica, view.match) || view.is_suspect) {
+    /* A voter without the newest configuration would ask the former members for their votes. */
+    uint64_t config_index = 0;
+    (void)raft_config(replica->raft, &config_index);
+    if (is_far_behind(replica, view.match) || view.is_suspect || view.match < config_index) {
         buffer_printf(out, " is at entry %" PRIu64 " of %" PRIu64 " in group %s", view.match,
                       replica->window_last, group_name(replica->group).text);
     } else if (!coordinator_peer_is_close(cluster, replica, node, COORDINATOR_READY_ENTRIES)) {

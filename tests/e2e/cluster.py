@@ -16,6 +16,7 @@ the write open: it may take effect at any later time, or never.
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import socket
@@ -125,6 +126,21 @@ class Node:
                 and all(one["state"] == "ALIVE" for one in self.asked("NODES")
                         if one["membership"] == "ACTIVE" and one["id"] in self.cluster.names())
                 and "raft_groups_suspect:0" in self.command("INFO", "raft"))
+
+    def changes_voters(self):
+        """Whether a group that it leads is in a joint configuration, or a voter may think so.
+        SHARDS shows neither that nor forgotten voters.  Released programs make no report."""
+        return bool(re.search(r"(?m)^(incoming|outgoing|voter \(forgotten|voter \S+ is at entry)",
+                              self.command("CLUSTER", "REPORT")))
+
+    def await_dispensable(self):
+        """Until every group, also the meta group, keeps a majority without this node."""
+        done = subprocess.run(
+            [harness.MINIDB_CLI, "-h", self.host, "-p", str(self.port), "safe-to-stop",
+             f"n{self.number}", "--wait", "--timeout", str(harness.WAIT_S)],
+            capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise RuntimeError(done.stdout + done.stderr)
 
 
 class Error(str):
@@ -256,7 +272,8 @@ class Cluster:
                         and all(len(role) == copies and role.count("learner") == learners
                                 for role in roles)
                         and (all(node.follows(shards[0]) for node in self.running()) if is_one
-                             else len(spread) == len(self.running()) - learners)):
+                             else len(spread) == len(self.running()) - learners)
+                        and not any(node.changes_voters() for node in self.running())):
                     return spread
             except FAILURES:
                 pass

@@ -176,6 +176,7 @@ class Copies(harness.TestCase):
             nodes[2].start()
             nodes.wait_settled()
             keys = write(nodes[1], "key", 500)
+            nodes[0].await_dispensable()
             nodes[0].stop()
             put_back(nodes[0], copy)
             for _ in range(2):      # a service manager tries again

@@ -120,6 +120,7 @@ class Membership(harness.TestCase):
                 await_true("all know", lambda n=node: n.command(
                     "CONFIG", "GET", "CLUSTER", "down-*")[1] == "2")
             nodes[0].command("SET", "k", "v")
+            nodes[3].await_dispensable()
             nodes[3].kill()
             await_true("n4 is down", lambda: members(nodes[0])["n4"]["membership"] == "DOWN")
             await_true("others hold all", lambda: all("n4" not in h for h in replicas(nodes[0])))
@@ -130,17 +131,20 @@ class Membership(harness.TestCase):
 
     def test_forgetting_the_dead(self):
         with cluster.Cluster(4) as nodes:
+            nodes[3].await_dispensable()
             kill_for_all_to_see(nodes, nodes[3])
             self.assertEqual(at_any(nodes, "CLUSTER", "FORGET", "n4"), "OK")
             for node in nodes.nodes[:3]:
                 await_true("n4 is gone", lambda n=node: "n4" not in members(n))
             await_true("three vote", lambda: all(
                 voting == {"n1", "n2", "n3"} for voting in voters(nodes[0])))
+            nodes[2].await_dispensable()    # SHARDS omits n4, which may still be an outgoing voter
             kill_for_all_to_see(nodes, nodes[2])
             self.assertIn("with two nodes left", at_any(nodes, "CLUSTER", "FORGET", "n3"))
 
     def test_a_forgotten_node_is_told_and_ends(self):
         with cluster.Cluster(4) as nodes:
+            nodes[3].await_dispensable()
             kill_for_all_to_see(nodes, nodes[3])
             self.assertEqual(at_any(nodes, "CLUSTER", "FORGET", "n4"), "OK")
             for node in nodes.nodes[:3]:
@@ -158,11 +162,13 @@ class Membership(harness.TestCase):
         """Of three: nothing is asked of anybody but to start it."""
         with cluster.Cluster(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "k", "v"), "OK")
+            nodes[1].await_dispensable()
             nodes[1].kill()
             shutil.rmtree(nodes[1].directory)
             nodes[1].start()
             nodes.wait_settled()
             self.assertEqual(nodes[0].command("SET", "k", "w"), "OK")
+            nodes[0].await_dispensable()
             nodes[0].kill()
             await_true("two go on", lambda: nodes[1].command("SET", "l", "w") == "OK")
             self.assertEqual(nodes[2].command("GET", "k"), "w")
@@ -171,6 +177,7 @@ class Membership(harness.TestCase):
         """It has founded the cluster without a seed; now it needs one, as the manual says."""
         with cluster.Cluster(3) as nodes:
             self.assertEqual(nodes[0].command("SET", "k", "v"), "OK")
+            nodes[0].await_dispensable()
             nodes[0].kill()
             shutil.rmtree(nodes[0].directory)
             nodes[0].options = ["--seed", f"127.0.0.1:{nodes[1].cluster_port}"]
@@ -178,6 +185,7 @@ class Membership(harness.TestCase):
             nodes.wait_settled()
             self.assertEqual(set(members(nodes[0])), {"n1", "n2", "n3"})
             self.assertEqual(nodes[0].command("GET", "k"), "v")
+            nodes[1].await_dispensable()
             nodes[1].kill()
             await_true("two go on", lambda: nodes[0].command("SET", "k", "w") == "OK")
 

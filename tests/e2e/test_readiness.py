@@ -135,6 +135,9 @@ class Readiness(harness.TestCase):
             node.start()
         self.await_ready(*nodes[3:])
         nodes.wait_settled()
+        cluster.await_true("nothing moves", lambda: all(
+            (moves := node.asked("MIGRATE STATUS"))["running"] + moves["waiting"] == 0
+            and not node.changes_voters() for node in nodes.nodes))
         for node in nodes[3:]:
             node.kill()
         cluster.await_true("some groups are down", lambda: all(

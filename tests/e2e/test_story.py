@@ -43,6 +43,7 @@ class Log(harness.TestCase):
 
             held = sum('"n3"' in json.dumps(first.json({"command": f"REPLICAS k{i}"})["data"])
                        for i in range(200))
+            third.await_dispensable()
             third.kill()
             shutil.rmtree(third.directory)
             since = len(events(third))

@@ -5,6 +5,9 @@
  */
 #include "several.h"
 
+#include "command/admin/stop_rule.h"
+#include "control/self_report.h"
+
 enum { KEYS = 100 };
 
 static void write_keys(struct machine *machine)
@@ -71,6 +74,55 @@ TEST(a_partition_of_which_nothing_is_known_may_need_it)
     stop(asked);
     start(asked);
     end_refused(&nodes, asked, away);
+}
+
+static bool may_stop(const struct several *nodes, const struct machine *machine)
+{
+    struct stop_facts *facts = stop_facts_new();
+    struct buffer text = { 0 };
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        self_report_write(&nodes->machines[i]->minidb->cluster, &text);
+        stop_facts_add(facts, slice_from(sim_node_name(nodes->machines[i]->node)),
+                       buffer_slice(&text));
+        text.size = 0;
+    }
+    bool is_safe = stop_is_safe(facts, slice_from(sim_node_name(machine->node)), &text);
+    buffer_free(&text);
+    stop_facts_free(facts);
+    return is_safe;
+}
+
+static bool is_joint_on(const struct several *nodes, const struct machine *machine)
+{
+    return raft_config_is_joint(raft_config(replica_on(nodes, machine)->raft, &(uint64_t){ 0 }));
+}
+
+/* The outgoing half of the followers' configuration has no majority without the leader. */
+TEST(a_leader_must_not_stop_until_its_followers_know_that_the_forgotten_node_is_out)
+{
+    struct several nodes = several_with(3, 4, (const char *const[]){ "groups", "1", NULL });
+    cut_off(&nodes, nodes.second);
+    wait_ms(&nodes, 10000);
+    CHECK(begins(ASK(nodes.leader, "CLUSTER", "FORGET", sim_node_name(nodes.second->node)), "+OK"));
+    for (uint32_t i = 0; i < 1000000 && !is_joint_on(&nodes, nodes.first); i++) {
+        pass(nodes.leader, SECOND / 100000, /* until_answer= */ false);
+    }
+    for (uint32_t i = 0; i < 1000000 && is_joint_on(&nodes, nodes.leader); i++) {
+        pass(nodes.leader, SECOND / 1000000, /* until_answer= */ false);
+    }
+    CHECK(is_joint_on(&nodes, nodes.first) && is_joint_on(&nodes, nodes.outsider));
+    struct buffer report = { 0 };
+    char objection[48];
+    self_report_write(&nodes.leader->minidb->cluster, &report);
+    buffer_append_byte(&report, '\0');
+    (void)snprintf(objection, sizeof(objection), "voter %s is at entry",
+                   sim_node_name(nodes.first->node));
+    CHECK(strstr(report.data, objection) != NULL);
+    buffer_free(&report);
+    CHECK(!may_stop(&nodes, nodes.leader));
+    wait_ms(&nodes, 10000);
+    CHECK(may_stop(&nodes, nodes.leader));
+    several_free(&nodes);
 }
 
 TEST_MAIN
