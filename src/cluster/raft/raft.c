@@ -50,6 +50,9 @@ void raft_step(struct raft *raft, const struct raft_input *input, struct raft_ou
     case RAFT_INPUT_LEARN:
         raft_learn(raft, input->snapshot_done.snapshot);
         break;
+    case RAFT_INPUT_COMMITTED:
+        raft_on_committed(raft, input->committed.index, input->committed.term);
+        break;
     case RAFT_INPUT_TRANSFER:
         output->result = raft_transfer(raft, input->transfer.target);
         break;

@@ -80,8 +80,9 @@ enum raft_input_kind {
     RAFT_INPUT_PERSISTED,     /* this output and all before it are durable */
     RAFT_INPUT_SNAPSHOT_DONE, /* the wanted snapshot is received, verified and durable (or failed)
                                */
-    RAFT_INPUT_LEARN,    /* snapshot_done: a committed state, of a group that this one is not in */
-    RAFT_INPUT_TRANSFER, /* leader: hand leadership to this voter */
+    RAFT_INPUT_LEARN,     /* snapshot_done: a committed state, of a group that this one is not in */
+    RAFT_INPUT_COMMITTED, /* leader: a snapshot proves that this entry is committed */
+    RAFT_INPUT_TRANSFER,  /* leader: hand leadership to this voter */
     RAFT_INPUT_CONFCHANGE, /* leader: change the members to these */
     RAFT_INPUT_COMPACT,    /* a snapshot is durable; entries <= index may be forgotten */
     RAFT_INPUT_VACATE,     /* a leader said that this replica is no member: forget everything */
@@ -113,6 +114,9 @@ struct raft_input {
             const struct raft_snapshot *snapshot; /* as it was wanted */
             bool has_failed;
         } snapshot_done;
+        struct {
+            uint64_t index, term;
+        } committed;
         struct {
             uint64_t target;
         } transfer;

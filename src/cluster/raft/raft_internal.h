@@ -179,6 +179,7 @@ bool raft_has_committed_in_term(const struct raft *raft);
 void raft_compact(struct raft *raft, uint64_t index, const struct raft_snapshot *snapshot);
 void raft_offer_snapshot(struct raft *raft, uint32_t i);
 void raft_on_snapshot(struct raft *raft, const struct raft_message *message);
+void raft_on_committed(struct raft *raft, uint64_t index, uint64_t term);
 void raft_learn(struct raft *raft, const struct raft_snapshot *snapshot);
 void raft_snapshot_done(struct raft *raft, const struct raft_snapshot *snapshot, bool has_failed);
 

@@ -106,6 +106,14 @@ void raft_snapshot_done(struct raft *raft, const struct raft_snapshot *snapshot,
     raft->must_reset_log = true;
 }
 
+/* An earlier leader has committed the entry, so no replicas are counted, whatever its term. */
+void raft_on_committed(struct raft *raft, uint64_t index, uint64_t term)
+{
+    if (raft->role == RAFT_LEADER && raft_log_matches(&raft->log, index, term)) {
+        raft_commit_to(raft, index);
+    }
+}
+
 /* No leader has offered it, so none is owed word of it: an acknowledgement says that the log is
  * that leader's. */
 void raft_learn(struct raft *raft, const struct raft_snapshot *snapshot)

@@ -158,7 +158,7 @@ static void fetch_ask(struct snapshot_transfers *transfers, struct fetch *fetch)
         return;
     }
     store_u16(to, (uint16_t)fetch->partition);
-    store_u64(to + 2, fetch->wanted_index);
+    store_u64(to + 2, fetch->asked_index);
     const struct keyspace *keyspace = &transfers->shard->keyspace;
     if (fetch->partition != GROUP_META && may_take_delta(transfers, fetch)) {
         fetch->since = shard_applied(transfers->shard, fetch->partition);
@@ -189,7 +189,7 @@ static bool fetch_on_begin(struct snapshot_transfers *transfers, struct fetch *f
         .time_ms = load_u64(body.data + 18),
     };
     struct slice aux = slice_make(body.data + BEGIN_HEADER_BYTES, body.size - BEGIN_HEADER_BYTES);
-    if (fetch->meta.index < fetch->wanted_index || fetch->meta.index >= RAFT_WIRE_POSITION_LIMIT ||
+    if (fetch->meta.index < fetch->asked_index || fetch->meta.index >= RAFT_WIRE_POSITION_LIMIT ||
         fetch->meta.term >= RAFT_WIRE_POSITION_LIMIT) {
         return false;
     }
@@ -298,6 +298,10 @@ static void fetch_on_frame(struct snapshot_transfers *transfers, struct fetch *f
     switch (event->frame_kind) {
     case PEER_FRAME_SNAPSHOT_BEGIN:
         is_good = fetch_on_begin(transfers, fetch, event->body, event->flags);
+        if (is_good && fetch->meta.index < fetch->wanted_index) {
+            fetch_end(transfers, fetch, jobs_keep_own(transfers, fetch) ? FETCHED : FETCH_REFUSED);
+            return;
+        }
         break;
     case PEER_FRAME_SNAPSHOT_BLOCK:
         is_good = fetch_on_block(fetch, event->body);

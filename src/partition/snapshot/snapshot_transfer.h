@@ -13,6 +13,10 @@
  * the oldest.  The leader keeps its log meanwhile (replication/retention.c).  A partition that
  * recovery found missing is fetched in the same way, from any member, and raft is not involved.
  *
+ * A transfer must not wait for a commit, which may need this follower.  After a transfer that broke
+ * off, a partition can be ahead of the next leader's commit index.  A follower keeps
+ * such a partition.  A leader takes it as proof of the commit, applies that far, and then sends it.
+ *
  * A follower that still has an earlier state of the partition gets only what differs, a delta
  * (snapshot_delta.h).  That is another way to fill the keyspace beside the served one; from
  * the file on all is the same.  After a delta that failed, for whatever reason, it asks for all.

@@ -82,8 +82,9 @@ struct fetch {
     uint32_t partition; /* or GROUP_META */
     struct replica *replica;
     uint64_t link;
-    uint64_t from; /* the node */
-    uint64_t wanted_index;
+    uint64_t from;         /* the node */
+    uint64_t asked_index;  /* a sender that has applied less refuses */
+    uint64_t wanted_index; /* an older state does not replace the partition */
     struct snapshot_meta meta;
     struct raft_config config;
     struct sessions sessions;
@@ -175,6 +176,10 @@ static inline uint64_t digest_add(uint64_t digest, uint32_t crc)
 bool jobs_next(struct snapshot_transfers *transfers, struct fetch *fetch);
 bool jobs_have_work(const struct snapshot_transfers *transfers);
 uint64_t jobs_deadline_ns(const struct snapshot_transfers *transfers);
+
+/* The sender's BEGIN names a state before `wanted_index`.  True: the partition stays as it is, and
+ * counts as fetched at the sender's position.  A damaged one is left to a later repair. */
+MUST_USE bool jobs_keep_own(struct snapshot_transfers *transfers, const struct fetch *fetch);
 
 /* The fetch is verified and durable; what it brought is taken over, or left to be freed. */
 void jobs_on_fetched(struct snapshot_transfers *transfers, struct fetch *fetch);

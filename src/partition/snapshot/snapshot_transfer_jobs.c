@@ -176,6 +176,7 @@ static void job_take(struct snapshot_transfers *transfers, struct fetch_job *job
                              .partition = partition,
                              .replica = replica,
                              .from = job->from,
+                             .asked_index = job->is_repair ? wanted : job->wanted_index,
                              .wanted_index = wanted,
                              .writer = fetch->writer };
 }
@@ -254,14 +255,33 @@ static bool may_go_ahead(const struct snapshot_transfers *transfers, const struc
     return fetch->meta.index >= (group->is_damaged ? group->missed_index : fetch->replica->applied);
 }
 
-void jobs_on_fetched(struct snapshot_transfers *transfers, struct fetch *fetch)
+static void job_note_position(struct fetch_job *job, const struct fetch *fetch)
 {
-    struct fetch_job *job = fetch->job;
-    bool is_adopted = false;
     if (job->oldest.index == 0 || fetch->meta.index < job->oldest.index) {
         job->oldest = (struct raft_snapshot){ fetch->meta.index, fetch->meta.term, fetch->config };
         job->end = group_aux_place(buffer_slice(&fetch->aux)).end;
     }
+}
+
+bool jobs_keep_own(struct snapshot_transfers *transfers, const struct fetch *fetch)
+{
+    ASSERT(!fetch->job->is_repair && fetch->replica->width > 1);
+    const struct group *group = &transfers->shard->groups[fetch->partition];
+    bool is_durable = transfers->dir == NULL || group->snapshot_index >= group->base_index;
+    bool is_same_history = group->base_term >= fetch->meta.term;
+    if (!group->is_damaged && !(is_durable && is_same_history)) {
+        return false;
+    }
+    job_note_position(fetch->job, fetch);
+    refuse_all(transfers->consensus, fetch->replica);
+    return true;
+}
+
+void jobs_on_fetched(struct snapshot_transfers *transfers, struct fetch *fetch)
+{
+    struct fetch_job *job = fetch->job;
+    bool is_adopted = false;
+    job_note_position(job, fetch);
     if (job->is_repair || fetch->replica->width > 1) {
         is_adopted = may_go_ahead(transfers, fetch);
         if (is_adopted && !job->is_repair) {

@@ -139,6 +139,18 @@ static bool is_disputed(const struct snapshot_transfers *transfers, uint32_t par
            !MUTANT(MUT_DISPUTE_COPIED);
 }
 
+/* A partition that is ahead of its group can be sent when the group has caught up with it. */
+static void catch_up(struct snapshot_transfers *transfers, struct replica *replica,
+                     uint32_t partition)
+{
+    if (partition != GROUP_META && !replica_is_whole(replica)) {
+        const struct group *group = &transfers->shard->groups[partition];
+        consensus_step(transfers->consensus, replica,
+                       (struct raft_input){ .kind = RAFT_INPUT_COMMITTED,
+                                            .committed = { group->base_index, group->base_term } });
+    }
+}
+
 void sending_on_ask(struct snapshot_transfers *transfers, const struct peer_event *event)
 {
     uint32_t partition = event->body.size == 10 ? load_u16(event->body.data) : GROUP_WIDE;
@@ -149,6 +161,7 @@ void sending_on_ask(struct snapshot_transfers *transfers, const struct peer_even
     } else if (replica->applied < load_u64(event->body.data + 2) ||
                is_damaged(transfers, partition)) {
         refuse(transfers, event->link, "this replica is behind as well");
+        catch_up(transfers, replica, partition);
     } else if (is_disputed(transfers, partition)) {
         refuse(transfers, event->link, "the replicas differ and no majority agrees: see VERIFY");
     } else if (sending_of(transfers, /* a free one: */ 0) == NULL ||
