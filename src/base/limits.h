@@ -67,6 +67,7 @@ enum {
     USERS_STORED_BYTES_MAX = USERS_BYTES_MAX + USERS_MAX + 64, /* all `off`, and a revision */
     USER_BYTES_MAX = 128 << 10,    /* by ACL SETUSER: each new rule is compared with all others */
     USER_LINE_BYTES_MAX = 1 << 20, /* one user in a file */
+    USER_CHANGES_KEPT_MAX = 256,   /* for copies that a cluster client sends to other nodes */
 
     /* Handshakes of TLS (io/tls/io_tls.h): each holds about 50 KiB, and costs a signature. */
     TLS_HANDSHAKE_MS = 10000,

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """slot-port-per-node: a client that asks every node and adds up gets what the plain port says."""
 
+import hashlib
 import os
 import subprocess
 import threading
@@ -118,6 +119,39 @@ class OneGroup(harness.TestCase):
         sha, = self.fan_out("SCRIPT", "LOAD", "return 7")
         self.assertEqual(self.fan_out("EVALSHA", sha, 0), {7})
 
+    @harness.needs("redis-server")
+    def test_every_node_changes_a_user_as_a_redis_of_its_own_would(self) -> None:
+        server = self.enterContext(harness.Server(kind="redis"))
+        witness = self.enterContext(cluster.Connection(self.nodes[0], 30, server.port))
+        clients = [self.connect(node) for node in self.nodes.nodes]
+
+        def shown(client: Any) -> Any:
+            user = client.command("ACL", "GETUSER", "bob")
+            return user and (user[user.index("passwords") + 1], len(user[-1]))
+        for is_at_once in (False, True):
+            for line in ("SETUSER bob on >a >b (+get ~a)", "SETUSER bob <a", "SETUSER bob <a",
+                         "SETUSER bob <typo", "SETUSER bob !" + hashlib.sha256(b"b").hexdigest(),
+                         "SETUSER bob (+set ~b)", "SETUSER bob (+set ~b)", "SETUSER bob ~c allkeys",
+                         "DELUSER bob nobody", "DELUSER bob nobody"):
+                words = "ACL", *line.split()
+                clients.append(clients.pop(0))
+                for client in clients if is_at_once else ():
+                    client.send(*words)
+                replies = [one.reply() if is_at_once else one.command(*words) for one in clients]
+                wanted = witness.command(*words)
+                # An error of Redis quotes the password before its colon.
+                self.assertEqual({str(reply).rsplit(":", 1)[-1] for reply in replies},
+                                 {str(wanted).rsplit(":", 1)[-1]}, line)
+                self.assertEqual(shown(clients[-1]), shown(witness), line)
+
+    def test_no_change_of_a_user_is_mistaken_for_a_copy(self) -> None:
+        for line in "SETUSER cy <word", "SETUSER cy off", "DELUSER cy":
+            for node in self.nodes.nodes:
+                self.assertEqual(node.command("ACL", "SETUSER", "cy", "on", ">word"), "OK")
+                self.assertIn(self.connect(node).command("ACL", *line.split()), ("OK", 1))
+                self.assertRegex(node.command("AUTH", "cy", "word"), "^WRONGPASS")
+        self.assertEqual(self.nodes[0].command("ACL", "DELUSER", "cy"), 0)
+
     def test_functions_are_saved_by_redis_cli(self) -> None:
         self.nodes[0].command("FUNCTION", "LOAD", "REPLACE", CODE)
         self.addCleanup(self.nodes[0].command, "FUNCTION", "FLUSH")
@@ -141,6 +175,8 @@ class OneGroup(harness.TestCase):
                     if any(replica[1] == node.slot_port for replica in row[3:])}
         node.command("FAILOVER")
         harness.await_true("it is a replica", lambda: bool(its_masters()))
+        harness.await_true("all know the new leaders", lambda: 1 == len({
+            tuple(shard["leader"] for shard in one.asked("SHARDS")) for one in self.nodes.nodes}))
         port, = its_masters()
         with redis.Redis(port=port) as master, redis.Redis(port=node.slot_port) as replica:
             keys = sorted(master.keys())
@@ -183,7 +219,8 @@ class DeposedMaster(harness.TestCase):
     def test_it_does_not_report_what_overwrites_its_entries(self) -> None:
         nodes = self.enterContext(cluster.Cluster(
             3, "--partitions", "16", "--slot-port-per-node", "yes", "--chaos", "yes",
-            "--notify-keyspace-events", "K$", has_slot_ports=True, is_sharded=True, is_steady=True))
+            "--notify-keyspace-events", "K$", "--election-timeout-ms", "2000",
+            has_slot_ports=True, is_sharded=True, is_steady=True))
         old, other, _ = nodes.nodes
         nodes.hand_to(old)
         self.assertEqual(old.command("FAULT", "PARTITION", "ALL"), "OK")

@@ -11,6 +11,7 @@
  */
 #pragma once
 
+#include "command/acl/copies.h"
 #include "command/acl/denials.h"
 #include "command/acl/logins.h"
 #include "command/acl/passwords.h"
@@ -28,6 +29,7 @@ struct acl {
     bool takes_certificates;             /* tls-auth-clients-user */
     struct acl_denials denials;
     struct acl_logins logins;
+    struct acl_changes changes;
 };
 
 /* With `default` alone. */

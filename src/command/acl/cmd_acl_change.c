@@ -88,10 +88,11 @@ static struct slice marked_hash(struct arena *arena, char mark, const char hash[
 
 /* ">password" becomes "#hash", and "<password" "!hash".  The rules of `default` follow a word
  * "=hash" for each password among this node's options, which the leader may not have. */
-static void pass_on_hashed(struct command_ctx *ctx)
+static void passwords_hash(struct command_ctx *ctx, struct acl_copy *copy)
 {
     char hashes[ACL_OPTIONS][ACL_HASH_DIGITS];
-    uint32_t options = changes_options(ctx) ? acl_option_hashes(ctx->host, hashes) : 0;
+    uint32_t options =
+        changes_options(ctx) && !copy->is_passed_on ? acl_option_hashes(ctx->host, hashes) : 0;
     struct slice *argv = arena_alloc(ctx->arena, (ctx->argc + options) * sizeof(*argv));
     uint32_t argc = 3;
     memcpy(argv, ctx->argv, argc * sizeof(*argv));
@@ -106,8 +107,8 @@ static void pass_on_hashed(struct command_ctx *ctx)
         }
         argv[argc++] = word;
     }
-    ctx->asked.argc = argc;
-    ctx->asked.argv = argv;
+    copy->argc = argc;
+    copy->argv = argv;
 }
 
 static bool rules_apply(struct command_ctx *ctx, struct acl_users *users, struct buffer *error)
@@ -171,6 +172,7 @@ static size_t user_bytes(const struct acl_users *users, struct slice name)
 /* ACL SETUSER name [rule ...] */
 void acl_setuser_command(struct command_ctx *ctx)
 {
+    struct acl_copy copy = acl_copy_take(ctx);
     if (!acl_name_is_good(ctx->argv[2])) {
         reply_error(ctx->reply, ctx->argv[2].size == 0
                                     ? "ERR Usernames can't be empty"
@@ -184,8 +186,9 @@ void acl_setuser_command(struct command_ctx *ctx)
         too_long_reply(ctx);
         return;
     }
+    passwords_hash(ctx, &copy);
     if (!is_decided_here(ctx)) {
-        pass_on_hashed(ctx);
+        acl_copy_pass_on(ctx, &copy);
         return;
     }
     struct acl_users users;
@@ -194,7 +197,10 @@ void acl_setuser_command(struct command_ctx *ctx)
     }
     struct buffer error = { 0 };
     size_t before = user_bytes(&users, ctx->argv[2]); /* a file may have made it longer */
-    if (!rules_apply(ctx, &users, &error)) {
+    int64_t reply = -1;
+    if (acl_copy_is_done(ctx, &copy, &users, &reply)) {
+        users_propose(ctx, &users, reply);
+    } else if (!rules_apply(ctx, &users, &error)) {
         acl_users_free(&users);
         error_reply(ctx, &error);
     } else if (user_bytes(&users, ctx->argv[2]) >
@@ -202,7 +208,8 @@ void acl_setuser_command(struct command_ctx *ctx)
         acl_users_free(&users);
         too_long_reply(ctx);
     } else {
-        users_propose(ctx, &users, -1);
+        acl_copy_remember(ctx, &copy, &users, reply);
+        users_propose(ctx, &users, reply);
     }
 }
 
@@ -224,6 +231,7 @@ void acl_passwords_propose(struct command_ctx *ctx, struct slice hashes)
 /* ACL DELUSER name [name ...] */
 void acl_deluser_command(struct command_ctx *ctx)
 {
+    struct acl_copy copy = acl_copy_take(ctx);
     for (uint32_t i = 2; i < ctx->argc; i++) {
         if (slice_equal(ctx->argv[i], slice_from("default"))) {
             reply_error(ctx->reply, "ERR The 'default' user cannot be removed");
@@ -231,6 +239,7 @@ void acl_deluser_command(struct command_ctx *ctx)
         }
     }
     if (!is_decided_here(ctx)) {
+        acl_copy_pass_on(ctx, &copy);
         return;
     }
     struct acl_users users;
@@ -238,8 +247,11 @@ void acl_deluser_command(struct command_ctx *ctx)
         return;
     }
     int64_t count = 0;
-    for (uint32_t i = 2; i < ctx->argc; i++) {
-        count += acl_users_remove(&users, ctx->argv[i]);
+    if (!acl_copy_is_done(ctx, &copy, &users, &count)) {
+        for (uint32_t i = 2; i < ctx->argc; i++) {
+            count += acl_users_remove(&users, ctx->argv[i]);
+        }
+        acl_copy_remember(ctx, &copy, &users, count);
     }
     users_propose(ctx, &users, count);
 }
