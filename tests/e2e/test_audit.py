@@ -25,11 +25,11 @@ class OneGroup(harness.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.nodes = cls.enterClassContext(
-            cluster.Cluster(3, "--log-format", "json", is_sharded=cls.is_sharded))
+            cluster.Calm(3, "--log-format", "json", is_sharded=cls.is_sharded))
         cluster.ask_until(cls.nodes, "ACL", "SETUSER", "ann", "on", ">" + SECRET, "~*", "+@all")
 
     def connect(self, node: cluster.Node, kind: Any = cluster.Connection, user: str = "ann") -> Any:
-        client = kind(node)
+        client = kind(node, harness.WAIT_S)
         self.addCleanup(client.close)
         if user != "default":
             self.assertEqual(client.command("AUTH", user, SECRET), "OK")

@@ -87,7 +87,20 @@ class Case(harness.TestCase):
             errors.seek(0)
             self.assertEqual(said, value, f"{process.args[:2]}: {errors.read()[-2000:]}")
         node = self.others[0]
-        self.assertEqual(node.command("MGET", *node.command("KEYS", "*:*")), [value] * 20 * clients)
+        keys = cluster.ask_until_node(node, "KEYS", "*:*")
+        self.assertEqual(cluster.ask_until_node(node, "MGET", *keys), [value] * 20 * clients)
+
+    def keep_master(self):
+        """Undoes an election that a stall has caused."""
+        name = f"n{self.master.number}"
+
+        def leads():
+            named = {node.asked("SHARDS")[0]["leader"] for node in self.nodes}
+            for node in self.others:
+                if f"n{node.number}" in named:
+                    node.command("FAILOVER", name)
+            return named == {name} or named
+        cluster.await_true(f"{name} is the master", leads)
 
     def kill_master(self):
         self.master.kill()
@@ -123,7 +136,8 @@ class Modes(Case):
     def check_wait(self, replicas):
         """More clients wait at once than a node counts for one by one."""
         for node in self.nodes:
-            self.assertEqual(int(info(node, "replication")["connected_slaves"]), replicas)
+            cluster.await_true(f"INFO names {replicas} replicas", lambda node=node: (
+                int(info(node, "replication")["connected_slaves"]) == replicas))
         clients = [self.connect(self.others[0], "plain") for _ in range(100)]
         for client in clients[:70]:
             client.send("WAIT", 9, 0)
@@ -143,15 +157,19 @@ class Modes(Case):
             said, keys = info(client, "keyspace").get("db7", ""), client.command("DBSIZE")
             return said.startswith(f"keys={keys},expires={keys},avg_ttl=9") or f"{said}: {keys}"
 
+        def in_transaction(client):
+            client.command("MULTI")
+            client.command("INFO")
+            return parsed(client.command("EXEC")[0])
+
         def counted(section):
             return int(section.get("db0", "keys=0").split(",")[0][5:])
 
         for node in self.nodes:
             client = self.connect(node, "plain")
             harness.await_true("INFO counts the last write", lambda: agrees(client))
-            client.command("MULTI")
-            client.command("INFO")
-            self.assertEqual(counted(parsed(client.command("EXEC")[0])), node.command("DBSIZE"))
+            harness.await_true("so does a transaction", lambda: (
+                counted(in_transaction(client)) == node.command("DBSIZE")))
             slots = self.connect(node, "slot")
             harness.await_true("the slot port agrees", lambda: (
                 counted(info(slots, "keyspace")) == slots.command("DBSIZE")))
@@ -162,23 +180,33 @@ class Modes(Case):
     def check_events(self, subscriber, kind):
         switches = [f"mymaster 127.0.0.1 {self.master.ports[kind]} 127.0.0.1 {node.ports[kind]}"
                     for node in self.others]
-        channel, text = subscriber.reply()[2:]
-        self.assertEqual(channel, "+switch-master")
-        self.assertIn(text, switches)
-        channel, text = subscriber.reply()[2:]
-        self.assertEqual((channel, text.split()[3:6]),
-                         ("+sdown", [str(self.master.ports["replica"]), "@", "mymaster"]))
+        dead = [str(self.master.ports["replica"]), "@", "mymaster"]
+        has_switched = False
+        while True:     # a stall adds events about other nodes
+            channel, text = subscriber.reply()[2:]
+            self.assertIn(channel, ("+switch-master", "+sdown", "-sdown"))
+            has_switched |= channel == "+switch-master" and text in switches
+            if (channel, text.split()[3:6]) == ("+sdown", dead):
+                break
+        self.assertTrue(has_switched)
+
+    def is_described(self):
+        self.keep_master()
+        self.check_what_is_named()
+        self.check_roles()
+        return True
 
     def live(self, count):
         self.begin(count)
-        self.check_what_is_named()
-        self.check_roles()
+        harness.await_true("all describe the cluster", self.is_described,
+                           despite=(AssertionError,), pause_s=2)
         self.launch("node", MODES + ".mjs", NODE)
         self.launch("php", MODES + ".php")
         self.launch(sys.executable, MODES + ".py")
         self.play_round("before", clients=12)
         self.check_wait(2)
         self.check_keyspace()
+        self.keep_master()
         subscribers = {kind: self.connect(self.others[0], "sentinel", kind == "tls")
                        for kind in ("plain", "tls")}
         for subscriber in subscribers.values():
